@@ -408,7 +408,7 @@ impl Drop for Host {
 mod tests {
     use starlings_runtime::Remote as _;
 
-    /// Goal: callers of all builds reach the hosts of all others.
+    /// Goal: callers of any build can reach the hosts of any other build.
     #[test]
     fn the_schemas_of_a_host_stay_as_they_are() {
         let keys = super::Host::methods().iter().map(|it| (it.name, u64::from_le_bytes(it.key.0)));

@@ -320,7 +320,7 @@ mod tests {
 
     use super::*;
 
-    /// Method: the server keeps its thread after the step, as it does for the next one.
+    /// Method: the server keeps its thread busy after the step, as it would with the next step.
     #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
     async fn what_a_long_step_has_sent_is_written_while_the_server_works_on() {
         let server = tokio::spawn(async {

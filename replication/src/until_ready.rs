@@ -78,7 +78,7 @@ mod tests {
         let due = Instant::now() + 4 * silence;
         tokio::spawn(async {
             loop {
-                // As a thread does that comes to its timers and sockets only so often.
+                // Simulates a thread that only rarely gets to poll its timers and sockets.
                 tokio::time::advance(Duration::from_secs(2)).await;
             }
         });

@@ -1,4 +1,4 @@
-//! Nodes that register with each other on a port of the test's own.
+//! Tests of nodes that register with each other on a port that only the test uses.
 
 use std::net::TcpListener as Bound;
 
@@ -27,7 +27,7 @@ fn mapper(place: SocketAddr, cookie: u8, name: &str) -> Arc<Mapper> {
     Mapper::new(place, cluster(cookie), &node(name, 1), Some(format!("{name}:1")))
 }
 
-/// A node that only looks.
+/// Returns a node that looks up names, but does not register its own.
 fn asks(place: SocketAddr) -> Locator {
     Locator(Mapper::new(place, cluster(1), &node("asks", 1), None))
 }
@@ -63,10 +63,10 @@ async fn until_names(place: SocketAddr, names: &[&str]) {
             tokio::task::yield_now().await;
         }
     };
-    timeout(DEADLINE, known).await.expect("the names");
+    timeout(DEADLINE, known).await.expect("the expected names should be listed in time");
 }
 
-/// Goal: whichever node goes, the names of the others are served.
+/// Goal: whichever node exits, the names of the remaining nodes are still served.
 #[tokio::test]
 async fn another_node_takes_over() {
     let place = place();
@@ -83,7 +83,7 @@ async fn another_node_takes_over() {
     nodes.remove(0).abort();
 }
 
-/// Goal: of two processes with one name the later is found, and other clusters have names of their own.
+/// Goal: if two processes have the same name, lookups find the later one. Each cluster has its own namespace.
 #[tokio::test]
 async fn the_later_process_has_the_name() {
     let place = place();
@@ -101,15 +101,15 @@ async fn the_later_process_has_the_name() {
     }
 }
 
-/// Holds a registration.
+/// Registers a name. The registration lasts while the returned stream is open.
 async fn register(place: SocketAddr, request: Request) -> TcpStream {
     let (answer, stream) = ask(place, &request).await.unwrap();
     assert_eq!(answer, Answer::Registered);
     stream
 }
 
-/// Sequence: a stranger registers the name of a node at each place, as the first release does and with a seal of its
-/// own, before the node starts.
+/// Sequence: before a node starts, an unauthenticated client registers the node's name twice: once in the format of the
+/// first release, and once with a MAC made from another cookie.
 #[tokio::test]
 async fn a_name_without_the_cookie_leads_nowhere() {
     let place = place();
@@ -137,15 +137,15 @@ async fn a_name_without_the_cookie_leads_nowhere() {
     assert!(why.contains("the cookies differ"), "{why}");
     let real = start(mapper(place, 1, "b"));
     asks.finds("b", "b:1").await;
-    // Nodes of the first release too.
+    // The list that nodes of the first release read has the real address too.
     until_names(place, &["a:1", "b:1", "stranger:1"]).await;
     for task in [serves, real] {
         task.abort();
     }
 }
 
-/// Goal: nodes find each other while the process that holds the port is stopped: the system still takes connections
-/// for it, and nobody answers.
+/// Goal: nodes find each other while the process that holds the port is suspended. The operating system still accepts
+/// connections for that process, but nothing answers them.
 #[tokio::test]
 async fn a_server_that_hangs_hides_nobody() {
     let place = place();
@@ -160,7 +160,8 @@ async fn a_server_that_hangs_hides_nobody() {
     }
 }
 
-/// Goal: strangers that hold all places keep no node of the cluster out, and take none away that has proven itself.
+/// Goal: unauthenticated clients that fill all connection slots can neither keep a node of the cluster out, nor evict a
+/// node that has authenticated.
 #[tokio::test]
 async fn a_node_gets_in_when_strangers_hold_all_places() {
     let place = place();
@@ -190,7 +191,7 @@ async fn a_node_gets_in_when_strangers_hold_all_places() {
     serving.abort();
 }
 
-/// Goal: a node finds others, and is found, where a node of the first release serves the names.
+/// Goal: a node can find others and be found, even if a node of the first release serves the names.
 #[tokio::test]
 async fn a_server_of_the_first_release_is_used() {
     let place = place();
@@ -207,7 +208,7 @@ async fn a_server_of_the_first_release_is_used() {
                         Answer::Registered
                     }
                     Request::List => Answer::Names(held.lock().clone()),
-                    // It does not know these, and closes the connection.
+                    // The first release does not know these requests, and closes the connection.
                     Request::Announce(_) | Request::ListProven => continue,
                 };
                 send(&mut stream, &answer).await.unwrap();
@@ -225,7 +226,7 @@ async fn a_server_of_the_first_release_is_used() {
     serving.abort();
 }
 
-/// Goal: what is no message ends its own connection, and nothing else.
+/// Goal: invalid bytes close the connection that sent them, and affect nothing else.
 #[tokio::test]
 async fn bytes_that_are_no_message_are_refused() {
     let place = place();
@@ -244,7 +245,8 @@ async fn bytes_that_are_no_message_are_refused() {
     node.abort();
 }
 
-/// Goal: what strangers cost is bounded in number and in size, and a node gets in after them.
+/// Goal: registrations by unauthenticated clients are limited in number and in size, and a node can still register after
+/// them.
 #[tokio::test]
 async fn of_4096_registrations_of_strangers_few_are_kept_and_no_long_one() {
     const PLACES: usize = 256;

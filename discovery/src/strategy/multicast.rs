@@ -412,16 +412,22 @@ mod tests {
         assert_eq!(read(&here("bb", b"other").seal, &sealed), None);
         assert!(listener.on_announcement(&me, said(5, "0.0.0.0:7"), from));
         assert_eq!(listener.heard[&other.node.node].address.as_deref(), Some("10.0.0.2:7"));
-        assert!(!listener.on_announcement(&me, said(4, "h:1"), from), "played back");
+        assert!(
+            !listener.on_announcement(&me, said(4, "h:1"), from),
+            "a replayed announcement is ignored"
+        );
         assert!(!listener.on_announcement(
             &me,
             said(6, "0.0.0.0:7"),
             "[fe80::1]:1".parse().unwrap()
         ));
-        assert!(!listener.on_announcement(&other.node.node, said(7, "h:1"), from), "its own");
+        assert!(
+            !listener.on_announcement(&other.node.node, said(7, "h:1"), from),
+            "a node ignores its own announcement"
+        );
         assert!(
             !listener.on_announcement(&me, said(8, "[::]:7"), "[fe80::1]:1".parse().unwrap()),
-            "by IPv6"
+            "a wildcard address from a link-local IPv6 sender is ignored"
         );
         assert_eq!(listener.heard[&other.node.node].address.as_deref(), Some("[fe80::1]:7"));
     }

@@ -10,7 +10,7 @@ pub(super) fn here() -> LocalNode {
     LocalNode::new(node, None, Seal::new(&Cookie::new(*b"secret"), PURPOSE), None)
 }
 
-/// Goal: a file of hosts is the same however it was saved.
+/// Goal: a hosts file gives the same result, whatever its encoding and line endings.
 #[tokio::test]
 async fn a_file_of_hosts_is_read() {
     let text = "# the shop\r\nno-at=h:1\r\n\r\n  A.internal:4040 , 10.0.0.2:4040 # old\r\nb@shop=b.internal:1\r\n";

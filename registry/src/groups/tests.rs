@@ -10,7 +10,7 @@ use tokio::sync::Notify;
 use super::{GroupLagged, Groups};
 use crate::proto::groups::{Event, MonitorId};
 
-/// Handles nothing until it is told to, and then counts the snapshots that it gets.
+/// Handles no messages until it is released, and then counts the snapshots that it receives.
 struct Slow(usize);
 
 #[actor(crate = starlings_runtime)]
@@ -44,12 +44,13 @@ fn node() -> Node {
     NodeParts::new(NodeInstance { node, incarnation: Incarnation(1) }).start()
 }
 
-/// Has the service look whether the subscriber has room.
+/// Makes the service check whether the subscriber's mailbox has room.
 fn look(groups: &Groups, monitor: MonitorId) {
     groups.0.apply(|_, _, outbox| outbox.push(Output::Event(Event::Lagging(vec![monitor]))));
 }
 
-/// Goal: a scope is not copied under the lock, ten times a second, for a subscriber that cannot take the copy.
+/// Goal: the service does not copy a scope under the lock, ten times a second, for a subscriber whose mailbox has no room
+/// for the copy.
 // promise: group.monitor
 #[tokio::test]
 async fn a_full_subscriber_is_made_no_snapshot() {
@@ -66,7 +67,7 @@ async fn a_full_subscriber_is_made_no_snapshot() {
     let refused = || node.counters().read().overflows;
     let before = refused();
     look(&groups, monitor);
-    assert_eq!(refused(), before, "it is not even offered one");
+    assert_eq!(refused(), before, "no snapshot is even offered");
     end.notify_one();
     assert_eq!(slow.snapshots().await, Ok(0));
     look(&groups, monitor);

@@ -5,7 +5,7 @@ use tokio::runtime::Builder;
 
 use super::*;
 
-/// Needs no session, lacks nothing, and holds one fact.
+/// A state machine that needs no session, is up to date with every peer, and holds one fact.
 #[derive(Debug)]
 struct Calm;
 
@@ -38,8 +38,8 @@ fn instance(node: &str) -> NodeInstance {
     NodeInstance { node: node.parse().unwrap(), incarnation: Incarnation(1) }
 }
 
-/// Sequence: a program has a large cache sorted, which takes seconds. Meanwhile the thread that keeps the sessions alive
-/// asks whether they are needed.
+/// Sequence: a program sorts a large cache, which takes seconds. Meanwhile, the thread that keeps the sessions alive asks
+/// whether they are needed.
 #[test]
 fn a_busy_machine_holds_up_nobody_who_must_not_wait() {
     let runtime = Builder::new_current_thread().enable_all().build().unwrap();
@@ -60,12 +60,16 @@ fn a_busy_machine_holds_up_nobody_who_must_not_wait() {
         scope.spawn(move || {
             busy.read(|_| {
                 begun.send(()).unwrap();
-                // Until the other end is dropped.
+                // Blocks until the sender is dropped.
                 let _ = waits.recv();
             });
         });
         has_begun.recv().unwrap();
-        assert_eq!(answers(), (true, true, true, false, 1), "no session ends, nothing is ready");
+        assert_eq!(
+            answers(),
+            (true, true, true, false, 1),
+            "a busy service needs every session, and is not ready"
+        );
         drop(goes_on);
     });
     assert_eq!(answers(), (true, false, false, true, 1));

@@ -177,7 +177,7 @@ mod tests {
         assert_eq!(read(&bytes), Ok(vec![one, other]));
     }
 
-    /// Goal: a build that knows fewer fields reads what it knows.
+    /// Goal: a build that knows fewer fields can still read the fields that it knows.
     #[test]
     fn later_fields_are_left_to_those_who_know_them() {
         let bytes = Batch::of(1, Need::Optional, &(7_u64, "new"));

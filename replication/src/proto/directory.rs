@@ -184,7 +184,7 @@ mod tests {
         AnyPid::unbound(NodeInstance { node, incarnation: Incarnation(1) }, 0)
     }
 
-    /// What follows from changes of `b@h`, and from what is due then.
+    /// Delivers changes from `b@h`, runs any work that is then due, and returns the resulting events.
     fn receive(directory: &mut Directory, span: Span, services: &[&str]) -> Vec<(String, bool)> {
         let mut body = Vec::new();
         put_bytes(&mut body, &encode(&span));
@@ -225,7 +225,7 @@ mod tests {
         assert_eq!((outbox.len(), directory.nodes_of("other")), (1, vec![]));
     }
 
-    /// Sequence: a node stops a service, and forgets that it did before the other one has heard of it.
+    /// Sequence: a node stops a service, and forgets the removal before the other node has learned of it.
     #[test]
     fn a_service_whose_removal_was_missed_is_gone() {
         let mut directory = Directory::new(home("a@h"));

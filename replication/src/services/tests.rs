@@ -6,7 +6,7 @@ use tokio::runtime::Builder;
 use super::*;
 use crate::proto::{Machine, Output};
 
-/// Counts the actors that have ended.
+/// Counts the actors that have exited.
 #[derive(Debug, Default)]
 struct Ends<const REMOTE: bool>(usize);
 
@@ -37,7 +37,7 @@ fn open<const REMOTE: bool>(services: &Services, name: &str) -> Arc<Driver<Ends<
     driver
 }
 
-/// Goal: of a thousand caches, none is locked when an actor of another node ends.
+/// Goal: the exit of a remote actor does not lock services that have no interest in it, such as a thousand caches.
 #[test]
 fn the_end_of_a_remote_actor_reaches_only_services_that_want_it() {
     let runtime = Builder::new_current_thread().enable_all().build().unwrap();
@@ -53,10 +53,10 @@ fn the_end_of_a_remote_actor_reaches_only_services_that_want_it() {
     assert_eq!((wants.read(|ends| ends.0), others.read(|ends| ends.0)), (1, 0));
     services.close(&(Arc::clone(&wants) as Arc<dyn Service>));
     listener.on_end(&AnyPid::unbound(instance("b@h"), 8));
-    assert_eq!(wants.read(|ends| ends.0), 1, "it does not run any more");
+    assert_eq!(wants.read(|ends| ends.0), 1, "a closed service is not notified");
 }
 
-/// Nobody answers its goodbye.
+/// A service whose leave announcement is never answered.
 #[derive(Debug)]
 struct Unheard {
     would_lose: bool,
@@ -80,7 +80,8 @@ impl Machine for Unheard {
     }
 }
 
-/// How many seconds two services say goodbye, of which one would lose data until its peer is lost.
+/// Returns how many seconds two services take to leave. One of them would lose data by leaving, until its peer is lost
+/// after `lost_after`.
 async fn goodbye(node: &Node, lost_after: Duration) -> u64 {
     let drivers = [false, true].map(|would_lose| {
         Driver::new(node, format!("{would_lose}"), 1, Unheard { would_lose }, Quiet)
@@ -108,7 +109,7 @@ async fn silence_ends_a_goodbye_only_if_nothing_would_be_lost() {
     }
 }
 
-/// Goal: sessions and services end in order, before the shutdown kills what is left.
+/// Goal: sessions and services close gracefully before the shutdown kills whatever remains.
 #[tokio::test(start_paused = true)]
 async fn a_goodbye_waits_through_silence_only_while_the_shutdown_has_time() {
     let node = node();
@@ -131,5 +132,5 @@ async fn a_second_caller_waits_for_a_goodbye_until_the_first_one_ends_it() {
     };
     let ((), takes) = tokio::join!(leave(&node, &services), second);
     assert_eq!(takes, LEAVE_MAX.as_secs());
-    assert!(!services[0].leave(), "the goodbye is over");
+    assert!(!services[0].leave(), "the service has finished leaving");
 }

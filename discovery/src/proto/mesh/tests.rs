@@ -1,5 +1,5 @@
-//! The rules one by one, the bytes of the messages, and simulated nodes that meet, lose each other,
-//! disconnect and die.
+//! Tests of the individual rules and of the wire format, and simulations in which nodes connect, lose their sessions,
+//! disconnect and crash.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -52,7 +52,7 @@ fn run(state: &mut State, input: Input) -> Vec<Output> {
     run_at(Duration::ZERO, state, input)
 }
 
-/// Node 0, which has met these nodes, each with or without an address.
+/// Returns the state of node 0 after it has met these nodes, each with or without an address.
 fn met(others: &[(usize, bool)]) -> State {
     let mut state = State::new(instance(0, 1).node, Some(known(0).address));
     for (index, listens) in others {
@@ -62,7 +62,7 @@ fn met(others: &[(usize, bool)]) -> State {
     state
 }
 
-/// The messages that go to others when this node sends its address.
+/// Lets node `index` send its address, and returns the resulting messages to other nodes.
 fn meets(state: &mut State, index: usize, listens: bool) -> Vec<Output> {
     let address = listens.then(|| known(index).address);
     let mut said = run(state, says(index, address.clone(), false));
@@ -70,7 +70,8 @@ fn meets(state: &mut State, index: usize, listens: bool) -> Vec<Output> {
     said
 }
 
-/// A peer says at which host it sees node 0. Returns what that tells which peer.
+/// Lets a peer report the host at which it sees node 0. Returns the addresses that node 0 then announces, each with its
+/// recipient.
 fn seen(state: &mut State, by: usize, host: &str) -> Vec<(usize, String)> {
     let message = Message::Seen(host.parse().unwrap());
     let bytes = message.encode();
@@ -88,7 +89,7 @@ fn told(said: Vec<Output>) -> Vec<(usize, String)> {
     told.collect()
 }
 
-/// Goal: a node that listens on all interfaces tells each peer the address at which that one sees it.
+/// Goal: a node that listens on all interfaces tells each peer the address at which that peer sees the node.
 #[test]
 fn a_node_learns_where_it_is_seen() {
     let mut state = State::new(instance(0, 1).node, None).at_any(Some(7));
@@ -98,15 +99,19 @@ fn a_node_learns_where_it_is_seen() {
     let all = |address: &str| (1..4).map(|peer| (peer, address.to_owned())).collect::<Vec<_>>();
     assert_eq!(seen(&mut state, 1, "127.0.0.1"), [(1, "127.0.0.1:7".to_owned())]);
     assert_eq!(seen(&mut state, 1, "fe80::1"), []);
-    assert_eq!(seen(&mut state, 2, "10.0.0.1"), all("10.0.0.1:7"), "others on this host tell it");
+    assert_eq!(
+        seen(&mut state, 2, "10.0.0.1"),
+        all("10.0.0.1:7"),
+        "peers on this host are told the new address"
+    );
     assert_eq!(seen(&mut state, 3, "10.1.0.1"), [(3, "10.1.0.1:7".to_owned())]);
     let mut elsewhere = State::new(instance(0, 1).node, Some("h:1".to_owned()));
     run(&mut elsewhere, Input::Up(instance(1, 1)));
     assert_eq!(seen(&mut elsewhere, 1, "10.0.0.1"), []);
 }
 
-/// Sequence: somebody in a container of this machine connects, sees it at an address that leads nowhere from other
-/// machines, and quits. Then the node connects with another machine.
+/// Sequence: a peer in a container on this machine connects, sees the node at an address that other machines cannot reach,
+/// and exits. Then the node connects to another machine.
 #[test]
 fn an_address_of_the_past_is_told_to_nobody() {
     let mut state = State::new(instance(0, 1).node, None).at_any(Some(7));
@@ -115,7 +120,7 @@ fn an_address_of_the_past_is_told_to_nobody() {
     run(&mut state, Input::Down(instance(1, 1)));
     assert_eq!(told(run(&mut state, Input::Up(instance(2, 1)))), []);
     assert_eq!(seen(&mut state, 2, "10.0.0.1"), [(2, "10.0.0.1:7".to_owned())]);
-    // Also while that somebody is there.
+    // The address is not announced to others even while that peer is connected.
     run(&mut state, Input::Up(instance(1, 1)));
     assert_eq!(seen(&mut state, 1, "172.17.0.1"), [(1, "172.17.0.1:7".to_owned())]);
 }
@@ -198,8 +203,8 @@ fn a_node_follows_no_more_at_once_than_one_message_may_have() {
     assert_eq!(run(&mut state, heard).len(), KNOWN_MAX);
 }
 
-/// Sequence: a peer dies and starts again at another address. Other nodes tell that before its end is
-/// noticed.
+/// Sequence: a peer crashes and restarts at another address. Other nodes report the new address before this node notices
+/// the crash.
 #[test]
 fn a_later_life_of_a_peer_is_news_and_an_earlier_one_is_not() {
     let mut state = met(&[(1, true)]);
@@ -266,9 +271,9 @@ fn golden_bytes_of_messages() {
     golden(Message::Know(vec![known]), &bytes);
 }
 
-/// Goal: one mesh results, whoever connects to whom, whatever is lost, in whatever order the rest arrives,
-/// and whichever servers die.
-/// Method: as few connects as possible, in the form of a random tree.
+/// Goal: the nodes form a single mesh, regardless of which node connects to which, of message loss and reordering, and of
+/// which servers crash.
+/// Method: make the minimum number of connections, in the form of a random tree.
 // promise: node.mesh
 #[test]
 fn nodes_that_are_connected_at_all_end_up_connected_each_with_each() {
@@ -294,16 +299,19 @@ fn nodes_that_are_connected_at_all_end_up_connected_each_with_each() {
         for a in 0..world.nodes.len() {
             for b in a + 1..world.nodes.len() {
                 let are = connected.contains(&(a, b));
-                assert!(are || !world.can_meet(a, b), "seed {seed}: {a} and {b} are apart");
+                assert!(are || !world.can_meet(a, b), "seed {seed}: {a} and {b} are not connected");
             }
         }
         sessions += connected.len();
     }
-    assert!(sessions > 2 * by_hand, "{sessions} sessions of {by_hand} connects");
+    assert!(
+        sessions > 2 * by_hand,
+        "only {sessions} sessions resulted from {by_hand} explicit connects"
+    );
 }
 
-/// Goal: nodes that the program connected are connected again, even if the session broke before either end
-/// could send anything, and even if one of them died and started again at the same address.
+/// Goal: nodes that the program connected are reconnected, even if the session broke before either side could send
+/// anything, and even if one of them crashed and restarted at the same address.
 #[test]
 fn a_session_that_breaks_at_once_is_made_again() {
     for seed in 0..300 {
@@ -324,7 +332,7 @@ fn a_session_that_breaks_at_once_is_made_again() {
     }
 }
 
-/// Goal: a partition heals by itself, and the mesh with it, even if neither side knows any node of the other.
+/// Goal: the mesh recovers by itself after a partition, even if neither side still knows any node of the other.
 #[test]
 fn who_was_connected_before_a_partition_is_connected_after_it() {
     let mut lost = 0;
@@ -351,8 +359,8 @@ fn who_was_connected_before_a_partition_is_connected_after_it() {
     assert!(lost > 300, "{lost}");
 }
 
-/// Goal: whatever happens to sessions, servers and nodes, the mesh is whole again once that ends; and nodes
-/// that were disconnected by hand stay so.
+/// Goal: whatever faults hit sessions, servers and nodes, the mesh is complete again once the faults stop. Nodes that the
+/// program disconnected stay disconnected.
 #[test]
 fn a_mesh_heals_but_for_those_that_were_disconnected_by_hand() {
     let mut parted = 0;

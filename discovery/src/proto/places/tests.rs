@@ -1,4 +1,4 @@
-//! A world in which strategies fail, flap, lie and leave out, and nodes come, leave and crash.
+//! A simulation in which strategies fail, flap, and return wrong or incomplete results, while nodes join, leave and crash.
 
 use super::*;
 
@@ -8,7 +8,7 @@ fn id(number: u64) -> NodeId {
     format!("n{number}@h").parse().unwrap()
 }
 
-/// Numbers that look random, the same for a seed.
+/// A deterministic pseudo-random number generator.
 struct Chance(u64);
 
 impl Chance {
@@ -28,7 +28,7 @@ struct World {
     there: Vec<Option<u64>>,
     connected: BTreeSet<u64>,
     left: BTreeMap<u64, Duration>,
-    /// How often each address was asked.
+    /// How many times each address was probed.
     asked: BTreeMap<String, usize>,
     is_calm: bool,
 }
@@ -65,7 +65,8 @@ impl World {
         }
     }
 
-    /// Each strategy knows half of the addresses, and one node's own name.
+    /// Returns the result of polling a strategy. Each strategy knows half of the addresses, and sometimes reports a wrong
+    /// node name.
     fn look(&mut self, strategy: usize) -> Input {
         if !self.is_calm && self.chance.below(3) == 0 {
             return Input::Failed { strategy, why: "no".to_owned() };
@@ -84,7 +85,7 @@ impl World {
     fn disturb(&mut self) {
         let place = usize::try_from(self.chance.below(self.there.len() as u64)).unwrap();
         match self.there[place].take() {
-            // This node itself stays.
+            // The local node never leaves.
             Some(0) => self.there[place] = Some(0),
             Some(node) => {
                 let is_in_order = self.chance.below(2) == 0;
@@ -115,8 +116,8 @@ impl World {
     }
 }
 
-/// Goal: whatever strategies said before, all nodes that are up are connected in the end, and none that has left is
-/// called back.
+/// Goal: whatever the strategies reported earlier, all running nodes are eventually connected, and no node that has left
+/// is dialled again.
 #[test]
 fn all_who_are_there_are_found() {
     for seed in 1..100 {
@@ -146,7 +147,7 @@ fn all_who_are_there_are_found() {
     }
 }
 
-/// Goal: a place where nobody is costs little.
+/// Goal: an address without a node causes few probes.
 #[test]
 fn a_place_without_a_node_is_asked_ever_more_seldom() {
     let mut state = State::new(id(0), 1);
@@ -174,7 +175,8 @@ fn a_place_without_a_node_is_asked_ever_more_seldom() {
     assert!((15..30).contains(&asked), "{asked}");
 }
 
-/// Goal: what a strategy has beyond the bound is left out by name, and asked in turns.
+/// Goal: addresses beyond the limit are dropped and reported in the strategy's error, and only a limited number are probed
+/// at once.
 #[test]
 fn ten_thousand_places_are_too_many() {
     let mut state = State::new(id(0), 1);

@@ -1,4 +1,5 @@
-//! Against a server that lists and watches as the API server is documented to, over TLS with an authority of its own.
+//! Tests against a mock API server, which implements list and watch as Kubernetes documents them. It uses TLS with its own
+//! certificate authority.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -21,16 +22,16 @@ use super::*;
 use crate::strategy::parse;
 use crate::strategy::tests::here;
 
-/// What the server holds.
+/// The state of the mock server.
 #[derive(Default)]
 struct Held {
     objects: BTreeMap<String, Value>,
-    /// Each change since `first`, as a line.
+    /// The retained changes, each as one line of a watch.
     changes: Vec<Value>,
-    /// Changes that are forgotten.
+    /// The number of earlier changes that have been discarded.
     forgotten: usize,
     token: String,
-    /// What is answered in place of a watch.
+    /// The status and body with which to answer a watch request instead.
     refusal: Option<(u16, Value)>,
     /// Whether watches get no answer at all.
     is_silent: bool,
@@ -178,7 +179,7 @@ impl Api {
                 lines
             };
             for line in lines {
-                // In two chunks, as a proxy may cut it.
+                // Send the line in two chunks, because a proxy may split it.
                 let line = format!("{line}\n");
                 for part in [&line[..9], &line[9..]] {
                     to.write_all(format!("{:x}\r\n{part}\r\n", part.len()).as_bytes()).await?;
@@ -217,7 +218,7 @@ fn pod(ip: &str) -> Option<Value> {
     Some(json!({"metadata": {}, "status": {"phase": "Running", "podIP": ip}}))
 }
 
-/// Looks until these addresses are found.
+/// Polls the strategy until it returns exactly these addresses.
 async fn until(strategy: &Arc<dyn DiscoveryStrategy>, wanted: &[&str]) {
     let wanted: BTreeSet<_> = wanted.iter().map(|it| (*it).to_owned()).collect();
     let looks =
@@ -229,7 +230,8 @@ fn addresses(places: Vec<DiscoveredNode>) -> BTreeSet<String> {
     places.into_iter().map(|place| place.address).collect()
 }
 
-/// Goal: pods are followed as they come, end and go, also when the token is replaced, and when the version is too old.
+/// Goal: pods are tracked as they are created, terminate and are deleted, even if the token is replaced or the resource
+/// version is too old.
 #[tokio::test]
 async fn pods_are_followed() {
     let api = Api::start().await;
@@ -266,7 +268,7 @@ async fn pods_are_followed() {
     until(&late, &["10.0.0.3:4040", "10.0.0.4:4040"]).await;
 }
 
-/// Goal: a long list comes in pages, and a service says its port.
+/// Goal: a long list is read in pages, and the port is taken from the service.
 #[tokio::test]
 async fn a_service_with_many_pods_is_read_whole() {
     let api = Api::start().await;
@@ -301,12 +303,12 @@ async fn a_service_with_many_pods_is_read_whole() {
     let why = api.strategy("shop").look(&here()).await.unwrap_err().to_string();
     assert!(why.contains("http, grpc") && why.contains("kubernetes:NAME:PORT"), "{why}");
     assert!(api.strategy("shop:7").look(&here()).await.is_ok());
-    // Pods of a deployment that has just got the port.
+    // These pods belong to a deployment to which the port has just been added.
     api.set("b", slice(1, json!([{"name": "starlings", "port": 4040}])));
     assert_eq!(api.strategy("shop").look(&here()).await.unwrap().len(), 2);
 }
 
-/// Goal: where nobody may watch, the pods are listed again and again; what fails is named.
+/// Goal: if watching is not allowed, the strategy polls the list of pods instead. Errors say what failed.
 #[tokio::test]
 async fn refusals_are_named_and_watches_replaced() {
     let api = Api::start().await;
@@ -324,7 +326,7 @@ async fn refusals_are_named_and_watches_replaced() {
     until(&strategy, &["10.0.0.1:4040", "10.0.0.2:4040", "10.0.0.3:4040"]).await;
     api.set("c", None);
 
-    // A broken change is no change, and no end.
+    // A malformed event changes nothing, and does not stop the strategy.
     api.held.lock().refusal = Some((200, json!(["no", "event"])));
     api.set("b", None);
     until(&strategy, &["10.0.0.1:4040"]).await;
@@ -339,7 +341,7 @@ async fn refusals_are_named_and_watches_replaced() {
     assert!(nobody.look(&here()).await.unwrap_err().to_string().contains("/nowhere/namespace"));
 }
 
-/// Goal: an answer that is something else changes nothing.
+/// Goal: a response of the wrong shape changes nothing.
 #[test]
 fn answers_of_the_wrong_shape_are_refused() {
     for wrong in
@@ -359,8 +361,8 @@ fn answers_of_the_wrong_shape_are_refused() {
     assert_eq!(objects.version(), "7");
 }
 
-/// Goal: what others have recorded is understood. The pods are an answer of Google's Kubernetes of 2018, from the tests of
-/// libcluster (MIT); the endpoint slice has all fields that there are, from `k8s.io/api` (Apache-2.0).
+/// Goal: responses recorded by other projects are parsed. The pods are a 2018 response of Google's Kubernetes, from the
+/// tests of libcluster (MIT). The endpoint slice has every possible field, and is from `k8s.io/api` (Apache-2.0).
 #[test]
 fn recorded_answers_are_understood() {
     let mut pods = Objects::default();

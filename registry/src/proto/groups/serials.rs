@@ -102,7 +102,7 @@ mod tests {
 
     use super::*;
 
-    /// Goal: it behaves as a sorted set, and changes do not affect existing clones.
+    /// Goal: `Serials` behaves as a sorted set, and changes do not affect existing clones.
     #[test]
     fn serials_are_a_sorted_set() {
         let mut serials = Serials::default();

@@ -33,7 +33,7 @@ fn members(groups: &State, group: &str) -> Vec<u64> {
     groups.members(&key(group)).iter().map(|pid| pid.serial()).collect()
 }
 
-/// The actor of each change that is told, which one it was, and to how many monitors.
+/// Returns each reported change as the actor's serial, the kind of change, and the number of monitors notified.
 fn events(outbox: &mut Outbox) -> Vec<(u64, Change, usize)> {
     let event = |output| match output {
         Output::Event(Event::Changed { pid, change, monitors, .. }) => {
@@ -137,7 +137,7 @@ fn a_monitor_that_lags_is_offered_a_snapshot() {
     groups.handle(at, Input::Elapsed, &mut outbox);
     let is_offer = |output: &Output<Event>| matches!(output, Output::Event(Event::Lagging(ids)) if *ids == [id]);
     assert!(outbox.drain(..).any(|output| is_offer(&output)));
-    assert!(groups.deadline().unwrap() > at, "and again later");
+    assert!(groups.deadline().unwrap() > at, "the offer is repeated later");
     let (subscriber, snapshot) = groups.snapshot_for(id, &mut outbox).unwrap();
     assert_eq!((subscriber, snapshot), (pid(9), vec![(key("g"), pid(1))]));
     groups.catch_up(id);
@@ -171,6 +171,10 @@ fn metadata_goes_with_its_member() {
     groups.join(key("g"), &pid(1), metadata(b"us"), &mut outbox).unwrap();
     let with_metadata: Vec<_> = groups.members(&key("g")).with_metadata().collect();
     assert_eq!(with_metadata, [(pid(1), metadata(b"us")), (pid(2), Metadata::EMPTY)]);
-    assert_eq!(seen.metadata(&pid(1)), Some(metadata(b"eu")), "an earlier look stays as it was");
+    assert_eq!(
+        seen.metadata(&pid(1)),
+        Some(metadata(b"eu")),
+        "an earlier snapshot does not change"
+    );
     assert_eq!(seen.metadata(&pid(3)), None);
 }

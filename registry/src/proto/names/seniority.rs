@@ -112,7 +112,7 @@ mod tests {
         }
         assert_eq!(levels[..3], [(5, 1), (10, 2), (20, 3)]);
         assert_eq!(levels.last(), Some(&(163_840, 16)));
-        assert_eq!(claims.marks().level(2), 0, "a later claim has none of it");
+        assert_eq!(claims.marks().level(2), 0, "a later claim starts without seniority");
     }
 
     #[test]

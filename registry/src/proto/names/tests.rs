@@ -12,7 +12,7 @@ use crate::key::{Key, Metadata};
 
 const NOW: Duration = Duration::ZERO;
 
-/// What the actors of a node lost: the name, the loser, the winner, and whether it was a conflict.
+/// The names that a node's actors lost. Each entry has the name, the loser, the winner, and whether it was a conflict.
 type Losses = Vec<(Key, AnyPid, AnyPid, bool)>;
 
 fn instance(name: &str) -> NodeInstance {
@@ -40,7 +40,7 @@ fn connect(now: Duration, nodes: &mut [State; 2]) -> [Losses; 2] {
     meet(now, nodes.each_mut())
 }
 
-/// Lets two connected nodes say all that they have to say.
+/// Exchanges messages between two connected nodes until neither has any left to send.
 fn settle(now: Duration, nodes: &mut [State; 2]) -> [Losses; 2] {
     talk(now, nodes.each_mut())
 }
@@ -58,7 +58,7 @@ fn meet(now: Duration, [one, other]: [&mut State; 2]) -> [Losses; 2] {
     talk(now, [one, other])
 }
 
-/// As [`settle`]. What they say to others is lost.
+/// Like [`settle`]. Messages to other nodes are dropped.
 fn talk(now: Duration, nodes: [&mut State; 2]) -> [Losses; 2] {
     let mut losses = [Vec::new(), Vec::new()];
     let homes = nodes.each_ref().map(|node| home(node));
@@ -151,8 +151,8 @@ fn of_two_owners_the_loser_alone_is_told_once() {
     assert!(nodes.iter().all(|node| owner(node, "n") == Some(pid("b", 1))));
 }
 
-/// Goal: an owner that has held a name for some seconds keeps it against a node that comes later, whatever the pids
-/// and however many names each has registered.
+/// Goal: an owner that has held a name for a few seconds keeps it against a node that joins later, regardless of the pids
+/// and of how many names each node has registered.
 // promise: name.keeps
 #[test]
 fn the_claim_that_has_stood_longer_wins() {
@@ -196,10 +196,10 @@ fn a_name_that_is_moved_is_no_conflict_however_long_it_was_held() {
     assert_eq!(nodes[1].unregister(later, &key("n"), &mut Vec::new()), Err(elsewhere));
 }
 
-/// By then, what was lost is sent again.
+/// A time by which lost messages have been retransmitted.
 const LATER: Duration = Duration::from_secs(2);
 
-/// Gives a name to an actor, whoever has it.
+/// Moves the name `n` to this actor, regardless of its current owner.
 fn take(names: &mut State, pid: &AnyPid) {
     names.re_register(NOW, key("n"), pid, Metadata::EMPTY, &mut Vec::new()).unwrap();
 }
@@ -227,7 +227,8 @@ fn a_name_that_is_moved_twice_is_no_conflict_for_its_first_owner() {
     }
 }
 
-/// Goal: only who was seen is moved: of two that take a name without knowing of each other, one ends.
+/// Goal: a move replaces only an owner that the node has seen. If two nodes take a name without knowing of each other, one
+/// of their actors loses the conflict.
 #[test]
 fn two_moves_at_once_are_a_conflict() {
     let [mut a, mut b, mut c] = ["a", "b", "c"].map(scope);
@@ -238,12 +239,12 @@ fn two_moves_at_once_are_a_conflict() {
     take(&mut c, &pid("c", 1));
     let losses = meet(NOW, [&mut b, &mut c]);
     assert_eq!(losses, [vec![(key("n"), pid("b", 1), pid("c", 1), true)], vec![]]);
-    // The owner before both is in conflict with none.
+    // The original owner is in conflict with neither of them.
     let losses = talk(LATER, [&mut a, &mut c]);
     assert_eq!(losses, [vec![(key("n"), pid("a", 1), pid("c", 1), false)], vec![]]);
 }
 
-/// Goal: a name that is moved for ever, each time to a new node, does not grow.
+/// Goal: a claim stays bounded in size, even if its name keeps moving to new nodes.
 #[test]
 fn what_a_name_was_moved_from_is_bounded() {
     let mut before = scope("first");
@@ -257,10 +258,13 @@ fn what_a_name_was_moved_from_is_bounded() {
     }
     let moved_from = &before.whereis(&key("n")).unwrap().claim.moved_from;
     assert_eq!(moved_from.len(), MOVED_MAX);
-    assert!(moved_from.iter().all(|(node, _)| *node != instance("first")), "the latest stay");
+    assert!(
+        moved_from.iter().all(|(node, _)| *node != instance("first")),
+        "the most recent entries are kept"
+    );
 }
 
-/// What builds know that cannot tell from which claims a name was moved.
+/// The facts of earlier builds, which do not record the claims from which a name was moved.
 #[derive(Debug, PartialEq, serde::Serialize, serde::Deserialize)]
 enum EarlierFact {
     Claim(EarlierClaim),
@@ -268,7 +272,7 @@ enum EarlierFact {
     Seen(Vec<(NodeInstance, u64, EarlierClaim)>),
 }
 
-/// Order, least level, what it replaces, metadata.
+/// The order, the minimum level, the replaced claim, and the metadata.
 type EarlierClaim = (u64, u8, Option<(NodeInstance, u64)>, Metadata);
 
 /// Goal: a cluster can be upgraded node by node.
@@ -320,7 +324,7 @@ fn metadata_travels_with_the_name_and_changes_in_place() {
     assert_eq!(seen(&nodes[1]), Claim { metadata: metadata(b"two"), ..before });
 }
 
-/// Goal: a faulty peer cannot use up the orders, which would let nobody else win a conflict.
+/// Goal: a faulty peer cannot exhaust the order numbers, which would prevent every other node from winning a conflict.
 #[test]
 fn a_claim_far_beyond_all_others_is_ignored() {
     let mut nodes = [scope("a"), scope("b")];
@@ -340,7 +344,7 @@ fn a_claim_far_beyond_all_others_is_ignored() {
     register(&mut nodes[1], NOW, "bad", &pid("b", 1)).unwrap();
 }
 
-/// Goal: what a node says of others takes no more room than it needs.
+/// Goal: the number of other nodes' claims that a peer can report is limited.
 #[test]
 fn claims_that_a_node_sees_are_bounded() {
     let mut nodes = [scope("a"), scope("b")];
@@ -358,5 +362,9 @@ fn claims_that_a_node_sees_are_bounded() {
     nodes[0].facts.put((SEEN_BY, key("n")), Some(Fact::Seen(all))).unwrap();
     connect(NOW, &mut nodes);
     let last = u64::try_from(SEEN_MAX).unwrap();
-    assert_eq!(owner(&nodes[1], "n"), Some(pid("c", last)), "the next one is left out");
+    assert_eq!(
+        owner(&nodes[1], "n"),
+        Some(pid("c", last)),
+        "the claim beyond the limit is ignored"
+    );
 }

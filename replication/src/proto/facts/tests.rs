@@ -20,8 +20,8 @@ fn up<V: PartialEq + Serialize + DeserializeOwned>(facts: &mut Facts<u32, V>, no
     facts.handle(NOW, &Input::Up { home: home(node), version: 1 }, &mut Vec::new());
 }
 
-/// What a node has to send at this moment is received by another one. Returns how many messages that were, and the
-/// keys that have changed there.
+/// Delivers the pending messages of one node to another. Returns the number of messages, and the keys that changed on the
+/// receiver.
 fn pass<V: PartialEq + Serialize + DeserializeOwned>(
     from: &mut Facts<u32, V>,
     to: &mut Facts<u32, V>,
@@ -41,7 +41,7 @@ fn pass<V: PartialEq + Serialize + DeserializeOwned>(
     (count, changes.into_iter().filter_map(key).collect())
 }
 
-/// Sequence: the changes of a node arrive before this one has heard that it runs the service.
+/// Sequence: a peer's changes arrive before this node has learned that the peer runs the service.
 #[test]
 fn changes_that_come_too_early_are_asked_for_at_once() {
     for keys in [vec![], vec![7]] {
@@ -51,15 +51,15 @@ fn changes_that_come_too_early_are_asked_for_at_once() {
         up(&mut a, "b@h");
         assert_eq!(pass(&mut a, &mut b), (1, vec![]), "b does not know a");
         up(&mut b, "a@h");
-        // Its question, and its own facts, of which there are none.
+        // b sends a request for a's facts, and its own empty set of facts.
         assert_eq!(pass(&mut b, &mut a), (2, vec![]));
         assert_eq!(pass(&mut a, &mut b).1, keys);
         assert!(!b.lacks(home("a@h").instance()), "{keys:?}");
     }
 }
 
-/// Sequence: a node stops a service and starts it again; the other one has taken and acknowledged all before it hears
-/// of that, and begins a new copy.
+/// Sequence: a node restarts a service. The other node receives and acknowledges all facts before it learns of the
+/// restart, and then starts a new replica.
 #[test]
 fn a_copy_that_begins_anew_gets_what_the_one_before_had_taken() {
     let mut a = Facts::new(home("a@h"));
@@ -78,7 +78,7 @@ fn a_copy_that_begins_anew_gets_what_the_one_before_had_taken() {
     assert!(!b.lacks(home("a@h").instance()));
 }
 
-/// Goal: the loss of a node does not hold others up, however many facts it had.
+/// Goal: processing the loss of a node does not block other work, however many facts the node had.
 #[test]
 fn facts_of_a_lost_node_go_at_once_for_readers_and_in_slices_for_the_service() {
     let mut a = Facts::new(home("a@h"));
@@ -100,7 +100,7 @@ fn facts_of_a_lost_node_go_at_once_for_readers_and_in_slices_for_the_service() {
     assert_eq!(slices, [SLICE, 1]);
 }
 
-/// A value of which 32 fill a node, with their keys and lengths.
+/// Returns a value so large that 32 of them, with their keys and lengths, fill a node's quota.
 fn large() -> Option<Bytes> {
     Some(vec![0; FACTS_BYTES_MAX / 32 - 5].into())
 }
@@ -112,10 +112,10 @@ fn a_node_that_is_full_of_bytes_refuses_large_facts_until_there_is_room() {
     let of = |len| Some(Bytes::from(vec![0; len]));
     (0..32_u32).for_each(|key| assert_eq!(a.put(key, large.clone()), Ok(true)));
     assert_eq!(a.put(32, of(127)), Err(TooManyFacts));
-    assert_eq!(a.put(32, of(126)), Ok(true), "a small one");
-    assert_eq!(a.put(32, of(127)), Err(TooManyFacts), "that would grow");
+    assert_eq!(a.put(32, of(126)), Ok(true), "a small value still fits");
+    assert_eq!(a.put(32, of(127)), Err(TooManyFacts), "the value must not grow beyond the limit");
     assert_eq!(a.own().get(&32), of(126).as_ref());
-    assert_eq!(a.put(0, large.clone()), Ok(false), "in place of itself");
+    assert_eq!(a.put(0, large.clone()), Ok(false), "a value can replace itself");
     for (key, less) in [(0, None), (1, of(1))] {
         assert_eq!(a.put(40 + key, large.clone()), Err(TooManyFacts));
         a.put(key, less).unwrap();
@@ -123,7 +123,7 @@ fn a_node_that_is_full_of_bytes_refuses_large_facts_until_there_is_room() {
     }
 }
 
-/// Sequence: a peer that knows no bound publishes too much, and takes some of it back.
+/// Sequence: a peer that does not enforce the limit publishes too much, and then withdraws some of it.
 #[test]
 fn a_copy_leaves_out_what_is_beyond_its_bytes() {
     let mut a = Facts::new(home("a@h"));
@@ -140,7 +140,7 @@ fn a_copy_leaves_out_what_is_beyond_its_bytes() {
     let room = u32::try_from(32 * (COPY_BYTES_MAX / FACTS_BYTES_MAX)).unwrap();
     assert!((0..room).all(|key| is_held(key, large.clone())));
     assert!(is_held(room, Some(Bytes::new())));
-    assert!(!is_held(room, large.clone()), "nor does its earlier value stay");
+    assert!(!is_held(room, large.clone()), "the earlier value is dropped too");
     assert!(!is_held(0, None));
     assert!(is_held(room + 1, large));
 }

@@ -1,4 +1,4 @@
-//! A feed and a reading of it, with every message by hand.
+//! Tests of a `Feed` and its `Reading`, in which the test delivers each message itself.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -27,7 +27,7 @@ fn feed(facts: impl IntoIterator<Item = u32>) -> Feed<u32, u32> {
     feed
 }
 
-/// The copy at the other end.
+/// The replica on the receiving node.
 #[derive(Default)]
 struct Copy {
     reading: Reading,
@@ -55,11 +55,11 @@ impl Copy {
 fn settle(feed: &mut Feed<u32, u32>, copy: &mut Copy, now: Duration) -> usize {
     let mut count = 0;
     loop {
-        assert!(count < 1000, "the copy is never complete");
+        assert!(count < 1000, "the replica never becomes complete");
         let sends = feed.sends(now);
         if sends.is_empty() && copy.reading.deadline().is_none_or(|at| at > now) {
             let same = feed.range(..).map(|(key, value)| (*key, *value)).eq(copy.facts.clone());
-            assert!(same, "the copy is the same");
+            assert!(same, "the replica must match the feed");
             return count;
         }
         for (_, bytes) in sends {
@@ -82,7 +82,7 @@ fn a_new_reader_gets_all_in_bounded_batches_and_then_changes() {
     feed.put(8, Some(2));
     feed.put(8, Some(3));
     let [(_, bytes)] = &feed.sends(NOW)[..] else { panic!("one batch") };
-    assert!(bytes.len() < 40, "only what changed, once: {}", bytes.len());
+    assert!(bytes.len() < 40, "only the changes are sent, each once: {}", bytes.len());
     copy.take(NOW, bytes);
     assert_eq!((copy.facts.get(&7), copy.facts.get(&8)), (None, Some(&3)));
 }
@@ -94,7 +94,7 @@ fn an_empty_feed_says_so() {
     assert!(!copy.reading.is_whole());
     assert_eq!(settle(&mut feed, &mut copy, NOW), 1);
     assert!(copy.reading.is_whole());
-    assert_eq!(feed.deadline(), None, "all is acknowledged");
+    assert_eq!(feed.deadline(), None, "everything is acknowledged");
 }
 
 #[test]
@@ -129,17 +129,17 @@ fn a_refused_batch_is_sent_again_and_nothing_else() {
     feed.put(2, Some(1));
     let refused = feed.sends(NOW);
     feed.on_refused(NOW, &peer("b"));
-    assert!(feed.sends(NOW).is_empty(), "not at once");
+    assert!(feed.sends(NOW).is_empty(), "a refused batch is not retried immediately");
     feed.put(3, Some(1));
     let at = feed.deadline().unwrap();
     let again = feed.sends(at);
     assert_eq!(again.len(), 1);
-    assert_ne!(again, refused, "the later change came with it");
+    assert_ne!(again, refused, "the retry includes the later change");
     copy.take(at, &again[0].1);
     assert_eq!(copy.facts.len(), 3);
 }
 
-/// Goal: a node that was busy once is not sent to later than others for ever.
+/// Goal: a node that was busy once does not keep a longer retry delay forever.
 #[test]
 fn the_wait_after_a_refusal_is_short_again_when_the_reader_goes_on() {
     let mut feed = feed([1]);
@@ -206,13 +206,13 @@ fn old_and_doubled_batches_change_nothing() {
     }
 }
 
-/// Goal: a reader that missed a removal, which was forgotten since, does not keep the fact.
+/// Goal: a reader does not keep a fact whose removal it missed, even if the feed has since forgotten that removal.
 #[test]
 fn a_reader_behind_forgotten_removals_starts_over() {
     let mut feed = feed([1, 2]);
     let mut copy = Copy::default();
     settle(&mut feed, &mut copy, ACK_WAIT);
-    // The session was lost and made again, and the old reading went on.
+    // The session is lost and re-established, and the reader continues with its old `Reading`.
     feed.remove_reader(&peer("b"));
     feed.put(1, None);
     feed.add_reader(peer("b"));

@@ -6,7 +6,7 @@ fn made(query: Query, counts: impl IntoIterator<Item = u64>) -> Report {
     let mut rows = Rows::new(&["name", "count"], query).unwrap();
     for count in counts {
         rows.push([format!("row {count}").into(), count.into()]);
-        assert!(rows.report.rows.len() <= 2 * rows.limit, "it holds twice the limit at most");
+        assert!(rows.report.rows.len() <= 2 * rows.limit, "at most twice the limit is held");
     }
     rows.finish()
 }
@@ -41,7 +41,7 @@ fn hex(bytes: &[u8]) -> String {
     bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
-/// The bytes must not be changed: nodes that send them are in the field.
+/// These bytes must not change, because deployed nodes send them.
 #[test]
 fn queries_and_answers_have_their_bytes() {
     let query = Query::new("r").sort_by("c").filter("f").limit(9);

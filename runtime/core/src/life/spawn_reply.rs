@@ -279,7 +279,7 @@ mod tests {
         }
     }
 
-    /// Goal: an unlink that reaches the child just before the parent gets its half leaves no half behind.
+    /// Goal: an unlink that reaches the child just before the parent gets its half of the link leaves neither half behind.
     #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
     async fn a_link_that_ends_during_the_birth_is_none_on_both_sides() {
         for is_apart in [false, true] {
@@ -290,7 +290,7 @@ mod tests {
             let cell = |pid: &AnyPid| node.cell(pid.serial()).unwrap();
             let spawn = node.spawn::<Empty>(()).child_of(&parent).name("child").linked();
             let spawn = if is_apart { spawn.timeout(Duration::from_secs(10)) } else { spawn };
-            // The start waits for this lock, after the child's half of the monitor is installed.
+            // The start blocks on this lock, after the child's half of the monitor is installed.
             let spawned = cell(&parent).core().with_bonds(|_| {
                 let spawned = tokio::spawn(spawn.monitored().into_future());
                 let is_watched = |child: &AnyPid| {

@@ -226,7 +226,7 @@ mod tests {
     impl Drop for Touchy {
         fn drop(&mut self) {
             self.1.set(self.1.get() + 1);
-            assert!(!self.0, "as it was told");
+            assert!(!self.0, "this value panics on purpose when dropped");
         }
     }
 

@@ -197,6 +197,6 @@ mod tests {
         (1..=10_000).for_each(|number| listener.monitor(&AnyPid::unbound(life("b@h", number), 1)));
         assert_eq!(heard.load(Ordering::Relaxed), 10_000);
         node.prune_peers();
-        assert!(node.0.peers.len() < 100, "{} are kept", node.0.peers.len());
+        assert!(node.0.peers.len() < 100, "{} peers are retained", node.0.peers.len());
     }
 }

@@ -145,9 +145,9 @@ mod tests {
             wakes.add(asker());
         };
         read(0, 0);
-        assert_eq!(woken.take(), 1, "a single one");
+        assert_eq!(woken.take(), 1, "a single answer was read");
         read(1, 1);
-        assert_eq!(woken.take(), 2, "a cast came too");
+        assert_eq!(woken.take(), 2, "a cast arrived too");
         read(1, 0);
         assert_eq!(woken.take(), 0);
         yield_now().await;

@@ -320,7 +320,7 @@ mod tests {
         SendOptions { lane: LaneKey(1), urgency, dials: true, outlives_session: true }
     }
 
-    /// Goal: when there is no room for a signal, both ends see it as the end of the session.
+    /// Goal: if the buffer has no room for a signal, both sides see the session close.
     #[test]
     fn session_ends_if_not_all_was_kept_for_it() {
         for has_room in [true, false] {
@@ -334,7 +334,7 @@ mod tests {
         }
     }
 
-    /// Goal: signals that wait behind a long message do not end the session. The long message is kept
+    /// Goal: signals that are buffered behind a long message do not close the session. The long message is accepted
     /// because it is the first one.
     #[test]
     fn signal_is_kept_behind_a_long_message() {

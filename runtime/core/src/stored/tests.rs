@@ -26,7 +26,7 @@ fn store<T: Serialize + DeserializeOwned>(
     node.encode_stored(value, BYTES_MAX, &[ReadBack::unchanged::<T>()])
 }
 
-/// Stores a value, checks that it is read as it was, and returns whether it has names.
+/// Stores a value, checks that it reads back unchanged, and returns whether it was stored with field names.
 fn is_named<T: Serialize + DeserializeOwned + PartialEq + Debug>(node: &Node, value: &T) -> bool {
     let (bytes, form) = store(node, value).unwrap();
     assert_eq!(node.read_kept::<T>(&bytes, form).as_ref(), Ok(value));
@@ -73,7 +73,7 @@ async fn the_setting_chooses_the_encoding() {
     assert_eq!(store(&node(false), &point).ok(), encode_kept(&point).ok());
     assert!(is_named(&node(true), &point));
     let map: HashMap<u32, u32> = (0..100).map(|it| (it, it)).collect();
-    assert!(is_named(&node(true), &map), "the order of a map is no difference");
+    assert!(is_named(&node(true), &map), "the order of a map's entries does not matter");
 }
 
 #[tokio::test]
@@ -180,7 +180,7 @@ async fn names_are_not_used_if_the_reader_would_drop_a_field_or_a_variant() {
 /// Goal: a released program can migrate its state by trying the old type first, and the new one if that fails.
 #[tokio::test]
 async fn without_the_setting_a_value_of_another_type_is_stored_for_a_later_reader() {
-    /// By name, it would read a [`Point`].
+    /// If it were read by field name, this type would accept a [`Point`].
     #[derive(Debug, Serialize, Deserialize)]
     struct PointV1 {
         x: i32,
@@ -274,7 +274,7 @@ async fn without_a_reader_the_error_names_the_setting() {
 /// Serializes as maps within maps, without being nested in memory.
 struct Nested {
     depth: usize,
-    /// `None` as for a struct with `#[serde(flatten)]`.
+    /// `None`, as for a struct with `#[serde(flatten)]`.
     len: Option<usize>,
 }
 

@@ -105,7 +105,7 @@ async fn strangers_cannot_hide_the_end_of_a_child_whose_start_is_not_reported() 
     late.settle().await;
     assert_eq!(late.report().await, late.first);
     let next = tokio::time::timeout(Duration::from_secs(60), late.lives.recv()).await;
-    assert_ne!(next.expect("it is restarted").unwrap(), late.first);
+    assert_ne!(next.expect("the child should be restarted").unwrap(), late.first);
 }
 
 #[tokio::test]

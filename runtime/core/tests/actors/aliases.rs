@@ -1,4 +1,4 @@
-//! Answers that come late, race the end of the callee, or are lost: each call gets one or none.
+//! Tests of replies that arrive late, race with the callee's exit, or are lost. Each call gets at most one reply.
 
 use std::future::Future as _;
 use std::pin::Pin;
@@ -16,7 +16,7 @@ use crate::puppet::{End, PuppetMethods as _, both, busy, end, puppet, script, th
 
 const SECOND: Duration = Duration::from_secs(1);
 
-/// Calls that wait for an answer. They are not serialized: another node gets an empty shelf.
+/// The replies of pending calls. They are not serialized, so another node receives an empty shelf.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(crate) struct Shelf {
     #[serde(skip)]
@@ -29,7 +29,7 @@ impl Shelf {
     }
 }
 
-/// Puts the replies that it gets on a shelf, where the test finds them.
+/// Stores the reply of each call on a shelf, where the test can take it.
 #[derive(Debug)]
 pub(crate) struct Keeper {
     shelf: Shelf,
@@ -53,7 +53,7 @@ impl Keeper {
         self.count
     }
 
-    /// Answers, and ends in the same message.
+    /// Replies, and then panics in the same handler.
     #[call]
     fn last_words(&mut self, reply: Reply<u64>) {
         reply.send(42);
@@ -66,7 +66,7 @@ impl Keeper {
     }
 }
 
-/// A keeper of `b`, as `a` sees it, and its shelf.
+/// Spawns a keeper on `b`. Returns its pid as `a` sees it, and its shelf.
 pub(crate) async fn keeper(a: &Node, b: &Node) -> (Pid<Keeper>, Shelf) {
     let shelf = Shelf::default();
     let keeper = b.spawn::<Keeper>(shelf.clone()).await.unwrap();
@@ -81,7 +81,7 @@ pub(crate) async fn shelved(shelf: &Shelf, count: usize) {
     eventually("the questions are there", async || shelf.lock().len() == count).await;
 }
 
-/// Checks that nothing waits any more, and that later calls are answered as usual.
+/// Checks that no call or timer is pending, and that later calls are answered as usual.
 async fn nothing_waits(a: &Node, keeper: &Pid<Keeper>) {
     assert_eq!((a.answers_awaited(), a.timers_count()), (0, 0));
     let before = keeper.count().await.unwrap();
@@ -101,7 +101,7 @@ async fn a_late_answer_is_never_seen() {
         shelved(&shelf, 2).await;
         let late = shelf.lock().remove(0);
         late.send(vec![1]);
-        assert!(is_pending(&mut next).await, "the late answer is not that of the next call");
+        assert!(is_pending(&mut next).await, "the late reply must not answer the next call");
         shelf.lock().remove(0).send(vec![2]);
         assert_eq!(next.await, Ok(vec![2]));
         nothing_waits(&places.a, &keeper).await;
@@ -121,7 +121,7 @@ async fn a_large_answer_comes_whole() {
     }
 }
 
-/// Goal: an answer that is on its way when the caller gives up is dropped.
+/// Goal: a reply that is in flight when the caller times out is dropped.
 #[tokio::test(start_paused = true)]
 async fn a_large_answer_that_is_late_is_never_seen() {
     let places = there();
@@ -143,7 +143,7 @@ async fn a_large_answer_that_is_late_is_never_seen() {
     nothing_waits(&places.a, &keeper).await;
 }
 
-/// process_SUITE: monitor_alias, with a session lost and made anew
+/// process_SUITE: monitor_alias, with a session that is lost and re-established
 // promise: call.late
 #[tokio::test]
 async fn an_answer_of_an_earlier_session_is_never_seen() {
@@ -182,7 +182,7 @@ async fn a_call_that_is_dropped_waits_for_nothing() {
     }
 }
 
-/// process_SUITE: alias_process_exit: the caller ends while it waits
+/// process_SUITE: alias_process_exit: the caller exits while it waits
 #[tokio::test]
 async fn a_caller_that_ends_waits_for_nothing() {
     for places in both() {
@@ -203,7 +203,7 @@ async fn a_caller_that_ends_waits_for_nothing() {
     }
 }
 
-/// process_SUITE: down_aliasmonitor: the answer is given before the end
+/// process_SUITE: down_aliasmonitor: the callee replies before it exits
 #[tokio::test]
 async fn an_answer_before_the_end_is_the_answer() {
     for places in both() {
@@ -215,7 +215,7 @@ async fn an_answer_before_the_end_is_the_answer() {
     }
 }
 
-/// process_SUITE: down_aliasmonitor: another actor holds the reply when the callee ends
+/// process_SUITE: down_aliasmonitor: another actor holds the reply when the callee exits
 #[tokio::test]
 async fn a_question_in_other_hands_is_answered_or_down() {
     for places in both() {
@@ -234,7 +234,7 @@ async fn a_question_in_other_hands_is_answered_or_down() {
     }
 }
 
-/// process_SUITE: down_aliasmonitor: the answer and the end on two threads
+/// process_SUITE: down_aliasmonitor: the reply and the exit race on two threads
 // promise: call.answered-once
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_answer_that_races_the_end_is_one_of_the_two() {
@@ -254,7 +254,7 @@ async fn an_answer_that_races_the_end_is_one_of_the_two() {
     }
 }
 
-/// process_SUITE: down_aliasmonitor: many calls, in the mailbox of an actor that ends
+/// process_SUITE: down_aliasmonitor: many calls are in the mailbox of an actor that exits
 // promise: call.answered-once
 #[tokio::test]
 async fn calls_in_a_row_to_one_that_ends_are_all_answered() {
@@ -280,7 +280,7 @@ async fn calls_in_a_row_to_one_that_ends_are_all_answered() {
     }
 }
 
-/// erpc_SUITE: call_reqtmo: 500 ms are 500 to 700 ms, though nothing comes back
+/// erpc_SUITE: call_reqtmo: a timeout of 500 ms fires after 500 to 700 ms, even if the peer never responds
 #[tokio::test(start_paused = true)]
 async fn a_timeout_is_kept_when_the_way_is_blocked() {
     let places = there();
@@ -293,10 +293,10 @@ async fn a_timeout_is_kept_when_the_way_is_blocked() {
     assert!((500..=700).contains(&took), "{took}");
     assert_eq!((places.a.answers_awaited(), places.a.timers_count()), (0, 0));
     places.bridge().let_go(&places.a);
-    assert_eq!(keeper.count().await, Ok(2), "the first one was carried out all the same");
+    assert_eq!(keeper.count().await, Ok(2), "the call that timed out was still handled");
 }
 
-/// Checks, when it is dropped unhandled, whether a call reports that its callee has ended.
+/// When it is dropped without being handled, checks whether a call already reports that its callee has exited.
 struct Probe {
     node: Node,
     call: PendingCall<u64>,
@@ -311,7 +311,7 @@ impl Drop for Probe {
     }
 }
 
-/// The answer `Down` comes when nothing of the callee is left, not in the middle of its end.
+/// A call fails with `Down` only after the callee has been fully cleaned up, never in the middle of its exit.
 ///
 /// process_SUITE: bad_register; gen_server: a name is free when its `DOWN` is seen
 #[tokio::test]
@@ -330,6 +330,10 @@ async fn a_call_is_down_only_when_the_name_of_its_callee_is_free() {
         .unwrap();
     end(&places.a, &callee, End::Kill).await;
     drop(go);
-    assert_eq!(*told.lock(), Some((false, true)), "it was asked while the name was held");
+    assert_eq!(
+        *told.lock(),
+        Some((false, true)),
+        "the call was still pending while the name was held"
+    );
     assert_eq!(places.a.whereis("callee"), None);
 }

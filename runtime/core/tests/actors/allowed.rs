@@ -13,7 +13,7 @@ fn double(n: u64) -> u64 {
     2 * n
 }
 
-/// Lets `a@h` spawn counters and run nothing, and `c@h` run functions; the rule panics for `d@h`.
+/// Returns a node that lets `a@h` only spawn counters, and `c@h` only run one function. Its rule panics for `d@h`.
 fn picky() -> Node {
     let instance = NodeInstance { node: "b@h".parse().unwrap(), incarnation: Incarnation(1) };
     let mut parts = NodeParts::new(instance);
@@ -47,9 +47,13 @@ async fn a_peer_spawns_and_runs_only_what_it_is_allowed_to() {
     assert_eq!(c.on(&here).run(double, 21).await, Ok(42));
     assert!(c.on(&here).spawn_fn(double, 1).await.is_ok());
 
-    assert_eq!(d.on(&here).spawn::<Counter>(1).await.unwrap_err(), not_allowed(), "it panics");
+    assert_eq!(
+        d.on(&here).spawn::<Counter>(1).await.unwrap_err(),
+        not_allowed(),
+        "a rule that panics refuses the spawn"
+    );
     assert_eq!(d.on(&here).run(double, 21).await, Err(refused));
-    assert!(b.spawn::<Watcher>(true).await.is_ok(), "the rule is for others");
+    assert!(b.spawn::<Watcher>(true).await.is_ok(), "the rule applies only to other nodes");
 }
 
 #[tokio::test]

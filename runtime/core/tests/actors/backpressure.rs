@@ -1,5 +1,5 @@
-//! Full mailboxes and their senders on other nodes: nothing is lost, no other sender is held up, and no
-//! sender floods the mailbox.
+//! Tests of full mailboxes with senders on other nodes: no message is lost, no other sender is blocked, and no sender can
+//! flood the mailbox.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -15,7 +15,7 @@ use crate::fixture::{Counter, CounterMethods, eventually, node};
 /// A test that waits longer than this has failed.
 const PATIENCE: Duration = Duration::from_secs(20);
 
-/// Keeps its messages, and can be held up.
+/// Records its messages, and can be blocked.
 #[derive(Debug)]
 struct Slow {
     kept: Vec<u32>,
@@ -44,14 +44,14 @@ impl Slow {
     }
 }
 
-/// Sends numbers from `first` on until the receiver is full. Gives the next number.
+/// Sends numbers starting at `first` until the receiver's mailbox is full. Returns the first number that was refused.
 fn fill(slow: &Pid<Slow>, first: u32) -> u32 {
     let refused = (first..10_000).find(|item| slow.keep(*item).is_err());
-    refused.expect("its mailbox holds four")
+    refused.expect("the mailbox should fill up, because it holds only four messages")
 }
 
-/// An actor on `b`, which its first message holds up until `gate` is notified. Gives the pids that `b` and
-/// `a` have of it.
+/// Spawns an actor on `b` that blocks in its first message until `gate` is notified. Returns its pid as `b` and as `a` see
+/// it.
 async fn held_up(a: &Node, b: &Node, gate: &Arc<Notify>) -> (Pid<Slow>, Pid<Slow>) {
     let here = b.spawn::<Slow>(Arc::clone(gate)).await.unwrap();
     let slow = a.pid::<Slow>(here.any());
@@ -71,10 +71,10 @@ async fn senders_pause_and_nothing_that_was_accepted_is_lost() {
 
     slow.wait().unwrap();
     let next = fill(&slow, 0);
-    assert_eq!(slow.keep(next), Err(CastError::Overloaded), "not even once more");
+    assert_eq!(slow.keep(next), Err(CastError::Overloaded), "further casts are refused too");
     assert_eq!(slow.kept().await, Err(CallError::Overloaded));
     other.add(1).unwrap();
-    assert_eq!(other.get().await, Ok(1), "others are not held up");
+    assert_eq!(other.get().await, Ok(1), "other actors are not blocked");
 
     let waiter = tokio::spawn({
         let slow = slow.clone();
@@ -106,8 +106,8 @@ async fn what_was_under_way_when_the_mailbox_filled_up_is_taken() {
 /// The message that is sent on the actor's own node.
 const OWN: u32 = 99;
 
-/// Goal: room that is made while the pause is on its way is reported too, and after the pause.
-/// Method: the pause is held up until the actor has handled everything, on another thread.
+/// Goal: if the mailbox gets room while the pause is being sent, the resume is still sent, and follows the pause.
+/// Method: delay the pause until the actor has handled all its messages on another thread.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn room_that_is_made_as_the_pause_is_sent_is_told_after_it() {
     let (a, b) = (node("a@h"), node("b@h"));
@@ -117,7 +117,7 @@ async fn room_that_is_made_as_the_pause_is_sent_is_told_after_it() {
     eventually("it waits", async || b.actor_info(here.any()).is_some_and(|info| info.handled == 1))
         .await;
     bridge.hold(&a);
-    // The last one does not fit, and no later one follows that could bring another pause.
+    // The last message does not fit, and no later message follows that could trigger another pause.
     (0..5).for_each(|item| slow.keep(item).unwrap());
     let is_worked_off = Arc::new(AtomicBool::new(false));
     let (node, worked_off) = (b.clone(), Arc::clone(&is_worked_off));
@@ -128,12 +128,12 @@ async fn room_that_is_made_as_the_pause_is_sent_is_told_after_it() {
         });
         let work_off = || {
             while is_busy() {
-                assert!(Instant::now() < deadline, "it works off what is there");
+                assert!(Instant::now() < deadline, "the actor should empty its mailbox");
                 std::thread::yield_now();
             }
         };
         work_off();
-        // When the actor has this one, it has come for its next batch and found that there is room.
+        // Once the actor has received this message, it has asked for its next batch and seen that there is room.
         here.keep(OWN).unwrap();
         work_off();
         worked_off.store(true, Ordering::SeqCst);
@@ -141,7 +141,7 @@ async fn room_that_is_made_as_the_pause_is_sent_is_told_after_it() {
     tokio::task::block_in_place(|| bridge.let_go(&a));
     assert!(is_worked_off.load(Ordering::SeqCst), "a pause was sent");
     let waits = slow.cast_wait(SlowMessage::Keep { item: 5 });
-    assert_eq!(timeout(PATIENCE, waits).await, Ok(Ok(())), "nobody is paused for ever");
+    assert_eq!(timeout(PATIENCE, waits).await, Ok(Ok(())), "no sender stays paused forever");
     let kept = slow.kept().await.unwrap().into_iter().filter(|item| *item != OWN);
     assert_eq!(kept.collect::<Vec<_>>(), (0..=5).collect::<Vec<_>>());
 }
@@ -187,8 +187,8 @@ async fn a_lost_session_takes_its_pauses_along() {
     assert!(matches!(waits, Err(CastError::NoConnection(_))), "{waits:?}");
 
     let _again = Bridge::between(&a, &b);
-    assert_eq!(slow.keep(first), Ok(()), "the new session knows of no pause yet");
-    assert_eq!(slow.keep(first + 1), Err(CastError::Overloaded), "it was told anew");
+    assert_eq!(slow.keep(first), Ok(()), "the new session is not paused yet");
+    assert_eq!(slow.keep(first + 1), Err(CastError::Overloaded), "the sender was paused again");
     gate.notify_one();
     eventually("it takes more", async || slow.keep(first + 1).is_ok()).await;
     assert_eq!(slow.kept().await, Ok((0..=first + 1).collect()));

@@ -1,5 +1,5 @@
-//! Two nodes joined without a network. The bridge delivers what one node sends to the other in order and at
-//! once, unless it is held back. What was held back may be delivered as if each sender had a lane of its own.
+//! Connects two nodes without a network. The bridge delivers envelopes immediately and in order, unless the test holds
+//! them back. Held envelopes can be delivered as if each sender had its own lane.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::fmt;
@@ -11,15 +11,15 @@ use starlings_runtime::{
     SessionIngress, Urgency, WireError,
 };
 
-/// The way from one node to another.
+/// One direction of a bridge.
 #[derive(Debug, Default)]
 struct Way {
     far: OnceLock<Arc<SessionIngress>>,
     state: Mutex<WayState>,
-    /// Held by the thread that delivers, so that the order is kept and nothing comes after the end.
+    /// Held by the delivering thread, so that envelopes stay in order and none arrives after the session has closed.
     turn: Mutex<()>,
     interlude: Mutex<Option<Interlude>>,
-    /// Why a node asked to close it, if one did.
+    /// The reason for which a node asked to close the session, if one did.
     closed: OnceLock<DownReason>,
 }
 
@@ -35,13 +35,13 @@ impl fmt::Debug for Interlude {
 #[derive(Debug, Default)]
 struct WayState {
     sent: VecDeque<(LaneKey, Vec<u8>)>,
-    /// Set if envelopes go as if each key had a lane of its own, all equally fast: the seed that decides
-    /// which one comes next.
+    /// If set, envelopes are delivered as if each key had its own lane, all equally fast. The value is the seed that picks
+    /// the next lane.
     lanes: Option<u64>,
-    /// How many envelopes may go; `None` if all may.
+    /// How many more envelopes may be delivered, or `None` for no limit.
     permits: Option<usize>,
     cut: bool,
-    /// The longest envelope for which there is room; `None` without a limit.
+    /// The size of the longest envelope that is accepted, or `None` for no limit.
     bytes_max: Option<usize>,
     /// Whether all envelopes are refused, as by a session that may be about to close because it is idle.
     frozen: bool,
@@ -65,7 +65,7 @@ impl Way {
         !state.sent.is_empty() && state.permits != Some(0)
     }
 
-    /// Delivers the envelopes that may go. A thread that is delivering already takes later ones along.
+    /// Delivers the envelopes that are permitted. If another thread is already delivering, that thread delivers these too.
     fn pump(&self) {
         while self.is_waiting() {
             let Some(turn) = self.turn.try_lock() else {
@@ -149,7 +149,7 @@ pub(crate) struct Bridge {
 impl Bridge {
     pub(crate) fn between(a: &Node, b: &Node) -> Self {
         let ways = [Arc::new(Way::default()), Arc::new(Way::default())];
-        // Envelopes kept for the session are sent at once, and there is no other end yet.
+        // Envelopes that were buffered for the session are sent immediately, before the other end exists.
         ways.iter().for_each(|way| way.permit(Some(0)));
         let up = |here: &Node, there: &Node, way: &Arc<Way>| {
             let greeting = there.ingress().greeting_with_checks();
@@ -168,13 +168,13 @@ impl Bridge {
         *self.way(node).interlude.lock() = Some(Interlude(Box::new(interlude)));
     }
 
-    /// Ends the session on both nodes. What is held back is lost.
+    /// Closes the session on both nodes. Held envelopes are lost.
     pub(crate) fn cut(&self) {
         self.close();
         self.end_for(&DownReason::Closed);
     }
 
-    /// Begins to end it: nothing is sent any more, but the nodes do not know yet.
+    /// Begins to close the session: nothing more is delivered, but the nodes are not told yet.
     pub(crate) fn close(&self) {
         for way in &self.ways {
             let mut state = way.state.lock();
@@ -188,30 +188,28 @@ impl Bridge {
         self.ends.iter().for_each(|end| end.down(reason.clone()));
     }
 
-    /// If one node knows that the session is over, waits until both do: only then can there be another
-    /// session.
+    /// If one node knows that the session is over, waits until both do. A new session is possible only after that.
     pub(crate) fn await_end(&self) {
         drop(self.ways.each_ref().map(|way| way.turn.lock()));
     }
 
-    /// Refuses longer envelopes than this from `from`, from now on.
+    /// From now on, refuses envelopes from `from` that are longer than `bytes_max`.
     pub(crate) fn refuse_above(&self, from: &Node, bytes_max: usize) {
         self.way(from).state.lock().bytes_max = Some(bytes_max);
     }
 
-    /// Refuses what `from` sends from now on, as a session does that may be about to close because it is
-    /// idle.
+    /// From now on, refuses envelopes from `from`, like a session that may be about to close because it is idle.
     pub(crate) fn freeze(&self, from: &Node) {
         self.way(from).state.lock().frozen = true;
     }
 
-    /// Takes again what `from` sends: the session goes on.
+    /// Accepts envelopes from `from` again, so that the session continues.
     pub(crate) fn thaw(&self, from: &Node) {
         self.way(from).state.lock().frozen = false;
         self.end(from).resumed();
     }
 
-    /// Why a node asked to close the session, if it did. The session goes on until it is [cut](Self::cut).
+    /// Why a node asked to close the session, if it did. The session continues until it is [cut](Self::cut).
     pub(crate) fn closed_by(&self, node: &Node) -> Option<DownReason> {
         self.way(node).closed.get().cloned()
     }
@@ -221,7 +219,7 @@ impl Bridge {
         self.end(at).is_needed()
     }
 
-    /// Ends the session on both nodes because it is idle.
+    /// Closes the session on both nodes as idle.
     pub(crate) fn end_idle(&self) {
         self.ways.iter().for_each(|way| way.state.lock().frozen = true);
         self.end_for(&DownReason::Idle);
@@ -257,7 +255,7 @@ impl Bridge {
         self.way(from).permit(None);
     }
 
-    /// Keeps only the order of each key when the held envelopes of `from` are delivered.
+    /// When the held envelopes of `from` are delivered, preserves their order only within each key.
     pub(crate) fn mix(&self, from: &Node, seed: u64) {
         self.way(from).state.lock().lanes = Some(seed);
     }

@@ -55,7 +55,7 @@ impl Actor for Hasty {
     }
 }
 
-/// The spawner's task runs the first part of `init`: a panic there must not harm the spawner.
+/// The first part of `init` runs in the spawner's task, so a panic there must not harm the spawner.
 #[tokio::test]
 async fn an_init_that_panics_before_it_returns_its_future_is_a_failed_start() {
     let spawned = node("a@h").spawn::<Hasty>(()).await;

@@ -1,14 +1,14 @@
-//! Actors on two nodes that monitor each other in a circle, or monitor dead actors again and again.
+//! Tests of actors on two nodes that monitor each other in a cycle, or repeatedly monitor dead actors.
 
 use starlings_runtime::{AnyPid, Cx, Down, ExitReason, Node, Pid, actor};
 
 use crate::fixture::eventually;
 use crate::puppet::{End, Places, end, puppet, there, watchers};
 
-/// How often an actor monitors one that is dead.
+/// How many times an actor monitors a dead actor.
 const AGAIN: u64 = 1000;
 
-/// Monitors another actor, and ends when that one has ended.
+/// Monitors another actor, and exits when that actor exits.
 #[derive(Debug)]
 struct Domino;
 
@@ -25,13 +25,13 @@ impl Domino {
 
     #[info]
     fn down(&mut self, down: Down, cx: &mut Cx<Self>) {
-        // The first one is killed, and each of the others ends after its next one.
+        // The first actor is killed, and each of the others exits after the actor that it monitors.
         let is_first = down.reason == ExitReason::Killed;
         cx.stop(if is_first { ExitReason::custom("Fell", "") } else { down.reason });
     }
 }
 
-/// Monitors another actor again after each `Down` of it.
+/// Monitors an actor again after each `Down` from that actor.
 #[derive(Debug)]
 struct Mourner(Vec<ExitReason>);
 
@@ -68,7 +68,7 @@ async fn nothing_is_left(places: &Places) {
     eventually("no monitor is kept", async || !is_needed().await).await;
 }
 
-/// monitor_SUITE: case_1, in a circle over two nodes
+/// monitor_SUITE: case_1, in a cycle across two nodes
 #[tokio::test]
 async fn a_circle_over_two_nodes_falls_as_one() {
     for all_at_once in [false, true] {
@@ -95,7 +95,7 @@ async fn a_circle_over_two_nodes_falls_as_one() {
     }
 }
 
-/// monitor_SUITE: mon_1, again from each down
+/// monitor_SUITE: mon_1, repeated after each `Down`
 #[tokio::test]
 async fn who_watches_the_dead_again_from_each_down_hears_of_it_as_often() {
     let places = there();

@@ -7,11 +7,11 @@ use tokio::sync::Notify;
 
 use crate::fixture::{eventually, node};
 
-/// An event, by its name.
+/// An event, identified by its name.
 #[derive(Debug)]
 struct Next(&'static str);
 
-/// Reports that something has begun, and lets it go on.
+/// Lets an actor report that it has reached a point, and lets the test release it from there.
 #[derive(Debug, Clone, Default)]
 struct Gate {
     begun: Arc<Notify>,
@@ -25,7 +25,7 @@ impl Gate {
     }
 }
 
-/// Continues with events in `init` and in a handler, and keeps the events that come.
+/// Calls `continue_with` in `init` and in a handler, and records the events that it receives.
 #[derive(Debug, Default)]
 struct Eager(Vec<&'static str>);
 
@@ -80,14 +80,15 @@ async fn what_init_continues_with_comes_before_what_was_sent_while_it_ran() {
     assert_eq!(seen.await.unwrap(), Ok(vec!["first", "second", "a cast", "an event"]));
 }
 
-/// `gen_statem_SUITE`: `next_events`: before what the actor has in hand, and what came meanwhile.
+/// `gen_statem_SUITE`: `next_events`: the events precede both the actor's current batch and the messages that arrived
+/// since.
 #[tokio::test]
 async fn what_a_handler_continues_with_comes_before_what_waits() {
     let (node, gate) = (node("a@h"), Gate::default());
     gate.opened.notify_one();
     let eager = node.spawn::<Eager>(gate.clone()).await.unwrap();
     gate.begun.notified().await;
-    // The runtime has one thread: the actor takes these two together.
+    // The runtime has one thread, so the actor takes these two messages in one batch.
     eager.go_on(gate.clone()).unwrap();
     eager.hear("in hand").unwrap();
     gate.begun.notified().await;

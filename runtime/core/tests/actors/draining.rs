@@ -1,4 +1,4 @@
-//! Actors and nodes that finish what they have. The clock is paused.
+//! Tests of actors and nodes that finish their pending work before they stop. The clock is paused.
 
 use std::future::pending;
 use std::time::Duration;
@@ -15,7 +15,7 @@ use crate::fixture::{Counter, CounterMethods as _, eventually, node, parts};
 const SECOND: Duration = Duration::from_secs(1);
 const TIME: Duration = Duration::from_secs(20);
 
-/// Has a task that never ends, beside those that answer.
+/// Runs a task that never finishes, in addition to the tasks that answer calls.
 struct Clerk(Vec<Reply<u32>>);
 
 #[actor(name = "test.clerk", crate = starlings_runtime)]
@@ -32,7 +32,7 @@ impl Clerk {
             pending::<()>().await;
         });
     }
-    /// Answers when so many tasks have run, one after the other.
+    /// Replies after `steps` tasks have run, one after another.
     #[call]
     fn in_steps(&mut self, steps: u32, reply: Reply<u32>, cx: &mut Cx<Self>) {
         self.0.push(reply);
@@ -45,7 +45,7 @@ impl Clerk {
             left => drop(cx.task(step(left))),
         }
     }
-    /// Needs another actor, and a new one, after a while.
+    /// After a delay, calls both an existing actor and a newly spawned one.
     #[call]
     async fn with_help(&mut self, other: Pid<Counter>, cx: &mut Cx<Self>) -> i64 {
         sleep(2 * SECOND).await;
@@ -63,7 +63,7 @@ async fn step(left: u32) -> u32 {
     left - 1
 }
 
-/// A node, another one that drains, and a clerk there.
+/// Returns two nodes, of which the second drains on shutdown, and a clerk on the second node.
 async fn pair() -> (Node, Node, Pid<Clerk>, Bridge) {
     let mut parts = parts("b@h", 1);
     parts.drain_within(TIME);
@@ -94,7 +94,7 @@ async fn a_reply_that_does_not_come_has_no_drained_actor_killed() {
     let parked = counter.get_later().send();
     assert_eq!(a.drain(&counter, TIME).await, ExitReason::Shutdown);
     assert_eq!(parked.await, Err(CallError::Down(ExitReason::Shutdown)));
-    assert!(began.elapsed() < SECOND, "it has no task");
+    assert!(began.elapsed() < SECOND, "the actor has no task to wait for");
     let slow = clerk.by_task(99).timeout(2 * TIME).send();
     assert_eq!(a.drain(&clerk, TIME).await, ExitReason::Shutdown);
     assert_eq!(slow.await, Err(CallError::Down(ExitReason::Shutdown)));

@@ -1,4 +1,4 @@
-//! When ends take effect, and what comes before them.
+//! Tests of when stops and exits take effect, and of what is handled before them.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,7 +13,7 @@ use crate::fixture::{Counter, eventually, node};
 
 type Log = Arc<Mutex<Vec<String>>>;
 
-/// Notes what comes, in order.
+/// Records what it receives, in order.
 #[derive(Debug)]
 struct Listener(Log);
 
@@ -39,7 +39,7 @@ impl Listener {
     }
 }
 
-/// Sends something and ends, in one message.
+/// Sends a message and exits, in the same handler.
 #[derive(Debug)]
 struct Speaker;
 
@@ -71,7 +71,7 @@ async fn what_an_actor_sent_before_it_ended_comes_before_its_down() {
     assert_eq!(*log.lock(), expected.collect::<Vec<_>>());
 }
 
-/// Waits inside a handler until it is let go.
+/// Waits inside a handler until it is released.
 #[derive(Debug)]
 struct Waiter {
     log: Log,
@@ -128,7 +128,7 @@ async fn a_kill_takes_effect_at_the_await_point_and_runs_nothing() {
     assert_eq!(*log.lock(), ["in"]);
 }
 
-/// Takes its time to end, or never does.
+/// Takes a long time to terminate, or never finishes.
 #[derive(Debug)]
 struct Slow {
     name: String,
@@ -166,7 +166,11 @@ async fn children_stop_in_reverse_order_each_within_its_time() {
     let (ended, began) = (node.monitor(&supervisor), tokio::time::Instant::now());
     node.stop(&supervisor, ExitReason::Shutdown);
     ended.await;
-    assert_eq!(*log.lock(), ["last", "hangs", "first"], "the brutal one has no terminate");
+    assert_eq!(
+        *log.lock(),
+        ["last", "hangs", "first"],
+        "a child with brutal shutdown does not run terminate"
+    );
     let took = began.elapsed();
     assert!((Duration::from_secs(2)..Duration::from_secs(3)).contains(&took), "{took:?}");
     assert_eq!(node.actors_count(), 0);
@@ -182,7 +186,7 @@ async fn a_supervisor_answers_while_a_child_takes_its_time_to_start() {
     eventually("it is starting", async || supervisor.which_children().await.unwrap().len() == 1)
         .await;
     assert!(!starting.is_finished());
-    // Its `init` times out after 5 s, and then there is no child.
+    // The child's `init` times out after 5 s, which leaves no child.
     assert!(starting.await.unwrap().is_err());
     assert_eq!(supervisor.which_children().await, Ok(vec![]));
 }

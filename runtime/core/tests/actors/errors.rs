@@ -32,7 +32,7 @@ fn anyhow() -> anyhow::Error {
     anyhow::Error::new(fmt::Error).context("context")
 }
 
-/// Each of its methods fails with another type of error.
+/// Each of its methods fails with a different type of error.
 #[derive(Debug)]
 struct Failing;
 
@@ -100,7 +100,7 @@ async fn a_handler_that_fails_ends_the_actor_with_its_error() {
     }
 }
 
-/// An actor whose `init` fails with a type of error.
+/// Declares actors whose `init` fails, each with the given type of error.
 macro_rules! unborn {
     ($($name:ident($error:ty) $make:expr;)*) => {$(
         struct $name;

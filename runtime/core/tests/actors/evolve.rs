@@ -42,7 +42,7 @@ mod first {
     }
 }
 
-/// The second version: methods have gained arguments, and one has another type.
+/// The second version: methods have gained arguments, and one has a different type.
 mod second {
     use starlings_runtime::actor;
 
@@ -135,7 +135,11 @@ async fn an_older_receiver_skips_what_a_newer_sender_has() {
     there.sell("tea".to_owned(), Some("Ada".to_owned()), vec![1, 2]).unwrap();
     there.sell("teapot".to_owned(), None, vec![]).unwrap();
     assert_eq!(there.sold().await, Ok(vec!["tea".to_owned(), "teapot".to_owned()]));
-    assert_eq!(there.count("tea".to_owned(), Some(1)).await, Ok(2), "it knows of no limit");
+    assert_eq!(
+        there.count("tea".to_owned(), Some(1)).await,
+        Ok(2),
+        "the old version ignores the limit"
+    );
 }
 
 #[tokio::test]

@@ -1,10 +1,11 @@
-//! Values that services keep with a node.
+//! Tests of extensions: values that services store on a node.
 
 use std::sync::Arc;
 
 use crate::fixture::node;
 
-/// Goal: what makes a value runs under no lock: it may ask for others, whichever shard of a table they share.
+/// Goal: an extension's constructor runs without any lock held, so it may request other extensions, even ones in the same
+/// shard of the table.
 #[tokio::test]
 async fn making_a_value_may_ask_for_another_and_the_first_one_counts() {
     let a = node("a@h");

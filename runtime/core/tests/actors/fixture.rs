@@ -26,12 +26,12 @@ pub(crate) fn parts(name: &str, incarnation: u64) -> NodeParts {
     parts
 }
 
-/// Waits until `holds`, at most 10 s.
+/// Waits until `holds` returns `true`, and fails after 10 s.
 pub(crate) async fn eventually(what: &str, mut holds: impl AsyncFnMut() -> bool) {
     let deadline = tokio::time::Instant::now() + Duration::from_secs(10);
     while !holds().await {
         assert!(tokio::time::Instant::now() < deadline, "never happened: {what}");
-        // A timer, not a yield: where the test's clock is paused, it goes on.
+        // Use a timer instead of a yield, so that a paused test clock advances.
         let _ = tokio::time::timeout(Duration::from_millis(1), std::future::pending::<()>()).await;
     }
 }
@@ -100,7 +100,7 @@ impl Counter {
     }
 }
 
-/// Links and monitors the actors that it is asked to, and keeps the exits and downs.
+/// Links to and monitors actors on request, and records the exits and `Down`s that it receives.
 #[derive(Debug)]
 pub(crate) struct Watcher {
     downs: Vec<Down>,
@@ -150,7 +150,7 @@ impl Watcher {
         cx.node().on(&node).spawn::<Counter>(start).from(cx).linked().monitored().await
     }
 
-    /// Kills `pid` and ends its monitor in one message: the down must not come afterwards.
+    /// Kills `pid` and removes its monitor in the same handler. No `Down` must arrive afterwards.
     #[call]
     async fn kill_and_unwatch(
         &mut self,
@@ -186,7 +186,7 @@ impl Watcher {
     }
 }
 
-/// Refuses some of its own values although the schema is right: 66 when encoded, 13 when decoded.
+/// Rejects some of its own values even though the schema matches: 66 when encoding, and 13 when decoding.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct Picky(pub(crate) u8);
 
@@ -213,8 +213,8 @@ impl<'de> serde::Deserialize<'de> for Picky {
     }
 }
 
-/// Requests an actor from a thread outside of the runtime, so that no part of `init` runs at once. On return
-/// the spawn is under way, and the child may be up.
+/// Starts a spawn from a thread outside the runtime, so that no part of `init` runs inline. When this function returns,
+/// the spawn is in progress, and the child may already be running.
 pub(crate) fn asked<S: IntoFuture>(spawn: S) -> impl Future<Output = S::Output> + Send + Unpin
 where
     S::IntoFuture: Unpin + Send,

@@ -33,7 +33,7 @@ impl Desk {
         reply.forward(from.forget().timeout(Duration::from_millis(100)));
     }
 
-    /// Forwards the call, and ends.
+    /// Forwards the call, and then exits.
     #[call]
     fn get_later_and_fail(&self, from: Pid<Counter>, reply: Reply<i64>) -> Result<()> {
         reply.forward(from.get_later());
@@ -46,7 +46,7 @@ impl Desk {
     }
 }
 
-/// A desk and a counter, in every placement over three nodes, as the first node sees them.
+/// Returns a desk and a counter for every placement on three nodes, with their pids as the first node sees them.
 async fn placements(nodes: &[Node; 3]) -> Vec<(Pid<Desk>, Pid<Counter>)> {
     let mut placements = Vec::new();
     for of_desk in nodes {
@@ -72,7 +72,7 @@ async fn the_answer_of_the_second_call_is_that_of_the_first() {
     for (desk, counter) in placements(&nodes).await {
         assert_eq!(desk.get(counter.clone()).await, Ok(7), "{desk} {counter}");
         let later = desk.get_later(counter.clone(), 60_000).send();
-        assert_eq!(desk.is_free().await, Ok(true), "it does not wait");
+        assert_eq!(desk.is_free().await, Ok(true), "the desk does not wait for the reply");
         let answer = tokio::spawn(later);
         eventually("it answers", async || {
             counter.release().unwrap();
@@ -128,7 +128,11 @@ async fn the_error_of_the_second_call_is_that_of_the_first() {
     eventually("it is under way", async || desk.is_free().await.unwrap()).await;
     bridges[2].cut();
     let no_connection = CallError::NoConnection(nodes[2].name().clone());
-    assert_eq!(lost.await.unwrap(), Err(no_connection), "of the node that was to answer");
+    assert_eq!(
+        lost.await.unwrap(),
+        Err(no_connection),
+        "the error names the node that should have replied"
+    );
 }
 
 #[tokio::test(start_paused = true)]

@@ -1,4 +1,4 @@
-//! Functions run on other nodes. By meaning from OTP's `erpc_SUITE`.
+//! Tests of remote function calls, adapted from OTP's `erpc_SUITE`.
 
 mod fixture;
 mod spawned;
@@ -60,7 +60,11 @@ async fn a_run_without_an_output_says_why() {
     ]
     .map(|name| format!("test.{name}"))
     .into();
-    assert_eq!(known.iter().cloned().collect::<BTreeSet<_>>(), expected, "functions only");
+    assert_eq!(
+        known.iter().cloned().collect::<BTreeSet<_>>(),
+        expected,
+        "only functions are listed"
+    );
     let name = unnamed::NAME.to_owned();
     assert_eq!(unknown, Err(RunError::NotRunnable { node: b.name().clone(), name, known }));
     let unknown = there.spawn_fn(unnamed, ()).await;
@@ -85,13 +89,13 @@ async fn another_schema_is_refused_and_nothing_runs() {
     let refused = there.run(skewed_output, ()).await;
     assert!(matches!(refused, Err(RunError::BadArguments(_))), "{refused:?}");
     assert_eq!((counted(&b), b.counters().read().spawned), (0, 0));
-    // Bytes that do not decode, although the schema is right.
+    // These bytes fail to decode, even though the schema matches.
     let refused = there.run(pick, Picky(13)).await;
     assert!(matches!(refused, Err(RunError::BadArguments(_))), "{refused:?}");
     let refused = there.run(pick, Picky(12)).await;
-    assert!(matches!(refused, Err(RunError::BadOutput(_))), "it ran: {refused:?}");
+    assert!(matches!(refused, Err(RunError::BadOutput(_))), "the function ran: {refused:?}");
     let refused = there.run(pick, Picky(65)).await;
-    assert!(matches!(refused, Err(RunError::BadOutput(_))), "it ran: {refused:?}");
+    assert!(matches!(refused, Err(RunError::BadOutput(_))), "the function ran: {refused:?}");
     let spawned = b.counters().read().spawned;
     let refused = there.run(pick, Picky(66)).await;
     assert!(matches!(refused, Err(RunError::BadArguments(_))), "{refused:?}");
@@ -132,11 +136,11 @@ async fn a_run_is_lost_with_its_session_and_with_its_node() {
     eventually("both run", async || counted(&b) + counted(&c) == 2).await;
     bridge.cut();
     assert_eq!(lost.await.unwrap(), Err(RunError::NoConnection(b.name().clone())));
-    assert_eq!(b.actors_count(), 1, "the run itself goes on");
+    assert_eq!(b.actors_count(), 1, "the function keeps running");
     c.shutdown().await;
     assert_eq!(stopped.await.unwrap(), Err(RunError::Down(ExitReason::Shutdown)));
     assert_eq!(a.on(c.name()).run(step, ()).await, Err(RunError::ShuttingDown));
-    assert_eq!(counted(&c), 0, "it did not run: what the node kept is gone, and nothing came");
+    assert_eq!(counted(&c), 0, "the function did not run, so the node has no count");
 }
 
 #[tokio::test]
@@ -166,11 +170,15 @@ async fn a_run_that_is_given_up_goes_on_and_leaves_nothing() {
         let given_up = run.timeout(Duration::from_millis(20)).await;
         assert_eq!(given_up, Err(RunError::Timeout));
         eventually("it runs on", async || counter.get().await == Ok(before + 1)).await;
-        assert_eq!(a.actors_count() + b.actors_count(), 2, "the counter and the run");
+        assert_eq!(
+            a.actors_count() + b.actors_count(),
+            2,
+            "only the counter and the function are running"
+        );
         counter.add(1).unwrap();
         eventually("it ends", async || a.actors_count() + b.actors_count() == 1).await;
     }
-    // Nothing is kept of the dropped runs: the next answer is that of the next run.
+    // The dropped calls leave nothing behind, so the next call gets its own result.
     assert_eq!(a.on(b.name()).run(double, 4).await, Ok(8));
 }
 
@@ -218,7 +226,7 @@ fn a_timeout_comes_on_time_from_a_peer_that_is_stuck() {
         assert_eq!(counted(&b), 0);
         release.send(()).unwrap();
         eventually("the request is carried out all the same", async || counted(&b) == 1).await;
-        // Its late answer is dropped: the next run has its own.
+        // The late reply is dropped, so the next call gets its own result.
         assert_eq!(there.run(step, ()).await, Ok(2));
         eventually("nothing is left", async || b.actors_count() == 0).await;
     });
@@ -246,7 +254,7 @@ async fn results_of_several_nodes_come_in_the_order_asked() {
         [Err(RunError::Panicked("boom".to_owned())), Err(RunError::Panicked("boom".to_owned()))]
     );
     assert!(a.multi_run(&[], whereabouts, ()).await.is_empty());
-    // The runs go at once: none of them returns before all have begun.
+    // The calls run concurrently: none of them returns until all have begun.
     let counter = a.spawn::<Counter>(0).await.unwrap();
     let nodes = [b.name(), b.name(), c.name(), a.name()].map(Clone::clone);
     assert_eq!(a.multi_run(&nodes, meet, (counter, 4)).await, [Ok(4), Ok(4), Ok(4), Ok(4)]);
@@ -264,13 +272,17 @@ async fn one_deadline_is_for_all_nodes_together() {
     assert_eq!(start.elapsed().as_secs(), 1);
     let start = Instant::now();
     assert_eq!(a.on(b.name()).run(hang, ()).await, Err(RunError::Timeout));
-    assert_eq!(start.elapsed().as_secs(), 5, "the default");
+    assert_eq!(start.elapsed().as_secs(), 5, "the default timeout applies");
 }
 
 #[test]
 fn names_are_stable_and_unique() {
     assert_eq!(double::NAME, "test.double");
-    assert_eq!(unnamed::NAME, "starlings-runtime-core.unnamed", "package and function");
+    assert_eq!(
+        unnamed::NAME,
+        "starlings-runtime-core.unnamed",
+        "the default name is the package and the function"
+    );
     let instance = NodeInstance { node: "a@h".parse().unwrap(), incarnation: Incarnation(1) };
     let mut parts = NodeParts::new(instance);
     parts.add_function::<double>().unwrap();

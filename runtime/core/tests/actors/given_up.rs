@@ -1,4 +1,4 @@
-//! Calls whose callers wait no more. The clock is paused.
+//! Tests of calls whose callers have stopped waiting. The clock is paused.
 
 use std::time::Duration;
 
@@ -28,7 +28,7 @@ impl Till {
     }
 }
 
-/// Two nodes, and a till on the second that is busy for 3 s, as each of them has it.
+/// Returns two nodes, and each node's pid for a till on the second node that is busy for 3 s.
 async fn busy() -> ([Node; 2], [Pid<Till>; 2], Bridge) {
     let (a, b) = (node("a@h"), node("b@h"));
     let (bridge, till) = (Bridge::between(&a, &b), b.spawn::<Till>(()).await.unwrap());
@@ -62,7 +62,7 @@ async fn a_call_that_is_sent_and_never_awaited_is_carried_out_within_its_timeout
 async fn a_call_whose_session_is_lost_is_not_begun() {
     let ([a, b], [remote, local], bridge) = busy().await;
     let call = remote.sell().send();
-    // Behind the call.
+    // This request follows the call, so its reply shows that the call has arrived.
     a.on(b.name()).named::<Till>("none").await.unwrap_err();
     bridge.cut();
     assert_eq!(call.await, Err(CallError::NoConnection(b.name().clone())));

@@ -1,4 +1,4 @@
-//! Programs that misbehave: they may harm themselves, and no others.
+//! Tests of misbehaving programs, which may harm themselves but not other actors.
 
 mod guests;
 #[cfg(target_os = "linux")]
@@ -45,7 +45,7 @@ async fn an_actor_that_never_yields_holds_up_no_other_and_can_be_killed_later() 
     }
     let down = places.a.monitor(&stuck);
     places.a.kill(&stuck);
-    assert_eq!(wary.seen().await, Ok(vec![]), "it still has its thread");
+    assert_eq!(wary.seen().await, Ok(vec![]), "the killed actor is still blocking its thread");
     goes_on.store(true, Ordering::Release);
     assert_eq!(down.await.reason, ExitReason::Killed);
     assert_eq!(wary.seen().await, Ok(vec![Seen::Exit(stuck.any().clone(), ExitReason::Killed)]));
@@ -177,7 +177,7 @@ impl Drop for Bomb {
     }
 }
 
-/// Gets bombs.
+/// Receives `Bomb` messages.
 #[derive(Debug)]
 struct Target;
 
@@ -234,7 +234,7 @@ async fn messages_that_panic_when_they_are_dropped_keep_no_end_from_being_told()
     }
 }
 
-/// process_SUITE: otp_6237: messages that the actor has taken
+/// process_SUITE: otp_6237: messages that the actor has already taken from its mailbox
 #[tokio::test]
 async fn messages_in_hand_that_panic_when_they_are_dropped_end_their_actor_alone() {
     let node = node("a@h");
@@ -248,7 +248,7 @@ async fn messages_in_hand_that_panic_when_they_are_dropped_end_their_actor_alone
     assert_eq!((node.whereis("target"), node.actors_count()), (None, 0));
 }
 
-/// process_SUITE: process_info_lock_reschedule: killed within a lock over the answers of another
+/// process_SUITE: process_info_lock_reschedule: an actor is killed while it holds a lock on another actor's replies
 #[tokio::test]
 async fn a_kill_frees_the_lock_that_its_victim_held() {
     for places in both() {
@@ -273,7 +273,7 @@ async fn a_kill_frees_the_lock_that_its_victim_held() {
     }
 }
 
-/// Calls a new actor, which lays the reply on the shelf.
+/// Calls a new actor, which stores the reply on the shelf.
 async fn asking(
     node: &Node,
     shelf: &Arc<tokio::sync::Mutex<Vec<Reply<u64>>>>,

@@ -23,7 +23,7 @@ use crate::fixture::{Counter, CounterMethods, eventually, node};
 /// A test that waits longer than this has failed.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(10);
 
-/// Keeps its messages, in order.
+/// Records its messages, in order.
 #[derive(Debug)]
 struct Log(Vec<u32>);
 
@@ -76,7 +76,7 @@ impl<'de> Deserialize<'de> for Rumour {
     }
 }
 
-/// Makes a new session between two nodes each time that one is requested.
+/// Establishes a new session between two nodes each time one is requested.
 #[derive(Debug)]
 pub(crate) struct Rejoin {
     nodes: [Node; 2],
@@ -123,7 +123,7 @@ pub(crate) struct Pair {
     pub(crate) a: Node,
     pub(crate) b: Node,
     carrier: Arc<Rejoin>,
-    /// The pid that `a` has of an actor on `b`.
+    /// The pid of an actor on `b`, as `a` sees it.
     log: Pid<Log>,
 }
 
@@ -143,7 +143,7 @@ impl Pair {
         Self { a, b, carrier, log }
     }
 
-    /// The last session.
+    /// Returns the most recent session.
     pub(crate) fn bridge(&self) -> Arc<Bridge> {
         Arc::clone(self.carrier.bridges.lock().last().unwrap())
     }
@@ -168,9 +168,13 @@ async fn what_is_sent_while_a_session_is_being_closed_goes_by_the_next() {
     assert_eq!(pair.log.all().await, Ok(vec![1, 2, 3, 4]));
     assert!(matches!(events.try_recv(), Ok(NodeEvent::Down { reason: DownReason::Idle, .. })));
     assert!(matches!(events.try_recv(), Ok(NodeEvent::Up { .. })));
-    assert!(events.try_recv().is_err(), "one session for all of it");
+    assert!(events.try_recv().is_err(), "one new session carries everything");
     pair.log.fail().unwrap();
-    assert_eq!(monitor.await.reason, ExitReason::error("as told"), "it was not lost on the way");
+    assert_eq!(
+        monitor.await.reason,
+        ExitReason::error("as told"),
+        "the monitor survived the idle close"
+    );
 }
 
 #[tokio::test]
@@ -184,7 +188,7 @@ async fn after_an_end_for_want_of_use_the_next_message_connects() {
     assert_eq!(pair.log.all().await, Ok(vec![0, 1, 2]));
 }
 
-/// Goal: an answer that nobody waits for does not reconnect a node from which the program has disconnected.
+/// Goal: a reply that no caller waits for does not reconnect a node from which the program has disconnected.
 #[tokio::test]
 async fn an_answer_to_a_lost_session_makes_no_other_one() {
     let pair = Pair::new().await;
@@ -196,10 +200,10 @@ async fn an_answer_to_a_lost_session_makes_no_other_one() {
     pair.a.stop_within(&callee, ExitReason::Shutdown, PATIENCE).await;
     assert_eq!(pair.carrier.dials.load(Ordering::SeqCst), 0);
     pair.note(1);
-    assert_eq!(pair.carrier.dials.load(Ordering::SeqCst), 1, "a message connects");
+    assert_eq!(pair.carrier.dials.load(Ordering::SeqCst), 1, "a message opens a session");
 }
 
-/// Goal: such an answer does not take the room of the next message either.
+/// Goal: a reply to a lost session does not use up the buffer space that the next message needs.
 #[tokio::test]
 async fn an_answer_to_a_lost_session_is_not_kept_for_the_next() {
     let pair = Pair::new().await;
@@ -228,15 +232,15 @@ async fn what_is_kept_goes_first_when_the_session_goes_on() {
     assert_eq!(pair.carrier.bridges.lock().len(), 1);
 }
 
-/// Goal: the program's code runs under no lock, and a message that it sends while it is encoded is kept too.
-/// Method: the code sends on a thread of its own, since no timer ends the wait of a thread for itself.
+/// Goal: the program's encoding code runs without any lock held, and a message that this code sends is buffered too.
+/// Method: send from a separate thread, because a timeout cannot interrupt a thread that has deadlocked on itself.
 #[tokio::test]
 async fn what_sends_as_it_is_encoded_can_be_kept() {
     let pair = Pair::new().await;
     pair.bridge().freeze(&pair.a);
     let (log, (done, is_done)) = (pair.log.clone(), oneshot::channel());
     std::thread::spawn(move || done.send(log.hear(Rumour(Some(log.clone())))));
-    let sent = timeout(PATIENCE, is_done).await.expect("it waits for no lock that it holds");
+    let sent = timeout(PATIENCE, is_done).await.expect("the sender should not deadlock");
     assert_eq!(sent, Ok(Ok(())));
     pair.bridge().end_idle();
     let all = pair.log.all().await.unwrap();
@@ -284,7 +288,7 @@ async fn what_is_kept_is_bounded_but_one_message_and_signals_are_taken() {
     assert_eq!(monitor.await.reason, ExitReason::error("as told"));
 }
 
-/// Goal: if a reply is lost while its session might go on, the session ends, so that the caller notices.
+/// Goal: if a reply is dropped while its session could still continue, the session is closed so that the caller notices.
 #[tokio::test]
 async fn session_ends_when_more_replies_wait_than_are_kept() {
     const BYTES: usize = 20 << 20;
@@ -292,7 +296,7 @@ async fn session_ends_when_more_replies_wait_than_are_kept() {
     pair.bridge().freeze(&pair.b);
     let kept = pair.log.blank(BYTES).send();
     let all = pair.b.pid::<Log>(pair.log.any()).all();
-    assert_eq!(all.await, Ok(vec![]), "its reply is sent");
+    assert_eq!(all.await, Ok(vec![]), "the actor has sent its first reply");
     assert_eq!(pair.bridge().closed_by(&pair.b), None);
     let lost = pair.log.blank(BYTES).send();
     eventually("the end", async || pair.bridge().closed_by(&pair.b).is_some()).await;

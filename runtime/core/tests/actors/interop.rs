@@ -1,4 +1,4 @@
-//! Actors of ractor with Starlings pids.
+//! Tests of ractor actors that have Starlings pids.
 
 mod worker;
 
@@ -16,7 +16,7 @@ use self::worker::{Message, Seen, Start, Worker};
 use crate::bridge::Bridge;
 use crate::fixture::{Watcher, WatcherMethods as _, eventually, node};
 
-/// A worker, and everything that has to be gone when it has ended.
+/// A worker, and everything that must be cleaned up when it exits.
 struct Hosting {
     pid: Pid<Hosted<Message>>,
     actor: ActorRef<Message>,
@@ -50,7 +50,7 @@ impl Hosting {
     }
 }
 
-/// Messages that end a worker, and the exit reasons that they lead to.
+/// Returns the messages that make a worker exit, each with the resulting exit reason.
 fn ends() -> [(Message, ExitReason); 5] {
     [
         (Message::Stop(None), ExitReason::Normal),
@@ -74,7 +74,7 @@ async fn casts_to_the_pid_reach_the_ractor_actor() {
     pid.cast(Message::Get(sender.into())).unwrap();
     assert_eq!(answer.await.unwrap(), 40);
     actor.cast(Message::Add(2)).unwrap();
-    assert_eq!(get(&actor).await, 42, "ractor's own way still works");
+    assert_eq!(get(&actor).await, 42, "ractor's own API still works");
     a.register("worker", &pid).unwrap();
     assert_eq!(a.named("worker"), Some(pid.clone()));
     actor.stop(None);
@@ -107,7 +107,7 @@ async fn the_end_of_the_pid_is_that_of_the_ractor_actor() {
     let down = a.monitor(&stopped.pid);
     a.stop(&stopped.pid, ExitReason::Shutdown);
     assert_eq!(down.await.reason, ExitReason::Shutdown);
-    assert!(stopped.has_stopped(), "in order, and before the end is told");
+    assert!(stopped.has_stopped(), "the worker stops gracefully before the Down is sent");
     stopped.leaves_nothing(&a).await;
 
     let (killed, exited) = (hosted(&a).await, hosted(&a).await);
@@ -125,7 +125,7 @@ async fn the_end_of_the_pid_is_that_of_the_ractor_actor() {
     }
     let left = hosted(&a).await;
     a.shutdown().await;
-    assert!(left.has_stopped(), "the shutdown of the node waits for it");
+    assert!(left.has_stopped(), "the node's shutdown waits for the worker");
     left.leaves_nothing(&a).await;
 }
 
@@ -207,7 +207,11 @@ async fn an_actor_that_runs_already_is_adopted() {
     stopped.leaves_nothing(&a).await;
     assert!(stopped.has_stopped());
     let refused = interop::adopt(&a, actor).await;
-    assert_eq!(refused, Err(SpawnError::InitFailed(ExitReason::NoProc)), "it has ended");
+    assert_eq!(
+        refused,
+        Err(SpawnError::InitFailed(ExitReason::NoProc)),
+        "the actor has already exited"
+    );
     assert_eq!(a.actors_count(), 0);
 }
 
@@ -274,7 +278,7 @@ async fn a_stop_waits_for_the_message_at_hand_and_a_kill_does_not() {
     let down = a.monitor(&worker.pid);
     a.stop(&worker.pid, ExitReason::Shutdown);
     let waited = tokio::time::timeout(Duration::from_millis(20), worker.actor.wait(None)).await;
-    assert!(waited.is_err(), "it hangs in a message, which a stop does not cut short");
+    assert!(waited.is_err(), "a stop does not interrupt a handler that hangs");
     a.kill(&worker.pid);
     assert_eq!(down.into_future().await.reason, ExitReason::Killed);
     worker.leaves_nothing(&a).await;

@@ -1,4 +1,4 @@
-//! Ends at every moment of a life, and what an actor holds when it ends.
+//! Tests of exits at every stage of an actor's lifecycle, and of the resources that an exit releases.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -15,7 +15,7 @@ use crate::puppet::{
     script, trapper, watchers,
 };
 
-/// A spawn under way.
+/// A spawn in progress.
 trait Spawned: Future<Output = Result<Pid<Puppet>, SpawnError>> + Send + Unpin + 'static {}
 
 impl<F> Spawned for F where
@@ -23,13 +23,13 @@ impl<F> Spawned for F where
 {
 }
 
-/// Begins to spawn a puppet with a name. Gives its pid before its `init` has run.
+/// Begins to spawn a named puppet. Returns its pid before its `init` has run.
 fn begin(node: &Node, first: Script) -> (impl Spawned + use<>, Pid<Puppet>) {
     let spawning = asked(node.spawn::<Puppet>(first).name("young"));
     (spawning, node.pid(&node.whereis("young").unwrap()))
 }
 
-/// An `init` that says when it has begun, and then waits.
+/// Returns an `init` script that signals when it has begun, and then waits.
 fn waiting() -> (Script, Arc<Notify>, Arc<Notify>) {
     let (begun, gate) = (Arc::new(Notify::new()), Arc::new(Notify::new()));
     let (begins, waits) = (Arc::clone(&begun), Arc::clone(&gate));
@@ -60,7 +60,7 @@ async fn an_init_that_fails_or_panics_leaves_nothing() {
     no_child(&spawned, &node, ExitReason::Panic("boom".to_owned()));
 }
 
-/// process_SUITE: t_exit_2_catch: a kill, and an exit, while it starts
+/// process_SUITE: t_exit_2_catch: a kill or an exit signal arrives while the actor starts
 #[tokio::test]
 async fn a_kill_and_an_exit_reach_an_init() {
     for (kills, reason) in [(true, ExitReason::Killed), (false, ExitReason::error("enough"))] {
@@ -75,12 +75,12 @@ async fn a_kill_and_an_exit_reach_an_init() {
         } else {
             node.exit(&young, reason.clone());
         }
-        assert_eq!(down.await.reason, reason, "who watched it early sees the end");
+        assert_eq!(down.await.reason, reason, "a monitor created during init sees the exit");
         no_child(&spawning.await.unwrap(), &node, reason);
     }
 }
 
-/// process_SUITE: exit_and_timeout: before it has run at all
+/// process_SUITE: exit_and_timeout: the actor is killed before it has run at all
 #[tokio::test]
 async fn a_kill_before_the_first_poll_lets_nothing_run() {
     let (node, ran) = (node("a@h"), Arc::new(AtomicBool::new(false)));
@@ -202,8 +202,8 @@ async fn a_panic_while_the_state_is_dropped_leaves_nothing() {
     }
 }
 
-/// process_SUITE: processes_bif, otp_7738: nothing of a dead actor is left. Groups belong to the registry,
-/// which has its own tests of what a death leaves.
+/// process_SUITE: processes_bif, otp_7738: a dead actor leaves nothing behind. Process groups belong to the registry,
+/// which has its own tests for this.
 // promise: end.frees
 #[tokio::test]
 async fn an_actor_that_ends_frees_all_it_held() {
@@ -246,7 +246,7 @@ async fn an_actor_that_ends_frees_all_it_held() {
     }
 }
 
-/// process_SUITE: bad_register, otp_4725: when an end is reported, it is complete
+/// process_SUITE: bad_register, otp_4725: an exit is reported only after cleanup is complete
 #[tokio::test]
 async fn who_hears_of_an_end_finds_the_name_free() {
     let places = here();
@@ -268,7 +268,8 @@ async fn who_hears_of_an_end_finds_the_name_free() {
     assert_eq!(places.a.whereis("one").as_ref(), Some(heir.any()));
 }
 
-/// Goal: the `Down` for a monitor that comes while the services of the node learn of the end waits for them.
+/// Goal: if a monitor is created while the node's services are being told of the exit, its `Down` waits until they are
+/// done.
 // promise: end.known
 #[tokio::test]
 async fn a_monitor_of_an_actor_that_is_ending_waits_until_it_has_given_up_what_it_held() {
@@ -311,7 +312,7 @@ async fn a_parent_that_ends_takes_a_child_along_that_is_still_starting() {
     }
 }
 
-/// signal_SUITE: exit_before_pending_exit: the actor ends by itself as an exit comes
+/// signal_SUITE: exit_before_pending_exit: the actor exits by itself just as an exit signal arrives
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_end_of_its_own_that_races_an_exit_has_one_of_the_two_reasons() {
     let places = here();

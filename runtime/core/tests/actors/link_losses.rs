@@ -12,7 +12,7 @@ use crate::idle::Pair;
 use crate::links::bind;
 use crate::puppet::{PuppetMethods as _, Seen, busy, links, on, puppet, script, trapper};
 
-/// Goal: a loss of messages shows, even if the actor links again before it handles the exit.
+/// Goal: an actor learns that messages were lost, even if it links again before it handles the exit.
 #[tokio::test]
 async fn a_link_made_again_before_its_exit_is_handled_is_another_one() {
     let (a, b) = (node("a@h"), node("b@h"));
@@ -46,10 +46,9 @@ async fn a_link_whose_session_is_lost_as_it_is_sent_is_one_exit() {
     assert_eq!(other.seen().await, Ok(vec![]));
 }
 
-/// Goal: a link that waits to be sent while its session is lost uses the next session, and exists on both
-/// sides.
-/// Method: another thread is held up while it acknowledges an unlink for the same actor. The link waits
-/// behind that, while its own session is lost and made again.
+/// Goal: a link that is queued while its session is lost uses the next session, and exists on both sides.
+/// Method: block another thread while it acknowledges an unlink for the same actor. The link is queued behind that
+/// acknowledgement while its own session is lost and re-established.
 #[tokio::test(flavor = "multi_thread", worker_threads = 3)]
 async fn a_link_that_is_sent_after_a_loss_goes_by_the_next_session() {
     let (a, b, c) = (node("a@h"), node("b@h"), node("c@h"));
@@ -67,7 +66,7 @@ async fn a_link_that_is_sent_after_a_loss_goes_by_the_next_session() {
         is_held_up.send(()).unwrap();
         let deadline = Instant::now() + Duration::from_secs(10);
         while !links(&nodes.0, &own).contains(&wanted) {
-            assert!(Instant::now() < deadline, "the link is in the table");
+            assert!(Instant::now() < deadline, "the link should appear in the table");
             std::thread::yield_now();
         }
         lost.cut();
@@ -86,7 +85,7 @@ async fn a_link_that_is_sent_after_a_loss_goes_by_the_next_session() {
     assert_eq!(one.seen().await, Ok(vec![lost]));
 }
 
-/// In each round a session is lost and made again while a link is made. Both sides agree in the end.
+/// In each round, a session is lost and re-established while a link is being made. Both sides must eventually agree.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_link_whose_session_is_made_again_at_any_moment_is_one_or_none() {
     let (a, b) = (node("a@h"), node("b@h"));
@@ -116,8 +115,8 @@ async fn a_link_whose_session_is_made_again_at_any_moment_is_one_or_none() {
     }
 }
 
-/// Goal: a link that is made while a loss is reported to one actor after the other exists on both sides or on
-/// none, even if it uses the next session.
+/// Goal: a link that is made while a loss is being reported to the actors one by one exists on both sides or on neither,
+/// even if it uses the next session.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_link_made_while_a_loss_is_told_is_one_or_none() {
     let pair = Pair::new().await;
@@ -156,8 +155,7 @@ async fn a_link_made_while_a_loss_is_told_is_one_or_none() {
     }
 }
 
-/// Goal: a link that does not reach the other side exists all the same if the other side has made it too, by
-/// the next session.
+/// Goal: a link whose signal is lost still exists if the other side makes the same link over the next session.
 #[tokio::test(flavor = "multi_thread", worker_threads = 3)]
 async fn a_link_that_is_lost_as_the_other_side_asks_for_it_stands() {
     let (a, b) = (node("a@h"), node("b@h"));
@@ -175,7 +173,7 @@ async fn a_link_that_is_lost_as_the_other_side_asks_for_it_stands() {
             is_linked.send(()).unwrap();
             Box::pin(async { Ok(()) })
         });
-        // From another thread: this one would run the handler itself, and it waits.
+        // Send from another thread, because this thread would run the handler itself, and is about to block.
         std::thread::spawn(move || far.play(link).unwrap()).join().unwrap();
         linked.recv_timeout(Duration::from_secs(10)).unwrap();
     });

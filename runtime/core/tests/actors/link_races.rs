@@ -1,4 +1,4 @@
-//! Links that cross unlinks and ends, and links in lines, circles and large numbers.
+//! Tests of links that race with unlinks and exits, and of links in chains, in cycles and in large numbers.
 
 use starlings_runtime::{ExitReason, Pid};
 
@@ -9,7 +9,7 @@ use crate::puppet::{
     End, Puppet, PuppetMethods as _, Seen, both, busy, end, links, on, puppet, there, trapper,
 };
 
-/// Checks that neither actor is linked, and that the end of one does not reach the other.
+/// Checks that neither actor is linked, and that the exit of one does not affect the other.
 async fn are_free(
     places: &crate::puppet::Places,
     one: &Pid<Puppet>,
@@ -53,7 +53,7 @@ async fn unlink_takes_back_an_exit_that_waits() {
     }
 }
 
-/// signal_SUITE: pending_exit_unlink_process: an actor that does not trap exits has ended already
+/// signal_SUITE: pending_exit_unlink_process: an actor that does not trap exits has already exited
 #[tokio::test]
 async fn unlink_does_not_save_who_has_been_taken_along() {
     for places in both() {
@@ -68,7 +68,7 @@ async fn unlink_does_not_save_who_has_been_taken_along() {
     }
 }
 
-/// signal_SUITE: pending_exit_unlink_dist_process, with the exit on the way
+/// signal_SUITE: pending_exit_unlink_dist_process, with the exit in flight
 #[tokio::test]
 async fn unlink_wins_over_an_exit_on_the_way() {
     for traps in [true, false] {
@@ -85,7 +85,7 @@ async fn unlink_wins_over_an_exit_on_the_way() {
     }
 }
 
-/// process_SUITE: dist_unlink_ack_exit_leak: the end crosses the unlink and its acknowledgement
+/// process_SUITE: dist_unlink_ack_exit_leak: the exit crosses the unlink and its acknowledgement
 // promise: link.unlink
 #[tokio::test]
 async fn no_exit_leaks_around_an_unlink_on_the_way() {
@@ -102,7 +102,7 @@ async fn no_exit_leaks_around_an_unlink_on_the_way() {
     assert_eq!(links(&places.a, &one), []);
 }
 
-/// process_SUITE: dist_unlink_ack_exit_leak: the acknowledgement is late, and an old one
+/// process_SUITE: dist_unlink_ack_exit_leak: the acknowledgement arrives late, and belongs to an earlier link
 #[tokio::test]
 async fn a_link_made_again_is_not_undone_by_a_late_acknowledgement() {
     let places = there();
@@ -110,7 +110,7 @@ async fn a_link_made_again_is_not_undone_by_a_late_acknowledgement() {
     bind(&one, &other).await;
     places.bridge().hold(&places.b);
     unbind(&one, &other).await;
-    assert_eq!(places.bridge().held(&places.b), 1, "the acknowledgement");
+    assert_eq!(places.bridge().held(&places.b), 1, "the acknowledgement is held");
     bind(&one, &other).await;
     places.bridge().let_go(&places.b);
     assert_eq!(links(&places.a, &one), [other.any().clone()]);
@@ -140,7 +140,7 @@ async fn a_link_may_be_made_and_taken_back_any_number_of_times() {
     }
 }
 
-/// The link arrives after the end of its target.
+/// The link arrives after its target has exited.
 ///
 /// erl_link_SUITE: otp_5772_dist_link
 #[tokio::test]
@@ -155,7 +155,7 @@ async fn a_link_that_arrives_after_the_end_is_no_proc() {
     assert_eq!(one.seen().await, Ok(expected));
 }
 
-/// The link is followed by the end of the actor that made it, on the same lane.
+/// The link is followed on the same lane by the exit of the actor that made it.
 ///
 /// erl_link_SUITE: otp_5772_dist_link
 #[tokio::test]
@@ -185,7 +185,7 @@ async fn both_may_unlink_at_once() {
     places.bridge().let_go(&places.a);
     places.bridge().let_go(&places.b);
     bind(&other, &one).await;
-    assert_eq!(links(&places.a, &one), [other.any().clone()], "nothing of the old is left");
+    assert_eq!(links(&places.a, &one), [other.any().clone()], "the old link does not interfere");
     unbind(&one, &other).await;
     are_free(&places, &one, &other, vec![]).await;
 }
@@ -237,13 +237,13 @@ async fn an_unlink_that_is_lost_with_its_session_holds_all_the_same() {
     places.bridge().cut();
     assert_eq!(one.seen().await, Ok(vec![]));
     let lost = Seen::Exit(one.any().clone(), ExitReason::NoConnection);
-    assert_eq!(other.seen().await, Ok(vec![lost]), "it never heard of the unlink");
+    assert_eq!(other.seen().await, Ok(vec![lost]), "the other side never received the unlink");
     let _again = Bridge::between(&places.a, &places.b);
     bind(&other, &one).await;
     assert_eq!(links(&places.a, &one), [other.any().clone()]);
 }
 
-/// erl_link_SUITE: dist_links: the end and the loss of the session
+/// erl_link_SUITE: dist_links: the actor exits and the session is lost
 #[tokio::test]
 async fn an_end_and_a_cut_are_one_exit() {
     for cut_first in [true, false] {
@@ -262,7 +262,7 @@ async fn an_end_and_a_cut_are_one_exit() {
     }
 }
 
-/// process_SUITE: t_exit_1, along a line
+/// process_SUITE: t_exit_1, along a chain of links
 #[tokio::test]
 async fn a_line_of_links_ends_with_one_reason() {
     for places in both() {
@@ -284,7 +284,7 @@ async fn a_line_of_links_ends_with_one_reason() {
     }
 }
 
-/// process_SUITE: t_exit_1, around a circle
+/// process_SUITE: t_exit_1, around a cycle of links
 #[tokio::test]
 async fn a_circle_of_links_ends_once_each() {
     for places in both() {

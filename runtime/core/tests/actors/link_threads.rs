@@ -2,8 +2,8 @@
 
 use crate::fixture::{Watcher, WatcherMethods as _, eventually, node};
 
-/// In each round one side links while the other unlinks. Whichever comes first, both sides agree in the end.
-/// Without an order for the signals of both threads this failed within some thousand rounds.
+/// In each round, one side links while the other unlinks. Whichever comes first, both sides must eventually agree. Unless
+/// the signals of the two threads are ordered, this test fails within a few thousand rounds.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn two_threads_that_link_and_unlink_agree_in_the_end() {
     let node = node("a@h");

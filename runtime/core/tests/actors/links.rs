@@ -38,7 +38,11 @@ async fn a_link_is_symmetric() {
         let (one, other) = (trapper(&places.a).await, trapper(&places.b).await);
         bind(&one, &other).await;
         let reason = end(&places.a, &one, End::Error).await;
-        assert_eq!(other.seen().await, Ok(exits(&one, reason)), "the linked one hears of it");
+        assert_eq!(
+            other.seen().await,
+            Ok(exits(&one, reason)),
+            "the linked actor receives the exit"
+        );
     }
 }
 
@@ -130,12 +134,16 @@ async fn a_link_with_the_dead_is_an_exit_with_no_proc() {
             Box::pin(std::future::pending())
         }))
         .unwrap();
-        assert_eq!(ended.await.reason, ExitReason::NoProc, "who does not trap ends");
-        assert_eq!(watched.await.reason, ExitReason::NoProc, "and so on");
+        assert_eq!(
+            ended.await.reason,
+            ExitReason::NoProc,
+            "an actor that does not trap exits is terminated"
+        );
+        assert_eq!(watched.await.reason, ExitReason::NoProc, "the exit propagates over its links");
     }
 }
 
-/// erl_link_SUITE: dist_links, with an earlier life of the node
+/// erl_link_SUITE: dist_links, with an earlier incarnation of the node
 #[tokio::test]
 async fn a_link_with_an_earlier_incarnation_is_an_exit_with_no_proc() {
     let (a, old, new) = (node("a@h"), node_at("b@h", 1), node_at("b@h", 2));
@@ -147,7 +155,7 @@ async fn a_link_with_an_earlier_incarnation_is_an_exit_with_no_proc() {
     assert_eq!((links(&a, &one), links(&new, &after)), (vec![], vec![]));
 }
 
-/// process_SUITE: `link/1` to a node that is not there
+/// process_SUITE: `link/1` to an unreachable node
 #[tokio::test]
 async fn a_link_with_an_unreachable_node_is_an_exit_with_no_connection() {
     let (a, b) = (node("a@h"), node("b@h"));
@@ -216,7 +224,7 @@ async fn an_exit_by_hand_needs_no_link_and_makes_none() {
     }
 }
 
-/// signal_SUITE: kill2killed: a kill is not trapped, but the `killed` of others is
+/// signal_SUITE: kill2killed: a kill cannot be trapped, but an exit signal with the reason `killed` can
 // promise: link.trap
 #[tokio::test]
 async fn a_kill_is_not_trapped_and_an_exit_with_its_reason_is() {
@@ -230,7 +238,7 @@ async fn a_kill_is_not_trapped_and_an_exit_with_its_reason_is() {
     }
 }
 
-/// signal_SUITE: kill2killed, in lines of 1, 2, 9 and 10
+/// signal_SUITE: kill2killed, in chains of 1, 2, 9 and 10 actors
 #[tokio::test]
 async fn a_kill_at_the_end_of_a_line_is_killed_all_along_it() {
     for (places, length) in
@@ -279,7 +287,8 @@ async fn of_two_exits_the_first_counts() {
     }
 }
 
-/// signal_SUITE: pending_exit_trap_exit: an actor that traps exits only after an exit came still ends
+/// signal_SUITE: pending_exit_trap_exit: an actor that starts to trap exits only after an exit signal has arrived still
+/// exits
 #[tokio::test]
 async fn trapping_counts_from_when_it_is_switched() {
     for places in both() {
@@ -297,11 +306,15 @@ async fn trapping_counts_from_when_it_is_switched() {
         let go = busy(&one, |cx| cx.trap_exits(false)).await;
         let reason = end(&places.b, &other, End::Error).await;
         drop(go);
-        assert_eq!(one.seen().await, Ok(exits(&other, reason)), "it was an event already");
+        assert_eq!(
+            one.seen().await,
+            Ok(exits(&other, reason)),
+            "the exit was already queued as an event"
+        );
         let last = puppet(&places.b).await;
         bind(&one, &last).await;
         let ended = places.a.monitor(&one);
         let reason = end(&places.b, &last, End::Custom).await;
-        assert_eq!(ended.await.reason, reason, "and does not trap any more");
+        assert_eq!(ended.await.reason, reason, "the actor no longer traps exits");
     }
 }

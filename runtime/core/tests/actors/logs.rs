@@ -1,4 +1,4 @@
-//! What a node logs, and where tests read it.
+//! Tests of what a node logs, and helpers that capture the log.
 
 use std::io;
 use std::sync::Arc;
@@ -14,7 +14,7 @@ use crate::bridge::Bridge;
 use crate::fixture::{Counter, eventually, node};
 use crate::idle::PATIENCE;
 
-/// Where the subscriber writes.
+/// The buffer to which the tracing subscriber writes.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Log(Arc<Mutex<Vec<u8>>>);
 
@@ -24,7 +24,7 @@ impl Log {
         self.listen_at(Level::TRACE)
     }
 
-    /// As [`Log::listen`], for events of this level or above.
+    /// Like [`Log::listen`], but only for events of this level or above.
     pub(crate) fn listen_at(&self, level: Level) -> tracing::subscriber::DefaultGuard {
         let writer = self.clone();
         let subscriber = tracing_subscriber::fmt()
@@ -32,7 +32,8 @@ impl Log {
             .with_writer(move || writer.clone())
             .with_ansi(false)
             .finish();
-        // As long as there is one subscriber only, an event that another thread comes to first is off for all threads.
+        // While only one subscriber exists, an event that another thread reaches first is disabled for all threads. A
+        // second subscriber prevents that.
         std::mem::forget(Dispatch::new(NoSubscriber::default()));
         tracing::subscriber::set_default(subscriber)
     }
@@ -53,7 +54,7 @@ impl io::Write for Log {
     }
 }
 
-/// The lines of the runtime that contain `what`, without their time.
+/// Returns the runtime's log lines that contain `what`, without their timestamps.
 pub(crate) fn said(log: &Log, what: &str) -> Vec<String> {
     let text = log.text();
     let is_it = |line: &&str| line.contains(what) && line.contains("starlings_runtime::");
@@ -75,7 +76,7 @@ async fn the_end_of_an_actor_is_logged_with_its_node_pid_type_and_reason() {
     let _lives = b.spawn::<Counter>(1).await.unwrap();
     a.stop(&ended, ExitReason::error("enough"));
     a.monitor(&ended).await;
-    // The end of the monitor's own endpoint is logged too.
+    // The exit of the monitor's own endpoint is logged too.
     let end = format!("actor exited node=a@h pid={ended}");
     eventually("it is logged", async || !said(&log, &end).is_empty()).await;
     assert_one(&log, "DEBUG", &end, "kind=\"test.counter\" reason=Error: enough");
@@ -113,12 +114,12 @@ async fn a_failure_that_no_handler_takes_is_a_warning() {
     assert_eq!(levels, ["WARN", "DEBUG", "DEBUG", "WARN"]);
 }
 
-/// Goal: the program's code runs under no lock: a subscriber of the log may ask for the connected nodes.
+/// Goal: the program's code runs without any lock held, so a tracing subscriber may query the connected nodes.
 #[tokio::test]
 async fn a_subscriber_may_ask_for_the_nodes_that_it_hears_of() {
     let (a, b) = (node("a@h"), node("b@h"));
     let (done, is_done) = oneshot::channel();
-    // On a thread of its own, since no timer ends the wait of a thread for itself.
+    // Use a separate thread, because a timeout cannot interrupt a thread that has deadlocked on itself.
     std::thread::spawn(move || {
         let asked = a.clone();
         let asks = move || {
@@ -129,5 +130,5 @@ async fn a_subscriber_may_ask_for_the_nodes_that_it_hears_of() {
         tracing::subscriber::with_default(subscriber, || Bridge::between(&a, &b).cut());
         done.send(())
     });
-    timeout(PATIENCE, is_done).await.expect("it waits for no lock that it holds").unwrap();
+    timeout(PATIENCE, is_done).await.expect("the subscriber should not deadlock").unwrap();
 }

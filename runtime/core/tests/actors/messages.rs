@@ -103,7 +103,10 @@ async fn a_flooded_actor_does_not_starve_the_others_on_its_thread() {
     }
     let last = flooded.get().send();
     assert_eq!(other.get().await, Ok(1));
-    assert!(node.actor_info(flooded.any()).unwrap().mailbox_len > 0, "the other one had to wait");
+    assert!(
+        node.actor_info(flooded.any()).unwrap().mailbox_len > 0,
+        "the other actor had to wait for the whole backlog"
+    );
     assert_eq!(last.await, Ok(200_000));
 }
 

@@ -1,5 +1,4 @@
-//! Envelopes name methods by their places in the list of the receiving node, and by nothing that is not in
-//! it.
+//! Envelopes identify a method by its index in the receiving node's method list. An index outside that list is rejected.
 
 use std::future::IntoFuture as _;
 use std::sync::Arc;
@@ -15,7 +14,7 @@ use tracing::Level;
 use crate::fixture::{Counter, CounterMethods as _, eventually, node};
 use crate::logs::Log;
 
-/// Keeps the envelopes that are sent.
+/// Records the envelopes that are sent.
 #[derive(Debug, Default)]
 struct Kept(Mutex<Vec<Vec<u8>>>);
 
@@ -39,7 +38,7 @@ impl Outlet for Kept {
     fn close(&self, _: DownReason) {}
 }
 
-/// A session of `here` with `there`, of which `there` gets nothing.
+/// Opens a session from `here` to `there` whose envelopes are recorded instead of delivered.
 fn session(here: &Node, there: &Node) -> (SessionIngress, Arc<Kept>) {
     session_with(here, there, there.ingress().greeting())
 }
@@ -51,7 +50,7 @@ fn session_with(here: &Node, there: &Node, greeting: Vec<u8>) -> (SessionIngress
     (here.ingress().session_up(info, outlet).unwrap(), kept)
 }
 
-/// A number in the encoding of envelopes.
+/// Encodes a number as envelopes do.
 fn varint(mut number: u64) -> Vec<u8> {
     let mut bytes = Vec::new();
     while number >= 0x80 {
@@ -80,15 +79,15 @@ async fn a_cast_of_a_listed_method_has_a_header_of_few_bytes() {
         let beyond = envelope.strip_suffix(&argument).unwrap();
         assert!(beyond.len() <= CAST_BYTES_MAX, "{envelope:?}");
         let [place] = beyond.strip_prefix(&head[..]).unwrap() else { panic!("{envelope:?}") };
-        assert_ne!(*place, 0, "that were a key");
+        assert_ne!(*place, 0, "index 0 would mean that a key follows");
         back.deliver(envelope).unwrap();
     }
     assert_eq!(sent.len(), 2);
     assert_eq!(counter.get().await, Ok(-63));
 }
 
-/// Goal: a place that the node never listed is no method of any actor. It is a violation of the protocol, and
-/// the node goes on.
+/// Goal: an index that the node never listed invokes no method of any actor. It is a protocol violation, and the node
+/// keeps running.
 #[tokio::test]
 async fn an_unknown_method_index_is_a_violation_and_nothing_else() {
     let (a, b) = (node("a@h"), node("b@h"));
@@ -98,7 +97,7 @@ async fn an_unknown_method_index_is_a_violation_and_nothing_else() {
     a.pid::<Counter>(counter.any()).add(1).unwrap();
     let cast = kept.0.lock()[0].clone();
     let serial = varint(counter.any().serial());
-    // The lowest place that is not listed. No actor has this serial, so no method runs.
+    // Find the lowest index that is not listed. No actor has this serial, so no method runs.
     let nobody = varint(1 << 40);
     let listed = (1..1000).find(|place| {
         let call = [&[2], &nobody[..], &varint(*place), &[1], &[0]].concat();
@@ -116,18 +115,18 @@ async fn an_unknown_method_index_is_a_violation_and_nothing_else() {
         for envelope in envelopes {
             let violation = back.deliver(&envelope).unwrap_err();
             assert!(violation.0.contains("is not a method on this node"), "{violation}");
-            // Envelopes before it in the batch are delivered.
+            // The earlier envelopes of the batch are still delivered.
             let outcome = back.batch().deliver_all([&cast[..], &envelope]);
             assert!(outcome.is_err());
         }
     }
-    assert_eq!(counter.get().await, Ok(7 + 4 * 3), "only what was good has come");
+    assert_eq!(counter.get().await, Ok(7 + 4 * 3), "only the valid casts were delivered");
     for session in [good, back] {
         session.down(DownReason::ProtocolError("as a transport does".to_owned()));
     }
     eventually("it is down", async || b.nodes().is_empty()).await;
     let (_session, _) = session(&b, &a);
-    assert_eq!(b.nodes(), [a.name().clone()], "it can be met again");
+    assert_eq!(b.nodes(), [a.name().clone()], "the node can connect again");
 }
 
 #[tokio::test]
@@ -148,8 +147,7 @@ async fn a_call_says_how_long_its_caller_waits() {
     assert_eq!(sent.len(), calls.len());
 }
 
-/// Goal: answers to calls that never existed do nothing, but an actor that was spawned without a request is
-/// killed.
+/// Goal: replies to calls that never existed are ignored, but an actor that was spawned without a request is killed.
 #[tokio::test]
 async fn answers_to_nobody_are_dropped_and_the_session_goes_on() {
     let (a, b) = (node("a@h"), node("b@h"));
@@ -162,16 +160,16 @@ async fn answers_to_nobody_are_dropped_and_the_session_goes_on() {
     }
     assert_eq!(*kept.0.lock(), [[0_u8; 0]; 0]);
     good.deliver(&[&[6], &nobody[..], &[9]].concat()).unwrap();
-    assert_eq!(*kept.0.lock(), [[12, 9]], "Kill to 9");
+    assert_eq!(*kept.0.lock(), [[12, 9]], "a Kill is sent to serial 9");
     assert_eq!(a.nodes(), [b.name().clone()]);
 }
 
-/// Goal: a node sends no spawn within a trace to an older node, which would end the session for it.
+/// Goal: a node does not send a traced spawn to an older node, which would close the session on receiving it.
 #[tokio::test]
 async fn only_who_says_so_is_sent_spawns_within_a_trace() {
     let (a, b) = (node("a@h"), node("b@h"));
     let _listening = Log::default().listen_at(Level::TRACE);
-    // A spawn, and a traced envelope; without types.
+    // The kinds are a plain spawn and a traced envelope. The first greeting lists no types.
     for (greeting, kind) in [(vec![0, 0], 5), (b.ingress().greeting(), 21)] {
         let (session, kept) = session_with(&a, &b, greeting);
         let place = a.on(b.name());
@@ -228,8 +226,7 @@ impl Golden {
     }
 }
 
-/// Goal: the keys of methods are the same in every version. Otherwise nodes would refuse each other's
-/// messages.
+/// Goal: method keys are the same in every version. Otherwise nodes would refuse each other's messages.
 #[tokio::test]
 async fn the_greeting_of_a_node_has_golden_bytes() {
     let instance = NodeInstance { node: "a@h".parse().unwrap(), incarnation: Incarnation(1) };
@@ -263,13 +260,13 @@ async fn the_greeting_of_a_node_has_golden_bytes() {
 #[tokio::test]
 async fn a_check_in_the_wrong_place_is_a_violation() {
     let (a, b) = (node("a@h"), node("b@h"));
-    // One key and no check; no key and one check.
+    // The first greeting has one key and no check, and the second has no key and one check.
     for greeting in [[&[0, 1][..], &[7; 8], &[0]].concat(), vec![0, 0, 1, 0]] {
         let info = SessionInfo { peer: b.instance().clone(), hidden: false, greeting };
         assert!(a.ingress().session_up(info, Arc::<Kept>::default()).is_err());
     }
     let (session, _) = session_with(&a, &b, b.ingress().greeting_with_checks());
-    // Alone, before a kill, and twice before a cast.
+    // A check on its own, a check before a kill, and two checks before a cast.
     for envelope in [&[27][..], &[27, 1, 7, 12, 9], &[27, 1, 7, 27, 1, 7, 0, 9, 1]] {
         assert!(session.deliver(envelope).is_err(), "{envelope:?}");
     }

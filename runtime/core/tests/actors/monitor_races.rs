@@ -1,4 +1,4 @@
-//! Monitors whose watcher ends first, whose session is lost, in circles, and in large numbers.
+//! Tests of monitors whose watcher exits first or whose session is lost, and of monitors in cycles and in large numbers.
 
 use std::pin::pin;
 use std::sync::Arc;
@@ -14,7 +14,7 @@ use crate::puppet::{
     trapper, watchers,
 };
 
-/// Has one puppet monitor another.
+/// Makes one puppet monitor another.
 async fn watch(watcher: &Pid<Puppet>, target: &Pid<Puppet>) -> MonitorRef {
     let watched = target.any().clone();
     on(watcher, move |cx| cx.monitor(&watched)).await
@@ -55,7 +55,8 @@ async fn the_target_may_kill_its_watcher() {
     }
 }
 
-/// Goal: the loss of a node is not reported before its services know of it, also to whoever asks just then.
+/// Goal: the loss of a node is not reported before the local services know of it, even to a link or monitor that is made
+/// at that moment.
 // promise: end.known
 #[tokio::test]
 async fn a_bond_that_is_made_while_the_session_ends_waits_for_its_loss() {
@@ -99,10 +100,14 @@ async fn a_cut_session_is_one_down_for_each_monitor() {
     assert_eq!(watchers(&places.b, &target), 0, "the other side forgot the watcher");
     end(&places.b, &target, End::Kill).await;
     let _again = Bridge::between(&places.a, &places.b);
-    assert_eq!(watcher.seen().await.unwrap(), expected, "and nothing comes with the next session");
+    assert_eq!(
+        watcher.seen().await.unwrap(),
+        expected,
+        "no further Down arrives over the next session"
+    );
 }
 
-/// distribution_SUITE, erl_link_SUITE: otp_5772_dist_monitor: the end is reported, then the session is lost
+/// distribution_SUITE, erl_link_SUITE: otp_5772_dist_monitor: the exit is reported, and then the session is lost
 #[tokio::test]
 async fn a_down_that_came_before_the_cut_is_the_only_one() {
     let places = there();
@@ -115,7 +120,7 @@ async fn a_down_that_came_before_the_cut_is_the_only_one() {
     assert_eq!(watcher.seen().await, Ok(vec![Seen::Down(monitor, reason)]));
 }
 
-/// erl_link_SUITE: otp_5772_dist_monitor: the session is lost while the end is on its way
+/// erl_link_SUITE: otp_5772_dist_monitor: the session is lost while the `Down` is in flight
 #[tokio::test]
 async fn a_down_that_is_lost_with_its_session_is_one_no_connection() {
     let places = there();
@@ -130,7 +135,8 @@ async fn a_down_that_is_lost_with_its_session_is_one_no_connection() {
     assert_eq!(watcher.seen().await, Ok(expected));
 }
 
-/// The loss of the session and the end of the actor on two threads: one down, whichever is first.
+/// The loss of the session races with the actor's exit on two threads. Each monitor gets one `Down`, whichever comes
+/// first.
 ///
 /// erl_link_SUITE: otp_5772_dist_monitor
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -153,7 +159,7 @@ async fn a_cut_that_races_the_end_is_one_down() {
     }
 }
 
-/// A monitor that is on its way when the session is lost.
+/// The monitor request is in flight when the session is lost.
 ///
 /// monitor_SUITE: mon_2, "Other node goes down"
 #[tokio::test]
@@ -195,7 +201,7 @@ async fn a_monitor_from_outside_ends_once_with_its_session() {
     places.bridge().cut();
     assert_eq!((&mut down).await.reason, ExitReason::NoConnection);
     let gone = places.a.monitor(&target).await;
-    assert_eq!(gone.reason, ExitReason::NoConnection, "and so does one made after it");
+    assert_eq!(gone.reason, ExitReason::NoConnection, "a later monitor gets the same reason");
 }
 
 /// signal_SUITE: contended_signal_handling; monitor_SUITE: mixer
@@ -213,7 +219,7 @@ async fn ten_thousand_watchers_hear_of_the_end_once_each() {
     }
 }
 
-/// process_SUITE: spawn_request_monitor_demonitor: a monitor from the first moment on
+/// process_SUITE: spawn_request_monitor_demonitor: the monitor is created in `init`
 #[tokio::test]
 async fn a_monitor_made_in_init_holds() {
     for places in both() {
@@ -269,7 +275,7 @@ async fn a_down_comes_after_all_that_the_dead_sent_before() {
     }
 }
 
-/// Notes the numbers that it gets from any sender, and a down as the greatest number.
+/// Records the numbers that it receives from any sender, and records a `Down` as `u64::MAX`.
 #[derive(Debug)]
 struct Ear(Vec<u64>);
 
@@ -300,7 +306,7 @@ impl Ear {
     }
 }
 
-/// erl_link_SUITE: dist_process_monitors: both ways, and the session is lost
+/// erl_link_SUITE: dist_process_monitors: two actors monitor each other, and the session is lost
 #[tokio::test]
 async fn two_that_watch_each_other_hear_once_of_the_cut() {
     let places = there();
@@ -312,7 +318,7 @@ async fn two_that_watch_each_other_hear_once_of_the_cut() {
     assert_eq!((watchers(&places.a, &one), watchers(&places.b, &other)), (0, 0));
 }
 
-/// erl_link_SUITE: dist_process_monitors: both ways, and both end
+/// erl_link_SUITE: dist_process_monitors: two actors monitor each other, and both exit
 #[tokio::test]
 async fn two_that_watch_each_other_may_end_at_once() {
     for places in both() {

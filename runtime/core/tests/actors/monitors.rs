@@ -1,4 +1,4 @@
-//! Monitors with every kind of end, and with signals that cross it.
+//! Tests of monitors with every kind of exit, and with signals that race with the exit.
 
 use std::sync::Arc;
 
@@ -66,7 +66,7 @@ async fn a_monitor_made_while_the_target_ends_gets_the_reason() {
         let monitor = on(&watcher, move |cx| cx.monitor(&watched)).await;
         let ended = places.b.monitor(&target);
         drop(go);
-        assert_eq!(ended.await.reason, ExitReason::Shutdown, "the first stop counts");
+        assert_eq!(ended.await.reason, ExitReason::Shutdown, "the first stop decides the reason");
         assert_eq!(watcher.seen().await, Ok(vec![Seen::Down(monitor, ExitReason::Shutdown)]));
     }
 }
@@ -96,7 +96,7 @@ async fn a_monitor_of_a_pid_never_used_is_no_proc() {
     }
 }
 
-/// The pid came from a third node, which has met the new life of the node before this one lost the old.
+/// The pid came from a third node, which connected to the new incarnation before this node lost the old one.
 #[tokio::test]
 async fn a_monitor_of_a_later_incarnation_than_is_connected_is_no_connection() {
     let (a, old, new) = (node("a@h"), node_at("b@h", 1), node_at("b@h", 2));
@@ -105,7 +105,7 @@ async fn a_monitor_of_a_later_incarnation_than_is_connected_is_no_connection() {
     assert_eq!(a.monitor(&later).await.reason, ExitReason::NoConnection);
 }
 
-/// distribution_SUITE: pids of an earlier life of a node
+/// distribution_SUITE: pids of an earlier incarnation of a node
 #[tokio::test]
 async fn a_monitor_of_an_earlier_incarnation_is_no_proc() {
     let (a, old, new) = (node("a@h"), node_at("b@h", 1), node_at("b@h", 2));
@@ -195,7 +195,7 @@ async fn demonitor_takes_back_the_down_of_a_lost_session() {
     assert_eq!(watcher.seen().await, Ok(vec![]));
 }
 
-/// monitor_SUITE: remove_monitor, with the down and the demonitor under way at once
+/// monitor_SUITE: remove_monitor, with the `Down` and the demonitor in flight at the same time
 // promise: monitor.demonitor
 #[tokio::test]
 async fn a_demonitor_that_crosses_the_down_wins() {
@@ -245,7 +245,7 @@ async fn demonitor_of_anothers_ref_does_nothing() {
     }
 }
 
-/// Refs are unique per node only: the same number from another node is another monitor.
+/// Refs are unique only within a node, so the same number from another node is a different monitor.
 ///
 /// monitor_SUITE: demon_e_1, "Demonitor with ref created at other node"
 #[tokio::test]

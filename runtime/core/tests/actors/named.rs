@@ -1,4 +1,4 @@
-//! Calls by local name, on one node and on many. By meaning from OTP's `gen_server_SUITE`, multicall.
+//! Tests of calls by local name, on one node and on many. Adapted from the multicall tests of OTP's `gen_server_SUITE`.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -66,7 +66,7 @@ async fn answers_of_several_nodes_come_in_the_order_asked() {
     assert!(a.multi_call(&[], NAME, wait, |pid: &Pid<Counter>| pid.get()).await.is_empty());
 }
 
-/// Reaches no node, and does not report that either.
+/// Never connects to a node, and never reports a failure either.
 #[derive(Debug)]
 pub(crate) struct Hanging;
 

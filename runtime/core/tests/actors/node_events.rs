@@ -12,10 +12,10 @@ use tokio::sync::broadcast::error::{RecvError, TryRecvError};
 use crate::bridge::Bridge;
 use crate::fixture::{Counter, CounterMethods as _, eventually, node};
 
-/// More events than are kept for a subscriber that lags.
+/// Enough rounds to produce more events than are buffered for a lagging subscriber.
 const ROUNDS: usize = 600;
 
-/// Notes how nodes come (`true`) and go; can be held up.
+/// Records nodes going up (`true`) and down (`false`), and can be blocked.
 #[derive(Debug)]
 struct Subscriber {
     seen: Vec<bool>,
@@ -58,13 +58,13 @@ fn meet_and_part(a: &Node, b: &Node, times: usize) {
     }
 }
 
-/// Ups and downs in turn.
+/// Returns alternating ups and downs.
 fn turns(times: usize) -> Vec<bool> {
     [true, false].repeat(times)
 }
 
-/// Goal: a subscriber that is held up, and one that has ended, change nothing for a third one, which sees
-/// every event at once. The one that was held up sees all events later.
+/// Goal: neither a blocked subscriber nor one that has exited affects a third, which sees every event immediately. The
+/// blocked subscriber sees all events later.
 #[tokio::test]
 async fn actors_that_monitor_nodes_are_independent_of_each_other() {
     let (a, b) = (node("a@h"), node("b@h"));
@@ -85,7 +85,11 @@ async fn actors_that_monitor_nodes_are_independent_of_each_other() {
     meet_and_part(&a, &b, ROUNDS);
     assert_eq!(quick.seen().await, Ok(turns(1 + ROUNDS)));
     gate.notify_one();
-    assert_eq!(slow.seen().await, Ok(turns(1 + ROUNDS)), "late, and without a gap");
+    assert_eq!(
+        slow.seen().await,
+        Ok(turns(1 + ROUNDS)),
+        "the events arrive late, but none is missing"
+    );
 }
 
 /// Makes an actor subscribe to node events again, and waits until it has.
@@ -99,8 +103,8 @@ impl Wake for AsksAgain {
     }
 }
 
-/// Goal: an actor that subscribes to node events again while a node goes still sees that node go.
-/// Method: a call to that node fails in the middle of the loss, and its waker makes the actor subscribe.
+/// Goal: an actor that resubscribes to node events while a node is going down still sees that node go down.
+/// Method: a call to that node fails while the loss is being processed, and the call's waker makes the actor subscribe.
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn who_monitors_nodes_again_as_one_goes_sees_it_go() {
     let (a, b) = (node("a@h"), node("b@h"));
@@ -115,8 +119,7 @@ async fn who_monitors_nodes_again_as_one_goes_sees_it_go() {
     assert_eq!(subscriber.seen().await, Ok(turns(1)));
 }
 
-/// Goal: the same for receivers outside of actors; one that lags gets the number of events that it has
-/// missed.
+/// Goal: receivers outside of actors are independent too. A lagging receiver is told how many events it has missed.
 #[tokio::test]
 async fn receivers_of_node_events_are_independent_of_each_other() {
     let (a, b) = (node("a@h"), node("b@h"));
@@ -158,9 +161,9 @@ async fn the_list_of_nodes_agrees_with_an_event_as_it_comes() {
     });
     for _ in 0..1000 {
         let bridge = Bridge::between(&a, &b);
-        assert_eq!(seen.recv(), Ok(true), "it is there");
+        assert_eq!(seen.recv(), Ok(true), "the node is listed after Up");
         bridge.cut();
-        assert_eq!(seen.recv(), Ok(true), "it is not there");
+        assert_eq!(seen.recv(), Ok(true), "the node is not listed after Down");
     }
     Bridge::between(&a, &node("last@h")).cut();
     tokio::task::spawn_blocking(|| listener.join().unwrap()).await.unwrap();

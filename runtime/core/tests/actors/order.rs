@@ -1,5 +1,5 @@
-//! Order between two actors over many lanes: of everything that one sends to the other, however it is
-//! addressed, and whichever thread sends it. The bridge keeps only the order of each key, and mixes the keys.
+//! Tests that everything one actor sends to another stays in order across lanes, however it is addressed and whichever
+//! thread sends it. The bridge preserves order only within each key, and shuffles the keys.
 
 mod by_hand;
 
@@ -14,12 +14,12 @@ use starlings_runtime::{CallError, Cx, Down, Exit, ExitReason, Pid, Reply, actor
 use crate::fixture::eventually;
 use crate::puppet::{Places, links, on, puppet, there};
 
-/// How often each test mixes the lanes.
+/// How many different shuffles of the lanes each test tries.
 const MIXES: u64 = 20;
 
 type Doing = Box<dyn FnOnce(&mut Teller, &mut Cx<Teller>) + Send>;
 
-/// What an actor does for a test. It is not serialized.
+/// An action that a test makes an actor perform. It is not serialized.
 #[derive(Default, Serialize, Deserialize)]
 struct Act {
     #[serde(skip)]
@@ -36,7 +36,7 @@ fn act(act: impl FnOnce(&mut Teller, &mut Cx<Teller>) + Send + 'static) -> Act {
     Act { act: Some(Box::new(act)) }
 }
 
-/// Sends numbers to another actor, in all ways that exist.
+/// Sends numbers to another actor in every possible way.
 #[derive(Debug)]
 struct Teller {
     asked: Vec<Reply<u32>>,
@@ -90,11 +90,11 @@ impl Loner {
     }
 }
 
-/// Notes the numbers that it gets.
+/// Records the numbers that it receives.
 #[derive(Debug)]
 struct Scribe(Vec<u32>);
 
-/// The number that it notes for a down, and for an exit that came by a link.
+/// The numbers that a scribe records for a `Down` and for the exit of a linked actor.
 const DOWN: u32 = 1000;
 const LINKED: u32 = 1001;
 
@@ -157,7 +157,7 @@ async fn apart() -> Places {
     places
 }
 
-/// A teller on the first node, a scribe on the second, and the pid that the other node has of each.
+/// A teller on the first node, a scribe on the second, and the pid of each as the other node sees it.
 struct Pair {
     places: Places,
     teller: Pid<Teller>,
@@ -175,7 +175,7 @@ async fn pair() -> Pair {
 }
 
 impl Pair {
-    /// Makes the teller send six numbers and end, and waits until it has.
+    /// Makes the teller send six numbers and exit, and waits until it has exited.
     async fn tell_six_and_end(&self) {
         let (ended, far_scribe) = (self.places.a.monitor(&self.teller), self.far_scribe.clone());
         let speak = act(move |_, cx| {
@@ -192,7 +192,7 @@ impl Pair {
         eventually("all is sent", held).await;
     }
 
-    /// Delivers what is held back, with its lanes mixed, and gives what the scribe has noted.
+    /// Delivers the held envelopes with their lanes shuffled, and returns what the scribe has recorded.
     async fn let_go_mixed(&self, seed: u64) -> Vec<u32> {
         let (bridge, a) = (self.places.bridge(), &self.places.a);
         bridge.mix(a, seed);
@@ -200,7 +200,7 @@ impl Pair {
         self.scribe.noted().await.unwrap()
     }
 
-    /// The same, one envelope after the other, until `answer` is ready.
+    /// Like `let_go_mixed`, but delivers one envelope at a time until `answer` is ready.
     fn let_go_until<F: Future>(&self, seed: u64, mut answer: Pinned<&mut F>) -> F::Output {
         let (bridge, a) = (self.places.bridge(), &self.places.a);
         bridge.mix(a, seed);
@@ -208,7 +208,7 @@ impl Pair {
             if let Poll::Ready(answer) = poll(answer.as_mut()) {
                 return answer;
             }
-            assert!(bridge.held(a) > 0, "it is not answered");
+            assert!(bridge.held(a) > 0, "the call was never answered");
             bridge.let_one_go(a);
         }
     }
@@ -234,7 +234,7 @@ async fn numbers_keep_their_order_whatever_way_they_are_told() {
         pair.teller.play(speak).unwrap();
         pair.held(12).await;
 
-        // One envelope after the other, with a check of everything that has arrived after each.
+        // Deliver one envelope at a time, and after each one check everything that has arrived.
         let (bridge, a) = (pair.places.bridge(), &pair.places.a);
         bridge.mix(a, seed);
         let (mut came, mut noted, mut asked) = (Vec::new(), 0, asked);
@@ -299,7 +299,7 @@ async fn that_an_actor_is_dead_comes_after_what_it_sent() {
         let pair = pair().await;
         pair.places.bridge().hold(&pair.places.a);
         pair.tell_six_and_end().await;
-        // The teller has ended when the scribe makes its bonds and calls it.
+        // The teller has already exited when the scribe links to it, monitors it and calls it.
         pair.scribe.bond(pair.far_teller.any().clone()).await.unwrap();
         let mut call = pin!(pair.far_teller.ask().send());
         assert!(poll(call.as_mut()).is_pending());
@@ -310,8 +310,8 @@ async fn that_an_actor_is_dead_comes_after_what_it_sent() {
     }
 }
 
-/// Goal: the end of an actor is reported to its callers after what the actor sent, even if another task drops
-/// the reply later.
+/// Goal: callers learn of an actor's exit only after the messages that the actor sent, even if another task drops the
+/// reply later.
 #[tokio::test]
 async fn an_end_that_another_task_tells_comes_after_what_the_actor_sent() {
     for seed in 0..MIXES {
@@ -333,8 +333,8 @@ async fn an_end_that_another_task_tells_comes_after_what_the_actor_sent() {
     }
 }
 
-/// Goal: a link that is made again right after an unlink of the other side exists on both sides, although a
-/// session reader sends the acknowledgement for the actor, and the actor itself the link.
+/// Goal: a link that is remade right after the other side's unlink exists on both sides, even though a session reader
+/// sends the acknowledgement on the actor's behalf while the actor itself sends the link.
 #[tokio::test]
 async fn what_a_reader_answers_for_an_actor_keeps_its_place() {
     for seed in 0..MIXES {
@@ -345,7 +345,7 @@ async fn what_a_reader_answers_for_an_actor_keeps_its_place() {
         on(&x, move |cx| cx.link(&far)).await;
         eventually("they are linked", async || links(&places.b, &y).len() == 1).await;
         places.bridge().hold(&places.a);
-        // The acknowledgement of this is held back, and so is the link that follows.
+        // The acknowledgement of this unlink is held back, and so is the link that follows.
         on(&y, move |cx| cx.unlink(&to_x)).await;
         eventually("it is unlinked", async || links(&places.a, &x).is_empty()).await;
         on(&x, move |cx| cx.link(&to_y)).await;

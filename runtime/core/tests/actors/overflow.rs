@@ -14,7 +14,7 @@ use tokio::time::Instant;
 use crate::bridge::Bridge;
 use crate::fixture::{Watcher, WatcherMethods as _, eventually, node};
 
-/// The four policies, on actors that hold four messages and can be held up.
+/// Declares an actor with one of the four overflow policies. It has a mailbox of four messages, and can be blocked.
 macro_rules! keeper {
     ($name:ident, $methods:ident, $wire:literal, $overflow:ident) => {
         #[derive(Debug)]
@@ -50,7 +50,7 @@ keeper!(Waits, WaitsMethods, "test.waits", Wait);
 keeper!(DropsOldest, DropsOldestMethods, "test.drops_oldest", DropOldest);
 keeper!(DropsNewest, DropsNewestMethods, "test.drops_newest", DropNewest);
 
-/// Waits until the actor is in its handler, with nothing behind it.
+/// Waits until the actor is in its first handler and its mailbox is empty.
 async fn busy(node: &Node, pid: &impl AsRef<starlings_runtime::AnyPid>) {
     eventually("it is busy", async || {
         let info = node.actor_info(pid.as_ref()).unwrap();
@@ -106,7 +106,7 @@ async fn wait_lets_calls_wait_for_room_within_their_time() {
     assert_eq!(keeper.kept().await, Ok(vec![0, 1, 2, 3]));
 }
 
-/// An actor makes room with each message of a batch that it takes, not with the last one.
+/// An actor frees a slot for each message of a batch as it handles that message, not only at the end of the batch.
 #[tokio::test(start_paused = true)]
 async fn who_waits_for_room_has_it_with_the_next_message_that_is_handled() {
     let node = node("a@h");
@@ -123,7 +123,7 @@ async fn who_waits_for_room_has_it_with_the_next_message_that_is_handled() {
     let (kept, ()) = tokio::join!(call, async {
         cast.await.unwrap();
         let waited = since.elapsed().as_millis();
-        assert!((1900..2000).contains(&waited), "the call had the first room: {waited}");
+        assert!((1900..2000).contains(&waited), "the call got the first free slot: {waited}");
     });
     assert_eq!(kept, Ok(vec![0]));
 }
@@ -211,7 +211,7 @@ async fn calls_from_other_nodes_that_are_dropped_answer_too() {
     assert_eq!(dropped.await, Err(CallError::Overloaded));
 }
 
-/// The age of the oldest message is visible from outside, even at the first look at an actor that hangs.
+/// The age of the oldest message is visible from outside, even the first time that a hung actor is inspected.
 #[tokio::test]
 async fn the_age_of_the_oldest_message_can_be_read() {
     let node = node("a@h");
@@ -219,7 +219,7 @@ async fn the_age_of_the_oldest_message_can_be_read() {
     assert_eq!(node.actor_info(keeper.any()).unwrap().oldest, None);
     keeper.wait(10_000).unwrap();
     busy(&node, &keeper).await;
-    assert_eq!(node.actor_info(keeper.any()).unwrap().oldest, None, "nothing waits behind it");
+    assert_eq!(node.actor_info(keeper.any()).unwrap().oldest, None, "no message is queued");
     keeper.keep(1).unwrap();
     let sent = Instant::now();
     eventually("time has passed", async || sent.elapsed() > Duration::from_millis(50)).await;
@@ -228,7 +228,7 @@ async fn the_age_of_the_oldest_message_can_be_read() {
     assert!(oldest >= Duration::from_millis(35), "{oldest:?}");
 }
 
-/// Records the messages that it gets, once it is let through.
+/// Records the messages that it receives, once it is released.
 #[derive(Debug)]
 struct Gated {
     gate: Arc<Notify>,
@@ -267,11 +267,11 @@ async fn a_drained_actor_handles_what_is_queued_and_lets_nothing_more_in() {
     assert_eq!(drained.await.unwrap(), ExitReason::Shutdown);
 }
 
-/// An event after which there is always another one.
+/// An event that is always followed by another.
 #[derive(Debug)]
 struct Again;
 
-/// Never without an event, as an actor whose timer rings more often than it can handle.
+/// Always has an event pending, like an actor whose timer fires faster than the actor can handle it.
 struct Restless;
 
 #[actor(crate = starlings_runtime)]
@@ -322,10 +322,10 @@ async fn an_actor_that_does_not_drain_or_stop_in_time_is_killed() {
     let gone = node.spawn::<Gated>(gate).await.unwrap();
     let within = Duration::from_secs(1);
     assert_eq!(node.stop_within(&gone, ExitReason::Normal, within).await, ExitReason::Normal);
-    assert_eq!(node.drain(&gone, within).await, ExitReason::NoProc, "it is gone already");
+    assert_eq!(node.drain(&gone, within).await, ExitReason::NoProc, "the actor has already exited");
 }
 
-/// Goal: whoever makes a large event can ask first, and does not make it in vain.
+/// Goal: a producer can check for room first, and so avoid building a large event that would be refused.
 #[tokio::test]
 async fn room_for_an_event_is_known_before_the_event_is_made() {
     let node = node("a@h");
@@ -336,9 +336,9 @@ async fn room_for_an_event_is_known_before_the_event_is_made() {
     while node.has_room(pid.any()) {
         assert!(node.offer(pid.any(), "an event"), "there was room");
     }
-    assert!(!node.offer(pid.any(), "an event"), "there was none");
+    assert!(!node.offer(pid.any(), "an event"), "there was no room");
     let ended = node.monitor(&pid);
     node.kill(&pid);
     ended.await;
-    assert!(!node.has_room(pid.any()), "it has ended");
+    assert!(!node.has_room(pid.any()), "the actor has exited");
 }

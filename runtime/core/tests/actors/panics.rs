@@ -92,7 +92,7 @@ fn host_node() -> Node {
     parts.start()
 }
 
-/// A host on the other node, and a watcher on this one that sees when their session ends.
+/// Returns a host on the other node, and a local watcher that notices if the session closes.
 async fn host_and_watcher(a: &Node, b: &Node) -> (Pid<Host>, Pid<Watcher>) {
     let host = a.on(b.name()).spawn::<Host>(Touchy(0)).await.unwrap();
     let watcher = a.spawn::<Watcher>(false).await.unwrap();
@@ -111,12 +111,15 @@ async fn a_panic_while_decoding_is_answered_and_the_session_goes_on() {
     assert!(matches!(spawned, Err(SpawnError::BadArguments(_))), "{spawned:?}");
     assert!(matches!(host.take(Touchy(PANICS)).await, Err(CallError::BadMessage(_))));
     host.swallow(Touchy(PANICS)).unwrap();
-    assert!(matches!(host.give(PANICS).await, Err(CallError::BadMessage(_))), "the reply");
+    assert!(
+        matches!(host.give(PANICS).await, Err(CallError::BadMessage(_))),
+        "the reply fails to decode"
+    );
     assert!(matches!(there.run(touch, Touchy(PANICS)).await, Err(RunError::BadArguments(_))));
     assert!(matches!(there.run(touch, Touchy(10 + PANICS)).await, Err(RunError::BadOutput(_))));
     assert_eq!(host.take(Touchy(7)).await, Ok(7));
-    assert_eq!(b.counters().read().refused, 1, "the cast");
-    assert_eq!(watcher.downs().await, Ok(vec![]), "the session is the same");
+    assert_eq!(b.counters().read().refused, 1, "the cast was refused");
+    assert_eq!(watcher.downs().await, Ok(vec![]), "the session stays open");
 }
 
 #[tokio::test]
@@ -127,12 +130,15 @@ async fn a_panic_while_encoding_is_answered_and_leaves_nothing() {
     let there = a.on(b.name());
     assert!(matches!(host.take(Touchy(MUTE)).await, Err(CallError::BadMessage(_))));
     assert!(matches!(host.swallow(Touchy(MUTE)), Err(CastError::BadMessage(_))));
-    assert!(matches!(host.give(MUTE).await, Err(CallError::BadMessage(_))), "the reply");
+    assert!(
+        matches!(host.give(MUTE).await, Err(CallError::BadMessage(_))),
+        "the reply fails to encode"
+    );
     let spawned = there.spawn::<Host>(Touchy(MUTE)).await;
     assert!(matches!(spawned, Err(SpawnError::BadArguments(_))), "{spawned:?}");
     assert!(matches!(there.run(touch, Touchy(MUTE)).await, Err(RunError::BadArguments(_))));
     assert!(matches!(there.run(touch, Touchy(10 + MUTE)).await, Err(RunError::BadOutput(_))));
-    assert_eq!(host.take(Touchy(7)).await, Ok(7), "it lives on");
+    assert_eq!(host.take(Touchy(7)).await, Ok(7), "the host is still running");
     assert_eq!(a.answers_awaited(), 0);
 }
 
@@ -152,7 +158,7 @@ async fn a_message_that_panics_when_it_is_dropped_unhandled_spares_the_session()
         host.swallow(Touchy(ARMED)).unwrap();
         assert_eq!(host.take(Touchy(ARMED)).await, Err(CallError::NoProc));
     }
-    assert_eq!(watcher.downs().await, Ok(vec![]), "the session is the same");
+    assert_eq!(watcher.downs().await, Ok(vec![]), "the session stays open");
     draining.abort();
 }
 
@@ -203,7 +209,7 @@ impl Fragile {
     }
 }
 
-/// Goal: a second panic while the first one unwinds ends the actor, but not the process.
+/// Goal: a second panic while the first one unwinds terminates the actor, but not the process.
 #[tokio::test]
 async fn an_actor_that_panics_twice_as_it_is_killed_ends_alone() {
     let node = node("a@h");
@@ -223,7 +229,7 @@ async fn arguments_that_panic_when_their_spawn_is_refused_spare_the_session() {
     b.register("taken", &b.bind(host.any())).unwrap();
     let refused = a.on(b.name()).spawn::<Host>(Touchy(ARMED)).name("taken").await;
     assert_eq!(refused.err(), Some(SpawnError::NameTaken("taken".to_owned())));
-    assert_eq!(watcher.downs().await, Ok(vec![]), "the session is the same");
+    assert_eq!(watcher.downs().await, Ok(vec![]), "the session stays open");
 }
 
 /// An executor that is gone, and panics when one of its tasks is woken.

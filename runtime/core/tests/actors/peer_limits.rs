@@ -1,4 +1,4 @@
-//! What one peer may cause: one too many is refused, the others finish, then there is room.
+//! Tests of per-peer limits: a request beyond the limit is refused, the others finish, and then there is room again.
 
 use std::time::Duration;
 
@@ -15,7 +15,7 @@ async fn slow(seconds: u64) {
     sleep(Duration::from_secs(seconds)).await;
 }
 
-/// A node with limits, and two peers of it.
+/// Returns a node with peer limits, and two of its peers.
 fn limited() -> ([Node; 3], [Bridge; 2]) {
     let mut parts = parts("b@h", 1);
     parts.add_function::<slow>().unwrap();

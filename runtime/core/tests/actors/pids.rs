@@ -81,7 +81,7 @@ async fn an_origin_has_the_same_shape_everywhere_and_names_the_sender() {
     assert_eq!((inside, from), (outside, Some(a.instance().clone())));
 }
 
-/// Notes the shape of an argument while it is decoded.
+/// Records the shape of an argument while that argument is being decoded.
 #[derive(Debug)]
 struct ShapeNow(String);
 

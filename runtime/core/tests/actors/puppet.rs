@@ -1,4 +1,4 @@
-//! An actor that does what a test tells it, and the pair of places where two of them live.
+//! A scriptable actor (a puppet), and helpers that place two actors on one node or on two.
 
 use std::fmt;
 
@@ -10,11 +10,11 @@ use tokio::sync::oneshot;
 use crate::bridge::Bridge;
 use crate::fixture::node;
 
-/// Something that a puppet does, with its context.
+/// An action that a puppet performs with its context.
 pub(crate) type Script =
     Box<dyn for<'a> FnOnce(&'a mut Cx<Puppet>) -> BoxFuture<'a, Result<()>> + Send>;
 
-/// Something that a puppet does when it has ended or is about to.
+/// An action that a puppet performs while it exits.
 pub(crate) type Last = Box<dyn FnOnce() + Send>;
 
 pub(crate) fn script<F>(script: F) -> Script
@@ -24,7 +24,7 @@ where
     Box::new(script)
 }
 
-/// What a puppet got.
+/// An event that a puppet received.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Seen {
     Heard(u64),
@@ -81,7 +81,7 @@ impl Puppet {
         self.parked.push(reply);
     }
 
-    /// What it does in `terminate`, and when its state is dropped.
+    /// Sets the actions to run in `terminate` and when the state is dropped.
     #[call]
     fn at_last(&mut self, at_end: Option<Last>, at_drop: Option<Last>) {
         (self.at_end, self.at_drop) = (at_end, at_drop);
@@ -104,7 +104,7 @@ impl Puppet {
     }
 }
 
-/// A puppet that ends with what is linked to it.
+/// Spawns a puppet that does not trap exits.
 pub(crate) async fn puppet(node: &Node) -> Pid<Puppet> {
     node.spawn::<Puppet>(script(|_| Box::pin(async { Ok(()) }))).await.unwrap()
 }
@@ -151,7 +151,7 @@ pub(crate) async fn busy(
     go
 }
 
-/// How a test makes an actor end.
+/// The ways in which a test can make an actor exit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum End {
     Normal,
@@ -167,7 +167,7 @@ pub(crate) const ENDS: [End; 7] =
     [End::Normal, End::Shutdown, End::Custom, End::Error, End::Panic, End::Kill, End::Exit];
 
 impl End {
-    /// Ends a puppet in this way if it exists, and gives the reason that other actors have to see.
+    /// Makes a puppet exit in this way, if it is alive. Returns the reason that other actors must see.
     pub(crate) fn befall(self, node: &Node, puppet: &Pid<Puppet>) -> ExitReason {
         let fails =
             |reason| drop(puppet.play(script(|_| Box::pin(async move { Err::<(), _>(reason) }))));
@@ -198,7 +198,7 @@ impl End {
     }
 }
 
-/// Ends a puppet of this node, and waits until its end has been reported to all.
+/// Makes a local puppet exit, and waits until the exit has been reported to all.
 pub(crate) async fn end(node: &Node, puppet: &Pid<Puppet>, how: End) -> ExitReason {
     let ended = node.monitor(puppet);
     let reason = how.befall(node, puppet);
@@ -206,7 +206,7 @@ pub(crate) async fn end(node: &Node, puppet: &Pid<Puppet>, how: End) -> ExitReas
     reason
 }
 
-/// Where two actors live: on one node, or on two that are joined.
+/// The nodes of two actors: either the same node twice, or two connected nodes.
 pub(crate) struct Places {
     pub(crate) a: Node,
     pub(crate) b: Node,
@@ -220,28 +220,28 @@ impl Places {
     }
 }
 
-/// One node, as both places.
+/// Places both actors on one node.
 pub(crate) fn here() -> Places {
     alone(node("a@h"))
 }
 
-/// Two nodes.
+/// Places the actors on two connected nodes.
 pub(crate) fn there() -> Places {
     joined(node("a@h"), node("b@h"))
 }
 
-/// These two nodes, joined.
+/// Connects these two nodes.
 pub(crate) fn joined(a: Node, b: Node) -> Places {
     let bridge = Some(Bridge::between(&a, &b));
     Places { a, b, bridge }
 }
 
-/// This node, as both places.
+/// Uses this node for both actors.
 pub(crate) fn alone(a: Node) -> Places {
     Places { b: a.clone(), a, bridge: None }
 }
 
-/// One node as both places, then two nodes.
+/// Returns both placements: one node, and then two nodes.
 pub(crate) fn both() -> [Places; 2] {
     [here(), there()]
 }

@@ -1,4 +1,4 @@
-//! The same actors from another node.
+//! Tests of actors that are used from another node.
 
 use starlings_runtime::{AnyPid, CallError, CastError, ExitReason, NodeEvent, Pid, SpawnError};
 
@@ -117,7 +117,10 @@ async fn another_schema_is_refused_before_anything_is_sent() {
     let skewed: Pid<SkewedCounter> = a.pid(counter.any());
     assert!(matches!(skewed.get().await, Err(CallError::BadMessage(_))));
     let cast = skewed.add("x".to_owned());
-    assert!(matches!(cast, Err(CastError::BadMessage(_))), "the sender knows: {cast:?}");
+    assert!(
+        matches!(cast, Err(CastError::BadMessage(_))),
+        "the sender detects the mismatch: {cast:?}"
+    );
     let spawned = a.on(b.name()).spawn::<SkewedCounter>("x".to_owned()).await;
     assert!(matches!(spawned, Err(SpawnError::BadArguments(_))), "{spawned:?}");
     assert_eq!(counter.get().await, Ok(0));
@@ -146,7 +149,11 @@ async fn links_and_monitors_cross_nodes_and_fire_when_the_session_goes() {
         watcher.downs().await.unwrap().contains(&(monitor, ExitReason::NoConnection))
     })
     .await;
-    assert_eq!(local_end.await.reason, ExitReason::NoConnection, "the linked child dies with it");
+    assert_eq!(
+        local_end.await.reason,
+        ExitReason::NoConnection,
+        "the linked child exits with the session"
+    );
     assert!(matches!(a.pid::<Counter>(counter.any()).add(1), Err(CastError::NoConnection(_))));
 }
 
@@ -223,7 +230,10 @@ async fn bytes_that_do_not_decode_are_answered_and_hurt_nobody() {
     assert_eq!(b.actors_count(), 0);
     let picker = a.on(b.name()).spawn::<Picker>(Picky(1)).await.unwrap();
     assert!(matches!(picker.echo(Picky(13)).await, Err(CallError::BadMessage(_))));
-    assert!(matches!(picker.answer(13).await, Err(CallError::BadMessage(_))), "the reply, too");
+    assert!(
+        matches!(picker.answer(13).await, Err(CallError::BadMessage(_))),
+        "the reply fails to decode too"
+    );
     assert_eq!(picker.echo(Picky(7)).await, Ok(7));
 }
 

@@ -12,7 +12,7 @@ use crate::puppet::{Places, links};
 use crate::spawning::Stuck;
 use crate::young::{LONG, Plan, Young, YoungMethods as _, both, gate, reached, there};
 
-/// What a parent saw, and of which child if there was one.
+/// An event that a parent saw, with the child if there was one.
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum Saw {
     Born(TaskRef, Result<AnyPid, SpawnError>),
@@ -20,7 +20,7 @@ enum Saw {
     Down(AnyPid),
 }
 
-/// Requests children, and notes what it sees, in order.
+/// Spawns children without waiting, and records the events that it sees, in order.
 #[derive(Debug)]
 struct Parent(Vec<Saw>);
 
@@ -37,8 +37,8 @@ impl Parent {
         spawn.linked().monitored().request(cx).0
     }
 
-    /// Gives up a child that is born, before it can have seen the reply. Gives the number of links that are
-    /// left.
+    /// Cancels a spawn after the child has started, but before the parent can have seen the reply. Returns the number of
+    /// remaining links.
     #[call]
     async fn ask_and_give_up(&mut self, place: NodeId, plan: Plan, cx: &mut Cx<Self>) -> usize {
         let (task, me) = (self.ask(place, plan, cx), cx.pid());
@@ -126,7 +126,10 @@ async fn the_reply_to_a_spawn_that_is_not_awaited_comes_before_the_end_of_the_ch
             let at = saw.iter().position(of_task).unwrap();
             let Saw::Born(_, Ok(child)) = &saw[at] else { panic!("{:?}", saw[at]) };
             let ends = [Saw::Exit(child.clone()), Saw::Down(child.clone())];
-            assert!(ends.iter().all(|end| saw[at..].contains(end)), "{child} ended before");
+            assert!(
+                ends.iter().all(|end| saw[at..].contains(end)),
+                "the exit of {child} was seen before the reply"
+            );
         }
     }
 }
@@ -155,7 +158,7 @@ async fn a_spawn_that_its_parent_gives_up_leaves_no_child_and_no_word() {
         let (parent, place) = parent(&places).await;
         let others = places.b.actors_count();
         let links = parent.ask_and_give_up(place.clone(), Plan::Be(7)).await;
-        assert_eq!(links, Ok(0), "the end of the child is nothing to it");
+        assert_eq!(links, Ok(0), "the child's exit must not affect the parent");
         eventually("the child is gone", async || places.b.actors_count() == others).await;
 
         let (gate, plan) = gate(&places.b).await;
@@ -182,7 +185,7 @@ async fn a_child_that_its_parent_has_not_heard_of_ends_with_it() {
     eventually("the child is gone", async || places.b.actors_count() == 0).await;
 }
 
-/// Goal: if a parent ends the link with a child before the reply comes, neither of them has one.
+/// Goal: if a parent unlinks from a child before the spawn's reply arrives, neither side keeps the link.
 #[tokio::test]
 async fn a_link_that_its_parent_ends_before_the_reply_is_none_on_both_sides() {
     let places = there();
@@ -197,8 +200,7 @@ async fn a_link_that_its_parent_ends_before_the_reply_is_none_on_both_sides() {
     assert_eq!((links(&places.a, &parent), links(&places.b, &child)), (vec![], vec![]));
 }
 
-/// Goal: a child whose `init` blocks its thread delays neither the end of its parent nor the timeout of the
-/// spawn.
+/// Goal: a child whose `init` blocks its thread delays neither its parent's exit nor the timeout of the spawn.
 #[tokio::test(flavor = "multi_thread", worker_threads = 3)]
 async fn a_requested_child_that_blocks_holds_nobody_up() {
     let (node, [(release, first), (_held, second)]) = (node("a@h"), [channel(), channel()]);

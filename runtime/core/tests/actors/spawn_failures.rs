@@ -1,4 +1,4 @@
-//! A spawn that fails, is given up, or is lost with its session leaves nothing behind.
+//! A spawn that fails, is abandoned, or is lost with its session leaves nothing behind.
 
 use std::future::IntoFuture as _;
 use std::task::{Context, Poll};
@@ -13,7 +13,7 @@ use crate::puppet::{
 };
 use crate::young::{Plan, Young, bear, bearing_within, both, gate, reached, there};
 
-/// Checks that the parent has seen nothing, and has no bonds.
+/// Checks that the parent has seen no events, and has no links or monitors.
 pub(crate) async fn untouched(node: &Node, parent: &Pid<Puppet>) {
     assert_eq!(parent.seen().await, Ok(vec![]));
     let info = node.actor_info(parent.any()).unwrap();
@@ -55,7 +55,7 @@ impl Strange {
     }
 }
 
-/// The same wire name with other arguments, as another build of the program has it.
+/// The same wire name with different arguments, as in another build of the program.
 #[derive(Debug)]
 struct Older;
 
@@ -139,7 +139,7 @@ async fn an_init_that_hangs_is_given_up_in_time() {
     }
 }
 
-/// Goal: a retry after a timeout finds the name free, although the other node began to count later.
+/// Goal: a retry after a timeout finds the name free, even though the other node started its timer later.
 #[tokio::test(start_paused = true)]
 async fn a_timeout_is_told_when_the_name_is_free_again() {
     let places = there();
@@ -154,8 +154,7 @@ async fn a_timeout_is_told_when_the_name_is_free_again() {
     assert!(named(Plan::Be(1)).await.is_ok());
 }
 
-/// Goal: an actor of another node whose serial belongs to a different actor on this node is not taken for the
-/// parent.
+/// Goal: a parent on another node is not mistaken for the local actor that has the same serial.
 #[tokio::test]
 async fn a_parent_of_another_node_is_refused() {
     let places = there();
@@ -196,7 +195,7 @@ async fn a_reply_that_arrives_after_the_timeout_leaves_no_child() {
     alone_with(0, &places, &parent).await;
 }
 
-/// process_SUITE: spawn_request_abandon: the spawner goes on while the child starts
+/// process_SUITE: spawn_request_abandon: the spawner stops waiting while the child starts
 #[tokio::test]
 async fn a_spawn_that_is_abandoned_leaves_no_child_and_no_bonds() {
     for (places, trap) in
@@ -225,7 +224,7 @@ async fn a_spawn_that_is_abandoned_leaves_no_child_and_no_bonds() {
     }
 }
 
-/// process_SUITE: spawn_request_abandon: the child is up, and the spawner does not look at the reply
+/// process_SUITE: spawn_request_abandon: the child is running, but the spawner never reads the reply
 #[tokio::test]
 async fn a_spawn_that_is_abandoned_when_the_child_is_up_leaves_nothing_either() {
     for (places, trap) in
@@ -250,7 +249,7 @@ async fn a_spawn_that_is_abandoned_when_the_child_is_up_leaves_nothing_either() 
     }
 }
 
-/// process_SUITE: spawn_request_abandon: many at once, given up at any moment
+/// process_SUITE: spawn_request_abandon: many spawns, abandoned at different moments
 // promise: spawn.dropped
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn spawns_that_are_abandoned_at_any_moment_leave_nothing() {
@@ -265,7 +264,7 @@ async fn spawns_that_are_abandoned_at_any_moment_leave_nothing() {
                     let mut spawning = spawn.linked().monitored().into_future();
                     let polled = |cx: &mut Context<'_>| Poll::Ready(spawning.as_mut().poll(cx));
                     if let Poll::Ready(born) = std::future::poll_fn(polled).await {
-                        // The child was born before the spawn could be abandoned.
+                        // The child started before the spawn could be abandoned.
                         let (child, monitor) = born.unwrap();
                         cx.unlink(&child);
                         cx.demonitor(monitor);
@@ -289,7 +288,7 @@ struct Slow;
 #[starlings_runtime::actor(crate = starlings_runtime)]
 impl Slow {
     async fn init(part: Duration) -> Self {
-        // As work does, this moves the clock before the first wait.
+        // Advance the clock before the first wait, as real work would.
         tokio::time::advance(part).await;
         let _ = tokio::time::timeout(part, std::future::pending::<()>()).await;
         Self

@@ -1,4 +1,4 @@
-//! Parents that end and sessions that are lost while a child starts.
+//! Tests of parents that exit and sessions that are lost while a child starts.
 
 use std::future::IntoFuture as _;
 use std::time::Duration;
@@ -24,7 +24,7 @@ async fn a_session_lost_during_init_ends_a_linked_child() {
     alone_with(1, &places, &parent).await;
 }
 
-/// process_SUITE: spawn_request_link_parent_exit_nodedown: a child that traps exits ends with its parent too
+/// process_SUITE: spawn_request_link_parent_exit_nodedown: even a child that traps exits terminates with its parent
 #[tokio::test]
 async fn a_session_lost_during_init_ends_a_linked_child_that_traps_exits() {
     let places = there();
@@ -37,7 +37,7 @@ async fn a_session_lost_during_init_ends_a_linked_child_that_traps_exits() {
     alone_with(1, &places, &parent).await;
 }
 
-/// process_SUITE: spawn_request_link_parent_exit: the parent ends while another task waits for the child
+/// process_SUITE: spawn_request_link_parent_exit: the parent exits while another task waits for the child
 #[tokio::test]
 async fn a_parent_that_ends_during_init_ends_a_linked_child_that_traps_exits() {
     for places in both() {
@@ -115,8 +115,8 @@ async fn a_session_lost_during_init_leaves_no_watcher_behind() {
     untouched(&places.a, &parent).await;
 }
 
-/// Goal: a spawner that gives up still gets the child, and ends it. Until then the session is not closed as
-/// idle.
+/// Goal: a spawner that has given up still receives the reply, and terminates the child. Until then, the session is not
+/// closed as idle.
 #[tokio::test]
 async fn a_session_is_needed_until_a_child_is_born_that_nobody_waits_for() {
     let places = there();
@@ -134,14 +134,14 @@ async fn a_session_is_needed_until_a_child_is_born_that_nobody_waits_for() {
     eventually("it is needed no more", async || is_needed() == [false, false]).await;
 }
 
-/// Goal: the search for an actor's parents does not mistake a parent on another node for the actor itself,
-/// which may have the same serial, and does not go round for ever.
+/// Goal: the search for an actor's parents does not loop forever by mistaking a remote parent for the actor itself, which
+/// may have the same serial.
 #[tokio::test]
 async fn a_child_with_the_serial_of_its_parent_elsewhere_is_killed_at_a_shutdown() {
     let places = there();
     let (gate, plan) = gate(&places.a).await;
     let mut parent = puppet(&places.a).await;
-    // Serials count up.
+    // Serials increase with each spawn.
     let mut last = places.b.spawn::<Counter>(0).await.unwrap();
     while parent.any().serial() <= last.any().serial() {
         parent = puppet(&places.a).await;
@@ -153,7 +153,7 @@ async fn a_child_with_the_serial_of_its_parent_elsewhere_is_killed_at_a_shutdown
     reached(&places.a, &gate).await;
     let child = AnyPid::unbound(places.b.instance().clone(), parent.any().serial());
     let child = places.b.bind(&child);
-    assert!(places.b.actor_info(&child).is_some(), "the child is another one");
+    assert!(places.b.actor_info(&child).is_some(), "the child should have its parent's serial");
     // Actors with lower serials are killed last.
     assert!(places.b.set_system(&last));
     places.b.shutdown_within(Duration::from_millis(1)).await;

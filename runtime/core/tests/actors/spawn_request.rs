@@ -52,7 +52,7 @@ async fn the_end_of_a_child_is_one_exit_and_one_down() {
     }
 }
 
-/// process_SUITE: spawn_request_link_child_exit, of a child that ends at once
+/// process_SUITE: spawn_request_link_child_exit, with a child that exits immediately
 // promise: spawn.bonds
 #[tokio::test]
 async fn a_child_that_ends_at_once_takes_its_parent_along() {
@@ -90,7 +90,7 @@ async fn a_child_that_leaves_its_link_in_init_is_linked_on_neither_side() {
         assert_eq!(links(&places.b, &child), []);
         let reason = end(&places.a, &parent, End::Error).await;
         assert_ne!(reason, ExitReason::Normal);
-        assert_eq!(child.number().await, Ok(0), "it lives on");
+        assert_eq!(child.number().await, Ok(0), "the child is still running");
     }
 }
 
@@ -155,7 +155,7 @@ async fn each_of_many_spawns_at_once_gets_its_own_arguments() {
     }
 }
 
-/// Spawns, and notes what it sees, in order.
+/// Spawns a child, and records the events that it sees, in order.
 #[derive(Debug)]
 struct Parent(Vec<String>);
 
@@ -195,7 +195,7 @@ impl Parent {
     }
 }
 
-/// Sends to its parent from `init`, and ends.
+/// Sends messages to its parent from `init`, and then exits.
 #[derive(Debug)]
 struct Loud;
 
@@ -235,7 +235,7 @@ async fn an_asker_sees_nothing_of_its_child_before_the_reply() {
     }
 }
 
-/// process_SUITE: spawn_request_link_parent_exit: the parent ends while the child starts on another node
+/// process_SUITE: spawn_request_link_parent_exit: the parent exits while the child starts on another node
 #[tokio::test]
 async fn a_child_that_comes_up_after_its_parent_ended_does_not_stay() {
     for places in both() {
@@ -249,7 +249,7 @@ async fn a_child_that_comes_up_after_its_parent_ended_does_not_stay() {
     }
 }
 
-/// process_SUITE: spawn_request_link_parent_exit: the parent ends while the reply is on its way
+/// process_SUITE: spawn_request_link_parent_exit: the parent exits while the reply is in flight
 #[tokio::test]
 async fn a_child_whose_parent_ended_before_the_reply_came_does_not_stay() {
     let places = there();
@@ -263,7 +263,7 @@ async fn a_child_whose_parent_ended_before_the_reply_came_does_not_stay() {
     eventually("the child is gone", async || places.b.actors_count() == 0).await;
 }
 
-/// process_SUITE: spawn_request_link_child_exit: the child ends while the reply is on its way
+/// process_SUITE: spawn_request_link_child_exit: the child exits while the reply is in flight
 // promise: spawn.bonds
 #[tokio::test]
 async fn the_end_of_a_child_that_overtakes_nothing_comes_after_the_reply() {
@@ -281,8 +281,8 @@ async fn the_end_of_a_child_that_overtakes_nothing_comes_after_the_reply() {
     assert_eq!(parent.seen().await, Ok(expected));
 }
 
-/// An actor that did not ask for a bond has none. process_SUITE: spawn_request_reply_option has no
-/// counterpart: a spawn is always answered.
+/// A spawn creates no link or monitor unless it is asked to. process_SUITE: spawn_request_reply_option has no counterpart,
+/// because a spawn is always answered.
 #[tokio::test]
 async fn a_spawn_that_asks_for_no_bonds_makes_none() {
     for places in both() {

@@ -11,7 +11,7 @@ use crate::bridge::Bridge;
 use crate::fixture::{Counter, CounterMethods as _, asked, eventually, node};
 use crate::puppet::{links, watchers};
 
-/// Spawns the next one in its `init`, and waits for it.
+/// Spawns the next actor of a chain in its `init`, and waits for it.
 struct Link(u64);
 
 #[actor(crate = starlings_runtime)]
@@ -33,7 +33,7 @@ impl Link {
     }
 }
 
-/// Notes on which thread its `init` begins.
+/// Records the runtime and the thread on which its `init` begins.
 struct Placed(Id, ThreadId);
 
 #[actor(crate = starlings_runtime)]
@@ -68,12 +68,12 @@ fn an_init_runs_in_the_runtime_of_its_node_whoever_asks() {
     for awaits in [false, true] {
         let spawn = || node.spawn::<Placed>(awaits);
         let at_once = own.block_on(async { place(spawn().await).await });
-        assert_eq!(at_once, (own.handle().id(), here), "by who asks");
+        assert_eq!(at_once, (own.handle().id(), here), "init begins on the spawner's thread");
         let asked_elsewhere = other.block_on(async { place(spawn().await).await });
         let asked_outside = own.block_on(async { place(asked(spawn()).await).await });
         for later in [asked_elsewhere, asked_outside] {
             assert_eq!(later.0, own.handle().id());
-            assert_ne!(later.1, here, "by its own task");
+            assert_ne!(later.1, here, "init begins in the actor's own task");
         }
     }
 }
@@ -108,7 +108,7 @@ async fn an_init_that_hangs_is_given_up() {
     assert_eq!(node.actors_count(), 0);
 }
 
-/// Blocks its thread in `init` until it is released, or for so long that a test has failed.
+/// Blocks its thread in `init` until it is released, or until the test must have failed.
 struct Blocked;
 
 #[actor(thread = true, crate = starlings_runtime)]
@@ -126,14 +126,14 @@ async fn an_init_that_blocks_a_thread_of_its_own_is_given_up_in_time() {
     let spawn = node.spawn::<Blocked>(released).name("blocked");
     assert_eq!(spawn.timeout(Duration::from_millis(50)).await, Err(SpawnError::Timeout));
     let counter = node.spawn::<Counter>(7).await.unwrap();
-    assert_eq!(counter.get().await, Ok(7), "who asked goes on");
-    assert!(node.whereis("blocked").is_some(), "it is in its init");
+    assert_eq!(counter.get().await, Ok(7), "the spawner is not blocked");
+    assert!(node.whereis("blocked").is_some(), "the actor is still in init");
     release.send(()).unwrap();
     eventually("it is killed as it comes back", async || node.actors_count() == 1).await;
     assert_eq!(node.whereis("blocked"), None);
 }
 
-/// The same in a task of the node.
+/// Like `Blocked`, but runs in a task of the node.
 pub(crate) struct Stuck;
 
 #[actor(crate = starlings_runtime)]
@@ -149,7 +149,7 @@ async fn an_init_that_blocks_is_given_up_in_time_by_who_set_one() {
     let (node, (release, released)) = (node("a@h"), channel());
     let spawn = node.spawn::<Stuck>(released).name("stuck").timeout(Duration::from_millis(50));
     assert_eq!(spawn.await, Err(SpawnError::Timeout));
-    assert!(node.whereis("stuck").is_some(), "it is in its init");
+    assert!(node.whereis("stuck").is_some(), "the actor is still in init");
     release.send(()).unwrap();
     eventually("it is killed as it comes back", async || node.actors_count() == 0).await;
 }

@@ -5,7 +5,7 @@ use starlings_runtime::{AnyPid, CallError, CastError, ExitReason, Reply, actor};
 use crate::fixture::{eventually, node};
 use crate::puppet::{both, there};
 
-/// Takes nothing while it is full and gives nothing while it is empty.
+/// Postpones puts while it is full, and takes while it is empty.
 #[derive(Debug)]
 struct Store {
     items: Vec<u32>,
@@ -62,7 +62,7 @@ async fn a_message_waits_until_its_guard_holds_and_keeps_its_order() {
     let node = node("a@h");
     let store = node.spawn::<Store>(()).await.unwrap();
     let (first, second) = (store.take().send(), store.take().send());
-    assert_eq!(store.log().await, Ok(vec![]), "others are not held up");
+    assert_eq!(store.log().await, Ok(vec![]), "other methods are not blocked");
     store.put(1).unwrap();
     assert_eq!(first.await, Ok(1));
     store.put(2).unwrap();
@@ -92,7 +92,11 @@ async fn what_waits_for_a_state_is_bounded_and_does_not_keep_out_what_opens_it()
         eventually("it is put off", async || info().postponed == postponed).await;
         assert_eq!(info().mailbox_len, 0);
     }
-    assert_eq!(store.take().await, Err(CallError::Overloaded), "as many as the mailbox holds");
+    assert_eq!(
+        store.take().await,
+        Err(CallError::Overloaded),
+        "the limit on postponed messages is the mailbox's capacity"
+    );
     assert_eq!(node.counters().read().overflows, 1);
     for (item, taken) in waiting.into_iter().enumerate() {
         store.put(u32::try_from(item).unwrap()).unwrap();
@@ -111,8 +115,8 @@ async fn calls_that_wait_for_a_state_learn_of_the_end() {
     assert_eq!(waiting.await, Err(CallError::Down(ExitReason::Shutdown)));
 }
 
-/// Goal: a method whose guard stays shut takes only so many messages, none of those is lost, and the message
-/// that opens the guard is let in, also from the same node.
+/// Goal: a method whose guard stays closed accepts a limited number of messages and loses none of them. The message that
+/// opens the guard is still accepted, even from the same node.
 #[tokio::test]
 async fn a_method_of_which_too_much_waits_is_full_and_the_others_are_not() {
     for places in both() {
@@ -126,7 +130,10 @@ async fn a_method_of_which_too_much_waits_is_full_and_the_others_are_not() {
             is_refused && info.mailbox_len == 0 && info.postponed >= 8
         })
         .await;
-        assert!(sent < 2 + 8 + 8, "{sent}: two are in it, eight wait, and eight were on their way");
+        assert!(
+            sent < 2 + 8 + 8,
+            "{sent}: two are stored, eight are postponed, and eight were in flight"
+        );
         let waits = store.cast_wait(StoreMessage::Put { item: sent });
         let taken = async {
             for item in 0..=sent {
@@ -138,7 +145,8 @@ async fn a_method_of_which_too_much_waits_is_full_and_the_others_are_not() {
     }
 }
 
-/// No message is for its first state, and those for the other states wait for each other.
+/// Handles none of its guarded messages in its first state. In the other states, the two kinds of message wait for each
+/// other.
 #[derive(Debug)]
 struct Counter {
     is_open: bool,
@@ -175,8 +183,8 @@ impl Counter {
     }
 }
 
-/// Goal: a method that was full is open again when none of its messages waits, however many messages of other
-/// methods do: those wait for a message of this method.
+/// Goal: a method that was full accepts messages again once none of its own is postponed, however many messages of other
+/// methods are. Those messages are waiting for one of this method.
 #[tokio::test]
 async fn a_method_that_others_wait_for_does_not_stay_full() {
     for places in both() {
@@ -201,7 +209,7 @@ async fn a_method_that_others_wait_for_does_not_stay_full() {
     }
 }
 
-/// Keeps its messages while it is open, and drops some if there are too many.
+/// Declares an actor that records its messages while it is open, and drops some if too many are waiting.
 macro_rules! gate {
     ($name:ident, $methods:ident, $wire:literal, $capacity:literal, $overflow:ident) => {
         #[derive(Debug)]
@@ -249,7 +257,7 @@ async fn what_waits_for_a_state_is_bounded_by_its_bytes_too() {
     eventually("it is full", async || {
         let is_refused = gate.enter("x".repeat(BYTES)).is_err();
         sent += usize::from(!is_refused);
-        assert!(sent < 10, "that is far more than 64 MiB");
+        assert!(sent < 10, "far more than 64 MiB was accepted");
         is_refused && places.b.actor_info(here.any()).unwrap().mailbox_len == 0
     })
     .await;

@@ -1,4 +1,5 @@
-//! Supervisors: first an overview of what they promise, then by part what OTP's supervisor_SUITE tests.
+//! Tests of supervisors. This file gives an overview of their guarantees, and the submodules follow OTP's
+//! supervisor_SUITE.
 
 mod api;
 mod departures;

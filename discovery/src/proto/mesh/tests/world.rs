@@ -1,5 +1,5 @@
-//! Simulated nodes that meet, lose each other, disconnect and die, with the messages between them. As in a
-//! real node, the address book of the transport decides which nodes are dialled, and where.
+//! Simulates nodes that connect, lose their sessions, disconnect and crash, and the messages between them. As in a real
+//! node, the transport's address book decides which nodes are dialled, and at which address.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
@@ -13,7 +13,7 @@ use super::instance;
 use crate::proto::mesh::wire::Message;
 use crate::proto::mesh::{ASK_MAX, Input, Output, State};
 
-/// What arrives from one node at another, in order.
+/// An event that one node receives from another. Events arrive in order.
 #[derive(Debug)]
 enum Item {
     Up(NodeInstance),
@@ -31,24 +31,24 @@ pub(super) struct World {
     pub(super) is_lossy: bool,
     now: Duration,
     sessions: u64,
-    /// The end at the first node of its session with the second. The other end may not have noticed yet that
-    /// the session is over.
+    /// The first node's end of its session with the second node. The other end may not have noticed yet that the session
+    /// is over.
     ends: BTreeMap<(usize, usize), End>,
     ways: BTreeMap<(usize, usize), VecDeque<Item>>,
     /// The first node keeps the second one connected.
     keeps: BTreeSet<(usize, usize)>,
-    /// Pairs that were disconnected by hand, and not connected since; with whether both are still the same
-    /// incarnations.
+    /// The pairs that the program has disconnected and not reconnected. The flag says whether both nodes are still the
+    /// same incarnations.
     parted: BTreeMap<(usize, usize), bool>,
 }
 
 pub(super) struct Member {
     instance: NodeInstance,
     pub(super) reach: Reach,
-    /// Whether each incarnation has another address.
+    /// Whether each incarnation has a different address.
     pub(super) moves: bool,
     address: Option<String>,
-    /// Nodes of two sides do not reach each other.
+    /// The node's side of a partition. Nodes on different sides cannot reach each other.
     side: bool,
     state: State,
     book: Book,
@@ -60,14 +60,14 @@ pub(super) enum Reach {
     Dialled,
     /// No other node can dial it, and it sends no address.
     Silent,
-    /// No other node can dial it, but it sends an address, which leads to it only from its own host.
+    /// No other node can dial it, but it sends an address that works only from its own host.
     Mistaken,
 }
 
 impl Member {
     fn new(instance: NodeInstance, reach: Reach, moves: bool) -> Self {
         let name = instance.node.name();
-        // The address that it sends.
+        // The address that the node announces.
         let address = match reach {
             Reach::Dialled if moves => Some(format!("{name}:{}", instance.incarnation.0)),
             Reach::Dialled => Some(format!("{name}:0")),
@@ -124,7 +124,7 @@ impl World {
         a != b && self.nodes[a].side == self.nodes[b].side && (can(a) || can(b))
     }
 
-    /// The program connects two nodes, by whichever end can dial.
+    /// Connects two nodes as the program would, from whichever side can dial.
     pub(super) fn connect(&mut self, a: usize, b: usize) {
         if self.can_meet(a, b) {
             // The dialler knows the address of the other node from then on.
@@ -138,7 +138,7 @@ impl World {
         }
     }
 
-    /// Makes a session, if there is none.
+    /// Establishes a session, if there is none.
     fn meet(&mut self, a: usize, b: usize) {
         if self.is_whole(a, b) {
             return;
@@ -166,7 +166,7 @@ impl World {
         pairs.copied().collect()
     }
 
-    /// A node notices the end of a session. A part of the messages on their way is lost with it.
+    /// Lets a node notice that a session has closed. Some of the messages in flight are lost.
     fn end(&mut self, at: usize, peer: usize, reason: &DownReason, is_by_hand: bool) {
         if let Some((_, other)) = self.ends.remove(&(at, peer)) {
             let way = self.ways.entry((peer, at)).or_default();
@@ -178,12 +178,12 @@ impl World {
         }
     }
 
-    /// The network ends a session; the other end finds out later.
+    /// Breaks a session through a network failure. The other side finds out later.
     pub(super) fn cut(&mut self, a: usize, b: usize) {
         self.end(a, b, &DownReason::Closed, false);
     }
 
-    /// The program ends a session.
+    /// Disconnects two nodes as the program would.
     pub(super) fn part(&mut self, a: usize, b: usize) {
         // Otherwise the other end would not learn the reason.
         if self.is_whole(a, b) && self.nodes[a].side == self.nodes[b].side {
@@ -195,8 +195,7 @@ impl World {
         }
     }
 
-    /// A node ends, and starts again as the next incarnation. Unless it ends in order, the others notice that
-    /// later.
+    /// Restarts a node as its next incarnation. Unless the node shuts down gracefully, the others notice only later.
     pub(super) fn restart(&mut self, index: usize, is_in_order: bool) {
         for peer in 0..self.nodes.len() {
             if is_in_order {
@@ -227,10 +226,10 @@ impl World {
         }
     }
 
-    /// The server of a node dies with the messages in its mailbox, and its successor takes over the state.
+    /// Crashes the server of a node, which loses the messages in its mailbox. Its successor takes over the state.
     pub(super) fn kill_server(&mut self, index: usize) {
         for (_, way) in self.ways.iter_mut().filter(|((_, to), _)| *to == index) {
-            // Events are in the mailbox as soon as they happen; messages may still be on their way.
+            // Events enter the mailbox as soon as they happen, whereas messages may still be in flight.
             let events = way.iter().rposition(|item| matches!(item, Item::Up(_) | Item::Down(_)));
             let least = events.map_or(0, |last| last + 1);
             way.drain(..self.random.random_range(least..=way.len()));
@@ -318,7 +317,7 @@ impl World {
         }
     }
 
-    /// A node dials the nodes that it wants to be connected with and is not.
+    /// Lets a node dial the nodes that it wants to keep connected, but has no session with.
     fn dial(&mut self, at: usize) {
         for peer in 0..self.nodes.len() {
             let node = self.nodes[peer].instance.node.clone();
@@ -338,7 +337,7 @@ impl World {
         }
     }
 
-    /// Nothing is lost any more, and time passes, long enough for each node to ask every other one.
+    /// Stops losing messages, and lets enough time pass for each node to ask every other node.
     pub(super) fn settle(&mut self) {
         self.is_lossy = false;
         for _ in 0..2 * self.nodes.len() {
@@ -353,12 +352,15 @@ impl World {
         self.is_lossy = true;
     }
 
-    /// Checks that two nodes which are connected with a third one are connected, if they can be, and that
-    /// nodes which were disconnected by hand are not. Returns the number of the latter pairs.
+    /// Checks that two nodes that are both connected to a third are connected to each other if they can be, and that nodes
+    /// that the program disconnected stay disconnected. Returns the number of such disconnected pairs.
     pub(super) fn check(&self, seed: u64) -> usize {
         let connected = self.connected();
         for (pair, are_the_same) in &self.parted {
-            assert!(!are_the_same || !connected.contains(pair), "seed {seed}: {pair:?} again");
+            assert!(
+                !are_the_same || !connected.contains(pair),
+                "seed {seed}: {pair:?} were reconnected"
+            );
         }
         let nodes = 0..self.nodes.len();
         for (a, b) in nodes.clone().flat_map(|b| (0..b).map(move |a| (a, b))) {

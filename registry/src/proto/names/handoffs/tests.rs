@@ -27,7 +27,7 @@ fn values(number: u64) -> Values {
     Values { number, by_name: BTreeMap::from([(Key::of("n"), vec![value("v")])]) }
 }
 
-/// A node on which these values wait for the name `n` of node 1.
+/// Returns the state of a node that has these values queued for the name `n`, which node 1 owns.
 fn sender(values: Vec<Value>) -> Handoffs {
     let mut handoffs = Handoffs::default();
     handoffs.on_up(&instance(1));

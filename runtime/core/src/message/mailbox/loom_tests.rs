@@ -1,4 +1,4 @@
-//! Every interleaving of one or two senders with the actor: no wake-up is lost, whichever comes first.
+//! Explores every interleaving of one or two senders with the actor, to check that no wake-up is lost.
 
 mod closing;
 
@@ -39,8 +39,8 @@ fn work_off(mailbox: &Mailbox<u32>) -> (Vec<u32>, ExitReason) {
     })
 }
 
-/// For models that are too large to be tried in full: all interleavings with at most three preemptions, which
-/// take seconds.
+/// Limits the search to interleavings with at most three preemptions, which takes seconds. Use it for models that are too
+/// large to explore in full.
 fn bounded() -> loom::model::Builder {
     let mut model = loom::model::Builder::new();
     model.preemption_bound = Some(3);
@@ -55,7 +55,7 @@ fn every_message_of_two_senders_comes_in_the_order_of_each() {
             let mailbox = Arc::clone(&mailbox);
             thread::spawn(move || {
                 for message in messages {
-                    mailbox.push(*message, None).expect("there is room");
+                    mailbox.push(*message, None).expect("the mailbox should have room");
                 }
             })
         };
@@ -65,10 +65,10 @@ fn every_message_of_two_senders_comes_in_the_order_of_each() {
             let mailbox = Arc::clone(&mailbox);
             thread::spawn(move || work_off(&mailbox))
         };
-        two.join().expect("it does not panic");
-        one.join().expect("it does not panic");
+        two.join().expect("the thread should not panic");
+        one.join().expect("the thread should not panic");
         mailbox.drain(ExitReason::Shutdown);
-        let (seen, reason) = actor.join().expect("it does not panic");
+        let (seen, reason) = actor.join().expect("the thread should not panic");
         assert_eq!(reason, ExitReason::Shutdown);
         let of = |tens| seen.iter().filter(|m| **m / 10 == tens).collect::<Vec<_>>();
         assert_eq!((of(1), of(2)), (vec![&10, &11], vec![&20]));
@@ -84,7 +84,7 @@ fn stop_is_seen_by_an_actor_that_goes_to_sleep() {
             thread::spawn(move || work_off(&mailbox).1)
         };
         mailbox.stop(ExitReason::Normal);
-        assert_eq!(actor.join().expect("it does not panic"), ExitReason::Normal);
+        assert_eq!(actor.join().expect("the thread should not panic"), ExitReason::Normal);
     });
 }
 
@@ -93,7 +93,7 @@ fn stop_is_seen_by_an_actor_that_goes_to_sleep() {
 fn sender_that_waits_for_room_is_woken_when_there_is_some() {
     bounded().check(|| {
         let mailbox = Arc::new(Mailbox::new(1, Overflow::Wait));
-        mailbox.push(1, None).expect("there is room");
+        mailbox.push(1, None).expect("the mailbox should have room");
         let sender = {
             let mailbox = Arc::clone(&mailbox);
             thread::spawn(move || {
@@ -103,7 +103,7 @@ fn sender_that_waits_for_room_is_woken_when_there_is_some() {
             })
         };
         let (seen, _) = work_off(&mailbox);
-        assert_eq!(sender.join().expect("it does not panic"), Ok(()));
+        assert_eq!(sender.join().expect("the thread should not panic"), Ok(()));
         assert_eq!(seen, [1, 2]);
     });
 }
@@ -117,12 +117,12 @@ fn waiting(mailbox: &Arc<Mailbox<u32>>, message: u32) -> BoxFuture<'static, Resu
     sending
 }
 
-/// One task has both senders, and polls them in their order.
+/// One task owns both senders, and polls them in order.
 #[test]
 fn senders_that_wait_are_let_in_in_order_as_room_is_made() {
     bounded().check(|| {
         let mailbox = Arc::new(Mailbox::new(1, Overflow::Wait));
-        mailbox.push(1, None).expect("there is room");
+        mailbox.push(1, None).expect("the mailbox should have room");
         let mut sending = [2, 3].map(|message| Some(waiting(&mailbox, message)));
         let senders = {
             let mailbox = Arc::clone(&mailbox);
@@ -138,18 +138,18 @@ fn senders_that_wait_are_let_in_in_order_as_room_is_made() {
             })
         };
         let (seen, _) = work_off(&mailbox);
-        senders.join().expect("it does not panic");
+        senders.join().expect("the thread should not panic");
         assert_eq!(seen, [1, 2, 3]);
     });
 }
 
-/// The sender that gives up may have been woken for the room. If the next one is not woken then, it waits for
-/// ever.
+/// The sender that gives up may already have been woken for the free slot. Unless the next sender is woken in its place,
+/// that sender waits forever.
 #[test]
 fn sender_that_gives_up_leaves_its_turn_to_the_next() {
     bounded().check(|| {
         let mailbox = Arc::new(Mailbox::new(1, Overflow::Wait));
-        mailbox.push(1, None).expect("there is room");
+        mailbox.push(1, None).expect("the mailbox should have room");
         let hasty = waiting(&mailbox, 2);
         let patient = waiting(&mailbox, 3);
         let senders = {
@@ -161,7 +161,7 @@ fn sender_that_gives_up_leaves_its_turn_to_the_next() {
             })
         };
         let (seen, _) = work_off(&mailbox);
-        senders.join().expect("it does not panic");
+        senders.join().expect("the thread should not panic");
         assert_eq!(seen, [1, 3]);
     });
 }
@@ -176,7 +176,7 @@ fn sender_whose_method_is_full_goes_on_when_it_is_opened() {
             thread::spawn(move || block_on(mailbox.push_wait(1, None)))
         };
         mailbox.open_methods();
-        assert_eq!(sender.join().expect("it does not panic"), Ok(()));
+        assert_eq!(sender.join().expect("the thread should not panic"), Ok(()));
     });
 }
 
@@ -187,7 +187,7 @@ fn sender_that_waits_for_room_gets_it_or_learns_of_the_end() {
     let counted = Arc::clone(&outcomes);
     bounded().check(move || {
         let mailbox = Arc::new(Mailbox::new(1, Overflow::Wait));
-        mailbox.push(1, None).expect("there is room");
+        mailbox.push(1, None).expect("the mailbox should have room");
         let sender = {
             let mailbox = Arc::clone(&mailbox);
             thread::spawn(move || block_on(mailbox.push_wait(2, None)))
@@ -197,8 +197,8 @@ fn sender_that_waits_for_room_gets_it_or_learns_of_the_end() {
             thread::spawn(move || work_off(&mailbox).0)
         };
         mailbox.drain(ExitReason::Shutdown);
-        let sent = sender.join().expect("it does not panic");
-        let seen = actor.join().expect("it does not panic");
+        let sent = sender.join().expect("the thread should not panic");
+        let seen = actor.join().expect("the thread should not panic");
         match sent {
             Ok(()) => assert_eq!(seen, [1, 2]),
             Err(unsent) => assert_eq!((unsent, seen), (2, vec![1])),
@@ -206,7 +206,7 @@ fn sender_that_waits_for_room_gets_it_or_learns_of_the_end() {
         counted[usize::from(sent.is_err())].fetch_add(1, Order::Relaxed);
     });
     let outcomes = outcomes.each_ref().map(|count| count.load(Order::Relaxed));
-    assert!(!outcomes.contains(&0), "both are tried: {outcomes:?}");
+    assert!(!outcomes.contains(&0), "both outcomes must occur: {outcomes:?}");
 }
 
 #[test]
@@ -225,11 +225,11 @@ fn info_is_seen_by_an_actor_that_goes_to_sleep() {
         block_on(async {
             let mut batch = Queue::default();
             while seen < 2 {
-                mailbox.take(&mut batch).await.expect("nobody stops it");
+                mailbox.take(&mut batch).await.expect("nothing stops the actor");
                 seen += std::iter::from_fn(|| batch.pop_front()).count();
             }
         });
-        sender.join().expect("it does not panic");
+        sender.join().expect("the thread should not panic");
         assert_eq!(seen, 2);
     });
 }
@@ -247,14 +247,14 @@ fn senders_that_meet_at_the_lock_lose_nothing() {
             let mailbox = Arc::clone(&mailbox);
             thread::spawn(move || {
                 for message in [10, 11] {
-                    mailbox.push(message, None).expect("there is room");
+                    mailbox.push(message, None).expect("the mailbox should have room");
                 }
             })
         };
         for message in [20, 21] {
-            mailbox.push(message, None).expect("there is room");
+            mailbox.push(message, None).expect("the mailbox should have room");
         }
-        sender.join().expect("it does not panic");
+        sender.join().expect("the thread should not panic");
         let contended_at = mailbox.state.lock().contended_at;
         counted.fetch_add(usize::from(contended_at > 0), Order::Relaxed);
         mailbox.drain(ExitReason::Shutdown);
@@ -262,7 +262,7 @@ fn senders_that_meet_at_the_lock_lose_nothing() {
         let of = |tens| seen.iter().filter(|m| **m / 10 == tens).collect::<Vec<_>>();
         assert_eq!((of(1), of(2)), (vec![&10, &11], vec![&20, &21]));
     });
-    assert!(met.load(Order::Relaxed) > 0, "they never met");
+    assert!(met.load(Order::Relaxed) > 0, "the senders never contended for the lock");
 }
 
 #[test]
@@ -275,8 +275,8 @@ fn message_is_handled_or_refused_when_the_mailbox_closes() {
         };
         mailbox.drain(ExitReason::Shutdown);
         let (seen, _) = work_off(&mailbox);
-        let sent = sender.join().expect("it does not panic");
-        assert_eq!(seen.len(), usize::from(sent), "what was taken is handled, and nothing else");
+        let sent = sender.join().expect("the thread should not panic");
+        assert_eq!(seen.len(), usize::from(sent), "exactly the accepted messages are handled");
     });
 }
 
@@ -284,7 +284,7 @@ fn message_is_handled_or_refused_when_the_mailbox_closes() {
 fn handle_once<M>(mailbox: &Mailbox<M>) {
     let mut batch = Queue::default();
     let taken = pin!(mailbox.take(&mut batch)).poll(&mut Context::from_waker(Waker::noop()));
-    assert!(taken.is_ready(), "there is something");
+    assert!(taken.is_ready(), "a batch should be ready");
     while let Some(_message) = batch.pop_front() {
         mailbox.note_handled();
         if mailbox.needs_attention() {
@@ -315,7 +315,7 @@ fn peer_is_told_last_whether_it_is_to_pause() {
         fill();
         let reader = thread::spawn(fill);
         handle_once(&mailbox);
-        reader.join().expect("it does not panic");
+        reader.join().expect("the thread should not panic");
         let is_paused = !mailbox.state.lock().waiting.is_empty();
         assert_eq!(recorder.told().last(), Some(&is_paused));
     });

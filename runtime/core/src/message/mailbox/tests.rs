@@ -34,7 +34,7 @@ fn only_the_first_message_wakes_an_idle_actor_and_all_are_taken_at_once() {
     assert!(poll(mailbox.take(&mut batch), &woken).is_ready());
     assert!(
         matches!(mailbox.push(3, None), Err(Refused::Full(3))),
-        "they are in hand, not handled"
+        "messages that are taken but not handled still count"
     );
     mailbox.note_handled();
     mailbox.push(3, None).unwrap();
@@ -72,7 +72,7 @@ fn senders_that_wait_are_woken_one_by_one_as_messages_are_taken_in_hand() {
     (1..=2).for_each(|message| assert!(mailbox.push(message, None).is_ok()));
     let mut senders: Vec<_> = (3..=5).map(|message| sender(&mailbox, message)).collect();
     assert!(poll(mailbox.take(&mut batch), &actor).is_ready());
-    assert_eq!(woken(&senders), [0, 0, 0], "all are in hand");
+    assert_eq!(woken(&senders), [0, 0, 0], "the messages are taken, but not handled yet");
     assert_eq!(handle(&mailbox, &mut batch), Some(1));
     assert_eq!(woken(&senders), [1, 0, 0]);
     let mut come = |at: usize| poll(senders[at].0.as_mut(), &Arc::default());
@@ -82,7 +82,7 @@ fn senders_that_wait_are_woken_one_by_one_as_messages_are_taken_in_hand() {
     assert_eq!([come(2), come(1)], [Poll::Pending, Poll::Ready(Ok(()))]);
     assert!(poll(mailbox.take(&mut batch), &actor).is_ready());
     assert_eq!((handle(&mailbox, &mut batch), come(2)), (Some(3), Poll::Ready(Ok(()))));
-    assert!(!mailbox.needs_attention(), "nobody waits any more");
+    assert!(!mailbox.needs_attention(), "no sender is waiting any more");
 }
 
 /// The actor hangs, and senders give up. The mailbox forgets those senders, and the room for which one of them was
@@ -93,7 +93,7 @@ fn senders_that_give_up_leave_nothing_and_their_turn_to_the_next() {
     (1..=2).for_each(|message| assert!(mailbox.push(message, None).is_ok()));
     let mut senders: Vec<_> = (3..=5).map(|message| sender(&mailbox, message)).collect();
     drop(senders.remove(0));
-    assert_eq!(woken(&senders), [0, 0], "it had no turn");
+    assert_eq!(woken(&senders), [0, 0], "the dropped sender had not been woken");
     assert!(poll(mailbox.take(&mut batch), &actor).is_ready());
     handle(&mailbox, &mut batch);
     assert_eq!(woken(&senders), [1, 0]);
@@ -133,7 +133,7 @@ fn a_thousand_senders_that_wait_are_woken_a_few_times_each() {
             times == 0 || poll(sending.as_mut(), woken).is_pending()
         });
     }
-    assert_eq!(seen, (0..COUNT).collect::<Vec<_>>(), "in the order in which they came");
+    assert_eq!(seen, (0..COUNT).collect::<Vec<_>>(), "messages are handled in arrival order");
     assert!(wakes < 3 * COUNT, "{wakes}");
 }
 
@@ -171,7 +171,10 @@ fn bytes_of_other_nodes_are_bounded_but_one_message_is_always_taken() {
     assert!(matches!(mailbox.push_sized(2, None, 1), Err(Refused::Full(2))));
     mailbox.push(3, None).unwrap();
     assert!(poll(mailbox.take(&mut batch), &woken).is_ready());
-    assert!(matches!(mailbox.push_sized(2, None, 1), Err(Refused::Full(2))), "they are in hand");
+    assert!(
+        matches!(mailbox.push_sized(2, None, 1), Err(Refused::Full(2))),
+        "messages that are taken but not handled still count"
+    );
     messages(&mut batch);
     assert!(poll(mailbox.take(&mut batch), &woken).is_pending());
     mailbox.push_sized(4, None, REMOTE_BYTES_MAX - 1).unwrap();
@@ -199,7 +202,7 @@ fn dropping_the_oldest_spares_events_and_what_is_in_hand() {
     mailbox.push_info(Info::new("event"));
     assert_eq!(mailbox.push(2, None).unwrap(), None);
     assert_eq!(mailbox.push(3, None).unwrap(), None, "the event does not count");
-    assert_eq!(mailbox.push(4, None).unwrap(), Some(2), "the event stays");
+    assert_eq!(mailbox.push(4, None).unwrap(), Some(2), "the event is not dropped");
     assert_eq!(messages(&mut batch), [1]);
     assert!(poll(mailbox.take(&mut batch), &woken).is_ready());
     assert!(matches!(batch.front(), Some(Item::Info(_))));
@@ -228,7 +231,10 @@ fn the_oldest_is_as_old_as_the_first_of_its_batch() {
         let at_least = after.elapsed().saturating_sub(LAG_MAX);
         let age = mailbox.fill().oldest.unwrap();
         let at_most = before.elapsed() + LAG_MAX;
-        assert!((at_least..=at_most).contains(&age), "{age:?}, not {at_least:?} to {at_most:?}");
+        assert!(
+            (at_least..=at_most).contains(&age),
+            "{age:?} is not between {at_least:?} and {at_most:?}"
+        );
     };
     let first = push(1);
     assert_age(first);

@@ -104,6 +104,6 @@ mod tests {
         waits.end(slot);
         waits.sweep(Instant::now());
         assert!(!waits.is_sweeping());
-        assert!(waits.begin(WAIT_MIN, Waker::noop().clone()).1, "the driver is told again");
+        assert!(waits.begin(WAIT_MIN, Waker::noop().clone()).1, "the driver is notified again");
     }
 }

@@ -164,10 +164,10 @@ mod tests {
             timers.wake_batched(vec![Waker::from(Arc::new(Tell(sender)))]);
             woken.recv_timeout(Duration::from_secs(10))
         });
-        blocked.await.unwrap().expect("it is woken while the thread is blocked");
+        blocked.await.unwrap().expect("the task should be woken while the thread is blocked");
     }
 
-    /// Goal: no task waits for ever for a runtime that is gone.
+    /// Goal: no task waits forever for a runtime that has shut down.
     #[test]
     fn tasks_are_woken_with_the_end_of_their_runtime_and_outside_of_one() {
         let woken = Arc::<Woken>::default();

@@ -102,9 +102,9 @@ mod tests {
     #[test]
     fn due_timers_come_once_and_earliest_first() {
         let mut wheel = Wheel::default();
-        assert!(wheel.set(5, "five").1, "the driver sleeps for nothing");
-        assert!(!wheel.set(7, "seven").1, "it sleeps for an earlier one");
-        assert!(wheel.set(3, "three").1, "it sleeps for a later one");
+        assert!(wheel.set(5, "five").1, "the driver has no deadline yet");
+        assert!(!wheel.set(7, "seven").1, "the driver's deadline is earlier");
+        assert!(wheel.set(3, "three").1, "the driver's deadline is later");
         assert_eq!(wheel.take_due(2), [""; 0]);
         assert_eq!(wheel.take_due(5), ["three", "five"]);
         assert_eq!((wheel.next(), wheel.len()), (Some(7), 1));

@@ -79,7 +79,7 @@ fn exit_of_a_link_ends_or_is_trapped_once() {
     bonds.set_trap_exits(true);
     bonds.link(other.clone());
     let waits = trapped(&mut bonds, &other, ExitReason::Killed);
-    assert_eq!(bonds.handle(&me(), killed), Effect::Nothing, "it has exited once");
+    assert_eq!(bonds.handle(&me(), killed), Effect::Nothing, "a link delivers only one exit");
     assert!(bonds.take_exit(&waits) && !bonds.take_exit(&waits));
 }
 
@@ -90,7 +90,7 @@ fn unlink_takes_back_an_exit_that_waits() {
     bonds.set_trap_exits(true);
     bonds.link(other.clone());
     let waits = trapped(&mut bonds, &other, ExitReason::Killed);
-    assert!(!bonds.unlink(&other, 1), "the other side has ended");
+    assert!(!bonds.unlink(&other, 1), "the other side has exited");
     assert!(!bonds.take_exit(&waits));
 }
 
@@ -103,7 +103,7 @@ fn link_made_while_an_exit_waits_is_another_one() {
     bonds.link(other.clone());
     let first = trapped(&mut bonds, &other, ExitReason::NoConnection);
     bonds.link(other.clone());
-    assert!(bonds.take_exit(&first), "messages were lost, and that shows");
+    assert!(bonds.take_exit(&first), "the exit must be seen, because messages were lost");
     assert!(bonds.is_linked(&other));
     let second = trapped(&mut bonds, &other, ExitReason::Killed);
     assert!(bonds.take_exit(&second));
@@ -117,7 +117,7 @@ fn link_made_while_an_exit_waits_is_another_one() {
     assert!(!bonds.take_exit(&first) && bonds.take_exit(&second));
 }
 
-/// `process_SUITE`: `dist_unlink_ack_exit_leak`, `unlink_exit`: the exit was on its way.
+/// `process_SUITE`: `dist_unlink_ack_exit_leak`, `unlink_exit`: the exit was in flight.
 #[test]
 fn exit_that_crosses_an_unlink_is_not_seen() {
     let other = pid("a@h", 1);
@@ -148,7 +148,7 @@ fn link_that_crosses_an_unlink_is_no_link_on_either_side() {
     assert_eq!(of_b.handle(&b, unlink), Effect::Answer(a.clone(), ack.clone()));
     assert_eq!(of_a.handle(&a, ack), Effect::Nothing);
     assert_eq!((of_a.links().count(), of_b.links().count()), (0, 0));
-    // What b does after the acknowledgement counts again.
+    // After the acknowledgement, b's links take effect again.
     of_b.link(a.clone());
     assert_eq!(of_a.handle(&a, Signal::Link { from: b.clone() }), Effect::Bonded(b));
 }
@@ -164,7 +164,11 @@ fn acknowledgement_of_an_earlier_unlink_does_not_end_a_later_link() {
     assert_eq!(of_a.links().count(), 1);
     of_a.unlink(&b, 2);
     of_a.handle(&a, Signal::UnlinkAck { from: b.clone(), unlink: 1 });
-    assert_eq!(of_a.handle(&a, Signal::Link { from: b }), Effect::Nothing, "it is unlinking still");
+    assert_eq!(
+        of_a.handle(&a, Signal::Link { from: b }),
+        Effect::Nothing,
+        "the second unlink is still pending"
+    );
 }
 
 #[test]
@@ -277,15 +281,23 @@ fn monitors_of_a_lost_node_end_once_each_with_their_own_loss() {
     let reason = ExitReason::NoConnection;
     let lose = |bonds: &mut Bonds| bonds.lose(target.instance(), 1, &reason).monitors;
     let mut first = lose(&mut bonds).unwrap();
-    assert!(lose(&mut bonds).is_none(), "each is lost once");
+    assert!(lose(&mut bonds).is_none(), "each monitor is lost only once");
     (6..=7).for_each(|monitor| bonds.monitor(MonitorRef(monitor), target.clone()));
     let second = lose(&mut bonds).unwrap();
     assert_eq!(bonds.take_lost(&mut first).map(|down| down.monitor), Some(MonitorRef(1)));
-    assert_eq!(bonds.demonitor(MonitorRef(2)), Some(target.clone()), "it is taken back");
-    assert_eq!(bonds.handle(&me(), down(MonitorRef(3), &target)), Effect::Nothing, "it is late");
+    assert_eq!(
+        bonds.demonitor(MonitorRef(2)),
+        Some(target.clone()),
+        "a lost monitor can still be removed"
+    );
+    assert_eq!(
+        bonds.handle(&me(), down(MonitorRef(3), &target)),
+        Effect::Nothing,
+        "a late Down is ignored"
+    );
     let refs = |downs: Vec<Down>| downs.iter().map(|down| down.monitor.0).collect::<Vec<_>>();
     assert_eq!(refs(downs(&mut bonds, first)), [3, 4]);
-    assert_eq!(bonds.take_all().monitors, [], "nobody there is told of the end");
+    assert_eq!(bonds.take_all().monitors, [], "no demonitor is sent to the lost node");
     assert!(refs(downs(&mut bonds, second)).is_empty());
 }
 

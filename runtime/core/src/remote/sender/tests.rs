@@ -7,7 +7,7 @@ use tokio::sync::oneshot;
 
 use super::*;
 
-/// Notes the sender whose code drops it.
+/// Records which sender's code drops it.
 struct Dropped(Arc<Mutex<Vec<LaneKey>>>);
 
 impl Drop for Dropped {
@@ -17,18 +17,22 @@ impl Drop for Dropped {
 }
 
 fn thread() -> LaneKey {
-    std::thread::spawn(LaneKey::of_sender).join().expect("it does not panic")
+    std::thread::spawn(LaneKey::of_sender).join().expect("the thread should not panic")
 }
 
 #[test]
 fn each_task_and_each_thread_is_a_sender_of_its_own() {
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).build();
-    let runtime = runtime.expect("a runtime");
+    let runtime = runtime.expect("the runtime should build");
     let task = || async {
         let first = LaneKey::of_sender();
         for _ in 0..100 {
             task::yield_now().await;
-            assert_eq!(LaneKey::of_sender(), first, "whichever thread it is polled by");
+            assert_eq!(
+                LaneKey::of_sender(),
+                first,
+                "a task's key does not depend on the thread that polls it"
+            );
         }
         first
     };
@@ -43,16 +47,20 @@ fn each_task_and_each_thread_is_a_sender_of_its_own() {
         // A task that an actor starts is not that actor.
         let life = async move { drop(sender.send(tokio::spawn(async { LaneKey::of_sender() }))) };
         AsActor::new(7, life).await;
-        [own, seen.await.expect("a task").await.expect("its key"), LaneKey::of_sender()]
+        [
+            own,
+            seen.await.expect("the actor should spawn a task").await.expect("its key"),
+            LaneKey::of_sender(),
+        ]
     });
-    let [own, started, after] = runtime.block_on(task).expect("the keys");
-    assert_eq!(own, after, "nobody acts for the actor any more");
-    let blocking = blocking.expect("its key");
+    let [own, started, after] = runtime.block_on(task).expect("the task should return its keys");
+    assert_eq!(own, after, "the task has its own key again after the actor exits");
+    let blocking = blocking.expect("the blocking task should return its key");
     let here = runtime.block_on(async { LaneKey::of_sender() });
-    assert_eq!(here, LaneKey::of_sender(), "a future that is not a task's is its thread's");
+    assert_eq!(here, LaneKey::of_sender(), "a future outside a task uses its thread's key");
     let mut all = vec![here, thread(), thread(), tasks[0], tasks[1], blocking, own, started];
     all.extend([LaneKey::PAUSES, LaneKey::of_service("one"), LaneKey::of_service("other")]);
-    assert!(all.iter().all(|key| key.0 & NO_ACTOR != 0), "none is an actor's");
+    assert!(all.iter().all(|key| key.0 & NO_ACTOR != 0), "none of these is an actor's key");
     all.sort_unstable_by_key(|key| key.0);
     all.dedup();
     assert_eq!(all.len(), 11);
@@ -61,14 +69,14 @@ fn each_task_and_each_thread_is_a_sender_of_its_own() {
 #[test]
 fn what_is_dropped_with_an_actor_is_dropped_by_it() {
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).build();
-    let runtime = runtime.expect("a runtime");
+    let runtime = runtime.expect("the runtime should build");
     let dropped = Arc::<Mutex<Vec<_>>>::default();
     let state = || Dropped(Arc::clone(&dropped));
     let life = |state: Dropped| async move {
         let _state = state;
         std::future::pending::<()>().await;
     };
-    // Killed while it waits; never polled; ended; panicked; and dropped within the code of another actor.
+    // The cases are: killed while waiting, never polled, exited, panicked, and dropped inside the code of another actor.
     let killed = runtime.spawn(AsActor::new(1, life(state())));
     killed.abort();
     assert!(runtime.block_on(killed).is_err());
@@ -76,7 +84,7 @@ fn what_is_dropped_with_an_actor_is_dropped_by_it() {
     let ending = state();
     let panicking = state();
     let ended = runtime.spawn(AsActor::new(3, async move { drop(ending) }));
-    runtime.block_on(ended).expect("it ends");
+    runtime.block_on(ended).expect("the actor should exit");
     let panicked = runtime.spawn(AsActor::new(4, async move {
         let _state = panicking;
         panic!("boom");
@@ -88,10 +96,10 @@ fn what_is_dropped_with_an_actor_is_dropped_by_it() {
         drop(inner);
         drop(outer);
     }));
-    runtime.block_on(nested).expect("it ends");
+    runtime.block_on(nested).expect("the actor should exit");
     assert_eq!(*dropped.lock(), [1, 2, 3, 4, 5, 6].map(LaneKey::of_actor));
     let here = LaneKey::of_sender();
-    assert_eq!(here.0 & NO_ACTOR, NO_ACTOR, "this is no actor");
+    assert_eq!(here.0 & NO_ACTOR, NO_ACTOR, "the test thread is not an actor");
 }
 
 /// While tokio drops the future of an aborted task, that task keeps its own id. So everything that a task
@@ -99,7 +107,7 @@ fn what_is_dropped_with_an_actor_is_dropped_by_it() {
 #[test]
 fn a_task_that_is_aborted_is_itself_as_it_is_dropped() {
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).build();
-    let runtime = runtime.expect("a runtime");
+    let runtime = runtime.expect("the runtime should build");
     let dropped = Arc::<Mutex<Vec<_>>>::default();
     let state = Dropped(Arc::clone(&dropped));
     let (tell, told) = oneshot::channel();
@@ -108,7 +116,7 @@ fn a_task_that_is_aborted_is_itself_as_it_is_dropped() {
         let _ = tell.send(LaneKey::of_sender());
         std::future::pending::<()>().await;
     });
-    let key = runtime.block_on(told).expect("its key");
+    let key = runtime.block_on(told).expect("the task should send its key");
     task.abort();
     assert!(runtime.block_on(task).is_err());
     assert_eq!(*dropped.lock(), [key]);

@@ -130,7 +130,10 @@ mod tests {
             let taken: Bytes = take_argument(&mut rest).unwrap();
             drop(shared);
             assert_eq!(taken, arguments.1);
-            assert!(decoding::shared_slice(&message).is_none(), "it is decoded no more");
+            assert!(
+                decoding::shared_slice(&message).is_none(),
+                "the message is no longer being decoded"
+            );
             message.as_ptr_range().contains(&taken.as_ptr())
         };
         assert_eq!([0, 1000, SHARED_BYTES_MIN].map(is_shared), [true, true, false]);

@@ -188,9 +188,9 @@ fn what_is_no_envelope_is_refused_whatever_it_is() {
             false => refused += 1,
         }
     }
-    assert!(taken > 1000 && refused > 1000, "{taken} taken, {refused} refused");
+    assert!(taken > 1000 && refused > 1000, "{taken} accepted, {refused} rejected");
     assert!(split(&[12, 2, 0]).is_err(), "a kill has no payload");
-    assert!(split(&[20, 172, 2, 8, 0]).is_err(), "nor has the failure of a run");
+    assert!(split(&[20, 172, 2, 8, 0]).is_err(), "a failed function call has no payload");
     assert!(split(&[KINDS]).is_err());
     assert!(split(&[200]).is_err());
     assert!(split(&[]).is_err());

@@ -11,7 +11,7 @@ use starlings_runtime::{
 
 use crate::fixture::{Counter, CounterMethods as _, Picky};
 
-/// Where it runs.
+/// Returns the name of the node on which it runs.
 #[remote(name = "test.whereabouts", crate = starlings_runtime)]
 pub(crate) fn whereabouts(node: &Node) -> NodeId {
     node.name().clone()
@@ -33,20 +33,20 @@ pub(crate) fn boom(why: String) {
     panic!("{why}");
 }
 
-/// Counts itself, and does not return.
+/// Counts the call, and never returns.
 #[remote(name = "test.hang", crate = starlings_runtime)]
 pub(crate) async fn hang(node: &Node) {
     count(node);
     std::future::pending::<()>().await;
 }
 
-/// Counts itself.
+/// Counts the call.
 #[remote(name = "test.step", crate = starlings_runtime)]
 pub(crate) fn step(node: &Node) -> u64 {
     count(node)
 }
 
-/// Returns once so many runs have come to the counter.
+/// Returns once `wanted` calls have incremented the counter.
 #[remote(name = "test.meet", crate = starlings_runtime)]
 pub(crate) async fn meet(counter: Pid<Counter>, wanted: i64) -> i64 {
     counter.add(1).unwrap();
@@ -56,7 +56,7 @@ pub(crate) async fn meet(counter: Pid<Counter>, wanted: i64) -> i64 {
     wanted
 }
 
-/// Panics once another one has come to the counter.
+/// Panics once a second call has incremented the counter.
 #[remote(name = "test.meet_and_boom", crate = starlings_runtime)]
 pub(crate) async fn meet_and_boom(counter: Pid<Counter>, why: String) {
     meet::here(counter, 2).await;
@@ -71,13 +71,13 @@ pub(crate) fn pick(value: Picky) -> Picky {
 #[remote(crate = starlings_runtime)]
 pub(crate) fn unnamed() {}
 
-/// The function of another build: the name of one, and other arguments.
+/// A function as another build might define it: the same wire name, but different arguments.
 #[remote(name = "test.double", crate = starlings_runtime)]
 pub(crate) fn skewed(text: String) -> i64 {
     i64::try_from(text.len()).unwrap()
 }
 
-/// The name of a function, and another output.
+/// A function with the same wire name as another, but a different output type.
 #[remote(name = "test.step", crate = starlings_runtime)]
 pub(crate) fn skewed_output() -> String {
     String::new()
@@ -110,7 +110,7 @@ pub(crate) fn node(name: &str) -> Node {
     parts.start()
 }
 
-/// A node whose only thread stands still.
+/// A node whose only thread is blocked.
 pub(crate) struct Stuck {
     pub(crate) node: Node,
     pub(crate) release: mpsc::Sender<()>,
@@ -157,7 +157,7 @@ impl Caller {
     }
 }
 
-/// A session whose outlet takes nothing.
+/// A session whose outlet refuses every envelope.
 #[derive(Debug)]
 struct Refusing(OutletError);
 

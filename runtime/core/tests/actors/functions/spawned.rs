@@ -31,12 +31,16 @@ async fn a_spawned_function_is_an_actor_that_ends_with_it() {
         let hanging = caller.hang_on(there.clone()).await.unwrap();
         let ended = a.monitor(&caller);
         a.kill(&hanging);
-        assert_eq!(ended.await.reason, ExitReason::Killed, "by its link");
+        assert_eq!(ended.await.reason, ExitReason::Killed, "the link kills the caller");
         let hanging = place.spawn_fn(hang, ()).await.unwrap();
         let ended = a.monitor(&hanging);
         a.stop(&hanging, ExitReason::Shutdown);
         let ended = tokio::time::timeout(Duration::from_secs(10), ended).await;
-        assert_eq!(ended.unwrap().reason, ExitReason::Shutdown, "at its await point");
+        assert_eq!(
+            ended.unwrap().reason,
+            ExitReason::Shutdown,
+            "the function stops at its await point"
+        );
     }
 }
 
@@ -57,5 +61,9 @@ async fn the_down_of_a_spawned_function_has_the_true_reason() {
     let hanging = caller.hang_on(b.name().clone()).await.unwrap();
     let ended = b.monitor(&hanging);
     bridge.cut();
-    assert_eq!(ended.await.reason, ExitReason::NoConnection, "linked to a node that is gone");
+    assert_eq!(
+        ended.await.reason,
+        ExitReason::NoConnection,
+        "the function was linked to a node that is gone"
+    );
 }

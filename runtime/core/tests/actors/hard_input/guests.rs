@@ -6,7 +6,7 @@ use starlings_runtime::{AnyPid, Incarnation, NodeInstance, actor};
 
 use crate::puppet::there;
 
-/// Takes pids that other actors send to it.
+/// Receives pids from other actors.
 #[derive(Debug)]
 struct Host(usize);
 
@@ -23,7 +23,7 @@ impl Host {
     }
 }
 
-/// Not from OTP. A new record of a node checks all others, but only now and then. If it did so for each pid,
+/// Not from OTP. Adding a record for a node scans all other records, but only occasionally. If it scanned for each pid,
 /// the session reader would be busy for minutes.
 #[tokio::test]
 async fn pids_of_many_nodes_that_never_were_are_taken_at_once() {

@@ -1,4 +1,4 @@
-//! Messages to dead actors take no memory, and code that fails again and again takes no more than once.
+//! Tests that messages to dead actors retain no memory, and that repeated failures do not increase memory use.
 
 use std::process::Command;
 
@@ -28,7 +28,7 @@ fn passes_alone(name: &str) -> bool {
 /// Set for a test that runs in a process of its own.
 const ALONE: &str = "STARLINGS_TEST_ALONE";
 
-/// Set to send as many messages to dead actors of another node as to those of this one.
+/// If this variable is set, the test sends as many messages to dead remote actors as to dead local ones.
 const MANY: &str = "STARLINGS_TEST_MANY";
 
 /// process_SUITE: spawn_with_binaries: messages to dead actors leave no memory behind
@@ -70,7 +70,7 @@ async fn give_up(node: &Node) {
     }
 }
 
-/// Goal: each failure takes no more memory the thousandth time than the first.
+/// Goal: memory use is no higher after the thousandth failure than after the first.
 #[test]
 fn what_misbehaves_again_and_again_leaves_memory_flat() {
     if std::env::var_os(ALONE).is_none() {
@@ -103,8 +103,7 @@ fn what_misbehaves_again_and_again_leaves_memory_flat() {
     });
 }
 
-/// Goal: monitors between two nodes that follow from each other take no more memory the twenty thousandth
-/// time.
+/// Goal: memory use stays flat over twenty thousand successive monitors between two nodes.
 #[test]
 fn monitors_again_and_again_leave_memory_flat() {
     if std::env::var_os(ALONE).is_none() {

@@ -10,13 +10,13 @@ use crate::bridge::Bridge;
 use crate::fixture::{Counter, CounterMethods, eventually, node};
 use crate::puppet::{busy, on, trapper};
 
-/// Whether neither node needs the session, now that nothing is under way.
+/// Returns whether neither node needs the session.
 fn is_idle(pair: &Pair) -> bool {
     let needs = [&pair.a, &pair.b].map(|node| pair.bridge().is_needed(node));
     needs == [false, false]
 }
 
-/// Makes messages sent so far count as old.
+/// Resets the record of recent use, so that the messages sent so far do not keep the session open.
 fn forget_use(pair: &Pair) {
     let _ = is_idle(pair);
 }
@@ -25,36 +25,39 @@ fn forget_use(pair: &Pair) {
 async fn session_is_needed_by_what_hangs_on_it() {
     let pair = Pair::new().await;
     pair.note(1);
-    assert!(pair.bridge().is_needed(&pair.a), "it was used");
+    assert!(pair.bridge().is_needed(&pair.a), "the session was used recently");
     assert_eq!(pair.log.all().await, Ok(vec![1]));
     forget_use(&pair);
-    assert!(is_idle(&pair), "a pid alone is no need");
+    assert!(is_idle(&pair), "holding a pid does not keep the session open");
 
     // Each of these needs the session on at least one node, for as long as it exists.
     let monitor = pair.a.monitor(&pair.log);
     forget_use(&pair);
-    assert!(pair.bridge().is_needed(&pair.a) && pair.bridge().is_needed(&pair.b), "a monitor");
+    assert!(
+        pair.bridge().is_needed(&pair.a) && pair.bridge().is_needed(&pair.b),
+        "a monitor keeps the session open"
+    );
     drop(monitor);
     forget_use(&pair);
-    assert!(is_idle(&pair), "it is taken back");
+    assert!(is_idle(&pair), "the monitor was removed");
 
     let counter = pair.b.spawn::<Counter>(7).await.unwrap();
     let counter = pair.a.pid::<Counter>(counter.any());
     let call = counter.get_later().send();
     forget_use(&pair);
-    assert!(pair.bridge().is_needed(&pair.a), "a call waits");
+    assert!(pair.bridge().is_needed(&pair.a), "a call is pending");
     drop(call);
-    assert!(!pair.bridge().is_needed(&pair.a), "nobody waits any more");
+    assert!(!pair.bridge().is_needed(&pair.a), "no call is pending any more");
 
     let holds = [pair.a.hold(pair.b.name()), pair.a.hold(pair.b.name())];
     for hold in holds {
         assert!(pair.bridge().is_needed(&pair.a), "{hold:?}");
     }
-    assert!(!pair.bridge().is_needed(&pair.a), "nobody holds it any more");
+    assert!(!pair.bridge().is_needed(&pair.a), "the hold was released");
     let shares = Arc::new(AtomicBool::new(true));
     let (shared, b) = (Arc::clone(&shares), pair.b.name().clone());
     pair.a.hold_while(move |peer| peer.node == b && shared.load(Ordering::SeqCst));
-    assert!(pair.bridge().is_needed(&pair.a), "a service shares something");
+    assert!(pair.bridge().is_needed(&pair.a), "a service shares state with the peer");
     shares.store(false, Ordering::SeqCst);
     assert!(!pair.bridge().is_needed(&pair.a));
 }
@@ -85,13 +88,13 @@ async fn upkeep_makes_no_session() {
     assert_eq!(pair.carrier.dials.load(Ordering::SeqCst), 0);
 }
 
-/// Goal: a name is enough to open a session again, whichever other nodes have gone meanwhile.
+/// Goal: a send by name reopens an idle session, even if other nodes have disconnected in the meantime.
 #[tokio::test]
 async fn a_node_that_was_idle_is_reached_by_name_after_others_have_gone() {
     let Pair { a, b, carrier, log: there } = Pair::new().await;
     let log: Pid<Log> = b.pid(there.any());
     b.register("log", &log).unwrap();
-    // A pid would be enough too.
+    // Drop the pid, because it would be enough to reopen the session too.
     drop(there);
     let other = Bridge::between(&a, &node("c@h"));
     carrier.bridges.lock().drain(..).for_each(|bridge| bridge.end_idle());
@@ -101,7 +104,7 @@ async fn a_node_that_was_idle_is_reached_by_name_after_others_have_gone() {
     eventually("it has come", async || log.all().await == Ok(vec![1])).await;
 }
 
-/// Goal: an actor that ends a bond after its session was lost does not make a new session.
+/// Goal: removing a link or monitor after its session was lost does not open a new session.
 #[tokio::test]
 async fn bonds_taken_back_after_their_session_make_no_other_one() {
     let pair = Pair::new().await;

@@ -1,4 +1,4 @@
-//! An actor as users of ractor write it.
+//! A plain ractor actor for the interop tests.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -11,7 +11,7 @@ pub(crate) struct Seen {
     pub(crate) post_stop: AtomicBool,
 }
 
-/// An actor as ractor's users write it.
+/// An actor written as users of ractor would write it.
 pub(crate) struct Worker(pub(crate) Arc<Seen>);
 
 pub(crate) enum Message {
@@ -21,7 +21,7 @@ pub(crate) enum Message {
     Panic,
     Stop(Option<&'static str>),
     Hang,
-    /// Waits for this before it goes on.
+    /// Waits for this signal before continuing.
     Wait(tokio::sync::oneshot::Receiver<()>),
 }
 

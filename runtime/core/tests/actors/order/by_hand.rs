@@ -1,4 +1,5 @@
-//! What is no actor's: monitors by hand, and receivers that have their senders pause.
+//! Tests the order of signals that no actor sends: monitors made outside of actors, and the pauses and resumes of
+//! backpressure.
 
 use std::pin::pin;
 use std::sync::Arc;
@@ -11,7 +12,8 @@ use super::{MIXES, poll};
 use crate::fixture::eventually;
 use crate::puppet::{puppet, there, watchers};
 
-/// Goal: a monitor by hand that another task drops leaves nothing, and a stop does not overtake it.
+/// Goal: a monitor made outside of an actor leaves nothing behind when another task drops it, and a stop does not overtake
+/// its monitor.
 #[tokio::test]
 async fn a_monitor_by_hand_keeps_its_place() {
     for seed in 0..MIXES {
@@ -30,7 +32,7 @@ async fn a_monitor_by_hand_keeps_its_place() {
     }
 }
 
-/// Holds four messages, and works them off when it is let.
+/// Has a mailbox of four messages, and handles them when it is released.
 #[derive(Debug)]
 struct Small(Arc<Notify>);
 
@@ -57,7 +59,7 @@ async fn a_receiver_that_goes_on_is_not_taken_for_full() {
         let (places, gate) = (there(), Arc::<Notify>::default());
         let small = places.b.spawn::<Small>(Arc::clone(&gate)).await.unwrap();
         let far = places.a.pid::<Small>(small.any());
-        // It says pause and resume, and both are held back.
+        // The receiver sends a pause and a resume, and both are held back.
         places.bridge().hold(&places.b);
         (0..6).for_each(|_| far.wait().unwrap());
         let held = async || {

@@ -14,13 +14,13 @@ use super::{
 use crate::bridge::Bridge;
 use crate::fixture::{eventually, node};
 
-/// How many messages an actor of a node has dropped, and how many the node has counted.
+/// Returns the number of messages that an actor has dropped, and its node's count of overflows.
 fn dropped(node: &Node, pid: &impl AsRef<starlings_runtime::AnyPid>) -> (u64, u64) {
     let dropped = node.actor_info(pid.as_ref()).unwrap().dropped;
     (dropped, node.counters().read().overflows)
 }
 
-/// A sender on another node gets no error: its message is taken, or another one is dropped.
+/// A sender on another node gets no error from a cast, even if the full mailbox drops a message.
 #[tokio::test(start_paused = true)]
 async fn drop_newest_drops_casts_and_answers_calls_of_other_nodes() {
     let (a, b) = (node("a@h"), node("b@h"));
@@ -37,13 +37,13 @@ async fn drop_newest_drops_casts_and_answers_calls_of_other_nodes() {
     .await;
     assert_eq!(dropped(&b, &here), (0, 0));
     (3..6).for_each(|item| there.keep(item).unwrap());
-    assert_eq!(there.kept().await, Err(CallError::Overloaded), "it is the newest");
+    assert_eq!(there.kept().await, Err(CallError::Overloaded), "the newest message is dropped");
     assert_eq!(dropped(&b, &here), (4, 4));
-    assert_eq!(taken.await.unwrap(), Ok(vec![0, 1, 2]), "what was there first is answered");
+    assert_eq!(taken.await.unwrap(), Ok(vec![0, 1, 2]), "the earlier call is answered");
     there.keep(6).unwrap();
     assert_eq!(there.kept().await, Ok(vec![0, 1, 2, 6]), "there is room again");
     assert_eq!(dropped(&b, &here), (4, 4));
-    assert_eq!(a.counters().read().overflows, 0, "nothing was refused where it was sent");
+    assert_eq!(a.counters().read().overflows, 0, "nothing was refused on the sending node");
 }
 
 #[tokio::test(start_paused = true)]
@@ -64,9 +64,13 @@ async fn drop_oldest_drops_casts_and_answers_calls_of_other_nodes() {
     (3..6).for_each(|item| there.keep(item).unwrap());
     assert_eq!(oldest.await.unwrap(), Err(CallError::Overloaded));
     assert_eq!(dropped(&b, &here), (3, 3));
-    assert_eq!(there.kept().await, Ok(vec![3, 4, 5]), "the call drops one more, and is taken");
+    assert_eq!(
+        there.kept().await,
+        Ok(vec![3, 4, 5]),
+        "the call is accepted, and evicts one more message"
+    );
     assert_eq!(dropped(&b, &here), (4, 4));
-    assert_eq!(a.counters().read().overflows, 0, "nothing was refused where it was sent");
+    assert_eq!(a.counters().read().overflows, 0, "nothing was refused on the sending node");
 }
 
 /// Goal: senders on other nodes resume when the mailbox is half empty, not when it is empty.
@@ -79,11 +83,14 @@ async fn a_sender_elsewhere_goes_on_when_the_mailbox_is_half_empty() {
     there.wait(1000).unwrap();
     busy(&b, &here).await;
     let sent = (0..10).take_while(|_| there.wait(1000).is_ok()).count();
-    assert_eq!(sent, 5, "the fifth is one too many, and has the sender pause");
+    assert_eq!(sent, 5, "the fifth message exceeds the capacity, and pauses the sender");
     let since = Instant::now();
     there.cast_wait(RefusesMessage::Keep { item: 1 }).await.unwrap();
     let waited = since.elapsed().as_millis();
-    assert!((3900..4000).contains(&waited), "two of the five are left: {waited}");
+    assert!(
+        (3900..4000).contains(&waited),
+        "the sender resumes when two of the five are left: {waited}"
+    );
 }
 
 // promise: end.drain

@@ -17,14 +17,14 @@ fn message_is_refused_or_dropped_when_its_actor_is_killed() {
             thread::spawn(move || mailbox.push(message, None).is_ok())
         };
         mailbox.close();
-        let sent = sender.join().expect("it does not panic");
-        assert_eq!(Arc::strong_count(&message), 1, "nothing stays");
+        let sent = sender.join().expect("the thread should not panic");
+        assert_eq!(Arc::strong_count(&message), 1, "the mailbox must not retain the message");
         counted[usize::from(sent)].fetch_add(1, Order::Relaxed);
     });
     assert!(outcomes.iter().all(|count| count.load(Order::Relaxed) > 0), "{outcomes:?}");
 }
 
-/// The actor may make room before it is killed, and the sender may come too late for it.
+/// The actor may make room before it is killed, and the sender may be too late to use that room.
 #[test]
 fn sender_that_waits_for_room_learns_that_the_actor_is_killed() {
     // Without room and with room: whether the sender can be refused, and whether it can be accepted.
@@ -34,7 +34,7 @@ fn sender_that_waits_for_room_learns_that_the_actor_is_killed() {
         bounded().check(move || {
             let mailbox = Arc::new(Mailbox::new(1, Overflow::Wait));
             let message = Arc::new(());
-            mailbox.push(Arc::default(), None).expect("there is room");
+            mailbox.push(Arc::default(), None).expect("the mailbox should have room");
             let sender = {
                 let mailbox = Arc::clone(&mailbox);
                 let message = Arc::clone(&message);
@@ -44,8 +44,8 @@ fn sender_that_waits_for_room_learns_that_the_actor_is_killed() {
                 handle_once(&mailbox);
             }
             mailbox.close();
-            let sent = sender.join().expect("it does not panic");
-            assert_eq!(Arc::strong_count(&message), 1, "nothing stays");
+            let sent = sender.join().expect("the thread should not panic");
+            assert_eq!(Arc::strong_count(&message), 1, "the mailbox must not retain the message");
             counted[usize::from(sent)].fetch_add(1, Order::Relaxed);
         });
         let outcomes = outcomes.each_ref().map(|count| count.load(Order::Relaxed) > 0);

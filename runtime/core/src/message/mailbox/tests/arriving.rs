@@ -25,12 +25,12 @@ fn sessions_are_told_to_pause_once_and_flood_only_so_far() {
     };
     assert_eq!([arrive(1), arrive(1), arrive(1)], [Verdict::Go, Verdict::Go, Verdict::Pause(KEY)]);
     let under_way = remote::AFTER_PAUSE_BYTES_MAX - size_of::<Item<u32>>();
-    assert_eq!(arrive(under_way), Verdict::Go, "it may have been under way");
+    assert_eq!(arrive(under_way), Verdict::Go, "the message may have been in flight");
     assert_eq!(arrive(1), Verdict::Flooding);
     assert!(poll(mailbox.take(&mut batch), &woken).is_ready());
     messages(&mut batch).iter().for_each(|_| mailbox.note_handled());
     assert!(poll(mailbox.take(&mut batch), &woken).is_pending());
-    assert_eq!(arrive(1), Verdict::Go, "it was told to go on, and all is forgotten");
+    assert_eq!(arrive(1), Verdict::Go, "the peer was resumed, which resets the count");
     mailbox.close();
     let arrival = arrival(&peer, 1);
     assert!(mailbox.push_arrived(std::iter::once(Item::Message(0)), &arrival).is_err());
@@ -143,5 +143,5 @@ fn sender_elsewhere_goes_on_though_another_one_keeps_the_mailbox_full() {
             }
         }
     }
-    assert_eq!(arrive(), Verdict::Pause(KEY), "it went on, and is told anew");
+    assert_eq!(arrive(), Verdict::Pause(KEY), "the peer was resumed, and is paused again");
 }

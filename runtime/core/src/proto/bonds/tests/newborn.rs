@@ -24,7 +24,7 @@ fn exit_of_a_newborn_is_held_back_until_its_birth_is_known() {
     let held = Exit { pid: child.clone(), reason: ExitReason::Killed, linked: true };
     let released = bonds.release(&child).unwrap();
     assert_eq!((&released.exit, bonds.release(&child)), (&held, None));
-    assert!(bonds.take_exit(&released), "it is as one that has just come");
+    assert!(bonds.take_exit(&released), "a released exit behaves like one that has just arrived");
 }
 
 #[test]

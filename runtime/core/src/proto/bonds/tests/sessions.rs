@@ -125,7 +125,8 @@ impl World {
         outgoing.push_back((to.clone(), signal, epoch));
     }
 
-    /// An actor sends a signal, or notes what became of the last one, if there is any.
+    /// Lets an actor record the outcome of its last signal, or else send its next one. Returns `false` if there is
+    /// neither.
     fn speak(&mut self, me: usize) -> bool {
         if let Some((to, signal, epoch, sent)) = self.actors[me].said.take() {
             self.note(me, &to, &signal, epoch, sent);
@@ -283,7 +284,7 @@ impl World {
             let is_lost = reason == ExitReason::NoConnection;
             let is_gone = reason == ExitReason::NoProc && ended.is_some();
             let is_true = is_lost || is_gone || ended.as_ref() == Some(&reason);
-            assert!(is_true, "{pid:?} ended for {ended:?}, not {reason:?}");
+            assert!(is_true, "{pid:?} exited with {ended:?}, not {reason:?}");
         }
         true
     }
@@ -303,13 +304,16 @@ impl World {
         for Actor { pid, bonds, .. } in self.actors.iter().filter(|actor| actor.ended.is_none()) {
             for other in bonds.links() {
                 let back = &self.actors[index(other)];
-                assert!(back.ended.is_none(), "{pid:?} is linked with {other:?}, which has ended");
-                assert!(back.bonds.is_linked(pid), "{pid:?} is linked with {other:?} alone");
+                assert!(back.ended.is_none(), "{pid:?} is linked with {other:?}, which has exited");
+                assert!(
+                    back.bonds.is_linked(pid),
+                    "{pid:?} is linked with {other:?}, but not the other way round"
+                );
             }
             assert_eq!(bonds.links().count(), bonds.links.len(), "unlinking");
             for (watcher, monitor) in bonds.watchers.keys() {
                 let watches = self.actors[index(watcher)].bonds.monitors.contains_key(monitor);
-                assert!(watches, "{pid:?} takes itself for watched by {watcher:?}");
+                assert!(watches, "{pid:?} has a stale watcher {watcher:?}");
             }
         }
         for (monitor, Watched { watcher, target, ends }) in &self.monitors {

@@ -162,7 +162,11 @@ impl World {
                 let from = index(&queued.exit.pid);
                 let exit = &queued.exit;
                 if self.bonds[me].take_exit(&queued) {
-                    assert_ne!(self.unlinked.get(&(me, from)), Some(&true), "seen after unlink");
+                    assert_ne!(
+                        self.unlinked.get(&(me, from)),
+                        Some(&true),
+                        "an exit was seen after unlink"
+                    );
                     self.check_reason(from, &exit.reason);
                     self.exits.push((me, from));
                 }
@@ -170,7 +174,7 @@ impl World {
             Some(Effect::Down(down)) => {
                 if self.bonds[me].take_down(down.monitor) {
                     let watched = self.monitors.get_mut(&down.monitor).unwrap();
-                    assert!(!watched.taken_back, "a down after demonitor");
+                    assert!(!watched.taken_back, "a Down was seen after demonitor");
                     assert_eq!((me, index(&down.pid)), (watched.watcher, watched.target));
                     watched.downs += 1;
                     self.check_reason(index(&down.pid), &down.reason);
@@ -184,7 +188,7 @@ impl World {
 
     fn check_reason(&self, of: usize, reason: &ExitReason) {
         let is_true = self.ended[of].as_ref() == Some(reason) || *reason == ExitReason::NoProc;
-        assert!(is_true, "{of} ended for {:?}, not {reason:?}", self.ended[of]);
+        assert!(is_true, "{of} exited with {:?}, not {reason:?}", self.ended[of]);
     }
 
     fn settle(&mut self) {
@@ -196,7 +200,7 @@ impl World {
             for other in self.bonds[me].links().map(index) {
                 assert!(
                     self.ended[other].is_none(),
-                    "{me} is linked with {other}, which has ended"
+                    "{me} is linked with {other}, which has exited"
                 );
                 let back = self.bonds[other].links().any(|pid| index(pid) == me);
                 assert!(back, "{me} is linked with {other}, but not the other way");

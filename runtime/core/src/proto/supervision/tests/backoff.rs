@@ -50,7 +50,7 @@ fn jitter_shortens_delays_by_its_part_at_most() {
         seen.insert(delay);
         restart(&mut run, key, serial + 1);
     }
-    assert!(seen.len() > 90, "they differ");
+    assert!(seen.len() > 90, "the delays should differ");
 }
 
 #[test]
@@ -81,7 +81,7 @@ fn siblings_of_a_group_are_stopped_at_once_and_started_after_the_delay() {
     let last = run.running(last, 2);
     let stops = run.exited(2, ExitReason::Killed);
     assert!(matches!(&stops[..], [Output::Stop { key, .. }] if *key == first));
-    assert_eq!(run.state.deadline(), None, "the delay begins when they have stopped");
+    assert_eq!(run.state.deadline(), None, "the delay begins once the siblings have stopped");
     assert_eq!(run.input(Input::Stopped { key: first, pid: pid(1) }), []);
     run.now = run.state.deadline().unwrap();
     assert_eq!(run.input(Input::Elapsed), [start(first)]);

@@ -51,7 +51,7 @@ fn loss_of_a_node_counts_once_however_many_children_were_there() {
         run.started(*key, serial);
     }
     assert_eq!(run.state.children().get(here).unwrap().restarts, 0);
-    assert!(has_given_up(&run.exited(9, ExitReason::Killed)), "it did count");
+    assert!(has_given_up(&run.exited(9, ExitReason::Killed)), "the departure was counted");
 }
 
 #[test]
@@ -60,10 +60,17 @@ fn orderly_end_of_a_node_counts_once_with_its_loss() {
     for (key, serial) in keys.iter().zip(1..=3) {
         assert_eq!(end(&mut run, serial, ExitReason::Killed), [start(*key)]);
     }
-    assert_eq!(run.input(lost(keys[0])), [start(keys[0])], "it was started there once more");
+    assert_eq!(
+        run.input(lost(keys[0])),
+        [start(keys[0])],
+        "the restart was attempted on the same node"
+    );
     assert_eq!(run.input(lost(keys[1])), [start(keys[1])]);
     assert_eq!(end(&mut run, 4, ExitReason::NoConnection), [start(keys[3])]);
-    assert!(has_given_up(&run.input(lost(keys[0]))), "it goes once");
+    assert!(
+        has_given_up(&run.input(lost(keys[0]))),
+        "the loss exempts only one start of each child"
+    );
 }
 
 #[test]
@@ -88,10 +95,18 @@ fn going_explains_ends_only_as_long_as_it_counts() {
     let (mut run, keys) = on_another_node(3, Restart::Permanent);
     assert_eq!(end(&mut run, 1, ExitReason::NoConnection), [start(keys[0])]);
     run.now += PERIOD + Duration::from_secs(1);
-    assert_eq!(end(&mut run, 2, ExitReason::NoConnection), [start(keys[1])], "it counts anew");
-    assert_eq!(end(&mut run, 3, ExitReason::NoConnection), [start(keys[2])], "with that one");
+    assert_eq!(
+        end(&mut run, 2, ExitReason::NoConnection),
+        [start(keys[1])],
+        "the departure is counted again"
+    );
+    assert_eq!(
+        end(&mut run, 3, ExitReason::NoConnection),
+        [start(keys[2])],
+        "this restart belongs to the same departure"
+    );
     run.started(keys[0], 9);
-    assert!(has_given_up(&run.exited(9, ExitReason::Killed)), "it did count");
+    assert!(has_given_up(&run.exited(9, ExitReason::Killed)), "the departure was counted");
 }
 
 #[test]
@@ -141,7 +156,7 @@ fn start_that_fails_for_the_supervisors_own_node_is_no_loss_of_it() {
         Input::StartFailed { key, error }
     };
     assert_eq!(run.input(failed(keys[0])), [start(keys[0])]);
-    assert!(has_given_up(&run.input(failed(keys[1]))), "each counts");
+    assert!(has_given_up(&run.input(failed(keys[1]))), "each failure is counted");
 }
 
 #[test]

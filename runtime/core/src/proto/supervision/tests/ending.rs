@@ -29,7 +29,7 @@ fn many_dynamic_children_are_stopped_some_at_a_time_and_none_waits_for_another()
     let keys: Vec<_> = (1..=count).map(|serial| run.running(nameless.clone(), serial)).collect();
     let first = run.input(Input::Terminate(ExitReason::Shutdown));
     assert_eq!((first.len(), run.state.deadline()), (1024, Some(Duration::ZERO)));
-    assert_eq!(run.exited(1, panicked()), [], "its turn has not come");
+    assert_eq!(run.exited(1, panicked()), [], "it is not this child's turn to stop yet");
     let second = run.input(Input::Elapsed);
     assert_eq!((second.len(), run.state.deadline()), (1024, Some(Duration::ZERO)));
     let third = run.input(Input::Elapsed);

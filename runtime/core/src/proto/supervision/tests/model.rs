@@ -58,7 +58,7 @@ struct Figures {
     with_both: u64,
     entries: u64,
     restarts: u64,
-    /// Restarts that were not counted, because they belonged to a node loss that was.
+    /// Restarts that were not counted, because they belonged to a node loss that had already been counted.
     explained: u64,
     /// Restarts that did not count, since the child had lost a cluster name.
     standby: u64,
@@ -85,7 +85,11 @@ fn decisions_are_those_of_an_independent_model_of_otp() {
     for (strategy, figures) in STRATEGIES.iter().zip(figures) {
         writeln!(std::io::stderr(), "{strategy:?}: {figures:?}").unwrap();
         let Figures { traces, with_otp, with_apart, with_both, .. } = figures;
-        assert_eq!(traces, with_otp + with_apart - with_both, "each with one model at least");
+        assert_eq!(
+            traces,
+            with_otp + with_apart - with_both,
+            "each trace is compared with at least one model"
+        );
         let tried = [
             figures.restarts,
             figures.explained,
@@ -98,7 +102,7 @@ fn decisions_are_those_of_an_independent_model_of_otp() {
             figures.told_to_end,
             figures.cut_short,
         ];
-        assert!(tried.iter().all(|count| *count > 0), "all of it was tried");
+        assert!(tried.iter().all(|count| *count > 0), "every case must be exercised");
     }
 }
 

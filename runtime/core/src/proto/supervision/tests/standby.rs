@@ -8,7 +8,7 @@ use super::steps::{Run, child, end, panicked, pid, start};
 const STRATEGIES: [Strategy; 4] =
     [Strategy::OneForOne, Strategy::OneForAll, Strategy::RestForOne, Strategy::Dynamic];
 
-/// A supervisor that gives up at the first restart that counts; the delays have no random part.
+/// Returns a supervisor that gives up at the first counted restart, and whose delays have no jitter.
 fn run(strategy: Strategy) -> Run {
     let mut run = Run::new(strategy, 0);
     run.state.standby_backoff = run.state.standby_backoff.jitter(0.0);
@@ -41,10 +41,13 @@ fn loser_of_a_name_is_started_until_it_comes_up_and_spends_no_intensity() {
         }
         wait(&mut run, &[start(key)]);
         assert_eq!(run.started(key, 2), []);
-        assert_eq!(run.exited(2, conflict()), [], "it lost once more");
-        assert_eq!(wait(&mut run, &[start(key)]), 1, "the delays begin anew");
+        assert_eq!(run.exited(2, conflict()), [], "the child lost its name again");
+        assert_eq!(wait(&mut run, &[start(key)]), 1, "the delays start over");
         assert_eq!(run.started(key, 3), []);
-        assert!(run.exited(3, panicked()).contains(&end(ExitCause::Intensity)), "that counts");
+        assert!(
+            run.exited(3, panicked()).contains(&end(ExitCause::Intensity)),
+            "a crash is counted"
+        );
     }
 }
 
@@ -73,7 +76,7 @@ fn group_of_a_loser_waits_with_it() {
     let mut run = run(Strategy::OneForAll);
     let keys = ["a", "b"].map(|id| child(id, Restart::Permanent));
     let [a, b] = [1, 2].map(|serial| run.running(keys[serial - 1].clone(), serial as u64));
-    assert_eq!(run.exited(1, conflict()).len(), 1, "the other is stopped");
+    assert_eq!(run.exited(1, conflict()).len(), 1, "the sibling is stopped");
     assert_eq!(run.exited(2, conflict()), []);
     assert_eq!(run.input(Input::Stopped { key: b, pid: pid(2) }), []);
     assert_eq!(wait(&mut run, &[start(a)]), 1);
@@ -85,8 +88,8 @@ fn group_of_a_loser_waits_with_it() {
     assert_eq!(run.started(b, 5), []);
 }
 
-/// Goal: the first start of a child does not fail its supervisor because the cluster name is taken, and the child
-/// starts when the owner of the name has ended.
+/// Goal: a supervisor does not fail if a child's cluster name is taken at its first start, and the child starts once the
+/// name's owner has exited.
 #[test]
 fn child_that_finds_its_name_taken_starts_at_the_end_of_the_owner() {
     let taken = |key| Input::StartFailed { key, error: SpawnError::NameTaken("leader".to_owned()) };
@@ -114,6 +117,6 @@ fn child_that_finds_its_name_taken_starts_at_the_end_of_the_owner() {
         assert!(run.state.is_running(), "{strategy:?}");
         let first = if strategy == Strategy::OneForAll { a } else { b };
         assert_eq!(run.input(Input::NameFreed { key: b }), [start(first)]);
-        assert_eq!(run.input(Input::NameFreed { key: b }), [], "it is on its way");
+        assert_eq!(run.input(Input::NameFreed { key: b }), [], "the child is already starting");
     }
 }

@@ -41,7 +41,7 @@ impl Run {
         run
     }
 
-    /// A supervisor that has not begun.
+    /// Returns a supervisor that has not been initialized.
     pub(super) fn before(strategy: Strategy, restarts: usize) -> Self {
         let intensity = Intensity { restarts, period: Duration::from_secs(5) };
         let auto_shutdown = AutoShutdown::Never;
@@ -61,7 +61,7 @@ impl Run {
         self.input(Input::Requested(RequestId(self.requests), what))
     }
 
-    /// Adds a child; it is then starting.
+    /// Adds a child, and checks that it is being started.
     pub(super) fn add(&mut self, rules: ChildRules) -> ChildKey {
         let key = self.state.next_key();
         assert_eq!(self.ask(Request::Add(key, rules)), [start(key)]);
@@ -199,7 +199,7 @@ fn child_terminated_while_it_starts_is_stopped_when_it_is_up_and_never_runs_twic
     let key = run.add(child("c", Restart::Permanent));
     let cancel = Output::Cancel { key, shutdown: Shutdown::Brutal };
     assert_eq!(run.ask(terminate("c")), [cancel]);
-    assert_eq!(run.ask(Request::StartAgain("c".to_owned())), [], "it waits for its turn");
+    assert_eq!(run.ask(Request::StartAgain("c".to_owned())), [], "the request is queued");
     assert_eq!(run.started(key, 1).last(), Some(&stop(key, 1)));
     let done = run.input(Input::Stopped { key, pid: pid(1) });
     assert_eq!(done.last(), Some(&start(key)));

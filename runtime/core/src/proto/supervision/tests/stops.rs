@@ -56,7 +56,7 @@ fn child_that_stops_in_time_is_not_killed() {
         assert_eq!(run.stop(1, shutdown), [ask(1)]);
         assert_eq!(run.ended(1), [over(1)]);
         assert_eq!(run.stops.deadline(), None);
-        assert_eq!(run.ended(1), [], "it is over once");
+        assert_eq!(run.ended(1), [], "a stop completes only once");
     }
 }
 

@@ -79,9 +79,9 @@ fn the_holder_comes_first_and_names_spread_over_the_others() {
     assert!((70..130).contains(&firsts), "{firsts}");
 }
 
-/// Goal: one start succeeds, in the first turn of a candidate that works.
-/// Method: 2 to 7 candidates see the name become free up to 1.5 s apart, and the last holder leave up to 200 ms after
-/// that. Some are stuck, and start nothing. A claim takes 100 ms to the others.
+/// Goal: exactly one start succeeds, in the first turn that belongs to a working candidate.
+/// Method: 2 to 7 candidates see the name become free up to 1.5 s apart, and see the last holder leave up to 200 ms after
+/// that. Some candidates are stuck, and start nothing. A claim takes 100 ms to reach the others.
 #[test]
 fn one_candidate_starts_whenever_each_learns_of_the_end() {
     for seed in 0..2000 {

@@ -10,7 +10,7 @@ use xxhash_rust::xxh3::xxh3_64;
 use super::*;
 use crate::remote::fingerprint::shape;
 
-/// Accepts no sample.
+/// A type that rejects every sample value.
 #[derive(Deserialize, PartialEq, Eq, PartialOrd, Ord)]
 #[serde(try_from = "String")]
 struct Iban;
@@ -23,7 +23,7 @@ impl TryFrom<String> for Iban {
     }
 }
 
-/// Accepts texts of one length.
+/// A type that accepts only strings of one length.
 #[derive(Deserialize)]
 #[serde(try_from = "String")]
 struct Code<const LEN: usize>;

@@ -43,7 +43,7 @@ fn value_is_read_as_what_it_was() {
     assert_eq!(read(&user), Ok(user.clone()));
     let shown = UserRef { name: &user.name, ops: &user.ops, tags: &user.tags };
     assert_eq!(read(&shown), Ok(user.clone()));
-    assert_eq!(read(&7_i32), Ok(7_i64), "an integer of another size");
+    assert_eq!(read(&7_i32), Ok(7_i64), "an integer can be read with another width");
     assert_eq!(read(&300_usize), Ok(300_u16));
     assert_eq!(read("text"), Ok("text".to_owned()));
     assert_eq!(read(&[1_u8, 2][..]), Ok(vec![1_u8, 2]));
@@ -148,11 +148,11 @@ fn forms_have_golden_values() {
     assert_eq!((number, user), (0x1715_6100_0000_0000, 0x63a5_ff03_33e5_4c65));
 }
 
-/// Goal: a build that knows no named values refuses one. It reads every form but 0 as `read` does.
+/// Goal: a build that does not know named values rejects them. Such a build reads every form except 0 as `read` does.
 #[test]
 fn a_named_value_is_never_read_as_postcard() {
     let bytes = named::encode(&7_u8).unwrap().bytes;
-    assert_eq!(decode::<u8>(&bytes), Ok(7), "these bytes are also postcard");
+    assert_eq!(decode::<u8>(&bytes), Ok(7), "these bytes are valid postcard too");
     let as_postcard =
         variants::read_checked(0, "u8", |pass| super::read::<u8>(&bytes, NAMED_FORM, pass));
     assert!(as_postcard.is_err());

@@ -30,7 +30,7 @@ struct Route {
     owner: AnyPid,
 }
 
-/// The bytes must not change: files have them.
+/// These bytes must not change, because they are stored in files.
 #[test]
 fn named_values_have_golden_bytes() {
     let route = Route {

@@ -36,12 +36,12 @@ where
         assert_eq!(postcard::to_allocvec(&value).unwrap(), bytes, "{value:?}");
         assert_eq!(decode::<T>(&bytes), Ok(value));
         for cut in 0..bytes.len() {
-            assert!(decode::<T>(&bytes[..cut]).is_err(), "{bytes:?} cut at {cut}");
+            assert!(decode::<T>(&bytes[..cut]).is_err(), "{bytes:?} truncated at {cut}");
         }
     }
     // An existing variant without its fields fails as truncated; an index that does not exist fails with another error.
     let none = decode::<T>(&[u8::try_from(count).unwrap()]);
-    assert_eq!(none, Err(postcard::Error::SerdeDeCustom), "a variant that has no line here");
+    assert_eq!(none, Err(postcard::Error::SerdeDeCustom), "a variant is missing from the table");
 }
 
 #[test]
@@ -120,7 +120,7 @@ fn run_errors_have_golden_bytes() {
     ]);
 }
 
-/// The greeting: names, then keys, each in order, however they were added.
+/// A greeting lists names and then keys, each sorted regardless of the order in which they were added.
 #[test]
 fn greetings_have_golden_bytes() {
     let keys = [MethodKey([9; 8]), MethodKey([1, 2, 3, 4, 5, 6, 7, 8])];
@@ -134,7 +134,8 @@ fn greetings_have_golden_bytes() {
     assert_eq!(decode::<Schemas>(&[0, 0]), Ok(Schemas::default()));
 }
 
-/// `#[evolve]`: the arguments of all versions, then key, size and value of each further one.
+/// With `#[evolve]`, the arguments common to all versions come first, followed by the key, size and value of each added
+/// argument.
 #[test]
 fn further_arguments_have_golden_bytes() {
     let first = 300;
@@ -148,12 +149,20 @@ fn further_arguments_have_golden_bytes() {
     let mut rest = &bytes[..];
     assert_eq!(take_fixed::<u8>(&mut rest), Ok(42));
     assert_eq!(take_tail::<u16>(first, &mut rest), Ok(300));
-    assert_eq!(skip_tails(rest), Ok(()), "an older receiver has no second one");
+    assert_eq!(skip_tails(rest), Ok(()), "an older receiver skips the second argument");
     assert_eq!(take_tail::<String>(second, &mut rest), Ok(word("no")));
     assert_eq!(rest, b"");
-    assert_eq!(take_tail::<u16>(first, &mut rest), Ok(0), "an older sender has none");
+    assert_eq!(
+        take_tail::<u16>(first, &mut rest),
+        Ok(0),
+        "an argument that an older sender omits gets its default"
+    );
     let misread = take_tail::<u16>(second, &mut &bytes[1..]);
-    assert_eq!(misread, Err(postcard::Error::DeserializeBadEncoding), "another schema");
+    assert_eq!(
+        misread,
+        Err(postcard::Error::DeserializeBadEncoding),
+        "a different schema is rejected"
+    );
 }
 
 /// Schema keys are sent between nodes, so two builds must compute the same key for the same schema.
@@ -182,7 +191,7 @@ fn schemas_have_golden_texts() {
     assert_eq!(shape::<ExitReason>(), passes.join("|"));
 }
 
-/// The macros give the arguments of a method one by one: its key stays that of their tuple.
+/// The macros pass the arguments of a method one by one. The method's key must still be that of their tuple.
 #[test]
 fn arguments_one_by_one_have_the_key_of_their_tuple() {
     let parts = [Shape::of::<CallError>(), Shape::of::<NodeId>(), Shape::of::<Option<RunError>>()];

@@ -9,14 +9,14 @@ use super::losses::Restarts;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Left {
     Down,
-    /// A start is under way.
+    /// A start is in progress.
     Starting(Attempt),
     Up(Attempt),
-    /// A stop was asked for.
+    /// A stop has been requested.
     Stopping(Attempt),
 }
 
-/// Finishes a trace whose run by a model returned `lived`. `left` has the states of the children at that point, in
+/// Finishes a trace after a model's run has returned `lived`. `left` has the states of the children at that point, in
 /// start order, and `report` already lists the children.
 pub(super) fn conclude(
     lived: Go,

@@ -16,9 +16,9 @@ pub(super) enum Outcome {
     Up,
     Ignored,
     Failed,
-    /// It failed since its node was lost.
+    /// The start failed because the child's node was lost.
     Lost,
-    /// It failed since another actor has its cluster name.
+    /// The start failed because another actor has the child's cluster name.
     Taken,
 }
 
@@ -29,7 +29,7 @@ pub(super) enum Message {
     Asked(u64, Asked),
     /// The clock has advanced to this time. This is not a real message.
     Clock(Duration),
-    /// Delays may be over.
+    /// A delay may have elapsed.
     Elapsed,
     End,
     /// Used only inside the models: a failed start must be retried.
@@ -132,7 +132,7 @@ impl fmt::Display for Log {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Op {
     Start(Name, Attempt),
-    /// A start that is under way is no longer wanted.
+    /// A start in progress is cancelled.
     Cancel(Name, Attempt),
     Stop(Name, Attempt),
 }

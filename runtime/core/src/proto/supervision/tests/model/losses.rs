@@ -79,7 +79,7 @@ impl<'a> Restarts<'a> {
         *attempt
     }
 
-    /// Whether the last start of a child, whose node was lost, has found no node.
+    /// Whether the child's last start failed because its node had already been lost.
     pub(super) fn was_unsent(&self, name: Name) -> bool {
         self.attempts.get(&name).copied().is_some_and(is_unsent)
     }

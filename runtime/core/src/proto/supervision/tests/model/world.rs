@@ -13,7 +13,7 @@ use crate::proto::random::Random;
 
 const SECOND: Duration = Duration::from_secs(1);
 
-/// The most events in a trace.
+/// The maximum number of events in a trace.
 const STEPS_MAX: usize = 30;
 
 struct Start {

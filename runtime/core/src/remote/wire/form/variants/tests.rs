@@ -32,19 +32,19 @@ status! {
 
 const ALL: [Stored; 3] = [Stored::Open, Stored::Paid, Stored::Sent];
 
-/// What a value is read as, as text.
+/// Stores a value, reads it back as a `T`, and returns the result as debug text.
 fn read<T: DeserializeOwned + Debug>(value: &impl Serialize) -> Result<String, String> {
     let value = encode(value).unwrap();
     decode_kept::<T>(&value.bytes, value.strict_form).map(|read| format!("{read:?}"))
 }
 
-/// The same for a value that an earlier build has stored.
+/// Like `read`, for a value that an earlier build stored.
 fn read_lenient<T: DeserializeOwned + Debug>(value: &impl Serialize) -> Result<String, String> {
     let value = encode(value).unwrap();
     decode_kept::<T>(&value.bytes, value.lenient_form).map(|read| format!("{read:?}"))
 }
 
-/// The same for a value whose writer could not read it back.
+/// Like `read`, for a value that its writer could not read back.
 fn read_tolerant<T: DeserializeOwned + Debug>(value: &impl Serialize) -> Result<String, String> {
     let value = encode(value).unwrap();
     decode_kept::<T>(&value.bytes, value.tolerant_form).map(|read| format!("{read:?}"))
@@ -236,7 +236,8 @@ fn a_type_that_takes_only_indices_is_read() {
     assert_eq!(read::<Index>(&Stored::Sent).unwrap(), "Index(2)");
 }
 
-/// Forms are in files. Earlier builds compare the upper 24 bits, and check no variant if the next 8 bits are 0.
+/// Forms are stored in files. Earlier builds compare the upper 24 bits, and skip the check of variants if the next 8 bits
+/// are 0.
 #[test]
 fn strict_forms_have_golden_values() {
     let value = encode(&ALL).unwrap();

@@ -31,7 +31,7 @@ impl World<'_> {
         let all =
             self.alive.values().chain(self.starts.keys()).all(|key| self.placed.contains(key));
         let same = all && self.placed.iter().all(here);
-        assert!(same, "places {:?}\n{:?}\n{}", self.placed, self.setup, self.log);
+        assert!(same, "wrong node assignments: {:?}\n{:?}\n{}", self.placed, self.setup, self.log);
     }
 
     /// Checks that a shutdown stops children in reverse order, unless they are dynamic.
@@ -47,7 +47,7 @@ impl World<'_> {
         let over = self.is_over();
         let late =
             matches!(output, Output::Start { .. } | Output::Stop { .. } | Output::Exit { .. });
-        assert!(!(over && late), "{output:?} after the end");
+        assert!(!(over && late), "{output:?} after the supervisor exited");
         match output {
             Output::Start { key } => self.perform_start(key),
             Output::Cancel { key, shutdown } => {
@@ -74,8 +74,11 @@ impl World<'_> {
             }
             Output::Exit { cause, .. } => {
                 let late = self.stops.values().all(|(_, exited)| *exited);
-                assert!(self.starts.is_empty() && late, "something is under way at the end");
-                assert!(self.alive.is_empty(), "somebody is left at the end");
+                assert!(
+                    self.starts.is_empty() && late,
+                    "a start or stop is still in progress at the exit"
+                );
+                assert!(self.alive.is_empty(), "a child is still running at the exit");
                 self.report.ended = Some(cause);
             }
         }
@@ -83,7 +86,10 @@ impl World<'_> {
 
     fn perform_start(&mut self, key: ChildKey) {
         let name = self.names[&key];
-        assert!(!self.alive.keys().any(|(alive, _)| *alive == name), "{name} lives twice");
+        assert!(
+            !self.alive.keys().any(|(alive, _)| *alive == name),
+            "{name} has two live instances"
+        );
         let attempt = self.attempts.entry(name).or_default();
         *attempt += 1;
         let attempt = *attempt;
