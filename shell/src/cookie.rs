@@ -139,11 +139,11 @@ mod tests {
     fn the_file_is_made_once_and_closed_to_others() {
         let home = home("made");
         let first = find(None, None, Some(home.clone())).unwrap();
-        assert_eq!(first.len(), 2 * RANDOM_BYTES + 1, "and the end of the line");
+        assert_eq!(first.len(), 2 * RANDOM_BYTES + 1, "the cookie is followed by a newline");
         assert_eq!(find(None, None, Some(home.clone())).unwrap(), first);
         let mode = std::fs::metadata(home.join(FILE)).unwrap().permissions().mode();
         assert_eq!(mode & 0o777, 0o600);
-        assert_eq!(std::fs::read_dir(&home).unwrap().count(), 1, "the draft is gone");
+        assert_eq!(std::fs::read_dir(&home).unwrap().count(), 1, "the temporary file is gone");
         std::fs::remove_dir_all(home).unwrap();
     }
 

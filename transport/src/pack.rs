@@ -152,11 +152,11 @@ mod tests {
         }
         let expected =
             [(false, vec![7; 99]), (true, vec![0; 5000]), (false, noise), (true, vec![1; 300])];
-        assert!(bodies == expected, "other bodies, or others packed");
+        assert!(bodies == expected, "the bodies differ, or the wrong ones were compressed");
     }
 
-    /// The blocks were written by hand from the description of the format: a literal, a copy of many bytes
-    /// from one byte back, more literals. Another program may leave fewer literals at the end than this one.
+    /// The blocks were written directly from the description of the format: a literal, a long copy from one byte back, and
+    /// more literals. Another implementation may leave fewer literals at the end than this one.
     #[test]
     fn packed_frame_has_golden_bytes() {
         let head = [0, 0, 0, 3, 0, 0, 0, 0x80 | 1];
@@ -203,7 +203,7 @@ mod tests {
         for bytes in [&[][..], &[1, 0, 0], &[1, 0, 0, 0], &[9, 0, 0, 0, 0xff, 0xff]] {
             assert_eq!(unpack(bytes, &mut out), Err(UnpackError::Malformed));
         }
-        // 8 MiB in 33 KB, with the largest size that a frame may have as its raw size.
+        // This is 8 MiB compressed into 33 KB, with the maximum frame size declared as its raw size.
         let size = u32::try_from(FRAME_BYTES_MAX).unwrap().to_le_bytes();
         let bomb = [&size[..], &pack_body(&vec![0; 8 << 20]).unwrap()].concat();
         assert!(bomb.len() < FRAME_BYTES_MAX);

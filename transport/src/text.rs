@@ -33,7 +33,7 @@ pub fn trim(text: &[u8]) -> &[u8] {
 pub(crate) mod tests {
     use super::*;
 
-    /// A text as UTF-8, with a byte order mark, and as UTF-16 of both orders.
+    /// Returns a text in four encodings: UTF-8 without and with a byte order mark, and UTF-16 in both byte orders.
     pub(crate) fn saved(text: &str) -> [Vec<u8>; 4] {
         let units = || text.encode_utf16();
         [

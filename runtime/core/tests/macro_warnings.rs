@@ -1,4 +1,4 @@
-//! What the macro warns of. This file compiles only if each expected warning is given, and no other.
+//! Tests of the macro's warnings. This file compiles only if the macro emits every expected warning, and no other.
 
 #![deny(deprecated, unfulfilled_lint_expectations)]
 

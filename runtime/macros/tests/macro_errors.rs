@@ -1,4 +1,5 @@
-//! What the macro reports for an actor that is written wrongly: the user's line, and what to write.
+//! Tests of the macro's errors for incorrect actors. Each error must point to the user's line and say what to write
+//! instead.
 
 #[test]
 fn errors_point_at_the_users_line() {

@@ -73,7 +73,7 @@ mod tests {
         Duration::from_secs(count)
     }
 
-    /// A replica that has heard the leader each second, and has served a read that was sent after 5 s.
+    /// Returns a replica that has heard from the leader every second, and has served a read that was sent at 5 s.
     fn caught_up() -> (CatchUp, Option<Duration>) {
         let mut catch_up = CatchUp::new(secs(0));
         let fresh_as_of = Some(secs(5));

@@ -153,7 +153,7 @@ impl Reads {
 mod tests {
     use super::*;
 
-    /// Sequence: each answer names an entry that the copy applies only twenty answers later.
+    /// Sequence: each answer names an entry that the replica applies only twenty answers later.
     #[test]
     fn a_copy_that_lags_by_many_answers_serves_its_reads() {
         let mut reads = Reads::new(0);

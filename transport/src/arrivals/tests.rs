@@ -15,8 +15,8 @@ impl Drop for Stranger {
     }
 }
 
-/// Goal: handshakes that stall give way one by one, the oldest first, and are dropped then; the one that does
-/// not stall completes.
+/// Goal: stalled handshakes are evicted and dropped one by one, oldest first, while a handshake that does not stall
+/// completes.
 /// Method: virtual time.
 #[tokio::test(start_paused = true)]
 async fn who_gives_way_is_dropped_at_once() {
@@ -41,7 +41,11 @@ async fn who_gives_way_is_dropped_at_once() {
         place.prove();
         "peer"
     });
-    assert_eq!(arrivals.room(), Room::None, "both are there");
+    assert_eq!(
+        arrivals.room(),
+        Room::None,
+        "the evicted handshake and the new one are both present"
+    );
     let mut ended = [arrivals.next().await, arrivals.next().await];
     ended.sort_unstable();
     assert_eq!(ended, [Some(None), Some(Some("peer"))]);
@@ -54,8 +58,8 @@ async fn who_gives_way_is_dropped_at_once() {
     }
 }
 
-/// Goal: the outcome of a handshake keeps its place until it is taken, and gives way to no other. Else more
-/// outcomes than there are places could wait.
+/// Goal: a finished handshake keeps its slot until its outcome is taken, and is never evicted. Otherwise more outcomes
+/// than there are slots could be waiting.
 /// Method: virtual time.
 #[tokio::test(start_paused = true)]
 async fn what_nobody_has_taken_holds_its_place() {

@@ -11,7 +11,7 @@ fn frame(seq: u32, kind: FrameKind, body: &[u8]) -> Vec<u8> {
     bytes.split_off(1)
 }
 
-/// The frames that are found when `bytes` arrive in pieces of `piece`.
+/// Returns the frames that are parsed when `bytes` arrive in chunks of `piece` bytes.
 async fn cut(bytes: &[u8], piece: usize) -> Result<Vec<(u32, Vec<u8>)>, FrameError> {
     let mut frames = Frames::default();
     let mut found = Vec::new();
@@ -51,7 +51,7 @@ async fn frames_come_out_whole_however_they_arrive() {
     }
 }
 
-/// The frames that are found when each incomplete one is read directly into its own buffer.
+/// Returns the frames that are parsed when each incomplete frame is read directly into its own buffer.
 async fn cut_directly(bytes: &[u8], piece: usize) -> Vec<(u32, Vec<u8>)> {
     let mut frames = Frames::default();
     let mut found = Vec::new();

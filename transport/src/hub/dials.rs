@@ -182,7 +182,7 @@ mod tests {
         let known = || vec!["x".to_owned(), "n1".to_owned()];
         let mut targets = DialTargets::default();
         assert!(targets.add(Some("n0")) && targets.add(Some("n1")));
-        assert!(!targets.add(Some("n0")), "it is tried already");
+        assert!(!targets.add(Some("n0")), "the address is already a target");
         assert_eq!(targets.to_try(known()), ["n1", "n0"]);
         assert!(targets.add(None) && !targets.add(None));
         assert_eq!(targets.to_try(known()), ["n1", "n0", "x"]);

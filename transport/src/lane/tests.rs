@@ -63,7 +63,7 @@ fn full_frame_takes_no_more() {
     append(&lane, Urgency::Forced, ENVELOPE_BYTES_MAX).unwrap();
     assert_eq!(lane.frames_so_far(), 2);
     append(&lane, Urgency::Forced, 1).unwrap();
-    assert_eq!(lane.frames_so_far(), 3, "who asks ends the frame that is begun");
+    assert_eq!(lane.frames_so_far(), 3, "asking for the count closes the open frame");
     assert_eq!(lane.frames_so_far(), 3);
 }
 
@@ -90,7 +90,7 @@ async fn soft_limit_refuses_until_the_writer_has_taken_what_waits() {
     assert!(timeout(soon, &mut ready).await.is_err());
     let (_, batch) = take(&lane);
     assert!((LANE_BYTES_SOFT..LANE_BYTES_SOFT + 2 * ENVELOPE_BYTES_MAX).contains(&batch.len()));
-    timeout(Duration::from_secs(5), ready).await.expect("there is room");
+    timeout(Duration::from_secs(5), ready).await.expect("the lane should have room");
     assert_eq!(
         fill(&lane, Urgency::Refusable),
         AppendError::Overloaded,

@@ -124,7 +124,7 @@ mod tests {
     use super::*;
     use crate::testing::PATIENCE;
 
-    /// Goal: members that are known by name are reached while the name server does not answer.
+    /// Goal: members that are known by host name stay reachable while the DNS server does not answer.
     #[tokio::test]
     async fn an_old_number_is_used_until_there_is_a_new_one() {
         let from = bound("127.0.0.1:0").await;
@@ -140,11 +140,11 @@ mod tests {
             timeout(PATIENCE, there.recv(&mut bytes)).await.unwrap().unwrap();
             assert_eq!(bytes, *sent);
         }
-        assert_eq!(resolver.lookups.len(), 1, "not one for each");
+        assert_eq!(resolver.lookups.len(), 1, "the sends share one lookup");
     }
 
-    /// Goal: datagrams to a name that stands for several nodes go to all of them, though the first may be the
-    /// sender.
+    /// Goal: datagrams to a host name with several addresses go to all of them, because the first may be the sender
+    /// itself.
     #[test]
     fn all_addresses_of_a_name_are_sent_to_within_a_bound() {
         let addresses = |count: u8| (0..count).map(|last| ([10, 0, 0, last], 7).into());

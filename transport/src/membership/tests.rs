@@ -1,4 +1,4 @@
-//! Members over real datagrams, on loopback.
+//! Tests of gossip membership over real UDP sockets on loopback.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -86,7 +86,7 @@ impl Member {
         self.waits("the down", |membership| !has(membership.members())).await;
     }
 
-    /// Neither sends nor answers datagrams any more, and does not announce that.
+    /// Stops sending and answering datagrams, without announcing it.
     async fn crash(self) -> Node {
         self.driver.abort();
         let _ = self.driver.await;
@@ -94,14 +94,15 @@ impl Member {
     }
 }
 
-/// Goal: a member whose datagrams are lost is down for all others, and a live session with it stays.
+/// Goal: all other members declare a member down if its datagrams are lost, but a live session with that member stays
+/// open.
 // promise: node.crash
 #[tokio::test(flavor = "multi_thread")]
 async fn crash_of_one_of_eight_is_seen_by_all_others() {
     let mut members = Member::cluster(8).await;
     let victim = members.pop().unwrap();
     let at = members.first().unwrap();
-    // Connects by name alone: gossip has told the address.
+    // Connect by name alone, because gossip has supplied the address.
     let connected = crate::dial::connect(at.node.hub.clone(), victim.node.id(), None);
     connected.await.unwrap();
     let gone = victim.crash().await;
@@ -115,11 +116,11 @@ async fn crash_of_one_of_eight_is_seen_by_all_others() {
         );
     }
     let verdicts: u64 = members.iter().map(|member| member.membership.metrics().verdicts).sum();
-    assert_eq!(verdicts, 7, "each has come to its own");
+    assert_eq!(verdicts, 7, "each member reaches its own verdict");
     at.node.talks_to(&gone, "by the session").await;
 }
 
-/// Goal: where only datagrams are lost, a member with a session to the peer does not take it for down.
+/// Goal: if only datagrams are lost, a member that has a session with the peer does not declare the peer down.
 #[tokio::test(flavor = "multi_thread")]
 async fn member_that_is_heard_by_a_session_answers_by_that() {
     let mut members = Member::cluster(2).await;
@@ -161,12 +162,12 @@ async fn restart_supersedes_the_life_before() {
             membership.members().iter().any(|(member, _)| *member == life)
         };
         member.waits("the next life", has).await;
-        assert_eq!(member.membership.metrics().verdicts, 0, "nobody had to be judged");
+        assert_eq!(member.membership.metrics().verdicts, 0, "no verdict was needed");
     }
 }
 
-/// Sequence: a node of the cluster says by a datagram that a later life of another one is up, or has left, which never
-/// was.
+/// Sequence: a member of the cluster gossips that a later incarnation of another node is up, or has left, although that
+/// incarnation never existed.
 #[tokio::test(flavor = "multi_thread")]
 async fn hearsay_of_a_later_life_ends_no_session() {
     let mut members = Member::cluster(2).await;

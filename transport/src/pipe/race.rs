@@ -88,7 +88,7 @@ mod tests {
         assert_eq!(start.elapsed(), 2 * HEAD_START);
     }
 
-    /// Goal: silent addresses cost their time once, and not again for each lane of a session.
+    /// Goal: unresponsive addresses delay only the first lane of a session.
     #[tokio::test(start_paused = true)]
     async fn address_that_another_connection_leads_to_is_the_first() {
         let start = Instant::now();

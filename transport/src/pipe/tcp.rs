@@ -265,9 +265,9 @@ mod tests {
         assert_eq!(TcpPipe.check("shop-1:4040"), Ok(()));
     }
 
-    /// Goal: if one connection of a session dies silently, it ends, even though heartbeats use another one.
-    /// The session ends with it.
-    /// Method: the other end reads nothing, and the system's timeout is shortened.
+    /// Goal: if one connection of a session dies silently, it is closed, even though heartbeats use another connection.
+    /// The session closes with it.
+    /// Method: the other end reads nothing, and the operating system's timeout is shortened.
     #[tokio::test]
     async fn connection_whose_other_end_takes_nothing_ends() {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
@@ -278,6 +278,6 @@ mod tests {
         assert_eq!(socket.tcp_user_timeout().unwrap(), Some(UNACKNOWLEDGED_MAX));
         socket.set_tcp_user_timeout(Some(Duration::from_millis(500))).unwrap();
         let fills = async { while stream.write_all(&[0; 1 << 16]).await.is_ok() {} };
-        timeout(PATIENCE, fills).await.expect("the system ends it");
+        timeout(PATIENCE, fills).await.expect("the operating system should close the connection");
     }
 }

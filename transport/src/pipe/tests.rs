@@ -1,4 +1,5 @@
-//! The guarantees of every pipe, tested over each of them. What is special to one pipe is tested beside it.
+//! Tests of the guarantees that every transport (`Pipe`) gives, run over each of them. Behaviour that is specific to one
+//! transport is tested next to it.
 
 use std::future::poll_fn;
 use std::sync::Arc;
@@ -37,7 +38,7 @@ async fn connected(case: &Case) -> (Connection, Connection) {
     pair(case, &*listener).await
 }
 
-/// Bytes that show if some are lost, repeated or out of order.
+/// Returns bytes whose pattern reveals any loss, duplication or reordering.
 fn bytes(count: u32) -> Vec<u8> {
     (0..count.div_ceil(4)).flat_map(u32::to_le_bytes).collect()
 }
@@ -86,7 +87,7 @@ async fn both_ways_at_once_everything_arrives() {
     }
 }
 
-/// Goal: a writer cannot write for ever if the other end does not read, and goes on once it does.
+/// Goal: a writer blocks if the other end does not read, and continues once it does.
 #[tokio::test]
 async fn writer_waits_for_a_reader_that_is_behind() {
     const BYTES: usize = 32 << 20;
@@ -107,7 +108,7 @@ async fn writer_waits_for_a_reader_that_is_behind() {
             before = written.load(Ordering::SeqCst);
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
-        assert!(before < BYTES / 2, "{case:?}: {before} bytes were taken and none was read");
+        assert!(before < BYTES / 2, "{case:?}: {before} bytes were written although none was read");
         let mut received = Vec::new();
         within(&case, other.read.read_to_end(&mut received)).await.unwrap();
         assert_eq!(received.len(), BYTES, "{case:?}");
@@ -231,7 +232,7 @@ async fn dropped_accept_loses_no_connection() {
     }
 }
 
-/// Goal: a dialler that stalls in the handshake of the pipe keeps no other out.
+/// Goal: a dialler that stalls in the transport's handshake does not keep other diallers out.
 #[tokio::test]
 async fn stalled_handshakes_keep_nobody_out() {
     for case in cases() {

@@ -27,7 +27,7 @@ fn pulse(ms: u32) -> Pulse {
     Pulse { heartbeat_ms: ms, silent_ms: ms }
 }
 
-/// Goal: callers that ask for too much at once get an error, and the session lives.
+/// Goal: callers that request too much data at once get an error, and the session stays open.
 #[test]
 fn answers_that_are_too_long_to_wait_are_refused_and_short_ones_are_not() {
     let session = session();
@@ -39,13 +39,17 @@ fn answers_that_are_too_long_to_wait_are_refused_and_short_ones_are_not() {
     };
     assert_eq!([answer(1, MESSAGE_BYTES_MAX), answer(2, MESSAGE_BYTES_MAX)], [Ok(()), Ok(())]);
     assert_eq!(answer(1, 1 << 20), Err(OutletError::Overloaded));
-    assert_eq!([answer(1, 100), answer(3, 100)], [Ok(()), Ok(())], "so they can be told");
+    assert_eq!(
+        [answer(1, 100), answer(3, 100)],
+        [Ok(()), Ok(())],
+        "short replies fit, so callers can be told of the error"
+    );
     assert_eq!(session.closed.get(), None);
 }
 
-/// Goal: frames are sent in the order in which they were decided, so that the peer does not keep outdated
-/// times.
-/// Method: one thread changes the times, while another one makes the session answer with its current ones.
+/// Goal: frames are sent in the order in which they were decided, so that the peer does not keep an outdated heartbeat
+/// setting.
+/// Method: one thread changes the setting, while another makes the session reply with its current setting.
 #[test]
 fn what_is_decided_later_is_said_later() {
     const CHANGES: u32 = 20_000;

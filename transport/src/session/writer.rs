@@ -277,7 +277,7 @@ mod tests {
         for _ in 0..TASK_YIELD_BYTES / WRITE_BYTES {
             assert!(
                 !has_run.load(Ordering::Relaxed),
-                "each turn costs, where others are always busy"
+                "the writer must not yield early, because yields are costly under load"
             );
             pace.wrote(&written).await;
         }

@@ -56,7 +56,7 @@ async fn session_is_up_at_both_ends_with_the_other_greeting() {
         assert!(!a.infos()[0].hidden && !b.infos()[0].hidden);
         a.talks_to(&b, "hello").await;
         a.connect(&b).await.unwrap();
-        assert_eq!(ups_of(&a.events()), 1, "the session there is was found");
+        assert_eq!(ups_of(&a.events()), 1, "the existing session was reused");
     }
 }
 
@@ -95,7 +95,7 @@ async fn disconnect_flushes_and_both_ends_see_their_reason() {
         a.sees_down(&b, DownReason::Disconnected).await;
         b.sees_down(&a, DownReason::Closed).await;
         let last = Event::Delivered(a.id(), b"last".to_vec());
-        assert_eq!(b.events()[1], last, "what was sent before arrives");
+        assert_eq!(b.events()[1], last, "messages sent before the disconnect arrive");
         assert!(!a.disconnect(&b));
         assert_eq!(a.send(&b, b"late"), Err(OutletError::Closed));
         a.connect(&b).await.unwrap();
@@ -127,7 +127,10 @@ async fn shutdown_is_seen_as_such_by_all_peers() {
         a.shut_down().await;
         for peer in [&b, &c] {
             let down = Event::Down(peer.id(), DownReason::Shutdown);
-            assert!(a.events().contains(&down), "before the shutdown is over");
+            assert!(
+                a.events().contains(&down),
+                "the peer is reported down before the shutdown returns"
+            );
             peer.sees_down(&a, DownReason::Shutdown).await;
         }
         assert!(b.events().contains(&Event::Delivered(a.id(), b"last".to_vec())));
@@ -184,7 +187,7 @@ async fn later_incarnation_replaces_the_earlier_after_its_down() {
     }
 }
 
-/// Sequence: a node is lost, and starts again after its host's clock was set back.
+/// Sequence: a node goes down, and restarts after its host's clock was set back.
 #[tokio::test]
 async fn earlier_incarnation_gets_in_once_the_later_is_lost() {
     for net in Net::all() {
@@ -251,7 +254,7 @@ async fn runtime_that_refuses_a_greeting_or_an_envelope_ends_that_session() {
     }
 }
 
-/// Goal: a peer that hangs is found within 4 to 6 s by both ends, and no other session is affected.
+/// Goal: both ends detect a hung peer within 4 to 6 s, and no other session is affected.
 /// Method: virtual time.
 // promise: node.silent
 #[tokio::test(start_paused = true)]
@@ -272,8 +275,7 @@ async fn silent_peer_is_found_by_heartbeats() {
     b.talks_to(&c, "undisturbed").await;
 }
 
-/// Goal: a heartbeat that is changed while a session lives determines how fast a silent peer is found, and
-/// the change ends no session.
+/// Goal: changing the heartbeat of an open session changes how fast a silent peer is detected, and closes no session.
 /// Method: virtual time.
 #[tokio::test(start_paused = true)]
 async fn heartbeat_can_be_changed_while_sessions_live() {
@@ -292,7 +294,7 @@ async fn heartbeat_can_be_changed_while_sessions_live() {
     assert!(from.elapsed() <= Duration::from_millis(600), "{:?}", from.elapsed());
 }
 
-/// Goal: the slower heartbeat of both ends counts, and keeps an idle session up.
+/// Goal: the slower of the two ends' heartbeats applies, and keeps an idle session open.
 /// Method: virtual time.
 #[tokio::test(start_paused = true)]
 async fn idle_session_lives_on_the_slower_heartbeat() {
@@ -437,7 +439,7 @@ async fn dropped_session_future_reports_down_once_and_can_be_made_again() {
     }
 }
 
-/// Method: one thread, so that nothing of a future runs before it is dropped.
+/// Method: use one thread, so that no part of a future runs before it is dropped.
 #[tokio::test]
 async fn future_dropped_unpolled_fails_the_connect() {
     for net in Net::all() {
@@ -480,7 +482,7 @@ async fn session_lives_before_the_program_comes_to_it() {
     b.sees_down(&a, DownReason::Closed).await;
 }
 
-/// Goal: a session can end, and the next one begin, while the program blocks all its threads.
+/// Goal: a session can close, and the next one open, while the program blocks all its threads.
 #[tokio::test]
 async fn node_whose_threads_are_blocked_can_be_connected_again() {
     let program = Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap();
@@ -504,7 +506,7 @@ async fn node_whose_threads_are_blocked_can_be_connected_again() {
     program.shutdown_background();
 }
 
-/// Goal: the same if all threads for blocking work are taken, and a long message waits for one.
+/// Goal: a long message is delivered even if the program occupies all threads of the blocking pool.
 #[tokio::test]
 async fn long_messages_wait_for_no_thread_of_the_program() {
     let mut builder = Builder::new_multi_thread();

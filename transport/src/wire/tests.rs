@@ -1,5 +1,5 @@
-//! The bytes of every message. A change here without a new version breaks clusters: those of each
-//! version stand in a file of their own, which is never changed once that version is out.
+//! Golden tests for the bytes of every message. Changing them without a new protocol version breaks clusters. Each version
+//! has its own file, which never changes once that version is released.
 
 use starlings_runtime::{DownReason, Incarnation, NodeInstance};
 

@@ -145,9 +145,9 @@ mod tests {
             wakes.add(asker());
         };
         read(0, 0);
-        assert_eq!(woken.take(), 1, "a single answer was read");
+        assert_eq!(woken.take(), 1, "a single caller is woken immediately");
         read(1, 1);
-        assert_eq!(woken.take(), 2, "a cast arrived too");
+        assert_eq!(woken.take(), 2, "callers are woken immediately if a cast arrived too");
         read(1, 0);
         assert_eq!(woken.take(), 0);
         yield_now().await;

@@ -140,7 +140,11 @@ async fn a_run_is_lost_with_its_session_and_with_its_node() {
     c.shutdown().await;
     assert_eq!(stopped.await.unwrap(), Err(RunError::Down(ExitReason::Shutdown)));
     assert_eq!(a.on(c.name()).run(step, ()).await, Err(RunError::ShuttingDown));
-    assert_eq!(counted(&c), 0, "the function did not run, so the node has no count");
+    assert_eq!(
+        counted(&c),
+        0,
+        "the shutdown dropped the count, and the function did not run again"
+    );
 }
 
 #[tokio::test]

@@ -36,7 +36,7 @@ impl Boss {
     fn add(&mut self, a: u32, b: u32, gate: Arc<Notify>, cx: &mut Cx<Self>) -> TaskRef {
         cx.task(async move {
             gate.notified().await;
-            a.checked_add(b).expect("it fits")
+            a.checked_add(b).expect("the sum should not overflow")
         })
     }
 
@@ -140,7 +140,7 @@ async fn a_task_ends_with_its_actor_and_when_it_is_cancelled() {
     eventually("so is the other", async || second.load(Ordering::SeqCst)).await;
 }
 
-/// Otherwise a supervisor that starts the next life at once would have two of them running.
+/// Otherwise a supervisor that starts the next instance immediately would have two instances running.
 #[tokio::test(flavor = "multi_thread", worker_threads = 3)]
 async fn the_end_of_an_actor_is_told_when_its_tasks_are_gone() {
     for kills in [false, true] {
@@ -159,9 +159,13 @@ async fn the_end_of_an_actor_is_told_when_its_tasks_are_gone() {
         }
         eventually("its state is dropped", async || dropped.load(Ordering::SeqCst)).await;
         for _ in 0..100 {
-            assert_eq!(watcher.downs().await, Ok(vec![]), "its task is at work");
+            assert_eq!(
+                watcher.downs().await,
+                Ok(vec![]),
+                "no Down is sent while the task is running"
+            );
         }
-        // Too late to be the exit reason.
+        // This kill comes too late to change the exit reason.
         node.kill(&boss);
         release.send(()).unwrap();
         eventually("it is told", async || watcher.downs().await.unwrap().len() == 1).await;
@@ -216,7 +220,7 @@ async fn an_actor_on_a_thread_of_its_own_is_killed_at_an_await_point() {
     assert_eq!(
         hung.await,
         Err(starlings_runtime::CallError::Down(ExitReason::Killed)),
-        "or it was killed before the call came"
+        "the actor may have been killed before the call arrived"
     );
     assert_eq!(node.actors_count(), 0);
 }

@@ -14,7 +14,7 @@ struct Tick(&'static str);
 #[derive(Debug)]
 struct Numbered(u64);
 
-/// Sets the timers that it is asked to, and notes which events come and when.
+/// Sets timers on request, and records which events arrive and when.
 #[derive(Debug)]
 struct Clock {
     began: Instant,
@@ -65,12 +65,12 @@ impl Clock {
     fn cancel(&mut self, timer: TimerRef, cx: &mut Cx<Self>) -> Option<Duration> {
         let left = cx.time_left(timer);
         let cancelled = cx.cancel(timer);
-        assert_eq!(left, cancelled, "the clock stands still");
+        assert_eq!(left, cancelled, "the clock is paused");
         assert_eq!(cx.time_left(timer), None);
         cancelled
     }
 
-    /// Is busy until the timer must be due, then cancels it.
+    /// Stays busy until the timer must have fired, and then cancels it.
     #[call]
     async fn cancel_late(&mut self, timer: TimerRef, cx: &mut Cx<Self>) -> Option<Duration> {
         tokio::time::sleep(Duration::from_secs(2)).await;
@@ -134,13 +134,13 @@ async fn a_cancelled_timer_is_not_seen_and_says_what_was_left() {
     tokio::time::sleep(Duration::from_secs(4)).await;
     let left = clock.cancel(timer).await.unwrap().unwrap();
     assert!((5900..=6000).contains(&left.as_millis()), "{left:?}");
-    assert_eq!(clock.cancel(timer).await, Ok(None), "it is gone");
+    assert_eq!(clock.cancel(timer).await, Ok(None), "the timer is already cancelled");
     tokio::time::sleep(Duration::from_secs(10)).await;
     assert_eq!(seen(&clock).await, []);
 }
 
-/// The event waits in the mailbox while the actor is busy. If the timer is cancelled then, the event must not
-/// come.
+/// The event waits in the mailbox while the actor is busy. If the timer is cancelled then, the event must not be
+/// delivered.
 // promise: timer.cancel
 #[tokio::test(start_paused = true)]
 async fn a_timer_that_has_rung_can_be_cancelled_until_its_event_is_handled() {
@@ -166,7 +166,7 @@ async fn an_interval_does_not_drift_skips_what_was_missed_and_ends_when_cancelle
     }
     clock.be_busy(Duration::from_secs(1)).await.unwrap();
     let after = seen(&clock).await;
-    assert!((4..=5).contains(&after.len()), "ten were missed: {after:?}");
+    assert!((4..=5).contains(&after.len()), "ten missed ticks are skipped: {after:?}");
     assert!(clock.cancel(timer).await.unwrap().is_some());
     let last = seen(&clock).await.len();
     tokio::time::sleep(Duration::from_secs(1)).await;
@@ -206,7 +206,11 @@ async fn timers_of_an_actor_end_with_it() {
             node.exit(&clock, how.clone());
         }
         assert_eq!(down.await.reason, how);
-        assert_eq!(node.timers_count(), 1, "gone as its end is told, and no other's");
+        assert_eq!(
+            node.timers_count(),
+            1,
+            "only the actor's own timers are gone when its exit is reported"
+        );
         tokio::time::sleep(Duration::from_secs(2)).await;
         assert_eq!(seen(&other).await.len(), 1);
         assert_eq!(node.timers_count(), 0);
@@ -220,7 +224,7 @@ async fn a_hundred_thousand_timers_ring_once_each() {
     tokio::time::sleep(Duration::from_secs(3)).await;
     let mut rung = clock.rung().await.unwrap();
     rung.sort_unstable();
-    assert!(rung.into_iter().eq(0..100_000), "each of them, and none twice");
+    assert!(rung.into_iter().eq(0..100_000), "each timer fires exactly once");
 }
 
 #[tokio::test(start_paused = true)]
@@ -240,7 +244,7 @@ async fn a_delayed_cast_comes_later_unless_it_is_taken_back() {
 #[derive(Debug)]
 struct Nested(#[expect(dead_code, reason = "held")] Timeout);
 
-/// Sets timers whose events and closures own timeouts, and ends.
+/// Sets timers whose events and closures own timeouts, and then exits.
 #[derive(Debug)]
 struct Nest;
 
@@ -297,7 +301,7 @@ impl Disposal {
     }
 }
 
-/// Has pending events that panic when they are dropped, and ends.
+/// Exits with pending events that panic when they are dropped.
 struct Minefield;
 
 #[actor(crate = starlings_runtime)]
@@ -320,8 +324,8 @@ impl Minefield {
     }
 }
 
-/// Goal: events that an actor leaves behind do not change its exit reason, and a second one that panics does
-/// not end the process.
+/// Goal: events that an actor leaves behind do not change its exit reason, and a second panicking drop does not abort the
+/// process.
 #[tokio::test(start_paused = true)]
 async fn events_that_panic_when_they_are_dropped_do_not_change_an_end() {
     for reason in [ExitReason::Normal, ExitReason::Killed] {
@@ -338,7 +342,7 @@ async fn events_that_panic_when_they_are_dropped_do_not_change_an_end() {
     }
 }
 
-/// The message comes back from a dead actor and panics as it is dropped.
+/// The dead actor refuses the message, which then panics as it is dropped.
 #[tokio::test(start_paused = true)]
 async fn a_delayed_cast_that_panics_leaves_the_timers_alone() {
     let (node, clock) = clock().await;

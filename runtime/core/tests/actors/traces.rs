@@ -1,4 +1,4 @@
-//! Traces of messages: they exist only if a subscriber wants them.
+//! Tests of message tracing. Traces exist only if a subscriber is interested in them.
 
 use std::time::Duration;
 
@@ -14,11 +14,11 @@ use crate::logs::Log;
 
 type Next = Option<Pid<Relay>>;
 
-/// Reports the trace in which it is, and calls the next one or casts to it.
+/// Reports its current trace, and calls or casts to the next relay.
 #[derive(Debug)]
 struct Relay {
     next: Next,
-    /// The traces in which it got something.
+    /// The trace of each cast that it received.
     told: Vec<Option<Trace>>,
 }
 
@@ -60,7 +60,7 @@ async fn a_chain_of_messages_over_two_nodes_is_one_trace_when_somebody_listens()
     let last = b.spawn::<Relay>(None).await.unwrap();
     let middle = a.spawn::<Relay>(Some(a.pid(last.any()))).await.unwrap();
     let first = a.spawn::<Relay>(Some(middle)).await.unwrap();
-    assert_eq!(first.traces().await, Ok(vec![None; 3]), "nobody listens");
+    assert_eq!(first.traces().await, Ok(vec![None; 3]), "no subscriber is listening");
 
     let log = Log::default();
     let listening = log.listen();
@@ -75,7 +75,7 @@ async fn a_chain_of_messages_over_two_nodes_is_one_trace_when_somebody_listens()
     assert_eq!(asked.len(), 3);
     let said = format!("node=b@h pid=<0.1> kind=\"test.relay\" trace={:016x}", root.trace);
     assert!(asked[2].contains(&said), "{}", asked[2]);
-    assert_eq!(first.traces().await, Ok(vec![None; 3]), "nobody listens any more");
+    assert_eq!(first.traces().await, Ok(vec![None; 3]), "the subscriber is gone");
 }
 
 #[tokio::test]
@@ -98,7 +98,7 @@ async fn a_chain_of_casts_over_two_nodes_is_one_trace_when_somebody_listens() {
     let mut traced = Vec::new();
     for relay in relays {
         let told = relay.told().await.unwrap();
-        assert_eq!([told[0], told[2]], [None; 2], "nobody listens");
+        assert_eq!([told[0], told[2]], [None; 2], "no subscriber is listening");
         traced.extend(told[1]);
     }
     let [root, second, third] = traced[..] else { panic!("{traced:?}") };
@@ -107,7 +107,7 @@ async fn a_chain_of_casts_over_two_nodes_is_one_trace_when_somebody_listens() {
     assert_eq!((third.trace, third.parent), (root.trace, second.span), "over the wire");
 }
 
-/// Goal: a trace that began outside, as with an HTTP request, goes on over two nodes with all of its id.
+/// Goal: a trace that began outside the runtime, such as in an HTTP request, continues across two nodes with its full id.
 #[tokio::test]
 async fn a_trace_from_outside_is_continued_over_two_nodes_when_somebody_listens() {
     let (a, b) = (node("a@h"), node("b@h"));
@@ -116,7 +116,11 @@ async fn a_trace_from_outside_is_continued_over_two_nodes_when_somebody_listens(
     let first = a.spawn::<Relay>(Some(a.pid(last.any()))).await.unwrap();
     let header = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01";
     let context: TraceContext = header.parse().unwrap();
-    assert_eq!(context.run(first.traces().send()).await, Ok(vec![None; 2]), "nobody listens");
+    assert_eq!(
+        context.run(first.traces().send()).await,
+        Ok(vec![None; 2]),
+        "no subscriber is listening"
+    );
 
     let log = Log::default();
     let _listening = log.listen();
@@ -140,7 +144,7 @@ async fn a_trace_from_outside_is_continued_over_two_nodes_when_somebody_listens(
 #[derive(Debug)]
 struct Event(&'static str);
 
-/// Does everything that can follow from one message.
+/// Performs every kind of follow-up action that one message can cause.
 #[derive(Debug)]
 struct Origin;
 
@@ -200,11 +204,11 @@ async fn what_comes_of_a_message_is_of_its_trace() {
     }
     let span = format!("parent={:016x}", root.span);
     for what in ["born", "asked", "next", "rings", "done"] {
-        assert!(said(what).unwrap().contains(&span), "{what} follows from it");
+        assert!(said(what).unwrap().contains(&span), "{what} is a child of the root span");
     }
 }
 
-/// The envelopes that a node sends in its life, if a subscriber takes events of this level.
+/// Returns the envelopes that a node sends for a cast and a call, with a subscriber at this level, if any.
 async fn sent(level: Option<Level>) -> Vec<Vec<u8>> {
     let (a, b) = (node("a@h"), node("b@h"));
     let bridge = Bridge::between(&a, &b);
@@ -223,10 +227,17 @@ async fn sent(level: Option<Level>) -> Vec<Vec<u8>> {
 async fn messages_carry_nothing_of_traces_when_nobody_listens() {
     let plain = sent(None).await;
     assert_eq!(plain.len(), 2, "a cast and a call");
-    assert_eq!(sent(Some(Level::DEBUG)).await, plain, "to all else than traces");
+    assert_eq!(
+        sent(Some(Level::DEBUG)).await,
+        plain,
+        "a subscriber that ignores traces changes nothing"
+    );
     let traced = sent(Some(Level::TRACE)).await;
     assert_eq!(traced.len(), 2);
     assert!(traced[0].len() > plain[0].len() && traced[0].ends_with(&plain[0]), "{traced:?}");
-    assert!(traced[1].len() > plain[1].len(), "a call has a number, which differs");
-    assert_eq!(sent(None).await, plain, "nobody listens any more");
+    assert!(
+        traced[1].len() > plain[1].len(),
+        "only lengths are compared, because call numbers differ"
+    );
+    assert_eq!(sent(None).await, plain, "the subscriber is gone");
 }

@@ -1,4 +1,5 @@
-//! What serde writes otherwise than it reads it is refused where it is sent, and arrives as nothing else.
+//! Tests of values that serde serializes differently from how it deserializes them. They are refused at the sender, and
+//! never arrive as a different value.
 
 use serde::{Deserialize, Serialize};
 use starlings_runtime::{
@@ -8,7 +9,7 @@ use starlings_runtime::{
 use crate::bridge::Bridge;
 use crate::fixture::eventually;
 
-/// The variants that are sent are written with other numbers than they are read with.
+/// The skipped variant makes the others serialize with different indices than they deserialize with.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 enum Shifted {
     #[serde(skip)]
@@ -17,7 +18,7 @@ enum Shifted {
     Remove(i64),
 }
 
-/// The same, but for the first: that one travels.
+/// Like `Shifted`, except that the first variant survives the round trip.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 enum Half {
     Add(i64),
@@ -27,7 +28,7 @@ enum Half {
     Remove(i64),
 }
 
-/// A text that refuses what is made up for it.
+/// A string type that rejects generated sample values.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 struct Code(String);
@@ -36,7 +37,7 @@ impl TryFrom<String> for Code {
     type Error = String;
 
     fn try_from(text: String) -> Result<Self, String> {
-        // It tidies up, too.
+        // The conversion also normalizes the text.
         let text = text.trim().to_uppercase();
         if text.starts_with("CODE") { Ok(Self(text)) } else { Err(text) }
     }
@@ -65,7 +66,7 @@ struct Sparse {
     rest: Vec<u8>,
 }
 
-/// As a program has it that answers requests over HTTP.
+/// A typical type of a program that serves HTTP requests.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 struct Account {
     #[serde(skip_deserializing)]
@@ -88,7 +89,7 @@ enum Tagged {
     Add { n: i64 },
 }
 
-/// Some of its values travel.
+/// Only some of its values survive the round trip.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 struct Job {
     code: Code,
@@ -195,7 +196,7 @@ fn node(name: &str) -> starlings_runtime::Node {
     parts.start()
 }
 
-/// The error is a `BadMessage` that has these words in it.
+/// Checks that the result is a `BadMessage` that contains these words.
 #[track_caller]
 fn refused(sent: Result<(), CastError>, words: &[&str]) {
     let Err(CastError::BadMessage(why)) = sent else { panic!("{sent:?}") };
@@ -252,7 +253,7 @@ async fn a_cast_arrives_as_what_it_is_or_is_refused() {
     ];
     saw(&keeper, &expected).await;
 
-    // What has travelled once says nothing of what has not.
+    // Having sent one value successfully proves nothing about other values.
     refused(keeper.job(job(Some(7.into()))), &["Job"]);
     refused(keeper.coded(Coded::Remove(code("CODE1"), 5)), &["`Coded::Remove`"]);
 }

@@ -1,4 +1,4 @@
-//! Children whose `init` follows a plan in the spawn, on nodes that can spawn them for others.
+//! Children whose `init` follows a plan that is passed to the spawn, and nodes that can spawn them for their peers.
 
 use std::time::Duration;
 
@@ -16,15 +16,15 @@ use crate::puppet::{Places, Puppet, PuppetMethods as _, alone, joined, script};
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) enum Plan {
     Be(u64),
-    /// Comes up when this counter is released.
+    /// Finishes starting when this counter is released.
     Wait(Pid<Counter>),
-    /// The same, but the child traps exits.
+    /// Like `Wait`, but the child traps exits.
     Trap(Pid<Counter>),
     Fail(ExitReason),
     Panic,
-    /// Comes up, and ends at once.
+    /// Starts, and exits immediately.
     Stop(ExitReason),
-    /// Comes up after it has ended the link with this actor, its parent.
+    /// Unlinks from this actor, its parent, and then finishes starting.
     Leave(AnyPid),
 }
 
@@ -80,7 +80,7 @@ pub(crate) fn both() -> [Places; 2] {
 
 pub(crate) type Born = Result<(Pid<Young>, MonitorRef), SpawnError>;
 
-/// Makes a puppet spawn a linked and monitored child at another place, within a handler.
+/// Makes a puppet spawn a linked and monitored child on the node `place`, from within a handler.
 pub(crate) fn bearing(parent: &Pid<Puppet>, place: &Node, plan: Plan) -> oneshot::Receiver<Born> {
     bearing_within(parent, place, plan, LONG)
 }
@@ -108,7 +108,7 @@ pub(crate) async fn bear(parent: &Pid<Puppet>, place: &Node, plan: Plan) -> Born
     bearing(parent, place, plan).await.unwrap()
 }
 
-/// A gate at this place for a child to wait at.
+/// Spawns a gate on this node, and returns it with a plan that makes a child wait there.
 pub(crate) async fn gate(node: &Node) -> (Pid<Counter>, Plan) {
     let gate = node.spawn::<Counter>(0).await.unwrap();
     (gate.clone(), Plan::Wait(gate))

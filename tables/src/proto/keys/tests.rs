@@ -28,7 +28,7 @@ fn bytes_have_the_order_of_their_keys() {
     keep_their_order(&pairs.collect::<Vec<_>>());
 }
 
-/// The bytes must not be changed: files have them.
+/// These bytes must not change, because they are stored in files.
 #[test]
 fn keys_have_their_bytes_and_kinds() {
     assert_eq!(bytes_of(&(258_u16, -2_i8, "a\0", true)), [1, 2, 0x7e, b'a', 0, 0xff, 0, 0, 1]);
@@ -77,10 +77,14 @@ fn a_prefix_is_compared_with_the_first_parts_of_the_key() {
     assert_eq!(
         mismatched_prefix(&kind, &(7_u32, vec![1_u8])),
         None,
-        "bytes are encoded as texts are"
+        "bytes and text have the same encoding"
     );
     assert_eq!(mismatched_prefix(&kind, b"raw"), None);
-    assert_eq!(mismatched_prefix("shelf", &7), None, "a kind of the program's own");
+    assert_eq!(
+        mismatched_prefix("shelf", &7),
+        None,
+        "a kind that the program defines is not checked"
+    );
     assert_eq!(mismatched_prefix(&kind, &7).as_deref(), Some("i32"));
     assert_eq!(mismatched_prefix(&kind, &(7_u32, 1_u8)).as_deref(), Some("(u32, u8)"));
     assert!(mismatched_prefix(&kind, &((7_u32, "a"), true, 1_i8, 1_i8)).is_some());

@@ -7,7 +7,7 @@ fn change(rows: &mut Rows, index: u64, random: &mut Random) {
     rows.set(index, "t", &key, row);
 }
 
-/// Goal: the rule says what comparing all keys and versions of a range would.
+/// Goal: validating a range read gives the same result as comparing all keys and versions in the range.
 #[test]
 fn a_read_holds_exactly_if_its_rows_are_the_same() {
     let mut random = Random(1);

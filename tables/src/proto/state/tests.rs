@@ -1,5 +1,5 @@
-//! Rules whose breach shows only after a rare order of messages, so that the simulation misses it: each test plays that
-//! order to one voter of three.
+//! Tests of rules whose violation shows only after a rare order of messages, which the simulation misses. Each test plays
+//! that order to one of three voters.
 
 use starlings_replication::proto::batch;
 use starlings_runtime::{AnyPid, Incarnation};
@@ -12,7 +12,7 @@ const GROUP: Group = Group { family: 1, began: 1, salt: 0 };
 /// The end of the log in the file.
 const LAST: Position = Position { term: 1, index: 1 };
 
-/// The places of the other voters in the list.
+/// The indices of the other voters in the list.
 const B: usize = 1;
 const C: usize = 2;
 
@@ -67,7 +67,7 @@ impl Restarted {
         }
     }
 
-    /// Hands it a message; a save that follows from it stays under way.
+    /// Delivers a message to the voter. Any save that the message triggers stays in progress.
     fn tell(&mut self, from: usize, body: Body) {
         let route =
             Route { group: GROUP, from: self.voters[from].1, to: self.voters[0].1, saves: 0 };
@@ -88,7 +88,7 @@ impl Restarted {
         bodies
     }
 
-    /// The same, once all is saved.
+    /// Like `sent`, but first completes all saves.
     fn sent_after_saves(&mut self, to: usize) -> Vec<Body> {
         while self.state.is_saving() {
             self.state.saved(self.now, &mut self.outbox);
@@ -96,7 +96,7 @@ impl Restarted {
         self.sent(to)
     }
 
-    /// Advances time until the node asks for votes. Returns the number of the question, and the term.
+    /// Advances time until the node sends a pre-vote. Returns the request's number and its term.
     fn next_pre_vote(&mut self) -> (u64, u64) {
         self.sent_after_saves(B);
         for _ in 0..100 {
@@ -146,7 +146,7 @@ fn a_vote_is_saved_before_it_is_sent() {
     assert_eq!(voter.sent_after_saves(B), [Body::Voted { term: 2, is_granted: true }]);
 }
 
-/// Goal: a voter that is restarted does not go back to a leader that it has left.
+/// Goal: a restarted voter does not return to the leader of an earlier term.
 #[test]
 fn a_term_is_saved_before_its_leader_is_answered() {
     let mut voter = Restarted::new();
@@ -167,7 +167,7 @@ fn a_refused_pre_vote_brings_the_term_up_to_date() {
     assert_eq!(voter.next_pre_vote().1, 8);
 }
 
-/// Goal: a leader that was deposed just now serves no fresh read.
+/// Goal: a leader that has just been deposed serves no linearizable (`fresh`) read.
 #[test]
 fn a_read_waits_for_a_round_that_began_after_it() {
     let mut voter = Restarted::new();
@@ -185,7 +185,7 @@ fn a_read_waits_for_a_round_that_began_after_it() {
     assert!(voter.sent_after_saves(C).iter().any(is_answer));
 }
 
-/// Goal: a leader of a later term does not take the answer for one to a round of that term.
+/// Goal: the leader of a later term does not mistake the reply for the acknowledgement of one of its own rounds.
 #[test]
 fn the_round_of_an_earlier_term_is_not_echoed() {
     let mut voter = Restarted::new();
@@ -213,7 +213,8 @@ fn the_rows_of_a_file_are_shown_only_once_they_are_up_to_date() {
     assert!(voter.has_shown_rows());
 }
 
-/// Sequence: a node reforms by what it last heard of this one, which has got more entries since.
+/// Sequence: another node reforms the Raft group based on what it last heard from this node, which has received more
+/// entries since.
 #[test]
 fn a_member_follows_no_reform_of_a_shorter_log() {
     for (theirs, follows) in [(LAST, true), (Position { index: 0, ..LAST }, false)] {
@@ -234,7 +235,7 @@ fn a_member_follows_no_reform_of_a_shorter_log() {
     }
 }
 
-/// Sequence: while it saves its vote, it hears that its file is from a backup.
+/// Sequence: while the voter is saving its vote, it learns that its file was restored from a backup.
 #[test]
 fn a_halt_during_a_save_is_told_once_and_holds_back_the_vote() {
     let mut voter = Restarted::new();

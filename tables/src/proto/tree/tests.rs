@@ -20,7 +20,7 @@ fn key(random: &mut Random, count: u64) -> Vec<u8> {
     [&b"the same"[..usize::from(number[7] & 1) * 8], &number[skipped..]].concat()
 }
 
-/// Goal: the tree does what a `BTreeMap` does while it grows and shrinks, and a clone stays as it was.
+/// Goal: the tree behaves like a `BTreeMap` while it grows and shrinks, and its clones do not change.
 #[test]
 fn tree_is_a_sorted_map_whose_clones_are_snapshots() {
     for (seed, count) in [(1, 20), (2, 500), (3, 20_000)] {
@@ -51,10 +51,10 @@ fn tree_is_a_sorted_map_whose_clones_are_snapshots() {
                     assert_eq!(earlier.1.remove(&key), old.map(|it| it.1));
                     earlier.1.extend(new.cloned());
                 });
-                assert_eq!(earlier.1, model, "the changes lead from one to the other");
+                assert_eq!(earlier.1, model, "the changes turn the old tree into the new one");
                 earlier.0 = tree.clone();
             }
         }
-        assert!(tree.root.height() <= 1, "it has shrunk");
+        assert!(tree.root.height() <= 1, "the tree has shrunk");
     }
 }

@@ -1,4 +1,4 @@
-//! The bytes must not be changed: nodes that send them, and files that have them, are in the field.
+//! These bytes must not change, because deployed nodes send them and existing files contain them.
 
 use super::*;
 use crate::proto::row::{Owner, Row};

@@ -6,7 +6,7 @@ fn release(output: &mut Output<u32>) -> Vec<(u32, bool)> {
     std::iter::from_fn(|| output.take_ready()).map(|(reply, it)| (reply, it.is_ok())).collect()
 }
 
-/// An output gate in which the replies 1 and 2 wait for a state each.
+/// Returns an output gate in which replies 1 and 2 each wait for a state to be saved.
 fn with_two_states() -> Output<u32> {
     let mut output = Output::default();
     for reply in [1, 2] {

@@ -26,7 +26,7 @@ fn an_outage_delays_messages_once() {
     assert_eq!(
         ownership.decide(ms(9001), silent),
         Decision::StartCheck,
-        "it counts from its request"
+        "a check's age counts from its request"
     );
 }
 
@@ -50,7 +50,7 @@ fn a_missing_owner_row_replaces_an_instance_unless_it_has_removed_the_row_itself
     assert_eq!(ownership.decide(ms(1), silent), Decision::Exit);
 }
 
-/// One instance, a store, and a rival that takes the state over.
+/// A step in a model of one instance, a store, and a rival that takes over the state.
 #[derive(Debug, Clone, Copy)]
 enum Step {
     Tick,
@@ -64,7 +64,7 @@ enum Step {
 const STEPS: [Step; 6] =
     [Step::Tick, Step::Ask, Step::SendCheck, Step::AnswerCheck, Step::Save, Step::TakeOver];
 
-/// Runs one schedule. Returns whether a message was begun.
+/// Runs one schedule. Returns whether the instance began to handle a message.
 fn run(bound: Duration, schedule: impl Iterator<Item = Step> + Clone) -> bool {
     struct Read {
         sent_at: Duration,
@@ -74,7 +74,7 @@ fn run(bound: Duration, schedule: impl Iterator<Item = Step> + Clone) -> bool {
     let mut now = Duration::ZERO;
     let mut taken_at = None;
     let mut read = None;
-    // Whether the next message must not be begun; decided when it arrives.
+    // Whether the next message must not be handled. This is decided when the message arrives.
     let mut is_too_late = None;
     let mut has_begun = false;
     for step in schedule.clone() {
@@ -106,12 +106,13 @@ fn run(bound: Duration, schedule: impl Iterator<Item = Step> + Clone) -> bool {
     has_begun
 }
 
-/// Goal: in every order of nine steps, no message is begun that arrived more than the bound after a takeover.
+/// Goal: in every schedule of nine steps, the instance handles no message that arrived more than the bound after a
+/// takeover.
 #[test]
 fn a_strict_gate_never_lets_a_late_message_pass() {
     const LENGTH: u32 = 9;
     for bound in [Duration::ZERO, ms(1000)] {
-        // The last step of a schedule that shows anything is `Ask`.
+        // Only schedules that end with `Ask` can reveal a violation.
         let schedule = |number: usize| {
             let chosen = (1..LENGTH).map(move |at| STEPS[number / 6_usize.pow(at - 1) % 6]);
             chosen.chain([Step::Ask])

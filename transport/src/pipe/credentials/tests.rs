@@ -1,4 +1,4 @@
-//! Files that cannot be used, and what certificates prove of nodes.
+//! Tests of unusable credential files, and of what a certificate proves about a node.
 
 use std::fs;
 
@@ -24,7 +24,7 @@ fn files_that_cannot_be_used_are_named() {
     assert_eq!(named(Credentials::load(&missing, &a.key, &a.authorities)), missing);
     assert_eq!(named(Credentials::load(&a.certificate, &missing, &a.authorities)), missing);
     assert_eq!(named(Credentials::load(&a.certificate, &a.key, &missing)), missing);
-    // Each file in the place of another one.
+    // Pass each file where another one is expected.
     assert_eq!(named(Credentials::load(&a.key, &a.key, &a.authorities)), a.key);
     assert_eq!(named(Credentials::load(&a.certificate, &a.authorities, &a.key)), a.authorities);
     assert_eq!(named(Credentials::load(&a.certificate, &a.key, &a.key)), a.key);
@@ -35,7 +35,7 @@ fn files_that_cannot_be_used_are_named() {
     }
 }
 
-/// Method: a certificate and its key in one file, as programs on several systems save it.
+/// Method: put a certificate and its key in one file, in the formats that programs on various systems write.
 #[test]
 fn files_are_read_however_they_were_saved() {
     let authority = Authority::new();
@@ -62,7 +62,7 @@ fn files_are_read_however_they_were_saved() {
     assert!(why(&key.replace("PRIVATE", "ENCRYPTED PRIVATE")).contains("encrypted"));
 }
 
-/// Goal: nodes whose certificates have DNS names can be dialled at the addresses that other nodes tell.
+/// Goal: nodes whose certificates have DNS names can be dialled at the addresses that other nodes pass on.
 #[test]
 fn others_are_told_the_name_of_a_listener_where_certificates_are_checked_by_it() {
     let credentials = Authority::new().node("a", &["h1.example.org", "10.0.0.1"]).load();
@@ -141,7 +141,7 @@ fn handshakes_begin_with_x25519() {
     assert_eq!(provider().kx_groups[0].name(), rustls::NamedGroup::X25519);
 }
 
-/// Goal: the target of an SRV record fits the certificate of its host.
+/// Goal: the target of an SRV record matches the certificate of its host.
 #[test]
 fn an_absolute_name_fits_a_certificate() {
     let made = rcgen::generate_simple_self_signed(["h1.shop.test".to_owned()]).unwrap();

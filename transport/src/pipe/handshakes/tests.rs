@@ -1,4 +1,4 @@
-//! Limits in number and time, in virtual time.
+//! Tests of the limits on the number and duration of handshakes, in virtual time.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -13,8 +13,8 @@ fn connection(remote: String) -> Connection {
     Connection::new(tokio::io::empty(), tokio::io::sink(), remote)
 }
 
-/// Goal: no more handshakes run than there are places. A further connection takes the place of one that has
-/// stalled for its time, and none stalls for longer than a handshake may take.
+/// Goal: no more handshakes run than there are slots. A new connection evicts a handshake that has stalled beyond its
+/// grace period, and no handshake outlasts the timeout.
 #[tokio::test(start_paused = true)]
 async fn no_more_run_at_once_and_none_for_longer_than_they_may() {
     let handshakes = Handshakes::default();
@@ -52,8 +52,8 @@ async fn no_more_run_at_once_and_none_for_longer_than_they_may() {
         assert_eq!(start.elapsed(), SPARED);
     }
     let mut next = std::pin::pin!(handshakes.next(accept, handshake));
-    assert!(timeout(HANDSHAKE_TIMEOUT, &mut next).await.is_err(), "nobody else comes");
-    assert_eq!(running.load(Ordering::SeqCst), 0, "who stalls is dropped");
+    assert!(timeout(HANDSHAKE_TIMEOUT, &mut next).await.is_err(), "no other connection arrives");
+    assert_eq!(running.load(Ordering::SeqCst), 0, "stalled handshakes are dropped");
     assert!(most.load(Ordering::SeqCst) <= PIPE_HANDSHAKES_MAX + 1);
 }
 
@@ -92,7 +92,7 @@ async fn who_comes_behind_one_that_fails_is_next() {
     assert_eq!(handshakes.next(accept, handshake).await.unwrap().remote_address, "good");
 }
 
-/// Goal: handshakes go on if the system cannot accept a connection.
+/// Goal: handshakes continue if the operating system fails to accept a connection.
 #[tokio::test(start_paused = true)]
 async fn handshakes_outlive_a_failed_accept() {
     let handshakes = Handshakes::default();
@@ -112,7 +112,7 @@ async fn handshakes_outlive_a_failed_accept() {
     assert_eq!(handshakes.next(accept, handshake).await.unwrap().remote_address, "first");
 }
 
-/// Goal: probes that hang up are counted without a line, and handshakes that fail are one kind.
+/// Goal: probes that hang up are counted but not logged, and all failed handshakes are logged as one kind.
 #[tokio::test(start_paused = true)]
 async fn a_thousand_failed_handshakes_are_counted_and_told_once() {
     for (error, kinds) in [(io::ErrorKind::UnexpectedEof, 0), (io::ErrorKind::InvalidData, 1)] {

@@ -1,4 +1,4 @@
-//! What UDP makes different, and which certificates are accepted.
+//! Tests of behaviour that is specific to UDP, and of which certificates are accepted.
 
 use rcgen::date_time_ymd;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -15,7 +15,7 @@ const PATIENCE: Duration = Duration::from_secs(20);
 const ANY: &str = "127.0.0.1:0";
 
 async fn within<T>(future: impl Future<Output = T>) -> T {
-    timeout(PATIENCE, future).await.expect("it ends")
+    timeout(PATIENCE, future).await.expect("the operation should finish in time")
 }
 
 /// A connection that never opens its stream.
@@ -111,7 +111,7 @@ async fn reload_counts_from_the_next_connection_on() {
     assert!(try_dial(&of_old, &*listener).await.is_err());
 }
 
-/// Goal: a stream that begins with another byte is refused, and the listener goes on.
+/// Goal: a stream that begins with the wrong byte is refused, and the listener keeps running.
 #[tokio::test]
 async fn stream_of_another_protocol_is_refused() {
     let credentials = localhost(&Authority::new(), "a");
@@ -131,8 +131,8 @@ async fn stream_of_another_protocol_is_refused() {
     within(try_dial(&pipe, &*listener)).await.unwrap();
 }
 
-/// Goal: a dialler that opens no stream is closed, and none can open more than one.
-/// Method: virtual time once nothing is in flight.
+/// Goal: a dialler that opens no stream is disconnected, and no dialler can open more than one.
+/// Method: switch to virtual time once nothing is in flight.
 #[tokio::test]
 async fn connection_without_a_stream_is_closed_after_the_handshake_timeout() {
     let credentials = localhost(&Authority::new(), "a");
@@ -188,8 +188,8 @@ async fn relay(listener: &dyn PipeListener) -> (String, watch::Sender<bool>) {
     (address, switch)
 }
 
-/// Goal: a connection survives any silence of its user, and ends when its network is silent.
-/// Method: virtual time once nothing is in flight; a relay that can be switched off.
+/// Goal: a connection stays open however long the application is silent, but closes if the network goes silent.
+/// Method: use a relay that can be switched off, and switch to virtual time once nothing is in flight.
 #[tokio::test]
 async fn silent_connections_live_and_lost_ones_end() {
     let pipe = QuicPipe::new(localhost(&Authority::new(), "a"));
@@ -210,6 +210,6 @@ async fn silent_connections_live_and_lost_ones_end() {
     let start = tokio::time::Instant::now();
     assert!(dialled.read.read_u8().await.is_err());
     assert!(accepted.read.read_u8().await.is_err());
-    assert!(dialled.write.shutdown().await.is_err(), "nobody confirms it");
+    assert!(dialled.write.shutdown().await.is_err(), "the peer never acknowledges the shutdown");
     assert!(start.elapsed() <= QUIC_IDLE_TIMEOUT + 2 * QUIC_PING_INTERVAL, "{:?}", start.elapsed());
 }

@@ -1,4 +1,4 @@
-//! An authority that makes certificates for tests, and the openssl program that uses them.
+//! A certificate authority for tests, and access to the openssl program that uses its certificates.
 
 use std::fs;
 use std::io::Write as _;
@@ -48,7 +48,7 @@ impl Authority {
         self.folder.path()
     }
 
-    /// A certificate for these DNS names and IP addresses, in files of this name.
+    /// Issues a certificate for these DNS names and IP addresses, and writes it to files named after `file`.
     pub(in crate::pipe) fn node(&self, file: &str, hosts: &[&str]) -> Files {
         self.node_with(file, hosts, |_| {})
     }
@@ -93,7 +93,7 @@ pub(in crate::pipe) fn uri(text: &str) -> SanType {
     SanType::URI(Ia5String::try_from(text).unwrap())
 }
 
-/// The openssl program. If there is none, prints a complaint that no test harness hides.
+/// Returns the openssl command. If openssl is not installed, prints a warning that the test harness does not capture.
 pub(in crate::pipe) fn openssl() -> Option<Command> {
     let there = std::process::Command::new("openssl").arg("version").stdout(Stdio::null()).status();
     if there.is_err() {

@@ -1,4 +1,4 @@
-//! Each pipe, with an address to listen on and what it needs for that.
+//! One test case for each transport, with an address to listen on and the resources that it needs.
 
 use std::any::Any;
 use std::fmt;
@@ -43,7 +43,7 @@ impl Case {
             Handshake::Quic(credentials) => {
                 let credentials = credentials.clone();
                 let address = address.to_owned();
-                // It gets as far as it can: the listener has to take part.
+                // Connect in a separate task, because the handshake cannot finish until the listener takes part.
                 let stalled = async move {
                     let _connection = crate::pipe::quic::tests::stall(&credentials, &address).await;
                     std::future::pending::<()>().await;

@@ -25,7 +25,7 @@ const PATIENCE: Duration = Duration::from_secs(20);
 const ANY: &str = "127.0.0.1:0";
 
 pub(super) async fn within<T>(future: impl Future<Output = T>) -> T {
-    timeout(PATIENCE, future).await.expect("it ends")
+    timeout(PATIENCE, future).await.expect("the operation should finish in time")
 }
 
 /// Tries a dial. Succeeds if a byte passes both ways; otherwise returns the dialler's error.
@@ -65,7 +65,7 @@ async fn certificates_that_are_not_good_are_refused_and_it_is_said_why() {
     };
     let here = &["127.0.0.1"];
     let stranger = {
-        // A certificate of another authority, with trust in ours.
+        // This node has a certificate from another authority, but trusts ours.
         let mut files = foreign.node("stranger", here);
         files.authorities = ours.pem();
         files
@@ -101,7 +101,7 @@ async fn certificates_that_are_not_good_are_refused_and_it_is_said_why() {
             assert_told(case, tried(dials, binding, listens).await, expected);
         }
     }
-    // By default the address counts, otherwise it does not.
+    // Only the default binding checks the address.
     let case = (Binding::Address, &good.certificate, &other.certificate);
     let outcome = tried(&good, Binding::Address, &other).await;
     assert_told(case, outcome, Err("not valid for name"));
@@ -190,7 +190,7 @@ async fn dialler_without_a_certificate_is_refused() {
     }
 }
 
-/// Goal: plain bytes end the connection at both ends, and the listener goes on.
+/// Goal: plaintext closes the connection at both ends, and the listener keeps running.
 #[tokio::test]
 async fn plain_bytes_are_refused_both_ways() {
     let authority = Authority::new();
@@ -221,7 +221,7 @@ async fn plain_bytes_are_refused_both_ways() {
     assert!(matches!(dialled, Err(DialError::Handshake(_))), "{dialled:?}");
 }
 
-/// Goal: a handshake that never comes times out.
+/// Goal: a connection that never starts its handshake times out.
 /// Method: virtual time.
 #[tokio::test(start_paused = true)]
 async fn silent_dialler_is_closed_after_the_handshake_timeout() {
@@ -255,11 +255,13 @@ async fn reload_counts_from_the_next_connection_on() {
 
     std::fs::write(&files.key, "no key").unwrap();
     assert!(credentials.reload().is_err());
-    within(try_dial(&of_old, &*listener)).await.expect("what was loaded is still in force");
+    within(try_dial(&of_old, &*listener))
+        .await
+        .expect("the previous credentials should still be in use");
 
     let fresh = new.node("a", &["127.0.0.1"]);
     std::fs::copy(fresh.certificate, &files.certificate).unwrap();
-    assert!(credentials.reload().is_err(), "the key is that of another certificate");
+    assert!(credentials.reload().is_err(), "the key belongs to another certificate");
     std::fs::copy(fresh.key, &files.key).unwrap();
     std::fs::copy(new.pem(), &files.authorities).unwrap();
     credentials.reload().unwrap();
@@ -268,10 +270,11 @@ async fn reload_counts_from_the_next_connection_on() {
 
     open.write.write_all(b"x").await.unwrap();
     open.write.flush().await.unwrap();
-    assert_eq!(accepted.read.read_u8().await.unwrap(), b'x', "what is open stays open");
+    assert_eq!(accepted.read.read_u8().await.unwrap(), b'x', "existing connections stay open");
 }
 
-/// Goal: by the steps of `docs/security.md`, two nodes reach each other after each reload of either.
+/// Goal: when the steps of `docs/security.md` are followed, two nodes can still connect after each reload on either of
+/// them.
 #[tokio::test]
 async fn an_authority_is_replaced_in_three_steps() {
     let old = Authority::new();

@@ -1,4 +1,4 @@
-//! What sockets in the file system have beside the guarantees of all pipes.
+//! Tests of behaviour that is specific to Unix domain sockets.
 
 use std::fs;
 use std::os::unix::net::UnixListener as Foreign;
@@ -17,16 +17,16 @@ async fn stale_socket_is_replaced_and_one_in_use_is_not() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("a.sock");
     let address = address(&path);
-    // The file that a killed process leaves: std does not remove it.
+    // Create the stale file that a killed process would leave. The standard library does not remove it.
     drop(Foreign::bind(&path).unwrap());
     let listener = UnixPipe.listen(&address).await.unwrap();
-    assert!(UnixPipe.listen(&address).await.is_err(), "one of ours");
+    assert!(UnixPipe.listen(&address).await.is_err(), "one of our listeners is using the socket");
     assert!(UnixPipe.dial(&address).await.is_ok());
     drop(listener);
     assert!(!path.exists());
 
     let foreign = Foreign::bind(&path).unwrap();
-    assert!(UnixPipe.listen(&address).await.is_err(), "one of another program");
+    assert!(UnixPipe.listen(&address).await.is_err(), "another program is using the socket");
     drop(foreign);
     assert!(UnixPipe.listen(&address).await.is_ok());
 }

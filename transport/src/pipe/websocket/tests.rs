@@ -19,7 +19,7 @@ const PATIENCE: Duration = Duration::from_secs(20);
 const ANY: &str = "ws://127.0.0.1:0/cluster/a";
 
 async fn within<T>(future: impl Future<Output = T>) -> T {
-    timeout(PATIENCE, future).await.expect("it ends")
+    timeout(PATIENCE, future).await.expect("the operation should finish in time")
 }
 
 /// Opens a TCP connection to a listener, without WebSocket.
@@ -27,7 +27,7 @@ async fn raw(listener: &dyn PipeListener) -> TcpStream {
     TcpStream::connect(place(&listener.local_address())).await.unwrap()
 }
 
-/// Sends a request. Returns the answer up to the empty line, or the end.
+/// Sends a request. Returns the response up to the empty line, or up to the end of the stream.
 async fn ask(listener: &dyn PipeListener, request: &str) -> (TcpStream, String) {
     let mut stream = raw(listener).await;
     stream.write_all(request.replace('\n', "\r\n").as_bytes()).await.unwrap();
@@ -64,7 +64,7 @@ async fn bytes_on_the_wire_are_those_of_the_standard() {
     assert!(answer.contains("sec-websocket-accept: s3pplmbitxaq9kygzzhzrbk+xoo=\r\n"), "{answer}");
     assert!(answer.contains("sec-websocket-protocol: starlings\r\n"), "{answer}");
 
-    // "Hello" in two fragments with a ping between them, each masked; then the end.
+    // Send "Hello" in two masked fragments with a ping between them, and then the empty message that ends the stream.
     let mask = [0x37, 0xfa, 0x21, 0x3d];
     for (head, payload) in
         [(0x02, &b"Hel"[..]), (0x89, b"?"), (0x80, b"lo"), (0x82, b""), (0x82, b"beyond the end")]
@@ -82,7 +82,10 @@ async fn bytes_on_the_wire_are_those_of_the_standard() {
     assert!(ours.write.write_all(b"more").await.is_err());
     let mut frames = [0; 12];
     within(theirs.read_exact(&mut frames)).await.unwrap();
-    assert_eq!(&frames, b"\x8a\x01?\x82\x05Hello\x82\x00", "a pong, a message, the end");
+    assert_eq!(
+        &frames, b"\x8a\x01?\x82\x05Hello\x82\x00",
+        "expected a pong, a message, and the end of the stream"
+    );
 }
 
 #[tokio::test]
@@ -141,7 +144,7 @@ async fn quiet_connections_are_kept_with_pings() {
     assert_eq!(reading.await.unwrap().unwrap(), b'!');
 }
 
-/// Goal: a proxy that closes a connection in order gets an answer.
+/// Goal: a proxy that closes a connection gracefully gets a close frame in reply.
 #[tokio::test]
 async fn a_close_is_answered() {
     let (ours, mut theirs) = tokio::io::duplex(1 << 10);
@@ -149,7 +152,7 @@ async fn a_close_is_answered() {
     let ours = Box::new(ours) as Box<dyn Stream>;
     let socket = WebSocketStream::from_raw_socket(ours, role, Some(bytes::config())).await;
     let mut ours = connection(Bytes::new(socket), String::new(), None);
-    // 1000, masked.
+    // A masked close frame with the status 1000.
     theirs.write_all(&[0x88, 0x82, 0, 0, 0, 0, 0x03, 0xe8]).await.unwrap();
     let ended = within(ours.read.read_u8()).await.unwrap_err();
     assert_eq!(ended.kind(), io::ErrorKind::UnexpectedEof);
@@ -158,7 +161,7 @@ async fn a_close_is_answered() {
     assert_eq!(answer, [0x88, 2, 0x03, 0xe8]);
 }
 
-/// The error of our reader after these messages.
+/// Returns the error with which our reader fails after these messages.
 async fn read_after(messages: Vec<tokio_tungstenite::tungstenite::Message>) -> io::Error {
     let listener = WebSocketPipe::new().listen(ANY).await.unwrap();
     let uri = listener.local_address().parse().unwrap();

@@ -14,13 +14,17 @@ fn what_others_say_comes_after_what_the_program_says() {
     assert!(book.hear(&a, "told:2".to_owned()));
     assert_eq!(book.addresses(&a), ["given:1", "told:2", "told:1"]);
     book.follow(&a, Some("given:1".to_owned()));
-    assert_eq!(book.addresses(&a), ["given:1", "told:2"], "each once, and not all for ever");
+    assert_eq!(
+        book.addresses(&a),
+        ["given:1", "told:2"],
+        "addresses are deduplicated, and old ones are dropped"
+    );
     book.forget_heard(&a);
     book.release(&a);
     assert_eq!(book.addresses(&a), ["given:1"]);
 }
 
-/// Goal: of all callers that want to reach a node that hangs, only one waits for long.
+/// Goal: of all callers that try to reach a hung node, only one waits for the full timeout.
 #[test]
 fn a_node_that_was_found_silent_has_to_answer_soon_until_it_does() {
     let mut book = Book::default();
@@ -53,19 +57,19 @@ fn a_node_that_was_found_silent_has_to_answer_soon_until_it_does() {
             assert_eq!(
                 book.patience(later, &a),
                 Some(ANSWER_MAX / 2),
-                "all wait for the same dial"
+                "all callers wait for the same dial"
             );
             assert_eq!(book.patience(now + 2 * ANSWER_MAX, &a), Some(Duration::ZERO));
             sign(&mut book, &a);
             assert_eq!(book.patience(later, &a), None);
-            // The next sign of life is news again.
+            // Start with a new book, so that the next sign of life counts as new information.
             book = Book::default();
             book.give(&a, "given:1".to_owned());
         }
     }
 }
 
-/// Goal: a mesh that was partitioned for longer than a verdict of gossip takes is whole again afterwards.
+/// Goal: a mesh recovers even from a partition that lasted long enough for gossip to reach a verdict.
 // promise: node.heal
 #[test]
 fn where_a_node_is_that_is_kept_is_not_forgotten() {
@@ -75,7 +79,7 @@ fn where_a_node_is_that_is_kept_is_not_forgotten() {
     book.forget_heard(&a);
     assert_eq!(book.addresses(&a), ["told:1"]);
     book.release(&a);
-    assert!(book.addresses(&a).is_empty(), "until it is kept no more");
+    assert!(book.addresses(&a).is_empty(), "the address is forgotten once the node is released");
 }
 
 #[test]
@@ -127,14 +131,18 @@ fn a_peer_of_the_mesh_is_kept_until_its_session_ends_in_order() {
             book.on_down(node, &reason, is_by_hand);
         }
         assert_eq!(book.next_keep(&a), is_kept.then_some(Keep::Meshed), "{reason:?}");
-        assert_eq!(book.next_keep(&b), Some(Keep::Asked), "the program says when that ends");
+        assert_eq!(
+            book.next_keep(&b),
+            Some(Keep::Asked),
+            "only the program can release a node that it asked to keep"
+        );
         assert!(
             is_kept || !book.follow(&a, None),
-            "who has left is not followed for its last session"
+            "a departed node's last session must not make it followed again"
         );
         let is_followed = book.follow(&a, Some("told".to_owned()));
         assert_eq!(is_followed, !is_kept && !is_by_hand, "{reason:?}");
-        // Until there is a session again.
+        // This lasts only until there is a new session.
         book.on_up(&a);
         assert_eq!(book.follow(&a, None), is_by_hand, "{reason:?}");
     }
@@ -146,10 +154,10 @@ fn who_is_kept_is_seen_to_by_one() {
     let a = node(1);
     assert!(book.follow(&a, None));
     assert!(!book.keep(&a) && !book.follow(&a, None));
-    assert_eq!(book.next_keep(&a), Some(Keep::Asked), "the program counts for more");
+    assert_eq!(book.next_keep(&a), Some(Keep::Asked), "the program's request takes precedence");
     book.part(&a);
     assert!(!book.is_kept(&a));
-    assert!(!book.keep(&a), "it was not noticed that it had ended");
+    assert!(!book.keep(&a), "the earlier keep task has not yet noticed the disconnect");
     book.release(&a);
     assert_eq!(book.next_keep(&a), None);
     assert!(book.keep(&a));

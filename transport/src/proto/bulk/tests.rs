@@ -28,9 +28,9 @@ fn messages_take_turns_and_come_out_whole_and_in_the_order_of_their_key() {
     assert!(outgoing.has(1) && outgoing.has(2) && !outgoing.has_work());
     assert!(outgoing.on_delivered(1));
     assert!(!outgoing.has(2), "all of it is delivered");
-    assert!(!outgoing.on_delivered(1), "only once");
+    assert!(!outgoing.on_delivered(1), "a message is confirmed only once");
     assert!(outgoing.on_delivered(0) && outgoing.on_delivered(2));
-    assert!(outgoing.has(1), "one is still under way");
+    assert!(outgoing.has(1), "one message is still in flight");
     assert!(outgoing.on_delivered(3));
     assert!(outgoing.is_empty());
 }
@@ -43,18 +43,21 @@ fn one_message_may_always_follow_the_first_of_its_key() {
     outgoing.push(1, None, vec![0; BEHIND_BYTES_SOFT]);
     assert!(outgoing.is_full());
     while outgoing.is_full() {
-        outgoing.next_piece().expect("it is not for ever");
+        outgoing.next_piece().expect("a full queue should have a piece to send");
     }
-    // The second message is the first one now, and nothing of it is sent.
+    // The second message is now first in its stream, and none of it has been sent.
     assert_eq!(outgoing.bytes(), BEHIND_BYTES_SOFT);
     for key in 2..10 {
-        assert!(!outgoing.is_full(), "only first ones, and less than 64 MiB");
+        assert!(
+            !outgoing.is_full(),
+            "each stream has only its first message, and the total is below 64 MiB"
+        );
         outgoing.push(key, None, vec![0; BULK_BYTES_SOFT / 8]);
     }
     assert!(outgoing.is_full());
 }
 
-/// Goal: a stream of long messages waits for itself, and other senders go on.
+/// Goal: a stream of long messages applies backpressure only to its own sender, and other senders continue.
 #[test]
 fn stream_that_is_full_refuses_its_own_messages() {
     let mut outgoing = Outgoing::default();
@@ -77,7 +80,10 @@ fn who_was_refused_is_known_until_there_is_room() {
     assert!(keys().skip(1).all(|key| outgoing.refuses(key) && outgoing.has_refused(key)));
     assert!(!outgoing.has_refused(1) && !outgoing.has_refused(0));
     assert!(outgoing.refuses(1));
-    assert!(outgoing.has_refused(0), "no more are told apart");
+    assert!(
+        outgoing.has_refused(0),
+        "beyond the limit, refused streams are not tracked individually"
+    );
     outgoing.next_piece().unwrap();
     assert!(keys().all(|key| !outgoing.has_refused(key)));
 }
@@ -131,7 +137,7 @@ fn fragments_that_no_sender_makes_are_refused() {
     assert_eq!(incoming.take(fragment(2, Some(2)), &[1]), Err(FragmentError::TooMany));
 }
 
-/// Goal: a receiver that reads but does not confirm does not make the sender remember everything.
+/// Goal: a receiver that reads but does not confirm cannot make the sender track unlimited messages.
 #[test]
 fn messages_that_nobody_confirms_fill_it() {
     let mut outgoing = Outgoing::default();

@@ -75,7 +75,11 @@ fn both_ends_agree_on_peer_pulse_and_greetings() {
     let proved = dial(&mut a, sent(&challenged));
     assert_eq!(proved[0], Output::Challenged);
     let proven = listen(&mut b, received(&proved));
-    assert_eq!(proven, [Output::Proven(Claim { lanes: 4, ..claim(0) })], "with the service lane");
+    assert_eq!(
+        proven,
+        [Output::Proven(Claim { lanes: 4, ..claim(0) })],
+        "the count includes the service lane"
+    );
     let greeting = b"from b".to_vec();
     let welcomed = listen(&mut b, ListenerInput::Admitted { greeting });
     let done = dial(&mut a, sent(&welcomed));
@@ -113,7 +117,7 @@ fn listener_that_does_not_know_the_cookie_is_left() {
     assert_eq!(dial(&mut a, faked), [Output::Failed(Failure::WrongCookie)]);
 }
 
-/// Begins a handshake whose ends have these channels. Returns what the listener makes of the proof.
+/// Begins a handshake whose ends have these channel bindings. Returns the listener's response to the proof.
 fn channels_meet(channels: [Option<[u8; 32]>; 2], versions: Versions) -> Vec<Output> {
     let with = |name| Party { versions, ..party(name, 100) };
     let wanted = "b@h".parse().unwrap();
@@ -140,7 +144,7 @@ fn proof_of_one_channel_does_not_hold_on_another() {
     }
 }
 
-/// Otherwise an attacker in between could have both ends speak a version that does not check the channel.
+/// Otherwise a man in the middle could downgrade both ends to a version that does not check the channel binding.
 #[test]
 fn version_that_is_lowered_on_the_way_is_refused() {
     let channel = |byte| Some([byte; 32]);
@@ -279,7 +283,7 @@ fn message_at_the_wrong_place_ends_the_handshake() {
     let outputs = listen(&mut b, ListenerInput::Received(Some(ready())));
     assert_eq!(outputs, refusing(Refusal::Malformed));
     assert_eq!(dial(&mut a, ready()), [Output::Failed(Failure::Malformed)]);
-    assert_eq!(dial(&mut a, ready()), [], "nothing follows the end");
+    assert_eq!(dial(&mut a, ready()), [], "a failed handshake produces no more output");
 }
 
 /// Goal: no later lane changes the number of lanes.

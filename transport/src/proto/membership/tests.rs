@@ -12,7 +12,7 @@ use crate::wire::tests::instance;
 mod bounds;
 mod memory;
 
-/// Of `body`, under the cookie `secret`.
+/// The tag of `body` under the cookie `secret`.
 const TAG: [u8; TAG_BYTES] =
     [175, 73, 59, 188, 166, 71, 243, 230, 209, 251, 204, 86, 68, 59, 58, 136];
 
@@ -165,7 +165,7 @@ fn datagrams_have_these_bytes() {
         bytes.extend_from_slice(expected);
         assert_eq!(wire::decode(&bytes), Some((from.clone(), Message::Gossip, vec![update])));
         bytes.pop();
-        assert_eq!(wire::decode(&bytes), None, "every byte, and none missing");
+        assert_eq!(wire::decode(&bytes), None, "a truncated datagram is rejected");
     }
     let mut sealed = b"body".to_vec();
     Seal::new(&cookie(), PURPOSE).seal(&mut sealed);
@@ -192,8 +192,8 @@ fn verdict_takes_a_second_accuser() {
     let mut member = Member::knowing(&["a", "b", "c"]);
     member.hear(&fact("a", 1, 0), &Message::Gossip, &[suspect("c", 1, 0, "a")]);
     member.hear(&fact("a", 1, 0), &Message::Gossip, &[suspect("c", 1, 0, "a")]);
-    // No member answers here, so the one under test accuses all three itself. It comes to a verdict on the
-    // one with two accusers, but not on the others, as long as one of them sends something.
+    // No member answers probes here, so the member under test accuses all three itself. As long as one of them sends
+    // something, it reaches a verdict only on the member that has two accusers.
     let mut outputs = Vec::new();
     for _ in 0..60 {
         outputs.extend(member.pass(Duration::from_secs(1)));
@@ -206,8 +206,8 @@ fn verdict_takes_a_second_accuser() {
             assert_eq!(accusers.len(), 2);
         }
     }
-    assert!(member.metrics().lapsed > 0, "accused by one only");
-    // Once none of them does, there is no second accuser to wait for.
+    assert!(member.metrics().lapsed > 0, "a suspicion with only one accuser lapses");
+    // Once none of them sends anything, there is no second accuser to wait for.
     let outputs = member.pass(Duration::from_secs(120));
     assert!(is_down(&outputs, "a") && is_down(&outputs, "b"), "{outputs:?}");
 }
@@ -221,7 +221,7 @@ fn accusers_that_are_unknown_down_or_the_accused_do_not_count() {
         assert_eq!(outputs, [], "{accuser}");
     }
     let outputs = member.hear(&from, &Message::Gossip, &[down("c", 1, 0, &["x", "y"])]);
-    assert_eq!(outputs, [], "a verdict is what its accusers say");
+    assert_eq!(outputs, [], "a verdict counts only as the accusations that it lists");
 }
 
 #[test]
@@ -232,7 +232,7 @@ fn refutation_beats_the_suspicion_it_answers_and_no_later_one() {
     assert!(accused.iter().any(|output| matches!(output, Output::Suspected { .. })));
     assert_eq!(member.hear(&a, &Message::Gossip, &[Update::Up(fact("c", 1, 1))]), []);
     let old = member.hear(&a, &Message::Gossip, &[suspect("c", 1, 0, "b")]);
-    assert_eq!(old, [], "of before the refutation");
+    assert_eq!(old, [], "an accusation from before the refutation is ignored");
     let again = member.hear(&a, &Message::Gossip, &[suspect("c", 1, 1, "b")]);
     assert!(again.iter().any(|output| matches!(output, Output::Suspected { .. })));
 }
@@ -251,7 +251,7 @@ fn accused_refutes_with_a_higher_number_in_its_very_answer() {
     assert_eq!(said[0].0.refutation, 1);
     assert_eq!(said[0].1, Message::Ack { number: 3 });
     member.hear(&fact("a", 1, 0), &Message::Gossip, &[accusation]);
-    assert_eq!(member.metrics().refuted, 1, "a repeated one is refuted already");
+    assert_eq!(member.metrics().refuted, 1, "a repeated accusation is not refuted again");
 }
 
 #[test]
@@ -267,7 +267,7 @@ fn suspected_hears_of_it_in_the_first_ping() {
     let mut member = Member::knowing(&["a", "b", "c"]);
     let outputs = member.hear(&fact("a", 1, 0), &Message::Gossip, &[suspect("c", 1, 0, "a")]);
     let said = said(&outputs, "c:1");
-    assert!(matches!(said[0].1, Message::Ping { .. }), "it is asked at once");
+    assert!(matches!(said[0].1, Message::Ping { .. }), "the suspect is probed immediately");
     assert_eq!(said[0].2[0], suspect("c", 1, 0, "a"));
 }
 
@@ -287,7 +287,7 @@ fn later_life_supersedes_and_an_earlier_one_is_told_so() {
     let outputs = old.hear(&fact("a", 1, 0), &Message::Gossip, &[Update::Up(later.clone())]);
     assert!(outputs.contains(&Output::Superseded { by: Incarnation(6) }));
     let outputs = old.hear(&later, &Message::Gossip, &[]);
-    assert_eq!(outputs, [], "said once");
+    assert_eq!(outputs, [], "this is reported only once");
 }
 
 #[test]
@@ -297,7 +297,7 @@ fn late_member_puts_off_its_verdicts() {
     member.hear(&fact("a", 1, 0), &Message::Gossip, &charges);
     member.now += Duration::from_secs(600);
     let outputs = member.handle(Input::Elapsed);
-    assert!(!is_down(&outputs, "c"), "what waits in its socket may say otherwise");
+    assert!(!is_down(&outputs, "c"), "unread datagrams may show that the member is alive");
     assert_eq!(member.metrics().late, 1);
     let up = Update::Up(fact("c", 1, 1));
     member.hear(&fact("a", 1, 0), &Message::Gossip, &[up]);
@@ -312,7 +312,7 @@ fn random_bytes_are_never_taken() {
         let len = random.index(200);
         let bytes: Vec<u8> = (0..len).map(|_| random.number().to_le_bytes()[0]).collect();
         assert_eq!(member.handle(Input::Received(bytes.clone())), []);
-        // Even behind a valid tag: a broken member must not harm the others.
+        // Try the same bytes with a valid tag, because a faulty member must not harm the others.
         let mut sealed = bytes;
         Seal::new(&cookie(), PURPOSE).seal(&mut sealed);
         member.handle(Input::Received(sealed));

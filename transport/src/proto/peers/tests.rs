@@ -118,7 +118,7 @@ fn dial_is_up_when_all_lanes_have_joined() {
     let node = "b@h".parse().unwrap();
     let key = dialled(1);
     assert_eq!(a.connect("b@h", 1), [Output::Dial { node, key }]);
-    assert_eq!(a.connect("b@h", 2), [Output::Busy], "one dial serves all");
+    assert_eq!(a.connect("b@h", 2), [Output::Busy], "all callers share one dial");
     assert_eq!(a.join("b@h", 4, key, 0), []);
     assert_eq!(a.join("b@h", 4, key, 1), [up("b@h", 4, key)]);
     assert_eq!(a.connect("b@h", 3), [Output::Connected]);
@@ -143,8 +143,8 @@ fn lesser_node_gives_its_dial_up_for_the_one_that_crosses_it() {
     assert_eq!(late, [abandon("b@h", dialled(1))], "the dial is forgotten");
 }
 
-/// Sequence: each end admits the other's dial before its own is challenged, and learns of the challenge only
-/// then. If the dials went on, each end would give up the one that the other waits for.
+/// Sequence: each end admits the other's dial before its own dial is challenged, and learns of the challenge only
+/// afterwards. If both dials continued, each end would abandon the one that the other is waiting for.
 #[test]
 fn dial_that_was_given_up_does_not_prove_itself() {
     let mut a = Node::new("a@h");
@@ -184,7 +184,11 @@ fn later_incarnation_is_up_only_after_the_down_of_the_earlier() {
     assert_eq!(outputs, [Output::Admitted, closed]);
     assert_eq!(a.join("b@h", 6, accepted(2), 0), []);
     a.claim("b@h", 6, 2, 1);
-    assert_eq!(a.join("b@h", 6, accepted(2), 1), [], "it waits for the down");
+    assert_eq!(
+        a.join("b@h", 6, accepted(2), 1),
+        [],
+        "the new session waits until the old one is down"
+    );
     assert_eq!(a.end("b@h", accepted(1)), [up("b@h", 6, accepted(2))]);
 }
 
@@ -250,7 +254,7 @@ fn failed_attempt_leaves_nothing() {
     a.connect("b@h", 1);
     a.join("b@h", 4, dialled(1), 0);
     let failed = |key| Input::Failed { node: "b@h".parse().unwrap(), key };
-    assert_eq!(a.handle(failed(dialled(2))), [], "another one");
+    assert_eq!(a.handle(failed(dialled(2))), [], "the failure of another dial is ignored");
     let outputs = a.handle(failed(dialled(1)));
     assert_eq!(outputs, [abandon("b@h", dialled(1))], "the lane that has joined is freed");
     assert_eq!(a.handle(failed(dialled(1))), [], "once");
@@ -296,7 +300,8 @@ fn stopping_node_closes_all_and_lets_nobody_in() {
     assert!(a.0.is_idle());
 }
 
-/// Goal: a node that comes under ever new names fills no table, and those that are known still get in.
+/// Goal: a peer that keeps connecting under new names cannot grow the table without limit, and known peers are still
+/// admitted.
 #[test]
 fn no_more_peers_get_in_than_there_may_be() {
     let mut a = Node::new("a@h");
@@ -306,5 +311,9 @@ fn no_more_peers_get_in_than_there_may_be() {
     assert_eq!(a.claim("late@h", 1, 1, 0), refused(Refusal::Full));
     assert_ne!(a.claim("n0@h", 2, 2, 0), refused(Refusal::Full));
     a.connect("late@h", 1);
-    assert_ne!(a.claim("late@h", 1, 1, 0), refused(Refusal::Full), "this node wants it");
+    assert_ne!(
+        a.claim("late@h", 1, 1, 0),
+        refused(Refusal::Full),
+        "a peer that this node is dialling is admitted"
+    );
 }

@@ -6,7 +6,7 @@ fn ms(ms: u64) -> Duration {
     Duration::from_millis(ms)
 }
 
-/// Places that are all held by these sources, which came 1 ms after one another, from 0 on.
+/// Returns slots that are all held by these sources, which arrived 1 ms apart, starting at time 0.
 fn full(sources: [&str; MAX]) -> Places {
     let mut places = Places::new(MAX);
     for (at, source) in (0..).zip(sources) {
@@ -20,12 +20,12 @@ fn full(sources: [&str; MAX]) -> Places {
 #[test]
 fn of_the_source_with_most_the_oldest_gives_way_first() {
     let mut places = full(["a", "b", "c", "b", "c", "c", "b", "d"]);
-    // b and c have three places each, and b came first.
+    // b and c have three slots each, and b arrived first.
     for goes in [1, 2, 3] {
         assert_eq!(places.enter(ms(100), "e").and_then(|entered| entered.gives_way), Some(goes));
         assert_eq!(places.len(), MAX);
     }
-    // e has three places, and no other source has more.
+    // e has three slots, and no other source has more.
     assert_eq!(places.enter(ms(100), "e"), None);
     assert_eq!(places.room(ms(100)), Room::At(ms(100) + SPARED_OF_MANY));
     let at = ms(100) + SPARED_OF_MANY;
@@ -36,10 +36,10 @@ fn of_the_source_with_most_the_oldest_gives_way_first() {
 fn nobody_gives_way_before_its_time() {
     let mut places = full(["a", "b", "c", "d", "e", "f", "g", "h"]);
     assert_eq!(places.room(ms(8)), Room::At(SPARED));
-    assert_eq!(places.enter(ms(8), "i"), None, "each source has one place");
+    assert_eq!(places.enter(ms(8), "i"), None, "each source has one slot");
     assert_eq!(places.room(SPARED), Room::Now);
     assert_eq!(places.enter(SPARED, "h"), Some(Entered { number: 8, gives_way: Some(0) }));
-    // Now h has two places, and the older one has been held for long enough.
+    // Now h has two slots, and the older one has been held for long enough.
     assert_eq!(places.enter(SPARED, "j"), Some(Entered { number: 9, gives_way: Some(7) }));
     assert_eq!(places.room(SPARED), Room::At(ms(1) + SPARED));
 }
@@ -73,10 +73,10 @@ fn what_has_left_is_forgotten() {
     assert!(places.is_empty() && places.sources.is_empty());
 }
 
-/// Goal: whatever one source does, another source with a single place does not give way to it, and no more
-/// places are held than there are.
-/// Method: one source connects as fast as it may; others come one after another and stay for as long as a
-/// handshake may take.
+/// Goal: whatever one source does, it cannot evict another source that holds a single slot, and the limit on slots is
+/// never exceeded.
+/// Method: one source connects as fast as it can. Others arrive one after another, and stay for as long as a handshake may
+/// take.
 #[test]
 fn one_source_keeps_nobody_else_out() {
     let mut places = Places::new(MAX);
@@ -93,16 +93,16 @@ fn one_source_keeps_nobody_else_out() {
             if let Some(done) = (others.len() > 3).then(|| others.remove(0)) {
                 places.leave(done);
             }
-            // At the latest when the last one has had its place for its time.
+            // There is room at the latest when the newest entry's grace period is over.
             while let Room::At(then) = places.room(now) {
                 assert!(then <= now + SPARED_OF_MANY);
                 now = then;
             }
-            let new = places.enter(now, &format!("peer {n}")).expect("there is room");
+            let new = places.enter(now, &format!("peer {n}")).expect("a slot should be free");
             assert!(new.gives_way.is_none_or(|gone| !others.contains(&gone)));
             others.push(new.number);
         }
         assert!(places.len() <= MAX);
     }
-    assert!(entered > 1000, "{entered} strangers came");
+    assert!(entered > 1000, "only {entered} unauthenticated connections got a slot");
 }

@@ -28,7 +28,7 @@ fn idle_lane_beats_and_busy_lane_does_not() {
     let mut state = open();
     assert_eq!(state.deadline(), Some(at(1000)));
     handle(&mut state, at(900), Input::Sent);
-    // At the last quarter of a second within the interval, as all sessions of the node.
+    // The deadline is rounded down to a quarter of a second, as it is for all sessions of the node.
     assert_eq!(state.deadline(), Some(at(1750)));
     assert_eq!(handle(&mut state, at(1000), Input::Elapsed), []);
     assert_eq!(handle(&mut state, at(1760), Input::Elapsed), [Output::Heartbeat]);
@@ -47,7 +47,7 @@ fn silence_of_the_peer_ends_the_session() {
     assert_eq!(state.deadline(), None);
 }
 
-/// Goal: a process that was suspended does not take its peers for dead before it has read what they sent.
+/// Goal: a process that was suspended does not declare its peers dead before it has read what they sent.
 #[test]
 fn an_end_that_stood_still_gives_its_peer_one_more_heartbeat() {
     let mut state = open();
@@ -56,7 +56,7 @@ fn an_end_that_stood_still_gives_its_peer_one_more_heartbeat() {
     assert_eq!(outputs, [Output::Closed(DownReason::HeartbeatTimeout)]);
 }
 
-/// Goal: what came while a process was suspended is delivered only if the peer still has the session.
+/// Goal: messages that arrived while a process was suspended are delivered only if the peer still has the session.
 #[test]
 fn an_end_that_stood_still_delivers_nothing_until_its_peer_is_heard_anew() {
     for has_ended in [false, true] {
@@ -72,9 +72,9 @@ fn an_end_that_stood_still_delivers_nothing_until_its_peer_is_heard_anew() {
     }
 }
 
-/// Goal: times can be made shorter and longer while a session lives, and neither end takes the other for dead
-/// meanwhile.
-/// Method: two states; each change arrives after a delay of up to the silent period.
+/// Goal: the heartbeat interval and the silent period can be shortened or lengthened on an open session, and neither end
+/// declares the other dead during the change.
+/// Method: two state machines, where each change arrives after a delay of up to the silent period.
 #[test]
 fn times_change_while_the_session_lives() {
     for (ask, delay) in [(100, 0), (100, 4000), (10_000, 0), (10_000, 4000)] {
@@ -162,8 +162,8 @@ fn disconnect_says_goodbye_flushes_and_waits_for_the_peer() {
     assert_eq!(outputs, [Output::Closed(DownReason::Disconnected)]);
 }
 
-/// Goal: an end that a later process has replaced is told so, if it speaks a version that can, and the end that
-/// tells it reports a closed session.
+/// Goal: an end that a later process has replaced is told so if its protocol version supports that. The end that tells it
+/// reports a closed session.
 #[test]
 fn replaced_end_is_told_why_from_version_6_on() {
     let close = Input::Close(DownReason::replaced());
@@ -259,7 +259,7 @@ fn next_session_of_a_peer_that_said_goodbye_waits_for_what_it_sent_before() {
     assert_eq!(handle(&mut state, at(11), Input::Close(DownReason::Closed)), []);
     let outputs = handle(&mut state, at(12), Input::GoodbyeHeard { lane: 1, goodbye });
     assert_eq!(outputs, [Output::Closed(DownReason::Closed)]);
-    // Without a goodbye, the session ends at once. It also does so for a fault after a goodbye.
+    // Without a goodbye, the session closes immediately. So does a session that fails after a goodbye.
     let outputs = handle(&mut open(), at(10), Input::Close(DownReason::Closed));
     assert_eq!(outputs, [Output::Closed(DownReason::Closed)]);
     let mut state = open();
@@ -268,7 +268,7 @@ fn next_session_of_a_peer_that_said_goodbye_waits_for_what_it_sent_before() {
     assert_eq!(outputs, [Output::Closed(DownReason::Closed)]);
 }
 
-/// Goal: a session lives even if both ends ask for a silent period of one heartbeat.
+/// Goal: a session stays open even if both ends ask for a silent period of one heartbeat.
 #[test]
 fn silence_is_never_shorter_than_two_heartbeats() {
     let pulse = Pulse { heartbeat_ms: 100, silent_ms: 100 };

@@ -1,4 +1,4 @@
-//! Which address is dialled if several of a node are known, or asked for.
+//! Tests of which address is dialled when several are known or requested for one node.
 
 use std::io;
 use std::sync::Arc;
@@ -12,8 +12,7 @@ use crate::pipe::{Connection, DialError, MemoryNetwork, MemoryPipe, Pipe, PipeLi
 use crate::proto::book::ADDRESSES_MAX;
 use crate::testing::{Net, Node};
 
-/// Goal: an address that another node has told is tried if the one of the program leads nowhere, and does not
-/// replace it.
+/// Goal: an address learned from another node is tried if the program's address does not work, but does not replace it.
 #[tokio::test(start_paused = true)]
 async fn hearsay_comes_after_what_the_program_said() {
     let network = MemoryNetwork::default();
@@ -27,12 +26,12 @@ async fn hearsay_comes_after_what_the_program_said() {
     assert_eq!(a.hub.book(|book| book.addresses(&b.id())), ["memory:x", "memory:b"]);
     a.disconnect(&b);
     a.hub.wait_until_disconnected(&b.id()).await;
-    // An address that the program connected to counts from then on.
+    // An address to which the program has connected takes precedence from then on.
     a.connect(&b).await.unwrap();
     assert_eq!(a.hub.book(|book| book.addresses(&b.id())), ["memory:b"]);
 }
 
-/// Goal: a caller that names the right address does not wait for a dial that leads nowhere.
+/// Goal: a caller that names the right address does not wait for a dial to an address that does not answer.
 #[tokio::test(start_paused = true)]
 async fn address_that_is_asked_for_later_is_tried_at_once() {
     let network = MemoryNetwork::default();
@@ -44,12 +43,12 @@ async fn address_that_is_asked_for_later_is_tried_at_once() {
     let nowhere = tokio::spawn(dial::connect(a.hub.clone(), b.id(), Some("memory:x".to_owned())));
     tokio::time::sleep(Duration::from_millis(100)).await;
     a.connect(&b).await.unwrap();
-    assert_eq!(nowhere.await.unwrap(), Ok(()), "it is connected too");
+    assert_eq!(nowhere.await.unwrap(), Ok(()), "the first caller is connected too");
     assert!(from.elapsed() < Duration::from_secs(1), "{:?}", from.elapsed());
     assert_eq!(a.hub.book(|book| book.addresses(&b.id())), ["memory:b"]);
 }
 
-/// One address for the nodes `b`, `c` and `d`, as the name of a service may be.
+/// Resolves one address to the nodes `b`, `c` and `d`, as the DNS name of a service might.
 #[derive(Debug)]
 struct Service(Arc<MemoryPipe>);
 
@@ -81,7 +80,7 @@ impl Pipe for Service {
     }
 }
 
-/// Goal: a node is found by a name that leads to other nodes too, and to those first.
+/// Goal: a node is reached by a name that also resolves to other nodes, even if those come first.
 #[tokio::test]
 async fn where_another_node_answers_the_next_place_of_the_address_is_tried() {
     let network = MemoryNetwork::default();
@@ -119,8 +118,7 @@ async fn address_that_is_asked_for_later_spoils_no_dial() {
     }
 }
 
-/// Sequence: another node tells the addresses of more nodes than there is room for, and then the program
-/// connects.
+/// Sequence: the address book fills up with other nodes, and then the program connects.
 #[tokio::test]
 async fn full_address_book_keeps_nobody_from_connecting() {
     let net = Net::Memory(MemoryNetwork::default());
@@ -149,7 +147,7 @@ async fn known_address_is_tried_too_when_somebody_asks_for_the_node() {
     assert_eq!(first.await, Ok(()));
 }
 
-/// Goal: a dial is not begun again when another caller asks for the same node.
+/// Goal: a dial is not restarted when another caller asks for the same node.
 #[tokio::test(start_paused = true)]
 async fn dial_goes_on_when_somebody_else_asks_for_the_node() {
     let net = Net::Memory(MemoryNetwork::default());
@@ -161,5 +159,5 @@ async fn dial_goes_on_when_somebody_else_asks_for_the_node() {
     let _taken = listener.accept().await.unwrap();
     let _second = dial::connect(a.hub.clone(), b, None);
     let again = tokio::time::timeout(Duration::from_secs(1), listener.accept()).await;
-    assert!(again.is_err(), "it is dialled once");
+    assert!(again.is_err(), "the node is dialled only once");
 }

@@ -1,4 +1,4 @@
-//! Mistakes and attacks of a peer: at most its own session ends.
+//! Tests of faulty and malicious peers. At worst, the peer's own session is closed.
 
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -70,7 +70,7 @@ async fn bytes_that_break_the_protocol_end_their_session_only() {
             "received a compressed frame, but compression was not negotiated"
         }
     };
-    // Why the session ends, the lane, and what the peer sends on it.
+    // Each case has the reason for the close, the lane, and what the peer sends on that lane.
     let cases: [(&str, u8, Vec<u8>); 26] = [
         (packs("a compressed frame cannot be decompressed"), 1, packed(&[1, 0, 0, 0, 0xff])),
         (
@@ -245,8 +245,8 @@ async fn listener_of_another_version_fails_the_connect() {
     }
 }
 
-/// Goal: garbage gets no answer, and its connection is closed at once, whatever it is.
-/// Method: bytes of a fixed generator, and the first bytes of other protocols.
+/// Goal: garbage of any kind gets no answer, and its connection is closed immediately.
+/// Method: send bytes from a seeded generator, and the first bytes of other protocols.
 #[tokio::test]
 async fn random_bytes_on_the_listening_port_are_closed() {
     let mut seed = 0x9e37_79b9_7f4a_7c15_u64;
@@ -273,7 +273,7 @@ async fn random_bytes_on_the_listening_port_are_closed() {
             ends(&mut connection).await;
         }
         a.talks_to(&b, "undisturbed").await;
-        assert_eq!(a.infos().len(), 1, "nobody else was seen");
+        assert_eq!(a.infos().len(), 1, "no other peer was admitted");
     }
 }
 
@@ -287,7 +287,7 @@ async fn silent_diallers_do_not_keep_others_out_for_long() {
     let mut silent = Vec::new();
     for _ in 0..crate::HANDSHAKES_MAX + 3 {
         silent.push(raw(&net, &a).await);
-        // The backlog of the pipe is shorter than that.
+        // Yield, because the listener's backlog cannot hold all of these connections.
         tokio::task::yield_now().await;
     }
     let c = Node::start(&net, "c").await;
@@ -301,7 +301,7 @@ async fn silent_diallers_do_not_keep_others_out_for_long() {
     a.talks_to(&b, "undisturbed").await;
 }
 
-/// Goal: a session that lacks lanes is given up, and a whole one can be made afterwards.
+/// Goal: a session that lacks some of its lanes is abandoned, and a complete one can be established afterwards.
 /// Method: virtual time.
 #[tokio::test(start_paused = true)]
 async fn session_that_is_never_completed_is_given_up() {
@@ -318,8 +318,7 @@ async fn session_that_is_never_completed_is_given_up() {
     a.talks_to(&b, "undisturbed").await;
 }
 
-/// Goal: a peer that noticed the end of a session first gets the next one without waiting for the silent
-/// period of this end.
+/// Goal: a peer that is first to notice the loss of a session gets a new one without waiting for this end's silent period.
 #[tokio::test]
 async fn peer_that_lost_its_session_gets_another_at_once() {
     for net in Net::all() {
@@ -351,7 +350,8 @@ async fn peer_that_lost_its_session_gets_another_at_once() {
     }
 }
 
-/// Goal: strangers fill no log, however many come: each kind is one line at once, and one a minute. All are counted.
+/// Goal: unauthenticated connections cannot flood the log, however many arrive. Each kind is logged once immediately, and
+/// then once a minute. All of them are counted.
 #[tokio::test(start_paused = true)]
 async fn a_thousand_strangers_of_each_kind_are_two_lines() {
     const COUNT: u64 = 1000;
@@ -372,7 +372,7 @@ async fn a_thousand_strangers_of_each_kind_are_two_lines() {
             let mut stranger = loop {
                 match pipe.dial(&a.address).await {
                     Ok(stranger) => break stranger,
-                    // So many wait already.
+                    // The listener's backlog is full.
                     Err(_) => tokio::time::sleep(Duration::from_millis(1)).await,
                 }
             };

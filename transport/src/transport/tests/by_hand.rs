@@ -1,5 +1,5 @@
-//! A peer by hand: it does the handshake of each lane itself, and then sends what a test wants. It has three
-//! lanes, and so a version without a service lane.
+//! A manually driven peer, which performs the handshake of each lane itself and then sends whatever a test wants. It has
+//! three lanes, so it uses a protocol version without a service lane.
 
 use tokio::io::AsyncReadExt;
 use tokio::time::timeout;
@@ -33,7 +33,7 @@ pub(super) fn dialler(
     Dialler::new(party, Cookie::new(cookie), wanted, &claim, vec![], [9; 32])
 }
 
-/// Makes one lane by hand. Returns the refusal if the listener refuses.
+/// Performs the handshake of one lane. Returns the refusal if the listener refuses.
 pub(super) async fn join(
     net: &Net,
     node: &Node,
@@ -66,7 +66,7 @@ pub(super) async fn join_as(
     }
 }
 
-/// Makes a whole session by hand.
+/// Establishes all lanes of a session.
 pub(super) async fn session(net: &Net, node: &Node) -> Vec<Connection> {
     let mut lanes = Vec::new();
     for lane in 0..LANES_MIN {
@@ -78,5 +78,5 @@ pub(super) async fn session(net: &Net, node: &Node) -> Vec<Connection> {
 pub(super) async fn ends(connection: &mut Connection) {
     let mut rest = Vec::new();
     let ended = timeout(PATIENCE, connection.read.read_to_end(&mut rest)).await;
-    let _ = ended.expect("the connection ends");
+    let _ = ended.expect("the connection should close");
 }

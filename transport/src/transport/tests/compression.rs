@@ -1,4 +1,4 @@
-//! What is compressed on a session, seen by a peer that reads its lanes byte for byte.
+//! Tests of which frames are compressed, as seen by a peer that reads the raw bytes of its lanes.
 
 use starlings_runtime::NodeId;
 use tokio::io::AsyncReadExt;
@@ -25,11 +25,11 @@ async fn next(lane: &mut Connection) -> (u8, Vec<u8>) {
             }
         }
     };
-    timeout(PATIENCE, read).await.expect("a frame")
+    timeout(PATIENCE, read).await.expect("a frame should arrive")
 }
 
-/// Goal: each kind of lane has its own threshold, from which on its frames are packed, but only for a peer
-/// that can read packed frames.
+/// Goal: each kind of lane has its own size threshold for compression, and frames are compressed only for a peer that can
+/// decompress them.
 #[tokio::test]
 async fn each_lane_packs_above_its_own_threshold_for_who_can_read_it() {
     let short = vec![7; 900];
@@ -71,7 +71,10 @@ async fn each_lane_packs_above_its_own_threshold_for_who_can_read_it() {
                     put_envelope(&message.clone().into(), &mut expected);
                     assert_eq!(whole, expected);
                 } else {
-                    assert!(whole.ends_with(&message[..60_000]), "a part of it");
+                    assert!(
+                        whole.ends_with(&message[..60_000]),
+                        "the frame carries a part of the message"
+                    );
                 }
             }
         }

@@ -1,4 +1,4 @@
-//! Which nodes are connected to, when, and again.
+//! Tests of which nodes are dialled, when, and whether they are reconnected.
 
 use std::time::Duration;
 
@@ -17,7 +17,7 @@ fn backoff() -> Backoff {
     Backoff::new(Duration::from_millis(1), Duration::from_millis(20))
 }
 
-/// Has `a` stay connected with `b`.
+/// Makes `a` stay connected to `b`.
 fn stay(a: &Node, b: &Node) {
     a.hub.book(|book| book.give(&b.id(), b.address.clone()));
     assert!(a.hub.keep(&b.id()));
@@ -43,14 +43,14 @@ async fn kept_peer_is_connected_again_until_it_is_disconnected_from() {
                 .await;
             }
             if round < 3 {
-                assert!(b.disconnect(&a), "the other end ends it");
+                assert!(b.disconnect(&a), "the peer closes the session");
             }
         }
-        assert!(a.disconnect(&b), "and now this one");
+        assert!(a.disconnect(&b), "this node closes the session");
         a.sees_down(&b, DownReason::Disconnected).await;
         assert!(!a.hub.book(|book| book.is_kept(&b.id())));
         a.connect(&b).await.unwrap();
-        assert_eq!(ups(&a), 4, "it is connected only when asked for");
+        assert_eq!(ups(&a), 4, "the node reconnects only on request");
     }
 }
 
@@ -94,7 +94,7 @@ async fn who_sends_to_a_node_that_was_found_silent_is_told_soon() {
         assert!(waited <= ANSWER_MAX + Duration::from_millis(1), "{waited:?}");
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
-    // A program that connects by itself gets the whole timeout.
+    // An explicit connect by the program gets the full timeout.
     let start = Instant::now();
     assert_eq!(a.connect(&b).await, Err(ConnectError::Timeout(b.id())));
     assert!(start.elapsed() > ANSWER_MAX);
@@ -108,14 +108,14 @@ async fn who_sends_to_a_node_that_was_found_silent_is_told_soon() {
     timeout(PATIENCE, healed).await.unwrap();
 }
 
-/// Has `a` follow `b`, as a mesh does.
+/// Makes `a` follow `b`, as a mesh does.
 fn follow(a: &Node, b: &Node, address: Option<&str>) {
     if a.hub.book(|book| book.follow(&b.id(), address.map(ToOwned::to_owned))) {
         a.hub.spawn("keep", Box::pin(keep(a.hub.clone(), b.id(), backoff())));
     }
 }
 
-/// Goal: a session that was lost is made again; one that was ended in order is not, whichever end did it.
+/// Goal: a lost session is re-established, but one that either end closed gracefully is not.
 #[tokio::test]
 async fn peer_of_the_mesh_is_connected_again_unless_it_was_left_in_order() {
     let network = MemoryNetwork::default();
@@ -136,10 +136,13 @@ async fn peer_of_the_mesh_is_connected_again_unless_it_was_left_in_order() {
         a.hub.wait_until_disconnected(&b.id()).await;
         assert!(!a.hub.book(|book| book.is_kept(&b.id())));
         follow(&a, &b, Some(&b.address));
-        assert!(!a.hub.book(|book| book.is_kept(&b.id())), "it is not followed on hearsay");
+        assert!(
+            !a.hub.book(|book| book.is_kept(&b.id())),
+            "another node's report does not make it follow the peer again"
+        );
         let before = ups(&a);
         a.connect(&b).await.unwrap();
-        assert_eq!(ups(&a), before + 1, "only this connects them");
+        assert_eq!(ups(&a), before + 1, "only an explicit connect reconnects them");
         follow(&a, &b, None);
         assert!(a.hub.book(|book| book.is_kept(&b.id())));
     }
@@ -148,7 +151,7 @@ async fn peer_of_the_mesh_is_connected_again_unless_it_was_left_in_order() {
     assert!(!a.hub.book(|book| book.is_kept(&b.id())));
 }
 
-/// Sequence: a peer of the mesh is to be dialled, and is disconnected while the dial waits for its turn.
+/// Sequence: the program disconnects from a peer of the mesh while the dial to that peer is waiting for a permit.
 #[tokio::test(start_paused = true)]
 async fn peer_that_is_disconnected_before_its_turn_is_not_dialled() {
     let net = Net::Memory(MemoryNetwork::default());
@@ -163,7 +166,7 @@ async fn peer_that_is_disconnected_before_its_turn_is_not_dialled() {
     tokio::time::sleep(Duration::from_secs(1)).await;
     a.hub.disconnect(&b.id());
     drop(turns);
-    timeout(Duration::from_secs(60), kept).await.expect("it ends").unwrap();
+    timeout(Duration::from_secs(60), kept).await.expect("the keep task should finish").unwrap();
     assert_eq!(a.events(), []);
 }
 
@@ -286,14 +289,15 @@ async fn hundreds_of_failed_connects_leave_nothing() {
                 tokio::task::yield_now().await;
             }
         };
-        timeout(PATIENCE, nothing_is_left).await.expect("both forget it");
+        timeout(PATIENCE, nothing_is_left)
+            .await
+            .expect("both nodes should forget the failed connects");
         assert_eq!((a.events(), b.events()), (vec![], vec![]));
         a.connect(&b).await.unwrap();
     }
 }
 
-/// Goal: a program that asks for a node again, with another address, does not wait for the pause after the
-/// last dial.
+/// Goal: a program that asks for a node again with another address does not wait for the backoff of the last dial.
 /// Method: nothing listens at the first address, or nothing answers there, so that a dial is in progress.
 #[tokio::test(start_paused = true)]
 async fn peer_that_is_kept_again_is_dialled_at_once() {
@@ -311,7 +315,7 @@ async fn peer_that_is_kept_again_is_dialled_at_once() {
         assert!(!a.disconnect(&b));
         let asked = Instant::now();
         a.hub.book(|book| book.give(&b.id(), b.address.clone()));
-        assert!(!a.hub.keep(&b.id()), "it is seen to");
+        assert!(!a.hub.keep(&b.id()), "a keep task is already running");
         a.sees_up(&b).await;
         assert!(asked.elapsed() < Duration::from_secs(1), "{address}");
     }

@@ -1,4 +1,4 @@
-//! Sessions that no end needs are closed by both, and stay where one end needs them.
+//! A session that neither end needs is closed by both. It stays open if either end needs it.
 
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -56,7 +56,7 @@ async fn session_that_nobody_needs_is_closed_and_the_next_one_works() {
     }
 }
 
-/// Method: virtual time, a hundred times as long as it takes to close an idle session.
+/// Checks that the session stays open for a hundred times the idle timeout, in virtual time.
 async fn stays(a: &Node, b: &Node) {
     tokio::time::sleep(100 * AFTER).await;
     assert_eq!((ups(a), ups(b)), (1, 1));
@@ -128,7 +128,7 @@ async fn session_with_a_peer_that_is_kept_stays() {
     a.sees_down(&b, DownReason::Idle).await;
 }
 
-/// Goal: the close of an idle session does not count as a loss, after which only the program connects.
+/// Goal: closing an idle session does not count as a loss, after which `AutoConnect::Once` would not connect again.
 #[tokio::test(start_paused = true)]
 async fn end_for_want_of_use_is_no_loss_to_auto_connect() {
     let net = Net::Memory(MemoryNetwork::default());

@@ -12,7 +12,7 @@ use crate::TransportConfig;
 use crate::pipe::{MemoryNetwork, ReadHalf, WriteHalf};
 use crate::testing::{Event, Net, Node};
 
-/// Goal: a session has as many user lanes as the end that wants fewer, whichever end dials.
+/// Goal: a session has the smaller of the two ends' numbers of user lanes, whichever end dials.
 #[tokio::test]
 async fn session_has_the_fewer_user_lanes_of_both() {
     for [of_a, of_b] in [[1, 1], [1, 7], [7, 1], [3, 5], [5, 3], [14, 2], [14, 14]] {
@@ -31,7 +31,7 @@ async fn session_has_the_fewer_user_lanes_of_both() {
             dialler.connect(listener).await.unwrap();
             listener.sees_up(dialler).await;
             a.talks_to(&b, "hello").await;
-            // Beside them: control, service and bulk.
+            // The three other lanes are control, service and bulk.
             let lanes = usize::from(of_a.min(of_b) + 3);
             assert_eq!(network.connection_count("a", "b"), lanes, "{of_a} and {of_b}");
             all_senders_get_through(&a, &b).await;
@@ -39,7 +39,7 @@ async fn session_has_the_fewer_user_lanes_of_both() {
     }
 }
 
-/// Messages of many senders arrive, however many lanes there are.
+/// Checks that the messages of many senders arrive, however many lanes there are.
 async fn all_senders_get_through(a: &Node, b: &Node) {
     for (from, to) in [(a, b), (b, a)] {
         let outlet = from.outlet(to);
@@ -62,7 +62,7 @@ async fn all_senders_get_through(a: &Node, b: &Node) {
 const HEARTBEAT: Duration = Duration::from_millis(100);
 const MISSED_MAX: u32 = 5;
 
-/// Bytes of the message and of each piece that the relay carries, and the time that a piece takes.
+/// The size of the message, the size of each piece that the relay carries, and the time that a piece takes.
 const LONG_BYTES: usize = 100_000_000;
 const PIECE_BYTES: usize = 64 << 10;
 const PIECE_TIME: Duration = Duration::from_millis(4);
@@ -103,7 +103,7 @@ async fn long_message_delays_no_heartbeats() {
     a.talks_to(&b, "still there").await;
 }
 
-/// Carries connections to `to`, each piece in its turn.
+/// Relays connections to `to`, carrying one piece at a time across all of them.
 async fn relay(net: &Net, to: String) {
     let pipe = net.pipe("relay");
     let listener = pipe.listen("memory:relay").await.unwrap();

@@ -1,4 +1,4 @@
-//! Messages that are too long for one frame: they arrive whole and in order, and hold up no other sender.
+//! Tests of messages that are too long for one frame. They arrive intact and in order, and delay no other sender.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -18,7 +18,7 @@ async fn pair(net: &Net, user_lanes: [u8; 2]) -> (Node, Node) {
     let start = async |name, user_lanes| {
         let change = |config: &mut TransportConfig, _: &mut Vec<u8>| {
             config.user_lanes = user_lanes;
-            // Without the feature it changes nothing.
+            // This setting has no effect without the compression feature.
             config.compress = Compress::above(1000);
         };
         Node::start_as(net, name, 1, change).await
@@ -57,8 +57,8 @@ fn delivered(node: &Node) -> Vec<Vec<u8>> {
     events.collect()
 }
 
-/// A message with its sender's key and its place in the order, at least `bytes` long. No part of it is like
-/// another one, so that a part which is left out, doubled or of another message shows.
+/// Returns a message of at least `bytes` bytes that contains its sender's key and its sequence number. No two parts are
+/// alike, so a part that is missing, duplicated or from another message is detected.
 fn message(key: u64, place: u32, bytes: usize) -> Vec<u8> {
     let mut message = [&key.to_le_bytes()[..], &place.to_le_bytes()].concat();
     let mut word = (key << 32) | u64::from(place);
@@ -100,7 +100,7 @@ async fn messages_of_one_sender_keep_their_order_whatever_their_size() {
             let expected = next.entry(u64::from_le_bytes(*key)).or_default();
             assert_eq!(place, *expected, "of {key:?}");
             let whole = message(u64::from_le_bytes(*key), place, envelope.len());
-            assert!(envelope == whole, "message {place} of {key:?} has other bytes");
+            assert!(envelope == whole, "message {place} of {key:?} is corrupted");
             *expected += 1;
         }
     }
@@ -109,7 +109,8 @@ async fn messages_of_one_sender_keep_their_order_whatever_their_size() {
 // promise: message.long
 #[tokio::test]
 async fn huge_message_does_not_hold_up_a_small_one_of_another_sender() {
-    // Made before there is a session: it takes seconds of the one thread that also keeps the session alive.
+    // Build the message before the session exists, because that takes seconds on the only thread, which also keeps the
+    // session alive.
     let huge = message(1, 0, MESSAGE_BYTES_MAX);
     for net in Net::all() {
         let (a, b) = pair(&net, [1, 1]).await;
@@ -121,11 +122,11 @@ async fn huge_message_does_not_hold_up_a_small_one_of_another_sender() {
         let came = delivered(&b);
         let lengths: Vec<_> = came.iter().map(Vec::len).collect();
         assert_eq!(lengths, [b"of another".len(), MESSAGE_BYTES_MAX, b"behind it".len()]);
-        assert!(came[1] == huge, "it has other bytes");
+        assert!(came[1] == huge, "the long message is corrupted");
     }
 }
 
-/// Goal: this also holds on a node with one thread.
+/// Goal: small messages are delivered while a long one is being decoded, even on a node with one thread.
 #[tokio::test]
 async fn small_messages_come_while_a_long_one_is_decoded() {
     let (a, b) = pair(&Net::Tcp, [1, 1]).await;
@@ -173,7 +174,7 @@ async fn encoding_may_send_by_the_same_lane() {
     assert_eq!(delivered(&b), [&b"inner"[..], &b"outer"[..]]);
 }
 
-/// Goal: a sender that waits for room learns of the end of the session, and does not try for ever.
+/// Goal: a sender that waits for room learns that the session has closed, instead of waiting forever.
 #[tokio::test]
 async fn who_waits_for_room_hears_of_the_end() {
     let network = MemoryNetwork::default();
@@ -191,7 +192,9 @@ async fn who_waits_for_room_hears_of_the_end() {
     assert_eq!(sent.find(Result::is_err), Some(Err(OutletError::Overloaded)));
     let waits = Arc::clone(&outlet).ready(LaneKey(1));
     outlet.close(DownReason::Closed);
-    tokio::time::timeout(PATIENCE, waits).await.expect("nobody waits for a session that is over");
+    tokio::time::timeout(PATIENCE, waits)
+        .await
+        .expect("the wait should end when the session closes");
     assert_eq!(send(), Err(OutletError::Closed));
 }
 
@@ -208,7 +211,7 @@ async fn who_finds_the_room_taken_waits_for_the_next() {
         }
     };
     let both = async { tokio::join!(biased; one, send(&outlet, 2, &long)) };
-    tokio::time::timeout(PATIENCE, both).await.expect("the lane is empty again");
+    tokio::time::timeout(PATIENCE, both).await.expect("the lane should drain");
     b.sees("all of them", |events| events.len() == 5).await;
 }
 

@@ -1,4 +1,4 @@
-//! How long a node that is to be connected is not dialled after a failure. All in virtual time.
+//! Tests of the backoff between dials to a node that must stay connected. All of them use virtual time.
 
 use std::time::Duration;
 
@@ -12,13 +12,13 @@ use crate::testing::{Event, Net, Node};
 const BASE: Duration = Duration::from_millis(100);
 const MAX: Duration = Duration::from_secs(10);
 
-/// How often the delay doubles before it is cut to the longest.
+/// How many times the delay doubles before it reaches the maximum.
 const DOUBLINGS: u32 = 7;
 
 /// Sleeps last up to a millisecond longer than asked for, and a dial takes a few.
 const SLACK: Duration = Duration::from_millis(10);
 
-/// Has `a` stay connected with `b@h`.
+/// Makes `a` stay connected to `b@h`.
 fn stay(a: &Node) {
     let b: NodeId = "b@h".parse().unwrap();
     a.hub.book(|book| book.give(&b, "memory:b".to_owned()));
@@ -26,7 +26,7 @@ fn stay(a: &Node) {
     a.hub.spawn("keep", Box::pin(keep(a.hub.clone(), b, Backoff::new(BASE, MAX))));
 }
 
-/// The share of the full delay that was waited, after this many failures in a row.
+/// Checks the delay after this many consecutive failures, and returns it as a fraction of the full delay.
 fn part(waited: Duration, streak: u32) -> f64 {
     let whole = (BASE * 2_u32.pow(streak.min(DOUBLINGS))).min(MAX);
     assert!(waited >= whole.mul_f64(0.8), "{waited:?} after {streak}");
@@ -34,8 +34,8 @@ fn part(waited: Duration, streak: u32) -> f64 {
     waited.div_duration_f64(whole)
 }
 
-/// Goal: a node that does not answer is dialled after longer and longer delays. A part of each is random, so
-/// that nodes which lost it together do not dial it together.
+/// Goal: a node that does not answer is dialled with increasing delays. Each delay has jitter, so that nodes that lost the
+/// peer at the same time do not dial it at the same time.
 /// Method: a listener accepts the connections and closes them.
 #[tokio::test(start_paused = true)]
 async fn kept_peer_is_dialled_after_delays_that_grow_and_differ() {
@@ -55,7 +55,7 @@ async fn kept_peer_is_dialled_after_delays_that_grow_and_differ() {
     assert!(parts[49] - parts[0] > 0.05, "{parts:?}");
 }
 
-/// Goal: a session that is soon lost again does not make the next delay short; one that has lasted does.
+/// Goal: a session that is soon lost again does not reset the backoff, but one that has lasted does.
 #[tokio::test(start_paused = true)]
 async fn only_a_session_that_lasts_makes_the_delays_short_again() {
     let network = MemoryNetwork::default();

@@ -1,7 +1,7 @@
-//! Recorded bytes of nodes of each version, with fixed nonces. What diallers sent is played back to the
-//! current listener, and what listeners of earlier versions answered to the current dialler.
+//! Tests against recorded bytes of each protocol version, with fixed nonces. What diallers sent is replayed to the current
+//! listener, and what listeners of earlier versions answered is replayed to the current dialler.
 //!
-//! The bytes must not be changed: nodes that send them are in the field.
+//! These bytes must not change, because deployed nodes send them.
 
 use std::sync::atomic::Ordering;
 
@@ -41,13 +41,13 @@ struct Lane {
 /// The cookie is `secret`.
 struct Recording<const LANES: usize = 3> {
     version: u16,
-    /// The channel of all lanes.
+    /// The channel binding of all lanes.
     channel: Option<ChannelBinding>,
     lanes: [Lane; LANES],
-    /// On the control lane, from version 4 on: the question whether the session may be closed as idle, and
-    /// the answer of an end that needs it.
+    /// On the control lane, since version 4: the request to close the session as idle, and the answer of an end that still
+    /// needs the session.
     idle: Option<[&'static str; 2]>,
-    /// The last frames, of each lane.
+    /// The last frame of each lane.
     goodbyes: [&'static str; LANES],
 }
 
@@ -101,7 +101,7 @@ fn said(outputs: &[Output]) -> Vec<u8> {
     }
 }
 
-/// Does the handshake of one lane, which the node has afterwards.
+/// Performs the recorded handshake of one lane, and hands the lane to the node.
 fn shake_hands<const N: usize>(
     node: &Node,
     at: u8,
@@ -143,7 +143,7 @@ async fn hears(connection: &mut Connection, hex: &str) {
     let expected = bytes(hex);
     let mut heard = vec![0; expected.len()];
     let read = timeout(PATIENCE, connection.read.read_exact(&mut heard)).await;
-    read.expect("something is said").unwrap();
+    read.expect("the node should send something").unwrap();
     assert_eq!(heard, expected);
 }
 
@@ -179,7 +179,7 @@ async fn is_understood_and_answered<const N: usize>(recording: &Recording<N>) {
     assert_eq!(b.infos()[0].greeting, b"greeting of a");
 
     says(&mut lanes[0], HEARTBEAT).await;
-    // First the message that waits for the other one.
+    // Send the long message first, although it must be delivered after the user lane's frame.
     says(&mut lanes[N - 1], FRAGMENTS).await;
     says(&mut lanes[1], ENVELOPES).await;
     hears(&mut lanes[0], DELIVERED).await;
@@ -201,7 +201,7 @@ async fn is_understood_and_answered<const N: usize>(recording: &Recording<N>) {
     b.sees("the down", |events| events.contains(&down)).await;
 }
 
-/// Plays recorded answers to the current dialler, which speaks the versions up to `max`. Returns what both have
+/// Replays recorded answers to the current dialler, which supports the versions up to `max`. Returns what both ends have
 /// agreed on.
 fn dials(max: u16, at: u8, lane: &Lane, channel: Option<ChannelBinding>) -> Agreement {
     let party = party("a@h", 7, Versions { min: 3, max });

@@ -1,4 +1,4 @@
-//! Version 3, as nodes in the field speak it. Not to be changed.
+//! Version 3, as deployed nodes use it. These bytes must not change.
 
 use super::super::{
     After, Fragment, FragmentStart, FrameKind, Goodbye, Handshake, NewPulse, Opening, Refusal,

@@ -1,4 +1,4 @@
-//! Version 4: what it has beside version 3, all of which it has too.
+//! Version 4: the messages that it adds to those of version 3.
 
 use super::super::{FrameKind, Goodbye, Handshake, Idle, Opening, Versions, decode};
 use super::{challenge_of, golden, hello_of, hex};

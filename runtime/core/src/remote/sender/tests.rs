@@ -40,7 +40,7 @@ fn each_task_and_each_thread_is_a_sender_of_its_own() {
     let other = runtime.spawn(task());
     let blocking = runtime.spawn_blocking(LaneKey::of_sender);
     let (tasks, blocking) = runtime.block_on(async {
-        ([one.await.expect("its key"), other.await.expect("its key")], blocking.await)
+        ([one.await.expect("a lane key"), other.await.expect("a lane key")], blocking.await)
     });
     let task = runtime.spawn(async move {
         let (own, (sender, seen)) = (LaneKey::of_sender(), oneshot::channel());
@@ -49,7 +49,7 @@ fn each_task_and_each_thread_is_a_sender_of_its_own() {
         AsActor::new(7, life).await;
         [
             own,
-            seen.await.expect("the actor should spawn a task").await.expect("its key"),
+            seen.await.expect("the actor should spawn a task").await.expect("a lane key"),
             LaneKey::of_sender(),
         ]
     });

@@ -181,10 +181,10 @@ async fn a_child_that_takes_too_long_to_stop_is_killed() {
     assert!((time..2 * time).contains(&took), "{took:?}");
     let took = stop(&node, Shutdown::Brutal, &gate, &log).await;
     assert!(took < time, "{took:?}");
-    assert_eq!(written(&log), ["+a", "+a"], "neither came to its end");
+    assert_eq!(written(&log), ["+a", "+a"], "neither child finished terminate");
 }
 
-/// The calls of OTP's `supervisor` wait for ever.
+/// Like the calls of OTP's `supervisor`, these calls have no timeout.
 #[tokio::test(start_paused = true)]
 async fn who_stops_or_starts_a_child_waits_as_long_as_that_takes() {
     let (node, log, minute) = (node("a@h"), Log::default(), Duration::from_secs(60));
@@ -203,13 +203,17 @@ async fn children_are_added_only_to_a_supervisor_that_lives() {
     let _bridge = Bridge::between(&a, &b);
     let supervisor = Supervisor::one_for_one().start(&b).await.unwrap();
     let from_there: Pid<Supervisor> = a.pid(supervisor.any());
-    assert_eq!(from_there.which_children().await, Ok(Vec::new()), "it can be asked from there");
+    assert_eq!(
+        from_there.which_children().await,
+        Ok(Vec::new()),
+        "the supervisor can be queried remotely"
+    );
     let gone = Err(StartChildError::NoSupervisor);
     let stays = Err(StartChildError::StaysHere);
     assert_eq!(
         from_there.start_child(worker("a", &log)).await,
         stays,
-        "its arguments do not travel"
+        "the child's arguments cannot be sent to another node"
     );
     let hangs = plan(Start::Hang(Arc::default()), &log).child();
     let waits = tokio::spawn({
@@ -218,12 +222,12 @@ async fn children_are_added_only_to_a_supervisor_that_lives() {
     });
     eventually("it hangs", async || states(&supervisor).await.len() == 1).await;
     b.kill(&supervisor);
-    assert_eq!(waits.await.unwrap(), gone, "it ended before it answered");
+    assert_eq!(waits.await.unwrap(), gone, "the supervisor exited before it answered");
     assert_eq!(supervisor.start_child(worker("a", &log)).await, gone);
     assert_eq!(written(&log), Vec::<String>::new());
 }
 
-/// Unlike OTP, where an exit sent by `exit/2` cannot be told from an end.
+/// This differs from OTP, where an exit signal sent by `exit/2` cannot be distinguished from a real exit.
 #[tokio::test]
 async fn exits_sent_by_hand_do_not_count_as_ends_of_children() {
     let (node, log) = (node("a@h"), Log::default());

@@ -1,4 +1,4 @@
-//! Children on a node that leaves: in order, or all at once.
+//! Tests of children on a node that leaves, either gracefully or abruptly.
 
 use std::time::Duration;
 
@@ -86,7 +86,11 @@ async fn a_node_that_shuts_down_is_no_candidate_until_it_is_another_instance() {
         let pid = supervisor.start_child(spec_on::<Counter>(placement, 1)).await.unwrap();
         pid.instance().clone()
     };
-    assert_eq!(start(first_of(&[&b, &a])).await, *a.instance(), "and nobody sees it fail");
+    assert_eq!(
+        start(first_of(&[&b, &a])).await,
+        *a.instance(),
+        "the start moves to the next node without an error"
+    );
     let elsewhere = |candidates: &[Candidate]| -> Option<NodeId> {
         let others: Vec<_> = candidates.iter().filter(|one| !one.is_own).collect();
         assert!(others.is_empty(), "{others:?}");
@@ -167,7 +171,7 @@ async fn the_loss_of_a_node_counts_as_one_restart_however_many_children_it_had()
     }
     let ended = a.monitor(&fixed);
     a.kill(&child(&fixed, "one").await.unwrap().pid.unwrap());
-    assert_eq!(ended.await.reason, ExitReason::Shutdown, "it did count");
+    assert_eq!(ended.await.reason, ExitReason::Shutdown, "the departure was counted");
 }
 
 #[tokio::test]
@@ -182,15 +186,15 @@ async fn a_child_that_has_ended_gives_its_place_back() {
     a.pid::<Counter>(&there).finish().unwrap();
     eventually("it has ended", async || pids(&supervisor).await.len() == 1).await;
     let next = supervisor.start_child(spread("next")).await.unwrap();
-    assert_eq!(next.node(), b.name(), "there are fewest");
+    assert_eq!(next.node(), b.name(), "that node has the fewest children");
     supervisor.terminate_child("next".to_owned()).await.unwrap().unwrap();
     let again = supervisor.start_child(spread("again")).await.unwrap();
-    assert_eq!(again.node(), b.name(), "a place is given back once, and by who had it");
+    assert_eq!(again.node(), b.name(), "a child's place is released once, on the node that ran it");
     let last = supervisor.start_child(spread("last")).await.unwrap();
-    assert_eq!(last.node(), a.name(), "the supervisor's own of two that are equal");
+    assert_eq!(last.node(), a.name(), "a tie goes to the supervisor's own node");
 }
 
-/// Goal: a child whose `init` ends its node is not handed from node to node.
+/// Goal: a child whose `init` brings down its node is not retried on one node after another.
 #[tokio::test]
 async fn a_start_during_which_its_node_is_lost_fails() {
     let (a, b, c) = (node("a@h"), node("b@h"), node("c@h"));

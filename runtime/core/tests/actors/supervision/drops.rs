@@ -8,7 +8,7 @@ use starlings_runtime::{ChildSpec, Cx, ExitReason, Node, Pid, Supervisor, actor,
 use super::worker::{Log, up, worker, written};
 use crate::fixture::{eventually, node};
 
-/// Panics when it is dropped, and counts that; its clones do not.
+/// Panics when it is dropped, and counts the drop. Its clones do neither.
 #[derive(Debug)]
 struct Bomb(Option<Arc<AtomicUsize>>);
 
@@ -37,7 +37,7 @@ impl Holder {
     }
 }
 
-/// Leaves such a value for its next life.
+/// Leaves a `Bomb` for its next instance.
 #[derive(Debug)]
 struct Leaver;
 
@@ -92,9 +92,8 @@ async fn drops_that_panic_do_not_change_the_reason_for_which_a_supervisor_ends()
     assert_eq!(node.actors_count(), 0);
 }
 
-/// Goal: an actor that fails to start after its `init` leaves none of the children behind that `init` has
-/// started.
-/// Method: the nodes of these tests have no groups.
+/// Goal: if an actor's start fails after its `init`, the children that `init` started do not survive.
+/// Method: the nodes of these tests have no process groups, so joining one fails.
 #[tokio::test]
 async fn a_supervisor_that_cannot_join_its_group_leaves_no_children() {
     let (node, log) = (node("a@h"), Log::default());

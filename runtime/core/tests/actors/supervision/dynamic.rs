@@ -126,7 +126,7 @@ async fn dynamic_children_are_stopped_all_at_once() {
     assert_eq!(written(&log).last().unwrap(), "-held");
 }
 
-/// More children than are stopped for one input: when the supervisor is stopped, and when it gives up.
+/// Uses more children than the supervisor stops in one step, both when it is told to stop and when it gives up.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn thousands_of_children_end_with_their_supervisor() {
     for gives_up in [false, true] {
@@ -157,7 +157,7 @@ async fn thousands_of_children_end_with_their_supervisor() {
     }
 }
 
-/// Set for a million children, where every run has five thousand.
+/// Set this variable to test with a million children instead of five thousand.
 const MANY: &str = "STARLINGS_TEST_MANY";
 
 /// supervisor_SUITE: simple_one_for_one_scale_many_temporary_children
@@ -175,7 +175,7 @@ async fn many_temporary_children_come_and_go() {
     assert_eq!(children().await.active, count);
     let half = pids.len() / 2;
     while pids.len() > half {
-        // As many as the supervisor forgets in time.
+        // Kill only as many at a time as the supervisor can process within the timeout.
         let ended = pids.split_off(half.max(pids.len().saturating_sub(50_000)));
         ended.iter().for_each(|pid| node.kill(pid));
         let left = pids.len() as u64;

@@ -1,4 +1,4 @@
-//! State that a child leaves for its next life.
+//! Tests of state that a child keeps across a local restart.
 
 use std::sync::Arc;
 
@@ -10,14 +10,18 @@ use starlings_runtime::{
 use super::worker::child;
 use crate::fixture::{eventually, node};
 
-/// Counts on from the value that its earlier life left.
+/// Continues counting from the value that its previous instance left.
 #[derive(Debug)]
 struct Keeper(Arc<u64>);
 
 #[actor(name = "test.keeper", crate = starlings_runtime)]
 impl Keeper {
     fn init(cx: &mut Cx<Self>) -> Self {
-        assert_eq!(cx.take_local_restart_state::<String>(), None, "a value of another type stays");
+        assert_eq!(
+            cx.take_local_restart_state::<String>(),
+            None,
+            "asking for another type must not take the value"
+        );
         Self(cx.take_local_restart_state::<Arc<u64>>().unwrap_or_default())
     }
 
@@ -65,10 +69,10 @@ async fn what_a_child_hands_over_is_taken_by_its_next_life() {
     assert_eq!(first.count().await, Ok(1));
     first.crash().unwrap();
     let second = keeper(&node, &supervisor, 1).await;
-    assert_eq!(second.count().await, Ok(2), "left in terminate");
+    assert_eq!(second.count().await, Ok(2), "the value left in terminate is kept");
     second.leave_and_be_killed().unwrap();
     let third = keeper(&node, &supervisor, 2).await;
-    assert_eq!(third.count().await, Ok(3), "left in a handler");
+    assert_eq!(third.count().await, Ok(3), "the value left in a handler is kept");
     supervisor.terminate_child("keeper".to_owned()).await.unwrap().unwrap();
     supervisor.restart_child("keeper".to_owned()).await.unwrap().unwrap();
     assert_eq!(keeper(&node, &supervisor, 2).await.count().await, Ok(4));
@@ -114,7 +118,7 @@ async fn what_was_handed_over_goes_with_the_child_and_with_the_supervisor() {
     drop(kept);
 }
 
-/// The value would be lost when the child moves, without an error.
+/// Otherwise the value would be silently lost when the child moves to another node.
 #[tokio::test]
 async fn a_child_that_may_live_on_another_node_cannot_hand_over() {
     let node = super::placement::node_with::<Keeper>("a@h");

@@ -1,4 +1,4 @@
-//! What a supervisor logs: each event names its node, since several may live in one process.
+//! Tests of what a supervisor logs. Each event names its node, because one process may run several nodes.
 
 use std::time::Duration;
 

@@ -9,7 +9,7 @@ use super::worker::pids;
 use crate::bridge::Bridge;
 use crate::fixture::{Counter, CounterMethods as _, Watcher, eventually, node};
 
-/// A node that knows one type.
+/// Returns a node that can spawn only actors of type `A`.
 pub(super) fn node_with<A: Spawnable>(name: &str) -> Node {
     let incarnation = Incarnation(1);
     let mut parts = NodeParts::new(NodeInstance { node: name.parse().unwrap(), incarnation });
@@ -46,8 +46,8 @@ async fn spread_children_go_where_there_are_fewest_and_move_when_a_node_goes() {
     }
 }
 
-/// Goal: a child has its name in each life and on each node, also if its supervisor got the spec from another
-/// node.
+/// Goal: every instance of a child is registered under its name, on whichever node it runs, even if the supervisor got the
+/// spec from another node.
 #[tokio::test]
 async fn a_child_has_its_name_in_each_life() {
     let (a, b) = (node("a@h"), node("b@h"));
@@ -162,7 +162,7 @@ async fn a_child_is_added_to_a_supervisor_of_another_node() {
     assert_eq!(gone, Err(StartChildError::NoSupervisor));
 }
 
-/// Known to no node.
+/// An actor type that no node has registered as spawnable.
 #[derive(Debug)]
 struct Plain;
 

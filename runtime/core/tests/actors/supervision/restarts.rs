@@ -28,12 +28,12 @@ fn strategies() -> [(&'static str, SupervisorSpec); 4] {
     ]
 }
 
-/// The only child; dynamic ones have no ids.
+/// Returns the only child. Dynamic children have no ids by which to look them up.
 async fn only(supervisor: &Pid<Supervisor>) -> Option<ChildInfo> {
     supervisor.which_children().await.unwrap().pop()
 }
 
-/// The state of a child after it ended by itself with `reason`; `None` if it is forgotten.
+/// Returns the state and restart count of a child after it exits by itself with `reason`, or `None` if it was removed.
 async fn after(
     restart: Restart,
     reason: ExitReason,
@@ -180,7 +180,7 @@ async fn a_dynamic_child_that_cannot_be_restarted_is_tried_until_the_intensity_i
     assert_eq!(node.counters().read().spawned, 7);
 }
 
-/// Delays of 1, 2 and 4 s, without jitter; and requests between them.
+/// The delays are 1, 2 and 4 s, without jitter, and requests are made during them.
 // promise: supervisor.backoff
 #[tokio::test(start_paused = true)]
 async fn a_backoff_delays_restarts_longer_and_longer() {
@@ -220,7 +220,7 @@ impl Blocked {
     }
 }
 
-/// Not from OTP: its schedulers take a process off its thread, and tokio cannot.
+/// Not from OTP, whose schedulers can preempt a process. Tokio cannot preempt a task.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_child_that_blocks_a_thread_in_its_init_holds_up_neither_its_supervisor_nor_its_end() {
     let (node, (release, released)) = (node("a@h"), channel());

@@ -14,7 +14,7 @@ use crate::puppet::{PuppetMessage, PuppetMethods as _, puppet, script};
 
 const MINUTE: Duration = Duration::from_secs(60);
 
-/// Releases what waits for `gate`, after a time.
+/// Notifies `gate` after `time`.
 fn open_after(gate: &Arc<Notify>, time: Duration) {
     let gate = Arc::clone(gate);
     tokio::spawn(async move {
@@ -23,7 +23,7 @@ fn open_after(gate: &Arc<Notify>, time: Duration) {
     });
 }
 
-/// Starts a supervisor that waits for ever for a child that never ends.
+/// Starts a supervisor that waits forever for a child that never finishes terminating.
 async fn start_held(node: &Node, log: &Log) {
     let held = Plan::new("held", log).holds(&Arc::default()).child();
     let spec = Supervisor::one_for_one().child(held.shutdown(Shutdown::Infinity));
@@ -61,7 +61,7 @@ async fn an_actor_without_a_supervisor_has_five_seconds_and_keeps_no_tree_waitin
     node.shutdown().await;
     let took = began.elapsed();
     assert!((Duration::from_secs(8)..Duration::from_secs(9)).contains(&took), "{took:?}");
-    assert_eq!(written(&log), ["+held", "+slow", "-slow"], "the other one was killed");
+    assert_eq!(written(&log), ["+held", "+slow", "-slow"], "the child that hangs was killed");
 }
 
 // promise: shutdown.within
@@ -91,7 +91,7 @@ async fn shutdown_within_hastens_a_shutdown_that_waits() {
     assert_eq!(node.actors_count(), 0);
 }
 
-/// Otherwise a node whose shutdown was given up would keep its listener and its sessions for ever.
+/// Otherwise a node whose shutdown was abandoned would keep its listener and its sessions forever.
 #[tokio::test(start_paused = true)]
 async fn shutdown_within_ends_what_a_shutdown_that_was_given_up_has_left() {
     let (node, log, carrier) = (node("a@h"), Log::default(), Arc::new(Hanging));
@@ -102,7 +102,7 @@ async fn shutdown_within_ends_what_a_shutdown_that_was_given_up_has_left() {
     assert_eq!((node.actors_count(), Arc::strong_count(&carrier)), (0, 1));
 }
 
-/// init_SUITE: stop: called by a process that ends during the shutdown
+/// init_SUITE: stop: called by a process that exits during the shutdown
 #[tokio::test(start_paused = true)]
 async fn an_actor_can_shut_its_node_down() {
     let (node, carrier) = (node("a@h"), Arc::new(Hanging));
@@ -121,7 +121,7 @@ async fn an_actor_can_shut_its_node_down() {
     assert_eq!((node.actors_count(), Arc::strong_count(&carrier)), (0, 1));
 }
 
-/// Goal: the time limit still holds when the actor that has set it is stopped.
+/// Goal: the time limit still applies after the actor that set it has been stopped.
 #[tokio::test(start_paused = true)]
 async fn an_actor_can_shut_its_node_down_within_a_time() {
     let (node, log) = (node("a@h"), Log::default());
@@ -134,7 +134,9 @@ async fn an_actor_can_shut_its_node_down_within_a_time() {
         })
     });
     puppet(&node).await.play(shut_down).unwrap();
-    tokio::time::timeout(2 * MINUTE, node.shutdown()).await.expect("what holds on is killed");
+    tokio::time::timeout(2 * MINUTE, node.shutdown())
+        .await
+        .expect("the child that hangs should be killed");
     assert_eq!(node.actors_count(), 0);
 }
 

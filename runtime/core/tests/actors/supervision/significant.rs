@@ -1,4 +1,4 @@
-//! Supervisors that end with their significant children.
+//! Tests of supervisors that shut down when their significant children exit.
 
 use starlings_runtime::{
     AutoShutdown, ChildError, ChildSpec, ExitReason, Node, Pid, Restart, SpawnError, SpecError,
@@ -44,7 +44,7 @@ async fn any_significant_child_that_ends_for_good_ends_the_supervisor() {
     }
 }
 
-/// supervisor_SUITE: significant_transient, with an abnormal end
+/// supervisor_SUITE: significant_transient, with an abnormal exit
 #[tokio::test]
 async fn a_significant_child_that_is_restarted_has_not_ended() {
     let (node, log) = (node("a@h"), Log::default());
@@ -88,7 +88,7 @@ async fn children_that_are_not_significant_or_are_terminated_by_hand_end_nothing
     assert!(node.is_alive(supervisor.any()));
 }
 
-/// supervisor_SUITE: nested_auto_shutdown; external_start_no_progress_log aside
+/// supervisor_SUITE: nested_auto_shutdown; external_start_no_progress_log is not covered
 #[tokio::test]
 async fn a_supervisor_can_be_a_significant_child() {
     let (node, log) = (node("a@h"), Log::default());

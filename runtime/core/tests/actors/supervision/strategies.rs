@@ -96,7 +96,7 @@ async fn one_for_all_restarts_all_again_when_another_child_fails_to_start() {
     eventually_written(&log, "+c", 1).await;
     let expected = ["-a", "-c", "-b", "+a", "-a", "+a", "+b", "+c"];
     assert_eq!(written(&log), expected);
-    assert_eq!(child(&supervisor, "b").await.unwrap().restarts, 1, "it counts");
+    assert_eq!(child(&supervisor, "b").await.unwrap().restarts, 1, "the failed start is counted");
 }
 
 /// supervisor_SUITE: rest_for_one_other_child_fails_restart
@@ -164,7 +164,7 @@ async fn a_child_that_dies_in_a_tight_loop_is_started_as_often_as_the_intensity_
     assert_eq!(node.counters().read().spawned, 12, "the supervisor, the child, and ten tries");
 }
 
-/// Each start succeeds, and the child ends at any moment before or after the supervisor gets the reply.
+/// Each start succeeds, and the child crashes at an arbitrary moment before or after the supervisor gets the reply.
 #[tokio::test]
 async fn a_child_that_starts_well_and_dies_at_once_is_started_as_often_as_the_intensity_says() {
     let strategies = [
@@ -180,7 +180,7 @@ async fn a_child_that_starts_well_and_dies_at_once_is_started_as_often_as_the_in
         let plan = Plan::new("a", &log).starts(std::iter::repeat_n(Start::Crash, 1000));
         supervisor.start_child(plan.child()).await.unwrap();
         assert_eq!(ended.await.reason, ExitReason::Shutdown);
-        assert_eq!(written(&log), ["+a", "-a"].repeat(11), "once, and ten restarts");
+        assert_eq!(written(&log), ["+a", "-a"].repeat(11), "one start and ten restarts");
         assert_eq!(node.actors_count(), 0);
     }
 }

@@ -1,4 +1,5 @@
-//! The children of these tests: they start, fail and end as the test says, and log it.
+//! The worker that the supervision tests use as a child. It starts, fails and exits as the test directs, and logs each
+//! start and exit.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -12,10 +13,10 @@ use tokio::sync::Notify;
 
 use crate::fixture::eventually;
 
-/// What happened, in order: `+a` for a start of `a`, `-a` for an end that is not a kill.
+/// The events in order: `+a` for a start of `a`, and `-a` for an exit other than a kill.
 pub(crate) type Log = Arc<Mutex<Vec<String>>>;
 
-/// How one start goes. A worker comes up when no other outcome is left.
+/// The outcome of one start. Once its planned outcomes are used up, a worker starts normally.
 #[derive(Debug, Clone)]
 pub(crate) enum Start {
     Up,
@@ -23,7 +24,7 @@ pub(crate) enum Start {
     Ignore,
     Panic,
     Hang(Arc<Notify>),
-    /// It comes up, and crashes at once.
+    /// The worker starts, and crashes immediately.
     Crash,
 }
 
@@ -32,7 +33,7 @@ pub(crate) struct Plan {
     name: String,
     log: Log,
     starts: Arc<Mutex<VecDeque<Start>>>,
-    /// Held in `terminate` until it is notified.
+    /// If set, `terminate` blocks until this is notified.
     holds: Option<Arc<Notify>>,
     deaf: bool,
 }
@@ -53,7 +54,7 @@ impl Plan {
         self
     }
 
-    /// Removes its links when it starts, so that its end is not reported.
+    /// Makes the worker remove its links when it starts, so that its exit is not reported.
     pub(crate) fn unlinks(mut self) -> Self {
         self.deaf = true;
         self
@@ -96,7 +97,7 @@ impl Worker {
         cx.stop(reason);
     }
 
-    /// Reports that it has ended, though it has not.
+    /// Sends an exit signal, even though the worker keeps running.
     #[call]
     fn exit_by_hand(&mut self, to: AnyPid, cx: &mut Cx<Self>) {
         cx.exit(&to, ExitReason::Killed);
@@ -126,7 +127,7 @@ pub(crate) async fn child(supervisor: &Pid<Supervisor>, id: &str) -> Option<Chil
     children.into_iter().find(|child| child.id == id)
 }
 
-/// The child with this id, once it runs in another life than `before`.
+/// Waits until the child with this id is running as an instance other than `before`, and returns its pid.
 pub(crate) async fn up(
     node: &Node,
     supervisor: &Pid<Supervisor>,

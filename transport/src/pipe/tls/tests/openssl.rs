@@ -1,4 +1,4 @@
-//! The same with the openssl program, which shares no code with rustls.
+//! Interoperability tests against the openssl program, which shares no code with rustls.
 
 use std::path::Path;
 use std::process::Output;
@@ -18,7 +18,7 @@ fn show(command: &mut Command, files: &Files) {
     command.args(["-cert", text(&files.certificate), "-key", text(&files.key)]);
 }
 
-/// Connects with `openssl s_client` and these options, and waits for its end.
+/// Connects with `openssl s_client` and these options, waits for it to exit, and returns its error output.
 async fn refused(listener: &dyn PipeListener, options: &[&str], files: Option<&Files>) -> String {
     let mut client = openssl().unwrap();
     client.args(["s_client", "-connect", &listener.local_address()]).args(options);
@@ -66,7 +66,7 @@ async fn s_client_talks_to_our_listener() {
     let mut printed = Vec::new();
     within(async { tokio::join!(ours, stdout.read_to_end(&mut printed)) }).await.1.unwrap();
     assert!(printed == sent);
-    assert!(within(client.wait()).await.unwrap().success(), "it saw an end in order");
+    assert!(within(client.wait()).await.unwrap().success(), "openssl saw a graceful close");
 }
 
 #[tokio::test]
@@ -99,7 +99,8 @@ async fn s_server(files: &Files, options: &[&str]) -> Option<(tokio::process::Ch
     let mut server = server.spawn().unwrap();
     let mut lines = BufReader::new(server.stdout.as_mut().unwrap()).lines();
     loop {
-        let line = within(lines.next_line()).await.unwrap().expect("it says where it listens");
+        let line =
+            within(lines.next_line()).await.unwrap().expect("the server should print its address");
         if let Some(address) = line.strip_prefix("ACCEPT ") {
             return Some((server, address.to_owned()));
         }

@@ -15,7 +15,7 @@ fn health_gets_no_worse_than_its_bound() {
     assert_eq!(member.metrics().health, HEALTH_MULTIPLE_MAX - 1);
 }
 
-/// Method: the datagrams of a member are lost, but a session still hears it.
+/// Method: a member's datagrams are lost, but its session still carries traffic.
 #[test]
 fn who_is_heard_by_other_means_is_not_accused_once_its_answer_is_overdue() {
     let mut member = Member::knowing(&["a"]);
@@ -30,7 +30,7 @@ fn who_is_heard_by_other_means_is_not_accused_once_its_answer_is_overdue() {
         outputs.extend(member.handle(Input::Elapsed));
         if member.state.probed().is_some() {
             member.handle(Input::Heard(a.clone()));
-            assert!(member.state.probed().is_some(), "it has time to answer");
+            assert!(member.state.probed().is_some(), "the member still has time to answer");
         }
     }
     outputs.retain(|output| !matches!(output, Output::Send { .. }));
@@ -40,7 +40,7 @@ fn who_is_heard_by_other_means_is_not_accused_once_its_answer_is_overdue() {
     assert!(outputs.iter().any(|output| matches!(output, Output::Down { .. })), "{outputs:?}");
 }
 
-/// Method: all datagrams are lost; a session still hears one member, and the other one has crashed.
+/// Method: all datagrams are lost. One member still has a live session, and the other has crashed.
 #[test]
 fn who_is_heard_by_other_means_alone_is_not_waited_for_as_an_accuser() {
     let mut member = Member::knowing(&["a", "b"]);
@@ -95,7 +95,7 @@ fn members_news_and_the_down_are_bounded() {
         is_up(&member.hear(&a, &Message::Gossip, &[up]), &format!("n{at:05}"))
     };
     assert!(says(&mut member, 9), "the oldest are forgotten");
-    assert!(!says(&mut member, DOWN_MAX + 9), "the newest are not");
+    assert!(!says(&mut member, DOWN_MAX + 9), "the newest are remembered");
 }
 
 #[test]
@@ -122,7 +122,7 @@ fn relays_transfers_and_seeds_are_bounded() {
     assert_eq!(member.metrics().dropped, 1, "seeds");
 }
 
-/// Goal: of more seeds than are kept, a node that is alone asks others each time it gets them.
+/// Goal: if there are more seeds than can be stored, an isolated node tries different ones each time it receives the list.
 #[test]
 fn a_node_that_is_alone_asks_all_seeds_in_time() {
     let seeds: Vec<_> = (0..3 * SEEDS_MAX).map(|at| address(&format!("s{at}:1"))).collect();
@@ -163,7 +163,10 @@ fn no_datagram_is_longer_than_its_bound() {
         }
     }
     assert!(bytes.iter().all(|bytes| *bytes <= DATAGRAM_BYTES_MAX));
-    assert!(bytes.iter().any(|bytes| *bytes > DATAGRAM_BYTES_MAX - 300), "and they are filled");
+    assert!(
+        bytes.iter().any(|bytes| *bytes > DATAGRAM_BYTES_MAX - 300),
+        "datagrams are filled almost to the limit"
+    );
     let too_long = vec![0; DATAGRAM_BYTES_MAX + 1];
     member.handle(Input::Received(too_long));
     assert_eq!(member.metrics().bad, 1);

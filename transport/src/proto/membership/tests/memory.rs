@@ -21,16 +21,17 @@ fn down_is_remembered_for_a_while_and_beaten_by_a_refutation() {
         let up = Update::Up(fact("x", 1, refutation));
         is_up(&member.hear(&fact("b", 1, 0), &Message::Gossip, &[up]), "x")
     };
-    assert!(!says(&mut member, 3), "old news");
-    assert!(says(&mut member, 4), "it lives");
+    assert!(!says(&mut member, 3), "a stale update is ignored");
+    assert!(says(&mut member, 4), "a newer update shows that the member is alive");
     let mut member = Member::knowing(&["a", "b"]);
     member.hear(&fact("a", 1, 0), &Message::Transfer, &[down("x", 1, 3, &["a", "b"])]);
     member.pass(Config::default().down_memory + Duration::from_secs(60));
-    assert!(says(&mut member, 3), "nobody remembers any more");
+    assert!(says(&mut member, 3), "the member has been forgotten");
 }
 
-/// Goal: newcomers do not pass dead members on to each other for ever.
-/// Method: two members were dead when this one started, and one leaves later. Only that one is in its table.
+/// Goal: newcomers do not keep passing dead members on to each other forever.
+/// Method: two members were dead when this member started, and a third leaves later. Only the third is in the table that
+/// this member sends.
 #[test]
 fn who_was_down_before_is_told_to_no_newcomer() {
     let mut member = Member::knowing(&["a", "b"]);

@@ -1,4 +1,4 @@
-//! Sessions that have ended for one end only.
+//! Tests of sessions that only one end knows to be closed.
 
 use super::*;
 
@@ -14,7 +14,7 @@ fn session_that_is_over_is_not_found_by_who_connects() {
     assert_eq!(node.end("b@h", accepted(1)), []);
 }
 
-/// Goal: a peer that has lost a session which this node still has gets another one at once.
+/// Goal: a peer that has lost a session that this node still considers open gets a new one immediately.
 #[test]
 fn peer_that_says_which_session_it_lost_is_let_in() {
     let mut node = Node::new("a@h");
@@ -38,9 +38,9 @@ fn sessions_that_ended_are_remembered_within_bounds() {
     let b = "b@h".parse().unwrap();
     assert_eq!(node.0.last_ended(&b), None);
     node.accept("b@h", 1, 1);
-    assert_eq!(node.0.last_ended(&b), None, "it lives");
+    assert_eq!(node.0.last_ended(&b), None, "the session is still open");
     node.ending("b@h", accepted(1));
-    assert_eq!(node.0.last_ended(&b), Some(1), "it is about to be reported");
+    assert_eq!(node.0.last_ended(&b), Some(1), "the close is about to be reported");
     node.end("b@h", accepted(1));
     assert_eq!(node.0.last_ended(&b), Some(1));
     for n in 0..ENDED_MAX {
@@ -48,5 +48,5 @@ fn sessions_that_ended_are_remembered_within_bounds() {
         node.accept(&name, 1, 5);
         node.end(&name, accepted(5));
     }
-    assert_eq!(node.0.last_ended(&b), None, "another one took its place");
+    assert_eq!(node.0.last_ended(&b), None, "the entry was evicted");
 }

@@ -37,7 +37,7 @@ fn facts(needed: bool, sent: u32, delivered: u32) -> Facts {
     Facts { needed, sent: vec![sent, 0], delivered: vec![delivered, 0] }
 }
 
-/// The end has sent 7 frames, and received 9.
+/// The facts of an end that has sent 7 frames and received 9.
 fn quiet() -> Facts {
     facts(false, 7, 9)
 }
@@ -54,11 +54,11 @@ fn heard(state: &mut State, now: u64, said: Idle, facts: Facts) -> Vec<Output> {
     handle(state, now, Input::IdleHeard(said, facts))
 }
 
-/// Looks whenever it is due, until the end asks. Returns when that was.
+/// Runs each idle check when it is due, until this end asks to close the session. Returns the time at which it asked.
 fn asks(state: &mut State) -> u64 {
     loop {
         let now = u64::try_from(state.deadline().unwrap().as_millis()).unwrap();
-        assert!(now <= 10 * AFTER, "it asks some time");
+        assert!(now <= 10 * AFTER, "the end should eventually ask");
         assert_eq!(handle(state, now, Input::Elapsed), [Output::Look]);
         match &handle(state, now, Input::Looked(quiet()))[..] {
             [] => {}
@@ -71,7 +71,7 @@ fn asks(state: &mut State) -> u64 {
     }
 }
 
-/// An end that agreed at twice the idle timeout.
+/// Returns an end that agreed to close the session, at twice the idle timeout.
 fn agreed() -> State {
     let mut state = listener();
     let outputs = heard(&mut state, 2 * AFTER, Idle::Ask(vec![9, 0]), quiet());
@@ -113,10 +113,22 @@ fn end_that_needs_it_or_is_not_quiet_or_misses_something_declines() {
     let theirs = || Idle::Ask(vec![9, 0]);
     assert_eq!(heard(&mut listener(), late, theirs(), facts(true, 7, 9)), declines, "needed");
     assert_eq!(heard(&mut listener(), AFTER - 1, theirs(), quiet()), declines, "too early");
-    assert_eq!(heard(&mut listener(), late, theirs(), facts(false, 7, 8)), declines, "under way");
-    assert_eq!(heard(&mut listener(), late, Idle::Ask(vec![]), quiet()), declines, "other lanes");
+    assert_eq!(
+        heard(&mut listener(), late, theirs(), facts(false, 7, 8)),
+        declines,
+        "a frame is in flight"
+    );
+    assert_eq!(
+        heard(&mut listener(), late, Idle::Ask(vec![]), quiet()),
+        declines,
+        "the number of lanes differs"
+    );
     let mut never = state(None, false);
-    assert_eq!(heard(&mut never, late, theirs(), quiet()), declines, "it closes none");
+    assert_eq!(
+        heard(&mut never, late, theirs(), quiet()),
+        declines,
+        "this end never closes idle sessions"
+    );
 }
 
 #[test]
@@ -163,7 +175,7 @@ fn end_that_agreed_goes_on_after_a_withdrawal_and_ends_with_the_goodbye() {
     assert_eq!(outputs, [Output::Closed(DownReason::Idle)]);
 }
 
-/// Goal: an end that has agreed waits for the other one for a bounded time.
+/// Goal: an end that has agreed to close waits only a bounded time for the other end.
 #[test]
 fn end_that_agreed_and_hears_no_more_ends_after_the_silent_period() {
     let pulse = Pulse { heartbeat_ms: 100, silent_ms: 500 };
@@ -180,8 +192,8 @@ fn end_that_agreed_and_hears_no_more_ends_after_the_silent_period() {
     assert_eq!(outputs, [Output::Closed(DownReason::HeartbeatTimeout)]);
 }
 
-/// The end that says goodbye waits for the peer for as long as that may be alive, not only for the grace
-/// time: if it dialled again too early, it would cut the peer off.
+/// The end that says goodbye waits for as long as the peer may still be alive, not only for the grace period. If it
+/// dialled again too early, it would cut the peer off.
 #[test]
 fn goodbye_for_want_of_use_is_waited_for() {
     let mut state = dialler();
@@ -209,7 +221,7 @@ fn words_out_of_turn_are_violations() {
         |outputs: &[Output]| matches!(outputs, [Output::Closed(DownReason::ProtocolError(_))]);
     for said in [agree(), Idle::Decline, Idle::Withdraw] {
         let outputs = heard(&mut dialler(), 1, said.clone(), quiet());
-        assert!(is_violation(&outputs), "{said:?} at once: {outputs:?}");
+        assert!(is_violation(&outputs), "{said:?} without a request: {outputs:?}");
     }
     for said in [ask(), agree(), Idle::Decline] {
         let outputs = heard(&mut agreed(), 2 * AFTER, said.clone(), quiet());
@@ -220,7 +232,10 @@ fn words_out_of_turn_are_violations() {
     assert!(is_violation(&outputs), "{outputs:?}");
     let pulse = Pulse { heartbeat_ms: 1000, silent_ms: 5000 };
     let mut earlier = State::new(at(0), 3, [pulse; 2]);
-    assert!(is_violation(&heard(&mut earlier, 1, ask(), quiet())), "of an earlier version");
+    assert!(
+        is_violation(&heard(&mut earlier, 1, ask(), quiet())),
+        "an earlier version has no idle close"
+    );
 }
 
 #[test]
@@ -234,7 +249,7 @@ fn end_in_another_way_wins() {
     assert_eq!(heard(&mut state, asked, agree(), quiet()), [Output::Thaw]);
 }
 
-/// An end that closes the session after the other one has agreed.
+/// Returns an end that is closing the session after the other end has agreed.
 fn closing() -> (State, u64) {
     let mut state = dialler();
     let now = asks(&mut state);
@@ -242,7 +257,7 @@ fn closing() -> (State, u64) {
     (state, now)
 }
 
-/// Goal: a peer that took the session for lost meanwhile gets the next one at once.
+/// Goal: a peer that has meanwhile declared the session lost gets a new one immediately.
 #[test]
 fn session_that_is_over_for_the_peer_ends_while_it_is_closed() {
     let (mut state, now) = closing();
@@ -250,7 +265,7 @@ fn session_that_is_over_for_the_peer_ends_while_it_is_closed() {
     assert_eq!(outputs, [Output::Closed(DownReason::Idle)]);
 }
 
-/// Goal: messages sent meanwhile do not connect a node again that the program has disconnected from.
+/// Goal: messages that are sent during an idle close do not reconnect a node from which the program has disconnected.
 #[test]
 fn disconnect_counts_while_the_session_is_closed_for_want_of_use() {
     let (mut state, now) = closing();
@@ -278,8 +293,8 @@ fn disconnect_shortens_an_end_for_want_of_use() {
     }
 }
 
-/// Goal: a session is closed when the idle timeout is over since its last use, whenever that was.
-/// Method: the session is used while the other end declines.
+/// Goal: a session is closed once the idle timeout has passed since its last use, whenever that use was.
+/// Method: the session is used while the other end declines to close it.
 #[test]
 fn use_counts_though_this_end_has_asked_meanwhile() {
     let mut state = dialler();

@@ -1,4 +1,4 @@
-//! Messages that are sent twice: lanes, and whole handshakes.
+//! Tests of duplicated lanes and replayed handshakes.
 
 use tokio::time::timeout;
 
@@ -7,7 +7,8 @@ use crate::pipe::Connection;
 use crate::proto::handshake::{Dialler, Output};
 use crate::testing::{Event, PATIENCE};
 
-/// One lane by hand, with the messages sent on it. `Err`: the refusal of the listener.
+/// A lane whose handshake the test drives, with the messages sent on it. An `Err` from its methods is the listener's
+/// refusal.
 struct Dialled {
     connection: Connection,
     dialler: Dialler,
@@ -27,7 +28,7 @@ impl Dialled {
         wire::decode(&bytes).unwrap()
     }
 
-    /// The answer to the next message of the listener. It is not sent yet.
+    /// Reads the listener's next message, and returns the reply without sending it.
     async fn next(&mut self) -> Result<Handshake, Handshake> {
         let message = self.hear().await;
         let mut outbox = Vec::new();
@@ -65,7 +66,7 @@ fn of_raw(node: &Node) -> Vec<Event> {
     node.events().into_iter().filter(is_of_raw).collect()
 }
 
-/// Sends a word on a lane of a session made by hand, and waits until it has come.
+/// Sends a message on a lane of a manually driven session, and waits until it is delivered.
 async fn comes(node: &Node, lane: &mut Connection, seq: u32, word: &[u8]) {
     lane.write.write_all(&envelopes(seq, &[word])).await.unwrap();
     let event = Event::Delivered("raw@h".parse().unwrap(), word.to_vec());
@@ -87,26 +88,33 @@ async fn lane_that_is_there_is_not_let_in_again() {
                 tokio::task::yield_now().await;
             }
         };
-        timeout(PATIENCE, both).await.expect("both lanes come");
+        timeout(PATIENCE, both).await.expect("both lanes should arrive");
         let again = join(&net, &a, b"secret", 1).await.err();
-        assert_eq!(again, unknown, "while the session is being made");
+        assert_eq!(
+            again, unknown,
+            "a duplicate lane is refused while the session is being established"
+        );
         lanes.push(join(&net, &a, b"secret", 2).await.unwrap());
         comes(&a, &mut lanes[1], 0, b"first").await;
         for lane in [1, 2] {
-            assert_eq!(join(&net, &a, b"secret", lane).await.err(), unknown, "while it is up");
+            assert_eq!(
+                join(&net, &a, b"secret", lane).await.err(),
+                unknown,
+                "a duplicate lane is refused while the session is up"
+            );
         }
         let control = join(&net, &a, b"secret", 0).await.err();
         assert_eq!(control, Some(Handshake::Refuse(Refusal::AlreadyConnected)));
         let beyond = join(&net, &a, b"secret", LANES_MIN).await;
-        assert!(beyond.is_err(), "a lane that the session does not have");
+        assert!(beyond.is_err(), "a lane that the session does not have is refused");
         comes(&a, &mut lanes[1], 1, b"second").await;
         assert_eq!(of_raw(&a).len(), 3, "{:?}", a.events());
         a.talks_to(&b, "undisturbed").await;
     }
 }
 
-/// Goal: if two connections are admitted for one lane, no session is made, and the two are not mixed up.
-/// Method: both have proved themselves before either is ready.
+/// Goal: if two connections are admitted for one lane, no session is established, and the two are not mixed up.
+/// Method: both connections authenticate before either is ready.
 #[tokio::test]
 async fn lane_that_joins_twice_ends_the_session_that_is_being_made() {
     for net in Net::all() {

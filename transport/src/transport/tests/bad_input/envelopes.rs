@@ -53,7 +53,7 @@ async fn start(name: &str) -> (Runtime, Arc<Transport>) {
     (node, transport)
 }
 
-/// A node of which only the session is real, connected to the first one.
+/// Returns a node that has a real session but no real runtime, connected to `to`.
 async fn stranger(to: &(Runtime, Arc<Transport>)) -> Node {
     let greeting = to.0.ingress().greeting();
     let stranger = Node::start_as(&Net::Tcp, "stranger", 1, |_, its| *its = greeting).await;
@@ -66,14 +66,14 @@ fn varint(number: u64) -> Vec<u8> {
     postcard::to_allocvec(&number).unwrap()
 }
 
-/// A cast to this actor, of the method at this index, which is named by its key.
+/// Encodes a cast to this actor. The method is chosen by its index here, and identified by its key on the wire.
 fn cast(to: &Pid<Counter>, method: usize, payload: &[u8]) -> Vec<u8> {
     let key = Counter::methods()[method].key.0;
     [&[0][..], &varint(to.any().serial()), &[0], &key, payload].concat()
 }
 
-/// Goal: what a node sends costs it its own session at most, and other nodes notice nothing.
-/// Method: a third node calls an actor before and after each of them; all nodes use TCP.
+/// Goal: whatever a node sends, at worst its own session is closed, and other nodes are unaffected.
+/// Method: a third node calls an actor before and after each bad envelope. All nodes use TCP.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn envelopes_that_make_no_sense_harm_nobody_else() {
     let victim = start("victim@h").await;
@@ -84,8 +84,7 @@ async fn envelopes_that_make_no_sense_harm_nobody_else() {
     let counter = victim.0.spawn::<Counter>(()).await.unwrap();
     let there: Pid<Counter> = other.0.pid(&format!("{:?}", counter.any()).parse().unwrap());
 
-    // A reply that nobody waits for, and a value that would use up the stack, are dropped. Later messages
-    // arrive.
+    // An unexpected reply and a value that would overflow the stack are dropped. Later messages still arrive.
     let stranger = stranger(&victim).await;
     let say = |envelope: Vec<u8>| stranger.runtime.send_to(victim.0.name(), &envelope).unwrap();
     say([&[3][..], &varint(1 << 40)].concat());
@@ -93,7 +92,7 @@ async fn envelopes_that_make_no_sense_harm_nobody_else() {
     say(cast(&counter, 0, &[2]));
     while there.get().await.unwrap() != 1 {}
 
-    // An unknown method ends the session.
+    // An unknown method closes the session.
     let mut events = victim.0.node_events();
     say([&[0][..], &varint(counter.any().serial()), &varint(1 << 20), &[2]].concat());
     let Ok(NodeEvent::Down { reason: DownReason::ProtocolError(why), .. }) = events.recv().await

@@ -1,4 +1,4 @@
-//! What listeners of earlier versions answered to a dialler of version 5. Not to be changed.
+//! What listeners of earlier versions answered to a dialler of version 5. These bytes must not change.
 //!
 //! The proofs were computed with another program.
 

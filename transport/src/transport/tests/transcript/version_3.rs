@@ -1,4 +1,4 @@
-//! Version 3. The bytes were written down when nodes spoke version 3 only, and are not to be changed.
+//! Version 3. These bytes were recorded from nodes that supported only version 3, and must not change.
 
 use super::{Lane, Recording};
 

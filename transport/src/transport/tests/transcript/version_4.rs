@@ -1,4 +1,4 @@
-//! Version 4: it asks whether an idle session may be closed. Not to be changed.
+//! Version 4 adds the request to close an idle session. These bytes must not change.
 //!
 //! The proofs were computed with another program.
 

@@ -1,4 +1,4 @@
-//! Version 5: as version 4, but over an encrypted channel, which its proofs cover. Not to be changed.
+//! Version 5 is like version 4, but its proofs also cover the encrypted channel. These bytes must not change.
 //!
 //! The proofs were computed with another program.
 

@@ -1,4 +1,4 @@
-//! Version 6: as version 5, but it says goodbye to a process that a later one has replaced. Not to be changed.
+//! Version 6 adds a goodbye for a process that a later one has replaced. These bytes must not change.
 //!
 //! The proofs were computed with another program.
 

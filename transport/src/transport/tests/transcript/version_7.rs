@@ -1,4 +1,4 @@
-//! Version 7: as version 6, with a service lane before the bulk lane. Not to be changed.
+//! Version 7 adds a service lane before the bulk lane. These bytes must not change.
 //!
 //! The proofs were computed with another program.
 

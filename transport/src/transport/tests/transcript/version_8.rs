@@ -1,5 +1,5 @@
-//! Version 8: the frames of version 7. Its greetings and envelopes, which are opaque here, carry checks.
-//! Not to be changed.
+//! Version 8 has the frames of version 7. Its greetings and envelopes, which are opaque here, carry checks. These bytes
+//! must not change.
 //!
 //! The proofs were computed with another program.
 
