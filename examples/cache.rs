@@ -1,4 +1,4 @@
-//! A CRDT cache: a replica on each node, local reads, writes that come everywhere.
+//! A CRDT cache: each node has a replica, reads are local, and writes are replicated to all nodes.
 
 use std::time::Duration;
 
@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use starlings::prelude::*;
 use starlings::{CacheChanged, until};
 
-/// How long anything here may take.
+/// The time limit for each wait in this example.
 const SOON: Duration = Duration::from_secs(10);
 
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
@@ -15,7 +15,7 @@ struct Session {
     visits: u32,
 }
 
-/// Prints what changes.
+/// Prints each change to a key that starts with `user:`.
 struct Observer;
 
 #[actor]
@@ -37,14 +37,14 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let (here, there) = (a.open_cache("sessions").await?, b.open_cache("sessions").await?);
     b.spawn::<Observer>(()).await?;
 
-    // Written before the nodes know each other: merged when they meet.
+    // These writes happen before the nodes are connected, and are merged when they connect.
     here.put("user:1", &Session { user: "ada".to_owned(), visits: 1 })?;
     there.put("user:2", &Session { user: "bob".to_owned(), visits: 7 })?;
     a.connect(b.name(), b.address().as_deref()).await?;
     until(SOON, async || here.len() == 2 && there.len() == 2).await?;
     println!("both replicas hold {:?}", here.keys());
 
-    // Pushed at once, read without asking anybody.
+    // A write is sent to the other replicas immediately. A read never leaves the node.
     here.put("user:1", &Session { user: "ada".to_owned(), visits: 2 })?;
     let visits = || there.get("user:1").ok().flatten().map(|session: Session| session.visits);
     until(SOON, async || visits() == Some(2)).await?;

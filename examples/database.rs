@@ -1,4 +1,5 @@
-//! A bounded cache in front of a database: a missing value is loaded once, whoever asks for it, and all nodes have it.
+//! A read-through cache with a size limit in front of a database. Concurrent callers share one load of a missing value,
+//! and the value is replicated to all nodes.
 
 use std::net::{SocketAddr, TcpListener};
 use std::process::{Child, Command, Stdio};
@@ -10,10 +11,10 @@ use starlings::until;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 
-/// How long anything here may take.
+/// The time limit for each wait in this example.
 const SOON: Duration = Duration::from_secs(10);
 
-/// How often the database was asked.
+/// The number of loads from the database.
 static LOADS: AtomicU32 = AtomicU32::new(0);
 
 #[tokio::main]
@@ -41,9 +42,9 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     assert_eq!(LOADS.load(Ordering::Relaxed), 1);
 
     until(SOON, async || there.contains("tea")).await?;
-    println!("{} has it from the other node: {:?}", b.name(), there.get::<u32>("tea")?);
+    println!("{} got the value by replication: {:?}", b.name(), there.get::<u32>("tea")?);
 
-    // First the database, which may refuse, then the cache.
+    // Write to the database first, because that write may fail. Then invalidate the cached value.
     assert!(ask(address, "SET tea").await.is_err());
     ask(address, "SET tea 8").await?;
     here.remove("tea");
@@ -61,7 +62,7 @@ async fn load(address: SocketAddr, key: &str) -> std::io::Result<u32> {
     ask(address, &format!("GET {key}")).await?.parse().map_err(std::io::Error::other)
 }
 
-/// Has Redis carry out one command. A program would use the crate `redis`.
+/// Sends one command to Redis. A real program would use the `redis` crate.
 async fn ask(address: SocketAddr, command: &str) -> std::io::Result<String> {
     let (mut redis, mut reply) = (TcpStream::connect(address).await?, String::new());
     redis.write_all(format!("{command}\r\nQUIT\r\n").as_bytes()).await?;
@@ -79,7 +80,7 @@ async fn start(name: &str) -> Result<Node, starlings::StartNodeError> {
     builder.named_values().start().await
 }
 
-/// A Redis of its own, which ends with this value.
+/// A Redis server for this example, which is killed when this value is dropped.
 struct Redis(Child);
 
 impl Redis {

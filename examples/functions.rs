@@ -1,18 +1,18 @@
-//! Functions that run on other nodes, and calls to a name on many nodes at once.
+//! Remote function calls (RPC), and calls to a named actor on many nodes at once.
 
 use std::time::Duration;
 
 use starlings::RunError;
 use starlings::prelude::*;
 
-/// What a cart costs. A `Result` is an output like any other: it is not the error of the run.
+/// Returns the price of a cart. The `Result` is an ordinary return value, separate from the call's own `RunError`.
 #[remote(name = "example.total")]
 fn total(prices: Vec<u32>, discount: u32) -> Result<u32, String> {
     let sum: u32 = prices.iter().sum();
     sum.checked_sub(discount).ok_or_else(|| format!("{discount} is more than {sum}"))
 }
 
-/// Where it runs: not an argument, but the node that runs it.
+/// Returns the name of the node that runs it. The caller does not pass `node`: the executing node supplies it.
 #[remote(name = "example.whereabouts")]
 fn whereabouts(node: &Node) -> NodeId {
     node.name().clone()
@@ -37,7 +37,7 @@ impl Stock {
     }
 }
 
-/// Asks the stock of another node, without waiting for it.
+/// Forwards calls to the stock on another node, without waiting for the reply.
 struct Desk {
     stock: Pid<Stock>,
 }
@@ -69,27 +69,27 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let price = there.run(total, (vec![30, 20], 8)).await?;
     println!("{} says that it costs {price:?}", b.name());
     assert_eq!(price, Ok(42));
-    assert_eq!(total::here(vec![1], 2), there.run(total, (vec![1], 2)).await?, "here as there");
+    assert_eq!(total::here(vec![1], 2), there.run(total, (vec![1], 2)).await?, "same result");
 
     let everywhere = [b.name().clone(), a.name().clone(), "c@localhost".parse()?];
     let places = a.multi_run(&everywhere, whereabouts, ()).await;
-    println!("the same on each node: {places:?}");
+    println!("the result from each node: {places:?}");
     let no_connection = RunError::NoConnection(everywhere[2].clone());
     assert_eq!(places, [Ok(b.name().clone()), Ok(a.name().clone()), Err(no_connection)]);
 
     let late = there.run(slow, ()).timeout(Duration::from_millis(50)).await;
     assert_eq!(late, Err(RunError::Timeout));
     println!(
-        "a deadline is kept here: {late:?}; it may have run: {}",
+        "the caller's deadline has passed: {late:?}; it may have run: {}",
         !RunError::Timeout.is_retry_safe()
     );
 
-    // As an actor: with a pid, that can be monitored and killed.
+    // `spawn_fn` runs a function as an actor, whose pid can be monitored and killed.
     let running = there.spawn_fn(slow, ()).await?;
     let end = a.monitor(&running);
     a.kill(&running);
     let down = end.await;
-    println!("{} ended: {}", down.pid, down.reason);
+    println!("{} exited: {}", down.pid, down.reason);
     assert_eq!(down.reason, ExitReason::Killed);
 
     a.spawn::<Stock>(3).name("stock").await?;
@@ -102,7 +102,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
 
     let desk = a.spawn::<Desk>(a.pid(stock.any())).await?;
     assert_eq!(desk.left().await?, 4);
-    println!("the desk handed the question on");
+    println!("the desk forwarded the call");
 
     for node in &nodes {
         node.shutdown().await;

@@ -1,4 +1,4 @@
-//! Process groups: workers on two nodes under one key. One of them is picked, or all are asked at once.
+//! Process groups: workers on two nodes join one group. A caller can pick one member, or call all of them at once.
 
 use starlings::prelude::*;
 use starlings::{Change, GroupEvent, Pick};
@@ -22,7 +22,7 @@ impl Worker {
     }
 }
 
-/// Prints who comes and goes.
+/// Prints each member that joins or leaves.
 struct Observer;
 
 #[actor]
@@ -44,28 +44,29 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let (a, b) = (start("a@localhost").await?, start("b@localhost").await?);
     a.spawn::<Observer>("workers".to_owned()).await?;
     for node in [&a, &b, &b] {
-        // In the group from its first moment; `groups().join` does the same later.
+        // The worker joins the group as it starts. Use `groups().join` for an actor that is already running.
         node.spawn::<Worker>(()).group("workers").await?;
     }
-    // After this, each node knows the groups of the other.
+    // When `connect` returns, each node knows the other's groups.
     a.connect(b.name(), b.address().as_deref()).await?;
     let groups = a.groups();
     println!("members: {:?}", groups.members("workers"));
 
-    // The same customer comes to the same worker, from every node.
+    // The same key selects the same worker on every node.
     for customer in ["ada", "bob", "cleo"] {
-        let worker = groups.pick_as::<Worker>("workers", Pick::ByKey(customer)).ok_or("nobody")?;
+        let worker =
+            groups.pick_as::<Worker>("workers", Pick::ByKey(customer)).ok_or("no member")?;
         println!("{customer} is served by {worker}, as its job {}", worker.work(1).await?);
     }
     for (worker, answer) in groups.call_all("workers", |worker: &Pid<Worker>| worker.work(1)).await
     {
         println!("{worker} has done {} jobs", answer?);
     }
-    // One message for each node, not for each member.
-    println!("{} nodes may rest", groups.cast_all::<Worker>("workers", &WorkerMessage::Rest {})?);
+    // `cast_all` sends one message to each node, not to each member.
+    println!("sent to {} nodes", groups.cast_all::<Worker>("workers", &WorkerMessage::Rest {})?);
 
-    // An actor that ends leaves every group.
-    let gone = groups.pick("workers", Pick::Random).ok_or("nobody")?;
+    // An actor that exits is removed from every group.
+    let gone = groups.pick("workers", Pick::Random).ok_or("no member")?;
     let end = a.monitor(&gone);
     a.kill(&gone);
     end.await;

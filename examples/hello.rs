@@ -1,4 +1,4 @@
-//! The smallest actor there is: a counter.
+//! A minimal actor: a counter.
 
 use starlings::prelude::*;
 
@@ -25,6 +25,6 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let counter = node.spawn::<Counter>(40).await?;
     counter.add(2)?;
     assert_eq!(counter.get().await?, 42);
-    println!("the counter {counter} stands at 42");
+    println!("the counter {counter} is at 42");
     Ok(())
 }

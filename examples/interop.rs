@@ -1,4 +1,4 @@
-//! A plain ractor actor with a pid: linked, monitored, named and in a group, like any other.
+//! A plain ractor actor gets a Starlings pid, so that it can be linked, monitored, named and added to a group.
 
 use starlings::interop::{self, ractor};
 use std::time::Duration;
@@ -8,10 +8,10 @@ use starlings::until;
 
 use ractor::{Actor, ActorProcessingErr, ActorRef, RpcReplyPort};
 
-/// How long anything here may take.
+/// The time limit for each wait in this example.
 const SOON: Duration = Duration::from_secs(10);
 
-/// Written for ractor, and knowing nothing of nodes.
+/// An ordinary ractor actor, which knows nothing about Starlings.
 struct Printer;
 
 enum Job {
@@ -45,7 +45,7 @@ impl Actor for Printer {
     }
 }
 
-/// Ours: linked to a printer, and told of its end.
+/// A Starlings actor that links to a printer, and records why the printer exited.
 struct Clerk(Option<ExitReason>);
 
 #[actor]
@@ -71,9 +71,9 @@ impl Clerk {
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let node = Node::builder("office@localhost").start().await?;
     let (printer, inside) = interop::spawn(&node, Printer, ()).await?;
-    println!("a ractor actor is {printer}");
+    println!("the ractor actor has the pid {printer}");
 
-    // Two ways lead to it: the pid, and ractor's own reference. Each keeps its own order.
+    // The actor can be reached by its pid and by ractor's `ActorRef`. Messages are ordered only within each path.
     printer.cast(Job::Print("by pid".to_owned()))?;
     let printed = async || ractor::call!(inside, Job::Printed).is_ok_and(|it| it == ["by pid"]);
     until(SOON, printed).await?;
@@ -86,14 +86,14 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let end = node.monitor(&printer);
     printer.cast(Job::Jam)?;
     let down = end.await;
-    println!("it is down: {}", down.reason);
+    println!("the printer is down: {}", down.reason);
     let jammed = ExitReason::error("paper jam");
     assert_eq!(down.reason, jammed);
     until(SOON, async || clerk.heard().await == Ok(Some(jammed.clone()))).await?;
     assert_eq!(node.whereis("printer"), None);
     until(SOON, async || node.groups().members("printers").is_empty()).await?;
 
-    // One that ractor started can be adopted; it ends with its pid.
+    // An actor that ractor has started can be adopted. Killing its pid then stops it.
     let (other, _task) = Actor::spawn(None, Printer, ()).await?;
     let adopted = interop::adopt(&node, other.clone()).await?;
     node.kill(&adopted);

@@ -1,4 +1,5 @@
-//! One leader in a cluster: each node's supervisor has it as a child, and when its node ends, it runs on another one.
+//! A cluster singleton (leader election). Every node's supervisor has the leader as a child, but only one runs it. When
+//! that node stops, the leader fails over to another.
 
 use starlings::prelude::*;
 
@@ -30,13 +31,13 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
         println!("{leader} leads {} nodes", nodes.len());
         let end = client.monitor(&leader);
         let its_node = nodes.extract_if(.., |node| node.name() == leader.node()).next();
-        its_node.ok_or("it has none")?.shutdown().await;
-        println!("{} has ended", end.await.pid);
+        its_node.ok_or("the leader's node is unknown")?.shutdown().await;
+        println!("{} has exited", end.await.pid);
     }
     Ok(())
 }
 
-/// A node that knows the names of the others.
+/// Starts a node and connects it to the others, so that it knows their cluster names.
 async fn start(name: &str, others: &[Node]) -> Result<Node, Box<dyn std::error::Error>> {
     let node = Node::builder(name).listen("127.0.0.1:0").cookie("example cookie").start().await?;
     for other in others {

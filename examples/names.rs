@@ -1,4 +1,4 @@
-//! Cluster names: one actor under one name, found from every node.
+//! Cluster names: register an actor under a name, and find it from any node.
 
 use starlings::prelude::*;
 
@@ -20,25 +20,25 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let (a, b) = (start("a@localhost").await?, start("b@localhost").await?);
     let first = a.spawn::<Leader>(()).await?;
     a.names().register("leader", &first)?;
-    // After this, each node knows the names of the other.
+    // When `connect` returns, each node knows the other's names.
     b.connect(a.name(), a.address().as_deref()).await?;
-    println!("{} finds {}", b.name(), b.names().find::<Leader>("leader").ok_or("nobody")?);
+    println!("{} finds {}", b.name(), b.names().find::<Leader>("leader").ok_or("no owner")?);
 
     let second = b.spawn::<Leader>(()).await?;
     let taken = b.names().register("leader", &second);
-    println!("a second one is refused: {}", taken.err().ok_or("it was not")?);
+    println!("a second owner is refused: {}", taken.err().ok_or("not refused")?);
 
-    // A pid belongs to one actor. A name leads to whoever has it.
+    // A pid always refers to the same actor, whereas a name refers to its current owner.
     let leader = b.names().get::<Leader>("leader");
     println!("the leader is {}", leader.whoami().await?);
     let end = b.monitor(&first);
     a.kill(&first);
     end.await;
-    // On a node that knows of the end, the name is free.
+    // Once a node has seen the owner exit, the name is free on that node.
     b.names().register("leader", &second)?;
     println!("the leader is {}", leader.whoami().await?);
 
-    // For what anybody may start, and only one shall run.
+    // Use `find_or_start` for an actor that any caller may start, but that should run only once.
     let started = b.names().find_or_start("deputy", b.spawn::<Leader>(())).await?;
     let found = b.names().find_or_start("deputy", b.spawn::<Leader>(())).await?;
     assert_eq!(started, found);

@@ -1,4 +1,4 @@
-//! Two nodes over TCP: spawn an actor on the other one, and talk to it as if it were here.
+//! Two nodes over TCP: spawn an actor on the other node, and call it like a local one.
 
 use starlings::prelude::*;
 
@@ -12,7 +12,7 @@ impl Greeter {
         Self { greeted: 0 }
     }
 
-    /// Says where it lives, so that the caller can see that it is not here.
+    /// Includes the node's name in the greeting, so that the caller can see that the actor is remote.
     #[call]
     fn greet(&mut self, whom: String, cx: &mut Cx<Self>) -> String {
         self.greeted += 1;
@@ -37,7 +37,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     println!("{greeting}");
     assert_eq!(greeting, "hello world, from b@localhost (greeting 1)");
 
-    // The pid works from its own node too, and from any other that it is sent to.
+    // The pid also works on the actor's own node, and on any other node that it is sent to.
     let at_home: Pid<Greeter> = b.pid(greeter.any());
     println!("{}", at_home.greet("neighbour".to_owned()).await?);
 

@@ -1,4 +1,4 @@
-//! A supervised service on two nodes: one till sells all tickets, and another one takes over when it ends.
+//! A cluster singleton on two nodes: one till sells all tickets, and the other node takes over when it stops.
 
 use std::error::Error;
 use std::time::Duration;
@@ -30,7 +30,7 @@ impl Till {
 
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn Error>> {
-    // First: in a container, a signal that comes before its handler is lost.
+    // Install the signal handlers first: in a container, a signal that arrives before its handler exists is lost.
     #[cfg(unix)]
     let mut stop = signal(SignalKind::terminate())?;
     #[cfg(unix)]
@@ -48,7 +48,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
     let builder = builder.named_values().keep_connected(other, other_address);
     let node = builder.drain_within(Duration::from_secs(5)).start().await?;
 
-    // After this, the names of the other node are known, if it runs.
+    // Wait until the other node's cluster names are known, if that node is running.
     node.ready().await;
     let child = spec::<Till>(()).cluster_name("till");
     let shop = Supervisor::one_for_one().child(child).start(&node).await?;

@@ -1,19 +1,19 @@
-//! A state machine: a door with a code. Its states hold their own timeouts, and messages wait for the
-//! state that they are for.
+//! A state machine: a door with a code lock. Each state holds its own timeouts, and a message is postponed until the door
+//! is in the right state for it.
 
 use std::time::Duration;
 
 use starlings::prelude::*;
 use starlings::{Timeout, until};
 
-/// How long anything here may take.
+/// The time limit for each wait in this example.
 const SOON: Duration = Duration::from_secs(10);
 
 const CODE: [u8; 4] = [1, 9, 7, 3];
 const STAYS_OPEN: Duration = Duration::from_millis(200);
 const FORGETS_AFTER: Duration = Duration::from_millis(100);
 
-/// Each state owns what belongs to it: when it is left, its timeout goes with it.
+/// Each state owns its data and its timeout, so leaving the state cancels the timeout.
 #[derive(Debug)]
 enum State {
     Locked { typed: Vec<u8>, forgets: Option<Timeout> },
@@ -47,7 +47,7 @@ impl Door {
         matches!(self.state, State::Open { .. })
     }
 
-    /// One digit. The right four open the door; a pause begins anew.
+    /// Enters one digit. The right four digits open the door; a wrong digit or a pause resets the input.
     #[call]
     fn press(&mut self, digit: u8, cx: &mut Cx<Self>) -> bool {
         if let State::Locked { typed, forgets } = &mut self.state {
@@ -62,7 +62,7 @@ impl Door {
         self.is_open()
     }
 
-    /// Waits, if it must, until the door is open.
+    /// This call is postponed until the door is open.
     #[call(when = is_open)]
     fn enter(&mut self, who: String) -> usize {
         self.inside.push(who);
@@ -95,12 +95,12 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let node = Node::builder("a@localhost").start().await?;
     let door = node.spawn::<Door>(()).await?;
 
-    // Somebody waits outside.
+    // This call stays pending while the door is locked.
     let waiting = door.enter("mia".to_owned()).send();
-    assert!(!door.press(5).await?, "a wrong digit");
+    assert!(!door.press(5).await?, "a wrong digit must not open the door");
     println!("door: {}", door.state().await?);
 
-    // Half a code, and a pause: it is forgotten.
+    // An incomplete code is forgotten after a pause.
     door.press(1).await?;
     println!("door: {}", door.state().await?);
     until(SOON, async || door.state().await.is_ok_and(|s| s.contains("0 typed"))).await?;

@@ -1,5 +1,5 @@
-//! Supervision: who is restarted with whom, delays between restarts, state that outlives a crash,
-//! and a supervisor that gives up.
+//! Supervision: restart strategies, backoff between restarts, state that survives a crash, and a supervisor that gives
+//! up.
 
 use std::time::Duration;
 
@@ -9,7 +9,7 @@ use tokio::time::Instant;
 
 type Failure = Box<dyn std::error::Error>;
 
-/// Fails on every third job, and hands what it counted over to its next life.
+/// Panics on every third job, and passes its job count to its next instance.
 struct Fragile {
     name: String,
     jobs: u32,
@@ -29,16 +29,16 @@ impl Fragile {
         self.jobs
     }
     fn terminate(&mut self, reason: &ExitReason, cx: &mut Cx<Self>) {
-        println!("  {} ends: {reason}", self.name);
+        println!("  {} exits: {reason}", self.name);
         cx.set_local_restart_state(self.jobs);
     }
 }
 
-/// Works until the child with this name crashes; what its last job was.
+/// Sends jobs to the named child until it crashes. Returns the number of the last job that succeeded.
 async fn crash(node: &Node, name: &str) -> u32 {
     let mut last = 0;
     loop {
-        // The name leads to whoever holds it at the moment; between two lives it leads nowhere.
+        // The name refers to the current instance. During a restart, it is not registered.
         let Some(pid) = node.whereis(name) else {
             tokio::task::yield_now().await;
             continue;
@@ -51,7 +51,7 @@ async fn crash(node: &Node, name: &str) -> u32 {
     }
 }
 
-/// The children of a supervisor, when all of them run and one has been restarted so often.
+/// Waits until all children are running and the child `id` has been restarted `restarts` times, and returns them.
 async fn settled(supervisor: &Pid<Supervisor>, id: &str, restarts: u64) -> Vec<ChildInfo> {
     loop {
         let children = supervisor.which_children().await.unwrap_or_default();
@@ -91,23 +91,23 @@ async fn strategies(node: &Node) -> Result<(), Failure> {
 
 #[tokio::main]
 async fn main() -> Result<(), Failure> {
-    // Panics are reported by the supervisor; their backtraces would only be in the way here.
+    // The supervisor reports panics, so the default hook's output would only be noise.
     std::panic::set_hook(Box::new(|_| {}));
     let node = Node::builder("supervision@localhost").start().await?;
     strategies(&node).await?;
 
-    println!("two restarts are allowed, after 50 ms and after 100 ms; jobs are handed over");
+    println!("two restarts are allowed, after 50 ms and after 100 ms; the job count is kept");
     let backoff = Backoff::new(Duration::from_millis(50), Duration::from_secs(1)).jitter(0.0);
     let patient = fragile("patient").backoff(backoff).keep_local_restart_state();
     let spec = Supervisor::one_for_one().intensity(2, Duration::from_secs(60)).child(patient);
     let supervisor = spec.start(&node).await?;
     let (ended, began) = (node.monitor(&supervisor), Instant::now());
     let jobs = [crash(&node, "patient").await, crash(&node, "patient").await];
-    assert_eq!(jobs, [2, 5], "the second life counted on");
+    assert_eq!(jobs, [2, 5], "the second instance must continue the count");
     assert_eq!(crash(&node, "patient").await, 8);
     assert!(began.elapsed() >= Duration::from_millis(150));
     let down = ended.await;
-    println!("after the third crash the supervisor ended: {}", down.reason);
+    println!("after the third crash the supervisor gave up: {}", down.reason);
     assert_eq!((down.reason, node.whereis("patient")), (ExitReason::Shutdown, None));
     node.shutdown_within(Duration::from_secs(10)).await;
     Ok(())

@@ -1,4 +1,4 @@
-//! A table on disc: it is written, changed by a transaction, and read after a restart.
+//! A table on disk: write a row, change it in a transaction, and read it after a restart.
 
 use starlings::prelude::*;
 

@@ -1,4 +1,5 @@
-//! Work beside an actor: it answers while tasks compute, block or fail, and hears of each once.
+//! Background tasks: an actor keeps handling messages while its tasks compute, block or fail, and is notified once of
+//! each outcome.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -6,7 +7,7 @@ use std::time::Duration;
 use starlings::prelude::*;
 use starlings::{TaskDone, TaskRef};
 
-/// Counts the primes below numbers, three at a time in its own time, and answers who asked.
+/// Counts the primes below a number in a background task, and replies to the caller when the task is done.
 struct Primes {
     asked: BTreeMap<TaskRef, Reply<Result<usize, String>>>,
 }
@@ -17,7 +18,7 @@ impl Primes {
         Self { asked: BTreeMap::new() }
     }
 
-    /// Answered when the task is done: the actor does not wait for it.
+    /// Stores the reply handle and returns, so that the actor does not wait for the task.
     #[call]
     fn below(&mut self, n: usize, reply: Reply<Result<usize, String>>, cx: &mut Cx<Self>) {
         let task = cx.task_blocking(move || {
@@ -27,7 +28,7 @@ impl Primes {
         self.asked.insert(task, reply);
     }
 
-    /// A task that would take for ever, and is cut off.
+    /// Starts a task that would never finish, and cancels it.
     #[call]
     fn give_up(&mut self, cx: &mut Cx<Self>) -> bool {
         let task = cx.task(std::future::pending::<usize>());
@@ -47,7 +48,7 @@ impl Primes {
     }
 }
 
-/// Talks to something that blocks, on a thread of its own; of what is too much, the latest counts.
+/// Runs on its own thread, so its handlers may block. When its mailbox is full, the oldest message is dropped.
 struct Printer(Vec<String>);
 
 #[actor(thread = true, capacity = 2, overflow = DropOldest)]
@@ -75,17 +76,17 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let primes = node.spawn::<Primes>(()).await?;
 
     let questions = [100_000, 10, 1].map(|n| primes.below(n).send());
-    println!("it answers meanwhile: {} tasks are under way", primes.under_way().await?);
+    println!("the actor still replies: {} tasks are running", primes.under_way().await?);
     for answer in questions {
         match answer.await? {
             Ok(count) => println!("{count} primes"),
-            Err(why) => println!("no answer: {why}"),
+            Err(why) => println!("the task failed: {why}"),
         }
     }
     assert_eq!(primes.under_way().await?, 0);
     assert!(primes.give_up().await?);
 
-    // The printer blocks its thread, and nobody else's.
+    // The printer blocks only its own thread.
     let printer = node.spawn::<Printer>(()).await?;
     let (unblock, until) = std::sync::mpsc::channel();
     let blocked = printer.block(until).send();
@@ -98,7 +99,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     unblock.send(())?;
     assert!(blocked.await?);
     println!(
-        "printed: {:?}; lost and counted: {}",
+        "printed: {:?}; messages dropped: {}",
         printer.printed().await?,
         node.counters().read().overflows
     );

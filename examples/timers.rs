@@ -1,4 +1,4 @@
-//! Timers: later, again and again, taken back, and a hundred thousand at once.
+//! Timers: one-off, periodic, cancelled, and a hundred thousand at once.
 
 use std::time::Duration;
 
@@ -6,7 +6,7 @@ use starlings::prelude::*;
 use starlings::{TimerRef, until};
 use tokio::time::Instant;
 
-/// How long anything here may take.
+/// The time limit for each wait in this example.
 const SOON: Duration = Duration::from_secs(10);
 
 #[derive(Debug)]
@@ -15,7 +15,7 @@ struct Ring(&'static str);
 #[derive(Debug)]
 struct Welcome;
 
-/// Rings when it is told to.
+/// Sets timers on request, and counts how often they fire.
 struct Clock {
     began: Instant,
     rings: u64,
@@ -25,7 +25,7 @@ struct Clock {
 #[actor]
 impl Clock {
     fn init(quiet: bool, cx: &mut Cx<Self>) -> Self {
-        // Handled before the first message, whoever sends it.
+        // `Welcome` is handled before any message in the mailbox.
         cx.continue_with(Welcome);
         Self { began: Instant::now(), rings: 0, quiet }
     }
@@ -52,7 +52,7 @@ impl Clock {
         }
     }
 
-    /// What was left of a timer that is taken back.
+    /// Cancels a timer, and returns the time that it had left.
     #[call]
     fn cancel(&mut self, timer: TimerRef, cx: &mut Cx<Self>) -> Option<Duration> {
         cx.cancel(timer)
@@ -81,10 +81,10 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let never = clock.once("never", Duration::from_secs(60)).await?;
     until(SOON, async || clock.rings().await.is_ok_and(|rings| rings >= 4)).await?;
     assert!(clock.cancel(often).await?.is_some());
-    let left = clock.cancel(never).await?.ok_or("it has rung")?;
-    println!("taken back with {} s to go", left.as_secs());
+    let left = clock.cancel(never).await?.ok_or("the timer has already fired")?;
+    println!("cancelled with {} s to go", left.as_secs());
 
-    // Anyone can cast later; it is not the sender's timer but the node's.
+    // Code outside an actor can schedule a cast too. The node owns that timer, so dropping the handle does not cancel it.
     let cast = node.cast_after(&clock, Duration::from_millis(10), ClockMessage::Many { count: 2 });
     let taken = node.cast_after(&clock, Duration::from_secs(60), ClockMessage::Many { count: 9 });
     assert!(taken.cancel());
@@ -96,8 +96,8 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let began = Instant::now();
     clock.many(100_000)?;
     until(SOON, async || clock.rings().await.is_ok_and(|rings| rings == 100_000)).await?;
-    println!("100000 timers of up to 100 ms were over after {} ms", began.elapsed().as_millis());
-    assert!(node.timers_count() < 10, "an actor that has none keeps none");
+    println!("100000 timers of up to 100 ms had fired after {} ms", began.elapsed().as_millis());
+    assert!(node.timers_count() < 10, "timers that have fired must be freed");
     node.shutdown().await;
     Ok(())
 }

@@ -1,6 +1,6 @@
-//! Nodes over TLS: who is let in, and a certificate that changes while its node runs.
+//! Mutual TLS: which nodes are admitted, and how to rotate a certificate while its node is running.
 //!
-//! A program would get its files from its operators; here the `openssl` program makes them, as in
+//! A real program would get its certificates from its operators. Here the `openssl` program creates them, as in
 //! `docs/security.md`.
 
 use std::path::Path;
@@ -12,12 +12,12 @@ use std::time::Duration;
 use starlings::prelude::*;
 use starlings::until;
 
-/// How long anything here may take.
+/// The time limit for each wait in this example.
 const SOON: Duration = Duration::from_secs(10);
 
 type Failure = Box<dyn std::error::Error>;
 
-/// Makes certificates in a folder, which is removed with it.
+/// A certificate authority (CA) that keeps its files in a folder, and removes the folder when dropped.
 struct Authority<'a>(&'a Path);
 
 impl<'a> Authority<'a> {
@@ -79,17 +79,17 @@ async fn main() -> Result<(), Failure> {
     shop.connect(bank.name(), at_bank.as_deref()).await?;
     println!("{} is connected to {:?}", shop.name(), shop.nodes());
 
-    // It knows the cookie and has a certificate, but not that of the bank.
+    // The thief knows the cookie and has a valid certificate, but not one for the bank's name.
     let thief = start("bank@localhost", authority.load("thief")?).await?;
     let refused = thief.connect(shop.name(), at_shop.as_deref()).await;
     println!("a thief that calls itself bank@localhost: {refused:?}");
     assert!(refused.is_err());
-    // Nor is it taken for the bank by who dials it.
+    // A node that dials the thief does not mistake it for the bank either.
     let till = start("till@localhost", authority.load("shop")?).await?;
     let deceived = till.connect(bank.name(), thief.address().as_deref()).await;
-    println!("a dial of the thief: {}", deceived.as_ref().err().ok_or("it was let in")?);
+    println!("dialing the thief: {}", deceived.as_ref().err().ok_or("it was admitted")?);
 
-    // New files for a node that runs: they count from the next connection on.
+    // Replace the certificate of a running node. The change applies from the next connection on.
     authority.certify("shop", "nobody@localhost")?;
     credentials.reload()?;
     assert!(shop.disconnect(bank.name()));

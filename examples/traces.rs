@@ -1,6 +1,7 @@
-//! A trace over two nodes, in Jaeger, Zipkin or an OpenTelemetry collector: each handler is a span.
+//! A distributed trace over two nodes for Jaeger, Zipkin or an OpenTelemetry collector, with a span for each handler.
 //!
-//! `cargo run --example traces -- localhost:9411` sends Zipkin's JSON, which all three take. Without an address it prints.
+//! `cargo run --example traces -- localhost:9411` sends Zipkin JSON, which all three accept. Omit the address to print
+//! it.
 
 use std::collections::BTreeMap;
 use std::fmt::Debug;
@@ -42,7 +43,7 @@ impl Checkout {
     }
 }
 
-/// Hands the span of each handler to the exporter. Its ids are those that the messages carry between nodes.
+/// Passes each handler's span to the exporter, with the trace and span ids that messages carry between nodes.
 struct Spans(mpsc::Sender<Value>);
 
 impl Layer<Registry> for Spans {
@@ -65,7 +66,7 @@ impl Layer<Registry> for Spans {
         let Some(Value::Object(mut span)) = span else { return };
         let began = span.get("timestamp").and_then(Value::as_u64).unwrap_or_default();
         span.insert("duration".to_owned(), micros().saturating_sub(began).max(1).into());
-        // A collector that is slow loses spans, and holds up no actor.
+        // If the collector is slow, drop the span instead of blocking an actor.
         let _ = self.0.try_send(span.into());
     }
 }
@@ -91,7 +92,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     assert!(checkout.buy().await?);
     tokio::join!(front.shutdown(), store.shutdown());
 
-    // A service does this in a task, some times a second. The node's own actors have spans too: they are left out.
+    // A real service would export from a task, several times a second. The spans of the node's own actors are left out.
     let is_shop =
         |span: &Value| span["name"].as_str().is_some_and(|name| name.starts_with("shop."));
     let spans: Vec<_> = std::iter::from_fn(|| finished.try_recv().ok()).filter(is_shop).collect();

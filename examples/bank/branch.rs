@@ -1,4 +1,5 @@
-//! A branch: a process that votes, has a file, and makes transfers until it is killed.
+//! A branch of the bank: a process that is a Raft voter, stores its tables in a file, and makes transfers until it is
+//! killed.
 
 use std::path::Path;
 use std::process::Stdio;
@@ -20,13 +21,13 @@ pub(crate) fn builder(name: &str) -> NodeBuilder {
     builder.named_values().port_mapper(None).full_mesh(false)
 }
 
-/// Prints its name and address, and then each answer. Ends with its input.
+/// Prints the node's name and address, and then the outcome of each transfer. Exits when stdin closes.
 pub(crate) async fn serve(name: &str, file: &str, first_id: u64, peers: &[String]) -> Outcome {
     let node = builder(name).tables(TablesConfig::voters(VOTERS).stored_in(file)).start().await?;
     for (peer, address) in peers.iter().filter_map(|peer| peer.split_once('=')) {
         node.connect(&peer.parse::<NodeId>()?, Some(address)).await?;
     }
-    println!("{name}={}", node.address().ok_or("it does not listen")?);
+    println!("{name}={}", node.address().ok_or("the node is not listening")?);
     let transfers = async {
         let ledger = Ledger::open(&node).await?;
         for id in first_id.. {
@@ -52,7 +53,7 @@ pub(crate) struct Branch {
 }
 
 impl Branch {
-    /// Starts this program once more. The lives of all branches are numbered, and take their turns by that.
+    /// Starts this program again as a branch. `life` counts the starts, and selects the voter round-robin.
     pub(crate) async fn start(life: usize, folder: &Path, peers: Vec<&str>) -> Outcome<Self> {
         let name = VOTERS.get(life % VOTERS.len()).ok_or("no voters")?;
         let mut command = Command::new(std::env::current_exe()?);
@@ -72,10 +73,10 @@ impl Branch {
         Ok(Self { place, process, answers })
     }
 
-    /// Kills the process, and gives all that it has answered.
+    /// Kills the process, and returns all the outcomes that it has printed.
     pub(crate) async fn kill(mut self) -> Outcome<Vec<Answer>> {
         if let Some(status) = self.process.try_wait()? {
-            return Err(format!("{} has ended by itself: {status}", self.place).into());
+            return Err(format!("{} exited unexpectedly: {status}", self.place).into());
         }
         self.process.kill().await?;
         Ok(self.answers.await?)

@@ -35,12 +35,12 @@ impl Ledger {
             .await
     }
 
-    /// Whether the transfer is made; `None` if this node cannot learn that.
+    /// Attempts a transfer. Returns whether it was committed, or `None` if this node cannot learn the outcome.
     pub(crate) async fn transfer(&self, id: u64, transfer: &Transfer) -> Option<bool> {
         let Transfer { from, to, amount } = transfer;
         let made = self.node.transaction(|tx| {
             let payer = tx.get(&self.balances, from)?.ok_or(Abort("no payer"))?;
-            tx.put(&self.balances, from, &payer.checked_sub(*amount).ok_or(Abort("no cover"))?)?;
+            tx.put(&self.balances, from, &payer.checked_sub(*amount).ok_or(Abort("no funds"))?)?;
             let payee = tx.get(&self.balances, to)?.ok_or(Abort("no payee"))?;
             tx.put(&self.balances, to, &(payee + amount))?;
             tx.put(&self.receipts, &id, transfer)

@@ -1,7 +1,7 @@
-//! A bank on three processes with files. All make transfers, and one is killed every second: the sum holds, and so does
-//! each answer that was given.
+//! A bank on three processes with durable tables. All of them make transfers, and one is killed every second. The total
+//! balance never changes, and every reported outcome stays true.
 //!
-//! `bank 10` runs for 10 seconds in place of 60. `ledger.rs` is what a program writes; the other files try it.
+//! `bank 10` runs for 10 seconds instead of 60. `ledger.rs` is the application code; the other files test it.
 
 mod branch;
 mod ledger;
@@ -34,9 +34,9 @@ async fn main() -> Outcome {
 }
 
 async fn run(seconds: usize, folder: &Path) -> Outcome {
-    // It is not on the list, so it has a copy and no vote.
+    // The auditor is not in the list of voters, so it holds a replica but does not vote.
     let auditor = branch::builder("auditor@localhost").tables(VOTERS).start().await?;
-    let place = format!("{}={}", auditor.name(), auditor.address().ok_or("it does not listen")?);
+    let place = format!("{}={}", auditor.name(), auditor.address().ok_or("node not listening")?);
     let start = async |life, others: &VecDeque<Branch>| {
         let peers = others.iter().map(|other| &*other.place).chain([&*place]);
         Branch::start(life, folder, peers.collect()).await
@@ -59,7 +59,7 @@ async fn run(seconds: usize, folder: &Path) -> Outcome {
         }
     }
 
-    // All are killed at once, and what they have answered is looked for in their files.
+    // Kill all branches at once and restart them, to check that their files contain every transfer they reported.
     for branch in std::mem::take(&mut branches) {
         answers.extend(branch.kill().await?);
     }
@@ -78,10 +78,10 @@ fn audit(ledger: &Ledger, answers: &[Answer]) -> Outcome {
     let receipts = ledger.receipts.snapshot()?;
     for (id, is_made) in answers {
         if receipts.get(id)?.is_some() != *is_made {
-            return Err(format!("transfer {id} was answered with {is_made}").into());
+            return Err(format!("transfer {id} was wrongly reported as {is_made}").into());
         }
     }
     let made = answers.iter().filter(|(_, is_made)| *is_made).count();
-    println!("{made} transfers were made and {} refused: all is as answered", answers.len() - made);
+    println!("{made} transfers were made and {} refused, all as reported", answers.len() - made);
     if made > 0 { Ok(()) } else { Err("no transfer was made".into()) }
 }

@@ -11,10 +11,10 @@ use crate::shop::Cart;
 
 const CUSTOMERS: u64 = 500;
 
-/// An item that a cart has taken, and how long that took.
+/// An item that was added to a cart, and the latency of that call.
 pub(crate) type Bought = Result<(u64, Duration), RefError>;
 
-/// Puts one item after the other into a cart, without waiting for the answers.
+/// Keeps adding items to carts, without waiting for the replies.
 pub(crate) async fn buy(client: &Node, calls: &mut JoinSet<Bought>) -> Infallible {
     let (carts, mut ticks) = (client.keyed::<Cart>("carts"), interval(Duration::from_millis(1)));
     loop {
@@ -28,7 +28,7 @@ pub(crate) async fn buy(client: &Node, calls: &mut JoinSet<Bought>) -> Infallibl
     }
 }
 
-/// The items of all carts, in order.
+/// Returns the items of all carts, sorted.
 pub(crate) async fn all_carts(client: &Node) -> Result<Vec<u64>, RefError> {
     let (carts, mut calls) = (client.keyed::<Cart>("carts"), JoinSet::new());
     for customer in 0..CUSTOMERS {

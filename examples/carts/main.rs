@@ -1,8 +1,9 @@
-//! Carts by key on three processes, which are restarted in turn under load: no call fails, and no item is lost.
+//! Shopping carts as keyed (virtual) actors on three processes. During a rolling restart under load, no call fails and no
+//! item is lost.
 //!
-//! `carts 20` restarts each process 20 times. `carts 20 kill` kills them instead: their items are lost, and their
-//! carts answer again on other nodes. `carts from PROGRAM` begins with processes of an earlier build of this example, so
-//! the restarts upgrade them. `shop.rs` is what a program writes; the other files try it.
+//! `carts 20` restarts each process 20 times. `carts 20 kill` kills them instead: their items are lost, and their carts
+//! restart on other nodes. `carts from PROGRAM` starts with an earlier build of this example, so that the restarts
+//! upgrade it. `shop.rs` is the application code; the other files test it.
 
 mod customers;
 mod restarts;
@@ -42,7 +43,7 @@ async fn roll(first_program: &Path, rounds: u32, kills: bool) -> Outcome {
     let failed: Vec<_> = answers.iter().filter_map(|answer| answer.as_ref().err()).collect();
     let longest = answers.iter().flatten().map(|(_, time)| *time).max().unwrap_or_default();
     println!("{} calls, {} failed; the longest took {longest:.2?}", answers.len(), failed.len());
-    // A call that is under way when its node is killed may or may not have been carried out.
+    // A call that is in flight when its node is killed may or may not have been handled.
     let is_cut = |error: &RefError| matches!(error, RefError::Call(CallError::NoConnection(_)));
     if let Some(error) = failed.into_iter().find(|error| !(kills && is_cut(error))) {
         return Err(error.clone().into());
@@ -52,20 +53,20 @@ async fn roll(first_program: &Path, rounds: u32, kills: bool) -> Outcome {
     bought.sort_unstable();
     let items = customers::all_carts(&client).await?;
     println!("{} items were bought, {} are in the carts", bought.len(), items.len());
-    if kills || items == bought { Ok(()) } else { Err("items are lost, or there twice".into()) }
+    if kills || items == bought { Ok(()) } else { Err("items were lost or duplicated".into()) }
 }
 
 async fn restart_in_turn(shop: &mut Shop, rounds: u32, kills: bool) -> Outcome {
     for round in 1..=rounds {
         for _ in 0..3 {
             if kills {
-                println!("a node is killed: all carts answer after {:.2?}", shop.kill().await?);
+                println!("killed a node: all carts replied after {:.2?}", shop.kill().await?);
             } else {
                 shop.restart().await?;
             }
         }
         let slots = shop.even_out(round < rounds).await?;
-        println!("round {round}: the nodes have {slots:?} slots");
+        println!("round {round}: the nodes have {slots:?} shards");
     }
     Ok(())
 }

@@ -17,7 +17,7 @@ use crate::customers::all_carts;
 
 const PATIENCE: Duration = Duration::from_secs(60);
 
-/// The processes, the oldest first, each with the name and the address of its node.
+/// The processes, oldest first, each with the name and address of its node.
 pub(crate) struct Shop {
     client: Node,
     nodes: Vec<(Child, [String; 2])>,
@@ -33,17 +33,17 @@ impl Shop {
         Ok(shop)
     }
 
-    /// Shuts the oldest node down, and starts it again.
+    /// Shuts the oldest node down gracefully, and starts it again.
     pub(crate) async fn restart(&mut self) -> Outcome {
         let (mut process, [name, _]) = self.nodes.remove(0);
-        // The wait closes its input.
+        // `wait` closes the process's stdin, which makes it shut down.
         if !process.wait().await?.success() {
             return Err(format!("{name} has failed").into());
         }
         self.start(&current_exe()?, name).await
     }
 
-    /// Kills the oldest node, and starts it again. Gives the time until all carts answered.
+    /// Kills the oldest node, and starts it again. Returns how long it took until all carts replied.
     pub(crate) async fn kill(&mut self) -> Outcome<Duration> {
         let (mut process, [name, _]) = self.nodes.remove(0);
         let killed_at = Instant::now();
@@ -55,7 +55,8 @@ impl Shop {
         Ok(gap)
     }
 
-    /// Waits until each node has its share, and gives their slots. By itself, that begins after 10 s.
+    /// Waits until the shards are balanced, and returns how many each node has. Unless `at_once` is set, rebalancing
+    /// starts after 10 s.
     pub(crate) async fn even_out(&self, at_once: bool) -> Outcome<Vec<usize>> {
         if at_once {
             self.client.spread("carts").await;

@@ -1,4 +1,4 @@
-//! A node of the shop: it runs its share of the carts.
+//! A node of the shop, which runs its share of the carts.
 
 use std::time::Duration;
 
@@ -28,7 +28,7 @@ impl Cart {
         self.0.clone()
     }
 
-    /// The customer had a second cart, in another part of the cluster.
+    /// Merges the state of a second cart that the customer had on the other side of a partition.
     #[info]
     fn merge(&mut self, other: HandedOn) -> Result<(), HandOnError> {
         self.0.extend(other.read::<Vec<u64>>()?);
@@ -36,7 +36,7 @@ impl Cart {
     }
 
     fn terminate(&mut self, _reason: &ExitReason, cx: &mut Cx<Self>) {
-        // A value that is too large is logged.
+        // Hand the items off to the cart's successor. The error can be ignored: state that is too large is logged.
         let _ = cx.hand_on(&self.0);
     }
 }
@@ -46,7 +46,7 @@ pub(crate) fn builder(name: &str) -> NodeBuilder {
     builder.named_values().port_mapper(None)
 }
 
-/// Joins these nodes, prints its address, and serves until its input ends.
+/// Connects to `peers`, prints this node's address, and serves until stdin closes.
 pub(crate) async fn serve(name: &str, peers: &[String]) -> Outcome {
     let mut builder = builder(name).drain_within(Duration::from_secs(5));
     for [peer, address] in peers.as_chunks().0 {
@@ -57,7 +57,7 @@ pub(crate) async fn serve(name: &str, peers: &[String]) -> Outcome {
     let carts = Keyed::<Cart>::by(|customer| customer).into_child("carts");
     Supervisor::one_for_one().child(carts).start(&node).await?;
 
-    println!("{}", node.address().ok_or("it does not listen")?);
+    println!("{}", node.address().ok_or("the node is not listening")?);
     stdin().read_to_end(&mut Vec::new()).await?;
     node.shutdown_within(Duration::from_secs(28)).await;
     Ok(())

@@ -7,7 +7,7 @@ use crate::story::{Story, check};
 use crate::worker::{Worker, WorkerMethods as _};
 use crate::{Error, SOON};
 
-/// The second half of the story: a node is killed.
+/// The second half of the example, in which a node is killed.
 impl Story<'_> {
     pub(crate) async fn supervise_a_service(&self) -> Result<Pid<Supervisor>, Error> {
         let (two, three) = (self.second.any().node(), self.third.any().node());
@@ -28,13 +28,13 @@ impl Story<'_> {
         let down = monitor.await;
         check(down.reason == ExitReason::NoConnection, "the monitor says NoConnection")?;
         for call in calls {
-            check(call.await == Err(CallError::NoConnection(three.clone())), "every call ends")?;
+            check(call.await == Err(CallError::NoConnection(three.clone())), "every call fails")?;
         }
-        check(*events.recv().await?.node() == three, "NodeDown comes")?;
+        check(*events.recv().await?.node() == three, "NodeDown arrives")?;
         check(self.node.nodes() == [two], "nodes() agrees")?;
         let took = killed.elapsed();
         self.say(format!(
-            "killed {three}: Down({}), NodeDown, 100 calls ended: {took:?}",
+            "killed {three}: Down({}), NodeDown, 100 calls failed: {took:?}",
             down.reason
         ));
         Ok(())
@@ -49,14 +49,14 @@ impl Story<'_> {
         let members = || groups.members("workers");
         until(SOON, async || members().iter().all(|p| *p.node() != three)).await?;
         until(SOON, async || names.whereis("leader").is_none()).await?;
-        self.say("the dead have left the group, and the name is free".to_owned());
+        self.say("its worker has left the group, and the name is free".to_owned());
         until(SOON, async || runs_on(service, &two).await).await?;
         self.say(format!("the service was restarted on {two}"));
-        check(self.reads_all().await, "the cache is whole")?;
+        check(self.reads_all().await, "the cache is intact")?;
         self.second.claim("leader".to_owned()).await??;
         let leader = || names.whereis("leader");
         until(SOON, async || leader().as_ref() == Some(self.second.any())).await?;
-        self.say(format!("the cache is whole, and the new leader is {}", self.second));
+        self.say(format!("the cache is intact, and the new leader is {}", self.second));
         self.second_process.kill().await?;
         Ok(())
     }

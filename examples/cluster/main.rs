@@ -1,4 +1,4 @@
-//! The main job: three nodes in three processes; one of them is killed, and nothing is lost.
+//! Three nodes in three processes. One of them is killed, and the others take over its work without losing data.
 
 mod fall;
 mod process;
@@ -11,7 +11,7 @@ use worker::Worker;
 
 type Error = Box<dyn std::error::Error>;
 
-/// How long anything here may take.
+/// The time limit for each wait in this example.
 const SOON: std::time::Duration = std::time::Duration::from_secs(10);
 
 #[tokio::main]
@@ -21,7 +21,7 @@ async fn main() -> Result<(), Error> {
     let builder = builder.listen("127.0.0.1:0").cookie("cluster example");
     let node = builder.named_values().spawnable::<Worker>().start().await?;
     if name.is_some() {
-        // One of the other two processes: it says where it listens, and is used from outside.
+        // This is one of the two child processes. It prints its address, and the first process controls it remotely.
         println!("{}", node.address().ok_or("no address")?);
         return std::future::pending().await;
     }

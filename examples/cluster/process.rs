@@ -4,7 +4,7 @@ use starlings::NodeId;
 use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::process::{Child, Command};
 
-/// Starts this program once more, as another node; gives its address.
+/// Starts this program again as another node. Returns the process and the node's address.
 pub(crate) async fn start(name: &NodeId) -> Result<(Child, String), Box<dyn std::error::Error>> {
     let mut command = Command::new(std::env::current_exe()?);
     let child = command.arg(name.as_str()).stdout(Stdio::piped()).kill_on_drop(true).spawn();

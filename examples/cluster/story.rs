@@ -8,7 +8,7 @@ use crate::process::start;
 use crate::worker::{Worker, WorkerMethods as _};
 use crate::{Error, SOON};
 
-/// Three nodes and a worker on each. Every step tells what it did, once it was checked.
+/// Three nodes with a worker on each. Every step checks its result, and then prints what it did.
 pub(crate) struct Story<'a> {
     clock: Instant,
     pub(crate) node: &'a Node,
@@ -48,11 +48,11 @@ impl<'a> Story<'a> {
     }
 
     pub(crate) async fn share_a_cache(&self) -> Result<(), Error> {
-        check(self.third.set("tea".to_owned(), 7).await?, "the third node takes a write")?;
-        check(self.second.set("jam".to_owned(), 3).await?, "the second node takes a write")?;
+        check(self.third.set("tea".to_owned(), 7).await?, "the third node can write")?;
+        check(self.second.set("jam".to_owned(), 3).await?, "the second node can write")?;
         until(SOON, async || self.reads_all().await).await?;
         let keys = self.node.cache("prices")?.keys();
-        self.say(format!("cache: {keys:?} were written on two nodes, and are read on all"));
+        self.say(format!("cache: {keys:?} were written on two nodes, and replicated"));
         Ok(())
     }
 
@@ -79,5 +79,5 @@ impl std::fmt::Display for Story<'_> {
 }
 
 pub(crate) fn check(holds: bool, what: &str) -> Result<(), Error> {
-    if holds { Ok(()) } else { Err(format!("it is not so that {what}").into()) }
+    if holds { Ok(()) } else { Err(format!("check failed: {what}").into()) }
 }

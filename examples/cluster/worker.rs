@@ -1,7 +1,7 @@
 use starlings::prelude::*;
 use starlings::{NameError, NamesError};
 
-/// Lives on every node: joins the group, holds a replica of the cache, does what it is asked.
+/// Runs on every node. It joins the process group, opens a replica of the cache, and serves the example's calls.
 pub(crate) struct Worker;
 
 #[actor(name = "cluster.worker")]
@@ -17,7 +17,7 @@ impl Worker {
         cx.node().connect_to(&peer).at(address).await.map_err(|error| error.to_string())
     }
 
-    /// Takes a name, as soon as its owner is dead.
+    /// Registers a cluster name. If the name is taken, waits until its owner exits.
     #[call]
     async fn claim(&self, name: String, cx: &mut Cx<Self>) -> Result<(), String> {
         loop {
@@ -40,7 +40,7 @@ impl Worker {
         cx.node().cache("prices").ok()?.get(&key).ok()?
     }
 
-    /// Never answers: what calls look like that run while their node dies.
+    /// Never replies, to show what happens to calls that are in flight when their node dies.
     #[call]
     async fn ponder(&self) {
         std::future::pending::<()>().await;

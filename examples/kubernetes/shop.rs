@@ -1,4 +1,5 @@
-//! The program of the pods in `shop.yaml`: it answers requests by an actor of any pod, and loses none when it is rolled.
+//! The program that the pods in `shop.yaml` run. An actor on any pod can serve a request, and a rolling update loses
+//! none.
 //!
 //! It needs the crate `starlings-observer`. `STARLINGS_DISCOVER` tells it where the other pods are.
 
@@ -42,7 +43,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
     let builder = builder.listen(var("LISTEN")?).advertise(var("ADVERTISE")?);
     let node = builder.drain_within(drain).start().await?;
 
-    // The pod has started, and stays ready, while its supervisor runs.
+    // The startup and readiness probes succeed while the shop's supervisor is running.
     let is_open = |node: Node| move || node.whereis("shop").is_some();
     let observer = Observer::new(var("OBSERVER")?).startup("shop", is_open(node.clone()));
     let observing = observer.ready("shop", is_open(node.clone())).start(&node).await?;
@@ -57,7 +58,8 @@ async fn main() -> Result<(), Box<dyn Error>> {
     let shop = Supervisor::one_for_one().name("shop").child(clerk).start(&node).await?;
     let mut shop_ended = node.monitor(&shop);
 
-    // First the pod leaves its Service. Then it takes no more requests, ends those that it has, and leaves the cluster.
+    // On SIGTERM, the pod first leaves its Service. Then it stops accepting requests, finishes those in progress, and
+    // leaves the cluster.
     let mut withdrawn = std::pin::pin!(async {
         stop.recv().await;
         observing.withdraw(withdraw).await;
@@ -67,7 +69,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
         tokio::select! {
             accepted = listener.accept() => match accepted {
                 Ok((stream, _)) => drop(requests.spawn(answer(node.clone(), stream))),
-                // Such as too many open files.
+                // For example, the process has too many open files.
                 Err(_) => tokio::time::sleep(Duration::from_millis(100)).await,
             },
             Some(_) = requests.join_next() => {}
@@ -81,7 +83,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
     Ok(())
 }
 
-/// Stands for the HTTP server of a real shop.
+/// A stand-in for the HTTP server of a real shop.
 async fn answer(node: Node, stream: TcpStream) -> std::io::Result<()> {
     let (mut stream, mut line) = (BufStream::new(stream), String::new());
     while stream.read_line(&mut line).await? > "\r\n".len() {

@@ -1,17 +1,18 @@
 # Three pods of the program shop.rs, which find each other by the name of their service: `dns:shop:4040`.
-# The cookie: kubectl create secret generic shop --from-literal=cookie="$(openssl rand -hex 32)"
-# The page: kubectl port-forward shop-0 9911, and http://localhost:9911/#token=TOKEN with the key `token` of that secret.
+# Create the cookie: kubectl create secret generic shop --from-literal=cookie="$(openssl rand -hex 32)"
+# To see the observer page, run `kubectl port-forward shop-0 9911` and open http://localhost:9911/#token=TOKEN, where
+# TOKEN is the key `token` of that secret.
 apiVersion: v1
 kind: Service
 metadata: {name: shop}
 spec:
   clusterIP: None
-  # Nodes find each other before they are ready.
+  # Nodes must find each other before they are ready.
   publishNotReadyAddresses: true
   selector: {app: shop}
   ports: [{name: starlings, port: 4040}]
 ---
-# For customers: only pods that are ready.
+# The Service for customers, which includes only pods that are ready.
 apiVersion: v1
 kind: Service
 metadata: {name: shop-http}
@@ -31,7 +32,7 @@ spec:
       labels: {app: shop}
       annotations: {prometheus.io/scrape: "true", prometheus.io/port: "9911"}
     spec:
-      # Longer than the two times below, and the 7 s that the program adds.
+      # Must exceed the withdraw and drain times below, plus the 7 s that the program adds.
       terminationGracePeriodSeconds: 30
       containers:
         - name: shop
@@ -50,7 +51,7 @@ spec:
             - {name: OBSERVER, value: "0.0.0.0:9911"}
             - {name: STARLINGS_OBSERVER_TOKEN, valueFrom: {secretKeyRef: {name: shop, key: token, optional: true}}}
             - {name: HTTP, value: "0.0.0.0:8080"}
-            # For `withdraw`: the pod takes requests until all that send some have heard that it ends.
+            # For `withdraw`: the pod keeps accepting requests until all senders have learned that it is stopping.
             - {name: WITHDRAW_SECONDS, value: "5"}
             # For `drain_within`: a node finishes its calls before it stops its actors.
             - {name: DRAIN_SECONDS, value: "15"}

@@ -1,4 +1,5 @@
-# What the pods of shop.yaml need for `kubernetes:shop`, which hears of a pod at once.
+# The permissions that the pods of shop.yaml need for the discovery strategy `kubernetes:shop`, which learns of a new pod
+# immediately.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata: {name: shop}

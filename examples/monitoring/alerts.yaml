@@ -3,7 +3,7 @@ groups:
   - name: starlings
     rules:
       - alert: StarlingsNodeDown
-        # The port of a node that is dead or stands still does not answer.
+        # A node that is dead or frozen does not answer the scrape.
         expr: up == 0 and on(job) count by (job) (last_over_time(starlings_build_info[1d]))
         for: 2m
         labels: {severity: critical}

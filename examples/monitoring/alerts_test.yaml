@@ -1,4 +1,4 @@
-# Ten minutes in which all is well, and ten in which each rule has its fault.
+# Ten healthy minutes, followed by ten minutes with a fault for each rule.
 rule_files: [alerts.yaml]
 tests:
   - interval: 1m
