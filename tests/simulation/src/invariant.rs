@@ -1,25 +1,25 @@
-//! The form of a property that a simulated run must keep.
+//! The trait for properties that a simulated run must satisfy.
 
 use crate::world::{Machine, Step, World};
 
-/// A property of a run, checked after every step and again when the world is at rest.
+/// A property of a run, checked after every step and again when the world is at rest (quiescent).
 pub trait Invariant<M: Machine> {
-    /// What a failure report calls it.
+    /// The invariant's name in failure reports.
     fn name(&self) -> &'static str;
 
-    /// Looks at one step: who did what, and which events came of it.
+    /// Checks one step: a node's input, and the events that it produced.
     ///
     /// # Errors
-    /// What is wrong, in words.
+    /// Returns a description of the violation.
     fn after_step(&mut self, world: &World<M>, step: &Step<M>) -> Result<(), String> {
         let (_, _) = (world, step);
         Ok(())
     }
 
-    /// Looks at a world whose paths are whole and in which nothing is left to be said.
+    /// Checks the world at rest, when all network paths are healed and the nodes have nothing left to send.
     ///
     /// # Errors
-    /// What is wrong, in words.
+    /// Returns a description of the violation.
     fn at_rest(&mut self, world: &World<M>) -> Result<(), String> {
         let _ = world;
         Ok(())

@@ -1,22 +1,22 @@
-//! The properties that simulated runs are checked against, one a file.
+//! The invariants that simulated runs are checked against, one in each file.
 //!
 //! | property | source | file |
 //! |---|---|---|
 //! | connected nodes see the union of their live facts | promise `group.agree`; pg, "strong eventual" | `registry_agreement` |
-//! | what is dead or down is not seen, and does not come back | decisions, D9; `pg_SUITE` netsplits | `no_resurrection` |
-//! | one owner of a name, the same everywhere | promise `name.owner`; `global_SUITE` partitions | `one_owner` |
-//! | a loser learns of its conflict, once | promise `name.conflict`; horde `registry_test` | `conflict_once` |
-//! | events play back to the view, without gap or double | promise `group.monitor`; `pg:monitor/2` | `monitor_replay` |
+//! | dead or disconnected actors are not visible, and do not reappear | decisions, D9; `pg_SUITE` netsplits | `no_resurrection` |
+//! | a name has one owner, on which all nodes agree | promise `name.owner`; `global_SUITE` partitions | `one_owner` |
+//! | the loser of a name conflict is notified once | promise `name.conflict`; horde `registry_test` | `conflict_once` |
+//! | replaying events yields the view, with no gap or duplicate | promise `group.monitor`; `pg:monitor/2` | `monitor_replay` |
 //! | a node reads its own writes | promise `group.local` | `registry_own_writes` |
-//! | all replicas hold the same map and have seen the same | promise `cache.converge`; `causal_crdt_test` | `cache_agreement` |
-//! | what nobody has removed is kept, and what was removed does not come back | promise `cache.kept`; `delta_crdt_ex` #65 | `cache_truth` |
-//! | a replica that says that it is whole, confirmed or gone is so | promises `cache.ready`, `cache.confirm` | `cache_answers` |
-//! | what is counted is read or taken, and once | promise `cache.types` | `cache_counters` |
+//! | all replicas hold the same map and have seen the same operations | promise `cache.converge`; `causal_crdt_test` | `cache_agreement` |
+//! | writes are kept until removed, and removed writes do not reappear | promise `cache.kept`; `delta_crdt_ex` #65 | `cache_truth` |
+//! | a replica reports truthfully that it is synced, confirmed or safe to close | promises `cache.ready`, `cache.confirm` | `cache_answers` |
+//! | each increment counts once, until it is removed | promise `cache.types` | `cache_counters` |
 //! | a loaded value is not older than the latest removal | promise `cache.load` | `cache_loads` |
-//! | events play back to the map; own writes show at once | promise `cache.watch`; `delta_subscriber_test` | `cache_events` |
-//! | a child has one copy on connected nodes, and the shares of slots are even | promises `keyed.one`, `keyed.even` | `one_copy` |
-//! | what a child hands on is read by another life | promises `handoff.kept`, `handoff.merged` | `values_kept` |
-//! | one log; each answer is true of it; one holder of a lock | promises `table.serial`, `table.once`, `lock.one` | `tables_serial` |
+//! | replaying events yields the map; a node reads its own writes | promise `cache.watch`; `delta_subscriber_test` | `cache_events` |
+//! | a child has one instance among connected nodes, and shards are balanced | promises `keyed.one`, `keyed.even` | `one_copy` |
+//! | handoff state is read by another instance | promises `handoff.kept`, `handoff.merged` | `values_kept` |
+//! | all answers match one log; a lock has one holder | promises `table.serial`, `table.once`, `lock.one` | `tables_serial` |
 
 pub mod cache_agreement;
 pub mod cache_answers;

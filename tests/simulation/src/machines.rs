@@ -1,4 +1,4 @@
-//! The protocols as nodes of the world: state machines with the little of a driver that they need.
+//! The protocols as simulated nodes: each state machine with a minimal driver.
 
 pub mod cache;
 pub mod placement;

@@ -1,8 +1,8 @@
-//! A simulated world: nodes without memory of each other, virtual time, and faults.
+//! A simulated world: nodes that share no memory, virtual time, and faults.
 //!
-//! The world runs [`Machine`]s. It owns time, the order of events, and the paths between nodes; the
-//! machines own everything else. All chance comes from one seed: the same seed gives the same run,
-//! and [`World::trace_hash`] proves it.
+//! The world runs [`Machine`]s. It controls time, the order of events, and the network paths between nodes; the machines
+//! control everything else. All randomness comes from one seed, so the same seed produces the same run, which
+//! [`World::trace_hash`] verifies.
 //!
 //! ```text
 //!   command, crash, partition ...                      queue (time, insertion)
@@ -12,10 +12,10 @@
 //!                                                └── Event ──▶ invariants, caller
 //! ```
 //!
-//! Sessions: each pair of nodes that can reach each other in both ways gets a session; both sides
-//! are told (`NodeUp`), each in its own time and before any message of it, and again when it ends
-//! (`NodeDown`), after the last message of it. With [`Weather::ordered`] the messages of a session
-//! arrive in order, and what is lost is lost at its end. Without, each message goes its own way.
+//! Each pair of nodes that can reach each other in both directions gets a session. Each side receives `NodeUp` after its
+//! own delay and before any message of the session, and `NodeDown` after the last message. With [`Weather::ordered`], the
+//! messages of a session arrive in order, and only those at its end can be lost. Otherwise each message is delayed, lost
+//! or duplicated independently.
 
 mod chaos;
 mod machine;
@@ -41,24 +41,24 @@ use crate::invariant::Invariant;
 use paths::Paths;
 use trace::Trace;
 
-/// Steps at one instant above which a run is taken for a livelock and fails.
+/// A run fails as a livelock if it takes more steps than this at one instant.
 const STEPS_AT_ONE_INSTANT_MAX: u32 = 100_000;
 
-/// Steps above which a run is taken for one that never comes to rest, and fails.
+/// A run fails as never coming to rest if it takes more steps than this in total.
 const STEPS_MAX: u64 = 300_000;
 
 /// What one node did at one instant.
 #[derive(Debug)]
 pub struct Step<M: Machine> {
-    /// When.
+    /// The virtual time of the step.
     pub at: Duration,
-    /// Which node.
+    /// The node's index.
     pub node: usize,
-    /// Which of its lives.
+    /// The node's incarnation.
     pub instance: NodeInstance,
-    /// What happened to it.
+    /// The input that the node handled.
     pub input: InputOf<M>,
-    /// What it told its user.
+    /// The events that the node emitted.
     pub events: Vec<M::Event>,
 }
 
@@ -66,11 +66,11 @@ pub struct Step<M: Machine> {
 struct Node<M> {
     instance: NodeInstance,
     machine: M,
-    /// Which wake-up in the queue is the valid one.
+    /// Identifies the current wake-up in the queue. Earlier ones are ignored.
     wake: u64,
 }
 
-/// A thing that will happen.
+/// A scheduled event.
 enum Pending<M: Machine> {
     Arrive {
         from: NodeInstance,
@@ -98,7 +98,7 @@ enum Pending<M: Machine> {
     },
 }
 
-/// The world.
+/// A simulated cluster: its nodes, its network and its clock.
 pub struct World<M: Machine> {
     label: &'static str,
     seed: u64,
@@ -108,7 +108,7 @@ pub struct World<M: Machine> {
     random: Random,
     /// `None` while a node is down.
     nodes: Vec<Option<Node<M>>>,
-    /// What the last life of a node that is down has left.
+    /// The final state of each crashed node, from which its next incarnation recovers its disk.
     remains: Vec<Option<M>>,
     /// The identities that each node has had.
     lives: Vec<Lives>,
@@ -130,7 +130,7 @@ impl<M: Machine> fmt::Debug for World<M> {
 }
 
 impl<M: Machine> World<M> {
-    /// A world of `len` nodes that have just started. `label` is the name of the test.
+    /// Creates a world of `len` freshly started nodes. `label` is the name of the test.
     #[must_use]
     pub fn new(label: &'static str, seed: u64, len: usize, weather: Weather) -> Self {
         let mut world = Self {
@@ -160,7 +160,7 @@ impl<M: Machine> World<M> {
         self.invariants.push(Box::new(invariant));
     }
 
-    /// How many nodes there are, running or not.
+    /// The number of nodes, running or not.
     #[must_use]
     pub fn len(&self) -> usize {
         self.nodes.len()
@@ -172,7 +172,7 @@ impl<M: Machine> World<M> {
         self.nodes.is_empty()
     }
 
-    /// The time.
+    /// The current virtual time.
     #[must_use]
     pub fn now(&self) -> Duration {
         self.now
@@ -184,13 +184,13 @@ impl<M: Machine> World<M> {
         self.steps
     }
 
-    /// A hash over all that happened.
+    /// A hash of everything that has happened.
     #[must_use]
     pub fn trace_hash(&self) -> u64 {
         self.trace.hash()
     }
 
-    /// The nodes that run.
+    /// The indices of the running nodes.
     #[must_use]
     pub fn alive(&self) -> Vec<usize> {
         (0..self.len()).filter(|node| self.machine(*node).is_some()).collect()
@@ -202,18 +202,18 @@ impl<M: Machine> World<M> {
         self.nodes.get(node)?.as_ref().map(|node| &node.machine)
     }
 
-    /// The present life of a running node.
+    /// The current incarnation of a running node.
     #[must_use]
     pub fn instance(&self, node: usize) -> Option<&NodeInstance> {
         self.nodes.get(node)?.as_ref().map(|node| &node.instance)
     }
 
-    /// Gives a command to a node and returns the events that came of it; none if it is down.
+    /// Passes a command to a node and returns the resulting events. Returns none if the node is down.
     pub fn command(&mut self, node: usize, command: M::Command) -> Vec<M::Event> {
         self.feed(node, Input::Command(command))
     }
 
-    /// Lets all happen that happens within `span`.
+    /// Runs the simulation for `span` of virtual time.
     pub fn run_for(&mut self, span: Duration) {
         let until = self.now + span;
         while let Some(entry) = self.queue.first_entry() {
@@ -230,7 +230,7 @@ impl<M: Machine> World<M> {
         self.now = until;
     }
 
-    /// Checks what must hold when nothing is left to be said; call it after [`Chaos::calm`].
+    /// Checks the invariants that must hold at rest. Call it after [`Chaos::calm`].
     pub fn rest(&mut self) {
         let mut invariants = std::mem::take(&mut self.invariants);
         for invariant in &mut invariants {
@@ -241,7 +241,7 @@ impl<M: Machine> World<M> {
         self.invariants = invariants;
     }
 
-    /// Ends the run with a report: seed, step, what happened last, every node, how to repeat it.
+    /// Fails the run with a report: the seed, the step, the latest events, each node's state, and how to reproduce it.
     ///
     /// # Panics
     /// Always.
@@ -289,7 +289,7 @@ impl<M: Machine> World<M> {
         }
     }
 
-    /// Gives one input to a node, sends what it sends, and checks the invariants.
+    /// Passes one input to a node, sends its outgoing messages, and checks the invariants.
     fn feed(&mut self, index: usize, input: InputOf<M>) -> Vec<M::Event> {
         let Some(Some(node)) = self.nodes.get_mut(index) else {
             return Vec::new();
@@ -363,14 +363,14 @@ impl<M: Machine> World<M> {
     }
 }
 
-/// Under which identity a node starts again.
+/// The identity with which a node restarts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Life {
-    /// Under its name, later than before.
+    /// The same name, with a higher incarnation.
     Next,
-    /// Under its name, but its clock was set back: its incarnation is below all earlier ones.
+    /// The same name, but the clock was set back, so the incarnation is lower than all earlier ones.
     ClockSetBack,
-    /// Under a name that no node has had.
+    /// A name that no node has had.
     Renamed,
 }
 

@@ -1,4 +1,4 @@
-//! When all is quiet, all replicas have seen the same operations, and those without a bound hold the same writes.
+//! At rest, all replicas have seen the same operations, and those without a size limit hold the same writes.
 //!
 //! ∀ n, m: seen(n) = seen(m) ∧ (bound(n) ∨ writes(n) = writes(m))
 
@@ -10,7 +10,7 @@ use crate::invariant::Invariant;
 use crate::machines::cache::{Name, Node};
 use crate::world::{Step, World};
 
-/// The check.
+/// Checks that the replicas converge.
 #[derive(Debug, Default)]
 pub struct CacheAgreement {
     lives: BTreeSet<ReplicaId>,
@@ -38,7 +38,7 @@ impl Invariant<Node> for CacheAgreement {
         let (writes, seen) = any.cache.agreed();
         for (index, node) in nodes() {
             let (other, mut seen_there) = node.cache.agreed();
-            // One of the two may have forgotten more of those that have left nothing.
+            // Either node may have forgotten more of the departed replicas that have no writes left.
             seen_there.retain(|id, _| seen.contains_key(id));
             let is_past = |(id, number): (&ReplicaId, &u64)| node.cache.seen_of(id) == *number;
             if !seen.iter().all(is_past)
@@ -46,7 +46,7 @@ impl Invariant<Node> for CacheAgreement {
             {
                 return Err(format!("nodes {first} and {index} have seen other operations"));
             }
-            // Also of those that have left nothing.
+            // `seen_of` must agree even for those departed replicas.
             let differs = |id: &&ReplicaId| node.cache.seen_of(id) != any.cache.seen_of(id);
             if let Some(id) = self.lives.iter().find(differs) {
                 return Err(format!("one of nodes {first} and {index} has seen more of {id:?}"));

@@ -1,9 +1,10 @@
-//! What a program is told holds: a replica is whole, others have confirmed what it wrote, or it can go.
+//! A replica tells the program the truth: that it is fully synced ("whole"), that peers have confirmed its writes, or
+//! that it can close without losing data.
 //!
-//! □ (whole(r) ∧ w ∈ held(p) since before they met ∧ ¬∃ removal of w → w ∈ held(r)), if r has no bound
-//! □ (p has confirmed r → seen(p, r) = seen(r, r) ∧ ∀ earlier l on the node of r: seen(p, l) ≥ what r began with of l)
-//! □ (may_end(r) ∧ r has met a replica without a bound → ∀ w ∈ held(r): ∃ p ≠ r: w ∈ held(p))
-//! At rest, no replica would lose anything: none waits for what no other one comes to take.
+//! □ (whole(r) ∧ w ∈ held(p) since before they connected ∧ ¬∃ removal of w → w ∈ held(r)), if r has no size limit
+//! □ (p has confirmed r → seen(p, r) = seen(r, r) ∧ ∀ earlier l on the node of r: seen(p, l) ≥ seen(r, l) at r's start)
+//! □ (may_end(r) ∧ r is connected to a replica without a size limit → ∀ w ∈ held(r): ∃ p ≠ r: w ∈ held(p))
+//! At rest, no replica would lose data by closing, so none waits for a transfer that no peer will make.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -16,19 +17,19 @@ use crate::invariant::Invariant;
 use crate::machines::cache::{Event, Name, Node, Text};
 use crate::world::{Input, Step, World};
 
-/// One node may take this much longer than the other to find that they are connected.
+/// One node may notice a new connection this much later than the other.
 const MEETING: Duration = Duration::from_secs(10);
 
-/// The check, of a few keys whose entries do not expire.
+/// Checks these answers for a few keys whose entries do not expire.
 #[derive(Debug)]
 pub struct CacheAnswers {
     keys: Vec<Text>,
     removed: BTreeSet<Name>,
-    /// What each replica began with, of what earlier ones had done on the same node.
+    /// For each replica, the operations of earlier replicas on the same node that it had seen when it started.
     begun: BTreeMap<ReplicaId, Vec<Name>>,
-    /// What each replica holds, and since when.
+    /// The writes that each replica holds, and since when.
     held: BTreeMap<ReplicaId, BTreeMap<Name, Duration>>,
-    /// What another replica held when a replica met it.
+    /// For each replica and peer, the writes that the peer held when the two connected.
     met: BTreeMap<(ReplicaId, NodeInstance), Met>,
     left: BTreeSet<(ReplicaId, bool)>,
 }
@@ -59,7 +60,7 @@ impl CacheAnswers {
                 Event::Acted(act) => {
                     self.removed.extend(act.removed.iter().cloned());
                     if !act.missing.is_empty() {
-                        // Any of them.
+                        // The command also removes every write in its missing ranges.
                         let writes = self.held.values().flat_map(BTreeMap::keys);
                         let is_gone = |(id, number): &&Name| {
                             act.missing.iter().any(|(it, range)| it == id && range.contains(number))
@@ -86,7 +87,7 @@ impl CacheAnswers {
         let Some(theirs) = find(world, peer) else { return };
         let other = theirs.latest().0;
         let since = |held: &BTreeMap<Name, Duration>| {
-            // What a copy has brought that broke off is not all that there is, and is not told.
+            // Skip writes from an interrupted full sync: they are incomplete, and the peer does not pass them on.
             let early =
                 held.iter().filter(|(name, since)| **since + MEETING < at && theirs.knows(name));
             early.map(|(name, _)| name.clone()).collect()
@@ -144,7 +145,7 @@ impl CacheAnswers {
         node: &Node,
         me: &ReplicaId,
     ) -> Result<(), String> {
-        // It ends when it has left, or after some silence if it would lose nothing.
+        // A replica closes when it has finished leaving, or after a silent period if it would lose nothing.
         let has_left = node.cache.has_left();
         let may_end = node.is_leaving && (has_left || !node.cache.would_lose());
         if !may_end || !self.left.insert((me.clone(), has_left)) {

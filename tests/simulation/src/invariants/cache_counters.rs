@@ -1,7 +1,7 @@
-//! What is counted is read until it is taken, and not again.
+//! An increment is part of a counter's value until it is removed, and never afterwards.
 //!
-//! □ Σ counts known and never taken ≤ value(r) ≤ Σ counts that r may know, but for those whose removal it knows
-//! at rest: value(r) is the latter, if no removal was lost with its replica: shares may have heard of it
+//! □ Σ increments known and never removed ≤ value(r) ≤ Σ increments that r may know, except those it knows are removed
+//! At rest, value(r) equals the upper bound, unless a removal was lost with its replica (shares may still reflect it).
 
 use crate::invariant::Invariant;
 use crate::machines::cache::{Event, Name, Node, Text};
@@ -12,11 +12,11 @@ struct Counted {
     key: Text,
     by: Name,
     added: u64,
-    /// The operations that removed it.
+    /// The operations that removed this increment.
     removed: Vec<Name>,
 }
 
-/// The check, of some counters.
+/// Checks the values of some counters.
 #[derive(Debug)]
 pub struct CacheCounters {
     keys: Vec<Text>,

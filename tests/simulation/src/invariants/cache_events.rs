@@ -1,4 +1,4 @@
-//! Events play back to what readers see, and a node reads its own writes at once.
+//! Replaying a node's events yields the entries that its readers see, and a node reads its own writes immediately.
 //!
 //! □ fold(events) = entries
 //! □ (put(n, k, v) → get(n, k) = v); □ (removed(n, k) → get(n, k) = none)
@@ -11,7 +11,7 @@ use crate::invariant::Invariant;
 use crate::machines::cache::{Act, Event, Node, Text};
 use crate::world::{Step, World};
 
-/// The check.
+/// Replays the events of each node, and compares the result with its entries.
 #[derive(Debug, Default)]
 pub struct CacheEvents {
     views: BTreeMap<NodeInstance, BTreeMap<Text, Text>>,

@@ -1,8 +1,9 @@
-//! What a program has loaded from its database, and put where there was nothing, is what the database has.
+//! A value that a program has loaded from its database into the cache is never stale at rest.
 //!
-//! The database has a new value each time before a key is removed. A load reads it at its beginning. Checked at rest, if no
-//! node has crashed, or has kept what may be removed: a removal and what is known of a load go with their node. Nor if a key
-//! was removed on a node that had not met all others: who has loaded a value remembers that until all that it has met have it.
+//! The database gets a new value before each removal of a key, and a load reads the database when it begins. The check is
+//! skipped if a node has crashed or has kept writes that may have been removed, because removals and the records of loads
+//! are lost with their node. It is also skipped if a key was removed on a node that had not yet connected to all others,
+//! because a loader keeps its record only until all the nodes that it has met have the value.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,21 +13,21 @@ use crate::invariant::Invariant;
 use crate::machines::cache::{Event, Node, Text};
 use crate::world::{Step, World};
 
-/// The check, of the keys that start with a text.
+/// Checks the keys that start with a prefix.
 #[derive(Debug)]
 pub struct CacheLoads {
     prefix: Text,
-    /// How often each key was removed: the value in the database.
+    /// How often each key was removed, which is also its value in the database.
     removed: BTreeMap<Text, u64>,
     lives: BTreeMap<usize, NodeInstance>,
-    /// The nodes that each has met.
+    /// The peers that each node has been connected to.
     met: BTreeMap<usize, BTreeSet<NodeInstance>>,
     /// Whether a removal may have been lost.
     has_lost: bool,
 }
 
 impl CacheLoads {
-    /// Watches the keys that start with this.
+    /// Watches the keys that start with `prefix`.
     #[must_use]
     pub fn new(prefix: Text) -> Self {
         Self {

@@ -1,8 +1,9 @@
-//! A replica never has what it knows to be removed, and one without a bound has all that it knows and nobody has removed.
+//! A replica never holds a write that it knows to be removed. A replica without a size limit holds every write that it
+//! has seen, unless the write was removed or has expired.
 //!
 //! □ (w ∈ held(r) → ¬∃ removal of w ∈ seen(r))
-//! □ (w ∈ seen(r) ∧ ¬∃ removal of w ∧ now < end(w) → w ∈ held(r)), if r has no bound and lacks nothing
-//! at rest: w ∈ held(r) ⇐ a live replica without a bound has held w, or any has it ∧ ¬∃ removal of w ∧ now < end(w)
+//! □ (w ∈ seen(r) ∧ ¬∃ removal of w ∧ now < end(w) → w ∈ held(r)), if r has no size limit and lacks nothing
+//! at rest: w ∈ held(r) ⇐ a live replica without a limit has held w, or any has it ∧ ¬∃ removal of w ∧ now < end(w)
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
@@ -21,9 +22,9 @@ struct Write {
     end: Option<Duration>,
     /// The operations that removed it.
     removed: Vec<Name>,
-    /// Writes that its replica had held until they expired.
+    /// Earlier writes of the key that the writer had held, and that had already expired.
     follows: BTreeSet<Name>,
-    /// Whether somebody has kept it who could not know whether it is gone.
+    /// Whether a replica has kept this write without being able to know whether it was removed.
     is_doubtful: bool,
 }
 
@@ -32,23 +33,23 @@ impl Write {
         self.end.is_some_and(|end| end <= now)
     }
 
-    /// Whether everybody who knows of it has it.
+    /// Whether every replica that has seen this write must hold it.
     fn is_there(&self, now: Duration) -> bool {
         self.removed.is_empty() && !self.is_over(now) && !self.is_doubtful
     }
 }
 
-/// The check, of a few watched keys.
+/// Checks the writes of a few watched keys.
 #[derive(Debug)]
 pub struct CacheTruth {
     keys: Vec<Text>,
     writes: BTreeMap<Name, Write>,
     held: BTreeMap<ReplicaId, Held>,
-    /// Whether a replica has had a bound.
+    /// Whether any replica has had a size limit.
     has_bounds: bool,
 }
 
-/// What a replica has held, what it held last, and its latest operation then.
+/// The writes that a replica has ever held, those that it held at its last step, and its latest operation at that step.
 #[derive(Debug, Default)]
 struct Held {
     ever: BTreeSet<Name>,
@@ -93,7 +94,8 @@ impl CacheTruth {
         }
     }
 
-    /// What a replica knows of and does not hold is gone, or it says that it is missing. Else it would pass it for gone.
+    /// A replica that has seen a live write but does not hold it must list it as missing. Otherwise its peers would
+    /// conclude that the write was removed.
     fn check_missing(
         &self,
         world: &World<Node>,
@@ -118,7 +120,7 @@ impl CacheTruth {
         Ok(())
     }
 
-    /// What a write had beaten goes with it, by an operation of whoever finds first that it is over.
+    /// When a write expires, the writes that lost to it are removed too, by an operation of the first replica to notice.
     fn note_beaten(&mut self, now: Duration, node: &Node, gone: &BTreeSet<Name>) {
         let key_over = |name: &Name| {
             let write = self.writes.get(name).filter(|write| write.is_over(now));
@@ -131,10 +133,10 @@ impl CacheTruth {
             };
             if let Some(write) = self.writes.get_mut(name).filter(may_be_beaten)
                 && !write.is_over(now)
-                // A copy brings what operations do that are not known yet.
+                // A full sync can bring the effects of operations that the replica has not seen yet.
                 && write.removed.is_empty()
             {
-                // It may also have been dropped for a bound, or not have been on disc.
+                // The write may also have been evicted, or may not have been saved to disk.
                 let is_missing = is_in(&node.cache.missing_of(write.key.as_bytes()), name);
                 write.is_doubtful |= is_missing || !node.knows(name);
                 write.removed.push(node.latest());
@@ -168,7 +170,7 @@ impl Invariant<Node> for CacheTruth {
         before.ever.extend(held.iter().cloned());
         let mut last = std::mem::replace(&mut before.last, held.clone());
         if is_first {
-            // It may have had them on disc.
+            // The replica may have had these writes on disk.
             last.extend(self.writes.keys().cloned());
         }
         if std::mem::replace(&mut before.number, number) < number {
@@ -188,7 +190,7 @@ impl Invariant<Node> for CacheTruth {
         if node.cache.is_partial() {
             return self.check_missing(world, step.at, node, &held);
         }
-        // What only replicas with a bound had may be lost before others get it.
+        // A write that only size-limited replicas held may be evicted before others receive it.
         let are_bounded =
             world.alive().iter().filter_map(|at| world.machine(*at)).any(|it| it.limit.is_some());
         self.has_bounds |= are_bounded;
@@ -208,7 +210,7 @@ impl Invariant<Node> for CacheTruth {
         let held_ever = |node: &Node| self.held.get(&node.latest().0).map(|held| &held.ever);
         let mut ever: BTreeSet<_> = whole().filter_map(held_ever).flatten().cloned().collect();
         for node in alive().filter(|node| node.limit.is_some()) {
-            // Of a replica that was lost, one with a bound may have what reached nobody else.
+            // A size-limited replica may hold writes of a lost replica that reached no other node.
             ever.extend(held(node, &self.keys).into_iter().filter(|name| node.knows(name)));
         }
         for node in whole() {

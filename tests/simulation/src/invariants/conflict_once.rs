@@ -1,6 +1,6 @@
-//! Whoever loses a name without giving it up hears of it, once; nobody else does.
+//! An actor that loses a name without unregistering it is notified exactly once, and no other actor is.
 //!
-//! □ (conflict(name, loser) → loser held name until then ∧ the winner is of another node)
+//! □ (conflict(name, loser) → loser held name until then ∧ the winner is on another node)
 //! □ ¬(registration x lost to y ∧ y lost to x)
 //! at rest: (p has registered name, and was told nothing since → whereis(name) = p)
 
@@ -13,15 +13,15 @@ use crate::invariant::Invariant;
 use crate::machines::registry::{Event, Node};
 use crate::world::{Step, World};
 
-/// The check.
+/// Checks the conflict notifications.
 #[derive(Debug, Default)]
 pub struct ConflictOnce {
-    /// Who believes to have which name.
+    /// The names that each node's actors believe they own.
     held: BTreeMap<(NodeInstance, Key), AnyPid>,
     registrations: u64,
     /// The last registration of a name by a pid.
     last: BTreeMap<(Key, AnyPid), u64>,
-    /// Which registration lost to which.
+    /// Pairs of a losing registration and the registration that won.
     lost: BTreeSet<(Option<u64>, Option<u64>)>,
 }
 

@@ -1,6 +1,6 @@
-//! Events play back to the view: from nothing for the node, from its snapshot for each monitor.
+//! Replaying group events yields the node's view. The node's own monitor starts empty, and others from their snapshot.
 //!
-//! □ snapshot ⊕ events = members, and no event says what is so already
+//! □ snapshot ⊕ events = members, and no event is redundant
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,15 +14,15 @@ use crate::world::{Step, World};
 
 type Members = BTreeSet<(Key, AnyPid)>;
 
-/// What one listener holds to be true.
+/// The membership that one monitor has reconstructed from its events.
 #[derive(Debug)]
 struct Replay {
-    /// The group that it follows, or all.
+    /// The monitored group, or `None` for all groups.
     group: Option<Key>,
     members: Members,
 }
 
-/// The check.
+/// Replays the events of each monitor.
 #[derive(Debug, Default)]
 pub struct MonitorReplay {
     replays: BTreeMap<(NodeInstance, MonitorId), Replay>,
@@ -62,7 +62,7 @@ impl MonitorReplay {
             }
             Event::Demonitored(id) => drop(self.replays.remove(&(me.clone(), *id))),
             Event::Group { group, pid, change, monitors } => {
-                // The node itself follows from its start.
+                // The node's own monitor exists from the start, so it has no snapshot.
                 let view = || Replay { group: None, members: Members::new() };
                 self.replays.entry((me.clone(), node.view)).or_insert_with(view);
                 for id in monitors {

@@ -1,10 +1,10 @@
-//! What is dead or down is not seen, and does not come back.
+//! Actors that are dead or on a disconnected node are not visible, and dead actors do not reappear.
 //!
-//! □ (p seen by n → the life of p's node is up at n)
+//! □ (p seen by n → n is connected to the incarnation of p's node)
 //! □ (p dead ∧ n has seen p leave → n never sees p join again)
 //!
-//! The second holds for a p that has joined once: of one that left and came back while it lived, others may hear
-//! late, one change after the other.
+//! The second rule applies only to a p that has joined once. If p left and rejoined while it was alive, other nodes may
+//! receive those changes late, one after the other.
 
 use std::collections::BTreeSet;
 
@@ -16,13 +16,13 @@ use crate::invariant::Invariant;
 use crate::machines::registry::{Event, Node};
 use crate::world::{Input, Step, World};
 
-/// The check.
+/// Tracks which dead actors each node has seen disappear.
 #[derive(Debug, Default)]
 pub struct NoResurrection {
     dead: BTreeSet<AnyPid>,
-    /// Who has seen which dead pid leave which group or lose which name.
+    /// For each node, the dead pids that it has seen leave a group or lose a name.
     gone: BTreeSet<(NodeInstance, Key, AnyPid)>,
-    /// Who has left which group or lost which name on the own node, and who has come back there.
+    /// The pids that have left a group or lost a name on their own node, and those that have returned since.
     left: BTreeSet<(Key, AnyPid)>,
     returned: BTreeSet<(Key, AnyPid)>,
 }
@@ -64,7 +64,7 @@ impl NoResurrection {
     }
 }
 
-/// Whether the node knows of a claim of `pid`, beaten or not.
+/// Whether the node knows of a claim by `pid`, even one that has lost.
 fn claims(node: &Node, name: &Key, pid: &AnyPid) -> bool {
     let fact = (pid.serial(), name.clone());
     node.names.facts().keys_of(pid.instance(), fact.clone()..=fact).next().is_some()

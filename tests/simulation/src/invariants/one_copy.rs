@@ -1,5 +1,5 @@
-//! Two copies of a child do not stay on nodes that are connected. At rest each child runs once, where all nodes see its
-//! name, and the shares of slots are even.
+//! Two instances of a child do not keep running on connected nodes. At rest, each child runs exactly once, all nodes
+//! resolve its name to that instance, and the shards are balanced.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -8,19 +8,19 @@ use crate::invariant::Invariant;
 use crate::machines::placement::{Event, Node, Placer, Stage, name};
 use crate::world::{Input, Step, World};
 
-/// The invariant.
+/// Tracks where each child runs.
 #[derive(Debug, Default)]
 pub struct OneCopy {
     overlap_max: Duration,
     /// On which nodes a child runs, and since when.
     copies: BTreeMap<u16, BTreeMap<usize, Duration>>,
     doubled: BTreeSet<u16>,
-    /// When a node last heard of a new session.
+    /// When each node last learned of a new session.
     up_at: BTreeMap<usize, Duration>,
 }
 
 impl OneCopy {
-    /// Two copies may overlap for so long.
+    /// Allows two instances to overlap for `overlap_max`.
     #[must_use]
     pub fn within(overlap_max: Duration) -> Self {
         Self { overlap_max, ..Self::default() }

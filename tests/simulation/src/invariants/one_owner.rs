@@ -1,4 +1,4 @@
-//! When all is quiet, a name has one owner, it is alive, and every node names the same.
+//! At rest, each name has one live owner, on which all nodes agree.
 //!
 //! ∀ n, m, name: whereis(n, name) = whereis(m, name) ∈ alive, and one node alone claims it
 
@@ -8,7 +8,7 @@ use crate::invariant::Invariant;
 use crate::machines::registry::Node;
 use crate::world::World;
 
-/// The check.
+/// Checks the owners of all names at rest.
 #[derive(Debug)]
 pub struct OneOwner;
 

@@ -1,4 +1,4 @@
-//! When all is quiet, every node sees exactly what the actors of all nodes hold.
+//! At rest, every node sees exactly the group memberships and names that the actors of all nodes hold.
 //!
 //! ∀ n: members(n) = { (g, p) | p alive, p has joined g more often than left }
 
@@ -8,7 +8,7 @@ use crate::invariant::Invariant;
 use crate::machines::registry::Node;
 use crate::world::World;
 
-/// The check.
+/// Checks that the registries converge.
 #[derive(Debug)]
 pub struct RegistryAgreement;
 

@@ -1,12 +1,12 @@
-//! A node reads its own writes at once.
+//! A node reads its own writes immediately.
 //!
-//! □ (registered(n, name, p) → whereis(n, name) = p), and so for joins, leaves and deaths
+//! □ (registered(n, name, p) → whereis(n, name) = p), and likewise for joins, leaves and exits
 
 use crate::invariant::Invariant;
 use crate::machines::registry::{Event, Node};
 use crate::world::{Step, World};
 
-/// The check.
+/// Checks that each local change is visible in the same step.
 #[derive(Debug)]
 pub struct RegistryOwnWrites;
 

@@ -1,4 +1,4 @@
-//! The tables of a group are one history, and each answer that a caller got is true of it.
+//! The tables of a Raft group have one history, and every answer to a caller is consistent with it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,15 +10,16 @@ use crate::invariant::Invariant;
 use crate::machines::tables::{DONE, Event, LOCKS, Node};
 use crate::world::{Step, World};
 
-/// One log, one leader in a term, writes that are applied once or never as their callers were told, fresh reads that
-/// lack nothing, one holder of a lock at a time, and no copy that gives up a write to follow another group.
+/// Checks that there is one log and one leader for each term, that writes are applied once or never as their callers were
+/// told, that fresh reads are linearizable, that a lock has one holder at a time, and that no replica drops a write to
+/// follow another group.
 #[derive(Debug, Default)]
 pub struct TablesSerial {
-    /// Whether a majority of the memories may be lost, so that one group follows another.
+    /// Whether a quorum of voters may lose their state, so that a new Raft group replaces the old one.
     is_reckless: bool,
     groups: BTreeMap<(u64, u64, u64), History>,
     refused: BTreeSet<u64>,
-    /// For each fresh read: the last entry that anybody had seen when it began, by group.
+    /// For each fresh read, the last entry of each group that any node had seen when the read began.
     reads: BTreeMap<u64, BTreeMap<(u64, u64, u64), u64>>,
 }
 
@@ -39,7 +40,7 @@ fn check(holds: bool, why: impl FnOnce() -> String) -> Result<(), String> {
 }
 
 impl TablesSerial {
-    /// For a run in which most voters keep their memory, or not.
+    /// Set `is_reckless` for a run in which a quorum of voters may lose their state.
     #[must_use]
     pub fn new(is_reckless: bool) -> Self {
         Self { is_reckless, ..Self::default() }

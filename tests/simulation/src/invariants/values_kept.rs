@@ -1,7 +1,7 @@
-//! Each value that a child hands on is read by another life, and none stays with the names.
+//! Each value that a child hands off is read by another instance, and none is left behind in the name registry.
 //!
-//! A value may be lost with a node that is killed, and with one that shuts down and reaches no candidate that stays.
-//! It is dropped if the successor runs an earlier build.
+//! A value may be lost if its node is killed, or shuts down without reaching a candidate that keeps running. It is
+//! dropped if the successor runs an earlier build.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -12,26 +12,27 @@ use crate::invariant::Invariant;
 use crate::machines::placement::{Command, Event, Node, Placer, Stage};
 use crate::world::{Input, Step, World};
 
-/// How long it takes until a node knows of a candidate: more than a round trip.
+/// How long a node needs to learn of a candidate. This is more than a round trip.
 const KNOWN_AFTER: Duration = Duration::from_millis(200);
 
-/// The invariant.
+/// Tracks each handoff value until it is read.
 #[derive(Debug, Default)]
 pub struct ValuesKept {
-    /// Whether a value may come twice, or as an event.
+    /// Whether a value may arrive twice, or as an event after `init`.
     has_faults: bool,
     /// Whether messages take so long that a shutdown may not wait for them.
     is_slow: bool,
-    /// The values of each child that no life has read, and that are not lost for a reason.
+    /// For each child, the values that no instance has read and that were not lost for a permitted reason.
     unread: BTreeMap<u16, BTreeSet<u64>>,
-    /// For each node that shuts down, the candidates that have stayed and that it has reached ever since it began to.
+    /// For each node that is shutting down, the candidates that have kept running and stayed reachable since then.
     reached: BTreeMap<usize, Vec<usize>>,
-    /// When a node has got its session with a peer, or the peer has become a candidate after that.
+    /// When each node connected to a peer, or when that peer became a candidate, if that was later.
     met_at: BTreeMap<(usize, NodeInstance), Duration>,
 }
 
 impl ValuesKept {
-    /// Without faults, each value is read once, and by `init`. Where messages are lost, a shutdown may give up.
+    /// Without faults, each value must be read exactly once, by `init`. On a slow or lossy network, a shutdown may give
+    /// up.
     #[must_use]
     pub fn new(has_faults: bool, is_slow: bool) -> Self {
         Self { has_faults, is_slow, ..Self::default() }

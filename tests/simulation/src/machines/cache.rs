@@ -1,4 +1,4 @@
-//! One node with a replica of a cache, a file, and a wall clock of its own.
+//! A simulated node with a cache replica, a file, and its own wall clock.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
@@ -16,108 +16,108 @@ use starlings_runtime::{AnyPid, NodeInstance, decode_kept};
 
 use crate::world::{Input, InputOf, Machine, Output, OutputOf, Random};
 
-/// What the wall clocks show when the world begins, before their skew.
+/// The wall-clock time at which the world begins, before each node's skew is added.
 const EPOCH_MS: u64 = 1_700_000_000_000;
 
-/// Most that a wall clock is off, either way.
+/// The largest skew of a wall clock, in either direction.
 const SKEW_MS: u64 = 3_600_000;
 
-/// Sizes with which some hundred writes do what takes millions otherwise.
+/// Small sizes, so that a few hundred writes reach cases that would otherwise take millions.
 const SIZES: Sizes =
     Sizes { log_min: 40, batch_bytes: 400, missing_max: 30, gone_max: 5, weight: 200 };
 
-/// A key, and the value of a put, which no other put has.
+/// A key, or a value. Every put has a unique value.
 pub type Text = String;
 
-/// The name of a write or of an operation, the same on all nodes.
+/// The cluster-wide id of a write or another operation.
 pub type Name = (ReplicaId, u64);
 
-/// What the user of a node does.
+/// A command from the test to a node.
 #[derive(Debug, Clone)]
 pub enum Command {
-    /// Sets a key, for ever or for a time.
+    /// Sets a key, with an optional time to live.
     Put(Text, Option<Duration>),
     /// Removes a key.
     Remove(Text),
     /// Adds to a counter.
     Count(Text, u32),
-    /// Adds 1 to a counter that lives for a time.
+    /// Adds 1 to a counter that has a time to live.
     CountFor(Text, Duration),
-    /// From now on, the cache has the sizes of a real one. With those of the simulation, a steady load outruns replication.
+    /// Switches to the production sizes. With the simulation's small sizes, a steady load outruns replication.
     RealSizes,
     /// The program begins to load a key from its database, which has this value.
     BeginLoad(Text, u64),
-    /// It has loaded the values.
+    /// The program finishes all its loads.
     EndLoads,
-    /// From now on, the cache has so many entries at the most.
+    /// Limits the cache to this many entries.
     Limit(u64),
-    /// The cache is being closed.
+    /// Begins to close the cache.
     Leave,
-    /// The cache is opened again on the same node, and has nothing.
+    /// Reopens the cache on the same node, empty.
     Reopen,
-    /// Somebody waits until others have what was written, or does not any more.
+    /// A caller starts or stops waiting for other nodes to confirm the writes.
     Await(bool),
-    /// What has changed is saved.
+    /// Saves the changes to the file.
     Save,
-    /// The cache crashes, and begins with what was saved last.
+    /// The cache crashes, and restarts from its last save.
     Reload,
-    /// The server of the cache crashes, or runs again: meanwhile, messages are lost and nothing is sent.
+    /// Stops or restarts the cache's server. While it is stopped, incoming messages are lost and nothing is sent.
     Serve(bool),
-    /// From now on, so many of a thousand messages are refused on their way out.
+    /// From now on, this many of every thousand outgoing messages are refused.
     Refuse(u32),
-    /// The wall clock jumps to this many milliseconds behind its earliest time.
+    /// Sets the skew of the wall clock to this many milliseconds after the earliest possible time.
     Jump(u64),
 }
 
-/// What a node tells its user.
+/// An event that a node reports to the test.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Event {
-    /// A key reads differently.
+    /// The visible value of a key has changed.
     Changed {
         /// The key.
         key: Text,
-        /// Its value before.
+        /// The previous value.
         before: Option<Text>,
-        /// Its value.
+        /// The new value.
         after: Option<Text>,
     },
     /// The user has written or removed a key.
     Acted(Act),
-    /// What a counter came to after [`Command::CountFor`].
+    /// The value of a counter after [`Command::CountFor`].
     Counted(i64),
-    /// Writes that may have been removed were kept, because nobody there knows.
+    /// The replica has kept these writes, because it cannot tell whether they were removed.
     Kept(Vec<Name>),
-    /// The cache is empty. What it begins with follows.
+    /// The cache was opened and is empty. `Changed` events for its initial entries follow.
     Reopened,
 }
 
-/// What a command did.
+/// The effect of a command.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Act {
     /// The key.
     pub key: Text,
     /// The last operation of the command.
     pub by: Name,
-    /// The writes that it removed: what was seen of the key.
+    /// The writes that the command removed: those of the key that the replica held.
     pub removed: Vec<Name>,
-    /// What may be missing here of the key, and is removed too.
+    /// Ranges of writes to the key that this replica may be missing. The command removes those too.
     pub missing: Vec<(ReplicaId, RangeInclusive<u64>)>,
-    /// The value that was put, and when it ends.
+    /// The value that was put, and when it expires.
     pub put: Option<(Text, Option<Duration>)>,
-    /// What was added to a counter.
+    /// The amount that was added to a counter.
     pub added: Option<u32>,
 }
 
-/// The node.
+/// A simulated node with a cache.
 #[derive(Debug)]
 pub struct Node {
     me: AnyPid,
     /// The replica under test.
     pub cache: State,
     disc: Disc,
-    /// Whether a crash leaves the disc.
+    /// Whether the disk survives a crash.
     is_durable: bool,
-    /// The most entries that the cache may have, if it has a bound.
+    /// The cache's size limit in entries, if it has one.
     pub limit: Option<u64>,
     starts: u64,
     puts: u64,
@@ -128,23 +128,23 @@ pub struct Node {
     random: Random,
     up: BTreeSet<NodeInstance>,
     loads: Vec<Loading>,
-    /// Whether the user knows what the cache began with.
+    /// Whether the cache's initial entries have been reported as events.
     is_announced: bool,
     /// Whether the cache is being closed.
     pub is_leaving: bool,
 }
 
-/// A value that the program loads.
+/// A load that is in progress.
 #[derive(Debug)]
 struct Loading {
     key: Text,
     value: u64,
     load: Load,
-    /// Whether the key has got a value since it began.
+    /// Whether the key has been set since the load began.
     is_outdated: bool,
 }
 
-/// Saves that fail, of a thousand.
+/// How many of every thousand saves fail.
 const FAILED_SAVES: u32 = 300;
 
 /// The file of a cache.
@@ -152,7 +152,7 @@ const FAILED_SAVES: u32 = 300;
 struct Disc {
     writes: BTreeMap<Dot, Entry>,
     head: Option<Unsaved>,
-    /// After a save that has failed: whether it has reached the disc all the same, and its changes.
+    /// After a failed save, whether it reached the disk anyway. `owed` has the changes of that save.
     failed: Option<bool>,
     owed: BTreeMap<Dot, Change>,
 }
@@ -168,7 +168,7 @@ impl Disc {
         self.head = Some(unsaved);
     }
 
-    /// The replica that begins with it, if anything was saved.
+    /// Restores a replica from the file. Returns `None` if nothing was saved.
     fn load(&mut self, me: &AnyPid, start: u64, now: Duration) -> Option<State> {
         let mut cache = State::restored(self.head.clone()?, me.instance().clone(), start);
         (self.failed, self.owed) = (None, BTreeMap::new());
@@ -188,7 +188,7 @@ fn text(bytes: &[u8]) -> Text {
     String::from_utf8_lossy(bytes).into_owned()
 }
 
-/// What a reader makes of an entry.
+/// The value of an entry, as a reader sees it.
 fn value(entry: &Entry) -> Text {
     match decode_kept::<i64>(entry.value(), entry.form()) {
         Ok(sum) if entry.form() != 0 => sum.to_string(),
@@ -215,7 +215,7 @@ impl Node {
         (!entry.is_over(self.now)).then(|| value(&entry))
     }
 
-    /// All that readers see.
+    /// All entries that readers see.
     #[must_use]
     pub fn entries(&self) -> BTreeMap<Text, Text> {
         let read = |entry: Entry| (text(entry.key()), value(&entry));
@@ -229,25 +229,25 @@ impl Node {
         writes.filter_map(|write| Some((self.cache.name_of(write.dot())?, write))).collect()
     }
 
-    /// The nodes that it is connected with.
+    /// The connected peers.
     #[must_use]
     pub const fn connected(&self) -> &BTreeSet<NodeInstance> {
         &self.up
     }
 
-    /// Whether the replica knows an operation of another one, or its own.
+    /// Whether the replica has seen an operation, which may be its own.
     #[must_use]
     pub fn knows(&self, (replica, number): &Name) -> bool {
         self.cache.seen_of(replica) >= *number
     }
 
-    /// The replica, and the number of its latest operation.
+    /// The replica's id, and the number of its latest operation.
     ///
     /// # Panics
-    /// Never: it knows itself.
+    /// Never, because a replica always knows its own id.
     #[must_use]
     pub fn latest(&self) -> Name {
-        (self.cache.me().expect("itself").clone(), self.cache.number())
+        (self.cache.me().expect("a replica knows its own id").clone(), self.cache.number())
     }
 
     fn act<T>(
@@ -294,7 +294,7 @@ impl Node {
         }
     }
 
-    /// Runs a command that writes, and notes what it did.
+    /// Runs a command that writes, and records its effect.
     fn write(
         &mut self,
         key: Text,
@@ -322,7 +322,7 @@ impl Node {
     fn count(&mut self, key: &str, added: u32, outputs: &mut Outputs) -> Act {
         let act = self.write(key.to_owned(), outputs, |cache, now, outbox| {
             let sum = cache.count(now, key.as_bytes(), added.into(), None, outbox);
-            assert!(matches!(sum, Ok(Some(_))), "it is a counter");
+            assert!(matches!(sum, Ok(Some(_))), "the key must hold a counter");
         });
         Act { removed: Vec::new(), missing: Vec::new(), added: Some(added), ..act }
     }
@@ -333,7 +333,7 @@ impl Node {
         });
         let sum = sum.expect("a small count").expect("a counter");
         let shares = self.held(key).into_values().filter(Entry::is_live);
-        assert_eq!(sum, shares.map(|it| it.share().left()).sum(), "the running sum is right");
+        assert_eq!(sum, shares.map(|it| it.share().left()).sum(), "the sum must match the shares");
         outputs.push(Output::Event(Event::Counted(sum)));
     }
 
@@ -351,13 +351,13 @@ impl Node {
         }
     }
 
-    /// Saves what has changed. A disc may be full, and one that seems to be may have taken it.
+    /// Saves the changes. A save may fail as on a full disk, and a failed save may still have reached the disk.
     fn save(&mut self) {
         if self.disc.failed.take() == Some(true) {
             self.disc.owed.clear();
         }
         if self.random.chance(FAILED_SAVES) {
-            // Somebody has moved the file away.
+            // Simulate that the file was moved away.
             self.disc = Disc::default();
             self.cache.save_anew();
             (0..PARTS).for_each(|part| self.cache.note_part(part));
@@ -385,10 +385,10 @@ impl Node {
             .collect();
         let saved = self.disc.writes.values().filter(|write| write.is_live());
         let saved = saved.filter_map(|it| Some((self.cache.name_of(it.dot())?, value(it))));
-        assert_eq!(saved.collect::<BTreeMap<_, _>>(), held, "the file holds what the cache held");
+        assert_eq!(saved.collect::<BTreeMap<_, _>>(), held, "the file must match the cache");
     }
 
-    /// Does what is no write.
+    /// Runs a command that does not write.
     fn set(&mut self, set: impl FnOnce(&mut Self)) -> Option<Act> {
         set(self);
         None
@@ -457,7 +457,7 @@ impl Node {
         outputs.extend(act.map(|act| Output::Event(Event::Acted(act))));
     }
 
-    /// The cache has begun anew, with what it has.
+    /// Sets up a cache that was just reopened or restored.
     fn reopened(&mut self, outputs: &mut Outputs) {
         self.loads.clear();
         self.is_leaving = false;

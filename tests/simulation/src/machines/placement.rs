@@ -1,7 +1,8 @@
-//! One node whose children outlive it: as [standbys](Standbys) of a supervisor, or as keyed actors in [slots](Slots).
+//! A simulated node whose children fail over to other nodes, either as [standbys](Standbys) of a supervisor or as keyed
+//! actors in [shards](Slots).
 //!
-//! This file has what the node does for both: sessions, servers that restart, refused sends, and the shutdown in order.
-//! Children have numbers, and the cluster names `c/0` and so on. Each counts its casts, and hands the count on.
+//! This file has the parts that both share: sessions, server restarts, refused sends, and graceful shutdown. Children are
+//! numbered, and have the cluster names `c/0` and so on. Each counts its casts, and hands the count off to its successor.
 
 mod life;
 mod slots;
@@ -24,17 +25,17 @@ pub use standbys::Standbys;
 use super::registry::Service;
 use crate::world::{Input, InputOf, Machine, Output, Random};
 
-/// How long a shutdown waits for successors, and for the goodbye of its services: as in the runtime.
+/// How long a shutdown waits for successors, and for its services to finish leaving. These model the runtime's limits.
 const HAND_ON_WAIT_MAX: Duration = Duration::from_secs(10);
 const SILENCE_MAX: Duration = Duration::from_secs(3);
 
-/// How much longer a step of a shutdown takes than it has to, at most.
+/// The largest random delay that is added to a step of a shutdown.
 const SLACK_MAX: Duration = Duration::from_millis(400);
 
 /// The cluster name of a child.
 ///
 /// # Panics
-/// Never: it is short.
+/// Never, because the name is short enough.
 #[must_use]
 pub fn name(child: u16) -> Key {
     Key::new(&format!("c/{child}")).expect("a short key")
@@ -44,169 +45,169 @@ fn child_of(name: &Key) -> Option<u16> {
     name.as_str().strip_prefix("c/")?.parse().ok()
 }
 
-/// What is the same on all nodes.
+/// The settings that all nodes share.
 #[derive(Debug, Clone, Default)]
 pub struct Setup {
     /// How many children there are.
     pub children: u16,
-    /// Longest `init`, and longest `terminate`.
+    /// The longest time that `init` or `terminate` takes.
     pub work_max: Duration,
-    /// How far a host lags behind its mailbox at most.
+    /// The longest time that a message waits in a host's mailbox.
     pub lag_max: Duration,
-    /// How long the children of a node run on after it has withdrawn.
+    /// How long a node's children keep running after it has withdrawn as a candidate.
     pub drain: Duration,
-    /// The nodes of a build that knows no values.
+    /// The nodes that run an earlier build, which has no state handoff.
     pub earlier: Vec<NodeId>,
     /// Whether the other nodes return casts that reach a closed mailbox, so that shards close without a delay.
     pub returns_casts: bool,
 }
 
-/// What the user of a node does.
+/// A command from the test to a node.
 #[derive(Debug, Clone)]
 pub enum Command {
-    /// Comes first, before any session.
+    /// Configures the node. This must come first, before any session.
     Set(Setup),
     /// Starts the supervisor, or the host.
     Begin,
-    /// Has a child count one.
+    /// Casts to a child, which increments its count.
     Cast(u16),
     /// A child of this node stops by itself.
     Exit(u16),
-    /// Evens the slots out at once.
+    /// Rebalances the shards immediately.
     Spread,
-    /// Kills the host and its actors, which have handed on their counts before.
+    /// Kills the host and its actors, after the actors have handed off their counts.
     KillHost,
-    /// The servers are away for so long: messages are lost, and nothing is sent.
+    /// Stops the servers for this long. Meanwhile, incoming messages are lost and nothing is sent.
     Restart(Duration),
-    /// From now on, so many of a thousand messages are refused on their way out.
+    /// From now on, this many of every thousand outgoing messages are refused.
     Refuse(u32),
     /// Begins the shutdown.
     Leave,
-    /// The node is about to be killed: it reports what is lost with it.
+    /// The node is about to be killed, and reports the values that are lost with it.
     Kill,
 }
 
-/// What a node tells its user. Most have the number of a child.
+/// An event that a node reports to the test. The first field is the child's number.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Event {
     /// `init` begins.
     Began(u16),
-    /// The child has ended, or is killed.
+    /// The child has exited or was killed.
     Ended(u16),
-    /// The child has handed on the value with this number.
+    /// The child has handed off the value with this number.
     Left(u16, u64),
     /// `init` has read a value.
     Read(u16, u64),
-    /// A value has come as an event.
+    /// A value has arrived after `init`, as an event.
     Late(u16, u64),
-    /// The names have dropped values, for this reason.
+    /// The name registry has dropped values, for this reason.
     Dropped(u16, &'static str),
-    /// Values are on the node as it ends.
+    /// The node still holds values for the child when it stops.
     Stranded(u16),
-    /// A cast is on its way.
+    /// A cast was sent.
     Sent(u16),
     /// A cast has missed its actor, and goes back to its router. The runtime's model of a router covers the rest.
     Returned(u16),
-    /// The child has counted one.
+    /// The child has handled a cast.
     Counted(u16),
 }
 
-/// What a node says to another.
+/// A message between nodes.
 #[derive(Clone)]
 pub enum Message {
-    /// A batch of a service.
+    /// A batch of messages for a service.
     Batch(Service, Bytes),
-    /// Between callers, hosts and actors.
+    /// A message between callers, hosts and actors.
     Talk(Talk),
-    /// The node has shut down, and ends the session in order.
+    /// The node has shut down, and closes the session gracefully.
     Bye,
 }
 
-/// How far a node is in its life.
+/// The stage of a node's lifecycle.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Stage {
-    /// Its program has not begun.
+    /// The program has not started.
     Boots,
-    /// It is a candidate.
+    /// The node is running, and is a candidate for children.
     Stays,
-    /// It has withdrawn, and its children run until then.
+    /// The node has withdrawn, and its children run until this time.
     Drains(Duration),
-    /// Its children stop.
+    /// The children are stopping.
     Stops,
-    /// It waits for successors, until then.
+    /// The node waits for successors until this time at the latest.
     HandsOn(Duration),
-    /// It waits until its peers know that it leaves.
+    /// The node waits for its peers to learn that it is leaving.
     Lingers(Duration),
-    /// Its services say goodbye, until then.
+    /// The services announce their departure, until this time at the latest.
     Closes(Duration),
-    /// It has ended at that moment.
+    /// The node stopped at this time.
     Gone(Duration),
 }
 
-/// The pure machines that place the children, with the little of their drivers that they need.
+/// The pure state machines that place the children, with minimal drivers.
 pub trait Placer {
     /// Whether all candidates have the same number of children in the end.
     const EVENS_OUT: bool;
 
-    /// Of a node that has just started.
+    /// Creates the placer for a node that has just started.
     fn new(me: &AnyPid) -> Self;
 
-    /// Does what the user asks of it. At `Leave`, it withdraws.
+    /// Handles a command. On `Leave`, the placer withdraws as a candidate.
     fn command(&mut self, cx: &mut Cx, command: &Command);
 
-    /// Hands an input to one of its services; to none, if it does not have that one.
+    /// Passes an input to a service. The input is ignored if the placer does not run that service.
     fn handle(&mut self, cx: &mut Cx, service: Service, input: &KitInput<'_>);
 
-    /// Takes a message that is for no service.
+    /// Handles a message that is not for a service.
     fn on_talk(&mut self, _cx: &mut Cx, _from: &NodeInstance, _talk: Talk) {}
 
-    /// Has its actors do what is due.
+    /// Lets the actors do any work that is due.
     fn advance(&mut self, cx: &mut Cx);
 
-    /// When its actors have something to do.
+    /// When an actor next has work to do.
     fn deadline(&self) -> Option<Duration>;
 
-    /// When its services have.
+    /// When a service next has work to do.
     fn service_deadline(&self) -> Option<Duration>;
 
-    /// Asks its children to stop.
+    /// Asks the children to stop.
     fn stop(&mut self, cx: &mut Cx);
 
-    /// Whether they have.
+    /// Whether all children have stopped.
     fn has_stopped(&self) -> bool;
 
     /// Whether a shutdown has to wait for a successor.
     fn is_handing_on(&self) -> bool;
 
-    /// Its names.
+    /// The state of the name registry.
     fn names(&self) -> &names::State;
 
-    /// The life of a child on this node.
+    /// The instance of a child that runs on this node, if any.
     fn life(&self, child: u16) -> Option<&Life>;
 }
 
-/// The node.
+/// A simulated node with a placer.
 #[derive(Debug)]
 pub struct Node<P> {
-    /// What is under test.
+    /// The placer under test.
     pub placer: P,
-    /// All else.
+    /// The rest of the node's state.
     pub cx: Cx,
 }
 
-/// What a placer has of its node.
+/// The node's state that a placer can use.
 #[derive(Debug)]
 pub struct Cx {
-    /// What it was told first.
+    /// The settings from [`Command::Set`].
     pub setup: Setup,
-    /// How far it is.
+    /// The stage of the node's lifecycle.
     pub stage: Stage,
     me: AnyPid,
     now: Duration,
     random: Random,
     serial: u64,
     up: BTreeSet<NodeInstance>,
-    /// The nodes that have said goodbye.
+    /// The peers that have shut down gracefully.
     shut_down: BTreeSet<NodeInstance>,
     serves_at: Duration,
     refuses_permille: u32,
@@ -228,7 +229,8 @@ impl Cx {
         self.outputs.push(Output::Send { to: to.clone(), message });
     }
 
-    /// A moment within a time. Few different ones: ten thousand children do not take ten thousand steps.
+    /// Returns a random instant within `time` from now. There are only five choices, so that ten thousand children do not
+    /// take ten thousand steps.
     fn within(&mut self, time: Duration) -> Duration {
         self.now + time * u32::try_from(self.random.below(5)).unwrap_or(0) / 4
     }
@@ -241,7 +243,7 @@ impl Cx {
         }
     }
 
-    /// Performs the output of a service; gives it back if it is an event.
+    /// Performs the output of a service, or returns it if it is an event.
     fn perform<E>(&mut self, service: Service, output: KitOutput<E>) -> Option<E> {
         match output {
             KitOutput::Event(event) => return Some(event),
@@ -290,7 +292,10 @@ impl<P: Placer> Node<P> {
             Message::Batch(service, bytes) if self.cx.serves_at <= self.cx.now => {
                 for message in batch::read(&bytes).expect("a batch") {
                     let knows = self.cx.version_of(self.cx.me.node()) >= HANDING_ON_SINCE;
-                    assert!(knows || message.number <= 2, "an earlier build is sent values");
+                    assert!(
+                        knows || message.number <= 2,
+                        "an earlier build must not be sent values"
+                    );
                     let input = KitInput::Received { from, message };
                     self.placer.handle(&mut self.cx, service, &input);
                 }
@@ -310,7 +315,7 @@ impl<P: Placer> Node<P> {
         }
     }
 
-    /// Takes the next step of a shutdown, if it is due. Gives whether it was.
+    /// Takes the next step of a shutdown if one is due, and returns whether it did.
     fn shut_down(&mut self) -> bool {
         use starlings_replication::proto::Machine as _;
         let now = self.cx.now;
@@ -436,7 +441,7 @@ impl<P: Placer> Machine for Node<P> {
     }
 }
 
-/// Without the bytes, which would take most of a run's time to print.
+/// Omits the bytes, because formatting them would take most of a run's time.
 impl fmt::Debug for Message {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {

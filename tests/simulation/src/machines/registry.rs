@@ -1,4 +1,4 @@
-//! One node with groups and names, and with actors that live, die, join and register.
+//! A simulated node with process groups and cluster names, and with actors that start, exit, join and register.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -23,15 +23,15 @@ pub enum Service {
     Names,
 }
 
-/// What a registry says to another.
+/// A message between registries.
 pub type Message = (Service, Bytes);
 
-/// What the user of a node does.
+/// A command from the test to a node.
 #[derive(Debug, Clone)]
 pub enum Command {
     /// Starts an actor.
     Spawn,
-    /// An actor dies.
+    /// An actor exits.
     Exit(u64),
     /// An actor joins a group.
     Join(Key, u64),
@@ -39,73 +39,74 @@ pub enum Command {
     Leave(Key, u64),
     /// An actor registers a name.
     Register(Key, u64),
-    /// An actor takes a name from whoever has it.
+    /// An actor takes a name from its current owner.
     ReRegister(Key, u64),
-    /// A name is given up.
+    /// Unregisters a name.
     Unregister(Key),
-    /// Somebody watches a group or all of them.
+    /// Monitors one group, or all groups.
     Monitor(Option<Key>),
-    /// Somebody watches no more.
+    /// Removes a monitor.
     Demonitor(MonitorId),
-    /// The servers of both services crash, or run again: meanwhile, messages are lost and nothing is sent.
+    /// Stops or restarts the servers of both services. While they are stopped, incoming messages are lost and nothing is
+    /// sent.
     Serve(bool),
-    /// From now on, so many of a thousand messages are refused on their way out.
+    /// From now on, this many of every thousand outgoing messages are refused.
     Refuse(u32),
 }
 
-/// What a node tells its user.
+/// An event that a node reports to the test.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Event {
-    /// A change of a group, as its monitors get it.
+    /// A change to a group, as its monitors receive it.
     Group {
         /// The group.
         group: Key,
         /// The member.
         pid: AnyPid,
-        /// What it did.
+        /// Whether the member joined or left.
         change: Change,
-        /// The monitors; that of the node itself is one of them.
+        /// The monitors that receive the event, including the node's own.
         monitors: Vec<MonitorId>,
     },
-    /// Another actor has a name, or nobody. An owner of whom only a third node has told counts as nobody.
+    /// The owner of a name has changed. An owner that is known only through a third node counts as no owner.
     Owner {
         /// The name.
         name: Key,
-        /// The owner until then, as readers saw it.
+        /// The previous owner, as readers saw it.
         before: Option<AnyPid>,
-        /// The owner.
+        /// The new owner.
         after: Option<AnyPid>,
     },
     /// An actor has lost its name to another one, in a conflict or on purpose.
     Lost {
         /// The name.
         name: Key,
-        /// The actor of this node.
+        /// The local actor that lost the name.
         loser: AnyPid,
         /// The actor that has the name.
         winner: AnyPid,
     },
     /// An actor has started.
     Spawned(AnyPid),
-    /// An actor is dead.
+    /// An actor has exited.
     Exited(AnyPid),
-    /// The actor has joined once more.
+    /// The actor has joined a group, possibly not for the first time.
     Joined(Key, AnyPid),
-    /// The actor has left, as often as it had joined or not.
+    /// The actor has left a group once. It remains a member if it had joined more often.
     LeftOnce(Key, AnyPid),
-    /// The actor has the name.
+    /// The actor has registered the name.
     Registered(Key, AnyPid),
-    /// The name was taken.
+    /// A registration was refused.
     Refused(Key),
-    /// The name was given up.
+    /// The name was unregistered.
     Unregistered(Key),
-    /// A monitor watches, from this snapshot on.
+    /// A monitor was created, with this initial snapshot.
     Monitored(MonitorId, Option<Key>, Vec<(Key, AnyPid)>),
-    /// A monitor watches no more.
+    /// A monitor was removed.
     Demonitored(MonitorId),
 }
 
-/// The node.
+/// A simulated node with a registry.
 #[derive(Debug)]
 pub struct Node {
     me: AnyPid,
@@ -117,7 +118,7 @@ pub struct Node {
     table: BTreeMap<Key, Arc<Group>>,
     /// The owners as readers see them.
     owners: BTreeMap<Key, (AnyPid, Arc<Home>)>,
-    /// The monitor by which the node itself follows all groups.
+    /// The node's own monitor of all groups.
     pub view: MonitorId,
     /// The actors that are alive.
     pub actors: BTreeSet<u64>,
@@ -128,7 +129,7 @@ pub struct Node {
     random: Random,
     /// The nodes that are connected.
     pub up: BTreeSet<NodeInstance>,
-    /// What the actors of this node have joined and not left: the truth about them.
+    /// The ground truth: how often each local actor has joined each group, minus how often it has left.
     pub joins: BTreeMap<(Key, u64), u32>,
 }
 

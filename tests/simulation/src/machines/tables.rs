@@ -1,5 +1,5 @@
-//! A node with tables: the machine of the product, a disc that takes its time, a clock that is off, and a program that
-//! moves money, reads and locks.
+//! A simulated node with tables: the real state machine, a slow disk, a drifting clock, and a program that transfers
+//! money, reads, and takes locks.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -26,38 +26,38 @@ pub const DONE: &str = "done";
 /// The locks.
 pub const LOCKS: &str = "locks";
 
-/// So small that each run cuts its log, and sends snapshots in many pieces.
+/// Small sizes, so that every run compacts its log and sends snapshots in many chunks.
 const SIZES: Sizes = Sizes { message_bytes: 200, log_bytes: 1500, snapshot_after_bytes: 600 };
 
-/// What a node has of its last life.
+/// The disk with which a node boots.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Disc {
-    /// It has none.
+    /// The node has no disk, and keeps its tables in memory.
     None,
-    /// Its file.
+    /// The file of the previous incarnation.
     Kept,
-    /// An empty one.
+    /// An empty disk.
     Wiped,
     /// The file as it was at [`Command::BackUp`].
     Backup,
 }
 
-/// What a test has a node do.
+/// A command from the test to a node.
 #[derive(Debug, Clone)]
 pub enum Command {
     /// Starts the tables, with this list of voters.
     Boot(Vec<usize>, Disc),
-    /// The write with this number moves 1 from one account to another; from one to itself, it reads nothing.
+    /// A numbered write that moves 1 between two accounts. If the accounts are the same, the write reads nothing.
     Transfer(u64, u8, u8),
-    /// The fresh read with this number.
+    /// A numbered linearizable (`fresh`) read.
     Read(u64),
-    /// The write with this number takes a lock, if that looks free.
+    /// A numbered write that takes a lock, if the lock appears to be free.
     Lock(u64, u8),
     /// Releases all locks.
     Unlock,
-    /// The process stands still for so long.
+    /// Freezes the process for this long.
     Pause(Duration),
-    /// The next save takes so long.
+    /// Makes the next save take this much longer.
     SlowDisc(Duration),
     /// Copies the file.
     BackUp,
@@ -69,26 +69,26 @@ pub enum Command {
     ClaimReform,
 }
 
-/// What a node tells the invariants.
+/// An event that a node reports to the invariants.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Event {
-    /// Readers see the rows after this entry: their hash, and the sum of the balances.
+    /// Readers see the rows as of this entry. The last two fields are their hash and the sum of the balances.
     Shown(Group, u64, u64, i64),
     /// This member leads this term.
     Leads(Group, u64, MemberId),
-    /// The write with this number is under way.
+    /// The write with this number was submitted.
     Asked(u64),
-    /// It was applied by this entry.
+    /// The write was applied by this entry.
     Committed(u64, Group, u64),
-    /// It will never be applied.
+    /// The write will never be applied.
     Refused(u64),
-    /// Its outcome is not known yet.
+    /// The write's outcome is not known yet.
     Unknown(u64),
-    /// Its outcome cannot be learned.
+    /// The write's outcome cannot be learned.
     Forgotten(u64),
     /// The fresh read with this number has begun.
     Reads(u64),
-    /// It has seen this entry, or has failed.
+    /// The read has seen this entry, or has failed (`None`).
     Fresh(u64, Option<(Group, u64)>),
     /// A lock was granted by this entry.
     Granted(u8, Group, u64),
@@ -96,21 +96,21 @@ pub enum Event {
     Lost(u8),
     /// The node has followed another group, which lacks this write that its readers had seen.
     Dropped(u64),
-    /// The node, as the leader, has appended a configuration in which it does not stay a voter.
+    /// The node, as the leader, has appended a configuration in which it is not a voter.
     RemovedItself,
-    /// The node has given up its rows, in memory or in its file, before it had their replacement.
+    /// The node has discarded its rows, in memory or in its file, before it had their replacement.
     DiscardedRows,
-    /// What came of a reform.
+    /// The result of a reform.
     Reformed(Result<(), proto::ReformError>),
 }
 
-/// One life of a node.
+/// One incarnation of a node.
 #[derive(Debug)]
 pub struct Node {
     me: NodeInstance,
     random: Random,
     state: Option<State>,
-    /// When it was booted, and how many thousandths its clock moves in one of the world's.
+    /// The time of the boot, and the rate of the node's clock in thousandths of the world's rate.
     clock: (Duration, u32),
     up: BTreeSet<NodeInstance>,
     disc: Option<Saved>,
@@ -119,11 +119,11 @@ pub struct Node {
     slow_save: Duration,
     paused: Option<(Duration, Vec<InputOf<Self>>)>,
     view: Option<View>,
-    /// The last view of this life, or of an earlier one with this file.
+    /// The last view of this incarnation, or of an earlier one with the same file.
     seen: Option<View>,
     lease: Duration,
     led: Option<(Group, u64)>,
-    /// By the machine's number: the test's, and the lock that it is for.
+    /// The pending writes by the state machine's number, each with the test's number and the lock that it takes, if any.
     writes: BTreeMap<u64, (u64, Option<u8>)>,
     reads: Vec<(u64, u64)>,
     held: BTreeMap<u64, (u8, Group)>,
@@ -132,25 +132,25 @@ pub struct Node {
 type Outputs = Vec<OutputOf<Node>>;
 
 impl Node {
-    /// Its machine, once it is booted.
+    /// The state machine, once the node has booted.
     #[must_use]
     pub const fn state(&self) -> Option<&State> {
         self.state.as_ref()
     }
 
-    /// What its readers see.
+    /// The snapshot that readers see.
     #[must_use]
     pub const fn view(&self) -> Option<&View> {
         self.view.as_ref()
     }
 
-    /// Whether a caller waits.
+    /// Whether any write or read is pending.
     #[must_use]
     pub fn is_waiting(&self) -> bool {
         !self.writes.is_empty() || !self.reads.is_empty()
     }
 
-    /// The locks of which its program would be told that it holds them, at this time of the world.
+    /// The locks that the program would be told it holds at the world's time `now`.
     pub fn holds(&self, now: Duration) -> impl Iterator<Item = (u8, Group)> {
         self.held.values().copied().filter(move |_| self.local(now) < self.lease)
     }
@@ -324,7 +324,7 @@ impl Node {
             .group
             .filter(|_| status.leader == Some(status.id))
             .map(|group| (group, status.term));
-        // One that leads by its own vote alone has said nothing before that is saved.
+        // A leader that was elected by its own vote alone sends nothing until that vote is saved.
         if let Some((group, term)) =
             led.filter(|_| led != self.led && !outbox.iter().any(is_save) && self.saving.is_none())
         {
@@ -423,7 +423,7 @@ impl Node {
         }
     }
 
-    /// Does to the disc what the product does to its file.
+    /// Applies a save to the simulated disk, as the real code does to its file.
     fn store(&mut self, Save { identity, kept, entries, snapshot }: Save) {
         let (old, mut log) =
             self.disc.take().map(|it| (it.snapshot, it.entries)).unwrap_or_default();
@@ -447,7 +447,7 @@ const fn is_save(output: &KitOutput<proto::Event>) -> bool {
     matches!(output, KitOutput::Event(proto::Event::Save(_)))
 }
 
-/// A write that earlier rows have, and later ones lack.
+/// Returns a write that is in the earlier rows but not in the later ones.
 fn dropped(earlier: &Rows, later: &Rows) -> Option<u64> {
     let row =
         earlier.within(DONE, Span::default()).find(|it| later.get(DONE, it.key()).is_none())?;
@@ -458,7 +458,7 @@ fn balance(row: &Row) -> i64 {
     i64::from_le_bytes(row.value().try_into().expect("a balance"))
 }
 
-/// Of all rows, and of when each table was written.
+/// Hashes all rows, and when each table was last written.
 fn hash(rows: &Rows) -> u64 {
     let mix =
         |hash: u64, number: u64| (hash ^ number).wrapping_mul(0x0100_0000_01b3).rotate_left(29);
@@ -502,7 +502,7 @@ impl Machine for Node {
         }
     }
 
-    /// The save that was under way is on the disc, or is not.
+    /// A save that was in progress during the crash may or may not have reached the disk.
     fn again(me: NodeInstance, seed: u64, mut before: Self) -> Self {
         if let Some((_, save)) = before.saving.take().filter(|_| before.random.chance(500)) {
             before.store(save);

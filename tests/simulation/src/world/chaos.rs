@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::random::Random;
 use super::{Machine, World};
 
-/// Which faults a run sees, and how often; a run has some kinds and not others (swarm testing).
+/// The faults of a run, and their rates. Each run has only some kinds of fault (swarm testing).
 #[derive(Debug, Clone)]
 pub struct Chaos {
     random: Random,
@@ -18,7 +18,7 @@ pub struct Chaos {
 }
 
 impl Chaos {
-    /// The faults of `seed`. Each kind is absent from half of the runs.
+    /// Draws the faults from `seed`. Each kind is absent from half of the runs.
     #[must_use]
     pub fn new(seed: u64) -> Self {
         let mut random = Random::new(seed ^ 0x00c4_a05c_4a05);
@@ -31,7 +31,7 @@ impl Chaos {
         Self { random, partition, one_way, heal: 60, crash, restart: 150, flap }
     }
 
-    /// Gives each kind of fault its chance.
+    /// Injects each kind of fault with its probability.
     pub fn strike<M: Machine>(&mut self, world: &mut World<M>) {
         let len = world.len();
         let node = self.random.index(len);
@@ -57,7 +57,7 @@ impl Chaos {
         }
     }
 
-    /// Ends all faults: every node runs, every path is whole and loses nothing, and time passes.
+    /// Ends all faults: restarts crashed nodes, heals all paths, stops message loss, and then runs for `rest`.
     pub fn calm<M: Machine>(world: &mut World<M>, rest: Duration) {
         for node in 0..world.len() {
             world.restart(node);

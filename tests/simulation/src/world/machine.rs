@@ -9,29 +9,29 @@ use starlings_runtime::NodeInstance;
 ///
 /// Time is the virtual time since the world began; it is the same on all nodes and never goes back.
 pub trait Machine: Sized {
-    /// What it sends to other nodes.
+    /// A message to other nodes.
     type Message: Clone + Debug;
-    /// What its own user asks of it.
+    /// A command from the node's user.
     type Command: Clone + Debug;
-    /// What it tells its own user.
+    /// An event for the node's user.
     type Event: Clone + Debug;
 
-    /// A node with empty memory. `seed` differs from node to node and from life to life.
+    /// Creates a node with no state. `seed` differs for each node and each incarnation.
     fn new(me: NodeInstance, seed: u64) -> Self;
 
-    /// A node that starts again after a crash, with what the life before has left on its disc.
+    /// Restarts a node after a crash, with the disk that its previous incarnation left.
     fn again(me: NodeInstance, seed: u64, before: Self) -> Self {
         drop(before);
         Self::new(me, seed)
     }
 
-    /// Takes one input and appends what follows from it.
+    /// Handles one input, and appends the resulting outputs.
     fn handle(&mut self, now: Duration, input: InputOf<Self>, outputs: &mut Vec<OutputOf<Self>>);
 
-    /// When it wants [`Input::Elapsed`] next.
+    /// When the machine next needs [`Input::Elapsed`].
     fn deadline(&self) -> Option<Duration>;
 
-    /// The state in words, for a failure report.
+    /// Describes the state, for a failure report.
     fn dump(&self) -> String;
 }
 
@@ -41,36 +41,36 @@ pub type InputOf<M> = Input<<M as Machine>::Command, <M as Machine>::Message>;
 /// The outputs of machine `M`.
 pub type OutputOf<M> = Output<<M as Machine>::Message, <M as Machine>::Event>;
 
-/// What can happen to a node.
+/// An input to a node.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Input<C, M> {
-    /// Its user asks something of it.
+    /// A command from the node's user.
     Command(C),
-    /// A message came in.
+    /// A message has arrived.
     Received {
-        /// The life of the node that sent it.
+        /// The incarnation of the node that sent it.
         from: NodeInstance,
-        /// What was sent.
+        /// The message.
         message: M,
     },
-    /// A session with this life of a node is made.
+    /// A session with this incarnation of a node has opened.
     NodeUp(NodeInstance),
-    /// The session with it has ended.
+    /// The session with this incarnation has closed.
     NodeDown(NodeInstance),
     /// The deadline has passed.
     Elapsed,
 }
 
-/// What a node does.
+/// An output of a node.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Output<M, E> {
-    /// Sends a message to a life of another node.
+    /// Sends a message to an incarnation of another node.
     Send {
-        /// To whom.
+        /// The receiver.
         to: NodeInstance,
-        /// What.
+        /// The message.
         message: M,
     },
-    /// Tells its user something.
+    /// Reports an event to the node's user.
     Event(E),
 }

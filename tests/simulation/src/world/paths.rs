@@ -1,4 +1,4 @@
-//! What lies between the nodes: delays, losses, rules that cut, and sessions.
+//! The simulated network: delays, losses, rules that cut paths, and sessions.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -7,30 +7,30 @@ use starlings_runtime::NodeInstance;
 
 use super::random::Random;
 
-/// How the paths behave when no rule cuts them.
+/// The network conditions on paths that no rule cuts.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Weather {
-    /// Shortest way from node to node.
+    /// The lowest one-way latency.
     pub latency_min: Duration,
-    /// Longest way from node to node.
+    /// The highest one-way latency.
     pub latency_max: Duration,
-    /// Messages in order within a session, or the session ends. If not, each message takes its own
-    /// way: late, twice, never, even after the session it was sent in.
+    /// Whether messages arrive in order until their session ends. Otherwise each message may be delayed, duplicated or
+    /// lost independently, and may even arrive after its session has ended.
     pub ordered: bool,
-    /// Whether messages that take their own way still arrive after the end of their session.
+    /// Whether unordered messages can still arrive after their session has ended.
     pub outlives: bool,
-    /// Lost messages in a thousand. Only if not `ordered`.
+    /// How many of every thousand messages are lost. Ignored if `ordered` is set.
     pub loss_permille: u32,
-    /// Doubled messages in a thousand. Only if not `ordered`.
+    /// How many of every thousand messages are duplicated. Ignored if `ordered` is set.
     pub duplication_permille: u32,
     /// Whether the machines are told of sessions (`NodeUp`, `NodeDown`).
     pub announced: bool,
-    /// Longest time until a node finds that a session has ended.
+    /// The longest time that a node takes to detect that a session has ended.
     pub detection_max: Duration,
 }
 
 impl Weather {
-    /// Sessions as the transport promises them.
+    /// Sessions with the guarantees of the real transport.
     #[must_use]
     pub fn sessions(random: &mut Random) -> Self {
         Self {
@@ -45,7 +45,7 @@ impl Weather {
         }
     }
 
-    /// Worse than the transport promises: sessions are announced, but messages go their own ways.
+    /// Worse than the real transport: sessions are announced, but messages are reordered, duplicated and lost.
     #[must_use]
     pub fn lossy(random: &mut Random) -> Self {
         Self {
@@ -58,37 +58,37 @@ impl Weather {
         }
     }
 
-    /// Messages within a session are lost, doubled and late, and end with it. A service loses messages so when its
-    /// server is restarted, and the transport never delivers what a session carried after its end.
+    /// Messages are lost, duplicated and delayed, but never outlive their session. A service loses messages in this way
+    /// when its server restarts, and the real transport never delivers a message after its session has ended.
     #[must_use]
     pub fn careless(random: &mut Random) -> Self {
         Self { outlives: false, ..Self::lossy(random) }
     }
 
-    /// Datagrams and nothing else: nobody is told of sessions.
+    /// Plain datagrams: the machines are not told of sessions.
     #[must_use]
     pub fn datagrams(random: &mut Random) -> Self {
         Self { announced: false, ..Self::lossy(random) }
     }
 }
 
-/// What a rule says of a message.
+/// The effect of a rule on a message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Verdict {
-    /// It goes its way, whatever later rules say.
+    /// The message passes, regardless of later rules.
     Pass,
-    /// It is gone, and a session on that path ends.
+    /// The message is dropped, and any session on that path ends.
     Cut,
 }
 
-/// One rule; of the rules of a world the first that matches decides.
+/// A firewall rule. The first rule that matches a message decides.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Rule {
-    /// Senders it is about.
+    /// The senders that the rule matches.
     pub from: BTreeSet<usize>,
-    /// Receivers it is about.
+    /// The receivers that the rule matches.
     pub to: BTreeSet<usize>,
-    /// What it says.
+    /// The effect on matching messages.
     pub verdict: Verdict,
 }
 
@@ -96,21 +96,21 @@ pub struct Rule {
 #[derive(Debug)]
 pub(super) struct Session {
     pub(super) number: u64,
-    /// Whose session it is.
+    /// The incarnations on both sides.
     pub(super) lives: [NodeInstance; 2],
-    /// When each side learns of it.
+    /// When each side learns of the session.
     pub(super) up_at: [Duration; 2],
     pub(super) up: [bool; 2],
-    /// Nothing can be sent in it, but what is under way may still arrive.
+    /// Whether the session has ended. Nothing more can be sent, but messages in flight may still arrive.
     pub(super) ended: bool,
-    /// Whether each side knows of the end.
+    /// Whether each side knows that the session has ended.
     pub(super) told: [bool; 2],
     /// When the last message towards each side arrives.
     pub(super) last_arrival: [Duration; 2],
 }
 
 impl Session {
-    /// Whether `side` can send in it.
+    /// Whether `side` can send in this session.
     fn is_open(&self, side: usize) -> bool {
         !self.ended && self.up.get(side) == Some(&true)
     }
@@ -125,7 +125,7 @@ pub(super) struct Paths {
     pub(super) sessions_made: u64,
 }
 
-/// The pair's name, and on which side of it `of` is.
+/// Returns the key of a pair of nodes, and the side of `of` in it.
 pub(super) fn pair(of: usize, other: usize) -> ((usize, usize), usize) {
     if of < other { ((of, other), 0) } else { ((other, of), 1) }
 }
@@ -135,7 +135,7 @@ impl Paths {
         Self { weather, rules: Vec::new(), sessions: BTreeMap::new(), sessions_made: 0 }
     }
 
-    /// Whether a rule cuts the way from one node to another.
+    /// Whether a rule cuts the path from one node to another.
     pub(super) fn is_cut(&self, from: usize, to: usize) -> bool {
         self.rules
             .iter()
@@ -143,12 +143,12 @@ impl Paths {
             .is_some_and(|rule| rule.verdict == Verdict::Cut)
     }
 
-    /// Whether a session between the two can be made and kept.
+    /// Whether the path is open in both directions, as a session requires.
     pub(super) fn is_whole(&self, (low, high): (usize, usize)) -> bool {
         !self.is_cut(low, high) && !self.is_cut(high, low)
     }
 
-    /// When a message sent at `now` arrives: not at all, once, or twice.
+    /// Returns the arrival times of a message that is sent at `now`: none, one or two.
     pub(super) fn arrivals(
         &mut self,
         now: Duration,

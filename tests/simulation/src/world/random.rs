@@ -1,4 +1,4 @@
-//! The world's only source of randomness: splitmix64, the same numbers on every machine for ever.
+//! The world's only source of randomness. It is SplitMix64, so a seed yields the same numbers on every machine.
 
 use std::time::Duration;
 
@@ -7,7 +7,7 @@ use std::time::Duration;
 pub struct Random(u64);
 
 impl Random {
-    /// The stream of `seed`.
+    /// Creates the stream for `seed`.
     #[must_use]
     pub fn new(seed: u64) -> Self {
         Self(seed)
@@ -27,12 +27,12 @@ impl Random {
         if end == 0 { 0 } else { self.number() % end }
     }
 
-    /// An index into something of `len` elements.
+    /// An index into a collection of `len` elements.
     pub fn index(&mut self, len: usize) -> usize {
         usize::try_from(self.below(len as u64)).unwrap_or(0)
     }
 
-    /// Whether something with `permille` chances in a thousand happens.
+    /// Returns `true` with a probability of `permille` in a thousand.
     pub fn chance(&mut self, permille: u32) -> bool {
         self.below(1000) < u64::from(permille)
     }

@@ -3,11 +3,11 @@
 use std::panic::resume_unwind;
 use std::{env, thread};
 
-/// The seeds of a swarm test: the one of `STARLINGS_SEED`, or else the first `STARLINGS_SEEDS`
-/// (`len`, if it is not set either). `1000..2000` are the second thousand.
+/// Returns the seeds of a swarm test. `STARLINGS_SEED` selects one seed, and `STARLINGS_SEEDS` a count or a range such as
+/// `1000..2000`. The default is the first `len` seeds.
 ///
 /// # Panics
-/// If it is set to something else.
+/// If a variable has any other format.
 #[must_use]
 pub fn seeds(len: u64) -> Vec<u64> {
     let number = |text: &str| text.parse::<u64>().expect("a number, or a range of them");
@@ -23,10 +23,10 @@ pub fn seeds(len: u64) -> Vec<u64> {
     }
 }
 
-/// Runs all seeds, on as many threads as there are processors; gives what came of each, in their order.
+/// Runs all seeds with one thread for each processor, and returns the results in the order of the seeds.
 ///
 /// # Panics
-/// If a run does.
+/// If a run panics.
 pub fn run_all<T: Send>(seeds: &[u64], run: impl Fn(u64) -> T + Sync) -> Vec<T> {
     let threads = thread::available_parallelism().map_or(1, usize::from);
     let parts = seeds.chunks(seeds.len().div_ceil(threads).max(1));

@@ -1,4 +1,4 @@
-//! Faults, and the life of the sessions that they end.
+//! Fault injection, and the lifecycle of sessions.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -8,7 +8,7 @@ use starlings_runtime::NodeInstance;
 use super::paths::{Rule, Session, Verdict, pair};
 use super::{Input, InputOf, Life, Machine, Node, Pending, World};
 
-/// Longest time from a path being whole to a session on it.
+/// The longest delay before a session is opened on a working path.
 const REDIAL_MAX: Duration = Duration::from_millis(500);
 
 impl<M: Machine> World<M> {
@@ -21,13 +21,13 @@ impl<M: Machine> World<M> {
         self.add_rule(Rule { from: outside, to: inside, verdict });
     }
 
-    /// Cuts the path from one node to another; the way back stays open.
+    /// Cuts the path from one node to another. The reverse direction stays open.
     pub fn cut_one_way(&mut self, from: usize, to: usize) {
         let (from, to) = (BTreeSet::from([from]), BTreeSet::from([to]));
         self.add_rule(Rule { from, to, verdict: Verdict::Cut });
     }
 
-    /// Adds a rule behind those there are; sessions on paths that it cuts end.
+    /// Appends a rule, and ends the sessions on the paths that it cuts.
     pub fn add_rule(&mut self, rule: Rule) {
         self.trace.line(format_args!("{:?} {rule:?}", self.now));
         self.paths.rules.push(rule);
@@ -39,7 +39,7 @@ impl<M: Machine> World<M> {
         }
     }
 
-    /// Takes all rules away; sessions come back.
+    /// Removes all rules, after which the nodes reconnect.
     pub fn heal(&mut self) {
         self.trace.line(format_args!("{:?} heal", self.now));
         self.paths.rules.clear();
@@ -48,19 +48,19 @@ impl<M: Machine> World<M> {
         }
     }
 
-    /// From here on nothing is lost, doubled or late any more.
+    /// Stops the loss and duplication of messages.
     pub fn clear_weather(&mut self) {
         self.paths.weather.loss_permille = 0;
         self.paths.weather.duplication_permille = 0;
     }
 
-    /// Ends the session between two nodes; a new one follows.
+    /// Ends the session between two nodes, which then reconnect.
     pub fn drop_session(&mut self, one: usize, other: usize) {
         self.trace.line(format_args!("{:?} drop session {one} {other}", self.now));
         self.end_session(pair(one, other).0);
     }
 
-    /// Stops a node at once. Only what it has on its disc is left.
+    /// Stops a node immediately. Only its disk survives.
     pub fn crash(&mut self, node: usize) {
         self.trace.line(format_args!("{:?} crash {node}", self.now));
         if let (Some(slot), Some(remains)) = (self.nodes.get_mut(node), self.remains.get_mut(node))
@@ -73,12 +73,12 @@ impl<M: Machine> World<M> {
         }
     }
 
-    /// Starts a node that is down, under the same name, as a new life.
+    /// Starts a new incarnation of a node that is down, under the same name.
     pub fn restart(&mut self, node: usize) {
         self.restart_as(node, Life::Next);
     }
 
-    /// The same under an identity of some kind.
+    /// Like [`World::restart`], with a choice of identity.
     pub fn restart_as(&mut self, node: usize, life: Life) {
         if self.machine(node).is_some() {
             return;
@@ -160,7 +160,7 @@ impl<M: Machine> World<M> {
         self.paths.sessions.insert(pair, session);
     }
 
-    /// Nothing more can be sent; each side that runs learns of it in its own time.
+    /// Ends a session. Nothing more can be sent, and each running side detects the end after its own delay.
     fn end_session(&mut self, pair: (usize, usize)) {
         let Some(session) = self.paths.sessions.get_mut(&pair) else {
             return;
@@ -209,7 +209,7 @@ impl<M: Machine> World<M> {
         }
     }
 
-    /// Tells one side of the other, unless it lives no more.
+    /// Notifies one side about its peer, unless that side's incarnation has crashed.
     fn announce(
         &mut self,
         pair: (usize, usize),

@@ -1,4 +1,4 @@
-//! The world itself: order, sessions, lives, and that a seed decides all.
+//! Tests of the world itself: ordering, sessions, incarnations and determinism.
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -9,7 +9,7 @@ use starlings_runtime::NodeInstance;
 use super::{Chaos, Input, InputOf, Machine, Output, OutputOf, Random, Step, Weather, World};
 use crate::invariant::Invariant;
 
-/// Sends a number to each node it is connected with, at each beat.
+/// Periodically sends an increasing number to each connected node.
 struct Counter {
     peers: Vec<NodeInstance>,
     sent: u64,
@@ -49,7 +49,7 @@ impl Machine for Counter {
     }
 }
 
-/// Session rules, the promise `node.events`: up before messages, messages in order, then down.
+/// Checks the promise `node.events`: `NodeUp` comes first, then the messages in order, then `NodeDown`.
 struct SessionRules {
     seen: Rc<RefCell<u64>>,
     /// (node, peer, last number) of each session that is up.

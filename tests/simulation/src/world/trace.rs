@@ -1,15 +1,16 @@
-//! What happened: a hash over all of it, and the last of it in words.
+//! The trace of a run: a hash of all events, and the text of the latest ones.
 
 use std::collections::VecDeque;
 use std::fmt::{self, Write};
 
-/// How many lines a failure report shows, and how many if one seed is run again.
+/// How many lines a failure report shows: normally, and when a single seed is rerun.
 const LINES_MAX: [usize; 2] = [50, 2000];
 
-/// Longest line of a failure report, and if one seed is run again. Bytes; the hash covers the whole line.
+/// The longest line of a failure report in bytes: normally, and when a single seed is rerun. The hash covers the whole
+/// line.
 const LINE_BYTES_MAX: [usize; 2] = [400, 4000];
 
-/// Start value and prime of FNV-1a, here over words of eight bytes.
+/// The offset basis and prime of FNV-1a, applied here to words of eight bytes.
 const FNV: (u64, u64) = (0xcbf2_9ce4_8422_2325, 0x0000_0100_0000_01b3);
 
 /// The record of a run.
@@ -52,7 +53,7 @@ impl Trace {
     }
 }
 
-/// Hashes all that is written and keeps the first of it.
+/// Hashes everything that is written, and keeps only the beginning as text.
 struct Line {
     hash: u64,
     text: String,

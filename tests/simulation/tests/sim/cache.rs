@@ -1,4 +1,4 @@
-//! The cache under faults, as programs use it.
+//! The cache under faults, with a workload like that of real programs.
 
 mod rate_limit;
 
@@ -16,34 +16,35 @@ use starlings_simulation::world::{Life, Random, Weather, World};
 
 use crate::swarm::{Trace, Users, assert_repeats, run_under_faults, swarm};
 
-/// Keys that are fought over and watched.
+/// The number of contended keys that the invariants watch.
 const WATCHED: u64 = 6;
 
-/// Counters.
+/// The number of counters.
 const COUNTERS: u64 = 2;
 
-/// Keys whose values are loaded from a database, where a removal follows each change; and those that are put as well.
+/// The number of keys that are loaded from a database and removed after each change. As many again are both loaded and
+/// put.
 const LOADED: u64 = 2;
 
-/// Keys of one bulk load: several times what is kept of operations, and what fits into a message.
+/// The number of keys in one bulk load. This is several times what the operation log or one message holds.
 const BULK: usize = 120;
 
 fn key(kind: &str, number: impl std::fmt::Display) -> String {
     format!("{kind}{number}")
 }
 
-/// What the users of a run do, and how often.
+/// The workload of a run, with the rate of each kind of command.
 struct Programs {
     random: Random,
     /// The values in the database.
     database: BTreeMap<String, u64>,
-    /// In a thousand commands: removals, counts, loads, bulk changes, restarts of caches.
+    /// The relative weights of removals, counts, loads, bulk changes and cache restarts.
     removals: u64,
     counts: u64,
     loads: u64,
     bulks: u64,
     restarts: u64,
-    /// In a thousand rounds: nodes that leave in order, or come back.
+    /// In how many of every thousand rounds a node leaves gracefully or comes back.
     goes: u32,
 }
 
@@ -56,7 +57,7 @@ impl Programs {
         Self { random, database: BTreeMap::new(), removals, counts, loads, bulks, restarts, goes }
     }
 
-    /// What the user of one node does.
+    /// Sends a random command to one node.
     fn act(&mut self, world: &mut World<Node>, node: usize) {
         let random = &mut self.random;
         let watched = key("k", random.below(WATCHED));
@@ -124,7 +125,7 @@ impl Programs {
     }
 }
 
-/// Nodes that leave in order, and come back under any identity.
+/// Makes a random node leave gracefully or, if it is down, restart under a random kind of identity.
 fn come_and_go(random: &mut Random, world: &mut World<Node>) {
     let node = random.index(world.len());
     if world.machine(node).is_none() {
@@ -135,7 +136,7 @@ fn come_and_go(random: &mut Random, world: &mut World<Node>) {
         };
         world.restart_as(node, life);
         if random.chance(300) {
-            // It meets others, and goes again at once.
+            // The node connects to others, and leaves again right away.
             world.run_for(Duration::from_millis(random.below(3000)));
             leave(world, node);
         }
@@ -151,7 +152,7 @@ fn leave(world: &mut World<Node>, node: usize) {
 }
 
 impl Users<Node> for Programs {
-    /// Long enough for the slowest session to come up, and for what was lost to be repeated.
+    /// Long enough for the slowest session to come up, and for lost messages to be resent.
     const REST: Duration = Duration::from_secs(400);
 
     fn round(&mut self, random: &mut Random, world: &mut World<Node>, pause: Duration) -> Duration {
@@ -160,10 +161,10 @@ impl Users<Node> for Programs {
             come_and_go(random, world);
         }
         self.act(world, random.index(len));
-        // Some things take minutes, and some a day, in which few nodes say little.
+        // Some timeouts take minutes and some a day. Simulate a day only in small clusters, which send few messages.
         match random.below(1000) {
             0 if len < 4 => {
-                // Nobody is deaf for a day, and asked again each second.
+                // Restart stopped servers first, or their peers would retry every second for a day.
                 (0..len).for_each(|node| drop(world.command(node, Command::Serve(true))));
                 Duration::from_secs(26 * 3600)
             }
@@ -184,7 +185,7 @@ fn run(label: &'static str, seed: u64, weather: fn(&mut Random) -> Weather) -> T
     let weather_is_ordered = weather.ordered;
     let mut world: World<Node> = World::new(label, seed, len, weather);
     let watched = (0..WATCHED).map(|number| key("k", number));
-    // It takes three times as long to watch them all.
+    // Watching the bulk keys makes a run three times as slow, so only every fifth seed does.
     let bulk = (0..BULK).map(|number| key("b", number)).filter(|_| seed.is_multiple_of(5));
     world.check(CacheTruth::new(watched.chain(bulk).collect()));
     world.check(CacheCounters::new((0..COUNTERS).map(|number| key("c", number)).collect()));
@@ -192,7 +193,7 @@ fn run(label: &'static str, seed: u64, weather: fn(&mut Random) -> Weather) -> T
     world.check(CacheEvents::default());
     world.check(CacheAgreement::default());
     if weather_is_ordered {
-        // Otherwise, what was said in an earlier session may come in this one.
+        // On an unordered network, a message from an earlier session may arrive in the current one.
         let some = (0..BULK).step_by(10).map(|number| key("b", number));
         world.check(CacheAnswers::new(some.collect()));
     }
@@ -204,7 +205,7 @@ fn run(label: &'static str, seed: u64, weather: fn(&mut Random) -> Weather) -> T
         }
     }
     if random.chance(300) {
-        // Others meet a replica that has something since long.
+        // Start with old entries on one replica, so that others connect to a replica that has held them for a while.
         for number in 0..BULK {
             world.command(0, Command::Put(key("b", number), None));
         }

@@ -1,6 +1,6 @@
 //! The protocols, run in the simulated world under many seeds.
 
-/// Prints also when the test passes: the test runner captures what `println!` writes.
+/// Like `println!`, but bypasses the test runner's capture, so that it prints even if the test passes.
 macro_rules! say {
     ($($text:tt)*) => {{
         use std::io::Write as _;

@@ -1,4 +1,4 @@
-//! Membership by gossip, with datagrams that are lost and late, hosts that crash and starve.
+//! Gossip membership, with lost and late datagrams, and with hosts that crash or are starved of CPU time.
 
 use std::time::Duration;
 
@@ -14,18 +14,17 @@ mod oracle;
 use faults::Faults;
 use net::Net;
 
-/// Within this, all agree again once all paths are whole: a member that is down is asked every 5 s on
-/// average, at random; a probe that fails takes a suspicion of up to 48 s with it.
+/// All members must agree within this time after the network heals. A member that is down is contacted at random, every 5
+/// s on average, and a failed probe can start a suspicion of up to 48 s.
 const REST: Duration = Duration::from_secs(200);
 
 fn secs(seconds: u64) -> Duration {
     Duration::from_secs(seconds)
 }
 
-/// Goal: whatever network and hosts do, what the oracle says holds; once all is quiet, everybody sees
-/// who runs, and nobody else.
-/// Method: swarm, every tenth run twice; 3 to 12 hosts; loss, repeats, datagrams of the past and
-/// garbage, partitions, one-way cuts, crashes, restarts, leaves, starvation and flapping.
+/// Goal: the oracle's properties hold under any faults, and at rest every member sees exactly the running members.
+/// Method: a swarm test on 3 to 12 hosts, in which every tenth seed runs twice. The faults are lost, duplicated, replayed
+/// and garbage datagrams, partitions, one-way cuts, crashes, restarts, leaves, starvation and flapping.
 #[test]
 fn membership_keeps_its_promises_under_faults() {
     let seeds = seeds(40);
@@ -61,17 +60,17 @@ fn swarm(seed: u64) -> (u64, u64) {
     (net.trace_hash(), net.steps)
 }
 
-/// Host 0 had judged host 6, which refuted that on the other side of a partition, and crashed. The partition healed
-/// 11 s later, before all of that side had judged it: so host 0 heard the refutation, had it up, and judged it again.
+/// Host 0 declares host 6 down. Host 6 refutes this on the other side of a partition, and then crashes. The partition
+/// heals 11 s later, before that whole side has declared host 6 down. Host 0 therefore receives the refutation, marks
+/// host 6 as up, and must declare it down again.
 #[test]
 fn refutation_that_outlives_its_member_costs_one_more_verdict() {
     swarm(1075);
 }
 
-/// Goal: two halves that were apart find each other again by themselves, all of them, whether or not
-/// a seed is on either side.
-/// Method: 40 hosts, halves for two minutes, so that each half has the other down; the only seed has
-/// crashed before.
+/// Goal: after a partition heals, both halves find each other again completely, even without a seed node.
+/// Method: 40 hosts are split for two minutes, so that each half declares the other down. The only seed node has crashed
+/// before the split.
 #[test]
 fn halves_of_a_healed_partition_find_each_other() {
     for seed in seeds(3) {
@@ -81,19 +80,23 @@ fn halves_of_a_healed_partition_find_each_other() {
         net.part(|host| host % 2);
         net.run_for(secs(120));
         let verdicts = 2 * 19 * 20;
-        assert_eq!(net.oracle.who_sees(1), 19, "its own half");
-        assert_eq!(net.oracle.false_verdicts.len(), verdicts, "each by each of the other half");
+        assert_eq!(net.oracle.who_sees(1), 19, "only its own half sees the host");
+        assert_eq!(
+            net.oracle.false_verdicts.len(),
+            verdicts,
+            "each host judges all of the other half"
+        );
         net.heal();
         net.run_for(secs(60));
         if let Err(why) = net.oracle.agreement() {
             net.fail(&why);
         }
-        assert_eq!(net.oracle.false_verdicts.len(), verdicts, "no verdict comes of the heal");
+        assert_eq!(net.oracle.false_verdicts.len(), verdicts, "healing must cause no verdict");
     }
 }
 
-/// Goal: a partition that outlasts the memory of the dead is healed by a seed.
-/// Method: the memory is 60 s, the partition takes 200 s; only one host has a seed.
+/// Goal: a seed node heals a partition that lasts longer than down members are remembered.
+/// Method: down members are remembered for 60 s, and the partition lasts 200 s. Hosts 0 and 1 are the seed nodes.
 #[test]
 fn halves_that_have_forgotten_each_other_are_joined_by_a_seed() {
     let mut config = Config::default();
@@ -113,9 +116,8 @@ fn halves_that_have_forgotten_each_other_are_joined_by_a_seed() {
     }
 }
 
-/// Goal: a host that only one other can reach stays a member, and one that only one other cannot
-/// reach too: one accuser is not enough, and one friend is.
-/// Method: all paths of host 0 are cut but those to host 1; then only that one is.
+/// Goal: a host stays a member if only one other host can reach it, and also if only one other host cannot.
+/// Method: first cut all paths of host 0 except those to host 1, and then cut only those to host 1.
 #[test]
 fn one_friend_is_enough_and_one_accuser_is_not() {
     let mut net = Net::cluster(1, 10, Config::default());
@@ -130,9 +132,9 @@ fn one_friend_is_enough_and_one_accuser_is_not() {
     assert_eq!(net.oracle.false_verdicts, []);
 }
 
-/// Goal: a member that is cut off from all others judges nobody until it has asked all of them in vain:
-/// for so long it alone accuses them. Then it is a side of a partition like any other.
-/// Method: host 0 of 10 sends nothing and hears nothing; the others judge it, and take it back.
+/// Goal: a member that is cut off declares no other member down until it has probed all of them without success, because
+/// until then it is their only accuser. After that, it behaves like any side of a partition.
+/// Method: host 0 of 10 is isolated. The others declare it down, and readmit it after the network heals.
 #[test]
 fn member_that_is_cut_off_judges_nobody_until_it_has_asked_all() {
     for seed in seeds(5) {
@@ -147,13 +149,13 @@ fn member_that_is_cut_off_judges_nobody_until_it_has_asked_all() {
             assert_eq!(by_it + 9, verdicts, "after {span} s");
             net.heal();
             net.run_for(secs(60));
-            net.oracle.agreement().expect("it is back");
+            net.oracle.agreement().expect("the host has rejoined");
         }
     }
 }
 
-/// Goal: who is left alone finds out: all others crash at once, and there is no second accuser.
-/// Method: clusters of 3, 5 and 10, of which one host stays; then they are back, and none is judged.
+/// Goal: the last survivor detects that all others have crashed at once, even though there is no second accuser.
+/// Method: in clusters of 3, 5 and 10, all hosts but one crash and later restart. No running host may be declared down.
 #[test]
 fn the_last_one_finds_that_all_others_have_crashed() {
     for seed in seeds(3) {
@@ -170,13 +172,13 @@ fn the_last_one_finds_that_all_others_have_crashed() {
             assert_eq!(net.oracle.detections.len(), len - 1);
             (1..len).for_each(|host| net.start(host, &[0]));
             net.run_for(secs(60));
-            net.oracle.agreement().expect("they are back");
+            net.oracle.agreement().expect("the hosts have rejoined");
             assert_eq!(net.oracle.false_verdicts, []);
         }
     }
 }
 
-/// Goal: of two members, one judges the other alone: there is nobody else.
+/// Goal: in a cluster of two, one accuser is enough for a verdict, because there is no other.
 #[test]
 fn member_of_two_judges_alone() {
     let mut net = Net::cluster(1, 2, Config::default());
@@ -186,10 +188,10 @@ fn member_of_two_judges_alone() {
     assert_eq!(net.oracle.detections.len(), 1);
     net.start(1, &[0]);
     net.run_for(secs(5));
-    net.oracle.agreement().expect("it is back");
+    net.oracle.agreement().expect("the host has rejoined");
 }
 
-/// Goal: who leaves is gone at once everywhere, and stays away until its next life.
+/// Goal: all members promptly remove a member that leaves, and it stays removed until its next incarnation.
 #[test]
 fn leave_is_seen_by_all_and_nobody_is_accused() {
     let mut net = Net::cluster(1, 50, Config::default());
@@ -198,13 +200,13 @@ fn leave_is_seen_by_all_and_nobody_is_accused() {
     net.feed(7, Input::Leave);
     net.run_for(secs(6));
     assert_eq!(net.oracle.who_sees(7), 0);
-    assert_eq!(net.oracle.detections.len(), 0, "a leave is no crash");
+    assert_eq!(net.oracle.detections.len(), 0, "a leave must not count as a crash");
     net.start(7, &[0]);
     net.run_for(secs(6));
-    net.oracle.agreement().expect("its next life is a member");
+    net.oracle.agreement().expect("its next incarnation is a member");
 }
 
-/// Goal: hosts that all start at the same moment, and know three seeds, know each other soon.
+/// Goal: hosts that all start at the same moment with three seed nodes soon know each other.
 #[test]
 fn hundred_that_start_at_once_find_each_other() {
     let mut net = Net::new(1, 100, Config::default());
@@ -216,8 +218,8 @@ fn hundred_that_start_at_once_find_each_other() {
     assert_eq!(net.oracle.false_verdicts, []);
 }
 
-/// Goal: a node that restarts under the same name is the new life for all within a second or two, long
-/// before anybody could suspect the old one.
+/// Goal: when a node restarts under the same name, all members learn of the new incarnation within a second or two, long
+/// before any could suspect the old one.
 #[test]
 fn restart_supersedes_the_life_before_at_once() {
     let mut net = Net::cluster(1, 50, Config::default());
@@ -226,14 +228,14 @@ fn restart_supersedes_the_life_before_at_once() {
     net.run_for(Duration::from_millis(300));
     net.start(9, &[0]);
     net.run_for(secs(3));
-    net.oracle.agreement().expect("the new life is known to all");
-    assert_eq!(net.oracle.detections.len(), 0, "nobody had to be judged");
+    net.oracle.agreement().expect("all know the new incarnation");
+    assert_eq!(net.oracle.detections.len(), 0, "no verdict should be needed");
     net.run_for(secs(60));
     assert_eq!(net.oracle.false_verdicts, []);
 }
 
 /// Goal: garbage and forgeries are counted and change nothing.
-/// Method: random bytes, and true datagrams with one bit changed.
+/// Method: send random bytes, and real datagrams with one bit flipped.
 #[test]
 fn garbage_is_counted_and_changes_nothing() {
     let mut net = Net::cluster(1, 10, Config::default());

@@ -1,4 +1,4 @@
-//! Standbys and slots under random faults. `cases` has the runs that are told step by step.
+//! Singleton standbys and shards under random faults. The scripted scenarios are in `cases`.
 
 #![expect(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test fails by a panic")]
 
@@ -13,10 +13,10 @@ use starlings_simulation::world::{Life, Random, run_all, seeds};
 use crate::swarm::{Trace, assert_repeats};
 use cluster::{Cluster, Faults, TICK};
 
-/// Ticks of a run in which something may happen: 40 s, so that slots are evened out in some.
+/// The number of ticks in which events may happen. They last 40 s, so that some runs rebalance their shards.
 const TICKS: usize = 400;
 
-/// How often each thing happens at a tick, in a thousand. Each is absent from a third of the runs.
+/// Draws the probability of each event in a tick, in permille. Each event is absent from a third of the runs.
 fn rates(random: &mut Random, faults: Faults) -> [u32; 11] {
     let most = [
         (Faults::None, 40),
@@ -37,7 +37,7 @@ fn rates(random: &mut Random, faults: Faults) -> [u32; 11] {
     })
 }
 
-/// Gives each thing its chance.
+/// Triggers each event with its probability.
 fn strike<P: Placer>(cluster: &mut Cluster<P>, rates: [u32; 11]) {
     let (len, random) = (cluster.world.len(), &mut cluster.random);
     let [leave, spread, cast, kill, kill_host, exit, part, cut, flap, restart, refuse] =
@@ -165,9 +165,9 @@ fn slots_under_losses() {
     swarm::<Slots>("slots_under_losses", Faults::Losses);
 }
 
-/// Goal: values get past nodes that take a name and give it up again before these have arrived.
-/// Method: all nodes but one begin to leave within a second of each other. In half of the runs one is killed first, so
-/// that successors wait for its turn.
+/// Goal: handoff values are passed on by nodes that take a name and release it again before the values arrive.
+/// Method: all nodes but one begin to leave within a second of each other. In half of the runs, one node is killed first,
+/// so that successors wait for its turn in the election.
 // promise: handoff.kept
 #[test]
 fn several_nodes_leave_at_once() {
@@ -187,8 +187,8 @@ fn several_nodes_leave_at_once() {
     run_all(&seeds(40), run::<Slots>);
 }
 
-/// A node gave a slot away, whose taker left at once. It took the slot back, and opened it while the values were still
-/// on their way there and back.
+/// A node gives a shard to a node that leaves immediately. The first node takes the shard back, and must not open it
+/// while the values are still on their way there and back.
 // promise: keyed.move
 #[test]
 fn a_slot_that_comes_back_waits_for_its_values() {

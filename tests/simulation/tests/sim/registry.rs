@@ -17,17 +17,17 @@ use starlings_simulation::world::{Random, Step, Weather, World, seeds};
 
 use crate::swarm::{Trace, Users, assert_repeats, run_under_faults, swarm};
 
-/// Long enough for the slowest repair: detection, a missed digest, and doubled retries.
+/// Long enough for the slowest repair: failure detection, a missed digest, and retries with exponential backoff.
 const REST: Duration = Duration::from_secs(120);
 
-/// Groups that one herd joins: more than one sync holds.
+/// The number of groups that an actor joins in one burst. This is more than one sync message holds.
 const HERD: usize = 600;
 
 fn key(kind: &str, number: impl std::fmt::Display) -> Key {
     Key::new(&format!("{kind}{number}")).expect("a short key")
 }
 
-/// What the user of a node does next.
+/// Chooses the next commands for a node.
 fn command(random: &mut Random, node: &Node) -> Vec<Command> {
     let actors: Vec<u64> = node.actors.iter().copied().collect();
     let Some(actor) = random.pick(&actors).copied() else {
@@ -56,7 +56,7 @@ fn command(random: &mut Random, node: &Node) -> Vec<Command> {
     }]
 }
 
-/// In each round, the program on one node does something.
+/// The workload: in each round, one node receives a random command.
 struct Programs;
 
 impl Users<Node> for Programs {
@@ -115,8 +115,7 @@ fn registry_repeats_itself() {
     }
 }
 
-/// Goal: two nodes that do not see each other, and both see a third one, agree on one owner of each name, and the
-/// loser is notified once.
+/// Goal: two nodes that can reach only a third node agree on one owner of each name, and the loser is notified once.
 /// Method: the path between two of three nodes stays cut while all register the same names.
 // promise: name.over
 #[test]

@@ -1,4 +1,4 @@
-//! Sessions between simulated nodes: dials that cross, silence, cuts, partitions, crashes and restarts.
+//! Sessions between simulated nodes, with simultaneous dials, silence, cuts, partitions, crashes and restarts.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -14,7 +14,7 @@ mod spared;
 use net::Net;
 use node::{Input, any_pulse};
 
-/// What one run came to.
+/// The results of one run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct Run {
     hash: Option<u64>,
@@ -26,13 +26,11 @@ struct Run {
     partitions: u64,
 }
 
-/// Goal: whatever the network and the nodes do, sessions keep what the oracle says, and once all is
-/// quiet every pair has exactly one.
-/// Method: 1,000 seeds, every twentieth run twice more; 2 to 7 nodes, all of which dial all others all the time
-/// and four senders on each send short and long messages to five receivers, in turns by their pids, their
-/// names and the places for answers. Some close sessions that they do not use for some 100 to 1,000 ms,
-/// and need them now and then; some speak an earlier version, which cannot. They change their heartbeats, and
-/// their clocks, of which no two agree, jump ahead.
+/// Goal: sessions satisfy the oracle under any faults, and at rest every pair of nodes has exactly one.
+/// Method: 1,000 seeds, of which every twentieth runs twice more. There are 2 to 7 nodes, which keep dialing each other.
+/// On each node, four senders send short and long messages to five receivers, addressed by pid, name or reply slot. Some
+/// nodes close sessions that are idle for 100 to 1,000 ms, and need them again later; some speak an earlier version,
+/// which cannot close idle sessions. Nodes change their heartbeat settings, and their clocks differ and jump ahead.
 // promise: message.once
 // promise: node.events
 #[test]
@@ -62,9 +60,9 @@ fn sessions_keep_their_promises_under_faults_and_recover() {
     );
 }
 
-/// Goal: two nodes that dial each other at the same moment end with one session, without another
-/// try, however long each message takes.
-/// Method: 200 seeds, each with latencies of its own; nobody dials again.
+/// Goal: two nodes that dial each other at the same moment get exactly one session without retrying, whatever the
+/// latencies.
+/// Method: 200 seeds, each with different latencies. Neither node dials again.
 #[test]
 fn dials_that_cross_make_one_session() {
     let mut made_by_the_greater = 0;
@@ -83,7 +81,7 @@ fn dials_that_cross_make_one_session() {
     assert!(made_by_the_greater * 2 > seeds.len(), "the greater name wins most races");
 }
 
-/// Some of the nodes, but not all.
+/// Returns a random subset of the nodes that is neither empty nor complete.
 fn any_side(random: &mut Random, len: usize) -> BTreeSet<usize> {
     let (first, size) = (random.index(len), 1 + random.index(len - 1));
     (first..first + size).map(|node| node % len).collect()
@@ -116,7 +114,7 @@ fn run(seed: u64, is_traced: bool) -> Run {
         (0..len).for_each(|node| net.feed(node, Input::Say));
     }
     all_are_connected_once(&net);
-    // What vanishes out of a stream shows with the next frame of its lane, and there may be none.
+    // A frame that is lost from a stream is detected only at the lane's next frame, and there may be none.
     if faults.loss == 0 {
         (0..len).for_each(|node| net.feed(node, Input::Write));
         net.run_for(Duration::from_secs(10));
@@ -135,7 +133,7 @@ fn run(seed: u64, is_traced: bool) -> Run {
     }
 }
 
-/// Every node asks for a session with every other, in any order.
+/// Makes nodes request sessions with each other, in a random order.
 fn connect_all(net: &mut Net, random: &mut Random) {
     let len = net.nodes.len();
     let (first, step) = (random.index(len), random.index(len));
@@ -172,7 +170,7 @@ fn all_are_connected_once(net: &Net) {
     }
 }
 
-/// Which faults a run sees, and how often; each kind is absent from half of the runs.
+/// The faults of a run, and their rates. Each kind is absent from half of the runs.
 struct Faults {
     random: Random,
     crash: u32,
@@ -187,7 +185,7 @@ struct Faults {
     need: u32,
     beat: u32,
     leap: u32,
-    /// How often somebody says something.
+    /// How often a node sends messages.
     talk: u32,
 }
 
@@ -241,7 +239,7 @@ impl Faults {
         if self.random.chance(self.part) {
             let side = any_side(&mut self.random, len);
             net.part(&side);
-            // Sometimes for longer than a peer may be silent, sometimes not.
+            // The partition may or may not outlast the silent period.
             let lasts = self.random.between(Duration::ZERO, Duration::from_secs(12));
             net.run_for(lasts);
         }
@@ -261,7 +259,7 @@ impl Faults {
             net.feed(node, Input::Disconnect(Net::name(other)));
         }
         if self.random.chance(self.stop) {
-            // A node that stops is gone shortly after; until then it lets nobody in.
+            // A stopping node exits shortly afterwards, and admits no peer until then.
             net.feed(node, Input::Stop);
             net.run_for(Duration::from_millis(300));
             net.crash(node);

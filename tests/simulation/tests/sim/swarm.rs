@@ -1,13 +1,13 @@
-//! What the tests of all machines do alike: one run under faults, many seeds of it, and the same seed twice.
+//! Helpers for the tests of all machines: running under faults, running many seeds, and checking determinism.
 
 use std::time::Duration;
 
 use starlings_simulation::world::{Chaos, Machine, Random, World, run_all, seeds};
 
-/// Rounds of a run in which faults strike and users act.
+/// The number of rounds in a run. Each round injects faults and runs the workload.
 const ROUNDS: usize = 150;
 
-/// What came of a run.
+/// The result of a run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Trace {
     hash: u64,
@@ -20,19 +20,19 @@ impl Trace {
     }
 }
 
-/// What the users of a machine do in a run.
+/// The workload that a run applies to a machine.
 pub(crate) trait Users<M: Machine> {
     /// Long enough for the slowest repair, once faults have ended.
     const REST: Duration;
 
-    /// Acts in one round. Gives the longest time until the next one: `pause`, unless something takes long.
+    /// Runs one round of the workload. Returns the longest time until the next round, which is usually `pause`.
     fn round(&mut self, random: &mut Random, world: &mut World<M>, pause: Duration) -> Duration;
 
-    /// The commands that end the faults which users have caused on a node.
+    /// The commands that end the faults that the workload has caused on a node.
     fn calm() -> Vec<M::Command>;
 }
 
-/// Lets faults strike and users act; then ends all faults, and checks what must hold at rest.
+/// Runs the workload under faults. Then ends all faults, and checks the invariants at rest.
 pub(crate) fn run_under_faults<M: Machine, U: Users<M>>(
     seed: u64,
     mut random: Random,
@@ -56,7 +56,7 @@ pub(crate) fn run_under_faults<M: Machine, U: Users<M>>(
     Trace::of(&world)
 }
 
-/// Runs 200 seeds. A change that keeps the behaviour of a machine keeps the hash that this prints.
+/// Runs 200 seeds, and prints a hash of their traces. A refactoring that preserves behaviour does not change the hash.
 pub(crate) fn swarm(label: &str, run: impl Fn(u64) -> Trace + Sync) {
     let traces = run_all(&seeds(200), run);
     let steps: u64 = traces.iter().map(|trace| trace.steps).sum();
@@ -64,7 +64,7 @@ pub(crate) fn swarm(label: &str, run: impl Fn(u64) -> Trace + Sync) {
     say!("{label}: {} seeds, {steps} steps, traces {hash:016x}, 0 violations", traces.len());
 }
 
-/// Asserts that the seed decides a run, and nothing else does.
+/// Asserts that the seed alone determines a run.
 pub(crate) fn assert_repeats(run: impl Fn(u64) -> Trace) {
     let first = run(3);
     assert_eq!(first, run(3));

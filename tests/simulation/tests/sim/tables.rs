@@ -1,5 +1,5 @@
-//! Tables under faults: partitions, loss, crashes with and without discs, pauses, clocks that are off, changing lists,
-//! and the mistakes of operators.
+//! Tables under faults: partitions, loss, crashes with and without disks, pauses, clock drift, changes to the list of
+//! voters, and operator mistakes.
 
 #![expect(clippy::unwrap_used, clippy::indexing_slicing, reason = "helpers of tests are tests too")]
 
@@ -15,10 +15,10 @@ use cluster::{Cluster, secs};
 use starlings_simulation::machines::tables::{Command, Disc};
 use starlings_simulation::world::{Random, Weather, run_all, seeds};
 
-/// Rounds of a run; in each, some work is asked for, a fault may strike, and time passes.
+/// The number of rounds in a run. Each round submits some work, may inject faults, and lets time pass.
 const ROUNDS: usize = 120;
 
-/// What a run has done: steps, writes that were committed, locks that were granted, and the hash of its trace.
+/// The results of a run: the numbers of steps, committed writes and granted locks, and the hash of its trace.
 type Run = (u64, usize, usize, u64);
 
 #[test]
@@ -51,7 +51,7 @@ fn run(seed: u64) -> Run {
     let (len, voters) =
         *random.pick(&[(3, 3), (3, 3), (4, 3), (5, 5), (5, 3), (3, 1), (2, 2)]).unwrap();
     let disc = if random.chance(600) { Disc::Kept } else { Disc::None };
-    // The only voter founds a new group at once when it has lost its memory, whatever copies are left.
+    // A sole voter that has lost its state immediately founds a new Raft group, even if other replicas remain.
     let is_reckless = random.chance(200) && voters > 1;
     let label = "tables_keep_their_promises_under_faults";
     let mut cluster = Cluster::new(label, seed, (len, voters), weather, disc, is_reckless);
@@ -96,7 +96,7 @@ fn work(cluster: &mut Cluster, random: &mut Random) {
 
 fn strike(cluster: &mut Cluster, fault: usize, random: &mut Random) {
     let len = cluster.world.len();
-    // Leaders meet more than their share.
+    // Faults hit the leader more often than other nodes.
     let node = cluster.leader().filter(|_| random.chance(400)).unwrap_or_else(|| random.index(len));
     let other = (node + 1 + random.index(len - 1)) % len;
     match fault {
@@ -122,7 +122,7 @@ fn strike(cluster: &mut Cluster, fault: usize, random: &mut Random) {
             (0..len).for_each(|node| cluster.crash(node));
         }
         10 => cluster.restart_without_list(node),
-        // Whether or not the majority lives beyond a partition.
+        // Reform even if a quorum is still alive on the other side of a partition.
         11 if cluster.is_reckless => drop(cluster.world.command(node, Command::Reform)),
         _ => {}
     }

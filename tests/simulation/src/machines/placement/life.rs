@@ -1,4 +1,4 @@
-//! One life of a child: its `init` and its `terminate` take time, and it reads values as a handoff gives them.
+//! One instance of a child. Its `init` and `terminate` take time, and it reads the values that a handoff delivers.
 
 use std::time::Duration;
 
@@ -7,15 +7,15 @@ use starlings_runtime::{AnyPid, Encoded, decode_kept, encode_kept};
 
 use super::{Cx, Event};
 
-/// An actor that counts.
+/// An actor that counts its casts.
 #[derive(Debug)]
 pub struct Life {
-    /// Its casts, and those of the lives whose values it has read.
+    /// The casts that this instance has handled, plus the counts in the values that it has read.
     pub count: u64,
     pub(super) pid: AnyPid,
     child: u16,
     phase: Phase,
-    /// What it has not read yet.
+    /// The handoff values that this instance has not read yet.
     given: Vec<Value>,
     is_asked_to_stop: bool,
 }
@@ -28,7 +28,7 @@ enum Phase {
 }
 
 impl Life {
-    /// Whether it handles messages.
+    /// Whether the instance is handling messages.
     #[must_use]
     pub fn runs(&self) -> bool {
         self.phase == Phase::Runs
@@ -60,7 +60,7 @@ impl Life {
         }
     }
 
-    /// One that starts stops after that.
+    /// Asks the instance to stop. An instance that is still starting finishes `init` first.
     pub(super) fn stop(&mut self, cx: &mut Cx) {
         self.is_asked_to_stop = true;
         if self.runs() {
@@ -68,7 +68,7 @@ impl Life {
         }
     }
 
-    /// Does what is due. Gives what it leaves, if it has ended.
+    /// Does any work that is due. If the instance has exited, returns the values that it hands off.
     pub(super) fn advance(&mut self, cx: &mut Cx) -> Option<Vec<Value>> {
         if matches!(self.phase, Phase::Starts(until) if until <= cx.now) {
             self.phase = Phase::Runs;
@@ -80,7 +80,7 @@ impl Life {
         matches!(self.phase, Phase::Stops(until) if until <= cx.now).then(|| self.end(cx))
     }
 
-    /// Gives its own value, and those that it has not read.
+    /// Exits, and returns the instance's own value and those that it has not read.
     pub(super) fn end(&mut self, cx: &mut Cx) -> Vec<Value> {
         if cx.version_of(cx.me.node()) >= HANDING_ON_SINCE {
             let number = cx.random.number();
@@ -92,7 +92,7 @@ impl Life {
         self.kill(cx)
     }
 
-    /// Gives the values that it has not read.
+    /// Exits without a handoff, and returns the values that the instance has not read.
     pub(super) fn kill(&mut self, cx: &mut Cx) -> Vec<Value> {
         cx.say(Event::Ended(self.child));
         std::mem::take(&mut self.given)

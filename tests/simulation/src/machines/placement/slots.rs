@@ -1,6 +1,7 @@
-//! The host of a kind and its callers: what `host`, `routes` and `via` of the keyed actors do around their machine.
+//! A model of a keyed actor type's host and callers: what `host`, `routes` and `via` do around their state machine.
 //!
-//! Each slot has one key, which is kept. So no actor is idle, and the lease of a pid ends only when its slot changes.
+//! Each shard (slot) has one key, whose actor is never passivated. The lease of a pid therefore ends only when its shard
+//! changes.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -13,29 +14,29 @@ use starlings_runtime::{AnyPid, NodeInstance};
 
 use super::{Command, Cx, Event, Life, Message, Placer, Service, child_of};
 
-/// How long a caller waits for a pid until it asks again.
+/// How long a caller waits for a pid before it asks again.
 const ASK_PAUSE: Duration = Duration::from_millis(400);
 
-/// What callers, hosts and actors say.
+/// A message between callers, hosts and actors.
 #[derive(Debug, Clone)]
 pub enum Talk {
-    /// Asks a host for the pid of a slot's actor, after this change of the slot.
+    /// Asks a host for the pid of a shard's actor. The number counts the changes of the shard's route.
     Find(AnyPid, Slot, u64),
-    /// The question, and the pid.
+    /// The reply to `Find`: its fields, followed by the pid.
     Found(AnyPid, Slot, u64, AnyPid),
     /// A cast to an actor.
     Cast(Slot, AnyPid),
 }
 
-/// The service of keyed actors on one node, with all that uses it.
+/// The keyed actor service of one node, with its host, actors and callers.
 #[derive(Debug)]
 pub struct Slots {
     kind: Key,
     state: State,
     host: Option<AnyPid>,
-    /// The mailbox of the host, with the moments at which it gets to each message.
+    /// The host's mailbox, with the time at which the host handles each message.
     mailbox: VecDeque<(Duration, Mail)>,
-    /// The last order that has changed the stage of a slot, and the actor of the slot.
+    /// For each shard, the last order that changed its stage, and its actor.
     slots: BTreeMap<Slot, (Order, Life)>,
     routes: BTreeMap<Slot, Known>,
 }
@@ -46,7 +47,7 @@ enum Mail {
     Find(NodeInstance, Slot, u64),
 }
 
-/// What callers know of a slot, and what they have for it.
+/// The callers' route to a shard, and the casts that are waiting for it.
 #[derive(Debug, Default)]
 struct Known {
     route: Route,
@@ -86,7 +87,7 @@ impl Slots {
         match order {
             Order::Open(slot) => {
                 let values = self.state.take_values(&self.kind, slot);
-                assert!(!self.slots.contains_key(&slot), "slot {slot} is opened twice");
+                assert!(!self.slots.contains_key(&slot), "shard {slot} is opened twice");
                 self.start(cx, slot, values);
             }
             Order::Take(slot) => {
@@ -102,7 +103,7 @@ impl Slots {
                 }
             }
             Order::End => {
-                assert!(self.slots.is_empty(), "the host ends before its actors");
+                assert!(self.slots.is_empty(), "the host must not exit before its actors");
                 self.host = None;
                 self.mailbox.clear();
             }
@@ -122,7 +123,7 @@ impl Slots {
             return self
                 .apply(cx, |state, now, kind, it| state.drained(now, (kind, slot), values, it));
         }
-        // Also in a slot that is shut: its values then need no place to rest.
+        // Restart the actor even if the shard is shut, so that its values need not be stored elsewhere.
         self.start(cx, slot, values);
         self.slots.entry(slot).and_modify(|(new, _)| *new = stage);
         self.apply(cx, |state, now, kind, outbox| state.void_pids(now, (kind, slot), outbox));
@@ -147,7 +148,7 @@ impl Slots {
         cx.tell(to, Message::Talk(talk));
     }
 
-    /// Sends the casts that wait for a slot, or asks for the way.
+    /// Sends the casts that are waiting for a shard, or asks its host for the pid.
     fn send_casts(&mut self, cx: &mut Cx, slot: Slot, found: Option<AnyPid>) {
         let Some(known) = self.routes.get_mut(&slot).filter(|known| known.casts > 0) else {
             return;

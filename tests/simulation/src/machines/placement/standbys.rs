@@ -1,7 +1,8 @@
-//! A supervisor whose children have cluster names: what `supervisor/standby.rs` of the runtime and `names/standby.rs` and
-//! `names/handoff.rs` of the registry do around the names, the groups and the turns.
+//! A model of a supervisor whose children have cluster names. It does what the runtime's `supervisor/standby.rs` and the
+//! registry's `names/standby.rs` and `names/handoff.rs` do around the state machines for names, groups and the standby
+//! election (`Turns`).
 //!
-//! Its children start and stop side by side, and not one after the other.
+//! In this model, children start and stop concurrently instead of in sequence.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -14,10 +15,10 @@ use starlings_runtime::{AnyPid, NodeInstance, Sight, Standing, Turns};
 
 use super::{Command, Cx, Event, Life, Placer, Service, Stage, child_of, name};
 
-/// How long `init` waits for a node that has values for it, and sends nothing: as in the registry.
+/// How long `init` waits for a node that has values for it but sends nothing. This models the registry's limit.
 const VALUES_WAIT_MAX: Duration = Duration::from_secs(3);
 
-/// The supervisor, with the services below it.
+/// The supervisor, and the services that it uses.
 #[derive(Debug)]
 pub struct Standbys {
     /// The pid of the supervisor.
@@ -25,14 +26,14 @@ pub struct Standbys {
     names: names::State,
     groups: groups::State,
     turns: Turns<u16>,
-    /// The last owners that were seen.
+    /// The last known owner of each child's name.
     owners: BTreeMap<u16, AnyPid>,
-    /// The children that have taken their names and wait for values, and since when.
+    /// The children that have registered their names and are waiting for values, and since when.
     waiting: BTreeMap<u16, (AnyPid, Duration)>,
     lives: BTreeMap<u16, Life>,
-    /// The lives that start or stop.
+    /// The children that are starting or stopping.
     busy: BTreeSet<u16>,
-    /// The reports of the supervisor: these names have other owners.
+    /// Pending notifications to the supervisor: the children whose names have changed owner.
     changed: BTreeSet<u16>,
 }
 
@@ -60,7 +61,7 @@ impl Standbys {
         }
     }
 
-    /// Gives the values for a name to its owner, if that lives here.
+    /// Delivers the values for a name to its owner, if the owner runs on this node.
     fn serve(&mut self, cx: &mut Cx, name: &Key) {
         let life = child_of(name).and_then(|child| self.lives.get_mut(&child));
         let owner = self.names.whereis(name);
@@ -126,7 +127,7 @@ impl Standbys {
         });
     }
 
-    /// Until when a child waits for its values.
+    /// The deadline of a child's wait for its values.
     fn waits_until(&self, child: u16, since: Duration) -> Duration {
         self.names.expected(&name(child)).map_or(since, |at| at.max(since) + VALUES_WAIT_MAX)
     }

@@ -1,4 +1,4 @@
-//! A rate limit on several nodes, with delay between them and requests that never pause.
+//! A rate limiter on several nodes, with network delay and a continuous stream of requests.
 
 use std::time::Duration;
 
@@ -9,7 +9,7 @@ const PERIOD: Duration = Duration::from_secs(1);
 const PERIODS: u32 = 6;
 const LIMIT: i64 = 50;
 
-/// The time between two requests. A period has four times the limit.
+/// The time between two requests. One period has four times as many requests as the limit allows.
 const GAP: Duration = Duration::from_millis(5);
 
 fn run(seed: u64) {
@@ -46,7 +46,8 @@ fn run(seed: u64) {
     }
 
     // Counts that are in transit when the limit is reached pass too, and so may some when a period ends.
-    let in_transit = i64::try_from(delay.as_millis().div_ceil(GAP.as_millis())).expect("few");
+    let in_transit =
+        i64::try_from(delay.as_millis().div_ceil(GAP.as_millis())).expect("a small number");
     let allowed = LIMIT - in_transit..=LIMIT + 3 * in_transit;
     let is_right = bursts.iter().all(|passed| allowed.contains(passed));
     assert!(

@@ -1,4 +1,4 @@
-//! A cluster that is there from the start: without it, runs of a thousand hosts would mostly be joins.
+//! Builds a cluster that has already formed. Otherwise, a run with a thousand hosts would consist mostly of joins.
 
 use std::time::Duration;
 
@@ -7,8 +7,8 @@ use starlings_transport::proto::membership::{Config, Input, Output};
 use super::net::{BEGIN, Net, address};
 
 impl Net {
-    /// `len` hosts that know each other: all have said to the first one that they are there, and were
-    /// told its table.
+    /// Creates `len` hosts that know each other: each has announced itself to the first host, and has received its member
+    /// table.
     pub(crate) fn cluster(seed: u64, len: usize, config: Config) -> Self {
         let mut net = Self::new(seed, len, config);
         (0..len).for_each(|host| net.boot(host));
@@ -29,7 +29,7 @@ impl Net {
         for host in 1..len {
             table.iter().for_each(|bytes| net.tell(host, bytes));
         }
-        // The first one was only there to hear them all; it begins now, too, and hears from the second.
+        // So far a stand-in has played host 0. The real host 0 joins now, and gets the table from host 1.
         for bytes in sent(net.ask(0, Input::Join(vec![address(1)])), 1) {
             net.tell(1, &bytes);
         }
@@ -46,7 +46,7 @@ impl Net {
         net
     }
 
-    /// A host hears something without the network.
+    /// Delivers a datagram to a host directly, bypassing the network.
     fn tell(&mut self, host: usize, bytes: &[u8]) {
         for output in self.ask(host, Input::Received(bytes.to_vec())) {
             self.observe(host, &output);
@@ -54,7 +54,7 @@ impl Net {
     }
 }
 
-/// What of this goes to a host.
+/// Returns the datagrams among `outputs` that are addressed to the host `to`.
 fn sent(outputs: impl IntoIterator<Item = Output>, to: usize) -> Vec<Vec<u8>> {
     let to = address(to);
     let mut all = Vec::new();

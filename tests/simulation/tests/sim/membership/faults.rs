@@ -1,4 +1,4 @@
-//! Which faults a run sees, and how often; each kind is absent from half of the runs.
+//! The faults of a run, and their rates. Each kind is absent from half of the runs.
 
 use starlings_simulation::world::Random;
 use starlings_transport::proto::membership::Input;
@@ -71,7 +71,7 @@ impl Faults {
             net.starve(host, kind);
         }
         if self.random.chance(self.flap) {
-            // Now there, now not.
+            // Repeatedly isolate the host and reconnect it.
             for _ in 0..5 {
                 net.part(|it| usize::from(it == host));
                 net.run_for(self.second());
@@ -89,7 +89,7 @@ impl Faults {
         }
     }
 
-    /// A datagram of the past, or one that never was, to anybody.
+    /// Sends a recorded datagram, or random bytes, to a random host.
     fn play_back(&mut self, net: &mut Net) {
         let to = self.random.index(net.hosts.len());
         let recorded = net.recorded.get(self.random.index(net.recorded.len()));
@@ -104,7 +104,7 @@ impl Faults {
         self.random.between(super::secs(0), super::secs(2))
     }
 
-    /// All paths whole, nobody starved, everybody there.
+    /// Ends all faults: heals the network, stops starvation, and restarts all hosts.
     pub(crate) fn calm(net: &mut Net) {
         (net.loss, net.repeats) = (0, 0);
         net.heal();

@@ -1,6 +1,6 @@
-//! How fast, how sure and how dear: what `docs/contributing/protocol/membership.md` has under "Figures".
+//! Measures detection time, accuracy and traffic for the section "Figures" of `docs/contributing/protocol/membership.md`.
 //!
-//! More of it by hand: `STARLINGS_SEEDS=5`, and `STARLINGS_MEMBERSHIP=long` for longer runs.
+//! For a more thorough measurement, set `STARLINGS_SEEDS=5`, and `STARLINGS_MEMBERSHIP=long` for longer runs.
 
 #![expect(clippy::indexing_slicing, reason = "a simulation that contradicts itself has to end")]
 
@@ -12,16 +12,16 @@ use starlings_transport::proto::membership::Config;
 use super::net::{Net, Starved};
 use super::secs;
 
-/// From a crash to the last verdict on it: `(loss, hosts, seconds)`. A probe of it, 1 or 2 s; three that
-/// fail, 3 s; the least time of a suspicion, 8 or 12 s; and what loss adds to that.
+/// The time from a crash to the last member's verdict, as `(loss in permille, seconds)`. It allows 1 or 2 s until the
+/// first probe, 3 s for three failed probes, 8 or 12 s for the shortest suspicion, and the delay that loss adds.
 const DETECTED_WITHIN: [(u32, u64); 3] = [(0, 25), (100, 40), (300, 75)];
 
 fn is_long() -> bool {
     std::env::var("STARLINGS_MEMBERSHIP").is_ok_and(|text| text == "long")
 }
 
-/// Goal: every member sees every crash in a bounded time, and nobody who runs is judged.
-/// Method: 100 hosts, three of which crash, one after the other; loss of 0, 10 and 30 %.
+/// Goal: every member detects every crash in bounded time, and no running member is declared down.
+/// Method: three of 100 hosts crash one after the other, with 0, 10 and 30 % loss.
 // promise: node.crash
 #[test]
 fn crash_is_seen_by_all_of_a_hundred() {
@@ -41,12 +41,12 @@ fn crash_is_seen_by_all_of_a_hundred() {
             found.add(&net);
         }
         found.say(&format!("100 hosts, {:2} % loss", loss / 10));
-        assert!(loss > 100 || found.false_verdicts == 0, "nobody who runs is judged");
+        assert!(loss > 100 || found.false_verdicts == 0, "a running host was judged");
     }
 }
 
-/// Goal: the same with a thousand, and what each of them sends meanwhile.
-/// Method: a minute at rest; ten crash at once; then one restarts or crashes each second for a minute.
+/// Goal: crashes are detected in bounded time among a thousand hosts too.
+/// Method: measure each host's traffic at rest, and then crash ten hosts at once.
 #[test]
 fn crash_is_seen_by_all_of_a_thousand() {
     let len = 1000;
@@ -64,12 +64,12 @@ fn crash_is_seen_by_all_of_a_thousand() {
         found.add(&net);
         found.say(&format!("{len} hosts, {:2} % loss", loss / 10));
         say!("    {rest} bytes a host and second at rest");
-        assert!(*loss > 100 || found.false_verdicts == 0, "nobody who runs is judged");
+        assert!(*loss > 100 || found.false_verdicts == 0, "a running host was judged");
     }
 }
 
-/// Goal: what a host sends at rest, and while one in a hundred crashes or restarts each second.
-/// Method: 100 hosts; with `long`, 1000 too.
+/// Goal: a host's traffic is bounded at rest, and while one host in a hundred crashes or restarts each second.
+/// Method: 100 hosts, and also 1,000 in a long run.
 #[test]
 fn bytes_are_few_at_rest_and_bounded_in_churn() {
     for len in if is_long() { &[100, 1000][..] } else { &[100][..] } {
@@ -95,9 +95,9 @@ fn bytes_are_few_at_rest_and_bounded_in_churn() {
     }
 }
 
-/// Goal: nobody who runs is judged, with 10 % loss and a third of the hosts starved.
-/// Method: 100 hosts, each third one late or standing still for 1 to 5 s at a time, all the time; with
-/// `long` 1000 too, of which a few are judged in a minute.
+/// Goal: no running member is declared down, with 10 % loss and a third of the hosts starved.
+/// Method: every third of 100 hosts receives datagrams late, or keeps freezing for 1 to 5 s. A long run also tries 1,000
+/// hosts, where a few false verdicts in a minute are allowed.
 #[test]
 fn starved_third_and_loss_make_no_false_verdicts() {
     let span = secs(if is_long() { 600 } else { 60 });
@@ -108,13 +108,12 @@ fn starved_third_and_loss_make_no_false_verdicts() {
         let span = secs(60);
         let (late, stalls) = starve(1000, span, |_| {});
         say!("1000 hosts, {span:?}: {late} with late hosts, {stalls} with hosts that stand still");
-        assert!(late + stalls < 10, "of a million pairs");
+        assert!(late + stalls < 10, "too many false verdicts among a million pairs");
     }
 }
 
-/// Goal: what each part gives, where plain SWIM fails.
-/// Method: the same with suspicions of a quarter of the time; then with one part off, and with all of
-/// them off.
+/// Goal: measure what each extension to SWIM contributes, under conditions in which plain SWIM fails.
+/// Method: starve hosts as above, with suspicions a quarter as long. Compare all extensions, all but one, and none.
 #[test]
 fn each_part_makes_false_verdicts_fewer() {
     let span = secs(if is_long() { 60 } else { 25 });
@@ -131,7 +130,7 @@ fn each_part_makes_false_verdicts_fewer() {
     assert!(counts[0] * 10 < counts[counts.len() - 1], "all parts together: {counts:?}");
 }
 
-/// False verdicts with a third of late hosts, and with a third of hosts that stand still at times.
+/// Counts the false verdicts when a third of the hosts receive datagrams late, and when a third keep freezing.
 fn starve(len: usize, span: Duration, change: impl Fn(&mut Config)) -> (usize, usize) {
     let mut verdicts = [0, 0];
     for (at, starved) in [Starved::Late, Starved::Stalls].into_iter().enumerate() {

@@ -1,4 +1,4 @@
-//! Simulated datagrams and hosts: late, lost, repeated, cut off; crashed, starved, restarted.
+//! A simulated datagram network. Datagrams are delayed, lost, duplicated or blocked, and hosts crash, starve or restart.
 
 #![expect(
     clippy::unwrap_used,
@@ -17,28 +17,28 @@ use starlings_transport::proto::membership::{Address, Config, Input, Metrics, Ou
 
 use super::oracle::Oracle;
 
-/// When all hosts of a cluster that is there from the start begin.
+/// The start time of all hosts in a cluster that has already formed.
 pub(super) const BEGIN: Duration = Duration::from_secs(2);
 
-/// Lines of a failure report.
+/// The number of trace lines in a failure report.
 const LINES_MAX: usize = 60;
 
 #[derive(Debug)]
 enum Event {
-    /// To whom, from whom, what.
+    /// A datagram arrives: the receiver, the sender and the bytes.
     Arrive(usize, usize, Vec<u8>),
     Wake(usize, u64),
-    /// A starved host gets no time for a while.
+    /// A starved host freezes for a while.
     Stall(usize),
 }
 
-/// How a host is starved of time.
+/// How a host is starved of CPU time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Starved {
     No,
-    /// Its timers are on time, each datagram waits a second and more.
+    /// The host's timers fire on time, but each incoming datagram is delayed by a second or more.
     Late,
-    /// It stands still for seconds at a time, and runs in between.
+    /// The host freezes for seconds at a time, and runs in between.
     Stalls,
 }
 
@@ -49,7 +49,7 @@ pub(crate) struct Host {
     pub(crate) starved: Starved,
     stalled_until: Duration,
     wake_at: Option<Duration>,
-    /// Hosts of different sides do not hear each other.
+    /// The host's side of a partition. Hosts on different sides cannot reach each other.
     side: usize,
 }
 
@@ -60,12 +60,12 @@ pub(crate) struct Net {
     pub(crate) hosts: Vec<Host>,
     pub(crate) oracle: Oracle,
     pub(crate) steps: u64,
-    /// Datagrams in a thousand that vanish, and that come twice.
+    /// How many of every thousand datagrams are lost, and how many are duplicated.
     pub(crate) loss: u32,
     pub(crate) repeats: u32,
-    /// One way: from, to.
+    /// One-way cuts, as `(from, to)`.
     pub(crate) cuts: BTreeSet<(usize, usize)>,
-    /// Datagrams of the past, to be played back.
+    /// A sample of earlier datagrams, for replaying.
     pub(crate) recorded: VecDeque<Vec<u8>>,
     pub(super) config: Config,
     latency: (Duration, Duration),
@@ -77,7 +77,7 @@ pub(crate) struct Net {
 }
 
 impl Net {
-    /// `len` hosts that do not run yet.
+    /// Creates `len` hosts that are not running yet.
     pub(crate) fn new(seed: u64, len: usize, config: Config) -> Self {
         let host = || Host {
             state: None,
@@ -129,7 +129,7 @@ impl Net {
         outbox
     }
 
-    /// Shows the oracle an output of a host that runs.
+    /// Passes an output of a running host to the oracle.
     pub(super) fn observe(&mut self, host: usize, output: &Output) {
         let (me, state) = (self.instance(host), self.hosts[host].state.as_ref().unwrap());
         if let Err(why) = self.oracle.observe(self.now, host, (&me, state), output) {
@@ -137,7 +137,7 @@ impl Net {
         }
     }
 
-    /// Starts a host that does not run, as a new life of its name.
+    /// Starts a new incarnation of a host, unless the host is running.
     pub(crate) fn start(&mut self, host: usize, seeds: &[usize]) {
         if self.hosts[host].state.is_some() {
             return;
@@ -149,7 +149,7 @@ impl Net {
         self.feed(host, Input::Join(seeds));
     }
 
-    /// The host is gone without a word.
+    /// Stops a host without notifying its peers.
     pub(crate) fn crash(&mut self, host: usize) {
         if self.hosts[host].state.take().is_some() {
             self.line(&format!("crash {host}"));
@@ -165,7 +165,7 @@ impl Net {
         }
     }
 
-    /// Puts hosts on sides that do not hear each other.
+    /// Partitions the hosts into the given sides.
     pub(crate) fn part(&mut self, side: impl Fn(usize) -> usize) {
         self.line("part");
         for host in 0..self.hosts.len() {
@@ -173,7 +173,7 @@ impl Net {
         }
     }
 
-    /// All paths are whole.
+    /// Removes all partitions and cuts.
     pub(crate) fn heal(&mut self) {
         self.part(|_| 0);
         self.cuts.clear();
@@ -183,12 +183,12 @@ impl Net {
         (0..self.hosts.len()).filter(|host| self.hosts[*host].state.is_some()).collect()
     }
 
-    /// Bytes that have been sent by all that run.
+    /// Sums a metric over all running hosts.
     pub(crate) fn sum(&self, of: fn(Metrics) -> u64) -> u64 {
         self.hosts.iter().flat_map(|host| &host.state).map(|state| of(state.metrics())).sum()
     }
 
-    /// What a host sends on average while the time goes on.
+    /// Runs for `span`, and returns the average number of bytes that a host sends in a second.
     pub(crate) fn bytes_per_host_in(&mut self, span: Duration) -> u64 {
         let bytes = |net: &Self| net.sum(|metrics| metrics.sent_bytes);
         let (before, hosts) = (bytes(self), self.running().len() as u64);
@@ -249,7 +249,7 @@ impl Net {
         }
     }
 
-    /// Gives one input to a host, if it runs.
+    /// Passes one input to a host, if it is running.
     pub(crate) fn feed(&mut self, host: usize, input: Input) {
         if self.hosts[host].state.is_none() {
             return;
@@ -294,7 +294,7 @@ impl Net {
         }
     }
 
-    /// Lets the host be woken at its deadline.
+    /// Schedules a wake-up at the host's deadline.
     pub(super) fn plan(&mut self, host: usize) {
         let at = &self.hosts[host];
         let Some(due) = at.state.as_ref().and_then(State::deadline) else { return };

@@ -1,14 +1,14 @@
-//! What must hold of membership, as those who use it see it.
+//! The properties of membership, as its users observe them.
 //!
 //! | property | source |
 //! |---|---|
-//! | ups and downs of a member alternate, its incarnations never fall | docs/contributing/protocol/membership.md |
-//! | a verdict has two accusers, who have accused that very life | the same; Orleans, two votes |
-//! | it has one only if the judge has heard no member for the time of a probe | the same |
-//! | who has left has left, who is superseded has a later life | the same |
-//! | a life that is over comes back only by a refutation of its own that is news to the observer | the same, invariant |
+//! | a member's ups and downs alternate; incarnations never decrease | docs/contributing/protocol/membership.md |
+//! | a verdict has two accusers, who have accused that same incarnation | the same; Orleans, two votes |
+//! | one accuser suffices only if it has heard from no member for the duration of a probe | the same |
+//! | a member reported as left has left; one reported as superseded has a later incarnation | the same |
+//! | a dead incarnation reappears only through its own refutation, if new to the observer | the same, invariant |
 //! | every member sees every crash, in a bounded time | SWIM, completeness |
-//! | no member that runs and is reached gets a verdict (counted) | SWIM, accuracy |
+//! | no running, reachable member is declared down (counted, not asserted) | SWIM, accuracy |
 
 #![expect(clippy::indexing_slicing, reason = "a simulation that contradicts itself has to end")]
 
@@ -18,35 +18,35 @@ use std::time::Duration;
 use starlings_runtime::{NodeId, NodeInstance};
 use starlings_transport::proto::membership::{Output, Reason, State};
 
-/// What a probe takes at least, with the default times.
+/// The shortest duration of a probe, with the default settings.
 const PROBE: Duration = Duration::from_secs(1);
 
 #[derive(Debug, Default, Clone)]
 struct Life {
-    /// When it ended, if it has; whether with a leave.
+    /// When the incarnation stopped, if it has, and whether it left gracefully.
     ended: Option<(Duration, bool)>,
-    /// The refutation number that it has reached.
+    /// The incarnation's latest refutation number.
     refutation: u32,
 }
 
 #[derive(Debug)]
 pub(crate) struct Oracle {
-    /// By host, all its lives: the first has incarnation 1.
+    /// All incarnations of each host, starting with incarnation 1.
     lives: Vec<Vec<Life>>,
-    /// By observer and subject: the life that it has up, or 0.
+    /// For each observer and subject, the incarnation that the observer considers up, or 0.
     up: Vec<Vec<u64>>,
-    /// The same: the last life that it has had down, and up to which refutation number.
+    /// For each observer and subject, the last incarnation that was reported down, and up to which refutation number.
     down: Vec<Vec<(u64, u32)>>,
     accused: BTreeSet<(usize, usize, u64)>,
-    /// By observer: when it last heard somebody that it has up.
+    /// When each observer last heard from a member that it considers up.
     heard: Vec<Duration>,
-    /// From the crash to each observer's verdict.
+    /// The time from a crash to each observer's verdict.
     pub(crate) detections: Vec<Duration>,
-    /// Verdicts of lives that ran: who was judged, and by whom.
+    /// The verdicts on running incarnations, as `(subject, observer)`.
     pub(crate) false_verdicts: Vec<(usize, usize)>,
     pub(crate) accusations: u64,
     pub(crate) ups: u64,
-    /// For runs without the rule of two accusers.
+    /// Set for runs that do not require two accusers.
     pub(crate) may_judge_alone: bool,
 }
 
@@ -88,7 +88,7 @@ impl Oracle {
         }
     }
 
-    /// A datagram has come through.
+    /// Records that a datagram has arrived.
     pub(crate) fn heard(&mut self, now: Duration, observer: usize, from: usize) {
         if self.up[observer][from] != 0 {
             self.heard[observer] = now;
@@ -204,7 +204,7 @@ impl Oracle {
         Ok(())
     }
 
-    /// Whether everybody who runs has up who runs, and nobody else.
+    /// Checks that every running host considers exactly the running hosts up.
     pub(crate) fn agreement(&self) -> Result<(), String> {
         let running: Vec<_> = self.lives.iter().map(|lives| running(lives)).collect();
         for (observer, own) in running.iter().enumerate() {
@@ -221,7 +221,7 @@ impl Oracle {
         Ok(())
     }
 
-    /// Who has a subject up, of all that run.
+    /// Counts the hosts that consider `subject` up.
     pub(crate) fn who_sees(&self, subject: usize) -> usize {
         self.up.iter().filter(|seen| seen[subject] != 0).count()
     }

@@ -1,4 +1,4 @@
-//! Runs that are told step by step. Each goes through some seeds, which choose delays and the times of `init`.
+//! Scripted scenarios. Each runs with several seeds, which choose the network delays and the durations of `init`.
 
 use std::time::Duration;
 
@@ -9,14 +9,14 @@ use starlings_simulation::world::{Life, Random, Weather, World, run_all, seeds};
 
 use super::cluster::{Cluster, Faults, TICK};
 
-/// Runs a case with so many seeds; with one for each fifty of `STARLINGS_SEEDS`, which is meant for swarms.
+/// Runs a case with `len` seeds. `STARLINGS_SEEDS` is sized for swarm tests, so only a fiftieth of its seeds is used.
 fn each_seed(len: usize, case: impl Fn(u64) + Sync) {
     let mut seeds = seeds(len as u64);
     seeds.truncate(len.max(seeds.len() / 50));
     run_all(&seeds, case);
 }
 
-/// A cluster at rest, of which the first nodes are up. Each child has counted something.
+/// Brings a cluster to rest with only its first `up` nodes running, after each child has counted some casts.
 fn settled<P: Placer>(mut cluster: Cluster<P>, up: usize) -> Cluster<P> {
     (up..cluster.world.len()).for_each(|node| cluster.kill(node));
     cluster.run_secs(25);
@@ -25,15 +25,15 @@ fn settled<P: Placer>(mut cluster: Cluster<P>, up: usize) -> Cluster<P> {
     cluster
 }
 
-/// The same with nodes that notice the end of a session at once, as after a reset.
+/// Like [`settled`], with nodes that detect the end of a session immediately, as after a connection reset.
 fn alert<P: Placer>(label: &'static str, seed: u64, len: usize) -> Cluster<P> {
     let mut random = Random::new(seed);
     let weather = Weather { detection_max: TICK, ..Weather::sessions(&mut random) };
     settled(Cluster::in_world(World::new(label, seed, len, weather), random, 9, Faults::Cuts), len)
 }
 
-/// Has the node of child 0 leave, until the moment at which a successor has taken the name. Gives that node, a third
-/// one, and the one that leaves.
+/// Makes the node of child 0 leave, and runs until the moment a successor has taken the name. Returns the successor's
+/// node, a third node, and the leaving node.
 fn fetch<P: Placer>(cluster: &mut Cluster<P>) -> [usize; 3] {
     let giver = cluster.places(0)[0];
     cluster.world.command(giver, Command::Leave);
@@ -70,7 +70,7 @@ fn twenty_nodes_join_and_no_child_starts() {
     });
 }
 
-/// Goal: at the heal each loser ends once, nothing else does, and the older copy has the counts of both.
+/// Goal: when the partition heals, each loser exits once, no other child exits, and the older instance has both counts.
 // promise: handoff.merged
 #[test]
 fn two_halves_with_many_children_meet() {
@@ -92,14 +92,14 @@ fn two_halves_with_many_children_meet() {
         expect_starts(&cluster, apart.starts);
         expect_counts(&cluster);
         cluster
-            .expect(cluster.tally().ends - apart.ends == children.into(), "each loser ends once");
-        cluster.expect(places(&cluster) == before, "the older copies stay");
+            .expect(cluster.tally().ends - apart.ends == children.into(), "each loser exits once");
+        cluster.expect(places(&cluster) == before, "the older instances stay");
     }
     case::<Standbys>(10_000);
     case::<Slots>(256);
 }
 
-/// Method: a node leaves, and one is killed at the moment at which the successor has taken the name.
+/// Method: a node leaves. The moment the successor has taken the name, kill its node, a third node or the leaving node.
 // promise: handoff.kept
 #[test]
 fn a_node_is_killed_while_a_value_is_fetched() {
@@ -109,7 +109,7 @@ fn a_node_is_killed_while_a_value_is_fetched() {
         let victims = fetch(&mut cluster);
         cluster.kill(victims[victim]);
         let gap = cluster.until_all_run();
-        cluster.expect(victim == 0 || gap < Duration::from_millis(2500), "the taker goes on");
+        cluster.expect(victim == 0 || gap < Duration::from_millis(2500), "the taker continues");
         cluster.rest();
         cluster.expect(cluster.tally().late == 0, "no value is late");
         (victim < 2).then(|| expect_counts(&cluster));
@@ -120,8 +120,8 @@ fn a_node_is_killed_while_a_value_is_fetched() {
     }
 }
 
-/// Goal: a value that reaches a node in the last moments of its shutdown does not end with it.
-/// Method: a third node is killed, so the next successor may have to wait for a turn.
+/// Goal: a value that reaches a node in the last moments of its shutdown is not lost.
+/// Method: a third node is killed, so the next successor may have to wait for its turn in the election.
 // promise: handoff.kept
 #[test]
 fn the_node_that_fetches_leaves_too() {
@@ -138,7 +138,7 @@ fn the_node_that_fetches_leaves_too() {
     each_seed(40, case::<Slots>);
 }
 
-/// Method: the third node is no candidate. It tells the loser of the winner, and carries its value there.
+/// Method: the third node is not a candidate. It tells the loser about the winner, and relays the loser's value.
 // promise: handoff.merged
 #[test]
 fn two_nodes_heal_over_a_third_one_alone() {
@@ -154,7 +154,7 @@ fn two_nodes_heal_over_a_third_one_alone() {
         cluster.world.heal();
         cluster.world.cut_one_way(0, 1);
         let overlap = cluster.until_all_run();
-        cluster.expect(overlap < Duration::from_secs(5), "the losers end within 5 s");
+        cluster.expect(overlap < Duration::from_secs(5), "the losers exit within 5 s");
         cluster.run_secs(30);
         expect_starts(&cluster, starts);
         expect_counts(&cluster);
@@ -164,7 +164,8 @@ fn two_nodes_heal_over_a_third_one_alone() {
     each_seed(8, case::<Slots>);
 }
 
-/// Once, a standby that was in doubt took the name when the session was back, and the claims of the owner were not yet.
+/// A standby that is in doubt must not take the name when the session is back but the owner's claims have not arrived
+/// yet.
 // promise: supervisor.seen
 #[test]
 fn a_link_that_is_cut_or_flaps_makes_no_second_copy() {
@@ -191,7 +192,7 @@ fn a_link_that_is_cut_or_flaps_makes_no_second_copy() {
     each_seed(8, case::<Slots>);
 }
 
-/// Method: two nodes, so no third one sees the owner.
+/// Method: there are only two nodes, so no third node can see the owner.
 #[test]
 fn a_session_that_is_reset_makes_no_second_copy() {
     fn case<P: Placer>(seed: u64) {
@@ -224,7 +225,7 @@ fn a_node_that_sees_the_owner_again_says_so() {
     each_seed(4, case::<Slots>);
 }
 
-/// Method: the server of one node is away while its session is reset.
+/// Method: the server of one node is stopped while its session is reset.
 // promise: keyed.one
 #[test]
 fn nothing_is_free_while_the_claims_of_a_node_that_is_back_are_on_their_way() {
@@ -257,7 +258,7 @@ fn five_nodes_are_rolled_twenty_times_and_no_count_is_lost() {
             let time = cluster.world.now() - began;
             cluster.expect(time < Duration::from_millis(2400), "no successor waits for a turn");
             cluster.join(node, if node == 0 { Life::Renamed } else { Life::Next });
-            cluster.until("it is back", |it| it.stage(node) == Some(Stage::Stays));
+            cluster.until("the node is back", |it| it.stage(node) == Some(Stage::Stays));
         }
         cluster.rest();
         expect_counts(&cluster);
@@ -287,7 +288,7 @@ fn no_successor_waits_for_a_node_that_drains() {
     each_seed(4, case::<Slots>);
 }
 
-/// Goal: slots move after the quiet time, 32 at a time and each once, and no cast is lost.
+/// Goal: shards move after the quiet period, 32 at a time and once each, and no cast is lost.
 // promise: keyed.move
 // promise: keyed.even
 #[test]
@@ -297,7 +298,7 @@ fn casts_meet_the_moves_to_a_node_that_has_joined() {
             settled(Cluster::<Slots>::new("casts_meet", seed, (3, 240), Faults::None), 2);
         let starts = cluster.tally().starts;
         cluster.join(2, Life::Next);
-        cluster.until("it is there", |it| it.stage(2) == Some(Stage::Stays));
+        cluster.until("the node has joined", |it| it.stage(2) == Some(Stage::Stays));
         cluster.run_secs(9);
         expect_starts(&cluster, starts);
         for _ in 0..2000 {
@@ -314,7 +315,7 @@ fn casts_meet_the_moves_to_a_node_that_has_joined() {
     });
 }
 
-/// Method: the server of a caller is away, so it does not hear that slots close. It has no pids of them yet.
+/// Method: a caller's server is stopped, so the caller does not learn that shards are closing. It has no cached pids.
 // promise: keyed.move
 #[test]
 fn a_slot_that_closes_gives_out_no_pids() {
@@ -336,7 +337,8 @@ fn a_slot_that_closes_gives_out_no_pids() {
     });
 }
 
-/// Goal: the facts of so many slots take several messages, and none of them shows a slot free and nothing left.
+/// Goal: the facts of this many shards span several messages, and no prefix of them shows a shard as free without its
+/// pending values.
 // promise: keyed.move
 #[test]
 fn thousands_of_slots_move_at_once_and_no_value_is_late() {
@@ -347,12 +349,12 @@ fn thousands_of_slots_move_at_once_and_no_value_is_late() {
     cluster.join(1, Life::Next);
     cluster.run_secs(2);
     cluster.world.command(0, Command::Leave);
-    cluster.until("it has left", |it| it.stage(0).is_none());
+    cluster.until("the node has left", |it| it.stage(0).is_none());
     cluster.until_all_run();
     expect_counts(&cluster);
 }
 
-/// Goal: a slot that went to the new node would look free to the node that does not see it.
+/// Goal: no shard moves to the new node, because it would appear free to the node that cannot see the new node.
 // promise: keyed.even
 #[test]
 fn no_slot_moves_while_candidates_do_not_see_each_other() {
@@ -369,7 +371,7 @@ fn no_slot_moves_while_candidates_do_not_see_each_other() {
     });
 }
 
-/// Method: nodes join one by one while a third of all messages is lost, and a third comes twice.
+/// Method: nodes join one by one while a third of all messages are lost, and a third are duplicated.
 // promise: handoff.kept
 #[test]
 fn values_come_once_where_messages_are_lost_and_doubled() {
@@ -388,7 +390,7 @@ fn values_come_once_where_messages_are_lost_and_doubled() {
     });
 }
 
-/// Goal: the values are dropped with a report, and neither the shutdown nor the successor waits for them.
+/// Goal: the values are dropped and this is reported. Neither the shutdown nor the successor waits for them.
 #[test]
 fn an_earlier_build_is_the_successor() {
     each_seed(4, |seed| {
@@ -400,7 +402,7 @@ fn an_earlier_build_is_the_successor() {
             cluster.join(new, Life::Next);
             cluster.run_secs(3);
             cluster.world.command(old, Command::Leave);
-            let time = cluster.until("it has left", |it| it.stage(old).is_none());
+            let time = cluster.until("the node has left", |it| it.stage(old).is_none());
             let time = time + cluster.until_all_run();
             cluster.expect(time < Duration::from_secs(2), "nobody waits for values");
         }

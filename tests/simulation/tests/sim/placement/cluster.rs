@@ -1,4 +1,4 @@
-//! A world of nodes that place children, and what its operator does.
+//! A simulated cluster that places children, and the actions of its operator.
 
 use std::cell::{Ref, RefCell};
 use std::collections::BTreeMap;
@@ -12,36 +12,37 @@ use starlings_simulation::invariants::values_kept::ValuesKept;
 use starlings_simulation::machines::placement::{Command, Event, Node, Placer, Setup, Stage};
 use starlings_simulation::world::{Life, Random, Step, Weather, World};
 
-/// Time between two acts of the operator: longer than a message takes.
+/// The time between two actions of the operator, which is longer than a message takes.
 pub(super) const TICK: Duration = Duration::from_millis(100);
 
-/// How long two copies may run on connected nodes: the closing of a slot, a round trip, a lag, an `init` and a `terminate`.
+/// How long two instances may run on connected nodes. It covers closing a shard, a round trip, the mailbox lag, an `init`
+/// and a `terminate`.
 const OVERLAP_MAX: Duration = Duration::from_millis(1100);
 
 /// How long a program waits for `ready`.
 const READY_MAX: Duration = Duration::from_secs(5);
 
-/// Long enough for the slowest repair, and for evening out after it.
+/// Long enough for the slowest repair, and for rebalancing after it.
 const REST: Duration = Duration::from_secs(120);
 
-/// The worst that happens in a run. Each has the faults of those before it.
+/// The severity of a run's faults. Each level includes those before it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Faults {
-    /// Nodes join and shut down, and slots are spread.
+    /// Nodes join and shut down, and shards are rebalanced.
     None,
     /// Nodes and hosts are killed, and children stop by themselves.
     Kills,
     /// Partitions, cuts and flaps.
     Cuts,
-    /// Servers restart and sends are refused; in half of the runs, messages are lost, doubled and late.
+    /// Servers restart and sends are refused. In half of the runs, messages are also lost, duplicated and delayed.
     Losses,
 }
 
-/// What has happened, on all nodes.
+/// Counts of events on all nodes.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Tally {
     pub(super) starts: u64,
-    /// Starts while another copy ran.
+    /// The starts that happened while another instance was running.
     pub(super) beside: u64,
     pub(super) ends: u64,
     pub(super) late: u64,
@@ -57,25 +58,25 @@ pub(super) struct Cluster<P: Placer> {
     pub(super) world: World<Node<P>>,
     pub(super) random: Random,
     pub(super) setup: Setup,
-    /// The nodes whose programs are to begin, and since when.
+    /// The nodes whose programs are waiting to start, and since when.
     pub(super) booting: BTreeMap<usize, Duration>,
-    /// When the program of a node has begun.
+    /// When each node's program started.
     began_at: BTreeMap<usize, Duration>,
     tally: Rc<RefCell<Tally>>,
 }
 
 impl<P: Placer> Cluster<P> {
-    /// So many nodes boot, with so many children.
+    /// Boots a cluster. `size` is the number of nodes and the number of children.
     pub(super) fn new(label: &'static str, seed: u64, size: (usize, u16), faults: Faults) -> Self {
         let mut random = Random::new(seed);
         let is_lossy = faults == Faults::Losses && random.chance(500);
         let mut weather = if is_lossy { Weather::careless } else { Weather::sessions }(&mut random);
-        // As the transport promises: nodes notice a silent one less than a turn apart.
+        // The transport guarantees that nodes detect a silent peer less than one election turn apart.
         weather.detection_max = weather.detection_max * 2 / 3;
         Self::in_world(World::new(label, seed, size.0, weather), random, size.1, faults)
     }
 
-    /// The same in a world that has just begun.
+    /// Like [`Cluster::new`], in a freshly created world.
     pub(super) fn in_world(
         mut world: World<Node<P>>,
         mut random: Random,
@@ -107,7 +108,8 @@ impl<P: Placer> Cluster<P> {
         self.world.machine(node).map(|node| node.cx.stage)
     }
 
-    /// Whether another candidate stays that is old enough to be known. With the last one, all values go.
+    /// Whether another candidate is running and has been for long enough to be known. The last candidate takes all values
+    /// with it.
     pub(super) fn may_go(&self, node: usize) -> bool {
         let mut known = self.began_at.iter().filter(|(_, at)| **at + TICK <= self.world.now());
         known.any(|(other, _)| *other != node && self.stage(*other) == Some(Stage::Stays))
@@ -120,7 +122,7 @@ impl<P: Placer> Cluster<P> {
         nodes
     }
 
-    /// What all children have counted.
+    /// The sum of all children's counts.
     pub(super) fn count(&self) -> u64 {
         let of = |node| (0..self.setup.children).filter_map(move |it| self.placer(node).life(it));
         self.world.alive().into_iter().flat_map(of).map(|life| life.count).sum()
@@ -152,12 +154,13 @@ impl<P: Placer> Cluster<P> {
         self.booting.remove(&node);
     }
 
-    /// Gives all nodes a command.
+    /// Sends a command to all nodes.
     pub(super) fn tell_all(&mut self, command: &Command) {
         (0..self.world.len()).for_each(|node| drop(self.world.command(node, command.clone())));
     }
 
-    /// Lets a tick pass. Then one program begins whose node is ready, and the processes of nodes that have shut down end.
+    /// Runs for one tick. Then starts one program whose node is ready, and ends the processes of nodes that have shut
+    /// down.
     pub(super) fn tick(&mut self) {
         self.world.run_for(TICK);
         let (now, alive) = (self.world.now(), self.world.alive());
@@ -184,7 +187,7 @@ impl<P: Placer> Cluster<P> {
         (0..seconds * 10).for_each(|_| self.tick());
     }
 
-    /// Lets ticks pass until something holds, for a minute at most. Gives how long it took.
+    /// Runs until a condition holds, for at most a minute, and returns how long that took.
     pub(super) fn until(&mut self, what: &str, holds: impl Fn(&Self) -> bool) -> Duration {
         let began = self.world.now();
         while !holds(self) {
@@ -194,18 +197,19 @@ impl<P: Placer> Cluster<P> {
         self.world.now() - began
     }
 
-    /// Lets ticks pass until each child runs, once.
+    /// Runs until each child has exactly one running instance.
     pub(super) fn until_all_run(&mut self) -> Duration {
         let runs = |it: &Self, child| matches!(it.places(child)[..], [node] if it.placer(node).life(child).unwrap().runs());
         self.until("all run", |it| (0..it.setup.children).all(|child| runs(it, child)))
     }
 
-    /// Has all nodes that are up cast to each child.
+    /// Makes every running node cast to each child.
     pub(super) fn cast_to_all(&mut self) {
         (0..self.setup.children).for_each(|child| self.tell_all(&Command::Cast(child)));
     }
 
-    /// Ends all faults, and checks what must hold at rest; also that nothing moves any more, and that casts arrive.
+    /// Ends all faults, and checks the invariants at rest. Also checks that no child moves any more, and that casts
+    /// arrive.
     pub(super) fn rest(&mut self) {
         self.world.heal();
         self.world.clear_weather();

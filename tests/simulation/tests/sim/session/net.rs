@@ -1,4 +1,4 @@
-//! Simulated byte streams: in order, delayed, held up one way, cut.
+//! Simulated byte streams. They deliver in order, and can be delayed, stalled in one direction, or cut.
 
 #![expect(
     clippy::unwrap_used,
@@ -16,15 +16,15 @@ use starlings_simulation::world::Random;
 use super::node::{ConnectionId, Input, Message, Node, Output};
 use super::oracle::Oracle;
 
-/// Steps at one instant above which a run is taken for a livelock and fails.
+/// A run fails as a livelock if it takes more steps than this at one instant.
 const STEPS_AT_ONE_INSTANT_MAX: u32 = 100_000;
 
-/// The clock of a node is ahead of those of others by no more than this: each counts from its own start.
+/// The largest offset between the clocks of two nodes. Each clock counts from its own start.
 const CLOCK_AHEAD_MAX: Duration = Duration::from_secs(1 << 20);
 
 #[derive(Debug)]
 enum Event {
-    /// An item comes to one end of a connection: 0 dialled, 1 was dialled.
+    /// An item arrives at one end of a connection. End 0 is the dialer, and end 1 the listener.
     Arrive(ConnectionId, usize, u32, Item),
     Wake(usize, NodeInstance),
 }
@@ -41,10 +41,10 @@ struct Connection {
     ends: [(usize, Incarnation); 2],
     /// When the last item towards each end arrives.
     last: [Duration; 2],
-    /// What waits for the path to be free again.
+    /// The items that are waiting for a stalled path.
     held: [Vec<Item>; 2],
     is_closed: [bool; 2],
-    /// Items of an earlier cut are lost.
+    /// How often the connection was cut. Items that were sent before the latest cut are lost.
     cuts: u32,
 }
 
@@ -67,11 +67,11 @@ pub(crate) struct Net {
     connections: BTreeMap<ConnectionId, Connection>,
     held: BTreeSet<(usize, usize)>,
     pub(crate) partitions: u64,
-    /// Messages in a thousand that vanish out of the middle of a stream. No stream should do that;
-    /// sessions have to notice all the same.
+    /// How many of every thousand messages vanish from the middle of a stream. A real stream should never do that, but
+    /// sessions must still detect it.
     pub(crate) loss_permille: u32,
     latency_max: Duration,
-    /// What has happened, which takes long to write down: of all, and of the last events.
+    /// A hash of all events, and the text of the latest ones. Tracing is optional because it is slow.
     trace: Option<(u64, Vec<String>)>,
 }
 
@@ -99,7 +99,7 @@ impl Net {
             latency_max,
             trace: None,
         };
-        // One that failed is run again.
+        // Trace a single seed, since it is being rerun after a failure.
         if std::env::var_os("STARLINGS_SEED").is_some() {
             net = net.traced();
         }
@@ -136,7 +136,7 @@ impl Net {
         self.wakes[node] = None;
     }
 
-    /// The node is gone without a word; its connections end as far as the paths let that through.
+    /// Stops a node without a goodbye. Its peers see the connections close, unless the path is stalled.
     pub(crate) fn crash(&mut self, node: usize) {
         let Some(dead) = self.nodes[node].take() else {
             return;
@@ -154,7 +154,7 @@ impl Net {
         }
     }
 
-    /// The clock of a node jumps ahead, as that of a machine does which stood still or was moved.
+    /// Makes a node's clock jump ahead, as after a machine was suspended or migrated.
     pub(crate) fn leap(&mut self, node: usize, by: Duration) {
         self.line(|| format!("leap {node} {by:?}"));
         self.clocks[node] += by;
@@ -166,7 +166,7 @@ impl Net {
         self.held.insert((from, to));
     }
 
-    /// Lets all through again, what was held first.
+    /// Resumes all stalled paths, and delivers their held items first.
     pub(crate) fn heal(&mut self) {
         self.line(|| "heal".to_owned());
         self.held.clear();
@@ -181,7 +181,7 @@ impl Net {
         }
     }
 
-    /// Cuts one of the open connections: what is under way on it is lost.
+    /// Cuts a random open connection. The items in flight on it are lost.
     pub(crate) fn cut_any(&mut self) {
         let ids: Vec<_> = self.connections.keys().copied().collect();
         let Some(id) = self.random.pick(&ids).copied() else {
@@ -196,8 +196,8 @@ impl Net {
         }
     }
 
-    /// Cuts the nodes of one side off from all others, until all is let through again: what is under way
-    /// between the sides is lost, what is sent is held up, and no end is told of it.
+    /// Partitions `side` from all other nodes until [`Net::heal`]. Items in flight between the sides are lost, new items
+    /// are held, and neither end is notified.
     pub(crate) fn part(&mut self, side: &BTreeSet<usize>) {
         self.line(|| format!("part {side:?}"));
         for node in 0..self.nodes.len() {
@@ -240,7 +240,7 @@ impl Net {
         self.now = until;
     }
 
-    /// Gives one input to a node, if it runs.
+    /// Passes one input to a node, if it is running.
     pub(crate) fn feed(&mut self, index: usize, input: Input) {
         let Some(node) = &mut self.nodes[index] else {
             return;
@@ -256,7 +256,7 @@ impl Net {
         self.schedule_wake(index);
     }
 
-    /// Has a node, if it runs, looked after once its deadline has come by its own clock.
+    /// Schedules a wake-up for a running node, at its deadline by its own clock.
     fn schedule_wake(&mut self, index: usize) {
         let node = self.nodes[index].as_ref();
         if let Some((me, at)) = node.and_then(|node| Some((node.me().clone(), node.deadline()?))) {
@@ -359,7 +359,7 @@ impl Net {
                 };
                 let now = self.now + self.clocks[node];
                 let is_due = runs.deadline().is_some_and(|at| at <= now);
-                // A node that was to be woken earlier than that has been woken, and this is one too many.
+                // This wake-up may be redundant, if an earlier one has replaced it.
                 self.wakes[node] = self.wakes[node].filter(|wake| *wake > self.now);
                 if is_due {
                     self.feed(node, Input::Elapsed);

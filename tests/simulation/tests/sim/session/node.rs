@@ -1,4 +1,4 @@
-//! One simulated node: the pure states of the transport, and as little around them as possible.
+//! One simulated node: the transport's pure state machines, with a minimal driver.
 
 #![expect(
     clippy::unwrap_used,
@@ -21,23 +21,24 @@ use starlings_transport::wire::{
     Versions, service_lanes,
 };
 
-/// Lanes that every handshake here names: control, two user lanes, bulk. The service lane is one more user lane.
+/// The lanes that every handshake requests: control, two user lanes and bulk. The service lane counts as one more user
+/// lane.
 pub(crate) const LANES: u8 = 4;
 
-/// Senders on each node, and receivers.
+/// The numbers of senders and receivers on each node.
 const SENDERS: u64 = 4;
 const RECEIVERS: u64 = 5;
 
-/// Pieces of long messages that a node writes when it writes at all.
+/// How many fragments of long messages a node writes at a time.
 const PIECES: usize = 3;
 
-/// Bytes of a long message, in pieces of 64 KiB.
+/// The size of a long message, which is sent in fragments of 64 KiB.
 const LONG_BYTES: usize = 150_000;
 
 /// How long a dial or an accepted handshake may take.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// One direction of one connection; the number of the connection and which end receives.
+/// Identifies a connection.
 pub(crate) type ConnectionId = u64;
 
 /// What travels on a connection.
@@ -51,7 +52,7 @@ pub(crate) enum Message {
 #[derive(Debug, Clone)]
 pub(crate) enum Frame {
     Envelope(Envelope),
-    /// A part of a message, and what the whole of it is.
+    /// A fragment, and the message that it belongs to.
     Fragment(Piece, Envelope),
     Delivered(u32),
     Idle(Idle),
@@ -60,34 +61,33 @@ pub(crate) enum Frame {
     Goodbye(Goodbye),
 }
 
-/// What the workload sends: enough to tell whether it came where it should, when it should.
+/// A message of the workload, with enough information to check its destination and its order.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Envelope {
     pub(crate) from: NodeInstance,
     pub(crate) to: NodeInstance,
     pub(crate) sender: u64,
     pub(crate) receiver: u64,
-    /// By what the receiver is reached.
+    /// How the receiver is addressed.
     pub(crate) address: Address,
-    /// Of all from this life to that node.
+    /// The sequence number among all envelopes from this incarnation to that node.
     pub(crate) number: u64,
-    /// Of those of this sender to this receiver in this session, once it is sent.
+    /// The sequence number from this sender to this receiver in this session. It is set when the envelope is sent.
     pub(crate) place: u64,
     pub(crate) is_long: bool,
 }
 
-/// The ways to one receiver: a sender uses all of them in turns, and they must not overtake each other.
+/// The ways to address a receiver. A sender mixes them, and its messages must still not overtake each other.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Address {
     Pid,
     Name,
-    /// The place where the receiver waits for the answer of a call.
+    /// The slot in which the receiver waits for the reply to a call.
     Answer,
 }
 
 impl Envelope {
-    /// The key that the session gets with it, as the runtime makes it: that of its sender, whatever the
-    /// address.
+    /// The key that selects the lane. As in the runtime, it depends on the sender and not on the address.
     fn lane_key(&self) -> u64 {
         self.sender
     }
@@ -95,22 +95,21 @@ impl Envelope {
 
 #[derive(Debug, Clone)]
 pub(crate) enum Input {
-    /// Somebody dialled us.
+    /// A peer has dialed this node.
     Accepted(ConnectionId),
     Received(ConnectionId, Message),
-    /// The connection is no more.
+    /// The connection has closed.
     Ended(ConnectionId),
     /// The user wants a session.
     Connect(NodeId),
     Disconnect(NodeId),
-    /// The user sends one envelope to each peer, and to those that sessions were closed with for want of
-    /// use.
+    /// The user sends one envelope to each peer, including peers whose sessions were closed as idle.
     Say,
-    /// Write all that waits of long messages.
+    /// Writes all pending fragments of long messages.
     Write,
     /// The user needs all sessions from now on, or none of them.
     Need(bool),
-    /// The user wants other times for all sessions.
+    /// The user changes the heartbeat settings of all sessions.
     Beat(Pulse),
     Stop,
     Elapsed,
@@ -122,11 +121,12 @@ pub(crate) enum Output {
     Send(ConnectionId, Message),
     Close(ConnectionId),
     Up(NodeInstance, SessionKey),
-    /// With what was accepted for that peer and goes by the next session: receivers and numbers.
+    /// A session is down. The set has the receivers and numbers of accepted envelopes that carry over to the next
+    /// session.
     Down(NodeInstance, SessionKey, DownReason, BTreeSet<(u64, u64)>),
-    /// The user's envelope was taken.
+    /// The user's envelope was accepted for sending.
     Accepted(Envelope),
-    /// What was taken for a peer cannot be sent any more.
+    /// The envelopes that were accepted for a peer can no longer be sent.
     Dropped(NodeInstance),
     Delivered(SessionKey, Envelope),
 }
@@ -152,18 +152,18 @@ struct Live {
     /// How many envelopes each sender sent to each receiver.
     places: BTreeMap<(u64, u64), u64>,
     outgoing: Outgoing,
-    /// What the messages are that go by the bulk lane.
+    /// The messages that are queued on the bulk lane.
     long: VecDeque<(u32, Envelope)>,
     sent_long: u32,
     incoming: Incoming,
-    /// A long message that waits for a user lane; the bulk lane with all that follows waits with it.
+    /// A long message that is waiting for a user lane to catch up. It holds up the rest of the bulk lane.
     waiting: Option<(u32, After, Envelope)>,
     held: VecDeque<Option<Message>>,
-    /// Whether no envelope is let in; and what is kept meanwhile.
+    /// Whether the session is frozen for an idle close. Meanwhile, new envelopes are buffered in `kept`.
     is_frozen: bool,
     kept: Vec<Envelope>,
     is_used: bool,
-    /// Once it is closed: when its readers have stopped and its down is reported.
+    /// For a closed session, when its readers stop and it is reported down.
     down_at: Option<(Duration, DownReason)>,
 }
 
@@ -173,7 +173,7 @@ struct Lane {
     out_seq: u32,
     is_finished: bool,
     incoming: Sequence,
-    /// Frames that came in.
+    /// The number of frames received.
     delivered: u32,
 }
 
@@ -185,14 +185,14 @@ pub(crate) struct Node {
     random: Random,
     peers: peers::State,
     pending: BTreeMap<ConnectionId, Pending>,
-    /// Connections whose handshake is done, by lane, until their session is up.
+    /// The connections that have finished their handshakes and wait for their session to come up, by lane.
     parked: BTreeMap<ParkKey, BTreeMap<u8, ConnectionId>>,
-    /// What came in on those meanwhile; `None` is the end.
+    /// The messages that have arrived on parked connections. `None` marks the end of the stream.
     unread: BTreeMap<ConnectionId, Vec<Option<Message>>>,
-    /// What was agreed on for each session that is being made: its version and its times.
+    /// The negotiated version and heartbeat settings of each session that is being opened.
     agreed: BTreeMap<ParkKey, (u16, [Pulse; 2])>,
     live: BTreeMap<NodeId, Live>,
-    /// What waits for a session with peers that the last one was closed with for want of use.
+    /// The envelopes that wait for a new session, for peers whose last session was closed as idle.
     kept: BTreeMap<NodeId, (NodeInstance, Vec<Envelope>)>,
     close_idle: Option<Duration>,
     needs: bool,
@@ -240,7 +240,7 @@ impl Node {
         &self.party.me
     }
 
-    /// Whom it has a session with, and which.
+    /// Returns the peer and the key of each session.
     pub(crate) fn sessions(&self) -> Vec<(NodeInstance, SessionKey)> {
         let live = self.live.values();
         live.map(|live| (live.peer.clone(), live.key)).collect()
@@ -368,7 +368,7 @@ impl Node {
                     return;
                 };
                 self.pending.remove(&connection);
-                // That of the control lane, which both ends have.
+                // Keep the control lane's agreement, which both ends share.
                 let agreed = (agreement.version, agreement.pulses);
                 self.agreed.entry((node.clone(), key)).or_insert(agreed);
                 let parked = self.parked.entry((node, key)).or_default();
@@ -377,7 +377,7 @@ impl Node {
                 let peer = agreement.peer;
                 let lanes = agreement.lanes;
                 self.decide(peers::Input::Joined { peer: peer.clone(), key, lane, lanes });
-                // The control lane first: only then does the listener know the session.
+                // Dial the lanes in order, because the listener knows the session only after the control lane.
                 let is_under_way = self.parked.contains_key(&(peer.node.clone(), key));
                 if key.side == Side::Dialled && lane + 1 < lanes && is_under_way {
                     self.dial(peer.node, key, lane + 1);
@@ -428,7 +428,7 @@ impl Node {
         }
     }
 
-    /// Tells `peers` what happened, does what it wants, and returns the answer if there is one.
+    /// Passes an input to `peers`, performs its outputs, and returns the answer if there is one.
     fn decide(&mut self, input: peers::Input) -> Option<peers::Output> {
         let mut outbox = Vec::new();
         self.peers.handle(self.now, input, &mut outbox);
@@ -475,7 +475,7 @@ impl Node {
         let connections: Vec<_> = self.pending.keys().copied().collect();
         for connection in connections {
             let lane = self.lane_of(connection);
-            // An accepted connection still has to hear that its claim came to nothing.
+            // Keep accepted connections open, because their dialers must still learn that their claims failed.
             if key.side == Side::Dialled
                 && lane.is_some_and(|(of, with, _)| of == *node && with == key)
             {
@@ -515,7 +515,7 @@ impl Node {
             down_at: None,
         };
         let before = self.live.insert(node.clone(), live);
-        assert!(before.is_none(), "up before the down of the last one");
+        assert!(before.is_none(), "a session is up before the previous one is down");
         self.out.push(Output::Up(peer.clone(), key));
         if pulses[0] != self.party.pulse {
             self.tell(&node, session::Input::NewPulse(self.party.pulse));
@@ -587,7 +587,7 @@ impl Node {
         }
     }
 
-    /// Delivers the long message that waits, if its user lane has come so far, and what came after it.
+    /// Delivers the waiting long message if its user lane has caught up, and then the frames behind it.
     fn go_on(&mut self, node: &NodeId) {
         loop {
             let Some(live) = self.live.get_mut(node) else {
@@ -611,7 +611,7 @@ impl Node {
         }
     }
 
-    /// Tells a session what happened, and does what it wants.
+    /// Passes an input to a session, and performs its outputs.
     fn tell(&mut self, node: &NodeId, input: session::Input) {
         let Some(live) = self.live.get_mut(node) else {
             return;
@@ -711,7 +711,7 @@ impl Node {
             let to = match (self.live.get(&node), self.kept.get(&node)) {
                 (Some(live), _) => {
                     let is_finished = live.lanes.iter().any(|lane| lane.is_finished);
-                    // What a session that ends in another way refuses is told to the user at once.
+                    // A session that is closing for any reason but idleness refuses the envelope immediately.
                     if is_finished && !live.is_frozen {
                         continue;
                     }
@@ -804,7 +804,7 @@ impl Node {
     }
 }
 
-/// Times that suit the delays of the simulated network.
+/// Returns random heartbeat settings that suit the delays of the simulated network.
 pub(crate) fn any_pulse(random: &mut Random) -> Pulse {
     let heartbeat_ms = 500 + u32::try_from(random.below(1000)).unwrap();
     let beats = 2 + u32::try_from(random.below(4)).unwrap();

@@ -1,15 +1,15 @@
-//! What must hold of sessions, as their users see them.
+//! The properties of sessions, as their users observe them.
 //!
 //! | property | source |
 //! |---|---|
 //! | ups and downs of a peer alternate | promise `node.events`; OTP `net_kernel:monitor_nodes` |
 //! | nothing is delivered before the up or after the down | the same |
-//! | at most once, in order, without gap from each sender to each receiver, whatever size and address | promises `message.once`, `message.order` |
+//! | at most once, in order and without gaps for each sender and receiver, at any size or address | promises `message.once`, `message.order` |
 //! | nothing from or to another incarnation | promise `node.life` |
-//! | a peer's incarnations never fall | docs/contributing/protocol/session.md |
-//! | once nobody fails or speaks any more, all that was taken is delivered | the same |
-//! | at an end for want of use, all that either end took is delivered or goes by the next session | promise `node.idle` |
-//! | no two ends take different sessions for the same one | docs/contributing/protocol/session.md |
+//! | a peer's incarnations never decrease | docs/contributing/protocol/session.md |
+//! | once faults and sending stop, every accepted envelope is delivered | the same |
+//! | on an idle close, every accepted envelope is delivered or carried to the next session | promise `node.idle` |
+//! | both ends agree on which nodes a session connects | docs/contributing/protocol/session.md |
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -24,17 +24,18 @@ type Who = (NodeInstance, NodeId);
 pub(crate) struct Oracle {
     live: BTreeMap<Who, (NodeInstance, SessionKey)>,
     last_up: BTreeMap<Who, NodeInstance>,
-    /// The number of the last envelope from one life to another, by sender and receiver.
+    /// The number of the last envelope from one incarnation to another, by sender and receiver.
     numbers: BTreeMap<(NodeInstance, NodeInstance, [u64; 2]), u64>,
-    /// The next one of a sender to a receiver in a session.
+    /// The next expected sequence number from a sender to a receiver in a session.
     places: BTreeMap<(NodeInstance, SessionKey, [u64; 2]), u64>,
-    /// Who was at the ends of each session, the dialler first.
+    /// The two ends of each session, the dialer first.
     ends: BTreeMap<u64, [Option<NodeInstance>; 2]>,
-    /// What one life took for another and is not delivered, by receiver and number.
+    /// The envelopes that one incarnation has accepted for another and that are not delivered yet, by receiver and
+    /// number.
     pending: BTreeMap<(NodeInstance, NodeInstance), BTreeSet<(u64, u64)>>,
     pub(crate) delivered: u64,
     pub(crate) ups: u64,
-    /// Ends for want of use; and how many envelopes went by the next session.
+    /// The number of idle closes, and of envelopes that were carried over to the next session.
     pub(crate) idle_ends: u64,
     pub(crate) carried: u64,
 }
@@ -102,7 +103,7 @@ impl Oracle {
         pending.insert((*receiver, *number));
     }
 
-    /// What was taken for a life that is over is told to have failed.
+    /// Forgets the envelopes for a dead incarnation, which are reported to their senders as failed.
     pub(crate) fn dropped(&mut self, me: &NodeInstance, peer: &NodeInstance) {
         self.pending.remove(&(me.clone(), peer.clone()));
     }
@@ -139,7 +140,7 @@ impl Oracle {
         Ok(())
     }
 
-    /// When all is quiet, all that was taken has come.
+    /// Checks that every accepted envelope has been delivered. Call it at rest.
     pub(crate) fn settled(&self) -> Result<(), String> {
         match self.pending.iter().find(|(_, pending)| !pending.is_empty()) {
             Some(((from, to), pending)) => {
@@ -149,7 +150,7 @@ impl Oracle {
         }
     }
 
-    /// A life is over; it sees nothing more.
+    /// Forgets the sessions and pending envelopes of a crashed incarnation.
     pub(crate) fn crashed(&mut self, me: &NodeInstance) {
         self.live.retain(|(of, _), _| of != me);
         self.pending.retain(|(from, _), _| from != me);

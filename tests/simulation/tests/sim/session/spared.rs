@@ -1,4 +1,4 @@
-//! Sessions that what happens to others, or to their own times, must leave alone.
+//! Sessions must survive faults that affect only other sessions, and changes to their own heartbeat settings.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -11,9 +11,9 @@ use super::net::Net;
 use super::node::{Input, Node, any_pulse};
 use super::{all_are_connected_once, any_side, connect_all};
 
-/// Goal: a partition ends all sessions across it, at both ends and by silence, and none within a side; once
-/// it is over every pair has one again.
-/// Method: 100 seeds; 3 to 7 nodes that dial all the time, and sides of any size.
+/// Goal: a partition times out all sessions across it at both ends, and none within a side. After it heals, every pair
+/// has a session again.
+/// Method: 100 seeds, with 3 to 7 nodes that keep dialing, and sides of any size.
 #[test]
 fn partition_ends_the_sessions_across_it_and_no_others() {
     for seed in seeds(100) {
@@ -39,7 +39,7 @@ fn partition_ends_the_sessions_across_it_and_no_others() {
             connect_all(&mut net, &mut random);
             (0..len).for_each(|node| net.feed(node, Input::Say));
         }
-        assert_eq!(within(&net, &side), before, "seed {seed}: those within a side go on");
+        assert_eq!(within(&net, &side), before, "seed {seed}: sessions within a side must survive");
         net.heal();
         for _ in 0..40 {
             net.run_for(Duration::from_millis(500));
@@ -49,9 +49,8 @@ fn partition_ends_the_sessions_across_it_and_no_others() {
     }
 }
 
-/// Goal: times that change while sessions are up end none of them.
-/// Method: 100 seeds; nodes that ask for other times again and again, also while their word of the last ones
-/// is on its way.
+/// Goal: changing the heartbeat settings closes no session.
+/// Method: 100 seeds. Nodes change their settings repeatedly, even while the previous change is still in flight.
 #[test]
 fn sessions_outlive_changes_of_their_times() {
     for seed in seeds(100) {
@@ -67,7 +66,7 @@ fn sessions_outlive_changes_of_their_times() {
     }
 }
 
-/// Goal: a clock that jumps costs the sessions of its node at most, and these are made again.
+/// Goal: a clock jump closes at most the sessions of its own node, and those are reopened.
 /// Method: 100 seeds; one clock jumps ahead by up to an hour.
 #[test]
 fn clock_that_jumps_ends_no_sessions_but_its_own() {
@@ -94,7 +93,7 @@ fn clock_that_jumps_ends_no_sessions_but_its_own() {
     assert!(ended > 0, "a jump that is long enough looks like silence");
 }
 
-/// 3 to 7 nodes that need their sessions, each with all others.
+/// Returns a full mesh of 3 to 7 nodes that all need their sessions.
 fn connected(seed: u64) -> (Net, Random) {
     let mut random = Random::new(seed ^ 0x9a27);
     let len = 3 + random.index(5);
@@ -108,7 +107,7 @@ fn connected(seed: u64) -> (Net, Random) {
     (net, random)
 }
 
-/// All sessions, once for each end: who has it, with whom, and which it is.
+/// Lists each session once for each end, as the node, its peer and the session's key.
 fn sessions(net: &Net) -> Vec<(NodeId, NodeId, SessionKey)> {
     let nodes = net.nodes.iter().flatten();
     let of = |node: &Node| {

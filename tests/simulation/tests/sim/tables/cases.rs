@@ -1,4 +1,4 @@
-//! Sequences that chance seldom finds, each under many timings.
+//! Scenarios that random faults seldom produce, each run with many timings.
 
 use std::time::Duration;
 
@@ -23,16 +23,16 @@ pub(super) fn case(
     });
 }
 
-/// Waits until the group is whole and all have written. Gives the leader, and the two others.
+/// Waits until the Raft group is complete and every node has written. Returns the leader and the two followers.
 pub(super) fn settled(cluster: &mut Cluster) -> [usize; 3] {
-    cluster.expect("the group is whole", secs(30), Cluster::is_whole);
+    cluster.expect("the group is complete", secs(30), Cluster::is_whole);
     (0..3).for_each(|node| cluster.write(node));
     cluster.world.run_for(secs(1));
     let leader = cluster.leader().unwrap();
     [leader, (leader + 1) % 3, (leader + 2) % 3]
 }
 
-/// Lets the first node found a group of which nobody hears.
+/// Lets the first node found a Raft group, and isolates it before any other node learns of the group.
 fn found_unheard(cluster: &mut Cluster) {
     while cluster.status(0).unwrap().group.is_none() {
         cluster.world.run_for(Duration::from_micros(50));
@@ -64,7 +64,7 @@ fn a_founder_dies_unheard() {
     });
 }
 
-/// Sequence: the two others lose their ids with a restart, since they had nothing to save.
+/// Sequence: the other two nodes lose their member ids when they restart, because they had nothing to save.
 #[test]
 fn a_founders_disc_remembers_a_group_that_never_was() {
     case("a_founders_disc_remembers", Disc::Kept, false, |cluster| {
@@ -73,11 +73,11 @@ fn a_founders_disc_remembers_a_group_that_never_was() {
     });
 }
 
-/// Goal: a member that has no operation yet does not forget a group in which others have some.
+/// Goal: a member that has not received any operation does not abandon a group in which other members have.
 #[test]
 fn a_blank_member_stays_while_another_has_operations() {
     case("a_blank_member_stays", Disc::Kept, false, |cluster| {
-        cluster.expect("the group is whole", secs(30), Cluster::is_whole);
+        cluster.expect("the group is complete", secs(30), Cluster::is_whole);
         cluster.world.run_for(secs(1));
         let id = cluster.status(2).unwrap().id;
         cluster.world.partition(&[2]);
@@ -98,7 +98,7 @@ fn a_wiped_voter_is_another_member() {
         let before = cluster.status(follower).unwrap().id;
         cluster.world.crash(follower);
         cluster.start(follower, Disc::Wiped);
-        cluster.expect("it has its place", secs(15), Cluster::is_whole);
+        cluster.expect("the wiped node votes again", secs(15), Cluster::is_whole);
         assert!(!cluster.status(follower).unwrap().config.is_voter(before));
     });
 }
@@ -118,7 +118,7 @@ fn a_member_that_comes_back_deposes_no_leader() {
     });
 }
 
-/// Sequence: a leader that stood still wakes up, and finds all sessions overdue.
+/// Sequence: a frozen leader resumes, and sees all client sessions as expired.
 #[test]
 fn a_deposed_leader_ends_no_session() {
     case("a_deposed_leader_ends_no_session", Disc::Kept, false, |cluster| {
@@ -162,7 +162,7 @@ fn the_lock_of_a_node_that_is_cut_off_or_stands_still_goes_to_another() {
     }
 }
 
-/// Sequence: the leader commits a write that reads nothing, and its sender hears of that only from the next leader.
+/// Sequence: the leader commits a write that reads nothing, and the sender learns this only from the next leader.
 #[test]
 fn a_request_that_arrives_over_two_leaders_is_applied_once() {
     case("a_request_that_arrives_over_two_leaders", Disc::Kept, false, |cluster| {
@@ -173,7 +173,7 @@ fn a_request_that_arrives_over_two_leaders_is_applied_once() {
         cluster.world.run_for(secs(1));
         cluster.world.crash(leader);
         let is_done = |it: &Event| matches!(it, Event::Committed(of, ..) if *of == number);
-        cluster.expect("it is answered", secs(15), |it| it.has_said(is_done));
+        cluster.expect("the write is answered", secs(15), |it| it.has_said(is_done));
     });
 }
 
@@ -183,8 +183,8 @@ fn a_rolling_restart_of_three_memories_loses_nothing() {
         settled(cluster);
         for node in [0, 1, 2, 2, 1, 0] {
             cluster.restart_in_order(node);
-            // What a probe of its port waits for.
-            cluster.expect("it is connected", secs(15), |it| {
+            // Wait as a readiness probe of the node's port would.
+            cluster.expect("the node is connected", secs(15), |it| {
                 (0..3).all(|other| other == node || it.world.is_linked(node, other))
             });
             cluster.world.run_for(Duration::from_millis(400));
@@ -201,7 +201,7 @@ fn one_node_grows_to_three_and_writes_meanwhile() {
         (0..3).for_each(|node| cluster.world.crash(node));
         cluster.list = vec![0, 1, 2];
         cluster.start(2, Disc::Kept);
-        // The two others have run on their own too, without a write.
+        // The other two nodes have also run alone, but without writing.
         for node in [0, 1] {
             cluster.write(2);
             cluster.start(node, Disc::Kept);
@@ -219,10 +219,10 @@ fn a_file_from_a_backup_halts_its_node() {
         cluster.write(follower);
         cluster.world.heal();
         cluster.world.run_for(secs(8));
-        // The one that has heard it save is gone too.
+        // Crash the leader too, which knows how much the follower had saved.
         [leader, follower].into_iter().for_each(|node| cluster.world.crash(node));
         cluster.start(follower, Disc::Backup);
-        cluster.expect("it halts", secs(10), |it| {
+        cluster.expect("the node halts", secs(10), |it| {
             it.state(follower).unwrap().halt() == Some(HaltReason::Backup)
         });
         cluster.world.crash(follower);
@@ -265,7 +265,7 @@ fn a_lost_majority_is_reformed_where_the_log_is_longest() {
     });
 }
 
-/// Goal: of two groups with rows, neither yields.
+/// Goal: if two Raft groups both have rows, neither gives way to the other.
 #[test]
 fn files_of_two_groups_stay_as_they_are() {
     run_all(&seeds(6), |seed| {
@@ -283,7 +283,7 @@ fn files_of_two_groups_stay_as_they_are() {
     });
 }
 
-/// Sequence: the two groups meet, and later the majority has no leader for a while.
+/// Sequence: the two groups reconnect, and later the majority has no leader for a while.
 #[test]
 fn a_majority_keeps_its_rows_beside_a_minority_that_was_reformed() {
     case("a_majority_keeps_its_rows", Disc::Kept, true, |cluster| {
@@ -319,7 +319,7 @@ fn a_voter_without_its_list_is_not_reformed() {
 #[test]
 fn a_member_that_has_got_no_rows_is_not_reformed() {
     case("a_member_that_has_got_no_rows", Disc::Kept, false, |cluster| {
-        cluster.expect("the group is whole", secs(30), Cluster::is_whole);
+        cluster.expect("the group is complete", secs(30), Cluster::is_whole);
         cluster.world.partition(&[2]);
         cluster.write(0);
         cluster.world.run_for(secs(20));
@@ -328,7 +328,7 @@ fn a_member_that_has_got_no_rows_is_not_reformed() {
     });
 }
 
-/// Sequence: a rolling restart of copies under new names, in a group that is full.
+/// Sequence: replicas are replaced under new names in a rolling restart, while the group is at its size limit.
 #[test]
 fn a_new_copy_takes_the_place_of_one_that_has_left() {
     run_all(&seeds(2), |seed| {
@@ -340,13 +340,13 @@ fn a_new_copy_takes_the_place_of_one_that_has_left() {
         cluster.expect("the group is full", secs(30), is_full);
         cluster.world.crash(last - 1);
         cluster.start(last, Disc::Kept);
-        cluster.expect("it has a copy", secs(20), |it| {
+        cluster.expect("the node has a replica", secs(20), |it| {
             it.world.machine(last).unwrap().view().is_some()
         });
     });
 }
 
-/// Goal: an operator does not stop a second voter beside one whose disc takes nothing.
+/// Goal: a voter whose disk hangs is reported as down, so that an operator does not stop a second voter.
 #[test]
 fn a_voter_whose_file_hangs_is_not_up() {
     case("a_voter_whose_file_hangs", Disc::Kept, false, |cluster| {
@@ -355,23 +355,24 @@ fn a_voter_whose_file_hangs_is_not_up() {
         let is_up = |it: &Cluster| [stuck, node].map(|at| it.state(at).unwrap().is_up(id));
         cluster.world.command(stuck, Command::SlowDisc(secs(60)));
         cluster.write(node);
-        cluster.expect("both know", secs(10), |it| is_up(it) == [false; 2]);
+        cluster.expect("both see it as down", secs(10), |it| is_up(it) == [false; 2]);
         assert_eq!(cluster.status(stuck).unwrap().leader, None);
         cluster.world.crash(other);
         let named = NoQuorumCause::Stuck(format!("n{stuck}@sim").parse().unwrap());
-        cluster.expect("it is named", secs(10), |it| it.state(node).unwrap().cause() == named);
-        cluster.expect("it is back", secs(60), |it| is_up(it) == [true; 2]);
+        cluster
+            .expect("the cause names it", secs(10), |it| it.state(node).unwrap().cause() == named);
+        cluster.expect("the voter is up again", secs(60), |it| is_up(it) == [true; 2]);
     });
 }
 
-/// Sequence: the only voter sends its first operation to a copy, and dies before it has saved that.
+/// Sequence: the only voter sends its first operation to a replica, and crashes before it has saved the operation.
 #[test]
 fn the_only_voter_keeps_a_blank_group_that_has_a_copy() {
     run_all(&seeds(12), |seed| {
         let weather = Weather::sessions(&mut Random::new(seed));
         let mut cluster =
             Cluster::new("the_only_voter_keeps", seed, (2, 1), weather, Disc::Kept, false);
-        cluster.expect("the group is whole", secs(30), Cluster::is_whole);
+        cluster.expect("the group is complete", secs(30), Cluster::is_whole);
         cluster.world.run_for(secs(2));
         let number = cluster.number();
         cluster.world.command(0, Command::SlowDisc(secs(2)));
@@ -382,15 +383,15 @@ fn the_only_voter_keeps_a_blank_group_that_has_a_copy() {
     });
 }
 
-/// Sequence: the leader takes the first operation and stands still before it has told of it. The hello that the other voter
-/// has of it says that it is blank, for longer than any election takes.
+/// Sequence: the leader accepts the first operation, and stalls before it has announced it. For longer than any election
+/// takes, the other voter's latest hello from the leader says that the leader has no operations.
 #[test]
 fn a_blank_member_stays_while_a_majority_is_connected() {
     run_all(&seeds(12), |seed| {
         let weather = Weather::sessions(&mut Random::new(seed));
         let mut cluster =
             Cluster::new("a_blank_member_stays_while_a", seed, (2, 2), weather, Disc::Kept, false);
-        cluster.expect("the group is whole", secs(30), Cluster::is_whole);
+        cluster.expect("the group is complete", secs(30), Cluster::is_whole);
         cluster.world.run_for(secs(2));
         let (leader, number) = (cluster.leader().unwrap(), cluster.number());
         cluster.world.command(leader, Command::SlowDisc(secs(30)));

@@ -1,4 +1,4 @@
-//! A world of nodes with tables, and what an operator does to it.
+//! A simulated cluster with tables, and the actions of its operator.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -19,17 +19,17 @@ pub(super) const fn secs(count: u64) -> Duration {
 pub(super) struct Cluster {
     pub(super) world: World<Node>,
     pub(super) disc: Disc,
-    /// The list that nodes start with.
+    /// The list of voters that nodes start with.
     pub(super) list: Vec<usize>,
-    /// Whether a majority may be lost, and a group be reformed.
+    /// Whether the quorum may be lost, and the Raft group reformed.
     pub(super) is_reckless: bool,
-    /// The list that each node has started with.
+    /// The list of voters that each node last started with.
     lists: BTreeMap<usize, Vec<usize>>,
     numbers: u64,
     events: Rc<RefCell<Vec<Event>>>,
 }
 
-/// Keeps what callers were told.
+/// Records the events that callers receive.
 struct Record(Rc<RefCell<Vec<Event>>>);
 
 impl Invariant<Node> for Record {
@@ -46,7 +46,7 @@ impl Invariant<Node> for Record {
 }
 
 impl Cluster {
-    /// `len` nodes, of which the first vote.
+    /// Starts `len` nodes, of which the first `voters` are voters.
     pub(super) fn new(
         label: &'static str,
         seed: u64,
@@ -77,7 +77,7 @@ impl Cluster {
         self.state(node).map(State::status)
     }
 
-    /// The one that leads the latest term.
+    /// Returns the leader of the latest term.
     pub(super) fn leader(&self) -> Option<usize> {
         let statuses = (0..self.world.len()).filter_map(|node| Some((node, self.status(node)?)));
         statuses
@@ -90,7 +90,7 @@ impl Cluster {
         self.events.borrow().iter().any(is_it)
     }
 
-    /// Writes that were committed, and locks that were granted.
+    /// Returns the numbers of committed writes and granted locks.
     pub(super) fn counts(&self) -> (usize, usize) {
         let count = |is_it: fn(&&Event) -> bool| self.events.borrow().iter().filter(is_it).count();
         (
@@ -99,7 +99,7 @@ impl Cluster {
         )
     }
 
-    /// Starts a node that does not run.
+    /// Starts a node, unless it is running.
     pub(super) fn start(&mut self, node: usize, disc: Disc) {
         if self.state(node).is_none() {
             self.world.restart(node);
@@ -108,7 +108,7 @@ impl Cluster {
         }
     }
 
-    /// Whether all nodes run, and know their present lives as the voters of the list.
+    /// Whether all nodes are running, know a leader, and agree that the voters are the listed nodes' current members.
     pub(super) fn is_whole(&self) -> bool {
         let statuses: Option<Vec<_>> =
             (0..self.world.len()).map(|node| self.status(node)).collect();
@@ -123,7 +123,7 @@ impl Cluster {
         })
     }
 
-    /// Whether a node may lose its memory: most voters keep theirs then, unless the run is reckless.
+    /// Whether a node may lose its state. Unless the run is reckless, a quorum of voters must keep theirs.
     pub(super) fn may_forget(&self) -> bool {
         let has_one_list = self.lists.values().all(|list| *list == self.list);
         has_one_list && (self.is_reckless || (self.list.len() >= 3 && self.is_whole()))
@@ -135,7 +135,7 @@ impl Cluster {
         }
     }
 
-    /// Lets time pass until something holds, or for so long.
+    /// Runs until a condition holds or `within` has passed, and returns whether it holds.
     pub(super) fn until(&mut self, within: Duration, holds: impl Fn(&Self) -> bool) -> bool {
         let end = self.world.now() + within;
         while !holds(self) && self.world.now() < end {
@@ -150,7 +150,7 @@ impl Cluster {
         }
     }
 
-    /// Shuts a node down as the kit does, and starts it again.
+    /// Shuts a node down gracefully, and starts it again.
     pub(super) fn restart_in_order(&mut self, node: usize) {
         self.shut_down(node);
         self.start(node, self.disc);
@@ -169,7 +169,7 @@ impl Cluster {
         self.state(node).is_none_or(State::has_left)
     }
 
-    /// Restarts a node that has rows without a list of voters, by mistake. Its next start has the list again.
+    /// Simulates a mistake: restarts a node that has rows without its list of voters. Its next start has the list again.
     pub(super) fn restart_without_list(&mut self, node: usize) {
         let rows = self.state(node).and_then(State::snapshot);
         if self.disc == Disc::Kept
@@ -183,7 +183,7 @@ impl Cluster {
         }
     }
 
-    /// Has nodes start with a list from now on that has this node, or lacks it.
+    /// Adds, removes or replaces `node` in the list of voters that nodes start with from now on.
     pub(super) fn change_list(&mut self, node: usize, random: &mut Random) {
         let is_settled = self.is_whole() && self.lists.values().all(|list| *list == self.list);
         let least = if self.disc == Disc::Kept { 1 } else { 3 };
@@ -202,7 +202,7 @@ impl Cluster {
         }
     }
 
-    /// Has a node write until a write is committed.
+    /// Retries a write on a node until one is committed.
     pub(super) fn write(&mut self, node: usize) {
         for _ in 0..10 {
             let number = self.number();
@@ -216,7 +216,7 @@ impl Cluster {
         self.world.fail("progress", &format!("n{node} cannot write"));
     }
 
-    /// Reforms the group unless it has a leader, and wipes the nodes that have the rows of another one.
+    /// Reforms the group unless it has a leader, and wipes the nodes that have the rows of another group.
     fn choose_survivor(&mut self) {
         let len = self.world.len();
         for node in 0..len {
@@ -234,7 +234,7 @@ impl Cluster {
         }
     }
 
-    /// Ends all faults, finishes the change of the list, reforms a group that is lost, and checks all.
+    /// Ends all faults, completes any change of voters, reforms the group if it was lost, and checks all invariants.
     pub(super) fn come_to_rest(&mut self) {
         let len = self.world.len();
         (0..len).for_each(|node| self.start(node, self.disc));
@@ -250,7 +250,7 @@ impl Cluster {
         if !self.until(secs(45), Self::is_whole) && self.is_reckless {
             self.choose_survivor();
         }
-        self.expect("the group is whole", secs(30), Self::is_whole);
+        self.expect("the group is complete", secs(30), Self::is_whole);
         (0..len).for_each(|node| self.write(node));
         self.world.run_for(secs(15));
         self.world.rest();

@@ -15,7 +15,8 @@ fn start_late(cluster: &mut Cluster, node: usize) {
     cluster.start(node, cluster.disc);
 }
 
-/// Method: the list changes, and the leader of the moment fails just after it has appended the first, second, ... entry.
+/// Method: the list of voters changes, and the current leader fails just after it has appended its nth configuration
+/// entry.
 #[test]
 fn a_group_survives_an_outage_at_each_step_of_removing_its_leader() {
     let changes: [(usize, &[usize]); 5] =
@@ -32,7 +33,7 @@ fn a_group_survives_an_outage_at_each_step_of_removing_its_leader() {
                 Disc::Kept,
                 false,
             );
-            cluster.expect("the group is whole", secs(30), Cluster::is_whole);
+            cluster.expect("the group is complete", secs(30), Cluster::is_whole);
             cluster.write(0);
             cluster.list = list.to_vec();
             for node in 0..4 {
@@ -48,7 +49,7 @@ fn a_group_survives_an_outage_at_each_step_of_removing_its_leader() {
                 }
             }
             if let Some(leader) = cluster.leader() {
-                // Its entry may reach the others before it is in its own file.
+                // The leader's entry may reach the others before the leader has saved it.
                 cluster.world.run_for(random.between(Duration::ZERO, Duration::from_millis(10)));
                 match random.chance(500) {
                     true => cluster.world.partition(&[leader]),
@@ -67,7 +68,7 @@ fn a_leader_has_a_successor_before_it_leaves() {
         case("a_leader_has_a_successor", disc, false, |cluster| {
             let [leader, ..] = settled(cluster);
             cluster.world.command(leader, Command::Leave);
-            cluster.expect("it has left", secs(3), |it| it.has_left(leader));
+            cluster.expect("the node has left", secs(3), |it| it.has_left(leader));
             assert!(cluster.leader().is_some_and(|successor| successor != leader));
             cluster.world.crash(leader);
         });
@@ -85,7 +86,7 @@ fn a_rolling_restart_without_files_waits_for_nodes_that_connect_late() {
             assert!(!cluster.until(secs(6), |it| it.has_left(node)));
             assert!(cluster.state(node).unwrap().would_lose());
             cluster.world.heal();
-            cluster.expect("it has left", secs(14), |it| it.has_left(node));
+            cluster.expect("the node has left", secs(14), |it| it.has_left(node));
             cluster.world.crash(node);
             start_late(cluster, node);
         }
@@ -163,7 +164,7 @@ fn a_voter_without_a_file_stays_until_a_connected_replacement_votes() {
         }
         cluster.world.command(4, Command::Pause(secs(3)));
         cluster.world.command(0, Command::Leave);
-        cluster.expect("it has left", secs(15), |it| it.has_left(0));
+        cluster.expect("the node has left", secs(15), |it| it.has_left(0));
         assert!(cluster.status(0).unwrap().config.voters.contains(&id));
     });
 }
@@ -194,14 +195,14 @@ fn a_voter_without_a_file_does_not_count_on_a_voter_that_has_fallen_silent() {
         cluster.world.command(silent, Command::Pause(secs(3)));
         cluster.world.command(leaving, Command::Leave);
         assert!(!cluster.until(secs(2), |it| it.has_left(leaving)));
-        cluster.expect("it has left", secs(15), |it| it.has_left(leaving));
+        cluster.expect("the node has left", secs(15), |it| it.has_left(leaving));
         cluster.world.crash(leaving);
     });
 }
 
 /// Returns the leader and the two followers, which have no session to end when they leave.
 fn written_by_the_leader(cluster: &mut Cluster) -> [usize; 3] {
-    cluster.expect("the group is whole", secs(30), Cluster::is_whole);
+    cluster.expect("the group is complete", secs(30), Cluster::is_whole);
     let leader = cluster.leader().unwrap();
     cluster.write(leader);
     cluster.world.run_for(secs(1));

@@ -1,4 +1,4 @@
-//! The survivors of a group while one of them reforms it.
+//! How the survivors of a Raft group behave while one of them reforms it.
 
 use std::time::Duration;
 

@@ -7,7 +7,7 @@ use starlings_simulation::machines::tables::{Command, Disc, Event};
 use super::cases::case;
 use super::cluster::{Cluster, secs};
 
-/// Has a node send a write and hear nothing more until its session has expired. Returns the number of the write.
+/// Makes a node send a write, and isolates the node until its client session has expired. Returns the write's number.
 fn write_into_an_outage(cluster: &mut Cluster, node: usize, leader: usize) -> u64 {
     let number = cluster.number();
     // The leader reads the request only when the connection is already broken.
@@ -16,7 +16,7 @@ fn write_into_an_outage(cluster: &mut Cluster, node: usize, leader: usize) -> u6
     cluster.world.run_for(Duration::from_millis(300));
     cluster.world.partition(&[node]);
     cluster.world.run_for(secs(20));
-    // Enough to compact the log: the node gets a snapshot, and does not see its session while that is open.
+    // Write enough to compact the log, so that the node gets a snapshot and never sees its session while it is open.
     for _ in 0..20 {
         cluster.write(leader);
     }
@@ -29,7 +29,7 @@ fn write_into_an_outage(cluster: &mut Cluster, node: usize, leader: usize) -> u6
 #[test]
 fn a_committed_write_is_reported_after_two_long_outages() {
     case("a_committed_write_is_reported", Disc::None, false, |cluster| {
-        cluster.expect("the group is whole", secs(30), Cluster::is_whole);
+        cluster.expect("the group is complete", secs(30), Cluster::is_whole);
         cluster.world.run_for(secs(2));
         let leader = cluster.leader().unwrap();
         let node = (leader + 1) % 3;
