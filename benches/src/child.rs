@@ -1,4 +1,4 @@
-//! What a measuring process needs, whichever subject it measures. Knows no subject.
+//! Helpers for the processes that take measurements. They are independent of the subject.
 
 use std::error::Error;
 use std::fmt::Display;
@@ -6,17 +6,17 @@ use std::io::{BufRead, BufReader, Write};
 use std::process::{Child, Command, Stdio};
 use std::time::Instant;
 
-/// For every subject in Rust alike. glibc's gives memory back as soon as a queue of messages is worked
-/// off, to ask for it again with the next, which costs a page fault for each message of 4 KiB.
+/// All Rust subjects use this allocator. glibc's returns memory to the system whenever a message queue is drained and
+/// requests it again for the next, which costs a page fault for each message of 4 KiB.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 pub type Result<T> = std::result::Result<T, Box<dyn Error + Send + Sync>>;
 
-/// Worker threads of the runtime of each process. The same for every subject.
+/// The number of runtime worker threads in each process, for every subject.
 pub const WORKERS: usize = 2;
 
-/// What `remote_cast_64`, `remote_cast_4k` and `remote_cast_1m` send. Bytes.
+/// The payload sizes of `remote_cast_64`, `remote_cast_4k` and `remote_cast_1m`.
 pub const SMALL_BYTES: u32 = 64;
 pub const PAGE_BYTES: u32 = 4 << 10;
 pub const LARGE_BYTES: u32 = 1 << 20;
@@ -24,24 +24,24 @@ pub const LARGE_BYTES: u32 = 1 << 20;
 /// How many callers `remote_call_64` has.
 pub const CALLERS: u64 = 64;
 
-/// What is sent to the other process. The same in each subject.
+/// Builds the payload that every subject sends to the other process.
 pub fn payload(bytes: u32) -> Vec<u8> {
     vec![1; bytes as usize]
 }
 
-/// What one payload adds to the receiver's sum: reads its length and its first byte.
+/// The amount that a payload adds to the receiver's sum: its length plus its first byte.
 pub fn weight(payload: &[u8]) -> u64 {
     payload.len() as u64 + payload.first().map_or(0, |first| u64::from(*first))
 }
 
-/// Runs a task on a worker thread of a fresh runtime: senders stand where a program's tasks stand.
+/// Runs a task on a worker thread of a new runtime, so that senders run where a real program's tasks would.
 pub fn run<T: Send + 'static>(task: impl Future<Output = Result<T>> + Send + 'static) -> Result<T> {
     let mut builder = tokio::runtime::Builder::new_multi_thread();
     let runtime = builder.worker_threads(WORKERS).enable_all().build()?;
     runtime.block_on(async { tokio::spawn(task).await? })
 }
 
-/// What `callers` tasks that share the work come to together.
+/// Splits `count` operations among `callers` tasks, and returns the sum of their results.
 pub async fn by_all<F>(callers: u64, count: u64, one: impl Fn(u64) -> F) -> Result<u64>
 where
     F: Future<Output = Result<u64>> + Send + 'static,
@@ -54,7 +54,7 @@ where
     Ok(sum)
 }
 
-/// Operations a second since `start`.
+/// Returns the operations per second since `start`.
 pub fn rate(count: u64, start: Instant) -> f64 {
     count as f64 / start.elapsed().as_secs_f64()
 }
@@ -67,8 +67,8 @@ pub fn check<T: PartialEq + Display>(what: &str, found: T, expected: T) -> Resul
     Err(format!("{what} is {found}, expected {expected}").into())
 }
 
-/// The other process of a two-node workload. Ends with this value, and with this process, whose end
-/// closes its standard input.
+/// The other process of a two-node workload. It is killed when this value is dropped, and exits when this process does,
+/// because that closes its standard input.
 pub struct Server {
     child: Child,
     address: String,
@@ -101,17 +101,17 @@ impl Server {
         Ok(server)
     }
 
-    /// Ends it with SIGKILL: it has no time to say anything, and the kernel closes its sockets.
+    /// Kills the server with SIGKILL, so that it cannot say goodbye and the kernel closes its sockets.
     pub fn kill(&mut self) -> Result<()> {
         Ok(self.child.kill()?)
     }
 
-    /// Its process.
+    /// The server's process id.
     pub fn id(&self) -> u32 {
         self.child.id()
     }
 
-    /// What it printed when it was ready.
+    /// The address that the server printed when it was ready.
     pub fn address(&self) -> String {
         self.address.clone()
     }
@@ -119,13 +119,13 @@ impl Server {
 
 impl Drop for Server {
     fn drop(&mut self) {
-        // It may have ended by itself, which is as well.
+        // The server may already have exited.
         let _ = self.child.kill();
         let _ = self.child.wait();
     }
 }
 
-/// The server's side: tells its address, and lives until the process that started it is gone.
+/// The server's side: prints its address, and runs until the parent process is gone.
 pub async fn serve_at(address: impl Display) -> Result<()> {
     println!("{address}");
     std::io::stdout().flush()?;

@@ -1,17 +1,17 @@
-//! What messages cost beside their time, in both processes of a two-node workload.
+//! Measures the CPU time and network bytes of messages, in both processes of a two-node workload.
 
 use std::process::{self, Command};
 
 use crate::child::Result;
 use crate::figure::Figure;
 
-/// Processor time of both processes, all threads, user and system. Seconds for each million messages.
+/// The user and system CPU time of all threads of both processes, in seconds per million messages.
 pub const CPU: &str = "cpu_s_per_million";
 
-/// What TCP carried between them, both ways, without its own headers. Bytes for each message.
+/// The TCP payload in both directions, in bytes per message.
 pub const WIRE: &str = "wire_bytes";
 
-/// Counts from its start until it is asked, which are outside of the time that is measured.
+/// Counts costs from `start` to `stop`. Call both outside the timed section.
 pub struct Meter {
     client: u32,
     server: u32,
@@ -21,7 +21,7 @@ pub struct Meter {
 }
 
 impl Meter {
-    /// Of this process and its server.
+    /// Starts metering this process and its server.
     pub fn start(server: u32) -> Result<Self> {
         Self::start_of(process::id(), server)
     }
@@ -31,12 +31,12 @@ impl Meter {
             client,
             server,
             wire_bytes: wire_bytes(client),
-            // Last, so that the program above is not in it.
+            // Read the CPU time last, so that it excludes running `ss`.
             cpu_nanos: cpu_nanos(client)? + cpu_nanos(server)?,
         })
     }
 
-    /// The figure, with what each of `count` messages has cost.
+    /// Adds the cost of each of `count` messages to the figure.
     pub fn stop(self, figure: Figure, count: u64) -> Result<Figure> {
         let cpu_nanos = cpu_nanos(self.client)? + cpu_nanos(self.server)? - self.cpu_nanos;
         let figure = figure.beside(CPU, cpu_nanos as f64 / 1e3 / count as f64);
@@ -48,8 +48,8 @@ impl Meter {
     }
 }
 
-/// Processor time that the threads of a process have taken so far. Threads that ended are not in it:
-/// the runtimes measured here keep theirs. `/proc/PID/stat` counts in steps of 10 ms.
+/// Returns the CPU time that a process's threads have used so far. It omits threads that have exited, but the measured
+/// runtimes keep theirs. `/proc/PID/stat` is too coarse, because it counts in steps of 10 ms.
 pub fn cpu_nanos(process: u32) -> Result<u64> {
     let mut nanos = 0;
     for thread in std::fs::read_dir(format!("/proc/{process}/task"))? {
@@ -60,8 +60,8 @@ pub fn cpu_nanos(process: u32) -> Result<u64> {
     Ok(nanos)
 }
 
-/// What all open TCP sockets of a process have sent and received. Counted by the kernel for each
-/// socket, so that other traffic of the machine is not in it.
+/// Returns the bytes that a process's open TCP sockets have sent and received. The kernel counts them for each socket, so
+/// other traffic on the machine is excluded.
 pub fn wire_bytes(process: u32) -> Option<u64> {
     let output = Command::new("ss").arg("-tinpHO").output().ok()?;
     let listed = String::from_utf8(output.stdout).ok()?;

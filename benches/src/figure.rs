@@ -1,10 +1,10 @@
-//! What one measurement gives, and how a measuring process hands it to the run.
+//! The result of one measurement, and the text format in which a measuring process passes it to the harness.
 
 use std::fmt::{self, Display};
 
 use crate::child::Result;
 
-/// The figure in the unit of the workload, and what was seen beside it, by name.
+/// The main value in the workload's unit, and named secondary metrics (`beside`).
 pub struct Figure {
     pub value: f64,
     pub beside: Vec<(String, f64)>,
@@ -16,13 +16,13 @@ impl Figure {
         self
     }
 
-    /// The figure in a unit of which each of its own has so many.
+    /// Converts the value to a smaller unit, such as from messages to bytes.
     pub fn times(mut self, factor: u32) -> Self {
         self.value *= f64::from(factor);
         self
     }
 
-    /// Reads what `Display` writes: the figure on the first line, a name and its value on the others.
+    /// Parses the output of `Display`: the main value on the first line, and a name and a value on each further line.
     pub fn parse(printed: &str) -> Result<Self> {
         let mut lines = printed.lines();
         let value: f64 = lines.next().ok_or("no figure")?.trim().parse()?;

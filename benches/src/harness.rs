@@ -1,5 +1,5 @@
-//! Rounds of measurements, each in a fresh process: subjects take turns, so that what else the
-//! machine does falls on all of them alike, and in another order each round.
+//! Runs rounds of measurements, each in a new process. The subjects take turns, in a different order each round, so that
+//! other load on the machine affects all of them equally.
 
 use std::io::Read;
 use std::num::NonZeroUsize;
@@ -16,17 +16,17 @@ use crate::workload::{Bench, Workload};
 const ROUNDS: usize = 5;
 const ROUNDS_QUICK: usize = 3;
 
-/// A measurement that takes longer is killed and counts as failed. Far above any seen.
+/// A measurement that takes longer is killed and counts as failed. This is far above any observed duration.
 const MEASUREMENT_MAX: Duration = Duration::from_secs(120);
 
-/// How often the end of a measurement is looked for.
+/// How often the harness polls whether a measurement has finished.
 const LOOK_EVERY: Duration = Duration::from_millis(10);
 
-/// What one subject reached in one workload.
+/// The results of one subject in one workload.
 pub struct Row {
     pub subject: Subject,
     pub runs: Vec<f64>,
-    /// What was seen beside the figure in all rounds, by name.
+    /// The secondary metrics of all rounds, by name.
     pub beside: Vec<(String, Vec<f64>)>,
     has_failed: bool,
 }
@@ -36,7 +36,7 @@ impl Row {
         median(&self.runs)
     }
 
-    /// The median of what was seen beside the figure under this name.
+    /// The median of the secondary metric with this name.
     pub fn median_beside(&self, name: &str) -> Option<f64> {
         let (_, runs) = self.beside.iter().find(|(known, _)| known == name)?;
         Some(median(runs))
@@ -59,14 +59,14 @@ fn median(runs: &[f64]) -> f64 {
     runs.get(runs.len() / 2).copied().unwrap_or(f64::NAN)
 }
 
-/// What the command line says about the measurements.
+/// The command-line options for the measurements.
 #[derive(Clone, Default)]
 pub struct Plan {
     pub quick: bool,
     pub rounds: Option<NonZeroUsize>,
-    /// The subjects beside Starlings, if not all.
+    /// The subjects to compare Starlings with, or `None` for all.
     pub subjects: Option<Vec<Subject>>,
-    /// Another build of this program, whose Starlings takes its turn too.
+    /// Another build of this program, whose Starlings is measured as a further subject.
     pub before: Option<PathBuf>,
 }
 
@@ -84,13 +84,13 @@ impl Plan {
 pub struct Harness {
     plan: Plan,
     left_out: Vec<Subject>,
-    /// Of the subjects that have one of their own.
+    /// The executables of the subjects that have their own.
     programs: Vec<(Subject, PathBuf)>,
     failures: usize,
 }
 
 impl Harness {
-    /// Finds out which subjects this machine can run, and says which it cannot.
+    /// Finds out which subjects this machine can run, and reports those that it cannot.
     pub fn prepare(plan: Plan, selected: &[&Workload]) -> Result<Self> {
         let wanted = |subject: &Subject| {
             selected
@@ -124,12 +124,12 @@ impl Harness {
         self.left_out.push(subject);
     }
 
-    /// Measurements that failed so far.
+    /// The number of measurements that have failed so far.
     pub fn failures(&self) -> usize {
         self.failures
     }
 
-    /// All rounds of one workload. A subject that fails is not asked again.
+    /// Runs all rounds of one workload. A subject that fails is skipped in later rounds.
     pub fn run(&mut self, workload: &Workload) -> Vec<Row> {
         let subjects = self.plan.subjects_of(workload);
         let subjects = subjects
@@ -144,7 +144,7 @@ impl Harness {
             })
             .collect();
         let rounds = match (workload.bench, self.plan.rounds) {
-            // It takes a minute and a half, and does not vary.
+            // This workload takes a minute and a half, and its result does not vary.
             (Bench::CacheIdle, _) => 1,
             (_, Some(rounds)) => rounds.get(),
             _ if self.plan.quick => ROUNDS_QUICK,
@@ -200,8 +200,8 @@ impl Harness {
     }
 }
 
-/// Each round goes through the subjects in steps of another length, so that each comes after another one:
-/// whoever follows one that kept the machine busy for seconds finds it slower.
+/// Each round steps through the subjects with a different stride, so that each subject gets a different predecessor. The
+/// machine is slower after a subject that has kept it busy for seconds.
 fn strides(subjects: usize) -> impl Iterator<Item = usize> {
     let visits_all =
         move |stride: &usize| (1..subjects).all(|turn| !(turn * stride).is_multiple_of(subjects));

@@ -1,6 +1,6 @@
-//! Benchmarks of Starlings beside other actor systems and the bare limit, in turn within one run.
+//! Benchmarks that compare Starlings with other actor systems and with a bare tokio baseline, interleaved in one run.
 //!
-//! Without a command it runs them all. `measure` and `serve` are for the processes it starts.
+//! Without a command, the program runs all benchmarks. `measure` and `serve` are for the processes that it starts.
 
 mod child;
 mod cost;
@@ -79,7 +79,7 @@ impl Options {
     }
 }
 
-/// Runs the selected workloads; `false` if a measurement failed.
+/// Runs the selected workloads. Returns `false` if a measurement failed.
 fn run(options: &Options) -> child::Result<bool> {
     let selected = options.selected();
     if selected.is_empty() {
@@ -110,7 +110,7 @@ fn measure(bench: &str, subject: &str, count: &str) -> child::Result<()> {
     Ok(())
 }
 
-/// `name` is that of the node, for subjects that have names.
+/// `name` is the node's name, for subjects whose nodes have names.
 fn serve(subject: &str, name: &str) -> child::Result<()> {
     Subject::parse(subject).ok_or(USAGE)?.serve(name)
 }

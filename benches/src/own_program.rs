@@ -1,4 +1,4 @@
-//! What the programs with a single subject share: their command line, and what stands around a measurement.
+//! The command line and measurement set-up that the single-subject programs share.
 
 use std::process::ExitCode;
 
@@ -15,7 +15,7 @@ pub struct Task {
     pub server: u32,
 }
 
-/// Does what the command line says: `measure BENCH SUBJECT COUNT`, or `serve` for the other process.
+/// Runs the command: `measure BENCH SUBJECT COUNT`, or `serve` for the other process.
 pub fn main<S, M>(serve: impl FnOnce() -> S, measure: impl FnOnce(Task) -> M) -> ExitCode
 where
     S: Future<Output = Result<()>> + Send + 'static,

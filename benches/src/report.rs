@@ -1,4 +1,4 @@
-//! What the run prints: a table for people, or a line of JSON for each row.
+//! Prints the results as a table, or as one line of JSON for each row.
 
 use std::collections::BTreeMap;
 
@@ -17,7 +17,7 @@ struct Line<'a> {
     unit: &'a str,
     value: f64,
     runs: &'a [f64],
-    /// Medians of what was seen beside the figure.
+    /// The medians of the secondary metrics.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     beside: BTreeMap<&'a str, f64>,
 }
@@ -40,7 +40,7 @@ pub fn json(workload: &Workload, rows: &[Row]) -> Result<()> {
     Ok(())
 }
 
-/// What was seen beside the figures of any of the rows.
+/// The names of the secondary metrics that occur in any of the rows.
 fn names(rows: &[Row]) -> Vec<&str> {
     let mut names = Vec::new();
     for (name, _) in rows.iter().flat_map(|row| &row.beside) {
@@ -83,7 +83,7 @@ pub fn table(workload: &Workload, rows: &[Row]) {
     }
 }
 
-/// How Starlings stands to this row, and to the target that names it.
+/// Compares Starlings with this row, and with any target that refers to the row's subject.
 fn verdict(workload: &Workload, row: &Row, ours: f64) -> String {
     let is_ours = row.subject == Subject::Starlings;
     let ratio = ours / row.median();

@@ -1,4 +1,4 @@
-//! Who is measured. Each subject does the same work, in the words of its own API.
+//! The systems that are measured. Each subject does the same work through its own API.
 
 pub mod erlang;
 mod kameo;
@@ -15,24 +15,23 @@ use crate::workload::Bench;
 /// How many senders `local_cast_fanin` has.
 const SENDERS: u64 = 4;
 
-/// How many actors watch the others in `monitor_storm`.
+/// How many actors monitor the others in `monitor_storm`.
 const WATCHERS: u64 = 100;
 
 /// How often a group is read, and a name is looked up.
 const READS: u64 = 1_000_000;
 
-/// Rows of one range of `table_range`.
+/// The number of rows in one range of `table_range`.
 const TABLE_RANGE: u64 = 100;
 
-/// `timers_fire` sets its timers for 1 ms ahead, 2 ms, and so on up to this, and then from 1 again.
+/// `timers_fire` cycles through delays of 1 ms, 2 ms, and so on up to this value.
 const FIRE_MS_MAX: u64 = 100;
 
-/// How often a child is restarted in `supervisor_restart` before there is another supervisor. OTP
-/// walks through all restarts of the last second at each, so that with one supervisor for all the
-/// row would show the length of that list.
+/// How often `supervisor_restart` restarts a child before it switches to a new supervisor. On each restart, OTP scans all
+/// restarts of the last second, so a single supervisor would measure the length of that list.
 const RESTARTS_EACH: u32 = 100;
 
-/// Within so many seconds each supervisor allows `RESTARTS_EACH`.
+/// Each supervisor allows `RESTARTS_EACH` restarts within this many seconds.
 const RESTARTS_SECONDS: u64 = 1;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -40,9 +39,9 @@ pub enum Subject {
     Starlings,
     /// Starlings in another build of these benchmarks.
     Before,
-    /// The bare limit.
+    /// The baseline: plain tokio, without an actor system.
     Tokio,
-    /// The bare limit of many callers at once: a task for each, on one socket.
+    /// The baseline for many concurrent callers: one task for each, sharing one socket.
     TokioTasks,
     Ractor,
     Kameo,
@@ -82,7 +81,7 @@ impl Subject {
         Self::ALL.into_iter().find(|subject| subject.name() == name)
     }
 
-    /// Does the work once, and gives the figure in the unit of the workload.
+    /// Runs the workload once, and returns the result in the workload's unit.
     pub fn measure(self, bench: Bench, count: u64) -> Result<Figure> {
         let is_remote = bench.is_remote();
         match self {
@@ -109,7 +108,7 @@ impl Subject {
         }
     }
 
-    /// Is the other node of the two-node workloads.
+    /// Runs the other node of a two-node workload.
     pub fn serve(self, name: &str) -> Result<()> {
         match self {
             Self::Starlings => starlings::remote::serve(name),
@@ -125,7 +124,8 @@ impl Subject {
     }
 }
 
-/// So many keys below `end`, in no order; each once if they are as many. The factor is a prime.
+/// Returns `count` keys below `end` in a scrambled order. The factor is a prime, so each key occurs once if `count`
+/// equals `end`.
 fn scattered(count: u64, end: u64) -> impl Iterator<Item = u64> {
     (0..count).map(move |number| number * 2_654_435_761 % end)
 }
@@ -134,14 +134,14 @@ fn not_measured<T>(subject: Subject, bench: Bench) -> Result<T> {
     Err(format!("{bench:?} is not measured for {}", subject.name()).into())
 }
 
-/// Processor time that this process has taken so far.
+/// The CPU time that this process has used so far.
 fn cpu_micros() -> Result<f64> {
     Ok(cpu_nanos(std::process::id())? as f64 / 1e3)
 }
 
-/// Memory of this process that is in use.
+/// The resident memory of this process.
 fn resident_bytes() -> Result<u64> {
-    /// Of all machines these benchmarks are run on.
+    /// The page size on all machines that these benchmarks run on.
     const PAGE_BYTES: u64 = 4096;
     let statm = std::fs::read_to_string("/proc/self/statm")?;
     let pages: u64 = statm
@@ -152,7 +152,7 @@ fn resident_bytes() -> Result<u64> {
     Ok(pages * PAGE_BYTES)
 }
 
-/// What each of `count` actors takes, when `before` was in use without them.
+/// The memory of each of `count` actors, given the resident memory `before` they started.
 fn bytes_each(before: u64, count: u64) -> Result<f64> {
     Ok(resident_bytes()?.saturating_sub(before) as f64 / count as f64)
 }

@@ -1,5 +1,5 @@
-//! Calls to one actor of the other node, alone and while long messages go to another one there. The same
-//! for every subject in Rust; knows none.
+//! Measures the latency of calls to a remote actor, first alone and then while large messages go to another actor on the
+//! same node. All Rust subjects share this code.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -11,27 +11,27 @@ use crate::child::{Result, SMALL_BYTES, check, payload, rate, weight};
 use crate::cost::Meter;
 use crate::figure::Figure;
 
-/// What goes to another actor of the same process in `latency_under_bulk`. Bytes.
+/// The size of each large message in `latency_under_bulk`.
 pub const BULK_BYTES: u32 = 100_000_000;
 
-/// So long it calls while that goes on, if it does not come to all its calls sooner.
+/// The calls stop after this many seconds, even if not all have been made.
 pub const CALLING_SECONDS_MAX: u64 = 10;
 
 /// The two actors on the other node.
 pub trait Actors: Send + Sync + 'static {
-    /// Calls the one, which has had one small payload, for its sum.
+    /// Calls the first actor for its sum. That actor has received one small payload.
     fn call(&self) -> impl Future<Output = Result<u64>> + Send;
 
-    /// Sends the other one a payload of [`BULK_BYTES`], and waits if too much of it is on its way.
+    /// Sends the second actor a payload of [`BULK_BYTES`], and waits if too much is in flight.
     fn send(&self) -> impl Future<Output = Result<()>> + Send;
 
-    /// The sum of the other one, once it has all that was sent.
+    /// Returns the second actor's sum, once it has received everything that was sent.
     fn sum_of_bulk(&self) -> impl Future<Output = Result<u64>> + Send;
 }
 
-/// How many times the p99 of the calls alone that of the calls under bulk is. Beside it both, the longest
-/// call under bulk, which p99 does not show, and what the bulk came to: calls are quick where it stands
-/// still. What the calls under bulk cost has the cost of the bulk in it.
+/// Returns the ratio of the p99 latency under bulk traffic to the p99 without it. The secondary metrics are both p99
+/// values, the highest latency under bulk traffic, and the bulk throughput, since calls are also fast if the bulk stalls.
+/// The cost of the calls includes the cost of the bulk traffic.
 pub async fn latency(actors: impl Actors, server: u32, count: u64) -> Result<Figure> {
     let actors = Arc::new(actors);
     let alone = call(&*actors, count).await?.p99;
@@ -57,8 +57,8 @@ pub async fn latency(actors: impl Actors, server: u32, count: u64) -> Result<Fig
     Ok(figure.beside("bulk_mb_per_s", bulk_rate / 1e6))
 }
 
-/// Sends one after the other until it is told to stop. Gives how many, and their sum: who sent them asks
-/// for it, as order is of the sender.
+/// Sends large messages until it is told to stop, and returns their number and their sum. This task must ask for the sum
+/// itself, because messages are ordered only for each sender.
 async fn send(
     actors: Arc<impl Actors>,
     going: oneshot::Sender<()>,
@@ -74,14 +74,14 @@ async fn send(
     Ok((sent, actors.sum_of_bulk().await?))
 }
 
-/// How long the calls took. Microseconds.
+/// The number of calls, and their latencies in microseconds.
 struct Calls {
     count: u64,
     p99: f64,
     max: f64,
 }
 
-/// Calls one after the other.
+/// Makes sequential calls, and measures their latencies.
 async fn call(actors: &impl Actors, count: u64) -> Result<Calls> {
     let expected = weight(&payload(SMALL_BYTES));
     let mut took = Vec::with_capacity(usize::try_from(count)?);

@@ -1,22 +1,22 @@
-//! The workloads: what is measured, how often, for whom, and what Starlings should reach.
+//! The workloads: what is measured, how many operations, for which subjects, and the targets for Starlings.
 
 use crate::child::CALLERS;
 use crate::subjects::Subject::{
     self, Erlang, Kameo, KameoRemote, Ractor, RactorCluster, Starlings, Tokio, TokioTasks,
 };
 
-/// What is done.
+/// The kind of work that a workload measures. `count` is the workload's size.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Bench {
-    /// One sender, one actor, until the last is handled.
+    /// Casts from one sender to one actor, until the last is handled.
     LocalCast,
-    /// Four senders, one actor, until the last is handled.
+    /// Casts from four senders to one actor, until the last is handled.
     LocalCastFanin,
-    /// Request and reply, one after the other.
+    /// Sequential local calls.
     LocalCall,
     /// Actors started, each called once and then told to stop.
     Spawn,
-    /// Resident bytes of an actor that was called once and now waits.
+    /// The resident memory of an idle actor that was called once.
     SpawnBytes,
     /// Casts of 64 bytes to an actor of another process, until the last is handled.
     RemoteCast64,
@@ -24,51 +24,51 @@ pub enum Bench {
     RemoteCast4k,
     /// The same with 1 MiB.
     RemoteCast1m,
-    /// Request and reply over the wire, one after the other.
+    /// Sequential remote calls.
     RemoteCall,
     /// The same for 64 callers at once.
     RemoteCall64,
     /// Actors started on the other node, each called once and then told to stop.
     RemoteSpawn,
-    /// The same by 64 at once.
+    /// The same for 64 callers at once.
     RemoteSpawn64,
-    /// How much longer calls over the wire take while messages of 100 MB go to the same process.
+    /// How much longer remote calls take while messages of 100 MB go to the same process.
     LatencyUnderBulk,
-    /// Monitors of actors of another process that is killed, until the last has ended.
+    /// The time from killing another process until all monitors of its actors have fired.
     MonitorStorm,
-    /// Timers set for long after, and all cancelled.
+    /// Timers that are set far ahead, and then cancelled.
     TimersSet,
-    /// Processor time of timers that are set for soon after and fire.
+    /// The CPU time of short timers that fire.
     TimersFire,
-    /// A supervised child killed and restarted, and called once in each life.
+    /// A supervised child is killed and restarted, and each instance is called once.
     SupervisorRestart,
     /// Children started one after the other, and stopped with their supervisor.
     SupervisorChildren,
     /// Actors that join one group, until two other nodes see all of them.
     GroupJoin,
-    /// Reads of a group of so many members, while another one joins and leaves.
+    /// Reads of a group with `count` members, while another actor joins and leaves.
     GroupMembers,
     /// A message to all members of a group on three nodes, until each has handled it.
     GroupCast,
     /// Cluster names registered, until two other nodes know them.
     NameRegister,
-    /// Lookups of so many cluster names.
+    /// Lookups among `count` cluster names.
     NameWhereis,
-    /// The longest wait of a registration when a node with so many names and members is lost.
+    /// The highest latency of a registration when a node with `count` names and members is lost.
     NodeLost,
-    /// A node with so many names and members that is lost and connected again, until all are known.
+    /// A node with `count` names and members reconnects, until all of them are known.
     NodeReturn,
-    /// Keyed actors of the callers' node, each started by one call.
+    /// Keyed actors on the callers' node, each started by one call.
     KeyedStart,
     /// The same on another node, one after the other.
     KeyedFind,
     /// Calls to one key on another node, one after the other.
     KeyedCall,
-    /// A graceful shutdown that hands so many keyed actors, with their state, to another process.
+    /// A graceful shutdown that hands `count` keyed actors, with their state, to another process.
     KeyedHandoff,
-    /// Rows put into the table of one node, each by a write of its own.
+    /// Rows put into a table on one node, each in a separate write.
     TablePut,
-    /// Rows read from a table of so many.
+    /// Rows read from a table with `count` rows.
     TableGet,
     /// The same in ranges of 100.
     TableRange,
@@ -82,36 +82,37 @@ pub enum Bench {
     Persist1000,
     /// Entries put into a cache, each under a key of its own.
     CachePut,
-    /// Entries read.
+    /// Entries read from a cache.
     CacheGet,
-    /// A new replica, until it has so many entries.
+    /// A new replica, until it has all `count` entries.
     CacheBootstrap,
-    /// One key of so many differs: bytes until it does not.
+    /// The bytes needed to repair one differing key among `count`.
     CacheRepair,
-    /// Bytes a second between two nodes with ten caches that nobody uses.
+    /// The bytes per second between two nodes with ten idle caches.
     CacheIdle,
-    /// So many keys written on each side of a partition, until both replicas have all.
+    /// `count` keys are written on each side of a partition. Measures the time until both replicas have all of them.
     CacheHeal,
     /// The same with five replicas.
     CacheHeal5,
     /// Memory of an entry beyond its key and its value.
     CacheMemory,
-    /// The longest put into a cache with so many entries, while another node joins, keys are sorted, and a bound is set.
+    /// The highest latency of a put into a cache with `count` entries, while another node joins, keys are sorted, and a
+    /// size limit is set.
     CacheWait,
-    /// So many nodes of one process start at once, until each is connected with all others.
+    /// `count` nodes in one process start at once, until they form a full mesh.
     Mesh,
-    /// What they take when nothing happens.
+    /// The CPU use of such a mesh while it is idle.
     MeshIdle,
-    /// So many actors are sorted for the observer's page.
+    /// `count` actors are sorted for the observer's page.
     ObserverList,
-    /// What a node with so many actors and an observer takes while nobody looks.
+    /// The CPU use of a node with `count` actors and an observer, while no page is open.
     ObserverIdle,
     /// The same while a page is open.
     ObserverOpen,
 }
 
 impl Bench {
-    /// Whether it takes three nodes.
+    /// Whether this is a workload of the registry, which needs three nodes.
     pub fn is_of_registry(self) -> bool {
         matches!(
             self,
@@ -178,11 +179,11 @@ pub enum Unit {
     BytesPerSecond,
     Bytes,
     Seconds,
-    /// Microseconds of processor time, of all threads together.
+    /// Microseconds of CPU time, summed over all threads.
     CpuMicros,
-    /// How many times the other figure of the same subject.
+    /// The ratio between two measurements of the same subject.
     Ratio,
-    /// Processor time, of all threads together, for each second.
+    /// Seconds of CPU time per second, summed over all threads.
     Cores,
 }
 
@@ -200,23 +201,23 @@ impl Unit {
     }
 }
 
-/// What Starlings should reach.
+/// A target for Starlings' result.
 #[derive(Debug, Clone, Copy)]
 pub enum Target {
-    /// So many times the figure of that subject, or more.
+    /// At least this multiple of that subject's result.
     Times(Subject, f64),
-    /// So many times the figure of that subject, or less.
+    /// At most this multiple of that subject's result.
     AtMostTimes(Subject, f64),
-    /// This figure, or less.
+    /// At most this value.
     AtMost(f64),
-    /// This figure, or more.
+    /// At least this value.
     AtLeast(f64),
 }
 
 pub struct Workload {
     pub bench: Bench,
     pub name: &'static str,
-    /// The row of the table of targets it belongs to.
+    /// The workload's row in the table of targets.
     pub row: &'static str,
     pub unit: Unit,
     count: u64,
@@ -235,7 +236,7 @@ impl Workload {
             _ => self.count,
         };
         let count = if quick { count / QUICK_DIVISOR } else { count };
-        // Each caller of `remote_call_64` makes a call at least.
+        // Each caller of `remote_call_64` makes at least one call.
         count.max(if self.name == "remote_call_64" {
             CALLERS
         } else {
@@ -249,10 +250,10 @@ pub const VALUE_BYTES: usize = 64;
 
 const QUICK_DIVISOR: u64 = 10;
 
-/// It does some 2000 casts and 700 calls a second: all of the work would take ten minutes.
+/// kameo's remote actors handle about 2,000 casts or 700 calls a second, so the full count would take ten minutes.
 const KAMEO_REMOTE_DIVISOR: u64 = 100;
 
-/// `global` registers some 1000 names a second.
+/// Erlang's `global` registers only about 1,000 names a second.
 const GLOBAL_DIVISOR: u64 = 10;
 
 const LOCAL: &[Subject] = &[Starlings, Tokio, Ractor, Kameo, Erlang];
@@ -380,7 +381,7 @@ pub static WORKLOADS: [Workload; 57] = [
         unit: Unit::PerSecond,
         count: 10_000,
         subjects: &[Starlings, Tokio, Erlang],
-        // Three times Erlang is the bare limit itself, or more: see README.md.
+        // Three times Erlang's rate would be at or above the tokio baseline; see README.md.
         targets: &[Target::Times(Tokio, 0.6)],
     },
     Workload {

@@ -1,4 +1,4 @@
-//! Erlang/OTP, if it is installed. What it does stands in `erlang/`.
+//! Erlang/OTP, if it is installed. Its workloads are defined in `erlang/`.
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpListener;
@@ -48,7 +48,7 @@ pub fn measure(bench: Bench, count: u64) -> Result<Figure> {
     if !bench.is_remote() {
         let mut erl = erl(&code.folder);
         if bench == Bench::TimersFire {
-            // What is measured is processor time: schedulers must not wait for work by spinning.
+            // This workload measures CPU time, so schedulers must not busy-wait.
             erl.args(["+sbwt", "none", "+sbwtdcpu", "none", "+sbwtdio", "none"]);
         }
         return figure(erl.args(["-eval", &run]));
@@ -67,8 +67,8 @@ pub fn measure(bench: Bench, count: u64) -> Result<Figure> {
     metered(&mut client, &server, count)
 }
 
-/// The client says when it is ready and when it is done, and waits for an answer each time, so that
-/// its costs can be read from outside.
+/// The client reports when it is ready and when it is done, and waits for an answer each time, so that this process can
+/// read its costs.
 fn metered(client: &mut Command, server: &Server, count: u64) -> Result<Figure> {
     let client = client.stdin(Stdio::piped()).stdout(Stdio::piped());
     let mut client = client.spawn()?;
@@ -90,9 +90,9 @@ fn metered(client: &mut Command, server: &Server, count: u64) -> Result<Figure> 
     Ok(figure)
 }
 
-/// Kills the server once the client says that all monitors are there. The client then prints when
-/// the last of them ended, by the clock of the machine: a kill by the client itself would first
-/// have to start a program.
+/// Kills the server once the client reports that all monitors are installed. The client then prints the wall-clock time
+/// at which the last monitor fired. The client does not kill the server itself, because it would first have to start a
+/// program.
 fn seconds_since_kill(client: &mut Command, server: &mut Server) -> Result<f64> {
     let client = client.stdin(Stdio::null()).stdout(Stdio::piped());
     let mut client = client.spawn()?;
@@ -130,7 +130,7 @@ fn figure(erl: &mut Command) -> Result<Figure> {
     Figure::parse(&String::from_utf8(output.stdout)?)
 }
 
-/// The compiled module, in a folder that goes when this does.
+/// The compiled modules, in a folder that is removed when this value is dropped.
 struct Code {
     folder: PathBuf,
 }
@@ -156,12 +156,12 @@ impl Code {
 
 impl Drop for Code {
     fn drop(&mut self) {
-        // What is left of it lies among the temporary files.
+        // If this fails, the leftovers are only temporary files.
         let _ = std::fs::remove_dir_all(&self.folder);
     }
 }
 
-/// A port mapper of our own, so that the nodes meet no others and leave nothing running.
+/// A private port mapper, so that the nodes find no other nodes and leave nothing running.
 struct Epmd {
     daemon: Child,
     port: String,
@@ -169,7 +169,7 @@ struct Epmd {
 
 impl Epmd {
     fn start() -> Result<Self> {
-        // The port is free again when the listener is dropped, and seldom taken at once.
+        // The port is free again once the listener is dropped, and is unlikely to be taken immediately.
         let port = TcpListener::bind("127.0.0.1:0")?
             .local_addr()?
             .port()
@@ -200,7 +200,7 @@ impl Epmd {
 
 impl Drop for Epmd {
     fn drop(&mut self) {
-        // It may have ended by itself, which is as well.
+        // The daemon may already have exited.
         let _ = self.daemon.kill();
         let _ = self.daemon.wait();
     }

@@ -1,6 +1,6 @@
-//! The subjects that have a program of their own, in the folder of their name: ractor_cluster turns
-//! on features of ractor that would change the ractor measured here, and the one that Starlings
-//! stands on; kameo's remote actors bring libp2p.
+//! The subjects that need their own program, each in a folder of its name. ractor_cluster enables features of ractor that
+//! would change both the ractor measured here and the one that Starlings depends on. kameo's remote actors pull in
+//! libp2p.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -10,7 +10,7 @@ use crate::child::Result;
 
 pub const SUBJECTS: [Subject; 2] = [Subject::RactorCluster, Subject::KameoRemote];
 
-/// Builds the program and tells where it is.
+/// Builds the subject's program, and returns its path.
 pub fn build(subject: Subject) -> Result<PathBuf> {
     let name = subject.name();
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join(name);

@@ -21,7 +21,7 @@ use super::{SENDERS, Subject, bytes_each, not_measured, resident_bytes};
 use crate::child::{self, check, rate};
 use crate::workload::Bench;
 
-/// Room for a whole run, and how long the call behind it may wait.
+/// The timeout for a call that is queued behind the messages of a whole run.
 const PATIENCE: Duration = Duration::from_secs(100);
 
 struct Counter(u64);
@@ -70,7 +70,7 @@ async fn node() -> child::Result<Node> {
     observer::if_wanted(builder.start().await?).await
 }
 
-/// A counter with room for `count` messages and the call behind them.
+/// Spawns a counter whose mailbox holds `count` messages and the call that follows them.
 async fn counter(node: &Node, count: u64) -> child::Result<Pid<Counter>> {
     let room = usize::try_from(count)? + 1;
     Ok(node.spawn::<Counter>(()).capacity(room).await?)

@@ -1,5 +1,4 @@
-//! The bare limit: a task and a channel where the others have an actor, a socket where they have a
-//! node.
+//! The baseline: a task and a channel in place of an actor, and a socket in place of a node.
 
 mod entries;
 mod reads;
@@ -29,7 +28,7 @@ fn counter() -> Counter {
         while let Some(message) = receiver.recv().await {
             match message {
                 Message::Add(k) => sum += k,
-                // Who asked may be gone.
+                // The caller may be gone.
                 Message::Get(reply) => drop(reply.send(sum)),
             }
         }

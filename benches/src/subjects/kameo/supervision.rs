@@ -13,11 +13,11 @@ use tokio::sync::mpsc::{self, UnboundedSender};
 use crate::child::{self, check};
 use crate::subjects::{RESTARTS_EACH, RESTARTS_SECONDS};
 
-/// Its strategy is one for one unless it says otherwise.
+/// A supervisor with kameo's default strategy, one for one.
 #[derive(Actor)]
 struct Parent;
 
-/// Tells who started it of each of its lives.
+/// A child that reports each new instance to the benchmark.
 struct Mortal;
 
 struct Get;
@@ -27,7 +27,7 @@ impl Actor for Mortal {
     type Error = Infallible;
 
     async fn on_start(born: Self::Args, me: ActorRef<Self>) -> Result<Self, Infallible> {
-        // Who started it may be gone.
+        // The receiver may be gone.
         drop(born.send(me));
         Ok(Self)
     }

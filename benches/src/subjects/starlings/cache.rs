@@ -17,13 +17,13 @@ use crate::cost::wire_bytes;
 use crate::subjects::{READS, Subject, bytes_each, not_measured, resident_bytes};
 use crate::workload::{Bench, VALUE_BYTES};
 
-/// The cache of both nodes.
+/// The name of the cache on both nodes.
 const CACHE: &str = "prices";
 
-/// How often a node is asked whether it has seen all.
+/// How often a node is polled for whether it has all entries.
 const LOOK: Duration = Duration::from_micros(200);
 
-/// Replicas of `cache_heal_5`.
+/// The number of replicas in `cache_heal_5`.
 const REPLICAS: usize = 5;
 
 /// Fills the cache of its node.
@@ -34,7 +34,7 @@ impl Filler {
     fn init() -> Self {
         Self
     }
-    /// Puts so many entries, and gives how many there are.
+    /// Puts `count` entries, and returns the size of the cache.
     #[call]
     async fn fill(&self, count: u64, cx: &mut Cx<Self>) -> u64 {
         let Ok(cache) = cx.node().open_cache(CACHE).await else {
@@ -43,7 +43,7 @@ impl Filler {
         let _ = fill(&cache, "key", count);
         cache.len() as u64
     }
-    /// Opens the caches that nobody uses; `false` if that fails.
+    /// Opens the idle caches. Returns `false` if that fails.
     #[call]
     async fn open(&self, cx: &mut Cx<Self>) -> bool {
         open_idle(cx.node()).await.is_ok()
@@ -58,7 +58,7 @@ fn fill(cache: &Cache, kind: &str, count: u64) -> child::Result<()> {
     Ok(())
 }
 
-/// The longest time that a put takes until it is over.
+/// Keeps putting an entry until `is_over` is set, and returns the highest latency.
 fn longest_put(cache: &Cache, is_over: &AtomicBool) -> Duration {
     let mut longest = Duration::ZERO;
     while !is_over.load(Relaxed) {
@@ -119,7 +119,7 @@ async fn get(count: u64) -> child::Result<f64> {
     Ok(rate)
 }
 
-/// What an entry takes beyond its key and its value.
+/// Measures the memory overhead of an entry, beyond its key and its value.
 async fn memory(count: u64) -> child::Result<f64> {
     let cache = super::node().await?.open_cache(CACHE).await?;
     let before = resident_bytes()?;
@@ -156,7 +156,7 @@ where
 }
 
 impl Pair {
-    /// A new replica gets everything.
+    /// Measures how long a new replica takes to receive all entries.
     async fn bootstrap(self, count: u64) -> child::Result<f64> {
         let filled = self.filler.fill(count).timeout(PATIENCE).await?;
         check("the entries", filled, count)?;
@@ -168,7 +168,7 @@ impl Pair {
         Ok(taken.as_secs_f64())
     }
 
-    /// One key is written while the nodes are apart: what the new session carries until both have it.
+    /// Writes one key while the nodes are disconnected, and measures the bytes on the new session until both have it.
     async fn repair(self, count: u64) -> child::Result<f64> {
         let cache = self.node.open_cache(CACHE).await?;
         check(
@@ -179,7 +179,7 @@ impl Pair {
         while cache.len() as u64 != count {
             tokio::time::sleep(LOOK).await;
         }
-        // All of it is acknowledged by then.
+        // Wait until all entries are acknowledged.
         tokio::time::sleep(Duration::from_secs(3)).await;
         check(
             "whether it was connected",
@@ -199,7 +199,7 @@ impl Pair {
         Ok(bytes as f64)
     }
 
-    /// Everything that looks at all entries happens, while somebody puts one all the time.
+    /// Measures the highest latency of a put while running each operation that scans all entries.
     async fn wait(self, count: u64) -> child::Result<f64> {
         let cache = self.node.open_cache(CACHE).await?;
         fill(&cache, "key", count)?;
@@ -222,7 +222,7 @@ impl Pair {
         Ok(longest.as_secs_f64())
     }
 
-    /// What ten caches send in so many seconds, both ways, with the heartbeats of the session.
+    /// Measures the bytes per second that ten idle caches send in both directions, including the session's heartbeats.
     async fn idle(self, seconds: u64) -> child::Result<f64> {
         open_idle(&self.node).await?;
         check("whether they are open", self.filler.open().await?, true)?;
@@ -234,7 +234,8 @@ impl Pair {
     }
 }
 
-/// Two halves write so many entries each while they are apart, until all have everything. In one process.
+/// Two halves of a cluster in one process each write `count` entries while partitioned. Measures how long the replicas
+/// take to converge.
 async fn heal(replicas: usize, count: u64) -> child::Result<f64> {
     let (mut nodes, mut caches) = (Vec::<Node>::new(), Vec::new());
     for number in 0..replicas {

@@ -36,7 +36,7 @@ pub async fn declare(node: &Node) -> bool {
     supervisor.start(node).await.is_ok()
 }
 
-/// The kind, once a node has all its slots.
+/// Declares the kind on a node, and returns it once that node has all its shards.
 async fn kind_on(node: &Node, place: &NodeId) -> child::Result<Kind<Tally>> {
     let is_declared = node.on(place).run(declare, ()).await?;
     check("the declarations", is_declared.into(), 1)?;
@@ -44,7 +44,7 @@ async fn kind_on(node: &Node, place: &NodeId) -> child::Result<Kind<Tally>> {
     Ok(node.keyed("tallies"))
 }
 
-/// Waits until the slots of the only kind are open.
+/// Waits until the shards of the only kind are open.
 pub async fn until_even(node: &Node) -> child::Result<()> {
     let began = Instant::now();
     while !node.kinds().iter().any(|it| *it.rebalance_status() == RebalanceStatus::Even) {
@@ -56,7 +56,7 @@ pub async fn until_even(node: &Node) -> child::Result<()> {
     Ok(())
 }
 
-/// First calls to new keys, by many callers at once.
+/// Measures first calls to new keys, from many concurrent callers.
 pub async fn start(node: &Node, place: &NodeId, count: u64) -> child::Result<f64> {
     let (kind, keys) = (kind_on(node, place).await?, Arc::new(AtomicU64::new(0)));
     let caller = |each| first_calls(kind.clone(), Arc::clone(&keys), each);
@@ -67,7 +67,7 @@ pub async fn start(node: &Node, place: &NodeId, count: u64) -> child::Result<f64
     Ok(rate)
 }
 
-/// First calls to new keys, one after the other, in turn with as many calls to a pid.
+/// Measures sequential first calls to new keys, interleaved with as many calls to a pid for comparison.
 pub async fn find(node: &Node, place: &NodeId, count: u64) -> child::Result<Figure> {
     let kind = kind_on(node, place).await?;
     let (pid, keys) = (kind.get("key").pid().await?, Arc::default());
@@ -86,7 +86,7 @@ pub async fn find(node: &Node, place: &NodeId, count: u64) -> child::Result<Figu
     Ok(Figure::from(count as f64 / by_key).beside("of_calls_by_pid", by_pid / by_key))
 }
 
-/// Calls to one key, one after the other, in turn with as many to its pid.
+/// Measures sequential calls to one key, interleaved with as many calls to its pid for comparison.
 pub async fn call(node: &Node, place: &NodeId, count: u64) -> child::Result<Figure> {
     let kind = kind_on(node, place).await?;
     let pid = kind.get("key").pid().await?;

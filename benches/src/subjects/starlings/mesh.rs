@@ -8,14 +8,14 @@ use starlings::prelude::*;
 use crate::child;
 use crate::subjects::cpu_micros;
 
-/// How often the nodes are asked whether they see all.
+/// How often the nodes are polled for whether they see all others.
 const LOOK: Duration = Duration::from_millis(2);
 
-/// How long the nodes have to become idle, and are measured then.
+/// How long the nodes get to become idle, and how long they are then measured.
 const IDLE: Duration = Duration::from_secs(10);
 
-/// Each node is given the address of the first one, and nothing else. In memory: 30,000 sockets are more than many
-/// systems let a process have.
+/// Starts nodes that know only the first node's address, and waits for a full mesh. They use the in-memory transport,
+/// because many systems do not let a process have 30,000 sockets.
 async fn connected(count: u64) -> child::Result<Vec<Node>> {
     let network = MemoryNetwork::default();
     let start = |number| {

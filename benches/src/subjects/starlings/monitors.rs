@@ -1,4 +1,4 @@
-//! Actors that watch actors of another process, which is killed.
+//! Actors that monitor the actors of another process, which is then killed.
 
 use std::time::Instant;
 
@@ -9,7 +9,7 @@ use super::PATIENCE;
 use crate::child::{self, Server, check};
 use crate::subjects::WATCHERS;
 
-/// Starts the watched on its own node.
+/// Starts the monitored actors on its own node.
 pub struct Host;
 
 #[actor(name = "benches.host")]
@@ -21,14 +21,14 @@ impl Host {
     async fn start(&self, count: u64, cx: &mut Cx<Self>) -> Vec<Pid<Watched>> {
         let mut pids = Vec::new();
         for _ in 0..count {
-            // One that did not start is missed by who asked.
+            // The caller notices if an actor did not start.
             pids.extend(cx.spawn::<Watched>(()).await.ok());
         }
         pids
     }
 }
 
-/// Does nothing but live.
+/// An idle actor to monitor.
 pub struct Watched;
 
 #[actor(name = "benches.watched")]
@@ -42,7 +42,7 @@ impl Watched {
     }
 }
 
-/// Notes the end of each of its monitors. Whether each ended once is looked at afterwards.
+/// Records each monitor that fires. Whether each fired exactly once is checked afterwards.
 #[derive(Default)]
 struct Watcher {
     set: Vec<MonitorRef>,
@@ -55,8 +55,8 @@ impl Watcher {
     fn init() -> Self {
         Self::default()
     }
-    /// Answers when the monitors are installed there: signals and messages of one actor to another
-    /// keep their order, so each monitor is when the call behind it is answered.
+    /// Replies when the monitors are installed on the other node. Signals and messages between two actors stay in order,
+    /// so a monitor is installed once the call that follows it is answered.
     #[call]
     async fn watch(&mut self, pids: Vec<Pid<Watched>>, cx: &mut Cx<Self>) -> u64 {
         self.set = pids.iter().map(|pid| cx.monitor(pid)).collect();
@@ -66,12 +66,12 @@ impl Watcher {
         }
         living
     }
-    /// Answers when the last monitor has ended.
+    /// Replies when the last monitor has fired.
     #[call]
     fn all_ended(&mut self, reply: Reply<()>) {
         self.asking = Some(reply);
     }
-    /// Whether each monitor has ended once, and no other.
+    /// Whether each of this actor's monitors has fired exactly once, and no other has.
     #[call]
     fn ended_once(&mut self) -> bool {
         self.set.sort_unstable();
@@ -89,7 +89,7 @@ impl Watcher {
     }
 }
 
-/// Seconds from the kill until the last monitor has ended.
+/// Returns the seconds from the kill until the last monitor has fired.
 pub async fn storm(
     node: &Node,
     place: &NodeId,

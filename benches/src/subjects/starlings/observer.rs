@@ -1,4 +1,4 @@
-//! What it costs to be observed.
+//! The overhead of the observer.
 
 use std::io::{Read as _, Write as _};
 use std::net::{SocketAddr, TcpStream};
@@ -14,7 +14,7 @@ use crate::child::{self, check};
 
 const TOKEN: &str = "the-token-of-the-benchmarks";
 
-/// What the two dearest tabs ask for together: the cluster, and the actors.
+/// The queries of the two most expensive tabs: the cluster and the actors.
 const QUERIES: [&str; 6] = [
     "node",
     "types&sort=oldest&limit=200",
@@ -24,10 +24,10 @@ const QUERIES: [&str; 6] = [
     "actors&sort=oldest&limit=50",
 ];
 
-/// How often a page asks.
+/// How often an open page polls.
 const POLL: Duration = Duration::from_secs(2);
 
-/// How long the processor time is counted.
+/// How long the CPU time is measured.
 const COUNTED: Duration = Duration::from_secs(20);
 
 /// With `STARLINGS_OBSERVED` set, the node of any workload has an observer whose page is open.
@@ -38,7 +38,7 @@ pub async fn if_wanted(node: Node) -> child::Result<Node> {
     Ok(node)
 }
 
-/// Seconds until the page has the worst of so many actors.
+/// Returns the seconds until the page can list the actors with the oldest messages, among `count` actors.
 pub async fn list(count: u64) -> child::Result<f64> {
     let address = start(&crowded(count).await?).await?;
     let began = Instant::now();
@@ -54,13 +54,14 @@ pub async fn list(count: u64) -> child::Result<f64> {
     Ok(seconds)
 }
 
-/// Cores that a node with so many idle actors takes, with its page open or not. The asking is in the figure.
+/// Returns the cores that a node with `count` idle actors uses, with or without an open page. This includes the client's
+/// polling.
 pub async fn cores(count: u64, is_open: bool) -> child::Result<f64> {
     let node = crowded(count).await?;
     let address = start(&node).await?;
     if is_open {
         open_page(address);
-        // Each report is made twice before its cost counts.
+        // Warm up: each report is generated twice before its cost is measured.
         tokio::time::sleep(2 * POLL).await;
     }
     let taken = async || match node.report(node.name(), "node").await?.cell(0, "cpu") {

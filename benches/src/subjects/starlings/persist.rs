@@ -48,8 +48,8 @@ pub async fn declare(node: &Node) -> bool {
     supervisor.start(node).await.is_ok()
 }
 
-/// A folder that is removed with this value. It lies beside the program, because the system's temporary folder may be in
-/// memory.
+/// A folder that is removed when this value is dropped. It is next to the program, because the system's temporary folder
+/// may be in memory.
 struct Folder(PathBuf);
 
 impl Folder {
@@ -116,7 +116,7 @@ pub fn measure(keys: u64, count: u64) -> child::Result<f64> {
     })
 }
 
-/// All callers go through the keys in turn.
+/// The callers share one round-robin sequence of keys.
 async fn add(
     kind: Kind<Account>,
     keys: u64,

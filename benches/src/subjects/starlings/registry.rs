@@ -12,16 +12,16 @@ use crate::child::{self, Server, check, rate};
 use crate::subjects::{READS, Subject, not_measured};
 use crate::workload::Bench;
 
-/// What all of them join.
+/// The group that all workers join.
 const GROUP: &str = "workers";
 
-/// How often a node is asked whether it has seen all.
+/// How often a node is polled for whether it has seen all changes.
 const LOOK: Duration = Duration::from_micros(200);
 
-/// How long after the loss of a node the others are watched.
+/// How long latencies are measured after a node is lost.
 const LOSS: Duration = Duration::from_secs(1);
 
-/// Does next to nothing.
+/// An actor that does almost nothing.
 pub struct Worker;
 
 #[actor(name = "benches.worker")]
@@ -31,14 +31,14 @@ impl Worker {
     }
     #[cast]
     fn hit(&self) {}
-    /// Answered behind all casts before it.
+    /// Replies after all earlier casts have been handled.
     #[call]
     fn has_been_hit(&self) -> bool {
         true
     }
 }
 
-/// Answers what its node sees.
+/// Reports what its node sees.
 pub struct Observer;
 
 #[actor(name = "benches.observer")]
@@ -46,7 +46,7 @@ impl Observer {
     fn init() -> Self {
         Self
     }
-    /// Answers when the group has so many members here.
+    /// Replies when this node sees `count` members in the group.
     #[call]
     async fn has_members(&self, count: u64, cx: &mut Cx<Self>) -> bool {
         let groups = cx.node().groups();
@@ -55,7 +55,7 @@ impl Observer {
         }
         true
     }
-    /// Answers when a name is known here.
+    /// Replies when this node knows the name.
     #[call]
     async fn has_name(&self, name: String, cx: &mut Cx<Self>) -> bool {
         while cx.node().names().whereis(&name).is_none() {
@@ -63,7 +63,7 @@ impl Observer {
         }
         true
     }
-    /// Starts members here.
+    /// Starts group members on this node.
     #[call]
     async fn join(&self, count: u64, cx: &mut Cx<Self>) -> u64 {
         let mut joined = 0;
@@ -73,7 +73,7 @@ impl Observer {
         }
         joined
     }
-    /// Starts actors here, each with a name, in the group.
+    /// Starts group members on this node, each with a cluster name.
     #[call]
     async fn hold(&self, count: u64, cx: &mut Cx<Self>) -> u64 {
         let mut held = 0;
@@ -86,11 +86,11 @@ impl Observer {
     }
 }
 
-/// The client's node, and who observes the others.
+/// The client's node, and an observer on each of the other two nodes.
 struct Three {
     node: Node,
     observers: Vec<Pid<Observer>>,
-    /// They end with this.
+    /// The other two processes, which are killed when this value is dropped.
     servers: [Server; 2],
 }
 
@@ -154,7 +154,7 @@ impl Three {
         Ok(rate(count, start))
     }
 
-    /// Reads while others join all the time.
+    /// Reads the group while another actor keeps joining and leaving.
     async fn members(&self, count: u64) -> child::Result<f64> {
         let (workers, groups) = (self.workers(count).await?, self.node.groups());
         workers
@@ -246,9 +246,9 @@ impl Three {
         Ok(rate)
     }
 
-    /// Loses a node with so many names and members. Its process lives on: on one machine, the kernel would take the
-    /// processors to free the memory of a killed one. Gives the longest time that a registration and a join take on
-    /// another node until its members are gone, and for a while after that.
+    /// Disconnects a node with `count` names and members, and returns the highest latency of a registration and a join
+    /// while its members are removed and for a while afterwards. Its process is not killed, because on one machine the
+    /// kernel would use the CPUs to free its memory.
     async fn lose(&self, count: u64) -> child::Result<f64> {
         self.hold(count).await?;
         let (names, groups) = (self.node.names(), self.node.groups());
@@ -270,7 +270,7 @@ impl Three {
         Ok(longest.as_secs_f64())
     }
 
-    /// Loses a node in the same way and connects with it again. Gives the time until all that it holds is known.
+    /// Disconnects a node in the same way and reconnects it. Returns the time until all its names and members are known.
     async fn regain(&self, count: u64) -> child::Result<f64> {
         self.hold(count).await?;
         let lost = self.observers[0].any().node();
@@ -290,7 +290,7 @@ impl Three {
         Ok(taken.as_secs_f64())
     }
 
-    /// Has another node hold names and members, until they are known here.
+    /// Creates names and members on another node, and waits until this node knows them.
     async fn hold(&self, count: u64) -> child::Result<()> {
         let held = self.observers[0].hold(count).timeout(PATIENCE).await?;
         check("the names", held, count)?;

@@ -23,7 +23,7 @@ pub const SERVER: &str = "server@localhost";
 pub const SERVER_2: &str = "server2@localhost";
 const COOKIE: &str = "benches";
 
-/// Adds up what it is sent.
+/// Sums the weights of the payloads that it receives.
 struct Sink(u64);
 
 #[actor(name = "benches.sink", capacity = 2_000_000)]
@@ -187,7 +187,7 @@ impl Pair {
     }
 }
 
-/// Actors that start there, answer once and are told to stop. Each counts as one.
+/// Spawns `count` remote actors in sequence, each of which answers one call and is stopped. Returns their number.
 async fn come_and_go(node: Node, place: NodeId, count: u64) -> child::Result<u64> {
     let mut sum = 0;
     for _ in 0..count {
@@ -198,7 +198,7 @@ async fn come_and_go(node: Node, place: NodeId, count: u64) -> child::Result<u64
     Ok(sum)
 }
 
-/// Waits for room only if there is none.
+/// Casts a payload, and waits only if the receiver applies backpressure.
 async fn put(sink: &Pid<Sink>, payload: Bytes) -> Result<(), CastError> {
     match sink.put(payload.clone()) {
         Err(CastError::Overloaded) => sink.cast_wait(SinkMessage::Put { payload }).await,
@@ -206,8 +206,8 @@ async fn put(sink: &Pid<Sink>, payload: Bytes) -> Result<(), CastError> {
     }
 }
 
-/// The sum when all casts are handled. A call to who is sent long messages waits for room behind
-/// them by an empty cast, which adds nothing.
+/// Returns the sum after all casts are handled. If large messages still overload the receiver, an empty cast, which adds
+/// nothing to the sum, waits for room.
 async fn sum_behind(sink: &Pid<Sink>) -> child::Result<u64> {
     loop {
         match sink.get().timeout(PATIENCE).await {

@@ -9,13 +9,13 @@ use super::{Counter, node};
 use crate::child::{self, check, rate};
 use crate::subjects::{RESTARTS_EACH, RESTARTS_SECONDS};
 
-/// Tells who started it of each of its lives.
+/// A child that reports each new instance to the benchmark.
 struct Mortal;
 
 #[actor]
 impl Mortal {
     fn init(born: UnboundedSender<Pid<Self>>, cx: &mut Cx<Self>) -> Self {
-        // Who started it may be gone.
+        // The receiver may be gone.
         drop(born.send(cx.pid()));
         Self
     }

@@ -1,4 +1,4 @@
-//! Tables: of one node, and of three voters in three processes.
+//! Tables on one node, and on three voters in three processes.
 
 use std::hint::black_box;
 use std::time::{Duration, Instant};
@@ -13,13 +13,13 @@ use crate::child::{self, Server, check, rate};
 use crate::subjects::{READS, Subject, TABLE_RANGE, not_measured, scattered};
 use crate::workload::{Bench, VALUE_BYTES};
 
-/// The callers are on the last one, which does not found the group and so does not lead it.
+/// The callers run on the last voter, which does not found the Raft group and so is not its leader.
 pub const VOTERS: [&str; 3] = ["voter1@localhost", "voter2@localhost", "voter3@localhost"];
 
 /// A count, and a payload.
 type Account = (u64, Bytes);
 
-/// Has a node vote, if it is one of the voters.
+/// Configures the tables of a node, if it is one of the voters.
 pub fn configure(name: &str, builder: NodeBuilder) -> NodeBuilder {
     match VOTERS.contains(&name) {
         true => persist::configure(name, with_encoding(builder).tables(VOTERS)),
@@ -27,7 +27,7 @@ pub fn configure(name: &str, builder: NodeBuilder) -> NodeBuilder {
     }
 }
 
-/// Stores rows with their names if `STARLINGS_BENCH_NAMED_VALUES` is set. The processes of a measurement inherit it.
+/// Stores rows with their field names if `STARLINGS_BENCH_NAMED_VALUES` is set. Child processes inherit the variable.
 fn with_encoding(builder: NodeBuilder) -> NodeBuilder {
     match std::env::var_os("STARLINGS_BENCH_NAMED_VALUES") {
         Some(_) => builder.named_values(),

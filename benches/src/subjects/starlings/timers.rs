@@ -26,14 +26,14 @@ impl Clock {
     fn init() -> Self {
         Self::default()
     }
-    /// How many timers were set and cancelled in time.
+    /// Sets and cancels `count` timers, and returns how many were cancelled before they fired.
     #[call]
     fn set_and_cancel(&self, count: u64, cx: &mut Cx<Self>) -> u64 {
         let timers: Vec<_> = (0..count).map(|_| cx.send_after(HOUR, Ring)).collect();
         let cancelled = timers.into_iter().filter_map(|timer| cx.cancel(timer));
         cancelled.map(|_left| 1).sum()
     }
-    /// Answers when all have fired.
+    /// Sets `count` timers, and replies when all have fired.
     #[call]
     fn fire(&mut self, count: u64, reply: Reply<u64>, cx: &mut Cx<Self>) {
         self.awaited = count;

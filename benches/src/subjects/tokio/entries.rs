@@ -1,4 +1,4 @@
-//! What a cache is compared with: a concurrent map, and a socket that carries the bytes of all entries.
+//! The baseline for caches: a concurrent map, and a socket that carries the bytes of all entries.
 
 use std::hint::black_box;
 use std::sync::Arc;
@@ -48,7 +48,7 @@ pub fn get(count: u64) -> child::Result<f64> {
     Ok(rate)
 }
 
-/// Keys and values as one stream.
+/// Sends all keys and values as one stream.
 pub async fn copy(count: u64) -> child::Result<f64> {
     let keys = keys(count);
     let listener = TcpListener::bind("127.0.0.1:0").await?;

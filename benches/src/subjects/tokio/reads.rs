@@ -1,4 +1,4 @@
-//! What reading a group and a name come to at best: a clone of an `Arc`, and a lookup in a concurrent map.
+//! The baselines for reading a group and a name: cloning an `Arc`, and a lookup in a concurrent map.
 
 use std::hint::black_box;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! What the table of one node is compared with: a `BTreeMap` behind a lock, whose readers get copies of its values.
+//! The baseline for a table on one node: a `BTreeMap` behind a lock, whose readers clone the values.
 
 use std::collections::BTreeMap;
 use std::hint::black_box;

@@ -1,4 +1,4 @@
-//! A socket and hand-made frames: a length of four bytes, and a postcard message behind it.
+//! A socket with minimal framing: a length of four bytes, followed by a postcard message.
 
 mod bulk;
 mod callers;
@@ -23,7 +23,7 @@ use crate::figure::Figure;
 use crate::subjects::{Subject, not_measured};
 use crate::workload::Bench;
 
-/// Frames are written once so many bytes are together.
+/// Frames are written once this many bytes are buffered.
 const BATCH_BYTES: usize = 64 * 1024;
 
 const LENGTH_BYTES: usize = 4;
@@ -68,12 +68,12 @@ impl Writer {
 struct Reader {
     socket: OwnedReadHalf,
     buffer: Vec<u8>,
-    /// Where the frames that were not taken yet begin.
+    /// The offset of the first unread frame.
     start: usize,
 }
 
 impl Reader {
-    /// The next frame; `None` when the other side has closed.
+    /// Returns the next frame, or `None` when the other side has closed.
     async fn next(&mut self) -> child::Result<Option<Frame>> {
         loop {
             if let Some(frame) = self.take()? {
@@ -88,14 +88,14 @@ impl Reader {
         }
     }
 
-    /// Whether the next frame is there as a whole.
+    /// Whether the next frame is completely buffered.
     fn has_frame(&self) -> bool {
         let frames = &self.buffer[self.start..];
         let first = frames.split_first_chunk::<LENGTH_BYTES>();
         first.is_some_and(|(length, rest)| rest.len() >= u32::from_le_bytes(*length) as usize)
     }
 
-    /// A frame that is there as a whole.
+    /// Takes the next frame, if it is completely buffered.
     fn take(&mut self) -> child::Result<Option<Frame>> {
         let Some((length, rest)) = self.buffer[self.start..].split_first_chunk::<LENGTH_BYTES>()
         else {
@@ -141,7 +141,7 @@ pub fn serve() -> child::Result<()> {
     })
 }
 
-/// Adds up what comes, and answers with the sum; starts tasks, and asks them.
+/// Serves one connection: sums the payloads and replies with the sum, and starts, calls and stops tasks.
 async fn answer_all(socket: TcpStream) -> child::Result<()> {
     let (mut reader, mut writer) = split(socket)?;
     let (mut sum, mut tasks) = (0, Tasks::default());
@@ -159,7 +159,7 @@ async fn answer_all(socket: TcpStream) -> child::Result<()> {
                 return Err("an answer sent to the server".into());
             }
         }
-        // Requests that came together are answered together.
+        // Requests that arrived together are answered in one write.
         if !writer.batch.is_empty() && !reader.has_frame() {
             writer.flush().await?;
         }
@@ -167,7 +167,7 @@ async fn answer_all(socket: TcpStream) -> child::Result<()> {
     Ok(())
 }
 
-/// The same by tasks that share the socket.
+/// Measures a workload with one task for each caller, all sharing the socket.
 pub fn measure_tasks(bench: Bench, count: u64) -> child::Result<Figure> {
     match bench {
         Bench::RemoteCall64 => child::run(async move { callers::call(pair().await?, count).await }),
@@ -208,7 +208,7 @@ pub fn measure(bench: Bench, count: u64) -> child::Result<Figure> {
     })
 }
 
-/// The client's end.
+/// The client's end of the connection.
 struct Pair {
     reader: Reader,
     writer: Writer,
@@ -245,7 +245,7 @@ impl Pair {
         Ok(figure)
     }
 
-    /// Always has as many requests on their way as the others have callers.
+    /// Keeps as many requests in flight as the other subjects have callers.
     async fn call_pipelined(&mut self, count: u64) -> child::Result<Figure> {
         let payload = Bytes::from(payload(SMALL_BYTES));
         self.writer.put(&Frame::Put(payload.clone())).await?;

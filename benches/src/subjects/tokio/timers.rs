@@ -1,5 +1,5 @@
-//! A task for each timer, which sleeps and then sends into a channel: what a program does that has
-//! tokio and nothing else. Tokio's own timer has no task; but its event has to get to somebody.
+//! The baseline for timers: one task for each timer, which sleeps and then sends to a channel, as a plain tokio program
+//! would. Tokio's own timer needs no task, but something must deliver its event.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -20,7 +20,7 @@ fn send_after(after: Duration, to: UnboundedSender<Ring>, set: Arc<AtomicU64>) -
     tokio::spawn(async move {
         set.fetch_add(1, Ordering::Relaxed);
         sleep(after).await;
-        // Who counts may be gone.
+        // The receiver may be gone.
         drop(to.send(Ring));
     })
 }
@@ -31,8 +31,7 @@ pub async fn set(count: u64) -> child::Result<f64> {
     let start = Instant::now();
     let timer = |_| send_after(HOUR, sender.clone(), Arc::clone(&set));
     let timers: Vec<_> = (0..count).map(timer).collect();
-    // A timer is set when its task has run for the first time. One that is aborted before has cost
-    // nothing.
+    // A timer is set only when its task is first polled. Aborting the task earlier would cost nothing.
     while set.load(Ordering::Relaxed) < count {
         tokio::task::yield_now().await;
     }

@@ -1,5 +1,5 @@
-//! Tasks that share a socket, each with one request on its way: what `remote_call_64` and `remote_spawn_64` are
-//! without an actor system, since a task that writes all requests itself wakes nobody.
+//! Tasks that share a socket, each with one request in flight. This is the fair baseline for `remote_call_64` and
+//! `remote_spawn_64`, because a single task that writes all requests itself never has to wake a caller.
 
 use std::time::Instant;
 
@@ -14,7 +14,7 @@ use crate::figure::Figure;
 
 type Answer = oneshot::Sender<u64>;
 
-/// A frame, and who waits for its answer if it has one.
+/// A frame, and the channel for its answer if it expects one.
 type Request = (Frame, Option<Answer>);
 
 type Requests = mpsc::UnboundedSender<Request>;
@@ -72,14 +72,14 @@ async fn come_and_go(requests: Requests, count: u64) -> Result<u64> {
     Ok(sum)
 }
 
-/// Writes the requests that have gathered.
+/// Writes the queued requests in batches.
 async fn write(
     mut writer: Writer,
     mut requests: mpsc::UnboundedReceiver<Request>,
     sent: mpsc::UnboundedSender<Answer>,
 ) -> Result<()> {
     while let Some(first) = requests.recv().await {
-        // The first request woke this task, and the others are about to come: twice as fast with it.
+        // The first request woke this task, and others are about to follow. Yielding to them doubles the throughput.
         yield_now().await;
         let mut next = Some(first);
         while let Some((frame, answer)) = next {
@@ -92,7 +92,7 @@ async fn write(
     Ok(())
 }
 
-/// Answers come in the order of their requests.
+/// Passes answers to their callers. Answers arrive in the order of their requests.
 async fn read(mut reader: Reader, mut waiting: mpsc::UnboundedReceiver<Answer>) -> Result<()> {
     while let Some(Frame::Sum(sum) | Frame::Started(sum) | Frame::Answer(_, sum)) =
         reader.next().await?

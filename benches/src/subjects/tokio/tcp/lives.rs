@@ -1,4 +1,4 @@
-//! Tasks of another process, each started, asked once and stopped: what a spawn there is at the least.
+//! The baseline for remote spawns: tasks in another process, each started, called once and stopped.
 
 use std::collections::HashMap;
 use std::time::Instant;
@@ -33,7 +33,7 @@ impl Tasks {
 }
 
 impl Pair {
-    /// Always has `at_once` tasks there, each of which waits for its start or its answer.
+    /// Keeps `at_once` remote tasks in flight, each waiting for its start or its answer.
     pub(super) async fn spawn(&mut self, count: u64, at_once: u64) -> child::Result<Figure> {
         let meter = Meter::start(self.server.id())?;
         let start = Instant::now();
