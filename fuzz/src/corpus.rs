@@ -1,24 +1,24 @@
-//! The inputs that are kept: `corpus/<target>.hex`, one a line, in hexadecimal; `#` begins a comment.
+//! The stored corpus. `corpus/<target>.hex` has one input on each line, in hexadecimal; `#` begins a comment.
 
 use std::fs;
 use std::path::PathBuf;
 
 use crate::Target;
 
-/// Where those of a target are.
+/// Returns the path of a target's corpus file.
 pub fn file(target: &Target) -> PathBuf {
     let name = format!("{}.hex", target.name);
     PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("corpus").join(name)
 }
 
-/// The seeds of a target, and what is kept of it.
+/// Returns a target's seeds, followed by its stored corpus.
 pub fn inputs(target: &Target) -> Vec<Vec<u8>> {
     let kept = fs::read_to_string(file(target)).unwrap_or_default();
     let lines = kept.lines().filter(|line| !line.starts_with('#'));
     (target.seeds)().into_iter().chain(lines.map(bytes)).collect()
 }
 
-/// A line for an input.
+/// Formats an input as a line of the corpus.
 pub fn line(input: &[u8]) -> String {
     input.iter().map(|byte| format!("{byte:02x}")).collect()
 }

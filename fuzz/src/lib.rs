@@ -1,21 +1,21 @@
-//! Fuzz targets: each hands arbitrary bytes to something that decodes what peers send, and checks more
-//! than that it does not panic where there is more to check.
+//! Fuzz targets. Each passes arbitrary bytes to code that decodes what peers send, and checks that it does not panic.
+//! Most also check further properties.
 //!
-//! `targets` has them, one function each; `mutate` makes inputs from others without knowing the code;
-//! `src/bin/libfuzzer.rs` runs one with coverage. `fuzz/README.md` says how.
+//! `targets` defines one function for each target. `mutate` derives new inputs without coverage feedback, and
+//! `src/bin/libfuzzer.rs` runs a target with it. See `fuzz/README.md` for instructions.
 
 pub mod corpus;
 pub mod mutate;
 pub mod seeds;
 pub mod targets;
 
-/// A target: its name, which is that of its file in the corpus, and what is done with each input.
+/// A fuzz target.
 pub struct Target {
-    /// The name.
+    /// The target's name, which is also the name of its corpus file.
     pub name: &'static str,
-    /// Runs it once.
+    /// Runs the target on one input.
     pub run: fn(&[u8]),
-    /// Inputs that are well formed.
+    /// Returns well-formed inputs.
     pub seeds: fn() -> Vec<Vec<u8>>,
 }
 
@@ -51,8 +51,8 @@ pub const TARGETS: &[Target] = &[
     },
 ];
 
-/// Inputs of targets that take several messages: each behind its length, two bytes, the lesser first.
-/// The last one may be cut short.
+/// Splits an input into several messages. Each is prefixed with its length as a little-endian `u16`, and the last may be
+/// truncated.
 pub fn parts(mut bytes: &[u8]) -> impl Iterator<Item = &[u8]> {
     std::iter::from_fn(move || {
         let (length, rest) = bytes.split_first_chunk()?;
@@ -63,7 +63,7 @@ pub fn parts(mut bytes: &[u8]) -> impl Iterator<Item = &[u8]> {
     })
 }
 
-/// The input with these parts.
+/// Builds an input from messages. This is the inverse of [`parts`].
 pub fn joined(parts: &[Vec<u8>]) -> Vec<u8> {
     let with_length = |part: &Vec<u8>| {
         let length = u16::try_from(part.len()).expect("a part is below 64 KiB");

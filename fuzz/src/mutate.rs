@@ -1,9 +1,9 @@
-//! Inputs made from others without a look at the code: what runs everywhere, and fast.
+//! A mutator without coverage feedback, which is fast and runs on any toolchain.
 
-/// Longest input. Bytes.
+/// The maximum size of an input.
 const INPUT_BYTES_MAX: usize = 4096;
 
-/// Values that limits and lengths are likely to trip over.
+/// Boundary values that are likely to break limits and lengths.
 const INTERESTING: &[u64] = &[
     0,
     1,
@@ -34,7 +34,7 @@ const INTERESTING: &[u64] = &[
     u64::MAX,
 ];
 
-/// A source of numbers that follow from a seed (splitmix64).
+/// A seeded random number generator (SplitMix64).
 pub struct Random(pub u64);
 
 impl Random {
@@ -47,7 +47,7 @@ impl Random {
         mixed ^ (mixed >> 31)
     }
 
-    /// A number below `bound`, which is not 0.
+    /// Returns a number below `bound`, which must not be 0.
     pub fn below(&mut self, bound: usize) -> usize {
         usize::try_from(self.next() % u64::try_from(bound).expect("64 bits")).expect("64 bits")
     }
@@ -57,7 +57,7 @@ impl Random {
     }
 }
 
-/// A new input from one or two of these, of which there must be at least one.
+/// Derives a new input by mutating and splicing `inputs`, which must not be empty.
 pub fn mutated(inputs: &[Vec<u8>], random: &mut Random) -> Vec<u8> {
     let mut bytes = random.one_of(inputs).clone();
     for _ in 0..=random.below(5) {
@@ -79,13 +79,13 @@ fn mutate(bytes: &mut Vec<u8>, inputs: &[Vec<u8>], random: &mut Random) {
             let to = random.below(bytes.len() + 1);
             drop(bytes.splice(to..to, copied));
         }
-        // A number as postcard writes it, in place of what may be one.
+        // Replace a few bytes with a boundary value, encoded as a varint.
         5 => {
             let number = varint(*random.one_of(INTERESTING));
             let end = bytes.len().min(at + random.below(number.len() + 1));
             drop(bytes.splice(at..end, number));
         }
-        // One of fixed width.
+        // Replace a few bytes with a fixed-width boundary value.
         6 => {
             let number = random.one_of(INTERESTING).to_le_bytes();
             let width = *random.one_of(&[1, 2, 4, 8]);
@@ -102,7 +102,7 @@ fn mutate(bytes: &mut Vec<u8>, inputs: &[Vec<u8>], random: &mut Random) {
     }
 }
 
-/// A number as postcard writes it.
+/// Encodes a number as a postcard varint.
 fn varint(mut number: u64) -> Vec<u8> {
     let mut bytes = Vec::new();
     while number >= 0x80 {

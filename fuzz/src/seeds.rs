@@ -1,4 +1,4 @@
-//! Inputs that are well formed: what the targets are for.
+//! Well-formed inputs for each target, from which fuzzing starts.
 
 use starlings_runtime::{AnyPid, append, fuzzing};
 use starlings_transport::fuzzing::{
@@ -29,11 +29,11 @@ pub use services::{batches, cache, directory, feeds, groups, keyed, names};
 
 fn encoded(message: &impl serde::Serialize) -> Vec<u8> {
     let mut bytes = Vec::new();
-    append(message, &mut bytes).expect("what is to be encoded");
+    append(message, &mut bytes).expect("a seed can be encoded");
     bytes
 }
 
-/// The envelopes of all kinds, for the actor that is there.
+/// Envelopes of every kind, addressed to the target's actor.
 pub fn envelopes() -> Vec<Vec<u8>> {
     let (serial, args, _) = facts();
     let places = 0..4;
@@ -44,7 +44,7 @@ pub fn envelopes() -> Vec<Vec<u8>> {
     places.flat_map(of).chain([run, asks_for_child()]).collect()
 }
 
-/// All of them in a row, and each alone.
+/// Each envelope alone, and sequences of them.
 pub fn conversations() -> Vec<Vec<u8>> {
     let all = envelopes();
     let mut conversations: Vec<_> = all.iter().map(|one| joined(&[one.clone()])).collect();
@@ -57,7 +57,7 @@ pub fn greetings() -> Vec<Vec<u8>> {
     vec![facts().2]
 }
 
-/// Streams of frames: of each kind, small and large, packed and not.
+/// Streams with frames of each kind, small and large, compressed and uncompressed.
 pub fn frames() -> Vec<Vec<u8>> {
     let envelopes = body(&[vec![1; 5], Vec::new(), vec![2; 300]]);
     let bodies = [envelopes, Vec::new(), vec![0], vec![3, 1, 5, 0, 9], vec![3], vec![1, 1, 0]];
@@ -72,7 +72,7 @@ pub fn frames() -> Vec<Vec<u8>> {
         .into()
 }
 
-/// A handshake that ends well, and refusals.
+/// A successful handshake, and refusals.
 pub fn handshake() -> Vec<Vec<u8>> {
     let (mut dialler, mut listener) = (dialler(), listener());
     let (mut said, mut heard) = (Vec::new(), Vec::new());
@@ -117,7 +117,7 @@ pub fn bodies() -> Vec<Vec<u8>> {
     all
 }
 
-/// Messages in fragments, in turns.
+/// Messages in interleaved fragments.
 pub fn bulk() -> Vec<Vec<u8>> {
     let begins = |message, bytes, after| {
         let start = Some(FragmentStart { bytes, after });
@@ -144,7 +144,7 @@ pub fn pids() -> Vec<Vec<u8>> {
     pids
 }
 
-/// What members tell each other: each message, and each piece of news, from one and from two others.
+/// Gossip datagrams with each kind of message and each kind of update, from one or two peers.
 pub fn membership() -> Vec<Vec<u8>> {
     let fact = |name, refutation| {
         let (member, address) = (instance(name), address(name));
@@ -185,10 +185,10 @@ pub fn membership() -> Vec<Vec<u8>> {
     all
 }
 
-/// Whether the seeds are what they claim to be.
+/// Checks that the seeds are well formed.
 ///
 /// # Panics
-/// If one is not.
+/// If a seed is not.
 pub fn check() {
     let taken = |bytes: Vec<u8>| crate::parts(&bytes).map(<[u8]>::to_vec).collect::<Vec<_>>();
     for envelope in envelopes() {

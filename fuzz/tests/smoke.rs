@@ -1,7 +1,7 @@
-//! What CI runs: all that is kept, and a share of inputs made from it. Needs nothing but Rust.
+//! The fuzzing that CI runs: the whole corpus, and some inputs derived from it. It needs only a Rust toolchain.
 //!
-//! `STARLINGS_FUZZ_EXECUTIONS` sets how many inputs each target gets, `STARLINGS_FUZZ_SEED` which ones,
-//! `STARLINGS_FUZZ_TARGET` which target alone.
+//! `STARLINGS_FUZZ_EXECUTIONS` sets the number of inputs for each target, `STARLINGS_FUZZ_SEED` sets the random seed, and
+//! `STARLINGS_FUZZ_TARGET` selects a single target.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Instant;
@@ -9,7 +9,7 @@ use std::time::Instant;
 use starlings_fuzz::mutate::{Random, mutated};
 use starlings_fuzz::{TARGETS, Target, corpus};
 
-/// Inputs of each target: some 10^6 in all.
+/// The default number of new inputs for each target.
 const EXECUTIONS: u64 = 100_000;
 
 fn number(name: &str, default: u64) -> u64 {
@@ -55,8 +55,8 @@ fn no_input_breaks_a_decoder() {
     });
 }
 
-/// Goal: the seeds are what the targets are for, and are got through without an error, or changes of the
-/// protocol would leave them behind as noise.
+/// Goal: the targets accept their seeds without errors. Otherwise, a protocol change could silently turn the seeds into
+/// noise.
 #[test]
 fn seeds_are_well_formed() {
     for target in TARGETS {

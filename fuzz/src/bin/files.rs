@@ -1,7 +1,7 @@
-//! Between the corpus and the folders of files that other engines work on: see fuzz/README.md.
+//! Converts between the corpus and the folders of files that other fuzzing engines use; see fuzz/README.md.
 //!
-//! `files FOLDER` writes the inputs of all targets there. `files TARGET FOLDER` prints the lines of the
-//! corpus for what such an engine has kept of one.
+//! `files FOLDER` writes the inputs of all targets to that folder. `files TARGET FOLDER` prints the inputs that an engine
+//! has kept for one target, as lines of the corpus.
 
 use std::collections::BTreeSet;
 use std::fs;

@@ -1,4 +1,4 @@
-//! What the services of the facade say.
+//! Seeds for the messages of the mesh and the inspector.
 
 #![expect(deprecated, reason = "nodes still send the answers of the inspector")]
 
@@ -11,7 +11,7 @@ use super::encoded;
 use crate::joined;
 use crate::targets::handshake::instance;
 
-/// What the nodes of a mesh say, in a row.
+/// Sequences of the messages that the nodes of a mesh exchange.
 pub fn mesh() -> Vec<Vec<u8>> {
     let messages = starlings_discovery::fuzzing::mesh_messages(&instance("d@h"));
     vec![joined(&messages), joined(&[messages.clone(), messages].concat())]

@@ -1,12 +1,12 @@
-//! What comes below the handshake of a session.
+//! Seeds for the layers below the session handshake.
 
-/// Proxies that let us through, and that do not.
+/// Responses of a proxy that accepts the connection, and of one that refuses it.
 pub fn proxy() -> Vec<Vec<u8>> {
     let through = b"HTTP/1.1 200 Connection established\r\nVia: p\r\n\r\nSTRL".to_vec();
     vec![through, b"HTTP/1.0 407 Proxy Authentication Required\r\n\r\n".to_vec()]
 }
 
-/// Messages of WebSocket: binary ones, whole and in parts, a ping between them, and the end.
+/// WebSocket frames: binary messages, whole and fragmented, a ping between fragments, and the end of the stream.
 pub fn websocket() -> Vec<Vec<u8>> {
     let whole = b"\x82\x04STRL".to_vec();
     let parts = b"\x02\x01S\x89\x01p\x80\x03TRL".to_vec();
@@ -14,7 +14,8 @@ pub fn websocket() -> Vec<Vec<u8>> {
     vec![[&whole[..], &parts, &end].concat(), [&parts[..], b"\x88\x00"].concat(), whole]
 }
 
-/// Requests to be let in, of a node and of somebody else; behind the first, two masked messages and the end.
+/// Upgrade requests from a node and from another client. The first is followed by two masked messages and the end of the
+/// stream.
 pub fn upgrade() -> Vec<Vec<u8>> {
     let request = |protocol| {
         format!(

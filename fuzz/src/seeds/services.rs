@@ -1,4 +1,4 @@
-//! What the services under the kit say.
+//! Seeds for the messages of the services that are built on the replication crate.
 
 use std::time::Duration;
 
@@ -20,14 +20,14 @@ use crate::targets::handshake::instance;
 use crate::targets::services::{declared, refused};
 use crate::targets::story::home;
 
-/// A step of a peer that says this: see `targets::story`.
+/// The header of a step in which the first peer sends a batch; see `targets::story`.
 const SAYS: u8 = 0;
-/// The other peer says it, ten seconds later.
+/// The header of a step in which the other peer sends a batch, ten seconds later.
 const OTHER_SAYS_LATER: u8 = 0b1101;
-/// The peer has been lost before, and is connected again.
+/// The header of a step in which the first peer reconnects, and then sends a batch.
 const SAYS_AGAIN: u8 = 0x20;
 
-/// The batches of a node whose facts change: first all of them, then what is new.
+/// The batches that a node sends as its facts change: first the full state, and then deltas.
 fn batches_of<K, V>(changes: impl IntoIterator<Item = Vec<(K, Option<V>)>>) -> Vec<Bytes>
 where
     K: Ord + Clone + Serialize,
@@ -44,7 +44,7 @@ where
     batches
 }
 
-/// Stories with these batches and what else a node says, and one with messages of a later build.
+/// Builds scripts from these batches and acknowledgements. The last script also has messages of a later build.
 fn stories(batches: &[Bytes]) -> Vec<Vec<u8>> {
     let step = |head: u8, bytes: &[u8]| [&[head], bytes].concat();
     let have = |change, has_gap| Batch::of(HAVE, Need::Required, &Have { change, has_gap });
@@ -73,7 +73,7 @@ pub fn batches() -> Vec<Vec<u8>> {
     vec![Batch::of(2, Need::Required, &(1_u8, "two")).to_vec(), several.into_bytes().to_vec()]
 }
 
-/// Facts that change while messages are lost, refused and doubled, and a session that is lost.
+/// Scripts in which facts change while messages are lost, refused and duplicated, and a session is lost.
 pub fn feeds() -> Vec<Vec<u8>> {
     vec![
         vec![14, 0, 15, 0, 0, 0x11, 8, 0, 9, 0, 0, 0x12, 10, 0, 0, 0x13, 8, 0, 9, 0],
@@ -81,7 +81,7 @@ pub fn feeds() -> Vec<Vec<u8>> {
     ]
 }
 
-/// What a peer says about its services.
+/// A peer's messages about its services.
 pub fn directory() -> Vec<Vec<u8>> {
     let service = |name: &str, version| (name.to_owned(), version);
     stories(&batches_of([
@@ -90,7 +90,7 @@ pub fn directory() -> Vec<Vec<u8>> {
     ]))
 }
 
-/// What a peer says about groups.
+/// A peer's messages about groups.
 pub fn groups() -> Vec<Vec<u8>> {
     let member = |serial, metadata: &[u8]| {
         let fact: FactKey = (serial, key("group"));
@@ -103,7 +103,7 @@ pub fn groups() -> Vec<Vec<u8>> {
     ]))
 }
 
-/// What a peer says about names: claims, how long they have stood, and what it sees of others.
+/// A peer's messages about names: claims, their age, and its view of other nodes.
 pub fn names() -> Vec<Vec<u8>> {
     let replaced = |node, serial| Some(Box::new((instance(node), serial)));
     let claim = |order, level_min, replaces| {
@@ -125,7 +125,7 @@ pub fn names() -> Vec<Vec<u8>> {
     ]))
 }
 
-/// What the host of a kind says: it has all slots, closes them, and sends their values.
+/// The messages of a kind's host, which owns all shards, closes them, and sends their values.
 pub fn keyed() -> Vec<Vec<u8>> {
     let (mut state, mut outbox) = (declared("b@h"), Vec::new());
     state.handle(Duration::ZERO, Input::Up { home: home("a@h"), version: 2 }, &mut outbox);
@@ -142,7 +142,7 @@ pub fn keyed() -> Vec<Vec<u8>> {
     stories(&sent.chain([values, Batch::of(4, Need::Required, &1_u64)]).collect::<Vec<_>>())
 }
 
-/// What a replica of a cache says: it has more than a new one, and then writes, removes and is asked for a copy.
+/// The messages of a cache replica that starts ahead of a new one, writes, removes, and is asked for a full sync.
 pub fn cache() -> Vec<Vec<u8>> {
     let (a, b) = (instance("a@h"), instance("b@h"));
     let mut replicas = [State::new(a.clone(), 1), State::new(b.clone(), 1)];
@@ -201,7 +201,7 @@ pub fn cache() -> Vec<Vec<u8>> {
     vec![joined(&once), joined(&[once, again].concat())]
 }
 
-/// Whether the machines understand all but what is of a later build.
+/// Checks that the state machines understand all messages except those of a later build.
 pub(super) fn check() {
     let all = [("directory", directory()), ("groups", groups()), ("names", names())];
     for (name, seeds) in all.into_iter().chain([("keyed", keyed())]) {

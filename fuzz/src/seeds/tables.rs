@@ -1,4 +1,4 @@
-//! What two voters say to a third.
+//! Seeds with the messages that two voters send to a third.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -12,25 +12,25 @@ use crate::targets::handshake::instance;
 use crate::targets::story::home;
 use crate::targets::tables::{FOLLOWER, LEADER, answers, voter};
 
-/// A step in which 200 ms pass: see `targets::story`.
+/// The header of a step in which 200 ms pass; see `targets::story`.
 const LATER: u8 = 0b100;
 
-/// To the voter that founds the group.
+/// Messages to the voter that founds the Raft group.
 pub fn leader() -> Vec<Vec<u8>> {
     stories(LEADER)
 }
 
-/// To a voter that is invited.
+/// Messages to a voter that is invited to the group.
 pub fn follower() -> Vec<Vec<u8>> {
     stories(FOLLOWER)
 }
 
-/// In the second, the last voter gets nothing but hellos for a second, and then needs a snapshot.
+/// In the second script, the last voter receives only hellos for a second, and then needs a snapshot.
 fn stories(node: &str) -> Vec<Vec<u8>> {
     vec![story(node, 0), story(node, 5)]
 }
 
-/// Runs three voters, and notes what the first of them is told.
+/// Runs three voters, and records the messages that `node` receives.
 fn story(node: &str, deaf_rounds: u32) -> Vec<u8> {
     let names = [node, "b@h", "c@h"];
     let (mut voters, mut steps) = (names.map(|name| voter(name, node)), Vec::new());
@@ -68,7 +68,7 @@ fn story(node: &str, deaf_rounds: u32) -> Vec<u8> {
     joined(&steps)
 }
 
-/// Whether the stories go so far that the node's writes are committed.
+/// Checks that each script runs far enough for the node's writes to be committed.
 pub(super) fn check() {
     for node in [LEADER, FOLLOWER] {
         for story in stories(node) {

@@ -1,4 +1,4 @@
-//! The bodies of frames that are not envelopes, and the machine of a session that takes them.
+//! The bodies of control frames, and the session state machine that handles them.
 
 use std::time::Duration;
 
@@ -17,7 +17,7 @@ fn checked<M: Serialize + DeserializeOwned + PartialEq + std::fmt::Debug>(
     Some(message)
 }
 
-/// Each part is a lane's next body; what it decodes to happens to a session, a moment later each time.
+/// Each part is the next frame body on a lane. Whatever it decodes to is passed to a session, as time advances.
 pub fn run(bytes: &[u8]) {
     let pulse = Pulse { heartbeat_ms: 1000, silent_ms: 5000 };
     let (mut now, mut sequence) = (Duration::ZERO, Sequence::default());
@@ -35,7 +35,7 @@ pub fn run(bytes: &[u8]) {
         }
         let facts = |delivered| Facts { needed: false, sent: vec![0, 0], delivered };
         if let Some(said) = checked::<Idle>(part) {
-            // As if all that it tells of had come.
+            // Pretend that all frames that the message counts have been delivered.
             let delivered = match &said {
                 Idle::Ask(sent) | Idle::Agree(sent) => sent.clone(),
                 Idle::Decline | Idle::Withdraw => vec![0, 0],
@@ -56,5 +56,5 @@ pub fn run(bytes: &[u8]) {
         }
     }
     let closed = outbox.iter().position(|output| matches!(output, Output::Closed(_)));
-    assert!(closed.is_none_or(|at| at + 1 == outbox.len()), "the end is the last: {outbox:?}");
+    assert!(closed.is_none_or(|at| at + 1 == outbox.len()), "`Closed` must come last: {outbox:?}");
 }

@@ -1,4 +1,4 @@
-//! Fragments of long messages, put together.
+//! The fragmentation and reassembly of long messages.
 
 use bytes::Bytes;
 use starlings_runtime::Envelope;
@@ -7,12 +7,12 @@ use starlings_transport::wire::Fragment;
 
 use crate::parts;
 
-/// Each part is the body of a frame of the bulk lane; then what its bytes say is sent.
+/// Each part is the body of a frame on the bulk lane. The whole input is then reused as a script for the sender.
 pub fn run(bytes: &[u8]) {
     let mut incoming = Incoming::default();
     for part in parts(bytes) {
         let Ok((head, piece)) = postcard::take_from_bytes::<Fragment>(part) else { break };
-        // Room for what is announced is asked for at once and would be all that is measured here.
+        // Skip large announced sizes: they are allocated up front, which would dominate the run time.
         if head.start.is_some_and(|start| start.bytes > 1 << 16 && start.bytes <= 1 << 27) {
             break;
         }
@@ -25,10 +25,10 @@ pub fn run(bytes: &[u8]) {
     send(bytes);
 }
 
-/// How long messages are that are sent: in no, one and two fragments. Bytes.
+/// The message sizes in bytes, which include empty messages and those of one and two fragments.
 const LENGTHS: [usize; 8] = [0, 10, 100, 7, 1000, 300, 0, FRAGMENT_BYTES + 1];
 
-/// Pushes, sends and confirms as the bytes say, and puts together what was sent.
+/// Pushes, sends and confirms messages as the bytes direct, and reassembles the sent fragments.
 fn send(bytes: &[u8]) {
     let (mut outgoing, mut incoming) = (Outgoing::default(), Incoming::default());
     let (mut pushed, mut came, mut confirmed) = (Vec::new(), Vec::new(), Vec::new());
@@ -39,7 +39,7 @@ fn send(bytes: &[u8]) {
                 let message = vec![*byte; length];
                 let key = u64::from(byte >> 5);
                 pushed.push((key, message.clone()));
-                // Behind its first byte a long one is shared.
+                // Everything after the first byte is appended as shared memory.
                 let mut envelope = Envelope::from(message[..length.min(1)].to_vec());
                 envelope.append_shared(&Bytes::from(message).split_off(length.min(1)));
                 outgoing.push(key, None, envelope);
@@ -47,7 +47,7 @@ fn send(bytes: &[u8]) {
             2 => {
                 let Some(piece) = outgoing.next_piece() else { continue };
                 let whole =
-                    incoming.take(piece.head, &piece.part().concat()).expect("what is sent fits");
+                    incoming.take(piece.head, &piece.part().concat()).expect("a valid fragment");
                 came.extend(whole.map(|whole| (whole.message, whole.bytes)));
             }
             _ => {
@@ -65,7 +65,7 @@ fn send(bytes: &[u8]) {
         let in_order = came.iter().filter(|(n, _)| pushed[*n as usize].0 == key);
         assert!(
             in_order.zip(&order).all(|((n, bytes), (m, message))| n == m && bytes == *message),
-            "messages of one receiver in their order"
+            "messages with the same key must arrive in order"
         );
     }
 }

@@ -1,6 +1,6 @@
 //! The header of an envelope.
 
-/// One envelope, the tail of a method with further arguments, or arguments.
+/// Decodes the input as an envelope, as a method's additional trailing arguments, and as arguments.
 pub fn run(bytes: &[u8]) {
     let _ = starlings_runtime::fuzzing::splits(bytes);
     let mut rest = bytes;

@@ -1,4 +1,4 @@
-//! Facts of one node, and the copy at another one, while messages between them are lost, late, doubled and refused.
+//! One node's facts and their replica on another node, while messages are lost, delayed, duplicated and refused.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -10,16 +10,16 @@ use starlings_replication::proto::{Input, Output, batch};
 
 use super::story::home;
 
-/// Rounds without losses until both nodes have nothing to say. More than it takes.
+/// A generous limit on the loss-free rounds until both nodes have nothing left to send.
 const ROUNDS_MAX: usize = 100;
 
 struct Node {
     name: &'static str,
     facts: Facts<u8, u8>,
-    /// What it knows of the other node: nothing counts that goes with an earlier copy.
+    /// This node's replica of the other node's facts. A removal that belongs to an earlier replica is ignored.
     copy: BTreeMap<u8, (Arc<Home>, u8)>,
-    /// All that it has sent in this session. What a server sent before arrives before, or not at all: a lane keeps
-    /// the order.
+    /// Everything that the node has sent in this session. A lane keeps the order, so messages from before the session
+    /// arrive earlier or not at all.
     sent: Vec<Bytes>,
 }
 
@@ -29,7 +29,7 @@ impl Node {
         Self { name, facts: Facts::new(home(name)), copy, sent }
     }
 
-    /// Returns what it sends, which may get lost.
+    /// Handles an input, and returns the messages to send, which may be lost.
     fn handle(&mut self, now: Duration, input: &Input<'_>) -> Vec<Bytes> {
         let (mut outbox, mut sends) = (Vec::new(), Vec::new());
         assert!(self.facts.handle(now, input, &mut outbox), "all messages belong to the facts");
@@ -49,7 +49,7 @@ impl Node {
         sends
     }
 
-    /// This end hears of another session, perhaps without having heard that the one before was lost.
+    /// Tells this node of a new session, possibly without telling it that the previous one was lost.
     fn meet(&mut self, now: Duration, far: &str, is_lost: bool) {
         let far = home(far);
         if is_lost {
@@ -77,11 +77,11 @@ impl Node {
     }
 }
 
-/// Each two bytes are a step: what happens, and to which fact or after how much time.
+/// Each pair of bytes is a step: an action, and the fact or the amount of time that it applies to.
 pub fn run(bytes: &[u8]) {
     let mut nodes = [Node::new("a@h"), Node::new("b@h")];
     let mut now = Duration::ZERO;
-    // Which end has not heard yet that there is another session.
+    // Which nodes have not yet learned of the current session.
     let mut behind = [true; 2];
     for step in bytes.chunks_exact(2) {
         let (at, with) = (usize::from(step[0] & 1), step[1]);
@@ -91,14 +91,14 @@ pub fn run(bytes: &[u8]) {
             2 => drop(nodes[at].facts.put(with & 15, None)),
             3 => now += Duration::from_millis(u64::from(with) * 10),
             4 => send(&mut nodes, at, now),
-            // All of it is lost, or refused.
+            // Everything that the node sends is lost or refused.
             5 => {
                 let lost = nodes[at].handle(now, &Input::Elapsed);
                 for _ in lost.iter().filter(|_| with & 1 == 1) {
                     nodes[at].handle(now, &Input::Refused(home(far).instance()));
                 }
             }
-            // An earlier message comes late, or again.
+            // An earlier message arrives late, or again.
             6 => {
                 let late = nodes[1 - at].sent.get(usize::from(with)).cloned();
                 late.iter().for_each(|late| nodes[at].receive(now, far, late));
@@ -120,7 +120,7 @@ pub fn run(bytes: &[u8]) {
     agree(&mut nodes, now);
 }
 
-/// What a node has to say arrives.
+/// Delivers everything that a node has to send.
 fn send(nodes: &mut [Node; 2], at: usize, now: Duration) {
     for sent in nodes[at].handle(now, &Input::Elapsed) {
         let from = nodes[at].name;
@@ -128,7 +128,7 @@ fn send(nodes: &mut [Node; 2], at: usize, now: Duration) {
     }
 }
 
-/// Nothing is lost any more: both copies become right, and both nodes fall silent.
+/// Runs without loss, and checks that both replicas converge and both nodes stop sending.
 fn agree(nodes: &mut [Node; 2], mut now: Duration) {
     for _ in 0..ROUNDS_MAX {
         let due = nodes.iter().filter_map(|node| node.facts.deadline()).min();

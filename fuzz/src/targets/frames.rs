@@ -2,17 +2,17 @@
 
 use starlings_transport::fuzzing::{body, cut, envelopes, pack, unpack};
 
-/// The first byte says in which pieces the rest comes in.
+/// The first byte selects the size of the chunks in which the rest arrives.
 pub fn run(bytes: &[u8]) {
     let Some((step, stream)) = bytes.split_first() else { return };
     let whole = cut(stream, usize::MAX);
-    assert_eq!(cut(stream, usize::from(*step) + 1), whole, "however it comes in");
+    assert_eq!(cut(stream, usize::from(*step) + 1), whole, "chunking changes no frame");
     for (_, _, is_packed, bytes) in &whole.0 {
         let unpacked = if *is_packed { unpack(bytes) } else { Some(bytes.clone()) };
         let Some(unpacked) = unpacked else { continue };
         let (cut, is_broken) = envelopes(&unpacked);
         if !is_broken {
-            assert_eq!(envelopes(&body(&cut)), (cut, false), "put together again");
+            assert_eq!(envelopes(&body(&cut)), (cut, false), "envelopes must round-trip");
         }
     }
     let mut packed = stream.to_vec();

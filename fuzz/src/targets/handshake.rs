@@ -1,4 +1,4 @@
-//! The messages of the handshake, and both its machines in any order of them.
+//! Handshake messages in any order, passed to the state machines of the dialer and the listener.
 
 use starlings_runtime::{Incarnation, NodeInstance};
 use starlings_transport::proto::handshake::{
@@ -39,8 +39,8 @@ pub(crate) fn listener() -> Listener {
     Listener::new(party("b@h"), cookie(), [2; 32])
 }
 
-/// The parts of the input are the messages that come in. A proof of 32 zeros stands for the right one, so
-/// that what follows it is reached.
+/// The parts of the input are the incoming messages. A proof of 32 zeros is replaced with the correct proof, so that the
+/// fuzzer can reach the later steps.
 pub fn run(bytes: &[u8]) {
     let (mut dialler, mut listener) = (dialler(), listener());
     let (mut from_dialler, mut from_listener) = (Vec::new(), Vec::new());

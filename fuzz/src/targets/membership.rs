@@ -1,4 +1,4 @@
-//! Datagrams of the membership, to the machine of one member.
+//! Gossip datagrams, passed to the state machine of one member.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -12,12 +12,12 @@ use starlings_transport::proto::membership::{
 use super::handshake::{cookie, instance};
 use crate::parts;
 
-/// An address.
+/// Parses an address.
 pub(crate) fn address(text: &str) -> Address {
     Address::new(text).expect("an address")
 }
 
-/// The parts of the input are bodies of datagrams, a while apart; an empty one has the member leave.
+/// The parts of the input are datagram bodies, with time passing between them. An empty part makes the member leave.
 pub fn run(bytes: &[u8]) {
     let mut member = Member::new();
     for part in parts(bytes) {
@@ -29,19 +29,19 @@ pub fn run(bytes: &[u8]) {
         };
         member.handle(input);
     }
-    // Every suspicion, relay and table that is on its way has an end.
+    // Run long enough for every pending suspicion, relay and table transfer to finish.
     for _ in 0..20 {
         member.now += Duration::from_secs(10);
         member.catch_up();
     }
 }
 
-/// One member, and what it has said.
+/// One member, and the state that its outputs have reported.
 struct Member {
     state: State,
     now: Duration,
     up: BTreeMap<NodeId, NodeInstance>,
-    /// Of its last probe.
+    /// The number of the member's last probe.
     number: u32,
 }
 
@@ -55,7 +55,7 @@ impl Member {
         member
     }
 
-    /// Wakes it as often as it wants to be.
+    /// Wakes the member until its deadline is in the future.
     fn catch_up(&mut self) {
         for _ in 0..100 {
             if self.state.deadline().is_none_or(|due| due > self.now) {
@@ -66,7 +66,7 @@ impl Member {
         panic!("always due, at {:?}: {:?}", self.now, self.state);
     }
 
-    /// A body in which an answer to number 0 answers its last probe.
+    /// Rewrites an answer to probe 0 into an answer to the member's last probe.
     fn with_its_number(&self, bytes: &[u8]) -> Vec<u8> {
         let Some((from, mut message, updates)) = datagram_parts(bytes) else {
             return bytes.to_vec();
@@ -95,22 +95,22 @@ impl Member {
                 }
                 Output::Down { member, .. } => {
                     let was = self.up.remove(&member.node);
-                    assert_eq!(was.as_ref(), Some(&member), "down is who was up");
+                    assert_eq!(was.as_ref(), Some(&member), "only a member that is up can go down");
                 }
                 Output::Suspected { member, .. } => {
-                    assert_eq!(self.up.get(&member.node), Some(&member), "suspected is who is up");
+                    assert_eq!(self.up.get(&member.node), Some(&member), "a suspect must be up");
                 }
                 Output::Left | Output::Superseded { .. } => {}
             }
         }
         let members = self.state.members().map(|(member, _)| member);
-        assert!(members.eq(self.up.values().cloned()), "it knows whom it has told of");
+        assert!(members.eq(self.up.values().cloned()), "the members must match the events");
     }
 
     fn check_sent(&mut self, datagram: &[u8]) {
         assert!(datagram.len() <= DATAGRAM_BYTES_MAX, "{} bytes", datagram.len());
         let body = &datagram[..datagram.len() - TAG_BYTES];
-        let (_, message, _) = datagram_parts(body).expect("what is sent is understood");
+        let (_, message, _) = datagram_parts(body).expect("a sent datagram decodes");
         if let Message::Ping { number, .. } = message {
             self.number = number;
         }

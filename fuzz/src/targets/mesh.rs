@@ -1,4 +1,4 @@
-//! What the nodes of a mesh say to each other, and what an inspector answers.
+//! The messages between the nodes of a mesh, and the answers of an inspector.
 
 #![expect(deprecated, reason = "nodes still send the answers of the inspector")]
 
@@ -9,7 +9,7 @@ use starlings_discovery::fuzzing::Mesh;
 use super::handshake::instance;
 use crate::parts;
 
-/// Messages of two peers in turn, who come and go.
+/// The parts are alternating messages from two peers, which connect and disconnect.
 pub fn run(bytes: &[u8]) {
     let peers = [instance("b@h"), instance("c@h")];
     let mut mesh = Mesh::new(&instance("a@h").node);
@@ -23,7 +23,7 @@ pub fn run(bytes: &[u8]) {
     }
 }
 
-/// One answer of an inspector; the first byte says to what.
+/// Decodes one answer of an inspector. The first byte selects its type.
 pub fn inspect(bytes: &[u8]) {
     match bytes.split_first() {
         Some((0, answer)) => survives::<Option<ActorInfo>>(answer),

@@ -1,4 +1,4 @@
-//! A whole runtime, with actors, at the other end of a session whose bytes are arbitrary.
+//! A complete runtime with actors, which receives arbitrary bytes on a session.
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -59,7 +59,7 @@ fn total(numbers: Vec<i64>, note: Option<String>) -> Result<i64, String> {
     note.map_or(Ok(sum), Err)
 }
 
-/// The other end's, which takes everything, and keeps what came last.
+/// An outlet to the peer, which accepts every envelope and keeps the last one.
 #[derive(Debug, Default)]
 struct Sink(Mutex<Vec<u8>>);
 
@@ -72,7 +72,7 @@ impl Outlet for Sink {
     ) -> Result<(), OutletError> {
         let mut envelope = Envelope::default();
         encode(&mut envelope).map_err(|error| OutletError::Encode(error.to_string()))?;
-        *self.0.lock().expect("nobody panics with it") = envelope.into();
+        *self.0.lock().expect("not poisoned") = envelope.into();
         Ok(())
     }
 
@@ -120,7 +120,7 @@ impl Scene {
         self.node.pid(&AnyPid::unbound(instance("b@h"), serial))
     }
 
-    /// The node still does what nodes do.
+    /// Checks that the node can still spawn, call and shut down.
     async fn is_well(&self) {
         let counter = self.node.spawn::<Counter>(1).await.expect("it spawns");
         assert_eq!(counter.get().await, Ok(1));
@@ -145,7 +145,7 @@ pub(crate) fn facts() -> (u64, starlings_runtime::MethodKey, Vec<u8>) {
     })
 }
 
-/// How another node asks the supervisor for a child.
+/// Returns the envelope with which another node asks the supervisor to start a child.
 pub(crate) fn asks_for_child() -> Vec<u8> {
     RUNTIME.with(|runtime| {
         runtime.block_on(async {
@@ -157,7 +157,7 @@ pub(crate) fn asks_for_child() -> Vec<u8> {
             let child = spec_on::<Counter>(Placement::Here, 1).name("asked");
             let asked = far.start_child(child);
             assert!(tokio::time::timeout(Duration::ZERO, asked).await.is_err(), "nobody answers");
-            let envelope = sink.0.lock().expect("nobody panics with it").clone();
+            let envelope = sink.0.lock().expect("not poisoned").clone();
             envelope
         })
     })
@@ -181,14 +181,14 @@ pub fn run(bytes: &[u8]) {
             }
             session.down(DownReason::Closed);
             assert!(scene.node.nodes().is_empty(), "the session is over");
-            // Each is over with the session at the latest.
+            // The monitor and the call must complete at the latest when the session closes.
             let (_, _) = (monitor.await, call.await);
             scene.is_well().await;
         });
     });
 }
 
-/// All of it is a greeting.
+/// Uses the whole input as a peer's greeting.
 pub fn greet(bytes: &[u8]) {
     RUNTIME.with(|runtime| {
         runtime.block_on(async {

@@ -2,7 +2,7 @@
 
 use starlings_runtime::{AnyPid, NodeId, PidText, decode};
 
-/// Bytes of a pid, or its text.
+/// Parses the input as an encoded pid, and as text.
 pub fn run(bytes: &[u8]) {
     if let Ok(pid) = decode::<AnyPid>(bytes) {
         let again = postcard::to_allocvec(&pid).expect("a pid");

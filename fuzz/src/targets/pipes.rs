@@ -1,9 +1,9 @@
-//! What comes below the handshake of a session: of proxies, by WebSocket, in certificates.
+//! The layers below the session handshake: proxies, WebSocket and certificates.
 
 use starlings_transport::fuzzing::{admitted, named, proxy_answer, unwrapped};
 use starlings_transport::pipe::Binding;
 
-/// The answer of a proxy, and what follows it. Whatever pieces it comes in, the same follows.
+/// The input is a proxy's response and the bytes after it. Those bytes must be the same however the input is split.
 pub fn proxy(bytes: &[u8]) {
     let rest = proxy_answer(bytes, usize::MAX);
     assert_eq!(proxy_answer(bytes, 3), rest);
@@ -13,27 +13,27 @@ pub fn proxy(bytes: &[u8]) {
     }
 }
 
-/// What a listener sends by WebSocket. Whatever pieces it comes in, it is the same stream.
+/// The input is a listener's WebSocket traffic. It must yield the same stream however it is split.
 pub fn websocket(bytes: &[u8]) {
     let (stream, ends) = unwrapped(bytes, usize::MAX);
     assert!(stream.len() < bytes.len().max(1), "each message has a header");
     assert_eq!(unwrapped(bytes, 1), (stream, ends));
 }
 
-/// What a dialler sends by WebSocket, from its request on. Whatever pieces it comes in, it is the same stream,
-/// but where more than the request comes at once: who dials has to wait for the answer.
+/// The input is a dialer's WebSocket traffic, starting with its request. It must yield the same stream however it is
+/// split, except that data that arrives with the request may be refused: a dialer must wait for the response.
 pub fn upgrade(bytes: &[u8]) {
     let whole = admitted(bytes, usize::MAX);
-    // A request in more than 64 pieces is taken for an attack.
+    // A request in more than 64 pieces is treated as an attack.
     let in_pieces = admitted(bytes, bytes.len() / 32 + 1);
     for (stream, _) in whole.iter().chain(&in_pieces) {
-        assert!(bytes.windows(6).any(|text| text == b"/nodes"), "it is let in");
-        assert!(stream.len() < bytes.len(), "behind a request");
+        assert!(bytes.windows(6).any(|text| text == b"/nodes"), "only `/nodes` is admitted");
+        assert!(stream.len() < bytes.len(), "a request must come first");
     }
     assert!(whole.is_none() || in_pieces.is_none() || whole == in_pieces);
 }
 
-/// A certificate, and the nodes that it names.
+/// The input is a certificate, which must be valid for exactly the nodes that it names.
 pub fn certificate(bytes: &[u8]) {
     let hosts = named(Binding::Host, bytes);
     let Some(nodes) = named(Binding::Node, bytes) else { return };

@@ -1,4 +1,4 @@
-//! What the services of two nodes say to each other, and their machines.
+//! The messages between the services of two nodes, and the state machines that handle them.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -12,7 +12,7 @@ use starlings_replication::proto::directory::Directory;
 
 use super::story::{Lives, Story, home};
 
-/// A batch. What is read can be written again, and is read the same then.
+/// The input is a batch. If it decodes, it must round-trip.
 pub fn batch(bytes: &[u8]) {
     let Ok(messages) = batch::read(bytes) else { return };
     let mut again = Batch::default();
@@ -21,11 +21,11 @@ pub fn batch(bytes: &[u8]) {
         again.push(message.number, need, message.body);
     }
     let again = again.into_bytes();
-    assert!(again.len() <= bytes.len(), "the shortest way to write it");
+    assert!(again.len() <= bytes.len(), "the encoding must be the shortest");
     assert_eq!(batch::read(&again), Ok(messages), "written again");
 }
 
-/// How many messages of a story a service does not understand.
+/// Returns how many messages of a script a service does not understand.
 pub(crate) fn refused(service: &str, bytes: &[u8]) -> usize {
     let me = home("a@h");
     match service {
@@ -37,7 +37,7 @@ pub(crate) fn refused(service: &str, bytes: &[u8]) -> usize {
     }
 }
 
-/// Messages about which node runs what.
+/// Messages about which node runs which services.
 pub fn directory(bytes: &[u8]) {
     let mut state = Directory::new(home("a@h"));
     for service in ["groups", "names"] {
@@ -92,7 +92,7 @@ pub(crate) fn declared(node: &str) -> keyed::State {
     state
 }
 
-/// Messages about slots, their hosts and their values.
+/// Messages about shards, their hosts and their values.
 pub fn keyed(bytes: &[u8]) {
     let kinds = Story::of(bytes, declared("a@h")).machine.report(Duration::ZERO);
     let mut nodes = kinds.iter().flat_map(|kind| kind.nodes.keys());

@@ -1,4 +1,4 @@
-//! A machine of the kit under the node's services, and two peers whose sessions come and go.
+//! Runs a script (a "story") against a service's state machine, with two peers that connect and disconnect.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -10,31 +10,31 @@ use starlings_runtime::{AnyPid, Incarnation, NodeInstance};
 use super::handshake::instance;
 use crate::parts;
 
-/// Looks at what is due, at one moment. Beyond it, the machine would never rest.
+/// The most wake-ups at one instant. A machine that needs more is assumed to spin forever.
 const LOOKS_MAX: usize = 1000;
 
-/// The peers, in their first lives.
+/// The names of the peers.
 const PEERS: [&str; 2] = ["b@h", "c@h"];
 
-/// What happened to a machine.
+/// A state machine, and the results of running a script against it.
 pub(crate) struct Story<M: Machine> {
     pub(crate) machine: M,
     pub(crate) events: Vec<M::Event>,
-    /// Messages that it did not understand.
+    /// The number of messages that the machine did not understand.
     pub(crate) refused: usize,
     now: Duration,
     connected: BTreeSet<NodeInstance>,
     lives: Lives,
 }
 
-/// Which lives of a node a machine takes for connected.
+/// Which incarnations of a node a machine considers connected.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Lives {
-    /// The one with the greatest incarnation.
+    /// The highest incarnation.
     Greatest,
-    /// The one that came last, whose clock may have been set back.
+    /// The incarnation that connected last, even if its clock was set back.
     Last,
-    /// Each, until it is told that this one is gone.
+    /// Every incarnation, until the machine is told that it is gone.
     Each,
 }
 
@@ -44,13 +44,13 @@ pub(crate) fn home(node: &str) -> AnyPid {
 }
 
 impl<M: Machine> Story<M> {
-    /// Tells it to a machine: both peers are connected, each part of the input is a step, and at the end the
-    /// peers are gone, and all that was due is done.
+    /// Runs a script. Both peers connect, and each part of the input is one step. Finally the peers disconnect, and the
+    /// machine does any remaining work.
     pub(crate) fn of(bytes: &[u8], machine: M) -> Self {
         Self::tell(bytes, machine, Lives::Greatest)
     }
 
-    /// The same for a machine that takes other lives.
+    /// Like [`Story::of`], for a machine that treats incarnations differently.
     pub(crate) fn tell(bytes: &[u8], machine: M, lives: Lives) -> Self {
         let (events, connected) = Default::default();
         let mut story = Self { machine, events, refused: 0, now: Duration::ZERO, connected, lives };
@@ -68,7 +68,7 @@ impl<M: Machine> Story<M> {
         story
     }
 
-    /// The first byte says who sends, how much time has passed, and what happens first. The others are a batch.
+    /// The first byte selects the sender, how much time passes, and an event that happens first. The rest is a batch.
     fn step(&mut self, part: &[u8]) {
         let Some((head, bytes)) = part.split_first() else { return };
         let mut peer = instance(PEERS[usize::from(head & 1)]);
@@ -103,7 +103,7 @@ impl<M: Machine> Story<M> {
         self.handle(Input::Down(peer));
     }
 
-    /// Does all that is due.
+    /// Wakes the machine until its deadline is in the future.
     fn rest(&mut self) {
         for _ in 0..LOOKS_MAX {
             if self.machine.deadline().is_none_or(|at| at > self.now) {

@@ -1,4 +1,4 @@
-//! The machine of tables, as one of three voters, while its program writes, locks and reads.
+//! The state machine of the tables, as one of three voters, while its program writes, locks and reads.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -10,16 +10,16 @@ use starlings_tables::proto::{Answer, Event, Setup, Sizes, State};
 use super::handshake::instance;
 use super::story::{Lives, Story};
 
-/// The first of its list, so it founds the group.
+/// This name comes first in the list of voters, so the node founds the Raft group.
 pub(crate) const LEADER: &str = "a@h";
 
-/// The last of its list.
+/// This name comes last in the list of voters.
 pub(crate) const FOLLOWER: &str = "d@h";
 
-/// So small that a few writes make a snapshot in several pieces.
+/// Small sizes, so that a few writes produce a snapshot in several chunks.
 const SIZES: Sizes = Sizes { message_bytes: 100, log_bytes: 100, snapshot_after_bytes: 100 };
 
-/// A voter whose list has the two peers of a story, and a third node. Two writes and a read wait.
+/// Creates a voter whose list has the script's two peers and a third node. It has two pending writes and a pending read.
 pub(crate) fn voter(node: &str, third: &str) -> State {
     let list = ["b@h", "c@h", third].map(|name| instance(name).node).into();
     let (now, seed) = (Duration::ZERO, node.bytes().map(u64::from).sum());
@@ -44,7 +44,7 @@ pub fn follower(bytes: &[u8]) {
     answers(FOLLOWER, bytes);
 }
 
-/// Tells a node a story, and gives the last answers to its writes.
+/// Runs a script against a node, and returns the final answers to its writes.
 pub(crate) fn answers(node: &str, bytes: &[u8]) -> Vec<Answer> {
     let (mut answered, mut answers) = (BTreeSet::new(), Vec::new());
     for event in Story::tell(bytes, voter(node, node), Lives::Each).events {
