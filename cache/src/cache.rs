@@ -31,10 +31,8 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use starlings_replication::proto::subscriptions::TooMany;
 use starlings_replication::{Closed, Driver, Effects, KeyError, Service, Services};
-use starlings_runtime::{
-    AnyPid, Escaped, ExitReason, Form, NAMED_FORM, Node, NodeId, StoreError, decode_kept,
-    encode_named,
-};
+use starlings_runtime::service::{Form, NAMED_FORM, StoreError, decode_kept, encode_named};
+use starlings_runtime::{AnyPid, Escaped, ExitReason, Node, NodeId};
 use tokio::sync::Notify;
 use tokio::task::coop::consume_budget;
 

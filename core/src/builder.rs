@@ -3,9 +3,10 @@
 use std::fmt;
 use std::time::Duration;
 
+use starlings_runtime::service::Platform;
 use starlings_runtime::{
     BoxFuture, DuplicateType, Incarnation, Node, NodeId, NodeIdError, NodeInstance, NodeParts,
-    PeerLimits, Platform, RemoteFunction, SpawnError, Spawnable,
+    PeerLimits, RemoteFunction, SpawnError, Spawnable,
 };
 #[cfg(feature = "tables")]
 use starlings_tables::{TableError, TablesConfig};

@@ -8,13 +8,14 @@ use starlings_registry::{
     fanout,
 };
 use starlings_replication::Services;
+use starlings_runtime::service::{Handoff, Locator, Namespace};
 use starlings_runtime::{
-    AnyPid, Candidacy, ChildSpec, Handoff, Locator, Namespace, Node, NodeInstance, OnConflict,
-    RegistryPort, SpawnError,
+    AnyPid, Candidacy, ChildSpec, Node, NodeInstance, OnConflict, RegistryPort, SpawnError,
 };
 #[cfg(feature = "tables")]
 use {
-    starlings_runtime::{BoxFuture, STRONG_NAME_WAIT, Topic},
+    starlings_runtime::service::Topic,
+    starlings_runtime::{BoxFuture, STRONG_NAME_WAIT},
     starlings_tables::{TableError, Tables},
 };
 

@@ -8,7 +8,8 @@ mod trees;
 pub(crate) mod walk;
 
 use starlings_replication::{Cell, Holding, Query, Report, ReportError, Reports, Services};
-use starlings_runtime::{CallError, ChildSpec, Entry, Node, NodeId};
+use starlings_runtime::service::Entry;
+use starlings_runtime::{CallError, ChildSpec, Node, NodeId};
 
 const SERVICES: &[&str] = &["service", "version", "own", "copied", "behind"];
 const EVENTS: &[&str] = &["ago", "topic", "kind", "about", "pid", "why"];

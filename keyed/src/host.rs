@@ -28,9 +28,9 @@ use serde::{Deserialize, Serialize};
 use starlings_cache::{CacheChanged, CacheLagged, OpenCaches};
 use starlings_registry::Key;
 use starlings_replication::proto::batch::encode;
+use starlings_runtime::service::{Need, RelayedCall};
 use starlings_runtime::{
-    AnyPid, CallError, Cx, Escaped, ExitReason, Need, Node, NodeEvent, RelayedCall, Reply, Result,
-    SpawnError, actor,
+    AnyPid, CallError, Cx, Escaped, ExitReason, Node, NodeEvent, Reply, Result, SpawnError, actor,
 };
 use tokio::time::Instant;
 

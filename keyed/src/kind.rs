@@ -4,9 +4,8 @@ use std::fmt;
 use std::marker::PhantomData;
 use std::sync::Arc;
 
-use starlings_runtime::{
-    AddressSpace, Addressable, CallError, Namespace, Node, NodeId, PendingCall, Pid, Ref, Remote,
-};
+use starlings_runtime::service::{AddressSpace, Namespace};
+use starlings_runtime::{Addressable, CallError, Node, NodeId, PendingCall, Pid, Ref, Remote};
 
 use crate::error::KeyedError;
 use crate::host::{Host, HostMethods as _};

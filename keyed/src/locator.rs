@@ -4,10 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use starlings_registry::Key;
-use starlings_runtime::{
-    BoxFuture, CallError, HostRequest, Location, Locator, Need, Node, Pid, RefError, RelayedCall,
-    Retry,
-};
+use starlings_runtime::service::{HostRequest, Location, Locator, Need, RelayedCall, Retry};
+use starlings_runtime::{BoxFuture, CallError, Node, Pid, RefError};
 use tokio::time::{Instant, timeout};
 
 use crate::error::KeyedError;

@@ -7,7 +7,8 @@ use parking_lot::Mutex;
 use starlings_registry::proto::names::BACKLOGS_SINCE;
 use starlings_registry::{Key, log_dropped};
 use starlings_replication::{Driver, Effects, Service};
-use starlings_runtime::{AnyPid, ChildSpec, Escaped, Node, Recipient};
+use starlings_runtime::service::Recipient;
+use starlings_runtime::{AnyPid, ChildSpec, Escaped, Node};
 
 use crate::host::Leave;
 use crate::proto::{Event, State};

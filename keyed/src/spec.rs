@@ -5,9 +5,8 @@ use std::marker::PhantomData;
 use std::sync::Arc;
 use std::time::Duration;
 
-use starlings_runtime::{
-    AnyPid, ChildSpec, Hosted, Node, Remote, SPAWN_TIMEOUT_DEFAULT, Shutdown, spec,
-};
+use starlings_runtime::service::Hosted;
+use starlings_runtime::{AnyPid, ChildSpec, Node, Remote, SPAWN_TIMEOUT_DEFAULT, Shutdown, spec};
 
 use crate::host::Host;
 use crate::proto::{SHARDS_MAX, Shape};

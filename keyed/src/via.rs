@@ -6,7 +6,8 @@ use std::pin::pin;
 use std::task::Poll;
 use std::time::Duration;
 
-use starlings_runtime::{Address, Call, CallError, CastError, Need, Pid, RefError, Remote, Retry};
+use starlings_runtime::service::{Address, Need, Retry};
+use starlings_runtime::{Call, CallError, CastError, Pid, RefError, Remote};
 use tokio::task::coop::consume_budget;
 use tokio::time::{Instant, timeout_at};
 

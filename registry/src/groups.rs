@@ -16,8 +16,9 @@ use std::sync::Arc;
 use dashmap::DashMap;
 use starlings_replication::proto::Output;
 use starlings_replication::{Closed, Driver, Effects, Scoped};
+use starlings_runtime::service::check_of;
 use starlings_runtime::{
-    Actor, AnyPid, Call, CallError, CastError, ChildSpec, Node, PendingCall, Pid, Remote, check_of,
+    Actor, AnyPid, Call, CallError, CastError, ChildSpec, Node, PendingCall, Pid, Remote,
     encode_cast,
 };
 use tokio::task::coop::consume_budget;

@@ -24,9 +24,10 @@ use dashmap::DashMap;
 use parking_lot::Mutex;
 use starlings_replication::proto::facts::Home;
 use starlings_replication::{Closed, Driver, Effects, Scoped};
+use starlings_runtime::service::{RouteChanges, Topic};
 use starlings_runtime::{
     Actor, Addressable, AnyPid, CallError, ChildSpec, Escaped, ExitReason, Node, NodeInstance,
-    OnConflict, Pid, Ref, RouteChanges, Spawn, SpawnError, Topic,
+    OnConflict, Pid, Ref, Spawn, SpawnError,
 };
 use tokio::task::coop::consume_budget;
 

@@ -17,9 +17,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use parking_lot::Mutex;
-use starlings_runtime::{
-    Alarm, AnyPid, CallError, ChildSpec, Node, NodeId, NodeInstance, Platform, Reply,
-};
+use starlings_runtime::service::Platform;
+use starlings_runtime::{Alarm, AnyPid, CallError, ChildSpec, Node, NodeId, NodeInstance, Reply};
 
 use tokio::time::Instant;
 

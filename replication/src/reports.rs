@@ -9,9 +9,10 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use parking_lot::RwLock;
+use starlings_runtime::service::Platform;
 use starlings_runtime::{
     BoxFuture, CALL_TIMEOUT_DEFAULT, CallError, ChildSpec, ExitReason, Node, NodeId, NodeInstance,
-    Platform, Reply,
+    Reply,
 };
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout};

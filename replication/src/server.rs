@@ -11,10 +11,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use starlings_runtime::service::spawn_boxed;
 use starlings_runtime::{
     Actor, AnyPid, BoxFuture, CALL_TIMEOUT_DEFAULT, Call, CallError, CastError, ChildError,
     ChildSpec, Cx, ExitReason, Node, NodeId, Origin, Pid, RegisterError, Reply, Shutdown,
-    SpawnError, StartChildError, Supervisor, SupervisorMethods as _, actor, spawn_boxed, spec,
+    SpawnError, StartChildError, Supervisor, SupervisorMethods as _, actor, spec,
 };
 use tokio::runtime::Handle;
 use tokio::time::Instant;

@@ -8,7 +8,8 @@ use arc_swap::ArcSwapOption;
 use bytes::Bytes;
 use parking_lot::Mutex;
 use starlings_replication::{Driver, Effects};
-use starlings_runtime::{Node, NodeInstance, Topic};
+use starlings_runtime::service::Topic;
+use starlings_runtime::{Node, NodeInstance};
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
 
 use crate::index::Declared;

@@ -12,7 +12,8 @@ use std::sync::Arc;
 use parking_lot::{Mutex, RwLock};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use starlings_runtime::{Form, Node};
+use starlings_runtime::Node;
+use starlings_runtime::service::Form;
 
 use crate::catalog::{CATALOG, Description, IndexDescription, check_keys, check_name, index_table};
 use crate::error::{TableError, counted};

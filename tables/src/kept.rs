@@ -5,9 +5,8 @@ use std::fmt;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-use starlings_runtime::{
-    AnyPid, BoxFuture, Form, KeptChange, KeptMark, KeptStore, Node, OnKeptChanged,
-};
+use starlings_runtime::service::{Form, KeptChange, KeptMark, KeptStore, OnKeptChanged};
+use starlings_runtime::{AnyPid, BoxFuture, Node};
 
 use crate::catalog::KEPT;
 use crate::error::TableError;

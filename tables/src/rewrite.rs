@@ -2,7 +2,7 @@
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use starlings_runtime::{NAMED_FORM, ReadBack};
+use starlings_runtime::service::{NAMED_FORM, ReadBack};
 
 use crate::catalog::STATES;
 use crate::error::TableError;

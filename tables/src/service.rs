@@ -6,7 +6,8 @@ use std::time::Duration;
 use bytes::Bytes;
 
 use starlings_replication::Driver;
-use starlings_runtime::{ChildSpec, KeptStore, Node, NodeId};
+use starlings_runtime::service::KeptStore;
+use starlings_runtime::{ChildSpec, Node, NodeId};
 use tokio::sync::{OnceCell, oneshot};
 use tokio::task::coop::consume_budget;
 use tokio::time::timeout;

@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use starlings_runtime::ReadBack;
+use starlings_runtime::service::ReadBack;
 
 use crate::catalog::{CATALOG, Description, check_name};
 use crate::error::TableError;

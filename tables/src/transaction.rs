@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use starlings_runtime::Form;
+use starlings_runtime::service::Form;
 
 use crate::catalog::{CATALOG, Description, TABLES_MAX};
 use crate::error::{TableError, counted};

@@ -2,7 +2,7 @@
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use starlings_runtime::{ReadBack, StoreError};
+use starlings_runtime::service::{ReadBack, StoreError};
 
 use crate::error::{TableError, counted};
 use crate::proto::keys::key_of;

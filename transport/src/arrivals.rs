@@ -8,7 +8,8 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-use starlings_runtime::{BoxFuture, Platform};
+use starlings_runtime::BoxFuture;
+use starlings_runtime::service::Platform;
 use tokio::task::{AbortHandle, JoinSet};
 
 use crate::clock::Clock;

@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
+use starlings_runtime::service::Platform;
 use starlings_runtime::{
-    DownReason, Ingress, NodeInstance, Outlet, Platform, ProtocolViolation, SessionInfo,
-    SessionIngress,
+    DownReason, Ingress, NodeInstance, Outlet, ProtocolViolation, SessionInfo, SessionIngress,
 };
 
 use crate::frame::Envelopes;

@@ -85,8 +85,8 @@ impl Receiver for FakeRuntime {
         &self.local
     }
 
-    fn platform(&self) -> starlings_runtime::Platform {
-        starlings_runtime::Platform::current()
+    fn platform(&self) -> starlings_runtime::service::Platform {
+        starlings_runtime::service::Platform::current()
     }
 
     fn greeting(&self, _: u16) -> Vec<u8> {

@@ -8,7 +8,8 @@
 use std::future::Future;
 use std::io;
 
-use starlings_runtime::{BoxFuture, Platform};
+use starlings_runtime::BoxFuture;
+use starlings_runtime::service::Platform;
 use tokio::runtime::{Builder, Runtime};
 use tokio::task::JoinHandle;
 

@@ -8,9 +8,8 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use starlings_runtime::{
-    Backoff, BoxFuture, Carrier, ConnectError, Ingress, NodeId, NodeInstance, Platform,
-};
+use starlings_runtime::service::Platform;
+use starlings_runtime::{Backoff, BoxFuture, Carrier, ConnectError, Ingress, NodeId, NodeInstance};
 use tokio::runtime::Handle;
 use tokio::time::timeout;
 

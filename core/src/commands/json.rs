@@ -6,9 +6,8 @@ use std::time::Duration;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize as _, Serialize};
 use serde_json::Value;
-use starlings_runtime::{
-    Actor, AnyPid, BoxFuture, Call, Invoker, Node, Origin, Pid, Remote, Reply,
-};
+use starlings_runtime::service::Invoker;
+use starlings_runtime::{Actor, AnyPid, BoxFuture, Call, Node, Origin, Pid, Remote, Reply};
 
 use super::{Answer, Refusal, Typed};
 

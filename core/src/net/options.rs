@@ -5,7 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use starlings_discovery::DiscoveryStrategy;
-use starlings_runtime::{NodeId, Simulator};
+use starlings_runtime::NodeId;
+use starlings_runtime::service::Simulator;
 use starlings_transport::{
     AllowPeers, AutoConnect, Compress, Cookie, MembershipConfig, Pipe, TcpPipe, TransportConfig,
 };

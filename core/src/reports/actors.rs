@@ -9,7 +9,8 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use starlings_replication::{Cell, Reports, Rows};
-use starlings_runtime::{Node, Seen};
+use starlings_runtime::Node;
+use starlings_runtime::service::Seen;
 use tokio::time::Instant;
 
 /// Shortest interval over which a rate is measured. A report that comes sooner repeats the previous rate.

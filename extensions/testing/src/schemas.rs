@@ -32,7 +32,8 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use starlings::NodeBuilder;
 use starlings::tables::TableKey;
-use starlings_runtime::{DuplicateType, Interface, Remote};
+use starlings_runtime::service::Interface;
+use starlings_runtime::{DuplicateType, Remote};
 use stored::Store;
 
 /// The environment variable that makes [`Schemas::check`] rewrite the file.

@@ -14,7 +14,7 @@ use std::time::Duration;
 use rand::RngExt as _;
 use rand::distr::uniform::{SampleRange, SampleUniform};
 use starlings::{Node, NodeId};
-use starlings_runtime::TaskOrigin;
+use starlings_runtime::service::TaskOrigin;
 use starting::Startup;
 use tokio::task::JoinHandle;
 

@@ -12,7 +12,7 @@ use starlings_replication::proto::batch::{self, Batch, Need};
 use starlings_replication::proto::feed::{Feed, HAVE};
 use starlings_replication::proto::readers::Have;
 use starlings_replication::proto::{Input, Machine as _, Output};
-use starlings_runtime::Encoded;
+use starlings_runtime::service::Encoded;
 
 use super::encoded;
 use crate::joined;

@@ -15,7 +15,8 @@ use std::time::Duration;
 
 use starlings_cache::{Cache, Confirm, Snapshot};
 use starlings_registry::Key;
-use starlings_runtime::{AnyPid, Cx, KeptChange, KeptMark, KeptStore, Reply};
+use starlings_runtime::service::{KeptChange, KeptMark, KeptStore};
+use starlings_runtime::{AnyPid, Cx, Reply};
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep, timeout_at};
 

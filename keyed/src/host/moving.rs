@@ -12,7 +12,8 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use starlings_registry::proto::names::Value;
 use starlings_replication::proto::batch::encode;
-use starlings_runtime::{Cx, Encoded, NodeInstance};
+use starlings_runtime::service::Encoded;
+use starlings_runtime::{Cx, NodeInstance};
 use tokio::time::Instant;
 
 use super::Host;

@@ -6,9 +6,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use starlings_runtime::{
-    AnyPid, Cx, DeadLetterReason, ExitReason, Handoff, Hosted, Need, OnStart, Recipient, SpawnError,
-};
+use starlings_runtime::service::{Handoff, Hosted, Need, OnStart, Recipient};
+use starlings_runtime::{AnyPid, Cx, DeadLetterReason, ExitReason, SpawnError};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 

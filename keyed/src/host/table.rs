@@ -10,7 +10,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use starlings_registry::proto::names::Value;
-use starlings_runtime::{AnyPid, Encoded, Handoff, NodeInstance, QueuedStart, Reply};
+use starlings_runtime::service::{Encoded, Handoff, QueuedStart};
+use starlings_runtime::{AnyPid, NodeInstance, Reply};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 

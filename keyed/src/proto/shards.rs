@@ -18,7 +18,8 @@ use std::time::Duration;
 use starlings_registry::Key;
 use starlings_registry::proto::names::{self, NameError, Value};
 use starlings_replication::proto::Output;
-use starlings_runtime::{AnyPid, NodeId, NodeInstance, Sight, Standing, Turns};
+use starlings_runtime::service::{Sight, Standing, Turns};
+use starlings_runtime::{AnyPid, NodeId, NodeInstance};
 
 use super::candidates::{Candidates, Shape};
 use super::wire::{Mark, Name, Offer, Shard, Stage, metadata};

@@ -11,7 +11,8 @@ use serde_bytes::{ByteBuf, Bytes};
 use starlings_replication::proto::batch::{Batch, Message, Need};
 use starlings_replication::proto::{Input, Machine, Output};
 use starlings_replication::{Driver, Effects, Service, cast, child};
-use starlings_runtime::{CastError, Check, ChildSpec, MethodKey, Node, NodeInstance};
+use starlings_runtime::service::Check;
+use starlings_runtime::{CastError, ChildSpec, MethodKey, Node, NodeInstance};
 
 use super::Groups;
 use crate::key::Key;

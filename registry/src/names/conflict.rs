@@ -5,7 +5,8 @@ use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
 
-use starlings_runtime::{AnyPid, BoxFuture, Escaped, ExitReason, Node, OnConflict, Topic};
+use starlings_runtime::service::Topic;
+use starlings_runtime::{AnyPid, BoxFuture, Escaped, ExitReason, Node, OnConflict};
 
 use super::NamesError;
 use crate::key::Key;

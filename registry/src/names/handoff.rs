@@ -5,9 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use starlings_runtime::{
-    AnyPid, CAST_WAIT_MAX, DeadLetterReason, Escaped, Handoff, Node, OnConflict, Recipient,
-};
+use starlings_runtime::service::{CAST_WAIT_MAX, Handoff, Recipient};
+use starlings_runtime::{AnyPid, DeadLetterReason, Escaped, Node, OnConflict};
 use tokio::time::{Instant, timeout};
 
 use super::locator::route_of;

@@ -4,7 +4,8 @@ use std::hash::BuildHasher;
 use std::sync::Arc;
 
 use foldhash::fast::FixedState;
-use starlings_runtime::{Actor, Address, BoxFuture, Location, Locator, Namespace, Need, RefError};
+use starlings_runtime::service::{Address, Location, Locator, Namespace, Need};
+use starlings_runtime::{Actor, BoxFuture, RefError};
 
 use super::{Names, candidates};
 use crate::DEFAULT_SCOPE;

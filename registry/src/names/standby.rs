@@ -9,7 +9,8 @@ use std::fmt;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-use starlings_runtime::{AnyPid, Candidacy, Node, NodeInstance, Turns};
+use starlings_runtime::service::Turns;
+use starlings_runtime::{AnyPid, Candidacy, Node, NodeInstance};
 
 use super::Names;
 use crate::groups::Groups;

@@ -4,7 +4,8 @@ use std::fmt;
 use std::marker::PhantomData;
 use std::time::Duration;
 
-use starlings_runtime::{Actor, Address, AnyPid, Call, CallError, CastError, Need, Pid, Retry};
+use starlings_runtime::service::{Address, Need, Retry};
+use starlings_runtime::{Actor, AnyPid, Call, CallError, CastError, Pid};
 use tokio::time::{Instant, timeout_at};
 
 use super::Names;

@@ -11,7 +11,7 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use redb::backends::FileBackend;
 use redb::{BackendError, DatabaseError, StorageBackend};
-use starlings_runtime::Platform;
+use starlings_runtime::service::Platform;
 
 use super::simulated;
 

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use redb::StorageBackend;
-use starlings_runtime::{SimulatedFile, Simulator};
+use starlings_runtime::service::{SimulatedFile, Simulator};
 
 use super::Failure;
 

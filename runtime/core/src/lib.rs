@@ -1,6 +1,8 @@
 //! Actors, pids, mailboxes, links, monitors and supervisors of one Starlings node, and the transport interface
 //! ([`Carrier`]) through which the node reaches other nodes.
 //!
+//! The node's own services and extension crates also use the items of [`service`].
+//!
 //! | Topic | Modules |
 //! |---|---|
 //! | identities and errors | `identity`, `pid`, `reason`, `error` |
@@ -38,17 +40,14 @@ mod proto;
 mod reason;
 mod remote;
 mod routing;
+pub mod service;
 mod stored;
 mod supervisor;
 #[cfg(test)]
 mod woken;
 
 pub use actor::context::Cx;
-#[doc(hidden)]
-pub use actor::info::unhandled_info;
 pub use actor::info::{Down, Event, Exit, Info, MonitorRef, NodeEvent};
-#[doc(hidden)]
-pub use actor::returned;
 pub use actor::tasks::{TaskDone, TaskRef};
 pub use actor::timing::{INTERVAL_MIN, Timeout, TimerRef};
 pub use actor::{Actor, InitOutcome, Method, Outcome, Remote, Result, Spawnable, Wire};
@@ -58,21 +57,9 @@ pub use escaped::Escaped;
 pub use function::error::RunError;
 pub use function::run::{MultiRun, Run};
 pub use function::running::{FunctionArgs, Running};
-#[doc(hidden)]
-pub use function::{FunctionTrips, function_key_of};
 pub use function::{RemoteFunction, function_key};
 pub use identity::{Incarnation, NODE_NAME_BYTES_MAX, NodeId, NodeIdError, NodeInstance};
-#[doc(hidden)]
-pub use life::ending::QueuedStart;
-#[doc(hidden)]
-pub use life::gate::{Admission, AskGate, Gate, HeldReply};
-#[doc(hidden)]
-pub use life::handoff::{Encoded, Handoff};
 pub use life::handoff::{HAND_ON_BYTES_MAX, HandOnError, HandedOn};
-#[doc(hidden)]
-pub use life::hosted::{Hosted, OnStart};
-#[doc(hidden)]
-pub use life::hosting::spawn_boxed;
 pub use life::requeue::Requeue;
 pub use life::slice::Last;
 pub use life::spawn::{MonitoredSpawn, SPAWN_TIMEOUT_DEFAULT, Spawn, Spawning};
@@ -80,40 +67,22 @@ pub use message::call::{
     CALL_TIMEOUT_DEFAULT, CALL_TIMEOUT_MAX, Call, DecodeReply, PendingCall, decode_reply,
 };
 pub use message::mailbox::{CAPACITY_DEFAULT, Overflow, REMOTE_BYTES_MAX};
-#[doc(hidden)]
-pub use message::reply::AnyReply;
 pub use message::reply::{Reply, ReplyTo};
 pub use message::trace::{TRACE_TARGET, Trace, TraceContext, TraceContextError};
 pub use node::actors::DelayedCast;
 pub use node::alarm::Alarm;
 pub use node::counters::{Counters, Counts};
-#[doc(hidden)]
-pub use node::followers::Follower;
 pub use node::inspect::ActorInfo;
-#[doc(hidden)]
-pub use node::inspect::Seen;
-#[doc(hidden)]
-pub use node::journal::{Entry, Journal, Topic};
-#[doc(hidden)]
-pub use node::kept_store::{KeptChange, KeptMark, KeptStore, OnKeptChanged};
 pub use node::names::{NAME_BYTES_MAX, RegisterError};
 pub use node::parts::NodeParts;
-#[doc(hidden)]
-pub use node::registry::RegistryPort as JoinGroup;
 pub use node::registry::{Candidacy, OnConflict, RegistryPort, STRONG_NAME_WAIT};
 pub use node::types::DuplicateType;
-#[doc(hidden)]
-pub use node::waiters::Waiters;
 pub use node::{Node, PidTextError};
 pub use pid::{AnyPid, Pid, PidParseError, PidText};
-#[doc(hidden)]
-pub use platform::{Platform, ScheduledTask, SimulatedFile, Simulator, TaskOrigin};
 pub use postcard::Error as WireError;
 pub use proto::supervision::{
     AutoShutdown, Backoff, ChildError, Intensity, Restart, Shutdown, SpecError, Strategy,
 };
-#[doc(hidden)]
-pub use proto::supervision::{Sight, Standing, Turns};
 pub use reason::{DownReason, ExitReason, REASON_BYTES_MAX};
 pub use remote::batch::Batch;
 pub use remote::carrier::{
@@ -121,53 +90,19 @@ pub use remote::carrier::{
 };
 pub use remote::decoding::Origin;
 pub use remote::envelope::Envelope;
-#[doc(hidden)]
-pub use remote::fingerprint::{Checks, Outline, Shape, Signature, make_up_values, method_key_of};
 pub use remote::fingerprint::{method_key, shape};
 pub use remote::ingress::{Ingress, ProtocolViolation, SessionIngress};
-#[doc(hidden)]
-pub use remote::interface::{Interface, Operation, OperationKind};
-#[doc(hidden)]
-pub use remote::invoking::Invoker;
 pub use remote::limits::PeerLimits;
-#[doc(hidden)]
-pub use remote::lookup::check_of;
 pub use remote::lookup::encode_cast;
 pub use remote::needs::Hold;
 pub use remote::on::On;
-#[doc(hidden)]
-pub use remote::round_trip::RoundTrip;
 pub use remote::route::KEPT_ENVELOPE_BYTES_MAX;
-#[doc(hidden)]
-pub use remote::sender::NumberedSenders;
-#[doc(hidden)]
-pub use remote::travels::Travels;
-#[doc(hidden)]
-pub use remote::wire::Check;
 pub use remote::wire::{CallRef, MethodKey, append, append_bytes, decode};
-#[doc(hidden)]
-pub use remote::wire::{
-    Form, NAMED_FORM, decode_kept, encode_kept, nothing_left, skip_tails, take_tail,
-};
-#[doc(hidden)]
-pub use routing::address::{Address, AddressSpace};
-#[doc(hidden)]
-pub use routing::dead_letters::Recipient;
 pub use routing::dead_letters::{DeadLetter, DeadLetterReason};
 pub use routing::error::RefError;
-#[doc(hidden)]
-pub use routing::locator::{
-    CAST_WAIT_MAX, Location, Locator, Namespace, Need, Retry, RouteChanges,
-};
 pub use routing::ref_call::{REF_TIMEOUT_DEFAULT, RefCall};
-#[doc(hidden)]
-pub use routing::reference::Target;
 pub use routing::reference::{Addressable, Ref};
-#[doc(hidden)]
-pub use routing::relay::{HostRequest, RelayedCall};
 pub use starlings_macros::{actor, remote};
-#[doc(hidden)]
-pub use stored::{ReadBack, StoreError, encode_named};
 pub use supervisor::child::{ChildSpec, spec, spec_on};
 pub use supervisor::placement::{Candidate, Choice, Placement};
 pub use supervisor::{
@@ -175,6 +110,48 @@ pub use supervisor::{
     SupervisorSpec,
 };
 
-// An alias for backward compatibility.
+// Used by the code that the macros generate, which names these paths.
+#[doc(hidden)]
+pub use actor::info::unhandled_info;
+#[doc(hidden)]
+pub use actor::returned;
+#[doc(hidden)]
+pub use function::{FunctionTrips, function_key_of};
+#[doc(hidden)]
+pub use message::reply::AnyReply;
+#[doc(hidden)]
+pub use remote::fingerprint::{Checks, method_key_of};
+#[doc(hidden)]
+pub use remote::invoking::Invoker;
+#[doc(hidden)]
+pub use remote::round_trip::RoundTrip;
+#[doc(hidden)]
+pub use remote::travels::Travels;
+#[doc(hidden)]
+pub use remote::wire::{nothing_left, skip_tails, take_tail};
+#[doc(hidden)]
+pub use routing::reference::Target;
+
+// Items of `service` that released programs import from the root.
+#[doc(hidden)]
+pub use life::handoff::{Encoded, Handoff};
+#[doc(hidden)]
+pub use life::hosting::spawn_boxed;
+#[doc(hidden)]
+pub use node::followers::Follower;
+#[doc(hidden)]
+pub use node::inspect::Seen;
+#[doc(hidden)]
+pub use node::journal::{Entry, Journal, Topic};
+#[doc(hidden)]
+pub use proto::supervision::{Sight, Standing, Turns};
+#[doc(hidden)]
+pub use remote::fingerprint::Shape;
+#[doc(hidden)]
+pub use remote::wire::{Form, decode_kept, encode_kept};
+
+// Aliases for backward compatibility. `#[deprecated]` has no effect on a re-export.
 #[doc(hidden)]
 pub use Escaped as Plain;
+#[doc(hidden)]
+pub use RegistryPort as JoinGroup;

@@ -3,7 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use starlings_runtime::{AnyPid, BoxFuture, encode_kept};
+use starlings_runtime::service::encode_kept;
+use starlings_runtime::{AnyPid, BoxFuture};
 use tokio::time::{Instant, timeout, timeout_at};
 
 use super::{FAR, Lock};

@@ -9,7 +9,7 @@
 use std::fmt;
 use std::sync::Arc;
 
-use starlings_runtime::Form;
+use starlings_runtime::service::Form;
 
 use super::tree::Item;
 

@@ -6,7 +6,7 @@
 
 use std::sync::Arc;
 
-use starlings_runtime::NAMED_FORM;
+use starlings_runtime::service::NAMED_FORM;
 
 use super::keys::Span;
 use super::row::Row;

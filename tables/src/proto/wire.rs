@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use starlings_replication::proto::batch::{self, Batch, Message, Need};
-use starlings_runtime::{Form, NodeId};
+use starlings_runtime::NodeId;
+use starlings_runtime::service::Form;
 
 /// The number of a [`Hello`].
 pub const HELLO: u32 = 3;

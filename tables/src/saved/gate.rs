@@ -3,7 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use starlings_runtime::{Admission, BoxFuture, Gate, HeldReply};
+use starlings_runtime::BoxFuture;
+use starlings_runtime::service::{Admission, Gate, HeldReply};
 use tokio::time::{sleep, timeout};
 
 use super::instance::Instance;

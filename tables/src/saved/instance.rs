@@ -8,7 +8,8 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use starlings_runtime::{Actor, AnyPid, Cx, HeldReply, Node, ReadBack};
+use starlings_runtime::service::{HeldReply, ReadBack};
+use starlings_runtime::{Actor, AnyPid, Cx, Node};
 use tokio::sync::Notify;
 
 use super::output::Output;

@@ -1,6 +1,7 @@
 //! The two rows of an actor, and the transactions that one instance runs on them.
 
-use starlings_runtime::{AnyPid, encode_kept};
+use starlings_runtime::AnyPid;
+use starlings_runtime::service::encode_kept;
 
 use super::ownership::Owner;
 use crate::catalog::{LIVES, STATES};

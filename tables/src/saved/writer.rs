@@ -5,7 +5,8 @@
 use std::sync::Arc;
 
 use serde::de::DeserializeOwned;
-use starlings_runtime::{AskGate, BoxFuture};
+use starlings_runtime::BoxFuture;
+use starlings_runtime::service::AskGate;
 use tokio::sync::oneshot;
 
 use super::committing::Room;

@@ -4,7 +4,8 @@
 use std::io::{self, IoSlice};
 use std::sync::Arc;
 
-use starlings_runtime::{Last, Platform, Requeue};
+use starlings_runtime::service::Platform;
+use starlings_runtime::{Last, Requeue};
 use tokio::io::{AsyncWrite, AsyncWriteExt};
 
 use super::{LaneKind, Session};

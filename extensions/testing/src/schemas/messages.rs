@@ -3,7 +3,7 @@
 //! Two builds exchange a message if they agree on its key, its check and the keys of the evolved arguments that both
 //! have. So these decide whether a change breaks the upgrade, and the described types say where the change is.
 
-use starlings_runtime::{Check, Operation, OperationKind, Shape};
+use starlings_runtime::service::{Check, Operation, OperationKind, Shape};
 
 use super::difference::{Difference, Extent, differences};
 use super::part::{Part, escaped, from_hex, hex};

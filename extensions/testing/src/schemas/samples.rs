@@ -7,10 +7,10 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use starlings::tables::VALUE_BYTES_MAX;
-use starlings_runtime::{
-    Form, Incarnation, NAMED_FORM, Node, NodeInstance, NodeParts, ReadBack, Shape, StoreError,
-    decode_kept, make_up_values,
+use starlings_runtime::service::{
+    Form, NAMED_FORM, ReadBack, Shape, StoreError, decode_kept, make_up_values,
 };
+use starlings_runtime::{Incarnation, Node, NodeInstance, NodeParts};
 use tokio::runtime::{Builder, Runtime};
 
 use super::describer::{Encoding, describe, describe_raw};

@@ -6,7 +6,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use starlings_runtime::{AnyPid, NodeId, NodeInstance, Turns};
+use starlings_runtime::service::Turns;
+use starlings_runtime::{AnyPid, NodeId, NodeInstance};
 
 use super::{Context, Phase, Shards, Status};
 use crate::proto::{Shard, balance};

@@ -25,7 +25,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use starlings_replication::proto::batch::{Batch, Need};
 use starlings_replication::proto::facts::Home;
-use starlings_runtime::{Encoded, NodeId, NodeInstance};
+use starlings_runtime::service::Encoded;
+use starlings_runtime::{NodeId, NodeInstance};
 
 use super::publishers::Publishers;
 use super::wire::{ACK, VALUES, Value, Values};

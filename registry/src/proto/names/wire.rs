@@ -6,7 +6,8 @@
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
-use starlings_runtime::{Encoded, NodeInstance};
+use starlings_runtime::NodeInstance;
+use starlings_runtime::service::Encoded;
 
 use crate::key::{Key, Metadata};
 

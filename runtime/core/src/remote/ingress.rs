@@ -60,14 +60,14 @@ impl Ingress {
     /// Returns this node's platform, bound to the current tokio runtime.
     #[doc(hidden)]
     #[must_use]
-    pub fn platform(&self) -> crate::Platform {
+    pub fn platform(&self) -> crate::service::Platform {
         self.node.platform().here()
     }
 
     /// The tasks that wait for a condition on this node's state.
     #[doc(hidden)]
     #[must_use]
-    pub fn state_waiters(&self) -> &crate::Waiters {
+    pub fn state_waiters(&self) -> &crate::service::Waiters {
         self.node.state_waiters()
     }
 

@@ -12,7 +12,8 @@ use starlings_cache::proto::state::{
 use starlings_cache::proto::table::PARTS;
 use starlings_cache::proto::{Change, Limit, Load, ReplicaId, with_later};
 use starlings_replication::proto::{Input as KitInput, Machine as _, Output as KitOutput, batch};
-use starlings_runtime::{AnyPid, NodeInstance, decode_kept};
+use starlings_runtime::service::decode_kept;
+use starlings_runtime::{AnyPid, NodeInstance};
 
 use crate::world::{Input, InputOf, Machine, Output, OutputOf, Random};
 

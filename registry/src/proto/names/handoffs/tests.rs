@@ -3,7 +3,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use starlings_replication::proto::batch;
-use starlings_runtime::{AnyPid, Encoded, Incarnation, NodeInstance, encode_kept};
+use starlings_runtime::service::{Encoded, encode_kept};
+use starlings_runtime::{AnyPid, Incarnation, NodeInstance};
 
 use super::super::{Fact, LEFT_BY, MISSED_BY, News, SIGHTED_BY, State};
 use super::{

@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use starlings_registry::proto::names::{HANDING_ON_SINCE, Value};
-use starlings_runtime::{AnyPid, Encoded, decode_kept, encode_kept};
+use starlings_runtime::AnyPid;
+use starlings_runtime::service::{Encoded, decode_kept, encode_kept};
 
 use super::{Cx, Event};
 

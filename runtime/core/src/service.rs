@@ -1,0 +1,178 @@
+//! The runtime's interface for the node's own services and for extension crates.
+//!
+//! The transport, discovery, the registry, caches, keyed actors, tables and the test simulator are built on this
+//! module. Applications do not need it. To write a service, start with `docs/contributing/adding-a-service.md`.
+//!
+//! # Stability
+//!
+//! This module and the hidden methods listed below are exempt from semantic versioning: any release may change them. A
+//! crate that uses them must pin the exact version of `starlings-runtime-core` (`version = "=x.y.z"`), as the crates of
+//! Starlings do. Types that are sent to other nodes or stored keep their encoding.
+//!
+//! # Items by subject
+//!
+//! | Subject | Items |
+//! |---|---|
+//! | lifecycle listeners | [`Follower`] |
+//! | extensions and waiters | [`Waiters`]; [`KeptStore`], an extension, with [`KeptChange`], [`KeptMark`] and [`OnKeptChanged`] |
+//! | hosting actors | [`Hosted`], [`OnStart`], [`QueuedStart`] |
+//! | electing cluster singletons | [`Turns`], [`Sight`], [`Standing`], and [`RegistryPort`](crate::RegistryPort) |
+//! | state handoff | [`Handoff`], [`Encoded`] |
+//! | gates of saved state | [`Gate`], [`Admission`], [`AskGate`], [`HeldReply`] |
+//! | routing: finding an instance | [`Namespace`], [`Locator`], [`Location`], [`Need`], [`RouteChanges`], [`Retry`] |
+//! | routing: sending to it | [`AddressSpace`], [`Address`], [`HostRequest`], [`RelayedCall`], [`Recipient`], [`CAST_WAIT_MAX`] |
+//! | stored values | [`Form`], [`NAMED_FORM`], [`encode_kept`], [`encode_named`], [`decode_kept`], [`ReadBack`], [`StoreError`] |
+//! | the platform | [`Platform`], [`spawn_boxed`]; for simulation, [`Simulator`], [`ScheduledTask`], [`TaskOrigin`], [`SimulatedFile`], [`NumberedSenders`] |
+//! | the journal and inspection | [`Journal`], [`Entry`], [`Topic`], [`Seen`] |
+//! | schemas | [`Interface`], [`Operation`], [`OperationKind`], [`Signature`], [`Shape`], [`Outline`], [`make_up_values`], [`Check`], [`check_of`], [`Invoker`] |
+//! | the transport's port | in the crate's root: [`Carrier`](crate::Carrier) and [`Outlet`](crate::Outlet) send, [`Ingress`](crate::Ingress) and [`SessionIngress`](crate::SessionIngress) receive |
+//!
+//! # Hidden methods
+//!
+//! These methods belong to the same interface. They are hidden on the pages of their types, which applications read.
+//! Each is documented in the source.
+//!
+//! ## Lifecycle listeners and events
+//!
+//! | Method | Purpose |
+//! |---|---|
+//! | `Node::follow` | subscribes a [`Follower`] to session events and to the exits of remote actors |
+//! | `Node::is_informed` | whether the services have received the shared state of all connected nodes |
+//! | `Node::at_end` | runs a callback when a local actor exits, before anything else is notified |
+//! | `Node::at_end_unless` | like `at_end`, but the callback may be dropped once it is obsolete |
+//! | `Node::at_stop` | intercepts the first request to stop or drain a local actor |
+//! | `Node::notify_failure` | sends an event, and logs a warning if the actor ignores it |
+//! | `Node::notify_lazily` | sends an event, and wakes an idle actor only if it is urgent |
+//! | `Node::offer` | sends an event unless many are waiting in the mailbox |
+//! | `Node::has_room` | whether `offer` would accept an event |
+//!
+//! ## Extensions, waiters and start-up
+//!
+//! | Method | Purpose |
+//! |---|---|
+//! | `Node::extension` | returns the value that a service stores with the node, and creates it if necessary |
+//! | `Node::find_extension` | returns that value if it exists |
+//! | `Node::state_waiters`, `Ingress::state_waiters` | the tasks that wait for a condition on the node's state |
+//! | `Node::set_system` | sets the supervisor of the node's services |
+//! | `Node::set_groups` | sets the node's registry |
+//! | `ChildSpec::id_within` | adds a prefix to a child's id |
+//! | `ChildSpec::has_id` | whether a child has an id |
+//! | `AnyPid::sibling` | the pid of another actor of the same node |
+//!
+//! ## Stopping and shutdown
+//!
+//! | Method | Purpose |
+//! |---|---|
+//! | `Node::kill_for` | kills a local actor with a reason |
+//! | `Node::exit_within` | sends an exit signal, with time to stop gracefully |
+//! | `Node::is_closing` | whether the shutdown has begun to stop actors |
+//! | `Node::is_released` | whether the shutdown is over, or has reached its deadline |
+//! | `Node::time_to_kill` | the time until the shutdown kills the remaining actors |
+//! | `Node::after_services` | adds a step that runs after services and sessions have stopped |
+//! | `AnyPid::is_on_leaving_node` | whether an actor's node is known to be draining |
+//! | `RegistryPort::is_handing_over_keys` | whether keyed actors are still moving to other nodes |
+//! | `RegistryPort::is_voter` | whether the node is a voter of replicated tables |
+//!
+//! ## Hosting, handoff and gates of saved state
+//!
+//! | Method | Purpose |
+//! |---|---|
+//! | `Node::start_hosted` | starts an instance with the settings in [`Hosted`] |
+//! | `Node::drain_hosted` | lets an instance handle its mailbox and exit |
+//! | `Node::kill_hosted` | kills an instance, and moves its casts to its [`Handoff`] |
+//! | `Node::queue_start` | suspends the start timeout of an actor that waits in a queue |
+//! | `Node::drop_backlog` | reports casts that were kept for a successor as dead letters |
+//! | `RegistryPort::register_successor` | gives a cluster name to an actor, and returns its [`Handoff`] |
+//! | `Cx::lasting_name` | the key or cluster name that all instances of an actor share |
+//! | `Cx::set_gate`, `Cx::gate` | sets and returns the [`Gate`] of an instance |
+//! | `Cx::can_hold_all_replies` | whether a gate that is set now can hold every reply |
+//!
+//! ## Routing
+//!
+//! | Method | Purpose |
+//! |---|---|
+//! | `Node::address_space` | the [`AddressSpace`] of an actor type in a [`Namespace`] |
+//! | `RegistryPort::locator` | the [`Locator`] of a namespace |
+//! | `Ref::from_address` | wraps an [`Address`] in a reference with the actor's methods |
+//! | `Node::deliver_encoded` | delivers an encoded cast to a local actor |
+//! | `Call::time_limit` | the timeout of a call |
+//! | `AnyPid::is_on_node_that_returns_casts` | whether an actor's node returns the casts that reach a closed mailbox |
+//!
+//! ## Stored values
+//!
+//! | Method | Purpose |
+//! |---|---|
+//! | `Node::encode_stored` | encodes a value, and returns its bytes and its [`Form`] |
+//! | `Node::read_kept` | decodes a stored value, and binds its pids to the node |
+//! | `Node::binding` | runs any decoder, and binds the pids that it reads to the node |
+//! | `Node::has_named_values` | whether the node was built with `named_values` |
+//!
+//! ## The platform
+//!
+//! | Method | Purpose |
+//! |---|---|
+//! | `Node::platform`, `Ingress::platform` | the [`Platform`] of the program's actors |
+//! | `Node::service_platform` | the platform that keeps running while the program blocks its threads |
+//! | `Actor::ON_SERVICE_THREAD` | runs an actor on that platform, and sends its messages on the service lane |
+//! | `NodeParts::start_on` | starts a node on a platform, which may be simulated |
+//! | `Alarm::set_on_platform` | sets an alarm that rings on a given platform |
+//! | `Requeue::spawn_on` | spawns the helper task on a given platform |
+//! | `Node::spawn_stand_in` | starts a test double that passes each message to a closure |
+//!
+//! ## The journal and inspection
+//!
+//! | Method | Purpose |
+//! |---|---|
+//! | `Node::journal` | the [`Journal`] of recent events |
+//! | `Node::each_actor` | visits each local actor |
+//! | `Node::timers_count` | the number of timers that are set |
+//! | `Node::answers_awaited` | the number of answers that are awaited from other nodes |
+//! | `Node::paused_on` | the number of receivers on a peer that have paused this node's senders |
+//!
+//! ## Schemas
+//!
+//! | Method | Purpose |
+//! |---|---|
+//! | `NodeParts::interfaces` | the [`Interface`] of each actor type and function that was added |
+//! | `NodeParts::announce` | tells peers that the node has an actor's methods, without letting them spawn it |
+//! | `Node::knows_methods_of` | whether a peer has announced all methods of an actor |
+//! | `Remote::invoke` | sends a message whose arguments an [`Invoker`] supplies |
+//! | `Wire::method_name` | the name of the method that a message is for |
+//!
+//! ## The transport's port
+//!
+//! | Method | Purpose |
+//! |---|---|
+//! | `Node::set_carrier` | sets the node's transport |
+//! | `Node::ingress` | the port through which a transport hands its sessions to the node |
+//! | `Node::hold_while` | keeps an idle session open while a service needs it |
+//! | `Carrier::abort` | closes all sessions at once, without a goodbye |
+//! | `LaneKey::SERVICES` | a key of the service lane |
+//! | `AnyPid::note_on_service_thread` | makes calls to an actor use the service lane |
+//! | `Counters::set_refused_connections` | registers the transport's counter of refused connections |
+
+pub use crate::life::ending::QueuedStart;
+pub use crate::life::gate::{Admission, AskGate, Gate, HeldReply};
+pub use crate::life::handoff::{Encoded, Handoff};
+pub use crate::life::hosted::{Hosted, OnStart};
+pub use crate::life::hosting::spawn_boxed;
+pub use crate::node::followers::Follower;
+pub use crate::node::inspect::Seen;
+pub use crate::node::journal::{Entry, Journal, Topic};
+pub use crate::node::kept_store::{KeptChange, KeptMark, KeptStore, OnKeptChanged};
+pub use crate::node::waiters::Waiters;
+pub use crate::platform::{Platform, ScheduledTask, SimulatedFile, Simulator, TaskOrigin};
+pub use crate::proto::supervision::{Sight, Standing, Turns};
+pub use crate::remote::fingerprint::{Outline, Shape, Signature, make_up_values};
+pub use crate::remote::interface::{Interface, Operation, OperationKind};
+pub use crate::remote::invoking::Invoker;
+pub use crate::remote::lookup::check_of;
+pub use crate::remote::sender::NumberedSenders;
+pub use crate::remote::wire::{Check, Form, NAMED_FORM, decode_kept, encode_kept};
+pub use crate::routing::address::{Address, AddressSpace};
+pub use crate::routing::dead_letters::Recipient;
+pub use crate::routing::locator::{
+    CAST_WAIT_MAX, Location, Locator, Namespace, Need, Retry, RouteChanges,
+};
+pub use crate::routing::relay::{HostRequest, RelayedCall};
+pub use crate::stored::{ReadBack, StoreError, encode_named};
