@@ -4,6 +4,7 @@ use std::future::Future;
 use std::panic::Location;
 use std::time::Duration;
 
+use starlings_runtime::service::backoff_delay;
 use tokio::time::Instant;
 
 /// The delay between the first two checks of a condition. It doubles up to [`POLL_MAX`].
@@ -56,7 +57,7 @@ pub fn until(
         let polling = async {
             while !holds().await {
                 tokio::time::sleep(wait).await;
-                wait = POLL_MAX.min(2 * wait);
+                wait = backoff_delay(wait, 1, POLL_MAX);
             }
         };
         tokio::time::timeout_at(deadline, polling).await.map_err(|_| NeverTrue { place, within })

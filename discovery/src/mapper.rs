@@ -20,6 +20,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use starlings_runtime::service::backoff_delay;
 use starlings_runtime::{
     Backoff, BoxFuture, ChildSpec, Cx, ExitReason, NodeId, NodeInstance, TaskDone, actor, spec,
 };
@@ -265,7 +266,11 @@ impl Mapper {
                 tracing::debug!(%error, place = %endpoint.place, "cannot reach the port mapper");
             }
             *endpoint.known_since.lock() = None;
-            pause = if start.elapsed() > RETRY_MAX { RETRY_MIN } else { RETRY_MAX.min(2 * pause) };
+            pause = if start.elapsed() > RETRY_MAX {
+                RETRY_MIN
+            } else {
+                backoff_delay(pause, 1, RETRY_MAX)
+            };
             sleep(pause).await;
         }
     }

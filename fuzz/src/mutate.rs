@@ -1,5 +1,7 @@
 //! Inputs made from others without a look at the code: what runs everywhere, and fast.
 
+use starlings_runtime::service::splitmix64;
+
 /// Longest input. Bytes.
 const INPUT_BYTES_MAX: usize = 4096;
 
@@ -40,11 +42,7 @@ pub struct Random(pub u64);
 impl Random {
     /// The next number.
     pub fn next(&mut self) -> u64 {
-        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mut mixed = self.0;
-        mixed = (mixed ^ (mixed >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        mixed ^ (mixed >> 31)
+        splitmix64(&mut self.0)
     }
 
     /// A number below `bound`, which is not 0.

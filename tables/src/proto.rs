@@ -52,6 +52,7 @@ pub use persistence::{Identity, Save, Saved};
 pub use requests::Answer;
 pub(crate) use requests::{REQUESTS_BYTES_MAX, REQUESTS_MAX};
 use starlings_runtime::NodeId;
+use starlings_runtime::service::splitmix64;
 pub use state::{Setup, State, Status};
 
 use rows::Rows;
@@ -239,10 +240,7 @@ struct Random(u64);
 
 impl Random {
     const fn next(&mut self) -> u64 {
-        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mixed = (self.0 ^ (self.0 >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        let mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        mixed ^ (mixed >> 31)
+        splitmix64(&mut self.0)
     }
 
     const fn fork(&mut self) -> Self {

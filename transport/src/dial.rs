@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use starlings_runtime::service::backoff_delay;
 use starlings_runtime::{ConnectError, NodeId};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
@@ -188,7 +189,7 @@ impl<R: Receiver> DialLoop<R> {
                 }
             }
             sleep(pause).await;
-            pause = PAUSE_MAX.min(2 * pause);
+            pause = backoff_delay(pause, 1, PAUSE_MAX);
         }
         Some(last)
     }

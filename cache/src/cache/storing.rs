@@ -11,6 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use starlings_replication::disc::{self, Failure};
+use starlings_runtime::service::backoff_delay;
 use starlings_runtime::{ChildSpec, Cx, Escaped, Node, Shutdown, Timeout, actor, spec};
 use tokio::sync::Mutex;
 use tokio::task::coop::consume_budget;
@@ -182,7 +183,7 @@ impl Saver {
     async fn elapsed(&mut self, _elapsed: Elapsed, cx: &mut Cx<Self>) {
         let is_due = self.target.cache.driver.read(State::has_unsaved) || self.is_moved().await;
         let is_saved = !is_due || self.target.file.save(&self.target.cache).await.is_ok();
-        self.pause = if is_saved { SAVE_INTERVAL } else { RETRY_MAX.min(2 * self.pause) };
+        self.pause = if is_saved { SAVE_INTERVAL } else { backoff_delay(self.pause, 1, RETRY_MAX) };
         self.timeout = Some(cx.timeout(self.pause, Elapsed));
     }
 }

@@ -34,6 +34,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use std::time::Duration;
 
+use starlings_runtime::service::backoff_delay;
 use starlings_runtime::{NodeId, NodeInstance};
 
 #[cfg(test)]
@@ -302,7 +303,7 @@ impl State {
         if self.deadline().is_none_or(|deadline| now < deadline) {
             return;
         }
-        self.ask_pause = ASK_MAX.min(2 * self.ask_pause);
+        self.ask_pause = backoff_delay(self.ask_pause, 1, ASK_MAX);
         self.ask_at = now + self.ask_pause;
         for (node, peer) in &mut self.peers {
             if matches!(peer.met, Met::NotYet(since) if since + MEET_MAX <= now) {

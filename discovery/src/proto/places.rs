@@ -13,6 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use starlings_runtime::NodeId;
+use starlings_runtime::service::backoff_delay;
 
 /// Most addresses that are probed concurrently.
 const PROBES_MAX: usize = 16;
@@ -143,7 +144,7 @@ pub struct State {
 
 /// Returns the backoff delay after this many failures.
 fn backoff(failures: u32) -> Duration {
-    RETRY_MAX.min(RETRY_MIN * 2_u32.saturating_pow(failures.min(16).saturating_sub(1)))
+    backoff_delay(RETRY_MIN, failures.saturating_sub(1), RETRY_MAX)
 }
 
 impl State {

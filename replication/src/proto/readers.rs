@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use starlings_runtime::NodeInstance;
+use starlings_runtime::service::backoff_delay;
 
 /// The size in bytes above which nothing more is added to a batch. 32 KiB is half the size at which a message counts as
 /// long, so that other services are not held up.
@@ -143,8 +144,7 @@ impl Readers {
             reader.in_flight_bytes -= bytes;
             reader.sent = reader.sent_before;
         }
-        let wait = REFUSED_MIN * 2_u32.saturating_pow(reader.refusals.min(16));
-        reader.held_until = now + wait.min(RETRY_MIN);
+        reader.held_until = now + backoff_delay(REFUSED_MIN, reader.refusals, RETRY_MIN);
         reader.refusals += 1;
     }
 
@@ -185,8 +185,7 @@ impl Readers {
         for node in readers {
             let Some(reader) = self.0.get_mut(node) else { continue };
             if reader.in_flight.is_empty() {
-                let wait = RETRY_MIN * 2_u32.saturating_pow(reader.tries.min(16));
-                reader.retry_at = now + wait.min(RETRY_MAX);
+                reader.retry_at = now + backoff_delay(RETRY_MIN, reader.tries, RETRY_MAX);
             }
             reader.sent_before = reader.sent.replace(to);
             reader.in_flight.push_back((to, bytes));

@@ -1,7 +1,9 @@
 //! The runtime's pure state machines, which use no clock, tasks or sockets.
 
+pub(crate) mod backoff;
 pub(crate) mod bonds;
 #[cfg(test)]
 mod random;
 pub(crate) mod routing;
+pub(crate) mod splitmix;
 pub(crate) mod supervision;

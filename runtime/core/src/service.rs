@@ -25,6 +25,7 @@
 //! | the platform | [`Platform`], [`spawn_boxed`]; for simulation, [`Simulator`], [`ScheduledTask`], [`TaskOrigin`], [`SimulatedFile`], [`NumberedSenders`] |
 //! | the journal and inspection | [`Journal`], [`Entry`], [`Topic`], [`Seen`] |
 //! | schemas | [`Interface`], [`Operation`], [`OperationKind`], [`Signature`], [`Shape`], [`Outline`], [`make_up_values`], [`Check`], [`check_of`], [`Invoker`] |
+//! | retries and random numbers | [`backoff_delay`], [`splitmix64`] |
 //! | the transport's port | in the crate's root: [`Carrier`](crate::Carrier) and [`Outlet`](crate::Outlet) send, [`Ingress`](crate::Ingress) and [`SessionIngress`](crate::SessionIngress) receive |
 //!
 //! # Hidden methods
@@ -162,6 +163,8 @@ pub use crate::node::journal::{Entry, Journal, Topic};
 pub use crate::node::kept_store::{KeptChange, KeptMark, KeptStore, OnKeptChanged};
 pub use crate::node::waiters::Waiters;
 pub use crate::platform::{Platform, ScheduledTask, SimulatedFile, Simulator, TaskOrigin};
+pub use crate::proto::backoff::backoff_delay;
+pub use crate::proto::splitmix::splitmix64;
 pub use crate::proto::supervision::{Sight, Standing, Turns};
 pub use crate::remote::fingerprint::{Outline, Shape, Signature, make_up_values};
 pub use crate::remote::interface::{Interface, Operation, OperationKind};

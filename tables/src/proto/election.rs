@@ -7,6 +7,8 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use starlings_runtime::service::backoff_delay;
+
 use super::log::{Log, Outgoing};
 use super::wire::{Body, MemberId, Position};
 use super::{HEARTBEAT, Random, SILENCE_MAX};
@@ -93,7 +95,7 @@ impl Election {
             self.deadline = Duration::MAX;
             return self.campaign_soon(now, random);
         }
-        self.timeout = ELECTION_TIMEOUT_MAX.min(2 * self.timeout);
+        self.timeout = backoff_delay(self.timeout, 1, ELECTION_TIMEOUT_MAX);
         self.reset_timer(now, random);
         let me = log.me();
         let config = log.config();

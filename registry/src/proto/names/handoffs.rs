@@ -25,7 +25,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use starlings_replication::proto::batch::{Batch, Need};
 use starlings_replication::proto::facts::Home;
-use starlings_runtime::service::Encoded;
+use starlings_runtime::service::{Encoded, backoff_delay};
 use starlings_runtime::{NodeId, NodeInstance};
 
 use super::publishers::Publishers;
@@ -404,7 +404,7 @@ impl Handoffs {
 }
 
 fn backoff(initial: Duration, tries: u32) -> Duration {
-    RETRY_MAX.min(initial * 2_u32.saturating_pow(tries.min(16)))
+    backoff_delay(initial, tries, RETRY_MAX)
 }
 
 #[cfg(test)]

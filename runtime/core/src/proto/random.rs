@@ -1,15 +1,13 @@
 //! A seeded random number generator (splitmix64) for simulation tests.
 
+use crate::proto::splitmix::splitmix64;
+
 #[derive(Default)]
 pub(super) struct Random(pub(super) u64);
 
 impl Random {
     pub(super) fn next(&mut self) -> u64 {
-        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mut z = self.0;
-        z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        z = (z ^ (z >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        z ^ (z >> 31)
+        splitmix64(&mut self.0)
     }
 
     pub(super) fn below(&mut self, limit: usize) -> usize {

@@ -11,6 +11,7 @@ use tokio::time::{Instant, timeout};
 use super::error::RefError;
 use super::relay::{HostRequest, RelayedCall};
 use crate::pid::AnyPid;
+use crate::proto::backoff::backoff_delay;
 use crate::remote::carrier::BoxFuture;
 
 /// How long a cast waits for an instance before it becomes a dead letter. It is long enough for a failover from a lost
@@ -143,7 +144,7 @@ const PAUSE_MAX: Duration = Duration::from_millis(200);
 impl Retry {
     /// Waits until `changed` completes or the next pause has elapsed.
     pub async fn wait(&mut self, changed: impl Future<Output = ()>) {
-        self.pause = (2 * self.pause).clamp(PAUSE_MIN, PAUSE_MAX);
+        self.pause = backoff_delay(self.pause, 1, PAUSE_MAX).max(PAUSE_MIN);
         let _ = timeout(self.pause, changed).await;
     }
 

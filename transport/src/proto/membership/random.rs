@@ -1,5 +1,7 @@
 //! The randomness of one member: seeded, so that a run can be repeated.
 
+use starlings_runtime::service::splitmix64;
+
 /// A splitmix64 generator. It is not suitable for secrets.
 #[derive(Debug)]
 pub(super) struct Random(u64);
@@ -10,11 +12,7 @@ impl Random {
     }
 
     pub(super) fn number(&mut self) -> u64 {
-        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mut z = self.0;
-        z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        z = (z ^ (z >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        z ^ (z >> 31)
+        splitmix64(&mut self.0)
     }
 
     /// A random index below `len`, or 0 if `len` is 0.

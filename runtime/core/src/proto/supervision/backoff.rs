@@ -4,6 +4,9 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use crate::proto::backoff::backoff_delay;
+use crate::proto::splitmix::splitmix64;
+
 /// Exponential backoff with jitter: the delay before each restart of a child, or before each attempt to reach a peer
 /// that is kept connected.
 ///
@@ -61,9 +64,7 @@ impl Backoff {
     /// the jitter.
     #[must_use]
     pub fn delay(&self, streak: u32, chance: f64) -> Duration {
-        let doubled = 1_u32.checked_shl(streak).map(|by| self.base.saturating_mul(by));
-        let delay = doubled.unwrap_or(self.max).min(self.max);
-        delay.mul_f64(1.0 - self.jitter * chance)
+        backoff_delay(self.base, streak, self.max).mul_f64(1.0 - self.jitter * chance)
     }
 }
 
@@ -78,10 +79,7 @@ impl JitterRng {
 
     /// Returns a random number from 0 to 1.
     pub(super) fn next_fraction(&mut self) -> f64 {
-        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mut z = self.0;
-        z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        z = (z ^ (z >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        f64::from(u32::try_from((z ^ (z >> 31)) >> 32).unwrap_or(u32::MAX)) / f64::from(u32::MAX)
+        f64::from(u32::try_from(splitmix64(&mut self.0) >> 32).unwrap_or(u32::MAX))
+            / f64::from(u32::MAX)
     }
 }
