@@ -47,7 +47,7 @@ impl RegistryPort for NodeRegistry {
     }
 
     fn register(&self, node: &Node, name: &str, pid: &AnyPid) -> Result<(), SpawnError> {
-        self.register_with(node, name, pid, OnConflict::Exit)
+        self.register_successor(node, name, pid, OnConflict::Exit).map(drop)
     }
 
     fn register_with(

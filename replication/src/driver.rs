@@ -66,6 +66,7 @@ pub trait Effects<M: Machine>: Send + Sync + fmt::Debug + Sized + 'static {
     }
 
     /// Answers a question from another node; both are [`batch`]es. An empty answer means that the question is unknown.
+    #[deprecated = "implement `on_question`, which can also reply at once"]
     fn answer(
         &self,
         driver: &Arc<Driver<M, Self>>,
@@ -76,8 +77,8 @@ pub trait Effects<M: Machine>: Send + Sync + fmt::Debug + Sized + 'static {
         Vec::new()
     }
 
-    /// Like [`Effects::answer`], but the answer may be sent later while the server continues. The service must bound the
-    /// number of pending replies.
+    /// Answers a question from another node, at once or later while the server continues. Both are [`batch`]es, and an
+    /// empty answer means that the question is unknown. The service must bound the number of pending replies.
     fn on_question(
         &self,
         driver: &Arc<Driver<M, Self>>,
@@ -85,6 +86,7 @@ pub trait Effects<M: Machine>: Send + Sync + fmt::Debug + Sized + 'static {
         question: &[u8],
         reply: Reply<Bytes>,
     ) {
+        #[expect(deprecated, reason = "an implementation may override only the deprecated method")]
         reply.send(self.answer(driver, from, question).into());
     }
 }
@@ -598,6 +600,7 @@ impl<M: Machine, S: Effects<M>> Service for Driver<M, S> {
     }
 
     fn answer(self: Arc<Self>, from: &NodeInstance, question: &[u8]) -> Vec<u8> {
+        #[expect(deprecated, reason = "an implementation may override only the deprecated method")]
         self.effects.answer(&self, from, question)
     }
 

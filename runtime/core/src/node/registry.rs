@@ -37,6 +37,7 @@ pub trait RegistryPort: Send + Sync + fmt::Debug + 'static {
     ///
     /// # Errors
     /// `NameTaken`, or `BadArguments`. Nothing has changed.
+    #[deprecated = "the runtime calls `register_successor`; to register a name, use `Names::register`"]
     fn register(&self, node: &Node, name: &str, pid: &AnyPid) -> Result<(), SpawnError> {
         let _ = (node, pid);
         Err(SpawnError::BadArguments(format!("cannot register the name {name:?}: {NO_REGISTRY}")))
@@ -78,6 +79,7 @@ pub trait RegistryPort: Send + Sync + fmt::Debug + 'static {
     ///
     /// # Errors
     /// The same as for [`RegistryPort::register`].
+    #[deprecated = "the runtime calls `register_successor`; to register a name, use `Names::register`"]
     fn register_with(
         &self,
         node: &Node,
@@ -86,6 +88,7 @@ pub trait RegistryPort: Send + Sync + fmt::Debug + 'static {
         on_conflict: OnConflict,
     ) -> Result<(), SpawnError> {
         let _ = on_conflict;
+        #[expect(deprecated, reason = "an implementation may override only the deprecated method")]
         self.register(node, name, pid)
     }
 
@@ -101,6 +104,7 @@ pub trait RegistryPort: Send + Sync + fmt::Debug + 'static {
         pid: &AnyPid,
         on_conflict: OnConflict,
     ) -> Result<Option<Arc<Handoff>>, SpawnError> {
+        #[expect(deprecated, reason = "an implementation may override only the deprecated method")]
         self.register_with(node, name, pid, on_conflict).map(|()| None)
     }
 
