@@ -54,7 +54,7 @@ fn counts<const N: usize>(report: &Report, columns: [&str; N]) -> [Option<u64>; 
 }
 
 async fn host_carts(node: &Node) {
-    let carts = Keyed::<Cart>::by(|key| key).slots(8).into_child("carts");
+    let carts = Keyed::<Cart>::by(|key| key).shards(8).into_child("carts");
     Supervisor::one_for_one().child(carts).start(node).await.unwrap();
 }
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use starlings::discovery::{DiscoveryError, LocalNode, Place, Strategy};
+use starlings::discovery::{DiscoveredNode, DiscoveryError, LocalNode, Strategy};
 use starlings::pipe::MemoryNetwork;
 use starlings::prelude::*;
 use starlings::runtime::BoxFuture;
@@ -43,7 +43,10 @@ impl Strategy for SlowSearch {
         "slow:".to_owned()
     }
 
-    fn look(&self, _: &LocalNode) -> BoxFuture<'static, Result<Vec<Place>, DiscoveryError>> {
+    fn look(
+        &self,
+        _: &LocalNode,
+    ) -> BoxFuture<'static, Result<Vec<DiscoveredNode>, DiscoveryError>> {
         let end = Instant::now() + self.0;
         Box::pin(async move {
             tokio::time::sleep_until(end).await;
@@ -87,11 +90,12 @@ async fn a_wait_for_all_voters_ends_when_the_node_has_left() {
     let join_a = |name| voter(name).keep_connected("a@test", "memory:a").start();
     let (_b, c) = (join_a("b").await.unwrap(), join_a("c").await.unwrap());
     let tables = a.tables();
-    timeout(DEADLINE, tables.whole()).await.unwrap().unwrap();
+    timeout(DEADLINE, tables.all_voters_ready()).await.unwrap().unwrap();
     c.shutdown().await;
     until(DEADLINE, async || a.nodes().len() == 1).await.unwrap();
 
-    let whole = async { assert!(matches!(tables.whole().await, Err(TableError::Closed))) };
+    let whole =
+        async { assert!(matches!(tables.all_voters_ready().await, Err(TableError::Closed))) };
     let shutdown = async {
         sleep(millis(7003)).await;
         a.shutdown().await;
