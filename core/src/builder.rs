@@ -290,6 +290,10 @@ impl NodeBuilder {
         Ok(())
     }
 
+    #[cfg_attr(
+        not(feature = "reports"),
+        expect(clippy::unused_async, reason = "only starting the services waits")
+    )]
     async fn run(mut self) -> Result<Node, StartNodeError> {
         let name = self.name.parse()?;
         #[cfg(feature = "net")]
