@@ -3,9 +3,10 @@
 use std::fmt;
 use std::time::Duration;
 
+use starlings_runtime::service::Platform;
 use starlings_runtime::{
     BoxFuture, DuplicateType, Incarnation, Node, NodeId, NodeIdError, NodeInstance, NodeParts,
-    PeerLimits, Platform, RemoteFunction, SpawnError, Spawnable,
+    PeerLimits, RemoteFunction, SpawnError, Spawnable,
 };
 #[cfg(feature = "tables")]
 use starlings_tables::{TableError, TablesConfig};
@@ -289,6 +290,10 @@ impl NodeBuilder {
         Ok(())
     }
 
+    #[cfg_attr(
+        not(feature = "reports"),
+        expect(clippy::unused_async, reason = "only starting the services waits")
+    )]
     async fn run(mut self) -> Result<Node, StartNodeError> {
         let name = self.name.parse()?;
         #[cfg(feature = "net")]

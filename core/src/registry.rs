@@ -8,13 +8,14 @@ use starlings_registry::{
     fanout,
 };
 use starlings_replication::Services;
+use starlings_runtime::service::{Handoff, Locator, Namespace};
 use starlings_runtime::{
-    AnyPid, Candidacy, ChildSpec, Handoff, Locator, Namespace, Node, NodeInstance, OnConflict,
-    RegistryPort, SpawnError,
+    AnyPid, Candidacy, ChildSpec, Node, NodeInstance, OnConflict, RegistryPort, SpawnError,
 };
 #[cfg(feature = "tables")]
 use {
-    starlings_runtime::{BoxFuture, STRONG_NAME_WAIT, Topic},
+    starlings_runtime::service::Topic,
+    starlings_runtime::{BoxFuture, STRONG_NAME_WAIT},
     starlings_tables::{TableError, Tables},
 };
 
@@ -46,7 +47,7 @@ impl RegistryPort for NodeRegistry {
     }
 
     fn register(&self, node: &Node, name: &str, pid: &AnyPid) -> Result<(), SpawnError> {
-        self.register_with(node, name, pid, OnConflict::Exit)
+        self.register_successor(node, name, pid, OnConflict::Exit).map(drop)
     }
 
     fn register_with(
