@@ -47,21 +47,25 @@ pub(crate) async fn serve(name: &str, file: &str, first_id: u64, peers: &[String
 
 pub(crate) struct Branch {
     /// `NAME=ADDRESS`.
-    pub(crate) place: String,
+    pub(crate) seed: String,
     process: Child,
     answers: JoinHandle<Vec<Answer>>,
 }
 
 impl Branch {
-    /// Starts this program again as a branch. `life` counts the starts, and selects the voter round-robin.
-    pub(crate) async fn start(life: usize, folder: &Path, peers: Vec<&str>) -> Outcome<Self> {
-        let name = VOTERS.get(life % VOTERS.len()).ok_or("no voters")?;
+    /// Starts this program again as a branch. `number` counts the starts, and selects the voter round-robin.
+    pub(crate) async fn start(number: usize, folder: &Path, peers: Vec<&str>) -> Outcome<Self> {
+        let name = VOTERS.get(number % VOTERS.len()).ok_or("no voters")?;
         let mut command = Command::new(std::env::current_exe()?);
-        command.arg(name).arg(folder.join(name)).arg(((life as u64) << 32).to_string()).args(peers);
+        command
+            .arg(name)
+            .arg(folder.join(name))
+            .arg(((number as u64) << 32).to_string())
+            .args(peers);
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).kill_on_drop(true);
         let mut process = command.spawn()?;
         let mut lines = BufReader::new(process.stdout.take().ok_or("no output")?).lines();
-        let place = lines.next_line().await?.ok_or("the branch did not start")?;
+        let seed = lines.next_line().await?.ok_or("the branch did not start")?;
         let answers = tokio::spawn(async move {
             let mut answers = Vec::new();
             while let Ok(Some(line)) = lines.next_line().await {
@@ -70,13 +74,13 @@ impl Branch {
             }
             answers
         });
-        Ok(Self { place, process, answers })
+        Ok(Self { seed, process, answers })
     }
 
     /// Kills the process, and returns all the outcomes that it has printed.
     pub(crate) async fn kill(mut self) -> Outcome<Vec<Answer>> {
         if let Some(status) = self.process.try_wait()? {
-            return Err(format!("{} exited unexpectedly: {status}", self.place).into());
+            return Err(format!("{} exited unexpectedly: {status}", self.seed).into());
         }
         self.process.kill().await?;
         Ok(self.answers.await?)

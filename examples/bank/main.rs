@@ -36,22 +36,22 @@ async fn main() -> Outcome {
 async fn run(seconds: usize, folder: &Path) -> Outcome {
     // The auditor is not in the list of voters, so it holds a replica but does not vote.
     let auditor = branch::builder("auditor@localhost").tables(VOTERS).start().await?;
-    let place = format!("{}={}", auditor.name(), auditor.address().ok_or("node not listening")?);
-    let start = async |life, others: &VecDeque<Branch>| {
-        let peers = others.iter().map(|other| &*other.place).chain([&*place]);
-        Branch::start(life, folder, peers.collect()).await
+    let seed = format!("{}={}", auditor.name(), auditor.address().ok_or("node not listening")?);
+    let start = async |number, others: &VecDeque<Branch>| {
+        let peers = others.iter().map(|other| &*other.seed).chain([&*seed]);
+        Branch::start(number, folder, peers.collect()).await
     };
     let (mut branches, mut answers) = (VecDeque::new(), Vec::new());
-    for life in 0..3 {
-        branches.push_back(start(life, &branches).await?);
+    for number in 0..3 {
+        branches.push_back(start(number, &branches).await?);
     }
     let ledger = Ledger::open(&auditor).await?;
     ledger.open_accounts().await?;
 
-    for life in 3..3 + seconds {
+    for number in 3..3 + seconds {
         tokio::time::sleep(Duration::from_secs(1)).await;
         answers.extend(branches.pop_front().ok_or("no branch")?.kill().await?);
-        branches.push_back(start(life, &branches).await?);
+        branches.push_back(start(number, &branches).await?);
         let balances = ledger.balances.range(..)?.map(|row| row.map(|(_, balance)| balance));
         let sum = balances.sum::<Result<u64, _>>()?;
         if sum != ACCOUNTS * DEPOSIT {
@@ -63,8 +63,8 @@ async fn run(seconds: usize, folder: &Path) -> Outcome {
     for branch in std::mem::take(&mut branches) {
         answers.extend(branch.kill().await?);
     }
-    for life in 3 + seconds..6 + seconds {
-        branches.push_back(start(life, &branches).await?);
+    for number in 3 + seconds..6 + seconds {
+        branches.push_back(start(number, &branches).await?);
     }
     until(Duration::from_secs(60), async || ledger.receipts.fresh().await.is_ok()).await?;
     audit(&ledger, &answers)?;

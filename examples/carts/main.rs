@@ -36,7 +36,7 @@ async fn roll(first_program: &Path, rounds: u32, kills: bool) -> Outcome {
     let client = shop::builder("client@localhost").start().await?;
     let (mut shop, mut calls) = (Shop::open(&client, first_program).await?, JoinSet::new());
     tokio::select! {
-        restarted = restart_in_turn(&mut shop, rounds, kills) => restarted?,
+        restarted = rolling_restart(&mut shop, rounds, kills) => restarted?,
         never = customers::buy(&client, &mut calls) => match never {},
     }
     let answers = calls.join_all().await;
@@ -56,7 +56,7 @@ async fn roll(first_program: &Path, rounds: u32, kills: bool) -> Outcome {
     if kills || items == bought { Ok(()) } else { Err("items were lost or duplicated".into()) }
 }
 
-async fn restart_in_turn(shop: &mut Shop, rounds: u32, kills: bool) -> Outcome {
+async fn rolling_restart(shop: &mut Shop, rounds: u32, kills: bool) -> Outcome {
     for round in 1..=rounds {
         for _ in 0..3 {
             if kills {
@@ -65,7 +65,7 @@ async fn restart_in_turn(shop: &mut Shop, rounds: u32, kills: bool) -> Outcome {
                 shop.restart().await?;
             }
         }
-        let slots = shop.even_out(round < rounds).await?;
+        let slots = shop.rebalance(round < rounds).await?;
         println!("round {round}: the nodes have {slots:?} shards");
     }
     Ok(())

@@ -15,7 +15,7 @@ use tokio::time::Instant;
 use crate::Outcome;
 use crate::customers::all_carts;
 
-const PATIENCE: Duration = Duration::from_secs(60);
+const DEADLINE: Duration = Duration::from_secs(60);
 
 /// The processes, oldest first, each with the name and address of its node.
 pub(crate) struct Shop {
@@ -29,7 +29,7 @@ impl Shop {
         for name in ["a@localhost", "b@localhost", "c@localhost"] {
             shop.start(program, name.to_owned()).await?;
         }
-        shop.even_out(true).await?;
+        shop.rebalance(true).await?;
         Ok(shop)
     }
 
@@ -48,20 +48,20 @@ impl Shop {
         let (mut process, [name, _]) = self.nodes.remove(0);
         let killed_at = Instant::now();
         process.kill().await?;
-        until(PATIENCE, async || all_carts(&self.client).await.is_ok()).await?;
+        until(DEADLINE, async || all_carts(&self.client).await.is_ok()).await?;
         let gap = killed_at.elapsed();
         self.start(&current_exe()?, name).await?;
-        self.even_out(true).await?;
+        self.rebalance(true).await?;
         Ok(gap)
     }
 
     /// Waits until the shards are balanced, and returns how many each node has. Unless `at_once` is set, rebalancing
     /// starts after 10 s.
-    pub(crate) async fn even_out(&self, at_once: bool) -> Outcome<Vec<usize>> {
+    pub(crate) async fn rebalance(&self, at_once: bool) -> Outcome<Vec<usize>> {
         if at_once {
             self.client.spread("carts").await;
         }
-        until(PATIENCE, async || {
+        until(DEADLINE, async || {
             self.kind().is_some_and(|it| *it.rebalance_status() == RebalanceStatus::Even)
         })
         .await?;
@@ -70,7 +70,7 @@ impl Shop {
 
     async fn start(&mut self, program: &Path, name: String) -> Outcome {
         let len = self.nodes.len();
-        until(PATIENCE, async || self.client.nodes().len() == len).await?;
+        until(DEADLINE, async || self.client.nodes().len() == len).await?;
         let mut command = Command::new(program);
         command.args(["node", &name, self.client.name().as_str()]).args(self.client.address());
         command.args(self.nodes.iter().flat_map(|(_, peer)| peer));
@@ -82,7 +82,7 @@ impl Shop {
         let is_known = |kind: KindInfo| {
             kind.nodes.len() > len && *kind.rebalance_status() != RebalanceStatus::Parted
         };
-        Ok(until(PATIENCE, async || self.kind().is_some_and(is_known)).await?)
+        Ok(until(DEADLINE, async || self.kind().is_some_and(is_known)).await?)
     }
 
     fn kind(&self) -> Option<KindInfo> {

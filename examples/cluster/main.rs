@@ -1,6 +1,6 @@
 //! Three nodes in three processes. One of them is killed, and the others take over its work without losing data.
 
-mod fall;
+mod failover;
 mod process;
 mod story;
 mod worker;

@@ -33,7 +33,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     #[expect(deprecated, reason = "the function under test")]
-    async fn a_short_wait_ends_soon_and_a_long_one_looks_seldom() {
+    async fn a_short_wait_ends_soon_and_a_long_one_polls_rarely() {
         for (millis, late_max) in [(5, 1), (45, 3), (100, 7), (10_000, 20)] {
             let due = Instant::now() + Duration::from_millis(millis);
             let polls = Cell::new(0);

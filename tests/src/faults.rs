@@ -3,12 +3,15 @@
 //!
 //! ```text
 //!   test ── Command, one line of JSON ──▶ fault-node   sends streams of numbered messages to
-//!        ◀── Said, one line of JSON ─────              the loggers of another node
-//!   oracle: what was sent (Driven), received (LoggerLog) and monitored (WatchLog)
+//!        ◀── Response, one line of JSON ─              the loggers of another node
+//!   oracle: what was sent (SendLog), received (LoggerLog) and monitored (WatchLog)
 //! ```
 //!
 //! An epoch is the traffic that one `Drive` command starts. Nodes connect only when the test tells them to, and only
 //! after the previous epoch has completed or lost its session. So no epoch spans two sessions.
+//!
+//! A node may be built from other sources than the test and its peer. The serde names of these types, and the method
+//! and argument names of the node's actors, must therefore stay as they are.
 
 use std::collections::BTreeMap;
 
@@ -19,9 +22,9 @@ use children::{ChildSetup, ChildrenLog};
 pub mod body;
 pub mod children;
 pub mod oracle;
-mod waited;
+mod wait_timer;
 
-pub use waited::Waited;
+pub use wait_timer::WaitTimer;
 
 /// How a node is started: the first argument of the program.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -54,11 +57,12 @@ pub enum Command {
         node: String,
     },
     /// Send numbered messages from every sender to every logger.
-    Drive(Drive),
+    Drive(Workload),
     /// Report how many messages were accepted for sending since the start.
     Progress,
     /// Report the progress counter and the pending operations.
-    Moves,
+    #[serde(rename = "Moves")]
+    Snapshot,
     /// List the connected nodes.
     Nodes,
     /// Report the logs of the loggers and the watcher.
@@ -73,7 +77,7 @@ pub enum Command {
 
 /// The workload of one epoch.
 #[derive(Debug, Clone, Serialize, Deserialize)]
-pub struct Drive {
+pub struct Workload {
     /// Which epoch this is.
     pub epoch: u32,
     /// The loggers, in the long form of their pids.
@@ -90,12 +94,13 @@ pub struct Line {
     /// The number of the command that is answered, counted from 1. The start-up line has 0.
     pub n: u64,
     /// The answer.
-    pub said: Said,
+    #[serde(rename = "said")]
+    pub response: Response,
 }
 
 /// A node's response.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Said {
+pub enum Response {
     /// The node has started.
     Started(Started),
     /// The error, if connecting failed.
@@ -103,13 +108,15 @@ pub enum Said {
     /// Whether there was a session to end.
     Disconnected(bool),
     /// Everything was sent, or the session was lost.
-    Driven(Driven),
+    Driven(SendLog),
     /// How many messages were accepted.
     Progress(u64),
     /// The progress counter and the pending operations.
-    Moves {
+    #[serde(rename = "Moves")]
+    Snapshot {
         /// How many times something was sent, received or completed.
-        moves: u64,
+        #[serde(rename = "moves")]
+        progress: u64,
         /// The first few pending operations.
         open: Vec<String>,
     },
@@ -131,30 +138,32 @@ pub struct Started {
     /// Where it listens.
     pub address: String,
     /// Its incarnation.
-    pub life: u64,
+    #[serde(rename = "life")]
+    pub incarnation: u64,
     /// Its loggers, in the long form of their pids.
     pub loggers: Vec<String>,
 }
 
 /// The send log of one epoch of one node.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Driven {
+pub struct SendLog {
     /// The epoch.
     pub epoch: u32,
     /// One entry for each combination of sender and logger.
     pub streams: Vec<Sent>,
     /// The same for calls.
-    pub asks: Vec<Asked>,
+    pub asks: Vec<CallLog>,
     /// Pairs of actors that were linked.
-    pub ties: Vec<Tied>,
+    #[serde(rename = "ties")]
+    pub pairs: Vec<LinkedPair>,
 }
 
 /// One sender's calls to one logger in one epoch, numbered consecutively from 0.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Asked {
+pub struct CallLog {
     /// Which sender.
     pub sender: u32,
-    /// The logger's index in [`Drive::to`].
+    /// The logger's index in [`Workload::to`].
     pub logger: u32,
     /// How many calls were made and have finished.
     pub asked: u64,
@@ -163,14 +172,17 @@ pub struct Asked {
     /// How often each kind of error occurred.
     pub errors: BTreeMap<String, u64>,
     /// Violations: wrong or missing replies, and calls that took too long.
-    pub broken: Vec<String>,
+    #[serde(rename = "broken")]
+    pub violations: Vec<String>,
 }
 
 /// Identifies a pair of linked actors.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub struct TieId {
+#[serde(rename = "TieId")]
+pub struct PairId {
     /// The incarnation of the node that made it.
-    pub life: u64,
+    #[serde(rename = "life")]
+    pub incarnation: u64,
     /// The epoch in which the pair was made.
     pub epoch: u32,
     /// Its number within that epoch.
@@ -179,9 +191,10 @@ pub struct TieId {
 
 /// A pair of actors that were linked.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Tied {
+pub struct LinkedPair {
     /// The pair's id.
-    pub tie: TieId,
+    #[serde(rename = "tie")]
+    pub pair_id: PairId,
     /// Whether the partner replied after it was linked.
     pub is_settled: bool,
     /// Whether the maker was notified of its partner's exit in time, if the partner exited.
@@ -194,7 +207,8 @@ pub struct Tied {
 
 /// What one actor of a pair has observed.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct TieEnd {
+#[serde(rename = "TieEnd")]
+pub struct PairLog {
     /// Whether this actor created the link, and monitors its partner.
     pub is_maker: bool,
     /// The number of `Exit` signals received.
@@ -204,7 +218,8 @@ pub struct TieEnd {
     /// The number of messages received from the partner.
     pub words: u64,
     /// The violations that it has observed.
-    pub broken: Vec<String>,
+    #[serde(rename = "broken")]
+    pub violations: Vec<String>,
 }
 
 /// One sender's messages to one logger in one epoch, numbered from 0.
@@ -212,7 +227,7 @@ pub struct TieEnd {
 pub struct Sent {
     /// Which sender.
     pub sender: u32,
-    /// The logger's index in [`Drive::to`].
+    /// The logger's index in [`Workload::to`].
     pub logger: u32,
     /// How many messages were accepted for sending.
     pub accepted: u64,
@@ -221,7 +236,8 @@ pub struct Sent {
     /// The error, if the stream ended early because the session was lost.
     pub failed: Option<String>,
     /// The violation, if the stream ended early although the session was not lost.
-    pub broken: Option<String>,
+    #[serde(rename = "broken")]
+    pub violation: Option<String>,
 }
 
 /// The logs of one node.
@@ -239,25 +255,27 @@ pub struct LoggerLog {
     /// The sessions that it was notified of, in order.
     pub sessions: Vec<SessionLog>,
     /// The number of calls that it answered in each stream.
-    pub asked: Vec<Came>,
+    pub asked: Vec<Received>,
     /// The violations that it has observed.
-    pub broken: Vec<String>,
+    #[serde(rename = "broken")]
+    pub violations: Vec<String>,
 }
 
 /// What one logger received between a node's `Up` event and the following `Down`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SessionLog {
     /// The incarnation of the peer.
-    pub peer_life: u64,
+    #[serde(rename = "peer_life")]
+    pub peer_incarnation: u64,
     /// The number of messages received in each stream.
-    pub streams: Vec<Came>,
+    pub streams: Vec<Received>,
     /// Why the session ended, if it has.
     pub ended: Option<String>,
 }
 
 /// How much of one stream arrived.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Came {
+pub struct Received {
     /// Who sent it.
     pub sender: u32,
     /// In which epoch.
@@ -280,7 +298,9 @@ pub struct WatchLog {
     /// The reasons of `NodeDown`, in order.
     pub nodes_down: Vec<String>,
     /// The observations of the paired actors on this node.
-    pub ties: Vec<(TieId, TieEnd)>,
+    #[serde(rename = "ties")]
+    pub pairs: Vec<(PairId, PairLog)>,
     /// The violations that it has observed.
-    pub broken: Vec<String>,
+    #[serde(rename = "broken")]
+    pub violations: Vec<String>,
 }

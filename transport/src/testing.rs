@@ -23,7 +23,7 @@ use crate::transport::{TransportConfig, open, shut_down};
 use crate::wire::tests::instance;
 
 /// How long a test waits for something before it fails.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(10);
+pub(crate) const DEADLINE: Duration = Duration::from_secs(10);
 
 /// What a fake runtime got, in order.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -130,7 +130,7 @@ impl SessionReceiver for FakeSession {
         }
         if envelope.starts_with(TAKES_LONG) {
             let mut events = self.events.subscribe();
-            let another = timeout(PATIENCE, events.changed());
+            let another = timeout(DEADLINE, events.changed());
             let came = Handle::current().block_on(another);
             assert!(came.is_ok(), "nothing comes while this one is taken");
         }
@@ -244,7 +244,7 @@ impl Node {
 
     pub(crate) async fn connect_at(&self, node: NodeId, at: &str) -> Result<(), ConnectError> {
         let connected = dial::connect(self.hub.clone(), node, Some(at.to_owned()));
-        timeout(PATIENCE, connected).await.expect("connecting ends")
+        timeout(DEADLINE, connected).await.expect("connecting ends")
     }
 
     pub(crate) fn disconnect(&self, other: &Self) -> bool {
@@ -274,7 +274,7 @@ impl Node {
     /// Waits until the events meet a condition. Fails the test if they do not in time.
     pub(crate) async fn sees(&self, what: &str, is_met: impl FnMut(&Vec<Event>) -> bool) {
         let mut events = self.runtime.events.subscribe();
-        let met = timeout(PATIENCE, events.wait_for(is_met)).await;
+        let met = timeout(DEADLINE, events.wait_for(is_met)).await;
         if met.is_err() {
             panic!("{} never sees {what}, but {:?}", self.id(), self.events());
         }

@@ -14,9 +14,9 @@ fn place() -> SocketAddr {
     Bound::bind("127.0.0.1:0").unwrap().local_addr().unwrap()
 }
 
-fn node(name: &str, life: u64) -> NodeInstance {
+fn node(name: &str, incarnation: u64) -> NodeInstance {
     let node = format!("{name}@localhost").parse().unwrap();
-    NodeInstance { node, incarnation: Incarnation(life) }
+    NodeInstance { node, incarnation: Incarnation(incarnation) }
 }
 
 fn cluster(cookie: u8) -> ([u8; 16], Seal) {
@@ -163,7 +163,7 @@ async fn a_server_that_hangs_hides_nobody() {
 /// Goal: unauthenticated clients that fill all connection slots can neither keep a node of the cluster out, nor evict a
 /// node that has authenticated.
 #[tokio::test]
-async fn a_node_gets_in_when_strangers_hold_all_places() {
+async fn a_node_gets_in_when_unauthenticated_connections_fill_the_handshake_limit() {
     let place = place();
     let listener = TcpListener::bind(place).await.unwrap();
     let serves = mapper(place, 1, "a");

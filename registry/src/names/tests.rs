@@ -36,7 +36,7 @@ fn node() -> Node {
 
 // promise: name.resolve
 #[tokio::test(start_paused = true)]
-async fn a_loser_whose_function_hangs_ends_all_the_same() {
+async fn a_loser_whose_function_hangs_exits_anyway() {
     let node = node();
     let loser = node.spawn::<Leader>(()).await.unwrap();
     let start = Instant::now();

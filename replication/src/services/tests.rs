@@ -39,7 +39,7 @@ fn open<const REMOTE: bool>(services: &Services, name: &str) -> Arc<Driver<Ends<
 
 /// Goal: the exit of a remote actor does not lock services that have no interest in it, such as a thousand caches.
 #[test]
-fn the_end_of_a_remote_actor_reaches_only_services_that_want_it() {
+fn the_exit_of_a_remote_actor_reaches_only_services_that_want_it() {
     let runtime = Builder::new_current_thread().enable_all().build().unwrap();
     let _entered = runtime.enter();
     let instance =

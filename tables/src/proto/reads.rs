@@ -155,7 +155,7 @@ mod tests {
 
     /// Sequence: each answer names an entry that the replica applies only twenty answers later.
     #[test]
-    fn a_copy_that_lags_by_many_answers_serves_its_reads() {
+    fn a_replica_that_lags_by_many_answers_serves_its_reads() {
         let mut reads = Reads::new(0);
         let served = (0..40_u64).find_map(|round| {
             let now = Duration::from_millis(10 * round);

@@ -14,7 +14,7 @@
 //! | each increment counts once, until it is removed | promise `cache.types` | `cache_counters` |
 //! | a loaded value is not older than the latest removal | promise `cache.load` | `cache_loads` |
 //! | replaying events yields the map; a node reads its own writes | promise `cache.watch`; `delta_subscriber_test` | `cache_events` |
-//! | a child has one instance among connected nodes, and shards are balanced | promises `keyed.one`, `keyed.even` | `one_copy` |
+//! | a child has one instance among connected nodes, and shards are balanced | promises `keyed.one`, `keyed.even` | `single_instance` |
 //! | handoff state is read by another instance | promises `handoff.kept`, `handoff.merged` | `values_kept` |
 //! | all answers match one log; a lock has one holder | promises `table.serial`, `table.once`, `lock.one` | `tables_serial` |
 
@@ -27,9 +27,9 @@ pub mod cache_truth;
 pub mod conflict_once;
 pub mod monitor_replay;
 pub mod no_resurrection;
-pub mod one_copy;
 pub mod one_owner;
 pub mod registry_agreement;
 pub mod registry_own_writes;
+pub mod single_instance;
 pub mod tables_serial;
 pub mod values_kept;

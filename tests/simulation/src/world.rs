@@ -13,9 +13,9 @@
 //! ```
 //!
 //! Each pair of nodes that can reach each other in both directions gets a session. Each side receives `NodeUp` after its
-//! own delay and before any message of the session, and `NodeDown` after the last message. With [`Weather::ordered`], the
-//! messages of a session arrive in order, and only those at its end can be lost. Otherwise each message is delayed, lost
-//! or duplicated independently.
+//! own delay and before any message of the session, and `NodeDown` after the last message. With
+//! [`NetworkConditions::ordered`], the messages of a session arrive in order, and only those at its end can be lost.
+//! Otherwise each message is delayed, lost or duplicated independently.
 
 mod chaos;
 mod machine;
@@ -33,7 +33,7 @@ use starlings_runtime::{Incarnation, NodeId, NodeInstance};
 
 pub use chaos::Chaos;
 pub use machine::{Input, InputOf, Machine, Output, OutputOf};
-pub use paths::{Rule, Verdict, Weather};
+pub use paths::{NetworkConditions, Rule, Verdict};
 pub use random::Random;
 pub use seeds::{run_all, seeds};
 
@@ -111,7 +111,7 @@ pub struct World<M: Machine> {
     /// The final state of each crashed node, from which its next incarnation recovers its disk.
     remains: Vec<Option<M>>,
     /// The identities that each node has had.
-    lives: Vec<Lives>,
+    incarnations: Vec<Incarnations>,
     queue: BTreeMap<(Duration, u64), Pending<M>>,
     inserted: u64,
     paths: Paths,
@@ -132,7 +132,7 @@ impl<M: Machine> fmt::Debug for World<M> {
 impl<M: Machine> World<M> {
     /// Creates a world of `len` freshly started nodes. `label` is the name of the test.
     #[must_use]
-    pub fn new(label: &'static str, seed: u64, len: usize, weather: Weather) -> Self {
+    pub fn new(label: &'static str, seed: u64, len: usize, conditions: NetworkConditions) -> Self {
         let mut world = Self {
             label,
             seed,
@@ -142,10 +142,10 @@ impl<M: Machine> World<M> {
             random: Random::new(seed),
             nodes: (0..len).map(|_| None).collect(),
             remains: (0..len).map(|_| None).collect(),
-            lives: vec![Lives::default(); len],
+            incarnations: vec![Incarnations::default(); len],
             queue: BTreeMap::new(),
             inserted: 0,
-            paths: Paths::new(weather),
+            paths: Paths::new(conditions),
             trace: Trace::new(),
             invariants: Vec::new(),
         };
@@ -230,7 +230,7 @@ impl<M: Machine> World<M> {
         self.now = until;
     }
 
-    /// Checks the invariants that must hold at rest. Call it after [`Chaos::calm`].
+    /// Checks the invariants that must hold at rest. Call it after [`Chaos::end_faults`].
     pub fn rest(&mut self) {
         let mut invariants = std::mem::take(&mut self.invariants);
         for invariant in &mut invariants {
@@ -260,7 +260,7 @@ impl<M: Machine> World<M> {
             self.seed,
             self.steps,
             self.now,
-            self.paths.weather,
+            self.paths.conditions,
             self.trace.tail(),
             self.seed,
             self.label,
@@ -365,7 +365,7 @@ impl<M: Machine> World<M> {
 
 /// The identity with which a node restarts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Life {
+pub enum Identity {
     /// The same name, with a higher incarnation.
     Next,
     /// The same name, but the clock was set back, so the incarnation is lower than all earlier ones.
@@ -376,31 +376,31 @@ pub enum Life {
 
 /// The identities that a node has had.
 #[derive(Debug, Clone)]
-struct Lives {
+struct Incarnations {
     renamed: u64,
     first: u64,
     last: u64,
 }
 
-impl Default for Lives {
+impl Default for Incarnations {
     fn default() -> Self {
         Self { renamed: 0, first: 1000, last: 999 }
     }
 }
 
-impl Lives {
-    fn next(&mut self, node: usize, life: Life) -> Option<NodeInstance> {
-        let incarnation = match life {
-            Life::Next | Life::Renamed => {
+impl Incarnations {
+    fn next(&mut self, node: usize, identity: Identity) -> Option<NodeInstance> {
+        let incarnation = match identity {
+            Identity::Next | Identity::Renamed => {
                 self.last += 1;
                 self.last
             }
-            Life::ClockSetBack => {
+            Identity::ClockSetBack => {
                 self.first -= 1;
                 self.first
             }
         };
-        self.renamed += u64::from(life == Life::Renamed);
+        self.renamed += u64::from(identity == Identity::Renamed);
         let name = match self.renamed {
             0 => format!("n{node}@sim"),
             renamed => format!("n{node}-{renamed}@sim"),

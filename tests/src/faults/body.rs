@@ -32,8 +32,8 @@ pub fn is_body(stream: u64, number: u64, bytes: &[u8]) -> bool {
 
 /// Returns the seed that distinguishes one stream's bodies from those of other streams.
 #[must_use]
-pub fn stream(sender: u32, epoch: u32, life: u64) -> u64 {
-    (u64::from(sender) << 48) ^ (u64::from(epoch) << 32) ^ life
+pub fn stream(sender: u32, epoch: u32, incarnation: u64) -> u64 {
+    (u64::from(sender) << 48) ^ (u64::from(epoch) << 32) ^ incarnation
 }
 
 fn words(stream: u64, number: u64) -> impl Iterator<Item = u64> {

@@ -28,7 +28,8 @@ pub enum Stop {
 
 /// What a child reports while it stops.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Word {
+#[serde(rename = "Word")]
+pub enum StopReport {
     /// The child was asked to stop.
     Asked {
         /// Which child.
@@ -44,7 +45,7 @@ pub enum Word {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ChildrenLog {
     /// The children's reports, in order of arrival.
-    pub words: Vec<Word>,
+    pub words: Vec<StopReport>,
     /// Each child's exit reason, in order of arrival.
     pub downs: Vec<(u32, String)>,
     /// The supervisor's exit reason, and how many milliseconds it took to stop.

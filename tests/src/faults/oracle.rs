@@ -34,13 +34,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::iter::repeat;
 
-use super::{Came, Driven, LoggerLog, NodeLog, Sent, TieEnd, Tied, WatchLog};
+use super::{LinkedPair, LoggerLog, NodeLog, PairLog, Received, SendLog, Sent, WatchLog};
 
 /// One direction of traffic: everything that was sent to one incarnation of a node.
 #[derive(Debug, Clone, Copy)]
 pub struct Sending<'a> {
     /// The send logs of all epochs in which its loggers were the receivers.
-    pub driven: &'a [Driven],
+    pub send_logs: &'a [SendLog],
     /// The receiver's log, which is available only while that incarnation runs.
     pub received: &'a NodeLog,
     /// The sender's log, if it could be collected at the end.
@@ -49,16 +49,19 @@ pub struct Sending<'a> {
 
 /// Returns the violations that the sender can detect by itself in one epoch. No later event can undo them.
 #[must_use]
-pub fn broken(driven: &Driven) -> Vec<String> {
-    let of_streams = driven.streams.iter().filter_map(|sent| {
-        let what = sent.broken.as_ref()?;
+pub fn sender_violations(send_log: &SendLog) -> Vec<String> {
+    let of_streams = send_log.streams.iter().filter_map(|sent| {
+        let what = sent.violation.as_ref()?;
         Some(format!("{what}: {sent:?}"))
     });
-    let of_asks = driven.asks.iter().flat_map(|asked| {
-        asked.broken.iter().map(|what| format!("{what}: from {} to {}", asked.sender, asked.logger))
+    let of_asks = send_log.asks.iter().flat_map(|asked| {
+        asked
+            .violations
+            .iter()
+            .map(|what| format!("{what}: from {} to {}", asked.sender, asked.logger))
     });
-    let untold = driven.ties.iter().filter(|tied| !tied.is_told);
-    let untold = untold.map(|tied| format!("nobody tells the maker of the end of {tied:?}"));
+    let untold = send_log.pairs.iter().filter(|linked| !linked.is_told);
+    let untold = untold.map(|linked| format!("nobody tells the maker of the end of {linked:?}"));
     of_streams.chain(of_asks).chain(untold).collect()
 }
 
@@ -67,23 +70,23 @@ pub fn broken(driven: &Driven) -> Vec<String> {
 pub fn violations(log: &NodeLog) -> Vec<String> {
     let loggers = (0_u32..).zip(&log.loggers);
     let of_loggers = loggers.flat_map(|(index, logger)| {
-        logger.broken.iter().map(move |what: &String| format!("logger {index}: {what}"))
+        logger.violations.iter().map(move |what: &String| format!("logger {index}: {what}"))
     });
-    let of_watcher = log.watcher.broken.iter().map(|what| format!("watcher: {what}"));
-    of_loggers.chain(of_watcher).chain(broken_ties(&log.watcher)).collect()
+    let of_watcher = log.watcher.violations.iter().map(|what| format!("watcher: {what}"));
+    of_loggers.chain(of_watcher).chain(pair_violations(&log.watcher)).collect()
 }
 
 /// Returns all violations of the invariants.
 #[must_use]
 pub fn complaints(sending: Sending<'_>) -> Vec<String> {
     let mut complaints = violations(sending.received);
-    complaints.extend(sending.driven.iter().flat_map(broken));
+    complaints.extend(sending.send_logs.iter().flat_map(sender_violations));
     for (index, log) in (0..).zip(&sending.received.loggers) {
-        let sent = sent_to(index, sending.driven);
+        let sent = sent_to(index, sending.send_logs);
         let mut found = Vec::new();
         check_prefixes(&sent, log, &mut found);
         check_sessions(&sent, log, &mut found);
-        check_asks(index, sending.driven, log, &mut found);
+        check_asks(index, sending.send_logs, log, &mut found);
         complaints.extend(found.into_iter().map(|what| format!("logger {index}: {what}")));
     }
     let watcher = &sending.received.watcher;
@@ -92,26 +95,27 @@ pub fn complaints(sending: Sending<'_>) -> Vec<String> {
         let what = format!("watcher: {made} monitors were made, {ended} have ended, not {open:?}");
         complaints.push(what);
     }
-    check_ties(sending, &mut complaints);
+    check_pairs(sending, &mut complaints);
     complaints
 }
 
 /// The violations that the paired actors have observed.
-fn broken_ties(watcher: &WatchLog) -> impl Iterator<Item = String> {
-    let broken = watcher.ties.iter().flat_map(|(tie, end)| end.broken.iter().zip(repeat(tie)));
-    broken.map(|(what, tie)| format!("{tie:?}: {what}"))
+fn pair_violations(watcher: &WatchLog) -> impl Iterator<Item = String> {
+    let violations =
+        watcher.pairs.iter().flat_map(|(pair_id, end)| end.violations.iter().zip(repeat(pair_id)));
+    violations.map(|(what, pair_id)| format!("{pair_id:?}: {what}"))
 }
 
 /// Returns the total number of messages received.
 #[must_use]
-pub fn came(log: &NodeLog) -> u64 {
+pub fn received(log: &NodeLog) -> u64 {
     let sessions = log.loggers.iter().flat_map(|logger| &logger.sessions);
-    sessions.flat_map(|session| &session.streams).map(|came| came.count).sum()
+    sessions.flat_map(|session| &session.streams).map(|received| received.count).sum()
 }
 
-fn sent_to(logger: u32, driven: &[Driven]) -> BTreeMap<(u32, u32), &Sent> {
-    let streams = driven.iter().flat_map(|driven| {
-        driven.streams.iter().map(move |sent| ((sent.sender, driven.epoch), sent))
+fn sent_to(logger: u32, send_logs: &[SendLog]) -> BTreeMap<(u32, u32), &Sent> {
+    let streams = send_logs.iter().flat_map(|send_log| {
+        send_log.streams.iter().map(move |sent| ((sent.sender, send_log.epoch), sent))
     });
     streams.filter(|(_, sent)| sent.logger == logger).collect()
 }
@@ -121,19 +125,19 @@ fn check_prefixes(
     log: &LoggerLog,
     complaints: &mut Vec<String>,
 ) {
-    let mut came: BTreeMap<_, u64> = BTreeMap::new();
+    let mut received: BTreeMap<_, u64> = BTreeMap::new();
     for stream in log.sessions.iter().flat_map(|session| &session.streams) {
-        *came.entry((stream.sender, stream.epoch)).or_default() += stream.count;
+        *received.entry((stream.sender, stream.epoch)).or_default() += stream.count;
         if !sent.contains_key(&(stream.sender, stream.epoch)) {
             complaints.push(format!("{stream:?} came, which nobody sent"));
         }
     }
     for (name, sent) in sent {
-        let count = came.get(name).copied().unwrap_or_default();
+        let count = received.get(name).copied().unwrap_or_default();
         if count > sent.accepted {
             complaints.push(format!("{count} messages came of {sent:?}"));
         }
-        let is_whole = sent.failed.is_none() && sent.broken.is_none();
+        let is_whole = sent.failed.is_none() && sent.violation.is_none();
         if count < sent.confirmed || (is_whole && count < sent.accepted) {
             complaints.push(format!("only {count} messages came of {sent:?}"));
         }
@@ -164,40 +168,42 @@ fn check_sessions(
 }
 
 /// Checks that every call finished once, every reply came from the logger, and the logger handled no extra calls.
-fn check_asks(logger: u32, driven: &[Driven], log: &LoggerLog, complaints: &mut Vec<String>) {
-    let asks = driven.iter().flat_map(|driven| driven.asks.iter().zip(repeat(driven.epoch)));
+fn check_asks(logger: u32, send_logs: &[SendLog], log: &LoggerLog, complaints: &mut Vec<String>) {
+    let asks =
+        send_logs.iter().flat_map(|send_log| send_log.asks.iter().zip(repeat(send_log.epoch)));
     for (asked, epoch) in asks.filter(|(asked, _)| asked.logger == logger) {
-        let is_it = |came: &&Came| came.sender == asked.sender && came.epoch == epoch;
-        let came = log.asked.iter().find(is_it).map_or(0, |came| came.count);
+        let is_it =
+            |received: &&Received| received.sender == asked.sender && received.epoch == epoch;
+        let received = log.asked.iter().find(is_it).map_or(0, |received| received.count);
         let ended = asked.answered + asked.errors.values().sum::<u64>();
-        if came < asked.answered || came > asked.asked || ended != asked.asked {
-            complaints.push(format!("{came} calls came of {asked:?}"));
+        if received < asked.answered || received > asked.asked || ended != asked.asked {
+            complaints.push(format!("{received} calls came of {asked:?}"));
         }
     }
 }
 
 /// Checks that each broken link produced the right signals on both sides.
-fn check_ties(sending: Sending<'_>, complaints: &mut Vec<String>) {
-    for tied in sending.driven.iter().flat_map(|driven| &driven.ties) {
+fn check_pairs(sending: Sending<'_>, complaints: &mut Vec<String>) {
+    for linked in sending.send_logs.iter().flat_map(|send_log| &send_log.pairs) {
         if let Some(sender) = sending.sender {
-            let maker = end_of(sender, tied, true);
+            let maker = end_of(sender, linked, true);
             let (exits, downs) = maker.map_or((0, 0), |end| (end.exits, end.downs));
-            let least = u32::from(!tied.maker_killed);
+            let least = u32::from(!linked.maker_killed);
             if !(least..=1).contains(&exits) || !(least..=1).contains(&downs) {
-                complaints.push(format!("{exits} exits and {downs} downs of {tied:?}"));
+                complaints.push(format!("{exits} exits and {downs} downs of {linked:?}"));
             }
         }
-        let exits = end_of(sending.received, tied, false).map_or(0, |end| end.exits);
-        let least = u32::from(tied.is_settled && !tied.other_ends);
+        let exits = end_of(sending.received, linked, false).map_or(0, |end| end.exits);
+        let least = u32::from(linked.is_settled && !linked.other_ends);
         if !(least..=1).contains(&exits) {
-            complaints.push(format!("{exits} exits at the other end of {tied:?}"));
+            complaints.push(format!("{exits} exits at the other end of {linked:?}"));
         }
     }
 }
 
-fn end_of<'a>(log: &'a NodeLog, tied: &Tied, is_maker: bool) -> Option<&'a TieEnd> {
-    let mut ties = log.watcher.ties.iter();
-    let found = ties.find(|(tie, end)| *tie == tied.tie && end.is_maker == is_maker);
+fn end_of<'a>(log: &'a NodeLog, linked: &LinkedPair, is_maker: bool) -> Option<&'a PairLog> {
+    let mut pairs = log.watcher.pairs.iter();
+    let found = pairs.find(|(pair_id, end)| *pair_id == linked.pair_id && end.is_maker == is_maker);
     found.map(|(_, end)| end)
 }
 

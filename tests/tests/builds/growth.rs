@@ -17,7 +17,7 @@ use starlings_replication::proto::{Input, Machine, Output};
 use starlings_replication::{Driver, Effects, Service, cast, child};
 use starlings_runtime::NodeInstance;
 
-const PATIENCE: Duration = Duration::from_secs(20);
+const DEADLINE: Duration = Duration::from_secs(20);
 
 const SHOP: &str = "test.shop";
 
@@ -150,7 +150,7 @@ where
 {
     let prices = prices.iter().map(|(key, price)| ((*key).to_owned(), price.clone())).collect();
     let is_so = |shop: &Shop<P>| shop.known == prices && shop.heard == heard;
-    let came = until(PATIENCE, async || shop.read(is_so)).await;
+    let came = until(DEADLINE, async || shop.read(is_so)).await;
     shop.read(|shop| assert!(came.is_ok(), "expected {prices:?} and {heard:?} in {shop:?}"));
 }
 
@@ -213,7 +213,7 @@ async fn a_build_that_says_more_works_with_the_one_before() {
     let prices = [("juice", Price::Fixed(4)), ("milk", Price::Fixed(1))];
     knows(&old, &prices, &["greeting 2", "greeting 3", "greeting 4"]).await;
 
-    until(PATIENCE, async || !log.about(&before).is_empty()).await.unwrap();
+    until(DEADLINE, async || !log.about(&before).is_empty()).await.unwrap();
     let [refused] = &log.about(&before)[..] else { panic!("{:?}", log.about(&before)) };
     assert!(refused.contains("WARN") && refused.contains(&format!("number={ORDER}")), "{refused}");
     let [left_out, unknown] = &log.about(&after)[..] else { panic!("{:?}", log.about(&after)) };

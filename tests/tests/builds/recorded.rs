@@ -21,7 +21,7 @@ mod recorder;
 
 use player::{DIRECTORY, GROUPS, NAMES, Player};
 
-const PATIENCE: Duration = Duration::from_secs(20);
+const DEADLINE: Duration = Duration::from_secs(20);
 
 /// The group in which both the recorded node and the current node have members.
 const WORKERS: &str = "workers";
@@ -170,11 +170,11 @@ async fn plays(recording: &Recording) {
     for (service, bytes) in recording.said.iter().filter(|(service, _)| service != DIRECTORY) {
         player.says(&today, service, bytes);
     }
-    let came = until(PATIENCE, async || view(&today, &today) == recording.view).await;
+    let came = until(DEADLINE, async || view(&today, &today) == recording.view).await;
     assert!(came.is_ok(), "{:#?} is not {:#?}", view(&today, &today), recording.view);
-    until(PATIENCE, async || worker.done().await == Ok(vec![7])).await.unwrap();
+    until(DEADLINE, async || worker.done().await == Ok(vec![7])).await.unwrap();
     // The current node learns of the third node from the recording.
-    until(PATIENCE, async || today.nodes().contains(third.name())).await.unwrap();
+    until(DEADLINE, async || today.nodes().contains(third.name())).await.unwrap();
 
     // The recorded request asks to unregister this name.
     today.names().register(recorder::ASKED, &worker).unwrap();

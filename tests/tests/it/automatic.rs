@@ -100,7 +100,7 @@ async fn what_was_kept_for_a_node_that_cannot_be_reached_fails() {
 
 /// A pid of an earlier incarnation reaches no actor, even if using it connects to the later incarnation.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_automatic_connect_that_finds_a_later_life_is_no_proc() {
+async fn an_automatic_connect_that_finds_a_later_incarnation_is_no_proc() {
     let old = start("b@localhost", None).await;
     let pid = counter_on(&old).await;
     old.shutdown().await;

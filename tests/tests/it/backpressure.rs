@@ -7,7 +7,7 @@ use starlings::{CallError, CastError};
 use tokio::sync::Notify;
 use tokio::time::{Duration, Instant, timeout};
 
-const PATIENCE: Duration = Duration::from_secs(20);
+const DEADLINE: Duration = Duration::from_secs(20);
 
 /// Stores the items that it receives, and can be paused.
 #[derive(Debug)]
@@ -72,7 +72,7 @@ async fn a_full_mailbox_elsewhere_pauses_its_senders_and_nobody_else_on_the_lane
 
     slow.wait().unwrap();
     let mut next = 0;
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + DEADLINE;
     loop {
         assert!(Instant::now() < deadline, "the mailbox never filled up: {next}");
         let kept = slow.keep(next);
@@ -96,7 +96,7 @@ async fn a_full_mailbox_elsewhere_pauses_its_senders_and_nobody_else_on_the_lane
     }
     assert!(!waiter.is_finished(), "the sender must still be waiting");
     gate.notify_one();
-    let waited = timeout(PATIENCE, waiter).await.expect("the sender should be released");
+    let waited = timeout(DEADLINE, waiter).await.expect("the sender should be released");
     assert_eq!(waited.unwrap(), Ok(()));
     assert_eq!(slow.kept().await, Ok((0..=next).collect()), "in order, without a gap");
     a.shutdown().await;

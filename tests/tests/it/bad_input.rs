@@ -73,7 +73,7 @@ fn a_wrong_cookie_is_refused_and_hurts_nobody() {
 
 /// Goal: garbage sent to the listening port closes that connection, and affects nothing else.
 #[test]
-fn strangers_on_the_port_hurt_nobody() {
+fn unauthenticated_connections_on_the_port_do_no_harm() {
     let (mut a, mut b) = Shell::pair();
     let counter = a.text("spawn counter 1 on b@localhost");
     let mut noise = 0x9e37_79b9_7f4a_7c15_u64;

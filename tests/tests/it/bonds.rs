@@ -88,7 +88,7 @@ fn a_call_times_out_and_its_late_reply_is_never_seen() {
 }
 
 #[test]
-fn a_supervisor_restarts_its_counters_and_ends_with_its_owner() {
+fn a_supervisor_restarts_its_counters_and_exits_with_its_owner() {
     let (mut a, mut b) = Shell::pair();
     let fanout = a.text("spawn fanout 3 on b@localhost");
     let before = a.ok(&format!("call {fanout} which"));

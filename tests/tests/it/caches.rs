@@ -249,7 +249,7 @@ fn a_cache_is_open_once_connected_nodes_know_it() {
 /// Goal: every kind of read resets an entry's idle time.
 // promise: cache.bound
 #[test]
-fn what_is_read_with_others_does_not_go_for_want_of_use() {
+fn what_is_read_with_others_is_not_evicted_as_unused() {
     simulate(async |world| {
         let node = start(&world, "a").await;
         let cache = node.open_cache("c").max_idle(Duration::from_millis(400)).await.unwrap();
@@ -352,7 +352,7 @@ fn nodes_that_come_and_go_leave_nobody_waiting() {
 
 /// Method: on a single thread, the caller cancels `close` once the cache has begun to refuse writes.
 #[tokio::test]
-async fn a_close_that_is_given_up_goes_on_and_the_cache_can_be_opened_again() {
+async fn a_close_that_is_given_up_continues_and_the_cache_can_be_opened_again() {
     let [a, b] = network::cluster(&MemoryNetwork::default(), ["a", "b"]).await;
     let (here, there) = (a.open_cache("c").await.unwrap(), b.open_cache("c").await.unwrap());
     let is_refused = async {

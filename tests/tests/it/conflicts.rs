@@ -77,7 +77,7 @@ async fn meet(nodes: [Node; 2], claim: impl Fn(Claim) -> Claim) -> [Place; 2] {
 
 // promise: name.loser
 #[test]
-fn the_loser_ends_by_default() {
+fn the_loser_exits_by_default() {
     simulate(async |world| {
         let [winner, loser] = meet(apart(&world).await, |claim| claim).await;
         assert_eq!(loser.end.await.reason.kind(), "NameConflict");
@@ -87,7 +87,7 @@ fn the_loser_ends_by_default() {
 
 // promise: name.conflict
 #[test]
-fn a_loser_that_is_notified_lives_on() {
+fn a_loser_that_is_notified_keeps_running() {
     simulate(async |world| {
         let [winner, loser] = meet(apart(&world).await, Claim::notify).await;
         until(DEADLINE, async || loser.leader.conflicts().await.unwrap() == 1).await.unwrap();
@@ -138,7 +138,7 @@ fn the_program_may_keep_the_loser() {
 
 // promise: name.resolve
 #[tokio::test(flavor = "multi_thread")]
-async fn a_loser_whose_function_fails_ends() {
+async fn a_loser_whose_function_fails_exits() {
     // This does not run in a simulated world, which fails the test when a task outside any actor panics.
     let network = MemoryNetwork::default();
     let nodes = [network::start(&network, "a").await, network::start(&network, "b").await];

@@ -169,7 +169,7 @@ async fn what_was_written_before_a_restart_is_confirmed() {
 /// Goal: changes that `saved` has waited for survive a crash, and other users cannot read the file.
 // promise: cache.saved
 #[tokio::test(flavor = "multi_thread")]
-async fn what_is_saved_is_on_disc() {
+async fn saved_entries_are_on_disk() {
     let folder = tempfile::tempdir().unwrap();
     let (file, a) = (folder.path().join("c.redb"), start(&MemoryNetwork::default(), "a").await);
     let cache = open(&a, &file).await.unwrap();
@@ -323,10 +323,10 @@ async fn the_first_format_is_read() {
 }
 
 /// Goal: if the disk is full when a cache is first opened, no partial file is left that would be refused later.
-/// Method: as in [`a_full_disc_is_waited_for`].
+/// Method: as in [`a_full_disk_is_waited_for`].
 #[tokio::test(flavor = "multi_thread")]
-async fn a_disc_that_is_full_at_first_leaves_no_file() {
-    let name = "durable::a_disc_that_is_full_at_first_leaves_no_file";
+async fn a_disk_that_is_full_at_first_leaves_no_file() {
+    let name = "durable::a_disk_that_is_full_at_first_leaves_no_file";
     if let Some(file) = std::env::var_os(LIMITED) {
         let a = start(&MemoryNetwork::default(), "a").await;
         let opened = open(&a, std::path::Path::new(&file)).await;
@@ -351,8 +351,8 @@ const LIMITED: &str = "STARLINGS_LIMITED";
 /// Goal: a full disk loses nothing, and changes are saved once there is space again.
 /// Method: the test runs itself in a child process with a file size limit, and later lifts the limit.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_full_disc_is_waited_for() {
-    let name = "durable::a_full_disc_is_waited_for";
+async fn a_full_disk_is_waited_for() {
+    let name = "durable::a_full_disk_is_waited_for";
     if let Some(file) = std::env::var_os(LIMITED) {
         return fill(std::path::Path::new(&file)).await;
     }
@@ -370,7 +370,7 @@ async fn a_full_disc_is_waited_for() {
         .unwrap();
     let output = std::io::BufReader::new(child.stdout.take().unwrap());
     let mut lines = std::io::BufRead::lines(output);
-    assert!(lines.any(|line| line.unwrap().contains("the disc is full")));
+    assert!(lines.any(|line| line.unwrap().contains("the disk is full")));
     let lifted = std::process::Command::new("prlimit")
         .args([format!("--pid={}", child.id()), "--fsize=unlimited".to_owned()])
         .status();
@@ -395,7 +395,7 @@ async fn fill(file: &std::path::Path) {
     until(DEADLINE, is_full).await.unwrap();
     // The cache refuses to close while it has unsaved changes.
     assert!(matches!(cache.clone().close().await, Err(CacheError::Storage { .. })));
-    println!("the disc is full");
+    println!("the disk is full");
     assert_eq!(cache.len(), 20);
     saved(&cache).await;
     println!("all is saved");

@@ -159,7 +159,7 @@ fn the_next_in_rank_starts_when_a_start_fails() {
 /// Sequence: a standby repeatedly loses and regains its session with the owner. Then it loses the session for good,
 /// starts its child, and learns of the owner through a third node.
 #[test]
-fn a_standby_takes_no_lost_connection_for_an_end() {
+fn a_standby_takes_no_lost_connection_for_an_exit() {
     simulate(async |world| {
         let log = Log::default();
         let nodes = cluster(&world, ["a", "b", "third"]).await;
@@ -208,7 +208,7 @@ fn a_loser_runs_terminate_or_is_notified_as_its_spec_says() {
 /// supervisor gives up at its second restart. The window is a race between threads, so this test uses real ones.
 // promise: supervisor.placement
 #[tokio::test(flavor = "multi_thread")]
-async fn supervisors_outlive_the_orderly_shutdowns_of_their_childrens_node() {
+async fn supervisors_outlive_the_graceful_shutdowns_of_their_childrens_node() {
     let network = MemoryNetwork::default();
     let start = async |name| {
         node(&network, name).full_mesh(false).spawnable::<Clerk>().start().await.unwrap()

@@ -13,17 +13,17 @@
 mod namespaces;
 mod pair;
 mod process;
-mod quiet;
 mod relay;
 mod shutdown;
 mod signals;
+mod stall_detector;
 mod stopped;
 mod strangers;
 
 use std::time::Duration;
 
 use pair::Pair;
-use relay::{Fault, Way};
+use relay::{Direction, Fault};
 
 /// The number of messages per stream and epoch in a normal run.
 const MESSAGES: u64 = 5_000;
@@ -68,13 +68,13 @@ fn a_network_that_cuts_truncates_delays_and_goes_silent_loses_order_of_nothing()
         let fault = match epoch % 6 {
             0 | 3 => Fault::Reset(bytes),
             1 => Fault::Truncate(bytes),
-            2 => Fault::Silence(Way::FromDialler, bytes),
-            4 => Fault::Silence(Way::FromListener, bytes),
+            2 => Fault::Silence(Direction::FromDialler, bytes),
+            4 => Fault::Silence(Direction::FromListener, bytes),
             _ => Fault::Delay(Duration::from_millis(2)),
         };
         pair.relay.set(fault);
         pair.drive_both(messages);
-        strikes += u32::from(pair.relay.has_struck());
+        strikes += u32::from(pair.relay.has_triggered());
         epoch += 1;
     }
     let downs = pair.a.log().watcher.nodes_down;
@@ -82,8 +82,10 @@ fn a_network_that_cuts_truncates_delays_and_goes_silent_loses_order_of_nothing()
     pair.relay.set(Fault::None);
     pair.connect_and_drive_both(messages);
     let sent = pair.sent();
-    let came = pair.judge();
-    eprintln!("{sent} messages were sent and {came} came in {epoch} epochs with {strikes} faults");
+    let received = pair.judge();
+    eprintln!(
+        "{sent} messages were sent and {received} came in {epoch} epochs with {strikes} faults"
+    );
 }
 
 /// A seeded random number generator.

@@ -25,7 +25,7 @@ fn a_function_runs_in_another_process() {
 /// Goal: the caller enforces the timeout of a remote function call.
 /// Method: the other process is paused, as if it were swapping or being debugged, and resumed later.
 #[test]
-fn a_timeout_comes_on_time_from_a_process_that_stands_still() {
+fn a_timeout_comes_on_time_from_a_process_that_is_paused() {
     let (mut a, b) = Shell::pair();
     signal(&b, "STOP");
     let start = Instant::now();

@@ -147,7 +147,7 @@ fn a_member_has_the_metadata_of_its_last_join_on_all_nodes() {
 /// Goal: `Pick::ByKey` maps a key to the same member on every node, and losing a member moves only that member's keys.
 // promise: group.pick
 #[test]
-fn a_key_leads_to_the_same_member_while_that_lives() {
+fn a_key_leads_to_the_same_member_while_that_is_alive() {
     simulate(async |world| {
         const KEYS: usize = 600;
         let nodes = cluster(&world, ["a", "b", "c"]).await;
@@ -181,7 +181,7 @@ fn a_key_leads_to_the_same_member_while_that_lives() {
 
 // promise: group.pick
 #[test]
-fn members_are_picked_in_turn_at_random_or_nearby() {
+fn members_are_picked_round_robin_at_random_or_nearby() {
     simulate(async |world| {
         let nodes = cluster(&world, ["a", "b", "c"]).await;
         let [a, b, c] = &nodes;
@@ -213,7 +213,7 @@ fn members_are_picked_in_turn_at_random_or_nearby() {
 /// Goal: a member that fails does not hide the replies of the others.
 // promise: group.call
 #[test]
-fn a_call_to_a_group_gives_one_answer_or_error_for_each_member() {
+fn a_call_to_a_group_returns_one_answer_or_error_for_each_member() {
     simulate(async |world| {
         let nodes = cluster(&world, ["a", "b"]).await;
         let all = [workers(&nodes[0], 1).await, workers(&nodes[1], 2).await].concat();

@@ -18,7 +18,7 @@ const FAST: Duration = Duration::from_millis(200);
 
 const MISSED_MAX: u32 = 5;
 
-const PATIENCE: Duration = Duration::from_secs(60);
+const DEADLINE: Duration = Duration::from_secs(60);
 
 async fn start(world: &World, name: &str, heartbeat: Duration) -> Node {
     start_with(world, name, move |builder| builder.heartbeat(heartbeat, MISSED_MAX)).await
@@ -31,7 +31,7 @@ async fn connect(a: &Node, b: &Node) {
 }
 
 async fn is_down(events: &mut Receiver<NodeEvent>) {
-    let event = timeout(PATIENCE, events.recv()).await.expect("the silent peer should be detected");
+    let event = timeout(DEADLINE, events.recv()).await.expect("the silent peer should be detected");
     let Ok(NodeEvent::Down { reason, .. }) = event else { panic!("{event:?}") };
     assert_eq!(reason, DownReason::HeartbeatTimeout);
 }

@@ -9,7 +9,7 @@ use tokio::time::sleep;
 /// Long enough that a busy machine does not close a session that is in use.
 const AFTER: Duration = Duration::from_millis(400);
 
-const PATIENCE: Duration = Duration::from_secs(20);
+const DEADLINE: Duration = Duration::from_secs(20);
 
 struct Tally(Vec<u32>);
 
@@ -61,7 +61,7 @@ async fn tally(from: &Node, to: &Node) -> Pid<Tally> {
 
 /// Waits until gossip has announced the actor's node and the actor replies.
 async fn answers(tally: &Pid<Tally>) {
-    until(PATIENCE, async || tally.all().await.is_ok()).await.expect("the actor should reply");
+    until(DEADLINE, async || tally.all().await.is_ok()).await.expect("the actor should reply");
 }
 
 fn is_connected(a: &Node, b: &Node) -> bool {
@@ -69,7 +69,7 @@ fn is_connected(a: &Node, b: &Node) -> bool {
 }
 
 async fn closes(a: &Node, b: &Node) {
-    until(PATIENCE, async || !is_connected(a, b) && !is_connected(b, a))
+    until(DEADLINE, async || !is_connected(a, b) && !is_connected(b, a))
         .await
         .expect("the idle session should close");
 }
@@ -93,7 +93,7 @@ async fn stays(between: [&Node; 2], witness: [&Node; 2]) {
 /// often that happens.
 // promise: node.idle
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_pid_works_across_any_number_of_ends_for_want_of_use() {
+async fn a_pid_works_across_any_number_of_idle_closes() {
     let [a, b, c] = cluster().await;
     let there = tally(&b, &c).await;
     answers(&there).await;
@@ -190,7 +190,7 @@ async fn names_and_groups_keep_their_sessions_and_lose_nobody() {
     let here = c.pid::<Tally>(there.any());
     let groups = |node: &Node| node.groups_in("default");
     groups(&c).join("tallies", &here).unwrap();
-    until(PATIENCE, async || groups(&b).members("tallies").len() == 1)
+    until(DEADLINE, async || groups(&b).members("tallies").len() == 1)
         .await
         .expect("b sees the member");
     stays([&b, &c], [&a, &b]).await;
@@ -201,7 +201,7 @@ async fn names_and_groups_keep_their_sessions_and_lose_nobody() {
     answers(&there).await;
     let names = |node: &Node| node.names_in("default");
     names(&c).register("tally", &here).unwrap();
-    until(PATIENCE, async || names(&b).whereis("tally").is_some()).await.expect("b sees the name");
+    until(DEADLINE, async || names(&b).whereis("tally").is_some()).await.expect("b sees the name");
     stays([&b, &c], [&a, &b]).await;
     assert!(names(&b).whereis("tally").is_some());
     c.exit(&here, ExitReason::error("done"));
@@ -217,7 +217,7 @@ async fn peers_that_are_kept_connected_and_a_mesh_keep_their_sessions() {
     let mesh = Node::builder("mesh@localhost").listen("127.0.0.1:0").cookie("it");
     let mesh = mesh.start().await.unwrap();
     b.connect(mesh.name(), Some(&mesh.address().unwrap())).await.unwrap();
-    until(PATIENCE, async || is_connected(&d, &c) && is_connected(&c, &d))
+    until(DEADLINE, async || is_connected(&d, &c) && is_connected(&c, &d))
         .await
         .expect("d is connected");
     stays([&c, &d], [&a, &c]).await;
@@ -233,7 +233,7 @@ async fn who_leaves_after_the_session_was_closed_is_no_connection() {
     closes(&b, &c).await;
     c.shutdown().await;
     let name = c.name().clone();
-    until(PATIENCE, async || there.all().await == Err(CallError::NoConnection(name.clone())))
+    until(DEADLINE, async || there.all().await == Err(CallError::NoConnection(name.clone())))
         .await
         .expect("the call should fail with `NoConnection`");
 }

@@ -263,7 +263,7 @@ fn keys_that_call_each_other_move_without_a_loss() {
 
 /// Sequence: the shard moves twice while one of its actors is still busy on the first node.
 #[test]
-fn a_slow_actor_holds_up_its_own_key_alone() {
+fn a_slow_actor_delays_only_its_own_key() {
     simulate(async |world| {
         let (nodes, log) = (cluster(&world, ["a", "b", "c"]).await, Log::default());
         declare(&nodes[0], log.carts().shards(1)).await.unwrap();
@@ -289,7 +289,7 @@ fn a_slow_actor_holds_up_its_own_key_alone() {
 /// Method: the pauses between each key's casts range from around its lease to around its idle time.
 // promise: keyed.idle
 #[test]
-fn no_cast_meets_an_idle_end_and_the_next_life_has_the_value() {
+fn no_cast_is_lost_to_passivation_and_the_next_instance_has_the_value() {
     simulate(async |world| {
         let ([a, client], log) = (cluster(&world, ["a", "b"]).await, Log::default());
         declare(&a, log.carts().idle(Duration::from_secs(1))).await.unwrap();
@@ -333,7 +333,7 @@ fn an_actor_that_owes_a_reply_is_not_idle() {
 }
 
 #[test]
-fn an_actor_with_more_work_than_its_time_allows_still_hands_on() {
+fn an_actor_with_more_work_than_its_time_allows_still_hands_off() {
     simulate(async |world| {
         let ([a, b], log) = (cluster(&world, ["a", "b"]).await, Log::default());
         let carts_of_a_slot = log.carts().shards(1).shutdown(DEADLINE);
@@ -370,7 +370,7 @@ fn a_node_that_shuts_down_waits_for_a_successor_whose_session_was_reset() {
 }
 
 #[test]
-fn a_host_that_is_drained_hands_on_and_the_kind_may_come_back_with_other_slots() {
+fn a_drained_host_hands_off_and_the_kind_may_come_back_with_another_shard_count() {
     simulate(async |world| {
         let (a, log) = (start(&world, "a").await, Log::default());
         for (round, slots) in (1..).zip([16, 64, 5]) {
@@ -410,7 +410,7 @@ fn a_child_that_stops_before_the_host_still_starts_keys() {
 }
 
 #[test]
-fn after_a_crash_casts_of_other_nodes_reach_the_next_life() {
+fn after_a_crash_casts_of_other_nodes_reach_the_next_instance() {
     World::seeds(1).allow_actor_panics().run(async |world| {
         let ([a, client], log) = (cluster(&world, ["a", "b"]).await, Log::default());
         declare(&a, log.carts()).await.unwrap();
@@ -499,7 +499,7 @@ fn a_host_that_is_killed_takes_its_actors_with_it_and_leaves_their_values() {
 }
 
 #[test]
-fn a_node_that_drains_hands_on_before_its_earlier_children_stop() {
+fn a_node_that_drains_hands_off_before_its_earlier_children_stop() {
     simulate(async |world| {
         let log = Log::default();
         let a = start_with(&world, "a", |builder| builder.drain_within(DEADLINE)).await;
@@ -638,7 +638,7 @@ fn a_kind_runs_on_the_nodes_that_declare_it_and_on_no_others() {
 }
 
 #[test]
-fn nodes_with_different_slots_are_refused_or_one_gives_way() {
+fn nodes_with_different_shard_counts_are_refused_or_one_gives_way() {
     simulate(async |world| {
         let log = Log::default();
         let [a, b] = cluster(&world, ["a", "b"]).await;

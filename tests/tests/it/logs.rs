@@ -120,7 +120,7 @@ fn two_processes_with_one_name_are_warned_of_at_both_ends() {
 
 /// Sequence: the reader of the log has exited, so every write to the log fails.
 #[test]
-fn a_log_without_a_reader_ends_no_actor() {
+fn a_log_without_a_reader_stops_no_actor() {
     let (reader, log) = std::io::pipe().unwrap();
     drop(reader);
     let mut a = Shell::start_logged("a@localhost", &[], COOKIE, ("debug", log.into()));

@@ -206,7 +206,7 @@ async fn a_mesh_that_was_parted_is_whole_again_by_itself() {
 /// Goal: two nodes that were explicitly disconnected stay apart, although their peers announce them to each other.
 // promise: node.disconnected
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn who_was_disconnected_by_hand_is_not_connected_by_the_mesh() {
+async fn an_explicitly_disconnected_node_is_not_connected_by_the_mesh() {
     let network = MemoryNetwork::default();
     let (a, b) = (start_in(&network, "a").await, start_in(&network, "b").await);
     let c = start_in(&network, "c").await;

@@ -307,7 +307,7 @@ fn a_name_that_is_given_up_during_a_partition_stays_free() {
 // promise: name.death
 // promise: group.death
 #[tokio::test(flavor = "multi_thread")]
-async fn the_names_of_thousands_that_end_at_once_become_free() {
+async fn the_names_of_thousands_that_exit_at_once_become_free() {
     const COUNT: usize = 1000;
     let network = MemoryNetwork::default();
     let nodes = network::cluster(&network, ["a", "b", "c"]).await;
@@ -357,7 +357,7 @@ async fn a_node_that_joins_in_the_middle_of_registrations_knows_all_of_them() {
 // promise: name.death
 // promise: group.death
 #[tokio::test(flavor = "multi_thread")]
-async fn an_actor_that_ends_while_it_is_registered_leaves_nothing() {
+async fn an_actor_that_exits_while_it_is_registered_leaves_nothing() {
     let network = MemoryNetwork::default();
     let nodes = network::cluster(&network, ["a", "b"]).await;
     let [a, _] = &nodes;

@@ -105,7 +105,7 @@ fn a_node_that_shuts_down_says_so() {
 /// Goal: a pid of an earlier incarnation never reaches an actor of the next one, even one with the same serial.
 // promise: node.life
 #[test]
-fn pids_of_an_earlier_life_lead_nowhere() {
+fn pids_of_an_earlier_incarnation_lead_nowhere() {
     let (mut a, b) = Shell::pair();
     let address = b.address.clone();
     // Skip some serials, so that the next incarnation has not used this one yet when it starts.

@@ -12,49 +12,49 @@ use starlings::{AnyPid, CallError, PendingCall, TaskDone, until};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
-const PATIENCE: Duration = Duration::from_secs(60);
+const DEADLINE: Duration = Duration::from_secs(60);
 
 /// The number of rounds for each concurrent pair, each with new actors. All pairs together have less in flight than a
 /// session can buffer.
 const ROUNDS: u32 = 40;
 const PAIRS: u32 = 3;
 
-/// The number of signals that the teller sends in a round, before those that its exit causes.
+/// The number of signals that the sender sends in a round, before those that its exit causes.
 const SIGNALS: u32 = 42;
 
 /// The size of a message that uses the bulk lane, and the most such messages in a round.
 const LONG_BYTES: usize = 100 << 10;
 const LONG_MAX: u32 = 7;
 
-/// The sequence numbers of the message that the teller sends from `drop`, of the link's exit, and of the monitor's down.
-const LAST_WORDS: u32 = SIGNALS;
+/// The sequence numbers of the message that is sent from `drop`, of the link's exit, and of the monitor's down.
+const SENT_IN_DROP: u32 = SIGNALS;
 const LINKED: u32 = SIGNALS + 1;
 const DOWN: u32 = SIGNALS + 2;
 
 /// How a sequence number is sent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Way {
+enum Route {
     Pid,
     Name,
     Call,
     Exit,
-    /// As the reply to a call that the scribe polls.
-    AnswerLookedAt,
-    /// As the reply to a call that a task of the scribe awaits.
+    /// As the reply to a call that the recorder polls.
+    AnswerPolled,
+    /// As the reply to a call that a task of the recorder awaits.
     AnswerAwaited,
 }
 
-const WAYS: [Way; 6] =
-    [Way::Pid, Way::AnswerLookedAt, Way::Name, Way::Call, Way::AnswerAwaited, Way::Exit];
+const ROUTES: [Route; 6] =
+    [Route::Pid, Route::AnswerPolled, Route::Name, Route::Call, Route::AnswerAwaited, Route::Exit];
 
 /// Varies the order of the ways by round, so that each way follows every other.
-fn way(round: u32, number: u32) -> Way {
-    WAYS[(number * (1 + round % 5) + number / 6 + round) as usize % WAYS.len()]
+fn route(round: u32, number: u32) -> Route {
+    ROUTES[(number * (1 + round % 5) + number / 6 + round) as usize % ROUTES.len()]
 }
 
 fn is_answer(round: u32, number: u32) -> bool {
     let is_told = number < SIGNALS;
-    is_told && matches!(way(round, number), Way::AnswerLookedAt | Way::AnswerAwaited)
+    is_told && matches!(route(round, number), Route::AnswerPolled | Route::AnswerAwaited)
 }
 
 fn bytes(round: u32, number: u32) -> ByteBuf {
@@ -62,19 +62,19 @@ fn bytes(round: u32, number: u32) -> ByteBuf {
     ByteBuf::from(vec![7; if is_long { LONG_BYTES } else { 9 }])
 }
 
-/// Sends sequence numbers to a scribe in every possible way, after the scribe has made the calls that need replies.
+/// Sends sequence numbers to a recorder in every possible way, after the recorder has made the calls that need replies.
 #[derive(Debug)]
-struct Teller {
+struct NumberSender {
     round: u32,
-    scribe: Pid<Scribe>,
+    recorder: Pid<Recorder>,
     name: String,
     replies: BTreeMap<u32, Reply<ByteBuf>>,
 }
 
-#[actor(name = "it.order.teller", spawnable = false)]
-impl Teller {
-    fn init(round: u32, scribe: Pid<Scribe>, name: String) -> Self {
-        Self { round, scribe, name, replies: BTreeMap::new() }
+#[actor(name = "it.order.sender", spawnable = false)]
+impl NumberSender {
+    fn init(round: u32, recorder: Pid<Recorder>, name: String) -> Self {
+        Self { round, recorder, name, replies: BTreeMap::new() }
     }
 
     #[call]
@@ -85,21 +85,21 @@ impl Teller {
     /// Sends everything, and then exits by stopping, being killed or panicking.
     #[cast]
     fn tell(&mut self, cx: &mut Cx<Self>) {
-        let place = cx.node().on(self.scribe.any().node());
+        let place = cx.node().on(self.recorder.any().node());
         for number in 0..SIGNALS {
             let bytes = bytes(self.round, number);
-            match way(self.round, number) {
-                Way::Pid => self.scribe.hear(number, bytes).unwrap(),
-                Way::Name => {
-                    let message = ScribeMessage::Hear { number, bytes };
-                    place.cast_named::<Scribe>(&self.name, message).unwrap();
+            match route(self.round, number) {
+                Route::Pid => self.recorder.hear(number, bytes).unwrap(),
+                Route::Name => {
+                    let message = RecorderMessage::Hear { number, bytes };
+                    place.cast_named::<Recorder>(&self.name, message).unwrap();
                 }
                 // The reply is ignored.
-                Way::Call => drop(self.scribe.take(number, bytes).send()),
-                Way::Exit => {
-                    cx.exit(&self.scribe, ExitReason::custom("Number", number.to_string()));
+                Route::Call => drop(self.recorder.take(number, bytes).send()),
+                Route::Exit => {
+                    cx.exit(&self.recorder, ExitReason::custom("Number", number.to_string()));
                 }
-                Way::AnswerLookedAt | Way::AnswerAwaited => {
+                Route::AnswerPolled | Route::AnswerAwaited => {
                     self.replies.remove(&number).unwrap().send(bytes);
                 }
             }
@@ -112,47 +112,47 @@ impl Teller {
     }
 }
 
-impl Drop for Teller {
+impl Drop for NumberSender {
     fn drop(&mut self) {
-        self.scribe.hear(LAST_WORDS, bytes(self.round, LAST_WORDS)).unwrap();
+        self.recorder.hear(SENT_IN_DROP, bytes(self.round, SENT_IN_DROP)).unwrap();
     }
 }
 
 /// Records the sequence numbers that arrive, and any violations of their order.
 #[derive(Debug)]
-struct Scribe {
+struct Recorder {
     round: u32,
     /// The numbers that arrived through the mailbox.
     noted: Vec<u32>,
-    looked_at: BTreeMap<u32, PendingCall<ByteBuf>>,
+    polled: BTreeMap<u32, PendingCall<ByteBuf>>,
     awaited: u32,
     broken: Vec<String>,
 }
 
-#[actor(name = "it.order.scribe", spawnable = false)]
-impl Scribe {
+#[actor(name = "it.order.recorder", spawnable = false)]
+impl Recorder {
     fn init(round: u32, cx: &mut Cx<Self>) -> Self {
         cx.trap_exits(true);
         let (noted, broken) = (Vec::new(), Vec::new());
-        Self { round, noted, looked_at: BTreeMap::new(), awaited: 0, broken }
+        Self { round, noted, polled: BTreeMap::new(), awaited: 0, broken }
     }
 
-    /// Links to and monitors the teller, and makes all calls that the teller must answer.
+    /// Links to and monitors the sender, and makes all calls that the sender must answer.
     #[call]
-    fn begin(&mut self, teller: AnyPid, cx: &mut Cx<Self>) {
-        let teller = cx.node().pid::<Teller>(&teller);
-        cx.link(&teller);
-        cx.monitor(&teller);
+    fn begin(&mut self, sender: AnyPid, cx: &mut Cx<Self>) {
+        let sender = cx.node().pid::<NumberSender>(&sender);
+        cx.link(&sender);
+        cx.monitor(&sender);
         for number in 0..SIGNALS {
-            let answer = || teller.answer(number).timeout(PATIENCE).send();
-            match way(self.round, number) {
-                Way::AnswerLookedAt => drop(self.looked_at.insert(number, answer())),
-                Way::AnswerAwaited => {
+            let answer = || sender.answer(number).timeout(DEADLINE).send();
+            match route(self.round, number) {
+                Route::AnswerPolled => drop(self.polled.insert(number, answer())),
+                Route::AnswerAwaited => {
                     let answer = answer();
                     cx.task(async move { (number, answer.await.map(|bytes| bytes.len())) });
                     self.awaited += 1;
                 }
-                Way::Pid | Way::Name | Way::Call | Way::Exit => {}
+                Route::Pid | Route::Name | Route::Call | Route::Exit => {}
             }
         }
     }
@@ -200,10 +200,11 @@ impl Scribe {
     }
 }
 
-impl Scribe {
+impl Recorder {
     /// Whether this number arrives through the mailbox, rather than as a reply.
     fn has_place(&self, number: u32) -> bool {
-        let is_answer = matches!(way(self.round, number), Way::AnswerLookedAt | Way::AnswerAwaited);
+        let is_answer =
+            matches!(route(self.round, number), Route::AnswerPolled | Route::AnswerAwaited);
         number >= SIGNALS || !is_answer
     }
 
@@ -217,34 +218,34 @@ impl Scribe {
             self.broken.push(format!("{number} has other bytes"));
         }
         self.noted.push(number);
-        for (before, answer) in self.looked_at.range_mut(..number) {
+        for (before, answer) in self.polled.range_mut(..number) {
             let answer = Pin::new(answer).poll(&mut Context::from_waker(Waker::noop()));
             if !matches!(&answer, Poll::Ready(Ok(came)) if *came == bytes(self.round, *before)) {
                 self.broken.push(format!("answer {before} is not there before {number}"));
             }
         }
         // Poll each reply only once, when it must already be there.
-        self.looked_at = self.looked_at.split_off(&number);
+        self.polled = self.polled.split_off(&number);
     }
 }
 
 async fn round(a: &Node, b: &Node, pair: u32, round: u32) {
-    let name = format!("scribe.{pair}.{round}");
-    let scribe = b.spawn::<Scribe>(round).name(&name).await.unwrap();
-    let far = a.pid::<Scribe>(scribe.any());
-    let teller = a.spawn::<Teller>((round, far, name)).await.unwrap();
-    scribe.begin(teller.any().clone()).await.unwrap();
+    let name = format!("recorder.{pair}.{round}");
+    let recorder = b.spawn::<Recorder>(round).name(&name).await.unwrap();
+    let far = a.pid::<Recorder>(recorder.any());
+    let sender = a.spawn::<NumberSender>((round, far, name)).await.unwrap();
+    recorder.begin(sender.any().clone()).await.unwrap();
     let asked = (0..SIGNALS).filter(|number| is_answer(round, *number)).count() as u64;
-    let (node, pid) = (a.clone(), teller.any().clone());
+    let (node, pid) = (a.clone(), sender.any().clone());
     let has_all = async move || {
         let info = node.actor_info(&pid).unwrap();
         info.handled == asked && info.watchers == 1 && info.links.len() == 1
     };
-    until(PATIENCE, has_all).await.expect("the teller should receive all calls");
-    teller.tell().unwrap();
-    let deadline = Instant::now() + PATIENCE;
+    until(DEADLINE, has_all).await.expect("the sender should receive all calls");
+    sender.tell().unwrap();
+    let deadline = Instant::now() + DEADLINE;
     let complaints = loop {
-        if let Some(complaints) = scribe.complaints().await.unwrap() {
+        if let Some(complaints) = recorder.complaints().await.unwrap() {
             break complaints;
         }
         assert!(Instant::now() < deadline, "round {round} of pair {pair} did not finish");
@@ -266,7 +267,7 @@ async fn all_that_an_actor_sends_to_another_comes_in_order() {
     };
     let (a, b) = (start("a@localhost").await, start("b@localhost").await);
     a.connect(b.name(), Some(&b.address().unwrap())).await.unwrap();
-    until(PATIENCE, async || b.nodes().contains(a.name())).await.expect("both are connected");
+    until(DEADLINE, async || b.nodes().contains(a.name())).await.expect("both are connected");
     let mut pairs = JoinSet::new();
     for pair in 0..PAIRS {
         let (a, b) = (a.clone(), b.clone());

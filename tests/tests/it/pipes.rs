@@ -1,6 +1,6 @@
 //! Two nodes over each transport (`Pipe`): they connect, spawn and call, and detect the loss of a peer.
 
-mod between;
+mod man_in_the_middle;
 
 use std::fs;
 use std::sync::Arc;
@@ -185,7 +185,7 @@ fn tls() {
 
 /// Goal: nodes whose certificates have DNS names but no IP addresses find each other through a common peer.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn nodes_whose_certificates_have_names_are_found_by_hearsay() {
+async fn nodes_whose_certificates_have_names_are_found_through_peers() {
     let authority = Authority::new();
     let pipes: [fn(Credentials) -> Arc<dyn Pipe>; 3] = [
         |credentials| Arc::new(TlsPipe::new(credentials)),
@@ -246,7 +246,7 @@ fn assert_told(connected: &Result<(), ConnectError>, refusal: &Refusal) {
 /// Goal: over every transport, a refused node learns the reason instead of only seeing its connection close.
 /// Method: the nodes have worker threads, so that the last message and the closing of the connection can race.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn node_that_is_not_let_in_is_told_why_over_each_pipe() {
+async fn refused_node_is_told_why_over_each_transport() {
     let (authority, folder) = (Authority::new(), folder());
     let credentials = || authority.credentials("any@localhost").bind(Binding::Authority);
     let pipes: [(Arc<dyn Pipe>, String); 6] = [

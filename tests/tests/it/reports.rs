@@ -313,7 +313,7 @@ async fn a_server_that_was_restarted_is_asked_again() {
 /// once.
 #[test]
 #[expect(deprecated, reason = "the inspector must work under a paused clock too")]
-fn a_node_starts_and_ends_under_a_paused_clock() {
+fn a_node_starts_and_stops_under_a_paused_clock() {
     let mut runtime = tokio::runtime::Builder::new_current_thread();
     runtime.enable_all().start_paused(true).build().unwrap().block_on(async {
         let listens = node(&MemoryNetwork::default(), "a").start().await.unwrap();

@@ -101,7 +101,7 @@ async fn roll(signal: &str) -> Vec<(CallError, String)> {
 
 // promise: shutdown.drain
 #[tokio::test(flavor = "multi_thread")]
-async fn no_call_fails_while_nodes_are_restarted_in_turn() {
+async fn no_call_fails_during_a_rolling_restart() {
     assert_eq!(roll("-TERM").await, []);
 }
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 use starlings::prelude::*;
 use starlings::{AnyPid, Groups, Names, SpawnError, until};
 
-const PATIENCE: Duration = Duration::from_secs(20);
+const DEADLINE: Duration = Duration::from_secs(20);
 
 /// The scope of these tests.
 const SCOPE: &str = "jobs";
@@ -109,7 +109,7 @@ async fn a_spawn_joins_its_group_in_the_scope_that_it_names() {
     }
     for node in [&a, &b] {
         let all: Vec<_> = born.iter().map(|pid| node.bind(pid)).collect();
-        until(PATIENCE, async || *jobs(node).members("g") == all)
+        until(DEADLINE, async || *jobs(node).members("g") == all)
             .await
             .expect("all members should be visible in the scope");
         assert_eq!(node.groups().list(), [""; 0]);
@@ -123,7 +123,7 @@ async fn a_spawn_joins_its_group_in_the_scope_that_it_names() {
     assert_eq!((child.len(), jobs(&a).local_members("children")), (1, child));
     a.kill(&supervisor);
     for node in [&a, &b] {
-        until(PATIENCE, async || jobs(node).list() == ["g"])
+        until(DEADLINE, async || jobs(node).list() == ["g"])
             .await
             .expect("the child should leave its group");
     }
@@ -141,11 +141,11 @@ async fn a_spawn_joins_its_group_in_the_scope_that_it_names() {
     }
     let killed = |pid: &AnyPid| (pid.clone(), ExitReason::Killed);
     let told = async || parent.downs().await.unwrap();
-    until(PATIENCE, async || told().await.len() == 2).await.expect("both monitors should fire");
+    until(DEADLINE, async || told().await.len() == 2).await.expect("both monitors should fire");
     let mut downs = told().await;
     downs.sort_by_key(|(pid, _)| pid != first);
     assert_eq!(downs, [killed(first), killed(last)]);
-    until(PATIENCE, async || jobs(&a).members("g").len() == 4)
+    until(DEADLINE, async || jobs(&a).members("g").len() == 4)
         .await
         .expect("the killed members should leave the group");
     assert!(!jobs(&a).members("g").iter().any(|pid| pid == first || pid == last));
@@ -178,11 +178,11 @@ async fn names_of_two_scopes_do_not_see_each_other() {
     let names = |node: &Node, scope: &str| node.names_in(scope);
     names(&a, SCOPE).register("boss", &one).unwrap();
     let seen = |node: &Node, scope: &str| names(node, scope).whereis("boss");
-    until(PATIENCE, async || seen(&b, SCOPE).is_some()).await.expect("the name should reach `b`");
+    until(DEADLINE, async || seen(&b, SCOPE).is_some()).await.expect("the name should reach `b`");
     assert_eq!(seen(&b, "default"), None);
     assert_eq!(seen(&a, "default"), None);
     names(&b, "default").register("boss", &two).unwrap();
-    until(PATIENCE, async || seen(&a, "default").is_some())
+    until(DEADLINE, async || seen(&a, "default").is_some())
         .await
         .expect("the name should reach `a`");
     for node in [&a, &b] {

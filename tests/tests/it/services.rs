@@ -160,7 +160,7 @@ async fn listening(name: &str) -> Node {
 
 // promise: node.failed
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_whose_services_end_for_good_shuts_down() {
+async fn a_node_whose_services_stop_permanently_shuts_down() {
     for is_killed in [true, false] {
         let (a, b) = (listening("a@localhost").await, listening("b@localhost").await);
         let addresses = [a.address(), b.address()];

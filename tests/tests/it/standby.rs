@@ -65,7 +65,7 @@ impl Singleton {
 /// Goal: every node has the same child, only one instance runs, and a successor starts as soon as that instance exits.
 // promise: supervisor.standby
 #[test]
-fn child_with_a_cluster_name_runs_once_and_moves_when_its_node_ends() {
+fn child_with_a_cluster_name_runs_once_and_moves_when_its_node_stops() {
     simulate(async |world| {
         let [observer, a, b, c] = cluster(&world, ["observer", "a", "b", "c"]).await;
         let mut nodes = vec![a, b, c];
@@ -79,15 +79,15 @@ fn child_with_a_cluster_name_runs_once_and_moves_when_its_node_ends() {
                 .unwrap();
         }
         let owner = || observer.names().whereis("singleton");
-        let mut lives = Vec::new();
+        let mut instances = Vec::new();
         while !nodes.is_empty() {
-            let is_next = async || owner().is_some_and(|pid| !lives.contains(&pid));
+            let is_next = async || owner().is_some_and(|pid| !instances.contains(&pid));
             until(DEADLINE, is_next).await.unwrap();
             let pid = owner().unwrap();
             let its_node = nodes.extract_if(.., |node| node.name() == pid.node()).next();
             its_node.unwrap().shutdown().await;
-            lives.push(pid);
+            instances.push(pid);
         }
-        assert_eq!(lives.len(), 3);
+        assert_eq!(instances.len(), 3);
     });
 }

@@ -11,7 +11,7 @@ use crate::binary::starlings;
 
 /// Sequence: a service manager sends SIGTERM while the program waits at its prompt.
 #[test]
-fn a_shell_that_is_told_to_end_at_its_prompt_leaves_the_terminal_as_it_was() {
+fn a_shell_that_is_told_to_exit_at_its_prompt_leaves_the_terminal_as_it_was() {
     let terminal = openpty(None, None).unwrap();
     let before = tcgetattr(&terminal.slave).unwrap();
     let end = || Stdio::from(terminal.slave.try_clone().unwrap());

@@ -89,7 +89,7 @@ fn a_thousand_slow_readers_keep_out_no_probe_and_hold_few_files() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn many_browsers_cost_what_one_does_and_a_dear_report_is_made_rarely() {
+async fn many_browsers_cost_what_one_does_and_an_expensive_report_is_made_rarely() {
     let node = Node::builder("a@h").start().await.unwrap();
     let made = Arc::new(AtomicU32::new(0));
     let count = Arc::clone(&made);

@@ -64,7 +64,7 @@ fn a_name_that_is_a_script_stays_text_also_in_the_saved_file() {
 }
 
 #[test]
-fn a_node_that_stands_still_is_silent_and_holds_up_no_other() {
+fn a_node_that_is_paused_is_silent_and_holds_up_no_other() {
     let [a, b, _c] = Shop::three();
     let Some(page) = Browser::open(&a.url) else { return };
     page.shows("#summary", &["Connected and healthy"]);

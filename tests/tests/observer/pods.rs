@@ -173,8 +173,8 @@ impl Pods {
         self.statuses.lock().unwrap().push(status);
     }
 
-    fn status(&self, life: usize) -> Arc<Status> {
-        Arc::clone(&self.statuses.lock().unwrap()[life])
+    fn status(&self, index: usize) -> Arc<Status> {
+        Arc::clone(&self.statuses.lock().unwrap()[index])
     }
 
     fn until_peers(&self, wanted: [u8; 3]) {

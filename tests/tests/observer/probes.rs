@@ -16,7 +16,7 @@ fn statuses(address: &str) -> [u16; 3] {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn checks_of_the_program_decide_also_if_they_panic_or_hang() {
+async fn checks_of_the_program_decide_even_if_they_panic_or_hang() {
     let node = Node::builder("a@h").start().await.unwrap();
     let stage = Arc::new(AtomicU8::new(0));
     let (of_startup, of_ready) = (Arc::clone(&stage), Arc::clone(&stage));
@@ -47,7 +47,7 @@ async fn checks_of_the_program_decide_also_if_they_panic_or_hang() {
 }
 
 #[test]
-fn a_program_that_blocks_is_not_alive_until_it_goes_on() {
+fn a_program_that_blocks_is_not_alive_until_it_continues() {
     let shop = Shop::start("shop@a", None);
     assert_eq!(statuses(shop.observer()), [200; 3]);
     shop.ok("make block 9000");

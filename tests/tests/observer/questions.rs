@@ -52,7 +52,7 @@ fn who_restarts_again_and_again_and_why() {
 
 // promise: observer.blocked
 #[test]
-fn which_node_lags_also_if_it_is_the_one_that_serves_the_page() {
+fn which_node_lags_even_if_it_is_the_one_that_serves_the_page() {
     asked(|page, [a, b, _c]| {
         // On a busy machine, any node may lag for a moment.
         let blames = |texts: &[&str], well: &str| {

@@ -4,7 +4,7 @@ use starlings::prelude::*;
 use starlings::until;
 use tokio::time::sleep;
 
-use crate::common::{DEADLINE, agreed, alone, assert_fails};
+use crate::common::{DEADLINE, alone, assert_fails, committed_rows};
 use crate::journal::{Journal, JournalMethods as _, start, start_rival, stored};
 use crate::ledger::SECOND;
 use crate::simulated::{cut_off, fix_delay, heal, silence, simulate, three_voters};
@@ -17,9 +17,12 @@ async fn the_state_and_the_rows_are_committed_together_or_not_at_all() {
     journal.book(1).await.unwrap().unwrap();
     assert_fails!(journal.book(0).await.unwrap(), TableError::Aborted(_));
     assert_fails!(journal.book_another_type().await.unwrap(), TableError::BadValue(_));
-    assert_eq!((stored(&node).await, agreed(&node).await), (vec![1], vec![(1, 1)]));
+    assert_eq!((stored(&node).await, committed_rows(&node).await), (vec![1], vec![(1, 1)]));
     journal.book(2).await.unwrap().unwrap();
-    assert_eq!((stored(&node).await, agreed(&node).await), (vec![1, 2], vec![(1, 1), (2, 1)]));
+    assert_eq!(
+        (stored(&node).await, committed_rows(&node).await),
+        (vec![1, 2], vec![(1, 1), (2, 1)])
+    );
 }
 
 /// Sequence: one state is in flight and a second one waits, when the transaction begins.
@@ -38,7 +41,7 @@ fn a_transaction_follows_earlier_saves_and_is_not_merged() {
             booking.await.unwrap().unwrap();
         }
         assert_eq!(stored(&node).await, [1, 2, 3, 4]);
-        assert_eq!(agreed(&node).await, [(3, 1), (4, 1)]);
+        assert_eq!(committed_rows(&node).await, [(3, 1), (4, 1)]);
     });
 }
 
@@ -53,7 +56,7 @@ async fn a_replaced_instance_cannot_commit_even_without_saving() {
     start_rival(&node).await;
     assert_fails!(refused.await.unwrap(), TableError::Replaced);
     assert_eq!(exit.await.reason.kind(), ExitReason::REPLACED);
-    assert_eq!(agreed(&node).await, []);
+    assert_eq!(committed_rows(&node).await, []);
 }
 
 #[test]
@@ -99,7 +102,7 @@ fn a_transaction_is_not_sent_after_the_persist_before_it_has_failed() {
         assert_fails!(lost.await, CallError::Down(_));
         assert_fails!(booking.await, CallError::Down(_));
         until(DEADLINE, async || !node.is_alive(journal.any())).await.unwrap();
-        assert_eq!((stored(&leader).await, agreed(&leader).await), (vec![], vec![]));
+        assert_eq!((stored(&leader).await, committed_rows(&leader).await), (vec![], vec![]));
     });
 }
 

@@ -6,7 +6,7 @@ use starlings::tables::{KEY_BYTES_MAX, NoQuorumCause, VALUE_BYTES_MAX, WRITES_MA
 use starlings::{StartNodeError, until};
 
 use crate::common::{
-    DEADLINE, Idle, LIST, agreed, alone, assert_fails, connect, leader_first, numbers, put,
+    DEADLINE, Idle, LIST, alone, assert_fails, committed_rows, connect, leader_first, numbers, put,
 };
 use crate::in_process;
 use crate::simulated::{simulate, start, three_voters};
@@ -57,7 +57,7 @@ async fn wrong_names_and_types_are_refused() {
     assert_fails!(texts.get(&1), TableError::BadValue(_));
     assert_fails!(node.lock([""; 0]).await, TableError::BadName);
     assert_fails!(node.lock(["k".repeat(KEY_BYTES_MAX + 1)]).await, TableError::TooLarge { .. });
-    assert_eq!(agreed(&node).await, [(1, 1)]);
+    assert_eq!(committed_rows(&node).await, [(1, 1)]);
 }
 
 /// Sequence: an empty table is opened with one key type, and is then first written with another key type of the same
@@ -124,7 +124,7 @@ async fn a_closure_that_panics_writes_nothing_and_stops_nothing() {
     });
     assert!(panics.await.is_err());
     put(&node, 2, 2).await;
-    assert_eq!(agreed(&node).await, [(2, 2)]);
+    assert_eq!(committed_rows(&node).await, [(2, 2)]);
 }
 
 #[tokio::test(start_paused = true)]
@@ -157,8 +157,8 @@ fn nodes_without_a_list_keep_their_own_tables() {
         connect(&a, &b).await;
         put(&a, 1, 0).await;
         put(&b, 2, 0).await;
-        assert_eq!(agreed(&a).await, [(1, 0)]);
-        assert_eq!(agreed(&b).await, [(2, 0)]);
+        assert_eq!(committed_rows(&a).await, [(1, 0)]);
+        assert_eq!(committed_rows(&b).await, [(2, 0)]);
     });
 }
 
@@ -178,7 +178,7 @@ async fn a_voter_that_is_started_twice_votes_once() {
         }
         nodes.push(node);
     }
-    crate::common::until_whole(&nodes).await;
+    crate::common::until_all_voters_up(&nodes).await;
     let [leader, other, first] = leader_first(nodes);
     let [of_leader, of_other, of_first] =
         [&leader, &other, &first].map(|node| node.name().as_str().trim_end_matches("@h"));
@@ -200,7 +200,7 @@ async fn a_voter_that_is_started_twice_votes_once() {
         network.heal(of_other, name);
         connect(&other, node).await;
     }
-    assert_eq!(agreed(&other).await, [(1, 2)]);
+    assert_eq!(committed_rows(&other).await, [(1, 2)]);
 }
 
 #[tokio::test]

@@ -8,7 +8,7 @@ use starlings::prelude::*;
 use tokio::runtime::Builder;
 use tokio::time::{Instant, sleep};
 
-use crate::common::{DEADLINE, add, assert_fails, leader_first, numbers, until_whole};
+use crate::common::{DEADLINE, add, assert_fails, leader_first, numbers, until_all_voters_up};
 use crate::in_process::{self, stored};
 
 /// Longer than a client session lasts without a renewal.
@@ -30,7 +30,7 @@ fn a_leader_whose_program_blocks_all_threads_leads_on_and_keeps_its_lock() {
         )));
     }
     runtimes[3].block_on(async {
-        until_whole(&nodes).await;
+        until_all_voters_up(&nodes).await;
         let [leader, writer, gone] = leader_first(nodes.clone());
         // With one voter gone, each write needs the leader to write its file.
         gone.shutdown().await;

@@ -7,7 +7,7 @@ use starlings::tables::VALUE_BYTES_MAX;
 use starlings_testing::World;
 use tokio::time::{Instant, sleep};
 
-use crate::common::{Numbers, agreed, numbers, put};
+use crate::common::{Numbers, committed_rows, numbers, put};
 use crate::ledger::{Ledger, LedgerMethods as _};
 use crate::simulated::{cut_off, fix_delay, heal, silence, simulate, spawn_all, three_voters};
 
@@ -36,7 +36,7 @@ fn a_burst_of_ten_times_the_window_waits_and_is_committed() {
         sleep(Duration::from_secs(2)).await;
         heal(&world).await;
         writes.await.into_iter().for_each(Result::unwrap);
-        assert_eq!(agreed(&node).await.len(), 10_240);
+        assert_eq!(committed_rows(&node).await.len(), 10_240);
     });
 }
 
@@ -99,7 +99,7 @@ fn without_a_quorum_a_long_queue_fails_as_a_whole_and_frees_its_room() {
         }
         assert!(began.elapsed() < Duration::from_secs(12));
         heal(&world).await;
-        assert_eq!(agreed(&node).await, [(0, 0)]);
+        assert_eq!(committed_rows(&node).await, [(0, 0)]);
         put_all(&world, &table, 2048).await.into_iter().for_each(Result::unwrap);
     });
 }

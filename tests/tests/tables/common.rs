@@ -25,7 +25,7 @@ macro_rules! assert_fails {
 pub(crate) use assert_fails;
 
 /// Waits until each node knows a leader and three live voters, and has caught up with all writes.
-pub(crate) async fn until_whole(nodes: &[Node]) {
+pub(crate) async fn until_all_voters_up(nodes: &[Node]) {
     for node in nodes {
         let is_whole = async || {
             let voters = node.tables().voters();
@@ -66,7 +66,7 @@ pub(crate) async fn put(node: &Node, key: u64, value: i64) {
 }
 
 /// Returns all rows after a linearizable read, so all acknowledged writes are included.
-pub(crate) async fn agreed(node: &Node) -> Vec<(u64, i64)> {
+pub(crate) async fn committed_rows(node: &Node) -> Vec<(u64, i64)> {
     let table = numbers(node).await;
     until(DEADLINE, async || table.fresh().await.is_ok()).await.unwrap();
     table.range(..).unwrap().map(Result::unwrap).collect()

@@ -8,7 +8,9 @@ use starlings::tables::{HaltReason, NoQuorumCause, ReformError, VALUE_BYTES_MAX}
 use starlings::{StartNodeError, until};
 use tempfile::tempdir;
 
-use crate::common::{DEADLINE, LIST, agreed, assert_fails, numbers, put, until_whole};
+use crate::common::{
+    DEADLINE, LIST, assert_fails, committed_rows, numbers, put, until_all_voters_up,
+};
 use crate::in_process::{self, stored};
 use crate::simulated::{simulate, start, three_voters_with};
 
@@ -25,11 +27,11 @@ pub(crate) async fn alone_in(file: &Path) -> Result<Node, StartNodeError> {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_on_its_own_finds_its_rows_and_none_of_its_locks() {
     let (folder, mut tokens) = (tempdir().unwrap(), Vec::new());
-    for life in 0..3 {
+    for incarnation in 0..3 {
         let node = alone_in(&folder.path().join("a")).await.unwrap();
         let table = numbers(&node).await;
-        assert_eq!(table.range(..).unwrap().count() as u64, life);
-        table.put(&life, &1).await.unwrap();
+        assert_eq!(table.range(..).unwrap().count() as u64, incarnation);
+        table.put(&incarnation, &1).await.unwrap();
         let lock = node.lock(["x"]).timeout(std::time::Duration::ZERO).await.unwrap();
         tokens.push(lock.token());
         node.shutdown().await;
@@ -48,7 +50,7 @@ fn two_of_three_files_have_all_that_was_acknowledged() {
         world.crash(&b);
         let c = world.restart(&c).await.unwrap();
         world.restart(&b).await.unwrap();
-        assert_eq!(agreed(&c).await, [(1, 1)]);
+        assert_eq!(committed_rows(&c).await, [(1, 1)]);
     });
 }
 
@@ -66,13 +68,13 @@ fn one_node_grows_to_three_which_save_its_snapshot() {
         put(&b, 1, 1).await;
         let a = start(&world, "a", voter_in("tables")).await;
         let c = start(&world, "c", voter_in("tables")).await;
-        until_whole(&world.nodes()).await;
+        until_all_voters_up(&world.nodes()).await;
         for node in [&b, &a, &c] {
             node.shutdown().await;
         }
         world.restart(&a).await.unwrap();
         let c = world.restart(&c).await.unwrap();
-        assert_eq!(agreed(&c).await, [(1, 1)]);
+        assert_eq!(committed_rows(&c).await, [(1, 1)]);
         let there = c.open_table::<u8, String>("big").await.unwrap();
         assert_eq!(there.snapshot().unwrap().stats(), big.snapshot().unwrap().stats());
     });
@@ -99,8 +101,8 @@ async fn all_go_back_to_a_backup() {
     until(DEADLINE, async || b.tables().reform().await.is_ok()).await.unwrap();
     let a = in_process::start(&network, "a", stored(restored.path(), "a"), &[&b]).await;
     let c = in_process::start(&network, "c", stored(restored.path(), "c"), &[&a, &b]).await;
-    until_whole(&[a.clone(), b, c]).await;
-    assert_eq!(agreed(&a).await, [(1, 1)]);
+    until_all_voters_up(&[a.clone(), b, c]).await;
+    assert_eq!(committed_rows(&a).await, [(1, 1)]);
     assert!(a.lock(["x"]).await.unwrap().token() > token);
 }
 
@@ -124,8 +126,8 @@ async fn a_backup_halts() {
     c.shutdown().await;
     std::fs::remove_file(&file).unwrap();
     let c = restart().await;
-    assert_eq!(agreed(&c).await, [(1, 1)]);
-    until_whole(&[a, b, c]).await;
+    assert_eq!(committed_rows(&c).await, [(1, 1)]);
+    until_all_voters_up(&[a, b, c]).await;
 }
 
 #[test]
@@ -142,8 +144,8 @@ fn a_reformed_group_is_saved() {
         for node in [&c, &b, &a] {
             world.restart(node).await.unwrap();
         }
-        until_whole(&world.nodes()).await;
-        assert_eq!(agreed(&world.nodes()[0]).await, [(1, 1)]);
+        until_all_voters_up(&world.nodes()).await;
+        assert_eq!(committed_rows(&world.nodes()[0]).await, [(1, 1)]);
     });
 }
 
@@ -160,11 +162,11 @@ fn a_file_of_another_group_is_named() {
         let c = start(&world, "c", voter_in("theirs")).await;
         let table = numbers(&c).await;
         assert_fails!(table.get(&7), TableError::NoQuorum(NoQuorumCause::OtherGroup(_)));
-        assert_eq!(agreed(&world.nodes()[0]).await, [(1, 1)]);
+        assert_eq!(committed_rows(&world.nodes()[0]).await, [(1, 1)]);
         c.shutdown().await;
         ours.iter().for_each(|node| world.kill(node));
         three_voters_with(&world, voter_in("theirs")).await;
-        assert_eq!(agreed(&world.nodes()[2]).await, [(7, 7)]);
+        assert_eq!(committed_rows(&world.nodes()[2]).await, [(7, 7)]);
     });
 }
 
@@ -191,7 +193,7 @@ async fn a_file_that_is_in_use_torn_or_of_another_node_is_refused() {
         assert!(std::fs::read(&file).unwrap() == bytes);
     }
     std::fs::write(&file, whole).unwrap();
-    assert_eq!(agreed(&alone_in(&file).await.unwrap()).await, [(1, 1)]);
+    assert_eq!(committed_rows(&alone_in(&file).await.unwrap()).await, [(1, 1)]);
 }
 
 /// The environment variable that passes the file's path to the child process with the full disk.
@@ -200,7 +202,7 @@ const LIMITED: &str = "STARLINGS_LIMITED";
 /// Goal: a full disk is reported and loses nothing, and writes continue once there is space again.
 /// Method: the test runs itself in a child process with a file size limit, which that process later lifts.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_full_disc_is_waited_for() {
+async fn a_full_disk_is_waited_for() {
     if let Some(file) = std::env::var_os(LIMITED) {
         return fill(Path::new(&file)).await;
     }
@@ -209,12 +211,12 @@ async fn a_full_disc_is_waited_for() {
     let limited = "trap '' XFSZ; ulimit -S -f 8000; exec \"$0\" --exact \"$1\"";
     let mut child = tokio::process::Command::new("sh");
     child.args(["-c", limited]).arg(std::env::current_exe().unwrap());
-    child.arg("files::a_full_disc_is_waited_for").env(LIMITED, folder.path().join("a"));
+    child.arg("files::a_full_disk_is_waited_for").env(LIMITED, folder.path().join("a"));
     let output = child.output().await.unwrap();
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stdout));
     let node = alone_in(&folder.path().join("a")).await.unwrap();
     let big = node.open_table::<u8, String>("big").await.unwrap();
-    assert_eq!(agreed(&node).await, [(0, big.range(..).unwrap().count() as i64)]);
+    assert_eq!(committed_rows(&node).await, [(0, big.range(..).unwrap().count() as i64)]);
 }
 
 async fn fill(file: &Path) {
@@ -255,12 +257,12 @@ async fn a_node_on_its_own_goes_back_to_a_backup_and_its_tokens_rise() {
     let folder = tempdir().unwrap();
     let (file, backup) = (folder.path().join("a"), folder.path().join("backup"));
     let mut tokens = Vec::new();
-    for life in 0..2 {
+    for incarnation in 0..2 {
         let node = alone_in(&file).await.unwrap();
-        put(&node, life, 1).await;
+        put(&node, incarnation, 1).await;
         tokens.push(node.lock(["x"]).await.unwrap().token());
         node.shutdown().await;
-        if life == 0 {
+        if incarnation == 0 {
             std::fs::copy(&file, &backup).unwrap();
         }
     }
@@ -271,7 +273,7 @@ async fn a_node_on_its_own_goes_back_to_a_backup_and_its_tokens_rise() {
     tokens.push(node.lock(["x"]).timeout(std::time::Duration::ZERO).await.unwrap().token());
     assert!(tokens.is_sorted_by(|one, next| one < next) && !old.is_held());
     node.shutdown().await;
-    assert_eq!(agreed(&alone_in(&file).await.unwrap()).await, [(0, 1)]);
+    assert_eq!(committed_rows(&alone_in(&file).await.unwrap()).await, [(0, 1)]);
 }
 
 /// Method: a copy of a running node's file is what a kill would leave.
@@ -305,12 +307,12 @@ async fn a_node_with_the_copy_of_a_file_halts_when_it_meets_the_owner() {
     a.shutdown().await;
     std::fs::copy(&own, &copy).unwrap();
     let b = in_process::start(&network, "b", TablesConfig::alone().stored_in(&copy), &[]).await;
-    agreed(&b).await;
+    committed_rows(&b).await;
     b.shutdown().await;
     let a = in_process::start(&network, "a", stored(folder.path(), "a"), &[]).await;
     let b = in_process::start(&network, "b", stored(folder.path(), "b"), &[&a]).await;
     let has_halted =
         async || matches!(b.tables().ready().await, Err(TableError::Halted(HaltReason::Twin)));
     until(DEADLINE, has_halted).await.unwrap();
-    assert_eq!(agreed(&a).await, [(1, 1)]);
+    assert_eq!(committed_rows(&a).await, [(1, 1)]);
 }

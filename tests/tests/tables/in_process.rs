@@ -6,7 +6,7 @@ use starlings::NodeBuilder;
 use starlings::pipe::MemoryNetwork;
 use starlings::prelude::*;
 
-use crate::common::{LIST, connect, until_whole};
+use crate::common::{LIST, connect, until_all_voters_up};
 
 /// The node `NAME@h`.
 pub(crate) fn builder(network: &MemoryNetwork, name: &str) -> NodeBuilder {
@@ -37,7 +37,7 @@ pub(crate) async fn three_voters(
     let b = start(network, "b", config("b"), &[&a]).await;
     let c = start(network, "c", config("c"), &[&a, &b]).await;
     let nodes = [a, b, c];
-    until_whole(&nodes).await;
+    until_all_voters_up(&nodes).await;
     nodes
 }
 

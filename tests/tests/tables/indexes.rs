@@ -6,7 +6,7 @@ use starlings::prelude::*;
 use starlings::tables::Index;
 use tokio::time::sleep;
 
-use crate::common::{DEADLINE, agreed, alone, assert_fails, numbers};
+use crate::common::{DEADLINE, alone, assert_fails, committed_rows, numbers};
 use crate::simulated::{fix_delay, simulate, three_voters};
 
 const MILLISECOND: Duration = Duration::from_millis(1);
@@ -36,7 +36,7 @@ fn an_index_that_is_built_under_writes_has_each_row_once() {
         };
         let (built, too, ()) = tokio::join!(first.build(), second.build(), write);
         built.and(too).unwrap();
-        let mut rows = agreed(&c).await;
+        let mut rows = committed_rows(&c).await;
         rows.sort_by_key(|(key, value)| (value % 10, *key));
         assert_eq!(third.range(..).unwrap().map(Result::unwrap).collect::<Vec<_>>(), rows);
         assert_eq!(third.range(3..=3).unwrap().count(), 30);
@@ -79,7 +79,7 @@ fn a_transaction_keeps_the_keys_of_an_index_unique() {
             u8::from(claim.await.is_ok())
         };
         let (a, b, c) = tokio::join!(claim(0), claim(1), claim(2));
-        assert_eq!((a + b + c, agreed(&nodes[0]).await.len()), (1, 1));
+        assert_eq!((a + b + c, committed_rows(&nodes[0]).await.len()), (1, 1));
     });
 }
 
@@ -139,7 +139,7 @@ fn a_build_begins_again_if_its_index_was_removed_and_begun_meanwhile() {
 }
 
 #[tokio::test]
-async fn a_row_whose_key_is_too_long_for_an_index_can_be_mended() {
+async fn a_row_whose_key_is_too_long_for_an_index_can_be_fixed() {
     let node = alone().await;
     let texts = node.open_table::<u64, String>("texts").await.unwrap();
     texts.put(&1, &"x".repeat(2000)).await.unwrap();
@@ -174,7 +174,7 @@ fn a_build_ends_whatever_is_written_meanwhile() {
             built = tokio::time::timeout(DEADLINE, index.build()) => built.unwrap().unwrap(),
             () = write => panic!("the keys have run out"),
         }
-        let rows = agreed(&builder).await;
+        let rows = committed_rows(&builder).await;
         assert!(index.get(&0).unwrap().starts_with(&rows));
     });
 }
@@ -198,7 +198,7 @@ fn a_build_outlasts_a_writer_that_is_ahead_of_it() {
             }
         };
         tokio::join!(index.build(), write).0.unwrap();
-        let rows = agreed(&builder).await;
+        let rows = committed_rows(&builder).await;
         assert_eq!((index.get(&1).unwrap(), index.get(&0).unwrap()), (rows, Vec::new()));
     });
 }

@@ -8,7 +8,7 @@ use std::time::Duration;
 use starlings::prelude::*;
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::common::{agreed, assert_fails, numbers};
+use crate::common::{assert_fails, committed_rows, numbers};
 use crate::simulated::{cut_off, fix_delay, heal, silence, simulate, spawn_all, three_voters};
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -115,7 +115,7 @@ fn a_write_that_outlasts_its_lock_is_not_applied() {
         let next = leader.lock(["x"]).await.unwrap();
         heal(&world).await;
         assert!(!late.settle().await.unwrap() && next.token() > lock.token());
-        assert_eq!(agreed(&holder).await, []);
+        assert_eq!(committed_rows(&holder).await, []);
     });
 }
 

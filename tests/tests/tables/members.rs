@@ -7,7 +7,9 @@ use starlings::tables::{NoQuorumCause, ReformError, VALUE_BYTES_MAX};
 use starlings::until;
 use tokio::time::sleep;
 
-use crate::common::{DEADLINE, LIST, agreed, assert_fails, numbers, put, until_whole};
+use crate::common::{
+    DEADLINE, LIST, assert_fails, committed_rows, numbers, put, until_all_voters_up,
+};
 use crate::simulated::{cut_off, heal, silence, simulate, start, three_voters};
 
 #[test]
@@ -38,13 +40,13 @@ fn a_rolling_restart_of_three_memories_loses_nothing() {
             world.nodes()[at].shutdown().await;
             start(&world, name, LIST).await;
         }
-        until_whole(&world.nodes()).await;
-        assert_eq!(agreed(&world.nodes()[0]).await, [(1, 1)]);
+        until_all_voters_up(&world.nodes()).await;
+        assert_eq!(committed_rows(&world.nodes()[0]).await, [(1, 1)]);
     });
 }
 
 #[test]
-fn a_node_off_the_list_has_a_copy_and_no_vote() {
+fn a_node_off_the_list_has_a_replica_and_no_vote() {
     simulate(async |world| {
         let [leader, ..] = three_voters(&world).await;
         let big = leader.open_table::<u8, String>("big").await.unwrap();
@@ -71,18 +73,18 @@ fn a_new_list_replaces_a_voter_by_a_rolling_restart() {
         let d = start(&world, "d", list).await;
         for (node, name) in [(b, "b"), (c, "c")] {
             node.shutdown().await;
-            agreed(&start(&world, name, list).await).await;
+            committed_rows(&start(&world, name, list).await).await;
         }
         let votes = || d.tables().voters().members.into_iter().map(|member| member.votes);
         until(DEADLINE, async || votes().eq([false, true, true, true])).await.unwrap();
         a.shutdown().await;
-        until_whole(&world.nodes()).await;
-        assert_eq!(agreed(&d).await, [(1, 1)]);
+        until_all_voters_up(&world.nodes()).await;
+        assert_eq!(committed_rows(&d).await, [(1, 1)]);
     });
 }
 
 #[test]
-fn a_survivor_reforms_a_group_whose_majority_has_lost_its_rows() {
+fn a_survivor_reforms_a_group_whose_quorum_has_lost_its_rows() {
     simulate(async |world| {
         let [a, b, c] = three_voters(&world).await;
         put(&c, 1, 1).await;
@@ -101,15 +103,15 @@ fn a_survivor_reforms_a_group_whose_majority_has_lost_its_rows() {
         );
         assert_fails!(a.tables().reform().await, TableError::Reform(ReformError::NoRows));
         c.tables().reform().await.unwrap();
-        until_whole(&world.nodes()).await;
-        assert_eq!(agreed(&a).await, [(1, 1)]);
+        until_all_voters_up(&world.nodes()).await;
+        assert_eq!(committed_rows(&a).await, [(1, 1)]);
         assert!(a.lock(["x"]).await.unwrap().token() > lock.token() && !lock.is_held());
     });
 }
 
 /// Goal: a `reform` on the minority side of a partition does not harm the majority, even if that later loses its leader.
 #[test]
-fn a_majority_keeps_its_rows_beside_a_group_that_was_reformed_by_mistake() {
+fn a_quorum_keeps_its_rows_beside_a_group_that_was_reformed_by_mistake() {
     simulate(async |world| {
         let [leader, follower, apart] = three_voters(&world).await;
         put(&apart, 1, 1).await;
@@ -124,9 +126,9 @@ fn a_majority_keeps_its_rows_beside_a_group_that_was_reformed_by_mistake() {
             .unwrap();
         assert!(numbers(&follower).await.fresh().await.is_err());
         heal(&world).await;
-        assert_eq!(agreed(&leader).await, [(1, 1), (2, 2)]);
-        assert_eq!(agreed(&follower).await, [(1, 1), (2, 2)]);
-        assert_eq!(agreed(&apart).await, [(1, 1)]);
+        assert_eq!(committed_rows(&leader).await, [(1, 1), (2, 2)]);
+        assert_eq!(committed_rows(&follower).await, [(1, 1), (2, 2)]);
+        assert_eq!(committed_rows(&apart).await, [(1, 1)]);
     });
 }
 
@@ -136,9 +138,9 @@ fn a_new_copy_takes_the_place_of_one_that_has_left_a_full_group() {
         let [leader, ..] = three_voters(&world).await;
         put(&leader, 1, 1).await;
         let oldest = start(&world, "old0", LIST).await;
-        agreed(&oldest).await;
+        committed_rows(&oldest).await;
         for number in 1..13 {
-            agreed(&start(&world, &format!("old{number}"), LIST).await).await;
+            committed_rows(&start(&world, &format!("old{number}"), LIST).await).await;
         }
         oldest.shutdown().await;
         assert_eq!(numbers(&start(&world, "new", LIST).await).await.get(&1).unwrap(), Some(1));

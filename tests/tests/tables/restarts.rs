@@ -11,7 +11,9 @@ use starlings_testing::World;
 use tokio::time::{Instant, sleep, timeout};
 use tracing::subscriber::DefaultGuard;
 
-use crate::common::{DEADLINE, LIST, agreed, assert_fails, connect, numbers, put, until_whole};
+use crate::common::{
+    DEADLINE, LIST, assert_fails, committed_rows, connect, numbers, put, until_all_voters_up,
+};
 use crate::simulated::{cut_off, heal, silence, simulate, start, three_voters};
 
 /// The log of all nodes on this thread.
@@ -51,7 +53,7 @@ fn a_voter_waits_for_a_restarted_one_that_has_not_connected_yet() {
         for name in ["c", "b", "a"] {
             start(&world, name, LIST).await;
         }
-        until_whole(&world.nodes()).await;
+        until_all_voters_up(&world.nodes()).await;
         let mut late = world.nodes().remove(0);
         put(&late, 1, 1).await;
         late.shutdown().await;
@@ -68,7 +70,7 @@ fn a_voter_waits_for_a_restarted_one_that_has_not_connected_yet() {
             timeout(Duration::from_secs(5), leaving.shutdown()).await.unwrap();
             late = leaving;
         }
-        assert_eq!(agreed(&world.nodes()[0]).await, [(1, 1)]);
+        assert_eq!(committed_rows(&world.nodes()[0]).await, [(1, 1)]);
     });
 }
 
@@ -96,7 +98,7 @@ fn the_only_voter_logs_an_error_if_it_leaves_a_replica_behind() {
         let _capturing = log.capture();
         let a = start(&world, "a", ["a@h"]).await;
         put(&a, 1, 1).await;
-        agreed(&start(&world, "b", ["a@h"]).await).await;
+        committed_rows(&start(&world, "b", ["a@h"]).await).await;
         a.shutdown().await;
         assert!(log.has("ERROR", "leaves the tables without a quorum"));
     });
@@ -143,7 +145,7 @@ fn voters_that_wait_to_leave_do_not_take_a_broken_connection_for_a_departure() {
         for shutdown in waiting {
             shutdown.await.unwrap();
         }
-        assert_eq!(agreed(staying).await, [(1, 1)]);
+        assert_eq!(committed_rows(staying).await, [(1, 1)]);
     });
 }
 
@@ -182,7 +184,7 @@ fn voters_that_wait_to_leave_remember_that_a_disconnected_voter_has_restarted() 
         }
         second_restarts.await.unwrap();
         third_restarts.await.unwrap();
-        assert_eq!(agreed(&first).await, [(1, 1)]);
+        assert_eq!(committed_rows(&first).await, [(1, 1)]);
     });
 }
 
@@ -222,7 +224,7 @@ fn the_shutdown_of_an_earlier_incarnation_does_not_count_for_the_voter_that_repl
                 world.heal();
             }
         );
-        assert_eq!(agreed(&first).await, [(1, 1)]);
+        assert_eq!(committed_rows(&first).await, [(1, 1)]);
     });
 }
 
@@ -250,7 +252,7 @@ fn a_voter_waits_for_a_restarted_one_that_only_its_waiting_peer_has_met() {
             restart_after(&world, &leader, Duration::ZERO),
             restart_follower
         );
-        assert_eq!(agreed(&first).await, [(1, 1)]);
+        assert_eq!(committed_rows(&first).await, [(1, 1)]);
     });
 }
 
@@ -278,7 +280,7 @@ fn a_voter_without_a_file_waits_for_one_that_has_shut_down_with_its_file() {
             world.restart(node).await.unwrap();
         }
         waiting.await.unwrap();
-        assert_eq!(agreed(&staying).await, [(1, 1)]);
+        assert_eq!(committed_rows(&staying).await, [(1, 1)]);
     });
 }
 
@@ -314,7 +316,7 @@ fn a_listed_node_that_has_not_joined_is_shown_and_awaited() {
         let a = start(&world, "a", ["a@h"]).await;
         put(&a, 1, 1).await;
         let b = start(&world, "b", LIST).await;
-        agreed(&b).await;
+        committed_rows(&b).await;
         let members = b.tables().voters().members;
         let shown =
             members.iter().map(|it| (it.node.as_ref().unwrap().as_str(), it.votes, it.is_up));
@@ -356,7 +358,7 @@ fn reform_waits_until_a_group_counts_as_lost_and_can_be_asked_for_by_another_nod
         }
         outside.tables().reform_on(leader.name()).await.unwrap();
         put(&leader, 2, 2).await;
-        assert_eq!(agreed(&leader).await, [(1, 1), (2, 2)]);
+        assert_eq!(committed_rows(&leader).await, [(1, 1), (2, 2)]);
     });
 }
 
@@ -390,7 +392,7 @@ fn of_two_survivors_that_wait_to_reform_only_one_succeeds() {
                 assert!(["Preempted", "Behind"].contains(&error.kind()), "{error:?}");
             }
             put(&learner, 2, 2).await;
-            assert_eq!(agreed(&leader).await, [(1, 1), (2, 2)]);
+            assert_eq!(committed_rows(&leader).await, [(1, 1), (2, 2)]);
         });
     }
 }

@@ -7,7 +7,7 @@ use starlings::until;
 use starlings_testing::World;
 pub(crate) use starlings_tests::simulate;
 
-use crate::common::{DEADLINE, LIST, connect, leader_first, until_whole};
+use crate::common::{DEADLINE, LIST, connect, leader_first, until_all_voters_up};
 
 /// Starts the node `NAME@h`, and waits until it is connected to the running nodes.
 pub(crate) async fn start(world: &World, name: &str, config: impl Into<TablesConfig>) -> Node {
@@ -31,7 +31,7 @@ pub(crate) async fn three_voters_with(world: &World, config: TablesConfig) -> [N
 
 /// Waits until the three running nodes vote, and returns them with the leader first.
 pub(crate) async fn by_role(world: &World) -> [Node; 3] {
-    until_whole(&world.nodes()).await;
+    until_all_voters_up(&world.nodes()).await;
     leader_first(world.nodes())
 }
 

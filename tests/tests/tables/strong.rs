@@ -14,7 +14,7 @@ use crate::simulated::{cut_off, heal, simulate, start, three_voters};
 
 // promise: name.strong
 #[test]
-fn a_strong_name_has_one_owner_until_that_ends() {
+fn a_strong_name_has_one_owner_until_that_exits() {
     simulate(async |world| {
         let [a, b, _] = three_voters(&world).await;
         let (first, second) =
@@ -88,7 +88,7 @@ async fn next(node: &Node, census: &Census, before: Option<&AnyPid>) -> AnyPid {
 
 // promise: name.strong
 #[test]
-fn a_child_with_a_strong_name_runs_once_and_only_with_a_majority() {
+fn a_child_with_a_strong_name_runs_once_and_only_with_a_quorum() {
     simulate(async |world| {
         let (nodes, census) = (three_voters(&world).await, Arc::default());
         let mut supervisors = Vec::new();

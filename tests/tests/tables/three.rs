@@ -9,7 +9,7 @@ use starlings::tables::{NoQuorumCause, PendingWrite};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
-use crate::common::{LIST, add, agreed, assert_fails, numbers, put};
+use crate::common::{LIST, add, assert_fails, committed_rows, numbers, put};
 use crate::in_process;
 use crate::simulated::{
     by_role, cut_off, fix_delay, heal, silence, simulate, spawn_all, three_voters,
@@ -59,13 +59,13 @@ fn a_row_that_comes_into_a_range_is_a_conflict() {
             }
             assert_eq!(spawn_all(&world, claims).await.iter().sum::<u32>(), 1);
         }
-        assert_eq!(agreed(&nodes[0]).await.len(), 20);
+        assert_eq!(committed_rows(&nodes[0]).await.len(), 20);
     });
 }
 
 // promise: table.fresh
 #[test]
-fn a_copy_that_lags_answers_fresh_reads_only_when_it_has_caught_up() {
+fn a_replica_that_lags_answers_linearizable_reads_only_when_it_has_caught_up() {
     simulate(async |world| {
         let [leader, lagging, _] = three_voters(&world).await;
         let table = numbers(&lagging).await;
@@ -84,7 +84,7 @@ fn a_copy_that_lags_answers_fresh_reads_only_when_it_has_caught_up() {
 
 // promise: table.minority
 #[test]
-fn a_minority_reads_its_copy_and_refuses_all_else() {
+fn a_minority_reads_its_replica_and_refuses_all_else() {
     for role in 0..2 {
         simulate(async |world| {
             let nodes = three_voters(&world).await;
@@ -104,7 +104,7 @@ fn a_minority_reads_its_copy_and_refuses_all_else() {
             assert_fails!(apart.lock(["door"]).await, TableError::NoQuorum(_));
             assert_eq!(table.get(&1).unwrap(), Some(1));
             heal(&world).await;
-            assert_eq!(agreed(apart).await, [(1, 2)]);
+            assert_eq!(committed_rows(apart).await, [(1, 2)]);
         });
     }
 }
@@ -132,7 +132,7 @@ fn a_write_of_a_deposed_leader_is_settled_as_what_became_of_it() {
         put(&other, 1, 1).await;
         heal(&world).await;
         assert!(!write.settle().await.unwrap());
-        assert_eq!(agreed(&leader).await, [(1, 1)]);
+        assert_eq!(committed_rows(&leader).await, [(1, 1)]);
     });
 }
 
@@ -190,7 +190,7 @@ fn writes_are_applied_once_while_leaders_are_lost() {
             nodes = by_role(&world).await;
         }
         adders.await;
-        assert_eq!(agreed(&nodes[0]).await, [(0, 300), (1, 300), (2, 300)]);
+        assert_eq!(committed_rows(&nodes[0]).await, [(0, 300), (1, 300), (2, 300)]);
     });
 }
 

@@ -9,7 +9,9 @@ use starlings::prelude::*;
 use starlings::tables::VALUE_BYTES_MAX;
 use starlings_testing::World;
 
-use crate::common::{DEADLINE, Idle, IdleMethods as _, LIST, alone, assert_fails, until_whole};
+use crate::common::{
+    DEADLINE, Idle, IdleMethods as _, LIST, alone, assert_fails, until_all_voters_up,
+};
 use crate::shell::{COOKIE, Shell};
 use crate::simulated::simulate;
 
@@ -68,7 +70,7 @@ async fn mixed(world: &World) -> [Node; 3] {
         .start(["c@h"], async |it| it.tables(LIST).named_values().start().await)
         .await
         .unwrap();
-    until_whole(&world.nodes()).await;
+    until_all_voters_up(&world.nodes()).await;
     [a, b, c]
 }
 

@@ -8,7 +8,7 @@ use starlings::prelude::*;
 use starlings::tables::{TableChanged, TableLagged};
 use starlings::{CAPACITY_DEFAULT, until};
 
-use crate::common::{DEADLINE, Idle, Numbers, agreed, alone, assert_fails, numbers, put};
+use crate::common::{DEADLINE, Idle, Numbers, alone, assert_fails, committed_rows, numbers, put};
 use crate::simulated::{cut_off, heal, simulate, three_voters};
 
 /// Maintains a copy of a range from a watch.
@@ -99,9 +99,9 @@ async fn a_watcher_that_lags_is_told_and_begins_again() {
     for key in 10..10 + 3 * CAPACITY_DEFAULT as u64 {
         table.put(&key, &0).await.unwrap();
     }
-    sees(&mirror, &agreed(&node).await, 1).await;
+    sees(&mirror, &committed_rows(&node).await, 1).await;
     table.put(&10, &1).await.unwrap();
-    sees(&mirror, &agreed(&node).await, 1).await;
+    sees(&mirror, &committed_rows(&node).await, 1).await;
 }
 
 #[tokio::test(start_paused = true)]

@@ -122,7 +122,7 @@ mod tests {
     use tokio::time::timeout;
 
     use super::*;
-    use crate::testing::PATIENCE;
+    use crate::testing::DEADLINE;
 
     /// Goal: members that are known by host name stay reachable while the DNS server does not answer.
     #[tokio::test]
@@ -137,7 +137,7 @@ mod tests {
         for sent in [b"one", b"two"] {
             resolver.send(&from, to.clone(), sent.to_vec());
             let mut bytes = [0; 3];
-            timeout(PATIENCE, there.recv(&mut bytes)).await.unwrap().unwrap();
+            timeout(DEADLINE, there.recv(&mut bytes)).await.unwrap().unwrap();
             assert_eq!(bytes, *sent);
         }
         assert_eq!(resolver.lookups.len(), 1, "the sends share one lookup");
@@ -163,8 +163,8 @@ mod tests {
         let mut came = [0; 2];
         (0..2).for_each(|sent| resolver.send(&from, to.clone(), vec![sent]));
         for at in 0..2 {
-            timeout(PATIENCE, resolver.resolved(&from)).await.unwrap();
-            timeout(PATIENCE, there.recv(&mut came[at..])).await.unwrap().unwrap();
+            timeout(DEADLINE, resolver.resolved(&from)).await.unwrap();
+            timeout(DEADLINE, there.recv(&mut came[at..])).await.unwrap().unwrap();
         }
         came.sort_unstable();
         assert_eq!(came, [0, 1]);

@@ -11,7 +11,7 @@ use super::{Membership, MembershipConfig, MembershipError, drive_membership};
 use crate::cookie::Cookie;
 use crate::pipe::MemoryNetwork;
 use crate::proto::membership::{Address, Config, DATAGRAM_BYTES_MAX, Input, Output, State};
-use crate::testing::{Event, FakeRuntime, Net, Node, PATIENCE};
+use crate::testing::{DEADLINE, Event, FakeRuntime, Net, Node};
 use starlings_runtime::NodeId;
 
 struct Member {
@@ -70,7 +70,7 @@ impl Member {
                 sleep(Duration::from_millis(5)).await;
             }
         };
-        if timeout(2 * PATIENCE, met).await.is_err() {
+        if timeout(2 * DEADLINE, met).await.is_err() {
             panic!("{}: {what} never comes, but {:?}", self.node.id(), self.membership.members());
         }
     }
@@ -136,7 +136,7 @@ async fn member_that_is_heard_by_a_session_answers_by_that() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn restart_supersedes_the_life_before() {
+async fn restart_supersedes_the_previous_incarnation() {
     let mut members = Member::cluster(4).await;
     let seeds = [members[0].node.address.clone()];
     let gone = members.pop().unwrap();
@@ -144,7 +144,7 @@ async fn restart_supersedes_the_life_before() {
     // The driver is stopped first, so the node does not announce its leave.
     gone.crash().await.hub.stop();
     // The address is free once the sockets of the earlier incarnation are closed.
-    let again = timeout(PATIENCE, async {
+    let again = timeout(DEADLINE, async {
         loop {
             let is_free = UdpSocket::bind(&address).await.is_ok()
                 && tokio::net::TcpListener::bind(&address).await.is_ok();
@@ -157,11 +157,11 @@ async fn restart_supersedes_the_life_before() {
     let again = again.await.unwrap_or_else(|_| panic!("{address} never gets free"));
     again.counts(3).await;
     for member in &members {
-        let life = again.node.instance();
+        let instance = again.node.instance();
         let has = |membership: &Membership<FakeRuntime>| {
-            membership.members().iter().any(|(member, _)| *member == life)
+            membership.members().iter().any(|(member, _)| *member == instance)
         };
-        member.waits("the next life", has).await;
+        member.waits("the next incarnation", has).await;
         assert_eq!(member.membership.metrics().verdicts, 0, "no verdict was needed");
     }
 }
@@ -169,7 +169,7 @@ async fn restart_supersedes_the_life_before() {
 /// Sequence: a member of the cluster gossips that a later incarnation of another node is up, or has left, although that
 /// incarnation never existed.
 #[tokio::test(flavor = "multi_thread")]
-async fn hearsay_of_a_later_life_ends_no_session() {
+async fn second_hand_report_of_a_later_incarnation_ends_no_session() {
     let mut members = Member::cluster(2).await;
     let b = members.pop().unwrap();
     let a = members.pop().unwrap();
@@ -196,7 +196,7 @@ async fn hearsay_of_a_later_life_ends_no_session() {
     let believes = |membership: &Membership<FakeRuntime>| {
         membership.members().iter().any(|(member, _)| *member == later)
     };
-    a.waits("the later life", believes).await;
+    a.waits("the later incarnation", believes).await;
     a.node.talks_to(&b.node, "by the session").await;
     let is_down = |event: &Event| matches!(event, Event::Down(..));
     assert!(!a.node.events().iter().any(is_down), "{:?}", a.node.events());
@@ -207,8 +207,8 @@ async fn shutdown_is_a_leave_and_no_crash() {
     let mut members = Member::cluster(5).await;
     let leaver = members.pop().unwrap();
     leaver.node.hub.stop();
-    timeout(PATIENCE, leaver.membership.left()).await.unwrap();
-    timeout(PATIENCE, leaver.driver).await.unwrap().unwrap();
+    timeout(DEADLINE, leaver.membership.left()).await.unwrap();
+    timeout(DEADLINE, leaver.driver).await.unwrap().unwrap();
     for member in &members {
         member.misses(&leaver.node.id()).await;
         assert_eq!(member.membership.metrics().verdicts, 0);

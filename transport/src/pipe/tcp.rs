@@ -249,7 +249,7 @@ mod tests {
     use tokio::time::timeout;
 
     use super::*;
-    use crate::testing::PATIENCE;
+    use crate::testing::DEADLINE;
 
     #[tokio::test]
     async fn a_port_alone_is_listened_on_everywhere_and_a_range_is_refused() {
@@ -278,6 +278,6 @@ mod tests {
         assert_eq!(socket.tcp_user_timeout().unwrap(), Some(UNACKNOWLEDGED_MAX));
         socket.set_tcp_user_timeout(Some(Duration::from_millis(500))).unwrap();
         let fills = async { while stream.write_all(&[0; 1 << 16]).await.is_ok() {} };
-        timeout(PATIENCE, fills).await.expect("the operating system should close the connection");
+        timeout(DEADLINE, fills).await.expect("the operating system should close the connection");
     }
 }

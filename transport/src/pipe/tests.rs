@@ -18,10 +18,10 @@ pub(super) mod authority;
 pub(super) mod cases;
 
 /// How long a test waits for something before it fails. TLS without optimization is slow.
-const PATIENCE: Duration = Duration::from_secs(60);
+const DEADLINE: Duration = Duration::from_secs(60);
 
 async fn within<T>(what: &Case, future: impl Future<Output = T>) -> T {
-    timeout(PATIENCE, future).await.unwrap_or_else(|_| panic!("{what:?}: it does not end"))
+    timeout(DEADLINE, future).await.unwrap_or_else(|_| panic!("{what:?}: it does not end"))
 }
 
 async fn pair(case: &Case, listener: &dyn PipeListener) -> (Connection, Connection) {

@@ -2,13 +2,13 @@
 
 mod addresses;
 mod bad_input;
-mod by_hand;
 mod compression;
 mod connecting;
 mod idle;
 mod lanes;
 mod long_messages;
 mod pauses;
+mod raw_peer;
 mod transcript;
 
 use std::sync::{Arc, mpsc};

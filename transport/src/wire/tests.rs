@@ -113,7 +113,7 @@ fn each_byte_is_one_kind_of_frame_at_most() {
 }
 
 #[test]
-fn goodbye_is_said_only_for_orderly_ends() {
+fn goodbye_is_sent_only_for_graceful_closes() {
     assert_eq!(
         Goodbye::for_reason(&DownReason::Disconnected).map(Goodbye::heard),
         Some(DownReason::Closed)

@@ -212,7 +212,7 @@ fn a_new_replica_gets_a_copy_and_then_is_whole() {
 
 /// Goal: the entries of a part that are spread over several tables all arrive, even if the sync is interrupted.
 #[test]
-fn a_copy_goes_on_within_a_crowded_part() {
+fn a_copy_continues_within_a_crowded_part() {
     let mut net = Net::new(&["a", "b"]);
     let keys = (0..).map(|number: u64| format!("key-{number}"));
     let crowded = keys.filter(|key| table::part_of(hash(key.as_bytes())) < 2);
@@ -380,7 +380,7 @@ fn operations_of_a_lost_replica_come_from_another_one() {
 /// Method: the clock of b is three minutes behind, and that of c an hour ahead. Each of the three writes an entry.
 // promise: cache.expiry
 #[test]
-fn an_entry_lives_for_its_time_everywhere() {
+fn an_entry_has_the_same_time_to_live_everywhere() {
     let names = ["a", "b", "c"];
     let mut net = Net::new(&names);
     net.ahead_ms = [(instance("b"), -180_000), (instance("c"), 3_600_000)].into();
@@ -403,7 +403,7 @@ fn an_entry_lives_for_its_time_everywhere() {
 
 /// Goal: a bounded replica keeps what it overwrites, and what others have not got yet.
 #[test]
-fn a_bound_loses_no_write() {
+fn eviction_loses_no_write() {
     let mut net = Net::new(&["a", "b"]);
     net.connect("a", "b");
     net.run(SECOND);
@@ -643,7 +643,7 @@ fn a_write_in_place_of_an_expired_one_stays() {
 
 /// Goal: each save of a replica with a bound writes little, however much it has dropped.
 #[test]
-fn what_is_missing_takes_little_room_on_disc() {
+fn what_is_missing_takes_little_room_on_disk() {
     let mut net = Net::new(&["a"]);
     net.act("a", |state, _, outbox| {
         state.note_changes();

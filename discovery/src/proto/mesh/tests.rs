@@ -206,7 +206,7 @@ fn a_node_follows_no_more_at_once_than_one_message_may_have() {
 /// Sequence: a peer crashes and restarts at another address. Other nodes report the new address before this node notices
 /// the crash.
 #[test]
-fn a_later_life_of_a_peer_is_news_and_an_earlier_one_is_not() {
+fn a_later_incarnation_of_a_peer_is_news_and_an_earlier_one_is_not() {
     let mut state = met(&[(1, true)]);
     run(&mut state, Input::Up(instance(2, 5)));
     let told = |incarnation| {
@@ -220,7 +220,7 @@ fn a_later_life_of_a_peer_is_news_and_an_earlier_one_is_not() {
 }
 
 #[test]
-fn strangers_and_earlier_lives_are_not_listened_to() {
+fn unknown_senders_and_earlier_incarnations_are_ignored() {
     let mut state = met(&[(1, true), (2, true)]);
     for stranger in [instance(3, 1), instance(1, 2)] {
         let meet = Message::Meet { address: None, is_again: true };
@@ -334,7 +334,7 @@ fn a_session_that_breaks_at_once_is_made_again() {
 
 /// Goal: the mesh recovers by itself after a partition, even if neither side still knows any node of the other.
 #[test]
-fn who_was_connected_before_a_partition_is_connected_after_it() {
+fn nodes_that_were_connected_before_a_partition_reconnect_after_it() {
     let mut lost = 0;
     for seed in 0..300 {
         let mut world = World::new(seed);
@@ -362,7 +362,7 @@ fn who_was_connected_before_a_partition_is_connected_after_it() {
 /// Goal: whatever faults hit sessions, servers and nodes, the mesh is complete again once the faults stop. Nodes that the
 /// program disconnected stay disconnected.
 #[test]
-fn a_mesh_heals_but_for_those_that_were_disconnected_by_hand() {
+fn a_mesh_heals_except_for_nodes_that_were_disconnected_explicitly() {
     let mut parted = 0;
     for seed in 0..400 {
         let mut world = World::new(seed);

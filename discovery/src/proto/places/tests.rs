@@ -9,9 +9,9 @@ fn id(number: u64) -> NodeId {
 }
 
 /// A deterministic pseudo-random number generator.
-struct Chance(u64);
+struct Random(u64);
 
-impl Chance {
+impl Random {
     fn below(&mut self, bound: u64) -> u64 {
         self.0 ^= self.0 << 13;
         self.0 ^= self.0 >> 7;
@@ -22,7 +22,7 @@ impl Chance {
 
 struct World {
     now: Duration,
-    chance: Chance,
+    random: Random,
     state: State,
     /// The node at each address, if one is up.
     there: Vec<Option<u64>>,
@@ -46,7 +46,7 @@ impl World {
                 Output::Ask(address) => {
                     *self.asked.entry(address.clone()).or_default() += 1;
                     let place: usize = address.parse().unwrap();
-                    let is_lost = !self.is_calm && self.chance.below(4) == 0;
+                    let is_lost = !self.is_calm && self.random.below(4) == 0;
                     let node = self.there[place].filter(|_| !is_lost).map(id);
                     self.handle(Input::Answered { address, node });
                 }
@@ -68,13 +68,13 @@ impl World {
     /// Returns the result of polling a strategy. Each strategy knows half of the addresses, and sometimes reports a wrong
     /// node name.
     fn look(&mut self, strategy: usize) -> Input {
-        if !self.is_calm && self.chance.below(3) == 0 {
+        if !self.is_calm && self.random.below(3) == 0 {
             return Input::Failed { strategy, why: "no".to_owned() };
         }
         let mut places = Vec::new();
         for address in (strategy..self.there.len()).step_by(2) {
-            if self.is_calm || self.chance.below(3) > 0 {
-                let lie = self.chance.below(5) == 0;
+            if self.is_calm || self.random.below(3) > 0 {
+                let lie = self.random.below(5) == 0;
                 let node = lie.then(|| id(99));
                 places.push(DiscoveredNode { address: address.to_string(), node });
             }
@@ -83,12 +83,12 @@ impl World {
     }
 
     fn disturb(&mut self) {
-        let place = usize::try_from(self.chance.below(self.there.len() as u64)).unwrap();
+        let place = usize::try_from(self.random.below(self.there.len() as u64)).unwrap();
         match self.there[place].take() {
             // The local node never leaves.
             Some(0) => self.there[place] = Some(0),
             Some(node) => {
-                let is_in_order = self.chance.below(2) == 0;
+                let is_in_order = self.random.below(2) == 0;
                 if is_in_order {
                     self.left.insert(node, self.now);
                 }
@@ -99,7 +99,7 @@ impl World {
                 }
             }
             None => {
-                let node = 1 + self.chance.below(30);
+                let node = 1 + self.random.below(30);
                 let is_free = !self.there.contains(&Some(node));
                 self.there[place] = is_free.then_some(node);
             }
@@ -125,7 +125,7 @@ fn all_who_are_there_are_found() {
         there[3] = Some(0);
         let mut world = World {
             now: Duration::ZERO,
-            chance: Chance(seed),
+            random: Random(seed),
             state: State::new(id(0), 2),
             there,
             connected: BTreeSet::new(),
@@ -135,7 +135,7 @@ fn all_who_are_there_are_found() {
         };
         for _ in 0..200 {
             world.disturb();
-            let time = Duration::from_millis(world.chance.below(20_000));
+            let time = Duration::from_millis(world.random.below(20_000));
             world.run(time);
         }
         world.is_calm = true;

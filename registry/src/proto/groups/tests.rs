@@ -80,7 +80,7 @@ fn three_joins_need_three_leaves() {
 }
 
 #[test]
-fn only_pids_of_this_life_join_and_leave() {
+fn only_pids_of_this_incarnation_join_and_leave() {
     let mut groups = scope();
     let mut outbox = Vec::new();
     let foreign = pid_of("b", 1);

@@ -116,7 +116,7 @@ mod tests {
     }
 
     #[test]
-    fn claims_made_together_cost_one_look() {
+    fn claims_made_together_cost_one_check() {
         let mut claims = Seniority::default();
         for order in 1..=1000 {
             claims.insert(Duration::from_micros(order), order);

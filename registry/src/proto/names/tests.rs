@@ -124,7 +124,7 @@ fn a_name_is_taken_until_it_is_given_up() {
 }
 
 #[test]
-fn only_pids_of_this_life_are_registered_here() {
+fn only_pids_of_this_incarnation_are_registered_here() {
     let mut names = scope("a");
     assert_eq!(register(&mut names, NOW, "n", &pid("b", 1)), Err(NameError::NotLocal));
 }
@@ -155,7 +155,7 @@ fn of_two_owners_the_loser_alone_is_told_once() {
 /// and of how many names each node has registered.
 // promise: name.keeps
 #[test]
-fn the_claim_that_has_stood_longer_wins() {
+fn the_claim_that_was_held_longer_wins() {
     let mut nodes = [scope("a"), scope("b")];
     register(&mut nodes[0], NOW, "n", &pid("a", 1)).unwrap();
     settle(LEVEL_MIN, &mut nodes);

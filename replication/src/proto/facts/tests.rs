@@ -61,7 +61,7 @@ fn changes_that_come_too_early_are_asked_for_at_once() {
 /// Sequence: a node restarts a service. The other node receives and acknowledges all facts before it learns of the
 /// restart, and then starts a new replica.
 #[test]
-fn a_copy_that_begins_anew_gets_what_the_one_before_had_taken() {
+fn a_copy_that_starts_over_gets_what_the_one_before_had_taken() {
     let mut a = Facts::new(home("a@h"));
     let mut b = Facts::new(home("b@h"));
     a.put(7, Some(1)).unwrap();

@@ -141,7 +141,7 @@ fn a_refused_batch_is_sent_again_and_nothing_else() {
 
 /// Goal: a node that was busy once does not keep a longer retry delay forever.
 #[test]
-fn the_wait_after_a_refusal_is_short_again_when_the_reader_goes_on() {
+fn the_wait_after_a_refusal_is_short_again_when_the_reader_continues() {
     let mut feed = feed([1]);
     let mut copy = Copy::default();
     let refused_for = |feed: &mut Feed<u32, u32>, now: Duration| {

@@ -281,7 +281,7 @@ mod tests {
 
     /// Goal: an unlink that reaches the child just before the parent gets its half of the link leaves neither half behind.
     #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
-    async fn a_link_that_ends_during_the_birth_is_none_on_both_sides() {
+    async fn a_link_that_is_removed_during_the_spawn_is_gone_on_both_sides() {
         for is_apart in [false, true] {
             let instance =
                 NodeInstance { node: "a@h".parse().unwrap(), incarnation: Incarnation(1) };

@@ -231,7 +231,7 @@ mod tests {
     }
 
     #[test]
-    fn nodes_that_come_and_go_in_order_push_out_no_loss_that_stands() {
+    fn nodes_that_join_and_leave_gracefully_evict_no_unresolved_loss() {
         let journal = Journal::new();
         let note = |kind, peer: &str| journal.note((Topic::Sessions, kind), &peer, None, &"");
         for (kind, peer) in [("Up", "lost"), ("Closed", "lost"), ("Closed", "back"), ("Up", "back")]

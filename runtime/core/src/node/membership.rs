@@ -312,7 +312,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn nothing_is_kept_of_a_subscriber_that_has_ended() {
+    async fn nothing_is_kept_of_a_subscriber_that_has_exited() {
         let instance = NodeInstance { node: "a@h".parse().unwrap(), incarnation: Incarnation(1) };
         let node = NodeParts::new(instance).start();
         let subscriber = node.spawn::<Subscriber>(()).await.unwrap();

@@ -185,7 +185,7 @@ mod tests {
 
     /// An actor that monitors many incarnations of a node that never connects must not make the node retain them all.
     #[tokio::test]
-    async fn lives_that_are_never_met_are_forgotten_though_somebody_watched_them() {
+    async fn incarnations_that_never_connect_are_forgotten_even_if_monitored() {
         let life = |node: &str, life| NodeInstance {
             node: node.parse().unwrap(),
             incarnation: Incarnation(life),

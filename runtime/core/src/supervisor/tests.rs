@@ -23,23 +23,23 @@ fn node() -> Node {
     NodeParts::new(instance).start()
 }
 
-/// An actor whose first instance exits right after `init`, with `Lives::reason`.
+/// An actor whose first instance exits right after `init`, with `ShortArgs::reason`.
 struct Short;
 
 #[derive(Clone)]
-struct Lives {
+struct ShortArgs {
     reason: ExitReason,
-    lived: Arc<AtomicUsize>,
-    born: mpsc::Sender<AnyPid>,
+    starts: Arc<AtomicUsize>,
+    started: mpsc::Sender<AnyPid>,
 }
 
 #[crate::actor(name = "test.short", crate = crate, spawnable = false)]
 impl Short {
-    fn init(lives: Lives, cx: &mut Cx<Self>) -> Result<Self> {
-        if lives.lived.fetch_add(1, Ordering::Relaxed) == 0 {
-            cx.stop(lives.reason);
+    fn init(args: ShortArgs, cx: &mut Cx<Self>) -> Result<Self> {
+        if args.starts.fetch_add(1, Ordering::Relaxed) == 0 {
+            cx.stop(args.reason);
         }
-        lives.born.try_send(cx.pid().into()).unwrap();
+        args.started.try_send(cx.pid().into()).unwrap();
         Ok(Self)
     }
 }
@@ -48,7 +48,7 @@ impl Short {
 struct Late {
     node: Node,
     supervisor: Pid<Supervisor>,
-    lives: mpsc::Receiver<AnyPid>,
+    instances: mpsc::Receiver<AnyPid>,
     gate: Arc<Notify>,
     answer: tokio::task::JoinHandle<Result<AnyPid, StartChildError>>,
     first: AnyPid,
@@ -58,9 +58,9 @@ impl Late {
     async fn new(reason: ExitReason, change: impl FnOnce(ChildSpec) -> ChildSpec) -> Self {
         let node = node();
         let supervisor = Supervisor::one_for_one().start(&node).await.unwrap();
-        let (born, mut lives) = mpsc::channel(8);
+        let (started, mut instances) = mpsc::channel(8);
         let gate = Arc::new(Notify::new());
-        let mut spec = change(spec::<Short>(Lives { reason, lived: Arc::default(), born }));
+        let mut spec = change(spec::<Short>(ShortArgs { reason, starts: Arc::default(), started }));
         let start = Arc::clone(&spec.start);
         let opened = Arc::clone(&gate);
         spec.start = Arc::new(move |child_start| {
@@ -74,9 +74,9 @@ impl Late {
         });
         let asked = supervisor.clone();
         let answer = tokio::spawn(async move { asked.start_child(spec).await });
-        let first = lives.recv().await.unwrap();
+        let first = instances.recv().await.unwrap();
         node.monitor(&first).await;
-        Self { node, supervisor, lives, gate, answer, first }
+        Self { node, supervisor, instances, gate, answer, first }
     }
 
     /// Waits until the supervisor has handled what was sent to it so far.
@@ -94,7 +94,7 @@ impl Late {
 }
 
 #[tokio::test]
-async fn strangers_cannot_hide_the_end_of_a_child_whose_start_is_not_reported() {
+async fn unrelated_exits_cannot_hide_the_exit_of_a_child_whose_start_is_not_reported() {
     let mut late = Late::new(ExitReason::error("early"), ChildSpec::permanent).await;
     for stranger in 0..STRANGERS {
         let from = late.node.own_pid(1_000_000 + stranger);
@@ -104,24 +104,24 @@ async fn strangers_cannot_hide_the_end_of_a_child_whose_start_is_not_reported() 
     }
     late.settle().await;
     assert_eq!(late.report().await, late.first);
-    let next = tokio::time::timeout(Duration::from_secs(60), late.lives.recv()).await;
+    let next = tokio::time::timeout(Duration::from_secs(60), late.instances.recv()).await;
     assert_ne!(next.expect("the child should be restarted").unwrap(), late.first);
 }
 
 #[tokio::test]
-async fn child_that_ends_before_its_start_is_reported_is_dealt_with_by_its_reason() {
+async fn child_that_exits_before_its_start_is_reported_is_dealt_with_by_its_reason() {
     for (reason, restarts) in [(ExitReason::Normal, false), (ExitReason::error("early"), true)] {
         let mut late = Late::new(reason, ChildSpec::transient).await;
         late.settle().await;
         assert_eq!(late.report().await, late.first);
         if restarts {
-            assert_ne!(late.lives.recv().await.unwrap(), late.first);
+            assert_ne!(late.instances.recv().await.unwrap(), late.first);
             continue;
         }
         let children = late.supervisor.which_children().await.unwrap();
         let states: Vec<_> = children.into_iter().map(|child| child.state).collect();
         assert_eq!(states, [ChildState::Stopped]);
-        assert!(late.lives.try_recv().is_err());
+        assert!(late.instances.try_recv().is_err());
     }
 }
 
@@ -129,7 +129,7 @@ async fn child_that_ends_before_its_start_is_reported_is_dealt_with_by_its_reaso
 async fn restart_that_nothing_waits_for_does_not_wake_the_supervisor() {
     let mut late = Late::new(ExitReason::error("early"), ChildSpec::permanent).await;
     late.gate.notify_one();
-    late.lives.recv().await.unwrap();
+    late.instances.recv().await.unwrap();
     late.settle().await;
     let is_idle = || late.node.cell_of(late.supervisor.any()).unwrap().fill().is_waiting;
     assert!(is_idle());

@@ -12,7 +12,7 @@ use starlings_runtime::{CallError, ExitReason, Node, PendingCall, Pid, Reply, ac
 
 use crate::bridge::Bridge;
 use crate::fixture::eventually;
-use crate::puppet::{End, PuppetMethods as _, both, busy, end, puppet, script, there};
+use crate::puppet::{ExitKind, PuppetMethods as _, both, busy, end, puppet, script, two_nodes};
 
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -55,7 +55,7 @@ impl Keeper {
 
     /// Replies, and then panics in the same handler.
     #[call]
-    fn last_words(&mut self, reply: Reply<u64>) {
+    fn reply_and_panic(&mut self, reply: Reply<u64>) {
         reply.send(42);
         panic!("boom");
     }
@@ -92,10 +92,10 @@ async fn nothing_waits(a: &Node, keeper: &Pid<Keeper>) {
 /// process_SUITE: monitor_alias; erpc_SUITE: call_reqtmo
 #[tokio::test(start_paused = true)]
 async fn a_late_answer_is_never_seen() {
-    for places in both() {
-        let (keeper, shelf) = keeper(&places.a, &places.b).await;
+    for nodes in both() {
+        let (keeper, shelf) = keeper(&nodes.a, &nodes.b).await;
         assert_eq!(keeper.keep().timeout(SECOND).await, Err(CallError::Timeout));
-        assert_eq!((places.a.answers_awaited(), places.a.timers_count()), (0, 0));
+        assert_eq!((nodes.a.answers_awaited(), nodes.a.timers_count()), (0, 0));
         let mut next = keeper.keep().send();
         assert!(is_pending(&mut next).await);
         shelved(&shelf, 2).await;
@@ -104,14 +104,14 @@ async fn a_late_answer_is_never_seen() {
         assert!(is_pending(&mut next).await, "the late reply must not answer the next call");
         shelf.lock().remove(0).send(vec![2]);
         assert_eq!(next.await, Ok(vec![2]));
-        nothing_waits(&places.a, &keeper).await;
+        nothing_waits(&nodes.a, &keeper).await;
     }
 }
 
 #[tokio::test]
 async fn a_large_answer_comes_whole() {
-    for places in both() {
-        let (keeper, shelf) = keeper(&places.a, &places.b).await;
+    for nodes in both() {
+        let (keeper, shelf) = keeper(&nodes.a, &nodes.b).await;
         let mut call = keeper.keep().send();
         assert!(is_pending(&mut call).await);
         shelved(&shelf, 1).await;
@@ -124,36 +124,36 @@ async fn a_large_answer_comes_whole() {
 /// Goal: a reply that is in flight when the caller times out is dropped.
 #[tokio::test(start_paused = true)]
 async fn a_large_answer_that_is_late_is_never_seen() {
-    let places = there();
-    let (keeper, shelf) = keeper(&places.a, &places.b).await;
+    let nodes = two_nodes();
+    let (keeper, shelf) = keeper(&nodes.a, &nodes.b).await;
     let mut call = keeper.keep().timeout(SECOND).send();
     assert!(is_pending(&mut call).await);
     shelved(&shelf, 1).await;
-    places.bridge().hold(&places.b);
+    nodes.bridge().hold(&nodes.b);
     shelf.lock().remove(0).send(vec![7; 1 << 20]);
-    assert_eq!(places.bridge().held(&places.b), 1);
+    assert_eq!(nodes.bridge().held(&nodes.b), 1);
     assert_eq!(call.await, Err(CallError::Timeout));
     let mut next = keeper.keep().send();
     assert!(is_pending(&mut next).await);
-    places.bridge().let_go(&places.b);
+    nodes.bridge().release(&nodes.b);
     assert!(is_pending(&mut next).await);
     shelved(&shelf, 1).await;
     shelf.lock().remove(0).send(vec![8]);
     assert_eq!(next.await, Ok(vec![8]));
-    nothing_waits(&places.a, &keeper).await;
+    nothing_waits(&nodes.a, &keeper).await;
 }
 
 /// process_SUITE: monitor_alias, with a session that is lost and re-established
 // promise: call.late
 #[tokio::test]
 async fn an_answer_of_an_earlier_session_is_never_seen() {
-    let places = there();
-    let (keeper, shelf) = keeper(&places.a, &places.b).await;
+    let nodes = two_nodes();
+    let (keeper, shelf) = keeper(&nodes.a, &nodes.b).await;
     let call = keeper.keep().send();
     shelved(&shelf, 1).await;
-    places.bridge().cut();
-    assert_eq!(call.await, Err(CallError::NoConnection(places.b.name().clone())));
-    let _again = Bridge::between(&places.a, &places.b);
+    nodes.bridge().cut();
+    assert_eq!(call.await, Err(CallError::NoConnection(nodes.b.name().clone())));
+    let _again = Bridge::between(&nodes.a, &nodes.b);
     let mut next = keeper.keep().send();
     assert!(is_pending(&mut next).await);
     shelved(&shelf, 2).await;
@@ -162,32 +162,32 @@ async fn an_answer_of_an_earlier_session_is_never_seen() {
     assert!(is_pending(&mut next).await);
     shelf.lock().remove(0).send(vec![2]);
     assert_eq!(next.await, Ok(vec![2]));
-    nothing_waits(&places.a, &keeper).await;
+    nothing_waits(&nodes.a, &keeper).await;
 }
 
 /// process_SUITE: demonitor_aliasmonitor: the caller gives up before its timeout
 #[tokio::test]
 async fn a_call_that_is_dropped_waits_for_nothing() {
-    for places in both() {
-        let (keeper, shelf) = keeper(&places.a, &places.b).await;
+    for nodes in both() {
+        let (keeper, shelf) = keeper(&nodes.a, &nodes.b).await;
         let mut call = keeper.keep().send();
         assert!(is_pending(&mut call).await);
-        let remote = usize::from(places.a.name() != places.b.name());
-        assert_eq!((places.a.answers_awaited(), places.a.timers_count()), (remote, 1));
+        let remote = usize::from(nodes.a.name() != nodes.b.name());
+        assert_eq!((nodes.a.answers_awaited(), nodes.a.timers_count()), (remote, 1));
         shelved(&shelf, 1).await;
         drop(call);
-        assert_eq!((places.a.answers_awaited(), places.a.timers_count()), (0, 0));
+        assert_eq!((nodes.a.answers_awaited(), nodes.a.timers_count()), (0, 0));
         shelf.lock().remove(0).send(vec![1]);
-        nothing_waits(&places.a, &keeper).await;
+        nothing_waits(&nodes.a, &keeper).await;
     }
 }
 
 /// process_SUITE: alias_process_exit: the caller exits while it waits
 #[tokio::test]
-async fn a_caller_that_ends_waits_for_nothing() {
-    for places in both() {
-        let (keeper, shelf) = keeper(&places.a, &places.b).await;
-        let (caller, asked) = (puppet(&places.a).await, keeper.clone());
+async fn a_caller_that_exits_waits_for_nothing() {
+    for nodes in both() {
+        let (keeper, shelf) = keeper(&nodes.a, &nodes.b).await;
+        let (caller, asked) = (puppet(&nodes.a).await, keeper.clone());
         let ask = script(move |_| {
             Box::pin(async move {
                 let _ = asked.keep().await;
@@ -196,52 +196,52 @@ async fn a_caller_that_ends_waits_for_nothing() {
         });
         caller.play(ask).unwrap();
         shelved(&shelf, 1).await;
-        end(&places.a, &caller, End::Kill).await;
-        assert_eq!((places.a.answers_awaited(), places.a.timers_count()), (0, 0));
+        end(&nodes.a, &caller, ExitKind::Kill).await;
+        assert_eq!((nodes.a.answers_awaited(), nodes.a.timers_count()), (0, 0));
         shelf.lock().remove(0).send(vec![1]);
-        nothing_waits(&places.a, &keeper).await;
+        nothing_waits(&nodes.a, &keeper).await;
     }
 }
 
 /// process_SUITE: down_aliasmonitor: the callee replies before it exits
 #[tokio::test]
-async fn an_answer_before_the_end_is_the_answer() {
-    for places in both() {
-        let (keeper, _shelf) = keeper(&places.a, &places.b).await;
-        assert_eq!(keeper.last_words().await, Ok(42));
-        eventually("it ends", async || places.b.actors_count() == 0).await;
-        assert_eq!(keeper.last_words().await, Err(CallError::NoProc));
-        assert_eq!(places.a.answers_awaited(), 0);
+async fn an_answer_before_the_exit_is_the_answer() {
+    for nodes in both() {
+        let (keeper, _shelf) = keeper(&nodes.a, &nodes.b).await;
+        assert_eq!(keeper.reply_and_panic().await, Ok(42));
+        eventually("it ends", async || nodes.b.actors_count() == 0).await;
+        assert_eq!(keeper.reply_and_panic().await, Err(CallError::NoProc));
+        assert_eq!(nodes.a.answers_awaited(), 0);
     }
 }
 
 /// process_SUITE: down_aliasmonitor: another actor holds the reply when the callee exits
 #[tokio::test]
 async fn a_question_in_other_hands_is_answered_or_down() {
-    for places in both() {
-        let (keeper, shelf) = keeper(&places.a, &places.b).await;
+    for nodes in both() {
+        let (keeper, shelf) = keeper(&nodes.a, &nodes.b).await;
         let [answered, dropped] = [keeper.keep().send(), keeper.keep().send()];
         shelved(&shelf, 2).await;
         keeper.crash().unwrap();
-        eventually("it ends", async || places.b.actors_count() == 0).await;
+        eventually("it ends", async || nodes.b.actors_count() == 0).await;
         let mut shelf = std::mem::take(&mut *shelf.lock());
         drop(shelf.pop());
         shelf.remove(0).send(vec![1]);
         assert_eq!(answered.await, Ok(vec![1]));
         let down = CallError::Down(ExitReason::Panic("boom".to_owned()));
         assert_eq!(dropped.await, Err(down));
-        assert_eq!(places.a.answers_awaited(), 0);
+        assert_eq!(nodes.a.answers_awaited(), 0);
     }
 }
 
 /// process_SUITE: down_aliasmonitor: the reply and the exit race on two threads
 // promise: call.answered-once
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_answer_that_races_the_end_is_one_of_the_two() {
-    for places in both() {
+async fn an_answer_that_races_the_exit_is_one_of_the_two() {
+    for nodes in both() {
         for _ in 0..200 {
-            let (keeper, _shelf) = keeper(&places.a, &places.b).await;
-            let (node, victim) = (places.b.clone(), keeper.any().clone());
+            let (keeper, _shelf) = keeper(&nodes.a, &nodes.b).await;
+            let (node, victim) = (nodes.b.clone(), keeper.any().clone());
             let call = keeper.count().timeout(Duration::from_secs(60)).send();
             let killing = tokio::spawn(async move { node.kill(&victim) });
             let answer = call.await;
@@ -249,17 +249,17 @@ async fn an_answer_that_races_the_end_is_one_of_the_two() {
             assert!(allowed.contains(&answer), "{answer:?}");
             killing.await.unwrap();
         }
-        eventually("all are gone", async || places.b.actors_count() == 0).await;
-        assert_eq!(places.a.answers_awaited(), 0);
+        eventually("all are gone", async || nodes.b.actors_count() == 0).await;
+        assert_eq!(nodes.a.answers_awaited(), 0);
     }
 }
 
 /// process_SUITE: down_aliasmonitor: many calls are in the mailbox of an actor that exits
 // promise: call.answered-once
 #[tokio::test]
-async fn calls_in_a_row_to_one_that_ends_are_all_answered() {
-    for places in both() {
-        let (keeper, shelf) = keeper(&places.a, &places.b).await;
+async fn calls_in_a_row_to_one_that_exits_are_all_answered() {
+    for nodes in both() {
+        let (keeper, shelf) = keeper(&nodes.a, &nodes.b).await;
         let before: Vec<_> = (0..500).map(|_| keeper.count().send()).collect();
         let kept: Vec<_> = (0..500).map(|_| keeper.keep().send()).collect();
         keeper.crash().unwrap();
@@ -276,23 +276,23 @@ async fn calls_in_a_row_to_one_that_ends_are_all_answered() {
             assert_eq!(call.await, Err(down()));
         }
         assert_eq!(keeper.count().await, Err(CallError::NoProc));
-        assert_eq!((places.a.answers_awaited(), places.a.timers_count()), (0, 0));
+        assert_eq!((nodes.a.answers_awaited(), nodes.a.timers_count()), (0, 0));
     }
 }
 
 /// erpc_SUITE: call_reqtmo: a timeout of 500 ms fires after 500 to 700 ms, even if the peer never responds
 #[tokio::test(start_paused = true)]
 async fn a_timeout_is_kept_when_the_way_is_blocked() {
-    let places = there();
-    let (keeper, _shelf) = keeper(&places.a, &places.b).await;
-    places.bridge().hold(&places.a);
+    let nodes = two_nodes();
+    let (keeper, _shelf) = keeper(&nodes.a, &nodes.b).await;
+    nodes.bridge().hold(&nodes.a);
     let began = tokio::time::Instant::now();
     let answer = keeper.count().timeout(Duration::from_millis(500)).await;
     let took = began.elapsed().as_millis();
     assert_eq!(answer, Err(CallError::Timeout));
     assert!((500..=700).contains(&took), "{took}");
-    assert_eq!((places.a.answers_awaited(), places.a.timers_count()), (0, 0));
-    places.bridge().let_go(&places.a);
+    assert_eq!((nodes.a.answers_awaited(), nodes.a.timers_count()), (0, 0));
+    nodes.bridge().release(&nodes.a);
     assert_eq!(keeper.count().await, Ok(2), "the call that timed out was still handled");
 }
 
@@ -316,24 +316,24 @@ impl Drop for Probe {
 /// process_SUITE: bad_register; gen_server: a name is free when its `DOWN` is seen
 #[tokio::test]
 async fn a_call_is_down_only_when_the_name_of_its_callee_is_free() {
-    let (places, told) = (crate::puppet::here(), Arc::default());
-    let callee = puppet(&places.a).await;
-    places.a.register("callee", &callee).unwrap();
+    let (nodes, told) = (crate::puppet::one_node(), Arc::default());
+    let callee = puppet(&nodes.a).await;
+    nodes.a.register("callee", &callee).unwrap();
     let go = busy(&callee, |_| {}).await;
     let probe =
-        Probe { node: places.a.clone(), call: callee.park().send(), told: Arc::clone(&told) };
+        Probe { node: nodes.a.clone(), call: callee.park().send(), told: Arc::clone(&told) };
     callee
         .play(script(move |_| {
             drop(probe);
             Box::pin(std::future::ready(Ok(())))
         }))
         .unwrap();
-    end(&places.a, &callee, End::Kill).await;
+    end(&nodes.a, &callee, ExitKind::Kill).await;
     drop(go);
     assert_eq!(
         *told.lock(),
         Some((false, true)),
         "the call was still pending while the name was held"
     );
-    assert_eq!(places.a.whereis("callee"), None);
+    assert_eq!(nodes.a.whereis("callee"), None);
 }

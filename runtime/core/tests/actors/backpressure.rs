@@ -13,7 +13,7 @@ use crate::bridge::Bridge;
 use crate::fixture::{Counter, CounterMethods, eventually, node};
 
 /// A test that waits longer than this has failed.
-const PATIENCE: Duration = Duration::from_secs(20);
+const DEADLINE: Duration = Duration::from_secs(20);
 
 /// Records its messages, and can be blocked.
 #[derive(Debug)]
@@ -95,7 +95,7 @@ async fn what_was_under_way_when_the_mailbox_filled_up_is_taken() {
     let (_, slow) = held_up(&a, &b, &gate).await;
     bridge.hold(&a);
     (0..100).for_each(|item| slow.keep(item).unwrap());
-    bridge.let_go(&a);
+    bridge.release(&a);
     assert_eq!(slow.keep(100), Err(CastError::Overloaded));
     assert_eq!(b.counters().read().refused, 0);
     gate.notify_one();
@@ -123,7 +123,7 @@ async fn room_that_is_made_as_the_pause_is_sent_is_told_after_it() {
     let (node, worked_off) = (b.clone(), Arc::clone(&is_worked_off));
     bridge.before_next(&b, move || {
         gate.notify_one();
-        let (deadline, is_busy) = (Instant::now() + PATIENCE, || {
+        let (deadline, is_busy) = (Instant::now() + DEADLINE, || {
             node.actor_info(here.any()).is_some_and(|info| info.mailbox_len > 0)
         });
         let work_off = || {
@@ -138,10 +138,10 @@ async fn room_that_is_made_as_the_pause_is_sent_is_told_after_it() {
         work_off();
         worked_off.store(true, Ordering::SeqCst);
     });
-    tokio::task::block_in_place(|| bridge.let_go(&a));
+    tokio::task::block_in_place(|| bridge.release(&a));
     assert!(is_worked_off.load(Ordering::SeqCst), "a pause was sent");
     let waits = slow.cast_wait(SlowMessage::Keep { item: 5 });
-    assert_eq!(timeout(PATIENCE, waits).await, Ok(Ok(())), "no sender stays paused forever");
+    assert_eq!(timeout(DEADLINE, waits).await, Ok(Ok(())), "no sender stays paused forever");
     let kept = slow.kept().await.unwrap().into_iter().filter(|item| *item != OWN);
     assert_eq!(kept.collect::<Vec<_>>(), (0..=5).collect::<Vec<_>>());
 }
@@ -164,7 +164,7 @@ async fn senders_to_a_name_pause_too() {
 }
 
 #[tokio::test]
-async fn who_ends_while_it_is_full_holds_nobody_up() {
+async fn an_actor_that_exits_with_a_full_mailbox_blocks_no_sender() {
     let (a, b) = (node("a@h"), node("b@h"));
     let _bridge = Bridge::between(&a, &b);
     let (here, slow) = held_up(&a, &b, &Arc::default()).await;
@@ -211,7 +211,7 @@ impl Archive {
 }
 
 #[tokio::test]
-async fn who_calls_is_told_if_there_is_no_room_for_the_answer() {
+async fn a_caller_is_told_if_there_is_no_room_for_the_answer() {
     let (a, b) = (node("a@h"), node("b@h"));
     let bridge = Bridge::between(&a, &b);
     let there = a.pid::<Archive>(b.spawn::<Archive>(()).await.unwrap().any());

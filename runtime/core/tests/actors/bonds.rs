@@ -14,7 +14,7 @@ async fn pair(traps: bool) -> (Node, Pid<Watcher>, Pid<Counter>) {
 }
 
 #[tokio::test]
-async fn a_monitor_ends_in_one_down_with_the_true_reason() {
+async fn a_monitor_fires_once_with_the_true_reason() {
     let (_node, watcher, counter) = pair(false).await;
     let first = watcher.watch(counter.any().clone()).await.unwrap();
     let second = watcher.watch(counter.any().clone()).await.unwrap();
@@ -46,7 +46,7 @@ async fn demonitor_takes_back_a_down_that_waits() {
 #[tokio::test]
 async fn an_abnormal_exit_takes_linked_actors_along() {
     let (node, watcher, counter) = pair(false).await;
-    watcher.bind(counter.any().clone()).await.unwrap();
+    watcher.link(counter.any().clone()).await.unwrap();
     let ended = node.monitor(&watcher);
     counter.crash("boom".to_owned()).unwrap();
     assert_eq!(ended.await.reason, ExitReason::Panic("boom".to_owned()));
@@ -55,7 +55,7 @@ async fn an_abnormal_exit_takes_linked_actors_along() {
 #[tokio::test]
 async fn a_normal_exit_spares_linked_actors() {
     let (node, watcher, counter) = pair(false).await;
-    watcher.bind(counter.any().clone()).await.unwrap();
+    watcher.link(counter.any().clone()).await.unwrap();
     counter.finish().unwrap();
     eventually("it ends", async || !node.is_alive(counter.any())).await;
     assert_eq!(watcher.exits().await, Ok(vec![]));
@@ -64,7 +64,7 @@ async fn a_normal_exit_spares_linked_actors() {
 #[tokio::test]
 async fn trapped_exits_are_events_and_kill_is_not_trapped() {
     let (node, watcher, counter) = pair(true).await;
-    watcher.bind(counter.any().clone()).await.unwrap();
+    watcher.link(counter.any().clone()).await.unwrap();
     node.kill(&counter);
     let expected = vec![(counter.any().clone(), ExitReason::Killed)];
     eventually("an exit", async || watcher.exits().await.unwrap() == expected).await;
@@ -76,8 +76,8 @@ async fn trapped_exits_are_events_and_kill_is_not_trapped() {
 #[tokio::test]
 async fn after_unlink_no_exit_is_seen() {
     let (node, watcher, counter) = pair(true).await;
-    watcher.bind(counter.any().clone()).await.unwrap();
-    watcher.unbind(counter.any().clone()).await.unwrap();
+    watcher.link(counter.any().clone()).await.unwrap();
+    watcher.unlink(counter.any().clone()).await.unwrap();
     let ended = node.monitor(&counter);
     node.kill(&counter);
     ended.await;
@@ -89,13 +89,13 @@ async fn a_link_to_a_dead_actor_is_an_exit_with_no_proc() {
     let (node, watcher, counter) = pair(true).await;
     node.kill(&counter);
     eventually("it ends", async || !node.is_alive(counter.any())).await;
-    watcher.bind(counter.any().clone()).await.unwrap();
+    watcher.link(counter.any().clone()).await.unwrap();
     let expected = vec![(counter.any().clone(), ExitReason::NoProc)];
     eventually("an exit", async || watcher.exits().await.unwrap() == expected).await;
 }
 
 #[tokio::test]
-async fn an_exit_by_hand_ends_who_does_not_trap() {
+async fn an_explicit_exit_signal_stops_an_actor_that_does_not_trap() {
     let (node, watcher, counter) = pair(false).await;
     let ended = node.monitor(&counter);
     watcher.exit(counter.any().clone(), ExitReason::Normal).unwrap();

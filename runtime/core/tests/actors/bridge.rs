@@ -13,9 +13,9 @@ use starlings_runtime::{
 
 /// One direction of a bridge.
 #[derive(Debug, Default)]
-struct Way {
+struct Direction {
     far: OnceLock<Arc<SessionIngress>>,
-    state: Mutex<WayState>,
+    state: Mutex<DirectionState>,
     /// Held by the delivering thread, so that envelopes stay in order and none arrives after the session has closed.
     turn: Mutex<()>,
     interlude: Mutex<Option<Interlude>>,
@@ -33,7 +33,7 @@ impl fmt::Debug for Interlude {
 }
 
 #[derive(Debug, Default)]
-struct WayState {
+struct DirectionState {
     sent: VecDeque<(LaneKey, Vec<u8>)>,
     /// If set, envelopes are delivered as if each key had its own lane, all equally fast. The value is the seed that picks
     /// the next lane.
@@ -47,7 +47,7 @@ struct WayState {
     frozen: bool,
 }
 
-impl Way {
+impl Direction {
     fn next(&self) -> Option<Vec<u8>> {
         let mut state = self.state.lock();
         if state.permits == Some(0) {
@@ -84,7 +84,7 @@ impl Way {
     }
 }
 
-impl WayState {
+impl DirectionState {
     fn pop(&mut self) -> Option<Vec<u8>> {
         let key = self.sent.front()?.0;
         let key = self.lanes.as_mut().map_or(key, |random| {
@@ -98,7 +98,7 @@ impl WayState {
     }
 }
 
-impl Outlet for Way {
+impl Outlet for Direction {
     fn send(
         &self,
         lane: LaneKey,
@@ -142,30 +142,32 @@ impl Outlet for Way {
 #[derive(Debug)]
 pub(crate) struct Bridge {
     ends: [Arc<SessionIngress>; 2],
-    ways: [Arc<Way>; 2],
+    directions: [Arc<Direction>; 2],
     first: NodeId,
 }
 
 impl Bridge {
     pub(crate) fn between(a: &Node, b: &Node) -> Self {
-        let ways = [Arc::new(Way::default()), Arc::new(Way::default())];
+        let directions = [Arc::new(Direction::default()), Arc::new(Direction::default())];
         // Envelopes that were buffered for the session are sent immediately, before the other end exists.
-        ways.iter().for_each(|way| way.permit(Some(0)));
-        let up = |here: &Node, there: &Node, way: &Arc<Way>| {
+        directions.iter().for_each(|direction| direction.permit(Some(0)));
+        let up = |here: &Node, there: &Node, direction: &Arc<Direction>| {
             let greeting = there.ingress().greeting_with_checks();
             let info = SessionInfo { peer: there.instance().clone(), hidden: false, greeting };
-            Arc::new(here.ingress().session_up(info, Arc::clone(way) as Arc<dyn Outlet>).unwrap())
+            Arc::new(
+                here.ingress().session_up(info, Arc::clone(direction) as Arc<dyn Outlet>).unwrap(),
+            )
         };
-        let ends = [up(a, b, &ways[0]), up(b, a, &ways[1])];
-        ways[0].far.set(Arc::clone(&ends[1])).unwrap();
-        ways[1].far.set(Arc::clone(&ends[0])).unwrap();
-        ways.iter().for_each(|way| way.permit(None));
-        Self { ends, ways, first: a.name().clone() }
+        let ends = [up(a, b, &directions[0]), up(b, a, &directions[1])];
+        directions[0].far.set(Arc::clone(&ends[1])).unwrap();
+        directions[1].far.set(Arc::clone(&ends[0])).unwrap();
+        directions.iter().for_each(|direction| direction.permit(None));
+        Self { ends, directions, first: a.name().clone() }
     }
 
     /// Runs `interlude` just before `node` sends its next envelope.
     pub(crate) fn before_next(&self, node: &Node, interlude: impl FnOnce() + Send + 'static) {
-        *self.way(node).interlude.lock() = Some(Interlude(Box::new(interlude)));
+        *self.direction(node).interlude.lock() = Some(Interlude(Box::new(interlude)));
     }
 
     /// Closes the session on both nodes. Held envelopes are lost.
@@ -176,42 +178,42 @@ impl Bridge {
 
     /// Begins to close the session: nothing more is delivered, but the nodes are not told yet.
     pub(crate) fn close(&self) {
-        for way in &self.ways {
-            let mut state = way.state.lock();
+        for direction in &self.directions {
+            let mut state = direction.state.lock();
             state.cut = true;
             state.sent.clear();
         }
     }
 
     fn end_for(&self, reason: &DownReason) {
-        let _nobody_delivers = self.ways.each_ref().map(|way| way.turn.lock());
+        let _nobody_delivers = self.directions.each_ref().map(|direction| direction.turn.lock());
         self.ends.iter().for_each(|end| end.down(reason.clone()));
     }
 
     /// If one node knows that the session is over, waits until both do. A new session is possible only after that.
     pub(crate) fn await_end(&self) {
-        drop(self.ways.each_ref().map(|way| way.turn.lock()));
+        drop(self.directions.each_ref().map(|direction| direction.turn.lock()));
     }
 
     /// From now on, refuses envelopes from `from` that are longer than `bytes_max`.
     pub(crate) fn refuse_above(&self, from: &Node, bytes_max: usize) {
-        self.way(from).state.lock().bytes_max = Some(bytes_max);
+        self.direction(from).state.lock().bytes_max = Some(bytes_max);
     }
 
     /// From now on, refuses envelopes from `from`, like a session that may be about to close because it is idle.
     pub(crate) fn freeze(&self, from: &Node) {
-        self.way(from).state.lock().frozen = true;
+        self.direction(from).state.lock().frozen = true;
     }
 
     /// Accepts envelopes from `from` again, so that the session continues.
     pub(crate) fn thaw(&self, from: &Node) {
-        self.way(from).state.lock().frozen = false;
+        self.direction(from).state.lock().frozen = false;
         self.end(from).resumed();
     }
 
     /// Why a node asked to close the session, if it did. The session continues until it is [cut](Self::cut).
     pub(crate) fn closed_by(&self, node: &Node) -> Option<DownReason> {
-        self.way(node).closed.get().cloned()
+        self.direction(node).closed.get().cloned()
     }
 
     /// Whether a node needs the session.
@@ -221,7 +223,7 @@ impl Bridge {
 
     /// Closes the session on both nodes as idle.
     pub(crate) fn end_idle(&self) {
-        self.ways.iter().for_each(|way| way.state.lock().frozen = true);
+        self.directions.iter().for_each(|direction| direction.state.lock().frozen = true);
         self.end_for(&DownReason::Idle);
     }
 
@@ -231,36 +233,42 @@ impl Bridge {
 
     /// Holds back what `from` sends from now on.
     pub(crate) fn hold(&self, from: &Node) {
-        self.way(from).permit(Some(0));
+        self.direction(from).permit(Some(0));
     }
 
     /// How many envelopes of `from` are held back.
     pub(crate) fn held(&self, from: &Node) -> usize {
-        self.way(from).state.lock().sent.len()
+        self.direction(from).state.lock().sent.len()
     }
 
     /// The envelopes of `from` that are held back.
     pub(crate) fn envelopes(&self, from: &Node) -> Vec<Vec<u8>> {
-        self.way(from).state.lock().sent.iter().map(|(_, envelope)| envelope.clone()).collect()
+        self.direction(from)
+            .state
+            .lock()
+            .sent
+            .iter()
+            .map(|(_, envelope)| envelope.clone())
+            .collect()
     }
 
     /// Delivers the oldest envelope of `from` that is held back.
-    pub(crate) fn let_one_go(&self, from: &Node) {
-        self.way(from).permit(Some(1));
-        self.way(from).permit(Some(0));
+    pub(crate) fn release_one(&self, from: &Node) {
+        self.direction(from).permit(Some(1));
+        self.direction(from).permit(Some(0));
     }
 
     /// Delivers everything that is held back, and all that comes later.
-    pub(crate) fn let_go(&self, from: &Node) {
-        self.way(from).permit(None);
+    pub(crate) fn release(&self, from: &Node) {
+        self.direction(from).permit(None);
     }
 
     /// When the held envelopes of `from` are delivered, preserves their order only within each key.
-    pub(crate) fn mix(&self, from: &Node, seed: u64) {
-        self.way(from).state.lock().lanes = Some(seed);
+    pub(crate) fn shuffle_lanes(&self, from: &Node, seed: u64) {
+        self.direction(from).state.lock().lanes = Some(seed);
     }
 
-    fn way(&self, from: &Node) -> &Way {
-        &self.ways[usize::from(*from.name() != self.first)]
+    fn direction(&self, from: &Node) -> &Direction {
+        &self.directions[usize::from(*from.name() != self.first)]
     }
 }

@@ -3,7 +3,7 @@
 use starlings_runtime::{AnyPid, Cx, Down, ExitReason, Node, Pid, actor};
 
 use crate::fixture::eventually;
-use crate::puppet::{End, Places, end, puppet, there, watchers};
+use crate::puppet::{ExitKind, NodePair, end, puppet, two_nodes, watchers};
 
 /// How many times an actor monitors a dead actor.
 const AGAIN: u64 = 1000;
@@ -33,10 +33,10 @@ impl Domino {
 
 /// Monitors an actor again after each `Down` from that actor.
 #[derive(Debug)]
-struct Mourner(Vec<ExitReason>);
+struct Remonitor(Vec<ExitReason>);
 
 #[actor(crate = starlings_runtime)]
-impl Mourner {
+impl Remonitor {
     fn init() -> Self {
         Self(Vec::new())
     }
@@ -60,11 +60,11 @@ impl Mourner {
     }
 }
 
-async fn nothing_is_left(places: &Places) {
-    let both = [&places.a, &places.b];
+async fn nothing_is_left(nodes: &NodePair) {
+    let both = [&nodes.a, &nodes.b];
     eventually("all end", async || both.iter().all(|node| node.actors_count() == 0)).await;
     assert_eq!(both.map(Node::timers_count), [0, 0]);
-    let is_needed = async || both.iter().any(|node| places.bridge().is_needed(node));
+    let is_needed = async || both.iter().any(|node| nodes.bridge().is_needed(node));
     eventually("no monitor is kept", async || !is_needed().await).await;
 }
 
@@ -72,10 +72,10 @@ async fn nothing_is_left(places: &Places) {
 #[tokio::test]
 async fn a_circle_over_two_nodes_falls_as_one() {
     for all_at_once in [false, true] {
-        let places = there();
+        let nodes = two_nodes();
         let mut dominoes: Vec<Pid<Domino>> = Vec::new();
         for at in 0..100 {
-            let node = if at % 2 == 0 { &places.a } else { &places.b };
+            let node = if at % 2 == 0 { &nodes.a } else { &nodes.b };
             dominoes.push(node.spawn::<Domino>(()).await.unwrap());
         }
         let next = dominoes.iter().cycle().skip(1);
@@ -83,40 +83,40 @@ async fn a_circle_over_two_nodes_falls_as_one() {
             domino.watch(next.any().clone()).await.unwrap();
         }
         // The last one to get a `Down` is the one that the first monitors.
-        let last = places.b.monitor(&dominoes[1]);
+        let last = nodes.b.monitor(&dominoes[1]);
         if all_at_once {
-            dominoes.iter().for_each(|domino| places.a.kill(domino));
+            dominoes.iter().for_each(|domino| nodes.a.kill(domino));
             assert_eq!(last.await.reason, ExitReason::Killed);
         } else {
-            places.a.kill(&dominoes[0]);
+            nodes.a.kill(&dominoes[0]);
             assert_eq!(last.await.reason, ExitReason::custom("Fell", ""));
         }
-        nothing_is_left(&places).await;
+        nothing_is_left(&nodes).await;
     }
 }
 
 /// monitor_SUITE: mon_1, repeated after each `Down`
 #[tokio::test]
-async fn who_watches_the_dead_again_from_each_down_hears_of_it_as_often() {
-    let places = there();
-    let dead = puppet(&places.b).await;
+async fn monitoring_a_dead_actor_again_from_each_down_fires_each_time() {
+    let nodes = two_nodes();
+    let dead = puppet(&nodes.b).await;
     let mourners = [
-        places.a.spawn::<Mourner>(()).await.unwrap(),
-        places.a.spawn::<Mourner>(()).await.unwrap(),
+        nodes.a.spawn::<Remonitor>(()).await.unwrap(),
+        nodes.a.spawn::<Remonitor>(()).await.unwrap(),
     ];
     for mourner in &mourners {
-        mourner.watch(places.a.pid::<Mourner>(dead.any()).any().clone()).await.unwrap();
+        mourner.watch(nodes.a.pid::<Remonitor>(dead.any()).any().clone()).await.unwrap();
     }
-    assert_eq!(watchers(&places.b, &dead), 2);
-    end(&places.b, &dead, End::Custom).await;
+    assert_eq!(watchers(&nodes.b, &dead), 2);
+    end(&nodes.b, &dead, ExitKind::Custom).await;
     for mourner in &mourners {
         let len = async || mourner.heard().await.unwrap().len() as u64;
         eventually("it has heard of all", async || len().await == AGAIN).await;
         let heard = mourner.heard().await.unwrap();
         assert_eq!(heard[0], ExitReason::custom("Moved", "elsewhere"));
         assert!(heard[1..].iter().all(|reason| *reason == ExitReason::NoProc));
-        assert_eq!(places.a.actor_info(mourner.any()).unwrap().monitors, 0);
-        places.a.stop(mourner, ExitReason::Normal);
+        assert_eq!(nodes.a.actor_info(mourner.any()).unwrap().monitors, 0);
+        nodes.a.stop(mourner, ExitReason::Normal);
     }
-    nothing_is_left(&places).await;
+    nothing_is_left(&nodes).await;
 }

@@ -113,7 +113,7 @@ async fn a_drained_child_is_not_started_again_until_that_is_asked_for() {
         b.drain(&pid, SECOND).await;
         eventually("it is stopped", async || child().await.state == ChildState::Stopped).await;
         a.kill(&supervisor.restart_child("c".to_owned()).await.unwrap().unwrap());
-        eventually("its next life is restarted", async || child().await.restarts == 1).await;
+        eventually("its next instance is restarted", async || child().await.restarts == 1).await;
     }
 }
 

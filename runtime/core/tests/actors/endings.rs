@@ -60,7 +60,7 @@ impl Speaker {
 
 // promise: end.last
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_an_actor_sent_before_it_ended_comes_before_its_down() {
+async fn what_an_actor_sent_before_it_exited_comes_before_its_down() {
     let (node, log) = (node("a@h"), Log::default());
     let listener = node.spawn::<Listener>(Arc::clone(&log)).await.unwrap();
     let speaker = node.spawn::<Speaker>(()).await.unwrap();

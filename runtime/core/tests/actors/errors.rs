@@ -80,7 +80,7 @@ impl Failing {
 }
 
 #[tokio::test]
-async fn a_handler_that_fails_ends_the_actor_with_its_error() {
+async fn a_handler_that_fails_stops_the_actor_with_its_error() {
     type Fail = fn(&Node, &Pid<Failing>);
     let table: [(Fail, ExitReason); 7] = [
         (|_, pid| pid.text().unwrap(), ExitReason::error("text")),

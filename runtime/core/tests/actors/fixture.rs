@@ -125,12 +125,12 @@ impl Watcher {
     }
 
     #[call]
-    fn bind(&mut self, pid: starlings_runtime::AnyPid, cx: &mut Cx<Self>) {
+    fn link(&mut self, pid: starlings_runtime::AnyPid, cx: &mut Cx<Self>) {
         cx.link(&pid);
     }
 
     #[call]
-    fn unbind(&mut self, pid: starlings_runtime::AnyPid, cx: &mut Cx<Self>) {
+    fn unlink(&mut self, pid: starlings_runtime::AnyPid, cx: &mut Cx<Self>) {
         cx.unlink(&pid);
     }
 

@@ -85,7 +85,7 @@ async fn the_answer_of_the_second_call_is_that_of_the_first() {
 }
 
 #[tokio::test]
-async fn the_actor_in_between_may_end() {
+async fn the_actor_in_between_may_exit() {
     let (nodes, _bridges) = three();
     for (desk, counter) in placements(&nodes).await {
         let ended = nodes[0].monitor(&desk);
@@ -148,7 +148,7 @@ async fn the_timeout_of_the_second_call_bounds_both() {
 }
 
 #[tokio::test]
-async fn a_call_to_a_pid_that_no_node_stands_behind_fails_at_once() {
+async fn a_call_to_an_unbound_pid_fails_at_once() {
     let a = node("a@h");
     let desk = a.spawn::<Desk>(()).await.unwrap();
     let unbound: Pid<Counter> = "<b@h#1.7>".parse().unwrap();

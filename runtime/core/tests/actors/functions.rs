@@ -164,7 +164,7 @@ async fn a_request_that_is_not_sent_says_why() {
 
 // promise: run.dropped
 #[tokio::test]
-async fn a_run_that_is_given_up_goes_on_and_leaves_nothing() {
+async fn an_abandoned_remote_function_call_continues_and_leaves_nothing() {
     let (a, b) = (node("a@h"), node("b@h"));
     let _bridge = Bridge::between(&a, &b);
     let counter = a.spawn::<Counter>(0).await.unwrap();
@@ -244,14 +244,14 @@ async fn results_of_several_nodes_come_in_the_order_asked() {
     let (_ab, _ac) = (Bridge::between(&a, &b), Bridge::between(&a, &c));
     let gone: NodeId = "gone@h".parse().unwrap();
     let nodes = [c.name(), &gone, a.name(), b.name(), c.name()].map(Clone::clone);
-    let places = a.multi_run(&nodes, whereabouts, ()).await;
+    let ran_on = a.multi_run(&nodes, whereabouts, ()).await;
     let expected: Vec<_> = nodes
         .iter()
         .map(|node| {
             if *node == gone { Err(RunError::NoConnection(gone.clone())) } else { Ok(node.clone()) }
         })
         .collect();
-    assert_eq!(places, expected);
+    assert_eq!(ran_on, expected);
     let panics = a.multi_run(&nodes[2..4], boom, "boom".to_owned()).await;
     assert_eq!(
         panics,

@@ -16,17 +16,17 @@ use starlings_runtime::{
 use tokio::sync::oneshot;
 
 use crate::fixture::{Counter, CounterMethods as _, eventually, node};
-use crate::links::bind;
+use crate::links::link;
 use crate::puppet::{
-    End, PuppetMethods as _, Seen, both, end, here, on, puppet, script, trapper, watchers,
+    ExitKind, PuppetMethods as _, Seen, both, end, on, one_node, puppet, script, trapper, watchers,
 };
 
 /// process_SUITE: low_prio, yield
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_actor_that_never_yields_holds_up_no_other_and_can_be_killed_later() {
-    let places = here();
-    let (stuck, wary) = (puppet(&places.a).await, trapper(&places.a).await);
-    bind(&wary, &stuck).await;
+    let nodes = one_node();
+    let (stuck, trapping) = (puppet(&nodes.a).await, trapper(&nodes.a).await);
+    link(&trapping, &stuck).await;
     let (goes_on, stands) = (Arc::new(AtomicBool::new(false)), oneshot::channel());
     let (held, (enters, entered)) = (Arc::clone(&goes_on), stands);
     let spin = script(move |_| {
@@ -39,16 +39,19 @@ async fn an_actor_that_never_yields_holds_up_no_other_and_can_be_killed_later() 
     stuck.play(spin).unwrap();
     entered.await.unwrap();
     for n in 0..1000 {
-        let other = places.a.spawn::<Counter>(n).await.unwrap();
+        let other = nodes.a.spawn::<Counter>(n).await.unwrap();
         assert_eq!(other.get().await, Ok(n));
-        places.a.kill(&other);
+        nodes.a.kill(&other);
     }
-    let down = places.a.monitor(&stuck);
-    places.a.kill(&stuck);
-    assert_eq!(wary.seen().await, Ok(vec![]), "the killed actor is still blocking its thread");
+    let down = nodes.a.monitor(&stuck);
+    nodes.a.kill(&stuck);
+    assert_eq!(trapping.seen().await, Ok(vec![]), "the killed actor is still blocking its thread");
     goes_on.store(true, Ordering::Release);
     assert_eq!(down.await.reason, ExitReason::Killed);
-    assert_eq!(wary.seen().await, Ok(vec![Seen::Exit(stuck.any().clone(), ExitReason::Killed)]));
+    assert_eq!(
+        trapping.seen().await,
+        Ok(vec![Seen::Exit(stuck.any().clone(), ExitReason::Killed)])
+    );
 }
 
 /// Panics at every message.
@@ -122,8 +125,8 @@ async fn a_mailbox_of_no_capacity_holds_one_message() {
 /// monitor_SUITE: list_cleanup, mixer
 #[tokio::test]
 async fn a_hundred_thousand_monitors_and_demonitors_leave_nothing() {
-    for places in both() {
-        let (watcher, target) = (puppet(&places.a).await, puppet(&places.b).await);
+    for nodes in both() {
+        let (watcher, target) = (puppet(&nodes.a).await, puppet(&nodes.b).await);
         let watched = target.any().clone();
         let most = on(&watcher, move |cx| {
             for _ in 0..100 {
@@ -133,9 +136,9 @@ async fn a_hundred_thousand_monitors_and_demonitors_leave_nothing() {
             cx.monitor(&watched)
         })
         .await;
-        assert_eq!(watchers(&places.b, &target), 1);
-        assert_eq!(places.a.actor_info(watcher.any()).unwrap().monitors, 1);
-        let reason = end(&places.b, &target, End::Error).await;
+        assert_eq!(watchers(&nodes.b, &target), 1);
+        assert_eq!(nodes.a.actor_info(watcher.any()).unwrap().monitors, 1);
+        let reason = end(&nodes.b, &target, ExitKind::Error).await;
         assert_eq!(watcher.seen().await, Ok(vec![Seen::Down(most, reason)]));
     }
 }
@@ -143,9 +146,9 @@ async fn a_hundred_thousand_monitors_and_demonitors_leave_nothing() {
 /// erpc_SUITE: call_reqtmo, a hundred thousand times
 #[tokio::test(start_paused = true)]
 async fn a_hundred_thousand_calls_that_time_out_leave_no_timers_and_no_slots() {
-    for places in both() {
-        let hung = places.b.spawn::<Counter>(0).capacity(200_000).await.unwrap();
-        let seen: Pid<Counter> = places.a.pid(hung.any());
+    for nodes in both() {
+        let hung = nodes.b.spawn::<Counter>(0).capacity(200_000).await.unwrap();
+        let seen: Pid<Counter> = nodes.a.pid(hung.any());
         let call = || Box::pin(seen.hang().timeout(Duration::from_secs(1)).send());
         let mut calls: Vec<_> = (0..100_000).map(|_| call()).collect();
         let pending = std::future::poll_fn(|cx| {
@@ -156,15 +159,15 @@ async fn a_hundred_thousand_calls_that_time_out_leave_no_timers_and_no_slots() {
             Poll::Ready(pending.count())
         });
         assert_eq!(pending.await, 100_000);
-        let slots = if places.a.name() == places.b.name() { 0 } else { 100_000 };
-        assert_eq!((places.a.timers_count(), places.a.answers_awaited()), (100_000, slots));
+        let slots = if nodes.a.name() == nodes.b.name() { 0 } else { 100_000 };
+        assert_eq!((nodes.a.timers_count(), nodes.a.answers_awaited()), (100_000, slots));
         for call in calls {
             assert_eq!(call.await, Err(CallError::Timeout));
         }
-        assert_eq!((places.a.timers_count(), places.a.answers_awaited()), (0, 0));
-        places.b.kill(&hung);
-        eventually("it ends", async || places.b.actors_count() == 0).await;
-        assert_eq!(places.b.timers_count(), 0);
+        assert_eq!((nodes.a.timers_count(), nodes.a.answers_awaited()), (0, 0));
+        nodes.b.kill(&hung);
+        eventually("it ends", async || nodes.b.actors_count() == 0).await;
+        assert_eq!(nodes.b.timers_count(), 0);
     }
 }
 
@@ -214,7 +217,7 @@ async fn target(node: &Node) -> (Pid<Target>, oneshot::Sender<()>) {
 
 /// process_SUITE: otp_6237: queued messages that panic when they are dropped
 #[tokio::test]
-async fn messages_that_panic_when_they_are_dropped_keep_no_end_from_being_told() {
+async fn messages_that_panic_when_they_are_dropped_keep_no_exit_from_being_reported() {
     for how in [ExitReason::Shutdown, ExitReason::Killed, ExitReason::error("by hand")] {
         let node = node("a@h");
         let (target, go) = target(&node).await;
@@ -236,7 +239,7 @@ async fn messages_that_panic_when_they_are_dropped_keep_no_end_from_being_told()
 
 /// process_SUITE: otp_6237: messages that the actor has already taken from its mailbox
 #[tokio::test]
-async fn messages_in_hand_that_panic_when_they_are_dropped_end_their_actor_alone() {
+async fn current_messages_that_panic_when_they_are_dropped_stop_only_their_actor() {
     let node = node("a@h");
     let (target, go) = target(&node).await;
     (0..3).for_each(|n| target.bomb(Bomb(n)).unwrap());
@@ -251,10 +254,10 @@ async fn messages_in_hand_that_panic_when_they_are_dropped_end_their_actor_alone
 /// process_SUITE: process_info_lock_reschedule: an actor is killed while it holds a lock on another actor's replies
 #[tokio::test]
 async fn a_kill_frees_the_lock_that_its_victim_held() {
-    for places in both() {
-        let holder = puppet(&places.b).await;
+    for nodes in both() {
+        let holder = puppet(&nodes.b).await;
         let shelf = Arc::new(tokio::sync::Mutex::new(Vec::<Reply<u64>>::new()));
-        let (reply, answered) = asking(&places.b, &shelf).await;
+        let (reply, answered) = asking(&nodes.b, &shelf).await;
         let (held, (enters, entered)) = (Arc::clone(&shelf), oneshot::channel());
         let hold = script(move |_| {
             Box::pin(async move {
@@ -266,7 +269,7 @@ async fn a_kill_frees_the_lock_that_its_victim_held() {
         holder.play(hold).unwrap();
         entered.await.unwrap();
         assert!(shelf.try_lock().is_err());
-        end(&places.b, &holder, End::Kill).await;
+        end(&nodes.b, &holder, ExitKind::Kill).await;
         shelf.lock().await.remove(0).send(7);
         assert_eq!(answered.await.unwrap(), Ok(7));
         drop(reply);
@@ -301,11 +304,12 @@ impl Shelver {
 
 /// process_SUITE: down_aliasmonitor: the reply is held by another actor, which is killed
 #[tokio::test(start_paused = true)]
-async fn a_question_that_dies_with_another_actor_is_a_timeout_or_the_end_of_who_was_asked() {
+async fn a_call_that_is_dropped_with_another_actor_fails_with_a_timeout_or_the_exit_of_the_callee()
+{
     for ends in [false, true] {
-        let places = here();
-        let (holder, shelf) = (puppet(&places.a).await, Arc::default());
-        let (shelver, answered) = asking(&places.a, &shelf).await;
+        let nodes = one_node();
+        let (holder, shelf) = (puppet(&nodes.a).await, Arc::default());
+        let (shelver, answered) = asking(&nodes.a, &shelf).await;
         let reply = shelf.lock().await.remove(0);
         let hold = script(move |_| {
             Box::pin(async move {
@@ -314,9 +318,9 @@ async fn a_question_that_dies_with_another_actor_is_a_timeout_or_the_end_of_who_
             })
         });
         holder.play(hold).unwrap();
-        end(&places.a, &holder, End::Kill).await;
+        end(&nodes.a, &holder, ExitKind::Kill).await;
         if ends {
-            places.a.kill(&shelver);
+            nodes.a.kill(&shelver);
             let down = CallError::Down(ExitReason::Killed);
             assert_eq!(answered.await.unwrap(), Err(down));
         } else {

@@ -21,7 +21,7 @@ use crate::bridge::Bridge;
 use crate::fixture::{Counter, CounterMethods, eventually, node};
 
 /// A test that waits longer than this has failed.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(10);
+pub(crate) const DEADLINE: Duration = Duration::from_secs(10);
 
 /// Records its messages, in order.
 #[derive(Debug)]
@@ -50,7 +50,7 @@ impl Log {
     }
 
     #[cast]
-    fn hear(&mut self, rumour: Rumour) {
+    fn hear(&mut self, rumour: SendsWhileEncoded) {
         drop(rumour);
     }
 
@@ -61,16 +61,16 @@ impl Log {
 }
 
 /// Sends a message of its own while it is encoded.
-struct Rumour(Option<Pid<Log>>);
+struct SendsWhileEncoded(Option<Pid<Log>>);
 
-impl Serialize for Rumour {
+impl Serialize for SendsWhileEncoded {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         self.0.iter().for_each(|log| log.note(7, vec![]).unwrap());
         serializer.serialize_unit()
     }
 }
 
-impl<'de> Deserialize<'de> for Rumour {
+impl<'de> Deserialize<'de> for SendsWhileEncoded {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         <()>::deserialize(deserializer).map(|()| Self(None))
     }
@@ -178,7 +178,7 @@ async fn what_is_sent_while_a_session_is_being_closed_goes_by_the_next() {
 }
 
 #[tokio::test]
-async fn after_an_end_for_want_of_use_the_next_message_connects() {
+async fn after_an_idle_close_the_next_message_connects() {
     let pair = Pair::new().await;
     for number in 0..3 {
         pair.note(number);
@@ -197,7 +197,7 @@ async fn an_answer_to_a_lost_session_makes_no_other_one() {
     eventually("it is called", async || pair.a.actor_info(callee.any()).unwrap().handled > 0).await;
     pair.bridge().cut();
     assert!(matches!(call.await, Err(CallError::NoConnection(_))));
-    pair.a.stop_within(&callee, ExitReason::Shutdown, PATIENCE).await;
+    pair.a.stop_within(&callee, ExitReason::Shutdown, DEADLINE).await;
     assert_eq!(pair.carrier.dials.load(Ordering::SeqCst), 0);
     pair.note(1);
     assert_eq!(pair.carrier.dials.load(Ordering::SeqCst), 1, "a message opens a session");
@@ -219,7 +219,7 @@ async fn an_answer_to_a_lost_session_is_not_kept_for_the_next() {
 }
 
 #[tokio::test]
-async fn what_is_kept_goes_first_when_the_session_goes_on() {
+async fn what_is_kept_goes_first_when_the_session_continues() {
     let pair = Pair::new().await;
     pair.bridge().freeze(&pair.a);
     pair.note(1);
@@ -239,8 +239,8 @@ async fn what_sends_as_it_is_encoded_can_be_kept() {
     let pair = Pair::new().await;
     pair.bridge().freeze(&pair.a);
     let (log, (done, is_done)) = (pair.log.clone(), oneshot::channel());
-    std::thread::spawn(move || done.send(log.hear(Rumour(Some(log.clone())))));
-    let sent = timeout(PATIENCE, is_done).await.expect("the sender should not deadlock");
+    std::thread::spawn(move || done.send(log.hear(SendsWhileEncoded(Some(log.clone())))));
+    let sent = timeout(DEADLINE, is_done).await.expect("the sender should not deadlock");
     assert_eq!(sent, Ok(Ok(())));
     pair.bridge().end_idle();
     let all = pair.log.all().await.unwrap();

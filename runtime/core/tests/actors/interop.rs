@@ -83,7 +83,7 @@ async fn casts_to_the_pid_reach_the_ractor_actor() {
 }
 
 #[tokio::test]
-async fn the_end_of_the_ractor_actor_is_that_of_the_pid() {
+async fn the_exit_of_the_ractor_actor_is_that_of_the_pid() {
     let a = node("a@h");
     for (end, reason) in ends() {
         let worker = hosted(&a).await;
@@ -101,7 +101,7 @@ async fn the_end_of_the_ractor_actor_is_that_of_the_pid() {
 }
 
 #[tokio::test]
-async fn the_end_of_the_pid_is_that_of_the_ractor_actor() {
+async fn the_exit_of_the_pid_is_that_of_the_ractor_actor() {
     let a = node("a@h");
     let stopped = hosted(&a).await;
     let down = a.monitor(&stopped.pid);
@@ -137,7 +137,7 @@ async fn links_and_monitors_hold_with_other_nodes_too() {
         let worker = hosted(&a).await;
         let watcher = b.spawn::<Watcher>(true).await.unwrap();
         let monitor = watcher.watch(worker.pid.any().clone()).await.unwrap();
-        watcher.bind(worker.pid.any().clone()).await.unwrap();
+        watcher.link(worker.pid.any().clone()).await.unwrap();
         worker.actor.cast(end).unwrap();
         let (downs, exits) =
             (vec![(monitor, reason.clone())], vec![(worker.pid.any().clone(), reason.clone())]);
@@ -146,7 +146,7 @@ async fn links_and_monitors_hold_with_other_nodes_too() {
     }
     let worker = hosted(&a).await;
     let watcher = b.spawn::<Watcher>(false).await.unwrap();
-    watcher.bind(worker.pid.any().clone()).await.unwrap();
+    watcher.link(worker.pid.any().clone()).await.unwrap();
     b.kill(&watcher);
     worker.leaves_nothing(&a).await;
 }

@@ -9,10 +9,10 @@ use starlings_runtime::{CallError, ExitReason, Node, Pid, RegisterError, SpawnEr
 use tokio::sync::Notify;
 
 use crate::fixture::{asked, eventually, node};
-use crate::links::bind;
+use crate::links::link;
 use crate::puppet::{
-    ENDS, End, Puppet, PuppetMethods as _, Script, Seen, both, busy, end, here, links, on, puppet,
-    script, trapper, watchers,
+    EXIT_KINDS, ExitKind, Puppet, PuppetMethods as _, Script, Seen, both, busy, end, links, on,
+    one_node, puppet, script, trapper, watchers,
 };
 
 /// A spawn in progress.
@@ -25,8 +25,8 @@ impl<F> Spawned for F where
 
 /// Begins to spawn a named puppet. Returns its pid before its `init` has run.
 fn begin(node: &Node, first: Script) -> (impl Spawned + use<>, Pid<Puppet>) {
-    let spawning = asked(node.spawn::<Puppet>(first).name("young"));
-    (spawning, node.pid(&node.whereis("young").unwrap()))
+    let spawning = asked(node.spawn::<Puppet>(first).name("child"));
+    (spawning, node.pid(&node.whereis("child").unwrap()))
 }
 
 /// Returns an `init` script that signals when it has begun, and then waits.
@@ -53,10 +53,10 @@ fn no_child(spawned: &Result<Pid<Puppet>, SpawnError>, node: &Node, reason: Exit
 async fn an_init_that_fails_or_panics_leaves_nothing() {
     let node = node("a@h");
     let fails = script(|_| Box::pin(async { Err(ExitReason::custom("Odd", "start")) }));
-    let spawned = node.spawn::<Puppet>(fails).name("young").await;
+    let spawned = node.spawn::<Puppet>(fails).name("child").await;
     no_child(&spawned, &node, ExitReason::custom("Odd", "start"));
     let panics = script(|_| Box::pin(async { panic!("boom") }));
-    let spawned = node.spawn::<Puppet>(panics).name("young").await;
+    let spawned = node.spawn::<Puppet>(panics).name("child").await;
     no_child(&spawned, &node, ExitReason::Panic("boom".to_owned()));
 }
 
@@ -66,14 +66,14 @@ async fn a_kill_and_an_exit_reach_an_init() {
     for (kills, reason) in [(true, ExitReason::Killed), (false, ExitReason::error("enough"))] {
         let node = node("a@h");
         let (first, begun, _gate) = waiting();
-        let (spawning, young) = begin(&node, first);
+        let (spawning, new_child) = begin(&node, first);
         let spawning = tokio::spawn(spawning);
         begun.notified().await;
-        let down = node.monitor(&young);
+        let down = node.monitor(&new_child);
         if kills {
-            node.kill(&young);
+            node.kill(&new_child);
         } else {
-            node.exit(&young, reason.clone());
+            node.exit(&new_child, reason.clone());
         }
         assert_eq!(down.await.reason, reason, "a monitor created during init sees the exit");
         no_child(&spawning.await.unwrap(), &node, reason);
@@ -89,8 +89,8 @@ async fn a_kill_before_the_first_poll_lets_nothing_run() {
         runs.store(true, Ordering::Release);
         Box::pin(async { Ok(()) })
     });
-    let (spawning, young) = begin(&node, first);
-    node.kill(&young);
+    let (spawning, new_child) = begin(&node, first);
+    node.kill(&new_child);
     no_child(&spawning.await, &node, ExitReason::Killed);
     assert!(!ran.load(Ordering::Acquire));
 }
@@ -100,28 +100,28 @@ async fn a_kill_before_the_first_poll_lets_nothing_run() {
 async fn a_stop_during_init_takes_effect_after_it() {
     let node = node("a@h");
     let (first, begun, gate) = waiting();
-    let (spawning, young) = begin(&node, first);
+    let (spawning, new_child) = begin(&node, first);
     let spawning = tokio::spawn(spawning);
     begun.notified().await;
-    node.stop(&young, ExitReason::custom("Moved", ""));
-    young.hear(1).unwrap();
-    let down = node.monitor(&young);
+    node.stop(&new_child, ExitReason::custom("Moved", ""));
+    new_child.hear(1).unwrap();
+    let down = node.monitor(&new_child);
     gate.notify_one();
-    assert_eq!(spawning.await.unwrap(), Ok(young));
+    assert_eq!(spawning.await.unwrap(), Ok(new_child));
     assert_eq!(down.await.reason, ExitReason::custom("Moved", ""));
 }
 
 /// process_SUITE: spawn_request_link_child_exit: `init` stops its own actor
 #[tokio::test]
-async fn an_actor_may_end_itself_from_init() {
+async fn an_actor_may_stop_itself_from_init() {
     let node = node("a@h");
     let first = script(|cx| {
         cx.stop(ExitReason::custom("Brief", ""));
         Box::pin(async { Ok(()) })
     });
-    let (spawning, young) = begin(&node, first);
-    let down = node.monitor(&young);
-    assert_eq!(spawning.await, Ok(young));
+    let (spawning, new_child) = begin(&node, first);
+    let down = node.monitor(&new_child);
+    assert_eq!(spawning.await, Ok(new_child));
     assert_eq!(down.await.reason, ExitReason::custom("Brief", ""));
     let me = script(|cx| {
         let me = cx.pid();
@@ -134,10 +134,10 @@ async fn an_actor_may_end_itself_from_init() {
 
 /// process_SUITE: spawn_request_link_parent_exit: a link made in `init`
 #[tokio::test]
-async fn whom_an_init_links_to_takes_it_along() {
-    for places in both() {
+async fn an_actor_that_links_in_init_exits_with_its_partner() {
+    for nodes in both() {
         for traps in [false, true] {
-            let other = puppet(&places.b).await;
+            let other = puppet(&nodes.b).await;
             let (to, begun) = (other.any().clone(), Arc::new(Notify::new()));
             let (gate, begins) = (Arc::new(Notify::new()), Arc::clone(&begun));
             let waits = Arc::clone(&gate);
@@ -150,9 +150,9 @@ async fn whom_an_init_links_to_takes_it_along() {
                     Ok(())
                 })
             });
-            let spawning = tokio::spawn(places.a.spawn::<Puppet>(first).into_future());
+            let spawning = tokio::spawn(nodes.a.spawn::<Puppet>(first).into_future());
             begun.notified().await;
-            let reason = end(&places.b, &other, End::Error).await;
+            let reason = end(&nodes.b, &other, ExitKind::Error).await;
             gate.notify_one();
             let spawned = spawning.await.unwrap();
             if traps {
@@ -168,15 +168,15 @@ async fn whom_an_init_links_to_takes_it_along() {
 /// signal_SUITE: pending_exit_exit: a panic in `terminate` is the exit reason
 #[tokio::test]
 async fn a_panic_in_terminate_becomes_the_reason() {
-    for places in both() {
-        let (one, wary) = (puppet(&places.b).await, trapper(&places.a).await);
-        bind(&wary, &one).await;
+    for nodes in both() {
+        let (one, trapping) = (puppet(&nodes.b).await, trapper(&nodes.a).await);
+        link(&trapping, &one).await;
         one.at_last(Some(Box::new(|| panic!("late"))), None).await.unwrap();
-        let down = places.a.monitor(&one);
-        End::Normal.befall(&places.b, &one);
+        let down = nodes.a.monitor(&one);
+        ExitKind::Normal.trigger(&nodes.b, &one);
         let late = ExitReason::Panic("late".to_owned());
         assert_eq!(down.await.reason, late);
-        assert_eq!(wary.seen().await, Ok(vec![Seen::Exit(one.any().clone(), late)]));
+        assert_eq!(trapping.seen().await, Ok(vec![Seen::Exit(one.any().clone(), late)]));
     }
 }
 
@@ -184,20 +184,21 @@ async fn a_panic_in_terminate_becomes_the_reason() {
 // promise: end.frees
 #[tokio::test]
 async fn a_panic_while_the_state_is_dropped_leaves_nothing() {
-    for how in [End::Normal, End::Error, End::Panic, End::Kill, End::Exit] {
-        for places in both() {
-            let (one, wary) = (puppet(&places.b).await, trapper(&places.a).await);
-            bind(&wary, &one).await;
-            places.b.register("one", &one).unwrap();
+    for how in [ExitKind::Normal, ExitKind::Error, ExitKind::Panic, ExitKind::Kill, ExitKind::Exit]
+    {
+        for nodes in both() {
+            let (one, trapping) = (puppet(&nodes.b).await, trapper(&nodes.a).await);
+            link(&trapping, &one).await;
+            nodes.b.register("one", &one).unwrap();
             one.at_last(None, Some(Box::new(|| panic!("in drop")))).await.unwrap();
-            let (down, parked) = (places.a.monitor(&one), one.park().send());
-            let own = how.befall(&places.b, &one);
-            let cut_off = matches!(how, End::Kill | End::Exit);
+            let (down, parked) = (nodes.a.monitor(&one), one.park().send());
+            let own = how.trigger(&nodes.b, &one);
+            let cut_off = matches!(how, ExitKind::Kill | ExitKind::Exit);
             let reason = if cut_off { own } else { ExitReason::Panic("in drop".to_owned()) };
             assert_eq!(down.await.reason, reason, "{how:?}");
             assert_eq!(parked.await, Err(CallError::Down(reason.clone())));
-            assert_eq!(wary.seen().await, Ok(vec![Seen::Exit(one.any().clone(), reason)]));
-            assert_eq!((places.b.whereis("one"), places.b.is_alive(one.any())), (None, false));
+            assert_eq!(trapping.seen().await, Ok(vec![Seen::Exit(one.any().clone(), reason)]));
+            assert_eq!((nodes.b.whereis("one"), nodes.b.is_alive(one.any())), (None, false));
         }
     }
 }
@@ -206,10 +207,10 @@ async fn a_panic_while_the_state_is_dropped_leaves_nothing() {
 /// which has its own tests for this.
 // promise: end.frees
 #[tokio::test]
-async fn an_actor_that_ends_frees_all_it_held() {
-    for (places, how) in ENDS.into_iter().flat_map(|how| both().map(|places| (places, how))) {
-        let timers = places.a.timers_count();
-        let (one, other) = (puppet(&places.a).await, trapper(&places.b).await);
+async fn an_actor_that_exits_frees_all_it_held() {
+    for (nodes, how) in EXIT_KINDS.into_iter().flat_map(|how| both().map(|nodes| (nodes, how))) {
+        let timers = nodes.a.timers_count();
+        let (one, other) = (puppet(&nodes.a).await, trapper(&nodes.b).await);
         let (watched, task) = (other.any().clone(), Arc::new(()));
         let held = Arc::clone(&task);
         on(&one, move |cx| {
@@ -224,35 +225,35 @@ async fn an_actor_that_ends_frees_all_it_held() {
             });
         })
         .await;
-        places.a.register("one", &one).unwrap();
-        assert_eq!((places.a.timers_count(), Arc::strong_count(&task)), (timers + 2, 2));
+        nodes.a.register("one", &one).unwrap();
+        assert_eq!((nodes.a.timers_count(), Arc::strong_count(&task)), (timers + 2, 2));
         let parked = [one.park().send(), one.park().send()];
         let go = busy(&one, |_| {}).await;
         let queued = one.park().send();
-        let outside = places.a.monitor(&one);
-        let reason = how.befall(&places.a, &one);
+        let outside = nodes.a.monitor(&one);
+        let reason = how.trigger(&nodes.a, &one);
         drop(go);
         assert_eq!(outside.await.reason, reason, "{how:?}");
         for call in parked.into_iter().chain([queued]) {
             assert_eq!(call.await, Err(CallError::Down(reason.clone())), "{how:?}");
         }
         assert_eq!(one.seen().await, Err(CallError::NoProc));
-        assert_eq!((watchers(&places.b, &other), links(&places.b, &other)), (0, vec![]));
+        assert_eq!((watchers(&nodes.b, &other), links(&nodes.b, &other)), (0, vec![]));
         assert_eq!(other.seen().await, Ok(vec![Seen::Exit(one.any().clone(), reason)]));
-        assert_eq!((places.a.timers_count(), Arc::strong_count(&task)), (timers, 1), "{how:?}");
-        assert_eq!(places.a.register("one", &one), Err(RegisterError::NoProc));
-        let heir = puppet(&places.a).await;
-        places.a.register("one", &heir).unwrap();
+        assert_eq!((nodes.a.timers_count(), Arc::strong_count(&task)), (timers, 1), "{how:?}");
+        assert_eq!(nodes.a.register("one", &one), Err(RegisterError::NoProc));
+        let heir = puppet(&nodes.a).await;
+        nodes.a.register("one", &heir).unwrap();
     }
 }
 
 /// process_SUITE: bad_register, otp_4725: an exit is reported only after cleanup is complete
 #[tokio::test]
-async fn who_hears_of_an_end_finds_the_name_free() {
-    let places = here();
-    let (one, heir) = (puppet(&places.a).await, puppet(&places.a).await);
-    places.a.register("one", &one).unwrap();
-    let (watched, node, taken) = (one.any().clone(), places.a.clone(), Arc::new(Notify::new()));
+async fn the_name_is_free_once_the_exit_is_reported() {
+    let nodes = one_node();
+    let (one, heir) = (puppet(&nodes.a).await, puppet(&nodes.a).await);
+    nodes.a.register("one", &one).unwrap();
+    let (watched, node, taken) = (one.any().clone(), nodes.a.clone(), Arc::new(Notify::new()));
     let (heirs, takes) = (heir.clone(), Arc::clone(&taken));
     on(&heir, move |cx| {
         let down = cx.node().monitor(&watched);
@@ -263,16 +264,16 @@ async fn who_hears_of_an_end_finds_the_name_free() {
         });
     })
     .await;
-    end(&places.a, &one, End::Kill).await;
+    end(&nodes.a, &one, ExitKind::Kill).await;
     taken.notified().await;
-    assert_eq!(places.a.whereis("one").as_ref(), Some(heir.any()));
+    assert_eq!(nodes.a.whereis("one").as_ref(), Some(heir.any()));
 }
 
 /// Goal: if a monitor is created while the node's services are being told of the exit, its `Down` waits until they are
 /// done.
 // promise: end.known
 #[tokio::test]
-async fn a_monitor_of_an_actor_that_is_ending_waits_until_it_has_given_up_what_it_held() {
+async fn a_monitor_of_an_actor_that_is_exiting_waits_until_it_has_given_up_what_it_held() {
     let node = node("a@h");
     let one = puppet(&node).await;
     node.register("one", &one).unwrap();
@@ -292,8 +293,8 @@ async fn a_monitor_of_an_actor_that_is_ending_waits_until_it_has_given_up_what_i
 
 /// process_SUITE: spawn_request_link_parent_exit: while the child starts
 #[tokio::test]
-async fn a_parent_that_ends_takes_a_child_along_that_is_still_starting() {
-    for how in [End::Kill, End::Exit] {
+async fn a_parent_that_exits_takes_a_child_along_that_is_still_starting() {
+    for how in [ExitKind::Kill, ExitKind::Exit] {
         let node = node("a@h");
         let parent = puppet(&node).await;
         let (first, begun, _gate) = waiting();
@@ -314,14 +315,14 @@ async fn a_parent_that_ends_takes_a_child_along_that_is_still_starting() {
 
 /// signal_SUITE: exit_before_pending_exit: the actor exits by itself just as an exit signal arrives
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_end_of_its_own_that_races_an_exit_has_one_of_the_two_reasons() {
-    let places = here();
+async fn an_exit_that_races_an_exit_signal_has_one_of_the_two_reasons() {
+    let nodes = one_node();
     for _ in 0..200 {
-        let (one, other) = (puppet(&places.a).await, trapper(&places.a).await);
-        bind(&other, &one).await;
-        let (node, victim) = (places.a.clone(), one.clone());
-        let exiting = tokio::spawn(async move { End::Exit.befall(&node, &victim) });
-        let own = End::Custom.befall(&places.a, &one);
+        let (one, other) = (puppet(&nodes.a).await, trapper(&nodes.a).await);
+        link(&other, &one).await;
+        let (node, victim) = (nodes.a.clone(), one.clone());
+        let exiting = tokio::spawn(async move { ExitKind::Exit.trigger(&node, &victim) });
+        let own = ExitKind::Custom.trigger(&nodes.a, &one);
         let by_hand = exiting.await.unwrap();
         let seen = || async { other.seen().await.unwrap() };
         eventually("an exit", async || !seen().await.is_empty()).await;

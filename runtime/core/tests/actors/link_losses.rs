@@ -9,7 +9,7 @@ use tokio::time::Instant;
 use crate::bridge::Bridge;
 use crate::fixture::{eventually, node};
 use crate::idle::Pair;
-use crate::links::bind;
+use crate::links::link;
 use crate::puppet::{PuppetMethods as _, Seen, busy, links, on, puppet, script, trapper};
 
 /// Goal: an actor learns that messages were lost, even if it links again before it handles the exit.
@@ -18,7 +18,7 @@ async fn a_link_made_again_before_its_exit_is_handled_is_another_one() {
     let (a, b) = (node("a@h"), node("b@h"));
     let bridge = Bridge::between(&a, &b);
     let (one, other) = (trapper(&a).await, trapper(&b).await);
-    bind(&one, &other).await;
+    link(&one, &other).await;
     let peer = other.any().clone();
     let go = busy(&one, move |cx| cx.link(&peer)).await;
     bridge.cut();
@@ -38,7 +38,7 @@ async fn a_link_whose_session_is_lost_as_it_is_sent_is_one_exit() {
     let (one, other) = (trapper(&a).await, trapper(&b).await);
     let session = Arc::clone(&bridge);
     bridge.before_next(&a, move || session.cut());
-    bind(&one, &other).await;
+    link(&one, &other).await;
     let lost = Seen::Exit(other.any().clone(), ExitReason::NoConnection);
     assert_eq!(one.seen().await, Ok(vec![lost]));
     let _again = Bridge::between(&a, &b);
@@ -56,8 +56,8 @@ async fn a_link_that_is_sent_after_a_loss_goes_by_the_next_session() {
     let slow = Bridge::between(&a, &c);
     let (one, first, second) = (trapper(&a).await, puppet(&b).await, puppet(&b).await);
     let far = puppet(&c).await;
-    bind(&one, &first).await;
-    bind(&one, &far).await;
+    link(&one, &first).await;
+    link(&one, &far).await;
 
     let (is_held_up, held_up) = tokio::sync::oneshot::channel();
     let (again, made_again) = tokio::sync::oneshot::channel();
@@ -75,7 +75,7 @@ async fn a_link_that_is_sent_after_a_loss_goes_by_the_next_session() {
     let peer = one.any().clone();
     let unlinks = tokio::spawn(async move { on(&far, move |cx| cx.unlink(&peer)).await });
     held_up.await.unwrap();
-    bind(&one, &second).await;
+    link(&one, &second).await;
     unlinks.await.unwrap();
     let _again = made_again.await.unwrap();
 
@@ -168,16 +168,16 @@ async fn a_link_that_is_lost_as_the_other_side_asks_for_it_stands() {
         session.cut();
         again.send(Bridge::between(&nodes.0, &nodes.1)).unwrap();
         let (is_linked, linked) = std::sync::mpsc::channel();
-        let link = script(move |cx| {
+        let link_script = script(move |cx| {
             cx.link(&peer);
             is_linked.send(()).unwrap();
             Box::pin(async { Ok(()) })
         });
         // Send from another thread, because this thread would run the handler itself, and is about to block.
-        std::thread::spawn(move || far.play(link).unwrap()).join().unwrap();
+        std::thread::spawn(move || far.play(link_script).unwrap()).join().unwrap();
         linked.recv_timeout(Duration::from_secs(10)).unwrap();
     });
-    bind(&one, &other).await;
+    link(&one, &other).await;
     let _again = made_again.await.unwrap();
     let stand = (vec![other.any().clone()], vec![one.any().clone()]);
     assert_eq!((links(&a, &one), links(&b, &other)), stand);

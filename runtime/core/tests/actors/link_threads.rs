@@ -13,15 +13,15 @@ async fn two_threads_that_link_and_unlink_agree_in_the_end() {
         |pid: &starlings_runtime::Pid<Watcher>| node.actor_info(pid.any()).unwrap().links.len();
     for round in 0..10_000 {
         if round % 2 == 0 {
-            a.bind(b.any().clone()).await.unwrap();
+            a.link(b.any().clone()).await.unwrap();
         }
-        let unlinking = a.unbind(b.any().clone()).send();
-        let linking = b.bind(a.any().clone()).send();
+        let unlinking = a.unlink(b.any().clone()).send();
+        let linking = b.link(a.any().clone()).send();
         unlinking.await.unwrap();
         linking.await.unwrap();
         eventually("they agree", async || links(&a) == links(&b)).await;
-        b.unbind(a.any().clone()).await.unwrap();
-        a.unbind(b.any().clone()).await.unwrap();
+        b.unlink(a.any().clone()).await.unwrap();
+        a.unlink(b.any().clone()).await.unwrap();
         eventually("there is none", async || links(&a) + links(&b) == 0).await;
     }
 }

@@ -5,18 +5,18 @@ use starlings_runtime::{AnyPid, ExitReason, Pid};
 use crate::bridge::Bridge;
 use crate::fixture::{eventually, node, node_at};
 use crate::puppet::{
-    ENDS, End, Puppet, PuppetMethods as _, Seen, both, busy, end, here, links, on, puppet, there,
-    trapper,
+    EXIT_KINDS, ExitKind, Puppet, PuppetMethods as _, Seen, both, busy, end, links, on, one_node,
+    puppet, trapper, two_nodes,
 };
 
 /// Makes one puppet link itself with another.
-pub(crate) async fn bind(one: &Pid<Puppet>, other: &Pid<Puppet>) {
+pub(crate) async fn link(one: &Pid<Puppet>, other: &Pid<Puppet>) {
     let other = other.any().clone();
     on(one, move |cx| cx.link(&other)).await;
 }
 
 /// Makes one puppet unlink itself from another.
-pub(crate) async fn unbind(one: &Pid<Puppet>, other: &Pid<Puppet>) {
+pub(crate) async fn unlink(one: &Pid<Puppet>, other: &Pid<Puppet>) {
     let other = other.any().clone();
     on(one, move |cx| cx.unlink(&other)).await;
 }
@@ -28,16 +28,16 @@ fn exits(of: &Pid<Puppet>, reason: ExitReason) -> Vec<Seen> {
 /// erl_link_SUITE: links, dist_links
 #[tokio::test]
 async fn a_link_is_symmetric() {
-    for places in both() {
-        let (one, other) = (trapper(&places.a).await, trapper(&places.b).await);
-        bind(&one, &other).await;
-        assert_eq!(links(&places.a, &one), [other.any().clone()]);
-        assert_eq!(links(&places.b, &other), [one.any().clone()]);
+    for nodes in both() {
+        let (one, other) = (trapper(&nodes.a).await, trapper(&nodes.b).await);
+        link(&one, &other).await;
+        assert_eq!(links(&nodes.a, &one), [other.any().clone()]);
+        assert_eq!(links(&nodes.b, &other), [one.any().clone()]);
     }
-    for places in both() {
-        let (one, other) = (trapper(&places.a).await, trapper(&places.b).await);
-        bind(&one, &other).await;
-        let reason = end(&places.a, &one, End::Error).await;
+    for nodes in both() {
+        let (one, other) = (trapper(&nodes.a).await, trapper(&nodes.b).await);
+        link(&one, &other).await;
+        let reason = end(&nodes.a, &one, ExitKind::Error).await;
         assert_eq!(
             other.seen().await,
             Ok(exits(&one, reason)),
@@ -49,28 +49,28 @@ async fn a_link_is_symmetric() {
 /// process_SUITE: t_exit_1; erl_link_SUITE: dist_links
 // promise: link.trap
 #[tokio::test]
-async fn a_trapped_exit_has_the_reason_of_every_end() {
-    for (places, how) in ENDS.into_iter().flat_map(|how| both().map(|places| (places, how))) {
-        let (one, other) = (trapper(&places.a).await, puppet(&places.b).await);
-        bind(&one, &other).await;
-        let reason = end(&places.b, &other, how).await;
+async fn a_trapped_exit_has_the_reason_for_every_kind_of_exit() {
+    for (nodes, how) in EXIT_KINDS.into_iter().flat_map(|how| both().map(|nodes| (nodes, how))) {
+        let (one, other) = (trapper(&nodes.a).await, puppet(&nodes.b).await);
+        link(&one, &other).await;
+        let reason = end(&nodes.b, &other, how).await;
         assert_eq!(one.seen().await, Ok(exits(&other, reason)), "{how:?}");
-        assert_eq!(links(&places.a, &one), []);
+        assert_eq!(links(&nodes.a, &one), []);
     }
 }
 
 /// process_SUITE: t_exit_1; signal_SUITE: pending_exit_test
 // promise: link.exit
 #[tokio::test]
-async fn every_end_but_a_normal_one_takes_the_linked_along() {
-    for (places, how) in ENDS.into_iter().flat_map(|how| both().map(|places| (places, how))) {
-        let (one, other) = (puppet(&places.a).await, puppet(&places.b).await);
-        bind(&one, &other).await;
-        let ended = places.a.monitor(&one);
-        let reason = end(&places.b, &other, how).await;
-        if how == End::Normal {
+async fn every_exit_but_a_normal_one_takes_the_linked_along() {
+    for (nodes, how) in EXIT_KINDS.into_iter().flat_map(|how| both().map(|nodes| (nodes, how))) {
+        let (one, other) = (puppet(&nodes.a).await, puppet(&nodes.b).await);
+        link(&one, &other).await;
+        let ended = nodes.a.monitor(&one);
+        let reason = end(&nodes.b, &other, how).await;
+        if how == ExitKind::Normal {
             assert_eq!(one.seen().await, Ok(vec![]));
-            assert_eq!(links(&places.a, &one), []);
+            assert_eq!(links(&nodes.a, &one), []);
         } else {
             assert_eq!(ended.await.reason, reason, "{how:?}");
         }
@@ -80,15 +80,15 @@ async fn every_end_but_a_normal_one_takes_the_linked_along() {
 /// erl_link_SUITE: links: "link is idempotent"
 #[tokio::test]
 async fn links_do_not_stack() {
-    for places in both() {
-        let (one, other) = (trapper(&places.a).await, trapper(&places.b).await);
-        bind(&one, &other).await;
-        bind(&one, &other).await;
-        bind(&other, &one).await;
-        assert_eq!(links(&places.a, &one).len(), 1);
-        unbind(&other, &one).await;
-        assert_eq!((links(&places.a, &one), links(&places.b, &other)), (vec![], vec![]));
-        end(&places.b, &other, End::Kill).await;
+    for nodes in both() {
+        let (one, other) = (trapper(&nodes.a).await, trapper(&nodes.b).await);
+        link(&one, &other).await;
+        link(&one, &other).await;
+        link(&other, &one).await;
+        assert_eq!(links(&nodes.a, &one).len(), 1);
+        unlink(&other, &one).await;
+        assert_eq!((links(&nodes.a, &one), links(&nodes.b, &other)), (vec![], vec![]));
+        end(&nodes.b, &other, ExitKind::Kill).await;
         assert_eq!(one.seen().await, Ok(vec![]));
     }
 }
@@ -96,11 +96,11 @@ async fn links_do_not_stack() {
 /// erl_link_SUITE: links
 #[tokio::test]
 async fn a_link_that_was_made_twice_is_one_exit() {
-    for places in both() {
-        let (one, other) = (trapper(&places.a).await, trapper(&places.b).await);
-        bind(&one, &other).await;
-        bind(&other, &one).await;
-        let reason = end(&places.b, &other, End::Panic).await;
+    for nodes in both() {
+        let (one, other) = (trapper(&nodes.a).await, trapper(&nodes.b).await);
+        link(&one, &other).await;
+        link(&other, &one).await;
+        let reason = end(&nodes.b, &other, ExitKind::Panic).await;
         assert_eq!(one.seen().await, Ok(exits(&other, reason)));
     }
 }
@@ -108,26 +108,26 @@ async fn a_link_that_was_made_twice_is_one_exit() {
 /// erl_link_SUITE: links: `link(self())`
 #[tokio::test]
 async fn a_link_with_oneself_is_none() {
-    let places = here();
-    let one = trapper(&places.a).await;
-    bind(&one, &one).await;
-    assert_eq!(links(&places.a, &one), []);
-    unbind(&one, &one).await;
+    let nodes = one_node();
+    let one = trapper(&nodes.a).await;
+    link(&one, &one).await;
+    assert_eq!(links(&nodes.a, &one), []);
+    unlink(&one, &one).await;
     assert_eq!(one.seen().await, Ok(vec![]));
 }
 
 /// erl_link_SUITE: otp_5772_link, otp_5772_dist_link
 #[tokio::test]
 async fn a_link_with_the_dead_is_an_exit_with_no_proc() {
-    for places in both() {
-        let (one, other) = (trapper(&places.a).await, puppet(&places.b).await);
-        end(&places.b, &other, End::Error).await;
-        bind(&one, &other).await;
+    for nodes in both() {
+        let (one, other) = (trapper(&nodes.a).await, puppet(&nodes.b).await);
+        end(&nodes.b, &other, ExitKind::Error).await;
+        link(&one, &other).await;
         assert_eq!(one.seen().await, Ok(exits(&other, ExitReason::NoProc)));
-        let (meek, ended) = (puppet(&places.a).await, places.a.monitor(&one));
-        bind(&one, &meek).await;
+        let (non_trapping, ended) = (puppet(&nodes.a).await, nodes.a.monitor(&one));
+        link(&one, &non_trapping).await;
         on(&one, |cx| cx.trap_exits(false)).await;
-        let watched = places.a.monitor(&meek);
+        let watched = nodes.a.monitor(&non_trapping);
         let dead = other.any().clone();
         one.play(crate::puppet::script(move |cx| {
             cx.link(&dead);
@@ -150,7 +150,7 @@ async fn a_link_with_an_earlier_incarnation_is_an_exit_with_no_proc() {
     let (one, before, after) = (trapper(&a).await, puppet(&old).await, puppet(&new).await);
     let _bridge = Bridge::between(&a, &new);
     assert_eq!(before.any().serial(), after.any().serial());
-    bind(&one, &before).await;
+    link(&one, &before).await;
     assert_eq!(one.seen().await, Ok(exits(&before, ExitReason::NoProc)));
     assert_eq!((links(&a, &one), links(&new, &after)), (vec![], vec![]));
 }
@@ -160,67 +160,68 @@ async fn a_link_with_an_earlier_incarnation_is_an_exit_with_no_proc() {
 async fn a_link_with_an_unreachable_node_is_an_exit_with_no_connection() {
     let (a, b) = (node("a@h"), node("b@h"));
     let (one, other) = (trapper(&a).await, puppet(&b).await);
-    bind(&one, &other).await;
+    link(&one, &other).await;
     assert_eq!(one.seen().await, Ok(exits(&other, ExitReason::NoConnection)));
     let unknown: AnyPid = "<c@h#7.3>".parse().unwrap();
-    let (meek, to) = (puppet(&a).await, unknown.clone());
-    let ended = a.monitor(&meek);
-    meek.play(crate::puppet::script(move |cx| {
-        cx.link(&to);
-        Box::pin(std::future::pending())
-    }))
-    .unwrap();
+    let (non_trapping, to) = (puppet(&a).await, unknown.clone());
+    let ended = a.monitor(&non_trapping);
+    non_trapping
+        .play(crate::puppet::script(move |cx| {
+            cx.link(&to);
+            Box::pin(std::future::pending())
+        }))
+        .unwrap();
     assert_eq!(ended.await.reason, ExitReason::NoConnection);
 }
 
 /// erl_link_SUITE: dist_links: the session is lost
 #[tokio::test]
 async fn a_cut_session_is_one_exit_on_both_sides() {
-    let places = there();
-    let (one, other) = (trapper(&places.a).await, trapper(&places.b).await);
-    let meek = puppet(&places.b).await;
-    bind(&one, &other).await;
-    bind(&one, &meek).await;
-    let ended = places.b.monitor(&meek);
-    places.bridge().cut();
+    let nodes = two_nodes();
+    let (one, other) = (trapper(&nodes.a).await, trapper(&nodes.b).await);
+    let non_trapping = puppet(&nodes.b).await;
+    link(&one, &other).await;
+    link(&one, &non_trapping).await;
+    let ended = nodes.b.monitor(&non_trapping);
+    nodes.bridge().cut();
     let lost = |of: &Pid<Puppet>| Seen::Exit(of.any().clone(), ExitReason::NoConnection);
-    assert_eq!(one.seen().await, Ok(vec![lost(&other), lost(&meek)]));
+    assert_eq!(one.seen().await, Ok(vec![lost(&other), lost(&non_trapping)]));
     assert_eq!(other.seen().await, Ok(vec![lost(&one)]));
     assert_eq!(ended.await.reason, ExitReason::NoConnection);
-    let _again = Bridge::between(&places.a, &places.b);
-    end(&places.a, &one, End::Panic).await;
+    let _again = Bridge::between(&nodes.a, &nodes.b);
+    end(&nodes.a, &one, ExitKind::Panic).await;
     assert_eq!(other.seen().await, Ok(vec![lost(&one)]), "the link did not survive its session");
 }
 
 /// process_SUITE: t_exit_2_other_normal
 #[tokio::test]
-async fn an_exit_by_hand_with_normal_is_ignored_unless_trapped() {
-    for places in both() {
-        let (one, meek) = (puppet(&places.a).await, puppet(&places.b).await);
-        let wary = trapper(&places.b).await;
-        let (to, also) = (meek.any().clone(), wary.any().clone());
+async fn an_explicit_exit_signal_with_normal_is_ignored_unless_trapped() {
+    for nodes in both() {
+        let (one, non_trapping) = (puppet(&nodes.a).await, puppet(&nodes.b).await);
+        let trapping = trapper(&nodes.b).await;
+        let (to, also) = (non_trapping.any().clone(), trapping.any().clone());
         on(&one, move |cx| {
             cx.exit(&to, ExitReason::Normal);
             cx.exit(&also, ExitReason::Normal);
         })
         .await;
-        assert_eq!(meek.seen().await, Ok(vec![]));
-        assert_eq!(wary.seen().await, Ok(exits(&one, ExitReason::Normal)));
+        assert_eq!(non_trapping.seen().await, Ok(vec![]));
+        assert_eq!(trapping.seen().await, Ok(exits(&one, ExitReason::Normal)));
     }
 }
 
 /// process_SUITE: t_exit_2_other
 #[tokio::test]
-async fn an_exit_by_hand_needs_no_link_and_makes_none() {
-    for places in both() {
-        let (one, wary) = (puppet(&places.a).await, trapper(&places.b).await);
-        let to = wary.any().clone();
+async fn an_explicit_exit_signal_needs_no_link_and_makes_none() {
+    for nodes in both() {
+        let (one, trapping) = (puppet(&nodes.a).await, trapper(&nodes.b).await);
+        let to = trapping.any().clone();
         let reason = ExitReason::custom("Moved", "x".repeat(starlings_runtime::REASON_BYTES_MAX));
         let sent = reason.clone();
         on(&one, move |cx| [(); 3].map(|()| cx.exit(&to, sent.clone()))).await;
         let seen = Seen::Exit(one.any().clone(), reason);
-        assert_eq!(wary.seen().await, Ok(vec![seen.clone(), seen.clone(), seen]));
-        assert_eq!(links(&places.b, &wary), []);
+        assert_eq!(trapping.seen().await, Ok(vec![seen.clone(), seen.clone(), seen]));
+        assert_eq!(links(&nodes.b, &trapping), []);
     }
 }
 
@@ -228,12 +229,12 @@ async fn an_exit_by_hand_needs_no_link_and_makes_none() {
 // promise: link.trap
 #[tokio::test]
 async fn a_kill_is_not_trapped_and_an_exit_with_its_reason_is() {
-    for places in both() {
-        let (killer, wary) = (puppet(&places.a).await, trapper(&places.b).await);
-        let (to, ended) = (wary.any().clone(), places.b.monitor(&wary));
+    for nodes in both() {
+        let (killer, trapping) = (puppet(&nodes.a).await, trapper(&nodes.b).await);
+        let (to, ended) = (trapping.any().clone(), nodes.b.monitor(&trapping));
         on(&killer, move |cx| cx.exit(&to, ExitReason::Killed)).await;
-        assert_eq!(wary.seen().await, Ok(exits(&killer, ExitReason::Killed)));
-        places.a.kill(&wary);
+        assert_eq!(trapping.seen().await, Ok(exits(&killer, ExitReason::Killed)));
+        nodes.a.kill(&trapping);
         assert_eq!(ended.await.reason, ExitReason::Killed);
     }
 }
@@ -241,42 +242,42 @@ async fn a_kill_is_not_trapped_and_an_exit_with_its_reason_is() {
 /// signal_SUITE: kill2killed, in chains of 1, 2, 9 and 10 actors
 #[tokio::test]
 async fn a_kill_at_the_end_of_a_line_is_killed_all_along_it() {
-    for (places, length) in
-        [1, 2, 9, 10].into_iter().flat_map(|length| both().map(|places| (places, length)))
+    for (nodes, length) in
+        [1, 2, 9, 10].into_iter().flat_map(|length| both().map(|nodes| (nodes, length)))
     {
-        let mut line = vec![trapper(&places.a).await];
+        let mut line = vec![trapper(&nodes.a).await];
         for n in 0..length {
-            let next = puppet(if n % 2 == 0 { &places.b } else { &places.a }).await;
-            bind(line.last().unwrap(), &next).await;
+            let next = puppet(if n % 2 == 0 { &nodes.b } else { &nodes.a }).await;
+            link(line.last().unwrap(), &next).await;
             line.push(next);
         }
-        places.b.kill(line.last().unwrap());
+        nodes.b.kill(line.last().unwrap());
         let expected = exits(&line[1], ExitReason::Killed);
         eventually("the exit", async || line[0].seen().await.unwrap() == expected).await;
-        assert_eq!(places.a.is_alive(line[1].any()), places.b.name() != places.a.name());
+        assert_eq!(nodes.a.is_alive(line[1].any()), nodes.b.name() != nodes.a.name());
     }
 }
 
 /// process_SUITE: self_exit, normal_suicide_exit, abnormal_suicide_exit
 #[tokio::test]
 async fn an_exit_to_oneself_is_trapped_or_deadly() {
-    let places = here();
-    let wary = trapper(&places.a).await;
-    let me = wary.any().clone();
-    on(&wary, move |cx| cx.exit(&me, ExitReason::error("me"))).await;
-    assert_eq!(wary.seen().await, Ok(exits(&wary, ExitReason::error("me"))));
-    let meek = puppet(&places.a).await;
-    let (me, ended) = (meek.any().clone(), places.a.monitor(&meek));
-    on(&meek, move |cx| cx.exit(&me, ExitReason::error("me"))).await;
+    let nodes = one_node();
+    let trapping = trapper(&nodes.a).await;
+    let me = trapping.any().clone();
+    on(&trapping, move |cx| cx.exit(&me, ExitReason::error("me"))).await;
+    assert_eq!(trapping.seen().await, Ok(exits(&trapping, ExitReason::error("me"))));
+    let non_trapping = puppet(&nodes.a).await;
+    let (me, ended) = (non_trapping.any().clone(), nodes.a.monitor(&non_trapping));
+    on(&non_trapping, move |cx| cx.exit(&me, ExitReason::error("me"))).await;
     assert_eq!(ended.await.reason, ExitReason::error("me"));
 }
 
 /// process_SUITE: exit_twice
 #[tokio::test]
 async fn of_two_exits_the_first_counts() {
-    for places in both() {
-        let (high, low) = (puppet(&places.a).await, puppet(&places.b).await);
-        let (to, ended) = (low.any().clone(), places.b.monitor(&low));
+    for nodes in both() {
+        let (high, low) = (puppet(&nodes.a).await, puppet(&nodes.b).await);
+        let (to, ended) = (low.any().clone(), nodes.b.monitor(&low));
         on(&high, move |cx| {
             cx.exit(&to, ExitReason::error("first"));
             cx.exit(&to, ExitReason::error("second"));
@@ -291,30 +292,30 @@ async fn of_two_exits_the_first_counts() {
 /// exits
 #[tokio::test]
 async fn trapping_counts_from_when_it_is_switched() {
-    for places in both() {
-        let (one, other) = (puppet(&places.a).await, puppet(&places.b).await);
-        bind(&one, &other).await;
+    for nodes in both() {
+        let (one, other) = (puppet(&nodes.a).await, puppet(&nodes.b).await);
+        link(&one, &other).await;
         let go = busy(&one, |cx| cx.trap_exits(true)).await;
-        let ended = places.a.monitor(&one);
-        let reason = end(&places.b, &other, End::Error).await;
+        let ended = nodes.a.monitor(&one);
+        let reason = end(&nodes.b, &other, ExitKind::Error).await;
         drop(go);
         assert_eq!(ended.await.reason, reason);
     }
-    for places in both() {
-        let (one, other) = (trapper(&places.a).await, puppet(&places.b).await);
-        bind(&one, &other).await;
+    for nodes in both() {
+        let (one, other) = (trapper(&nodes.a).await, puppet(&nodes.b).await);
+        link(&one, &other).await;
         let go = busy(&one, |cx| cx.trap_exits(false)).await;
-        let reason = end(&places.b, &other, End::Error).await;
+        let reason = end(&nodes.b, &other, ExitKind::Error).await;
         drop(go);
         assert_eq!(
             one.seen().await,
             Ok(exits(&other, reason)),
             "the exit was already queued as an event"
         );
-        let last = puppet(&places.b).await;
-        bind(&one, &last).await;
-        let ended = places.a.monitor(&one);
-        let reason = end(&places.b, &last, End::Custom).await;
+        let last = puppet(&nodes.b).await;
+        link(&one, &last).await;
+        let ended = nodes.a.monitor(&one);
+        let reason = end(&nodes.b, &last, ExitKind::Custom).await;
         assert_eq!(ended.await.reason, reason, "the actor no longer traps exits");
     }
 }

@@ -12,7 +12,7 @@ use tracing::{Dispatch, Level};
 
 use crate::bridge::Bridge;
 use crate::fixture::{Counter, eventually, node};
-use crate::idle::PATIENCE;
+use crate::idle::DEADLINE;
 
 /// The buffer to which the tracing subscriber writes.
 #[derive(Debug, Clone, Default)]
@@ -55,7 +55,7 @@ impl io::Write for Log {
 }
 
 /// Returns the runtime's log lines that contain `what`, without their timestamps.
-pub(crate) fn said(log: &Log, what: &str) -> Vec<String> {
+pub(crate) fn lines_containing(log: &Log, what: &str) -> Vec<String> {
     let text = log.text();
     let is_it = |line: &&str| line.contains(what) && line.contains("starlings_runtime::");
     let without_time = |line: &str| line.split_once(' ').unwrap().1.trim_start().to_owned();
@@ -63,22 +63,22 @@ pub(crate) fn said(log: &Log, what: &str) -> Vec<String> {
 }
 
 pub(crate) fn assert_one(log: &Log, level: &str, what: &str, fields: &str) {
-    let lines = said(log, what);
+    let lines = lines_containing(log, what);
     let [line] = &lines[..] else { panic!("{what}: {lines:#?}") };
     assert!(line.starts_with(level) && line.ends_with(&format!("{what} {fields}")), "{line}");
 }
 
 #[tokio::test]
-async fn the_end_of_an_actor_is_logged_with_its_node_pid_type_and_reason() {
+async fn the_exit_of_an_actor_is_logged_with_its_node_pid_type_and_reason() {
     let (a, b, log) = (node("a@h"), node("b@h"), Log::default());
     let _listening = log.listen();
     let ended: Pid<Counter> = a.spawn::<Counter>(1).await.unwrap();
-    let _lives = b.spawn::<Counter>(1).await.unwrap();
+    let _alive = b.spawn::<Counter>(1).await.unwrap();
     a.stop(&ended, ExitReason::error("enough"));
     a.monitor(&ended).await;
     // The exit of the monitor's own endpoint is logged too.
     let end = format!("actor exited node=a@h pid={ended}");
-    eventually("it is logged", async || !said(&log, &end).is_empty()).await;
+    eventually("it is logged", async || !lines_containing(&log, &end).is_empty()).await;
     assert_one(&log, "DEBUG", &end, "kind=\"test.counter\" reason=Error: enough");
 }
 
@@ -88,7 +88,7 @@ async fn nodes_that_come_and_go_are_logged_with_both_names_and_the_reason() {
     let _listening = log.listen();
     let bridge = Bridge::between(&a, &b);
     bridge.cut();
-    eventually("it is logged", async || said(&log, "node down").len() == 2).await;
+    eventually("it is logged", async || lines_containing(&log, "node down").len() == 2).await;
     for (at, peer) in [("a@h", "b@h"), ("b@h", "a@h")] {
         let of = format!("node={at} peer={peer}");
         assert_one(&log, "INFO", &format!("node up {of}"), "incarnation=1 hidden=false");
@@ -107,7 +107,7 @@ async fn a_failure_that_no_handler_takes_is_a_warning() {
     node.notify(counter.any(), ended(ExitReason::Shutdown));
     node.notify(counter.any(), "something else");
     node.notify_failure(counter.any(), "a name is lost");
-    let unheard = || said(&log, "no handler for this event");
+    let unheard = || lines_containing(&log, "no handler for this event");
     eventually("it is logged", async || unheard().len() == 4).await;
     let levels: Vec<_> =
         unheard().iter().map(|line| line.split(' ').next().unwrap().to_owned()).collect();
@@ -130,5 +130,5 @@ async fn a_subscriber_may_ask_for_the_nodes_that_it_hears_of() {
         tracing::subscriber::with_default(subscriber, || Bridge::between(&a, &b).cut());
         done.send(())
     });
-    timeout(PATIENCE, is_done).await.expect("the subscriber should not deadlock").unwrap();
+    timeout(DEADLINE, is_done).await.expect("the subscriber should not deadlock").unwrap();
 }

@@ -39,7 +39,7 @@ async fn a_call_that_is_not_answered_times_out() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_forgotten_reply_times_out_while_the_actor_lives() {
+async fn a_forgotten_reply_times_out_while_the_actor_is_alive() {
     let counter = node("a@h").spawn::<Counter>(0).await.unwrap();
     assert_eq!(counter.forget().await, Err(CallError::Timeout));
     assert_eq!(counter.get().await, Ok(0));
@@ -84,7 +84,7 @@ async fn a_full_mailbox_refuses_a_cast_and_lets_cast_wait_wait() {
 }
 
 #[tokio::test]
-async fn cast_wait_goes_on_when_there_is_room() {
+async fn cast_wait_continues_when_there_is_room() {
     let counter = node("a@h").spawn::<Counter>(0).capacity(4).await.unwrap();
     for _ in 0..1000 {
         counter.cast_wait(CounterMessage::Add { k: 1 }).await.unwrap();
@@ -112,10 +112,10 @@ async fn a_flooded_actor_does_not_starve_the_others_on_its_thread() {
 
 /// An actor that stays on its node.
 #[derive(Debug)]
-struct Homebody;
+struct LocalOnly;
 
 #[starlings_runtime::actor(crate = starlings_runtime)]
-impl Homebody {
+impl LocalOnly {
     fn init() -> Self {
         Self
     }
@@ -129,10 +129,10 @@ impl Homebody {
 #[tokio::test]
 async fn a_pid_of_a_dead_actor_that_stays_at_home_is_no_proc_however_it_came() {
     let node = node("a@h");
-    let homebody = node.spawn::<Homebody>(()).await.unwrap();
+    let homebody = node.spawn::<LocalOnly>(()).await.unwrap();
     let any = homebody.any().clone();
     node.stop_within(&homebody, ExitReason::Normal, Duration::from_secs(10)).await;
-    assert_eq!(node.pid::<Homebody>(&any).ask().await, Err(CallError::NoProc));
+    assert_eq!(node.pid::<LocalOnly>(&any).ask().await, Err(CallError::NoProc));
 }
 
 #[tokio::test]

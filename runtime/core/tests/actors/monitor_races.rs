@@ -10,8 +10,8 @@ use starlings_runtime::{ExitReason, MonitorRef, Pid};
 use crate::bridge::Bridge;
 use crate::fixture::eventually;
 use crate::puppet::{
-    End, Puppet, PuppetMethods as _, Seen, both, busy, end, here, on, puppet, script, there,
-    trapper, watchers,
+    ExitKind, Puppet, PuppetMethods as _, Seen, both, busy, end, on, one_node, puppet, script,
+    trapper, two_nodes, watchers,
 };
 
 /// Makes one puppet monitor another.
@@ -22,15 +22,15 @@ async fn watch(watcher: &Pid<Puppet>, target: &Pid<Puppet>) -> MonitorRef {
 
 /// monitor_SUITE: case_1, list_cleanup
 #[tokio::test]
-async fn a_watcher_that_ends_first_leaves_nothing() {
-    for how in [End::Normal, End::Panic, End::Kill] {
-        for places in both() {
-            let (watcher, target) = (puppet(&places.a).await, puppet(&places.b).await);
+async fn a_watcher_that_exits_first_leaves_nothing() {
+    for how in [ExitKind::Normal, ExitKind::Panic, ExitKind::Kill] {
+        for nodes in both() {
+            let (watcher, target) = (puppet(&nodes.a).await, puppet(&nodes.b).await);
             watch(&watcher, &target).await;
             watch(&watcher, &target).await;
-            assert_eq!(watchers(&places.b, &target), 2);
-            end(&places.a, &watcher, how).await;
-            assert_eq!(watchers(&places.b, &target), 0, "{how:?}");
+            assert_eq!(watchers(&nodes.b, &target), 2);
+            end(&nodes.a, &watcher, how).await;
+            assert_eq!(watchers(&nodes.b, &target), 0, "{how:?}");
         }
     }
 }
@@ -38,20 +38,18 @@ async fn a_watcher_that_ends_first_leaves_nothing() {
 /// monitor_SUITE: case_1: "A monitors B, B kills A and then exits"
 #[tokio::test]
 async fn the_target_may_kill_its_watcher() {
-    for places in both() {
-        let (watcher, target) = (puppet(&places.a).await, puppet(&places.b).await);
+    for nodes in both() {
+        let (watcher, target) = (puppet(&nodes.a).await, puppet(&nodes.b).await);
         watch(&watcher, &target).await;
-        let (victim, ended) = (watcher.any().clone(), places.a.monitor(&watcher));
+        let (victim, ended) = (watcher.any().clone(), nodes.a.monitor(&watcher));
         on(&target, move |cx| {
             cx.exit(&victim, ExitReason::error("foo"));
             cx.stop(ExitReason::Normal);
         })
         .await;
         assert_eq!(ended.await.reason, ExitReason::error("foo"));
-        eventually("both are gone", async || {
-            places.a.actors_count() + places.b.actors_count() == 0
-        })
-        .await;
+        eventually("both are gone", async || nodes.a.actors_count() + nodes.b.actors_count() == 0)
+            .await;
     }
 }
 
@@ -60,11 +58,11 @@ async fn the_target_may_kill_its_watcher() {
 // promise: end.known
 #[tokio::test]
 async fn a_bond_that_is_made_while_the_session_ends_waits_for_its_loss() {
-    let places = there();
-    let (target, watcher) = (puppet(&places.b).await, trapper(&places.a).await);
-    let (bridge, linked) = (places.bridge(), target.any().clone());
+    let nodes = two_nodes();
+    let (target, watcher) = (puppet(&nodes.b).await, trapper(&nodes.a).await);
+    let (bridge, linked) = (nodes.bridge(), target.any().clone());
     bridge.close();
-    let mut down = pin!(places.a.monitor(&target));
+    let mut down = pin!(nodes.a.monitor(&target));
     assert!(down.as_mut().poll(&mut Context::from_waker(Waker::noop())).is_pending());
     on(&watcher, move |cx| cx.link(&linked)).await;
     assert_eq!(watcher.seen().await, Ok(vec![]));
@@ -77,29 +75,29 @@ async fn a_bond_that_is_made_while_the_session_ends_waits_for_its_loss() {
 /// monitor_SUITE: demon_2: `monitor(process, self())`
 #[tokio::test]
 async fn an_actor_that_monitors_itself_gets_nothing_and_leaves_nothing() {
-    let places = here();
-    let puppet = puppet(&places.a).await;
+    let nodes = one_node();
+    let puppet = puppet(&nodes.a).await;
     let watched = puppet.any().clone();
     let monitors = on(&puppet, move |cx| [cx.monitor(&watched), cx.monitor(&watched)]).await;
     assert!(on(&puppet, move |cx| cx.demonitor(monitors[0])).await);
     assert_eq!(puppet.seen().await, Ok(vec![]));
-    end(&places.a, &puppet, End::Error).await;
-    assert_eq!(places.a.actors_count(), 0);
+    end(&nodes.a, &puppet, ExitKind::Error).await;
+    assert_eq!(nodes.a.actors_count(), 0);
 }
 
 /// erl_link_SUITE: dist_process_monitors
 // promise: monitor.reason
 #[tokio::test]
 async fn a_cut_session_is_one_down_for_each_monitor() {
-    let places = there();
-    let (watcher, target) = (puppet(&places.a).await, puppet(&places.b).await);
+    let nodes = two_nodes();
+    let (watcher, target) = (puppet(&nodes.a).await, puppet(&nodes.b).await);
     let monitors = [watch(&watcher, &target).await, watch(&watcher, &target).await];
-    places.bridge().cut();
+    nodes.bridge().cut();
     let expected = monitors.map(|monitor| Seen::Down(monitor, ExitReason::NoConnection));
     assert_eq!(watcher.seen().await.unwrap(), expected);
-    assert_eq!(watchers(&places.b, &target), 0, "the other side forgot the watcher");
-    end(&places.b, &target, End::Kill).await;
-    let _again = Bridge::between(&places.a, &places.b);
+    assert_eq!(watchers(&nodes.b, &target), 0, "the other side forgot the watcher");
+    end(&nodes.b, &target, ExitKind::Kill).await;
+    let _again = Bridge::between(&nodes.a, &nodes.b);
     assert_eq!(
         watcher.seen().await.unwrap(),
         expected,
@@ -110,12 +108,12 @@ async fn a_cut_session_is_one_down_for_each_monitor() {
 /// distribution_SUITE, erl_link_SUITE: otp_5772_dist_monitor: the exit is reported, and then the session is lost
 #[tokio::test]
 async fn a_down_that_came_before_the_cut_is_the_only_one() {
-    let places = there();
-    let (watcher, target) = (puppet(&places.a).await, puppet(&places.b).await);
+    let nodes = two_nodes();
+    let (watcher, target) = (puppet(&nodes.a).await, puppet(&nodes.b).await);
     let monitor = watch(&watcher, &target).await;
     let go = busy(&watcher, |_| {}).await;
-    let reason = end(&places.b, &target, End::Panic).await;
-    places.bridge().cut();
+    let reason = end(&nodes.b, &target, ExitKind::Panic).await;
+    nodes.bridge().cut();
     drop(go);
     assert_eq!(watcher.seen().await, Ok(vec![Seen::Down(monitor, reason)]));
 }
@@ -123,14 +121,14 @@ async fn a_down_that_came_before_the_cut_is_the_only_one() {
 /// erl_link_SUITE: otp_5772_dist_monitor: the session is lost while the `Down` is in flight
 #[tokio::test]
 async fn a_down_that_is_lost_with_its_session_is_one_no_connection() {
-    let places = there();
-    let (watcher, target) = (puppet(&places.a).await, puppet(&places.b).await);
+    let nodes = two_nodes();
+    let (watcher, target) = (puppet(&nodes.a).await, puppet(&nodes.b).await);
     let monitor = watch(&watcher, &target).await;
-    places.bridge().hold(&places.b);
-    end(&places.b, &target, End::Panic).await;
-    assert_eq!(places.bridge().held(&places.b), 1);
+    nodes.bridge().hold(&nodes.b);
+    end(&nodes.b, &target, ExitKind::Panic).await;
+    assert_eq!(nodes.bridge().held(&nodes.b), 1);
     assert_eq!(watcher.seen().await, Ok(vec![]));
-    places.bridge().cut();
+    nodes.bridge().cut();
     let expected = vec![Seen::Down(monitor, ExitReason::NoConnection)];
     assert_eq!(watcher.seen().await, Ok(expected));
 }
@@ -140,16 +138,16 @@ async fn a_down_that_is_lost_with_its_session_is_one_no_connection() {
 ///
 /// erl_link_SUITE: otp_5772_dist_monitor
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_cut_that_races_the_end_is_one_down() {
+async fn a_cut_that_races_the_exit_is_one_down() {
     for _ in 0..50 {
-        let places = there();
-        let (watcher, target) = (puppet(&places.a).await, puppet(&places.b).await);
+        let nodes = two_nodes();
+        let (watcher, target) = (puppet(&nodes.a).await, puppet(&nodes.b).await);
         let monitors = [watch(&watcher, &target).await, watch(&watcher, &target).await];
-        let (node, victim) = (places.b.clone(), target.clone());
+        let (node, victim) = (nodes.b.clone(), target.clone());
         let killing = tokio::spawn(async move { node.kill(&victim) });
-        places.bridge().cut();
+        nodes.bridge().cut();
         killing.await.unwrap();
-        eventually("it is gone", async || !places.b.is_alive(target.any())).await;
+        eventually("it is gone", async || !nodes.b.is_alive(target.any())).await;
         let seen = watcher.seen().await.unwrap();
         let downs = seen.iter().filter_map(|seen| match seen {
             Seen::Down(monitor, ExitReason::Killed | ExitReason::NoConnection) => Some(*monitor),
@@ -164,75 +162,75 @@ async fn a_cut_that_races_the_end_is_one_down() {
 /// monitor_SUITE: mon_2, "Other node goes down"
 #[tokio::test]
 async fn a_monitor_that_never_arrives_is_no_connection_and_is_not_known_there() {
-    let places = there();
-    let (watcher, target) = (puppet(&places.a).await, puppet(&places.b).await);
-    places.bridge().hold(&places.a);
+    let nodes = two_nodes();
+    let (watcher, target) = (puppet(&nodes.a).await, puppet(&nodes.b).await);
+    nodes.bridge().hold(&nodes.a);
     let monitor = watch(&watcher, &target).await;
-    places.bridge().cut();
+    nodes.bridge().cut();
     let expected = vec![Seen::Down(monitor, ExitReason::NoConnection)];
     assert_eq!(watcher.seen().await, Ok(expected));
-    assert_eq!(watchers(&places.b, &target), 0);
+    assert_eq!(watchers(&nodes.b, &target), 0);
 }
 
 /// erl_link_SUITE: process_monitors
 #[tokio::test]
 async fn a_monitor_from_outside_that_is_dropped_leaves_nothing() {
-    for places in both() {
-        let target = puppet(&places.b).await;
+    for nodes in both() {
+        let target = puppet(&nodes.b).await;
         let watched = target.any().clone();
-        let early = places.a.monitor(&watched);
-        let late = places.a.monitor(&watched);
-        assert_eq!(watchers(&places.b, &target), 2);
+        let early = nodes.a.monitor(&watched);
+        let late = nodes.a.monitor(&watched);
+        assert_eq!(watchers(&nodes.b, &target), 2);
         drop(early);
-        assert_eq!(watchers(&places.b, &target), 1);
-        end(&places.b, &target, End::Custom).await;
+        assert_eq!(watchers(&nodes.b, &target), 1);
+        end(&nodes.b, &target, ExitKind::Custom).await;
         assert_eq!(late.await.reason, ExitReason::custom("Moved", "elsewhere"));
     }
 }
 
 /// monitor_SUITE: mon_2, from outside of actors
 #[tokio::test]
-async fn a_monitor_from_outside_ends_once_with_its_session() {
-    let places = there();
-    let target = puppet(&places.b).await;
-    let mut down = places.a.monitor(&target);
-    places.bridge().hold(&places.b);
-    end(&places.b, &target, End::Panic).await;
-    places.bridge().cut();
+async fn a_monitor_from_outside_fires_once_when_its_session_ends() {
+    let nodes = two_nodes();
+    let target = puppet(&nodes.b).await;
+    let mut down = nodes.a.monitor(&target);
+    nodes.bridge().hold(&nodes.b);
+    end(&nodes.b, &target, ExitKind::Panic).await;
+    nodes.bridge().cut();
     assert_eq!((&mut down).await.reason, ExitReason::NoConnection);
-    let gone = places.a.monitor(&target).await;
+    let gone = nodes.a.monitor(&target).await;
     assert_eq!(gone.reason, ExitReason::NoConnection, "a later monitor gets the same reason");
 }
 
 /// signal_SUITE: contended_signal_handling; monitor_SUITE: mixer
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn ten_thousand_watchers_hear_of_the_end_once_each() {
-    for places in both() {
-        let target = puppet(&places.b).await;
-        let downs: Vec<_> = (0..10_000).map(|_| places.a.monitor(&target)).collect();
-        assert_eq!(watchers(&places.b, &target), 10_000);
-        let reason = End::Error.befall(&places.b, &target);
+async fn ten_thousand_watchers_hear_of_the_exit_once_each() {
+    for nodes in both() {
+        let target = puppet(&nodes.b).await;
+        let downs: Vec<_> = (0..10_000).map(|_| nodes.a.monitor(&target)).collect();
+        assert_eq!(watchers(&nodes.b, &target), 10_000);
+        let reason = ExitKind::Error.trigger(&nodes.b, &target);
         for down in downs {
             assert_eq!(down.await.reason, reason);
         }
-        assert_eq!(places.b.actors_count(), 0);
+        assert_eq!(nodes.b.actors_count(), 0);
     }
 }
 
 /// process_SUITE: spawn_request_monitor_demonitor: the monitor is created in `init`
 #[tokio::test]
 async fn a_monitor_made_in_init_holds() {
-    for places in both() {
-        let target = puppet(&places.b).await;
+    for nodes in both() {
+        let target = puppet(&nodes.b).await;
         let (watched, told) = (target.any().clone(), Arc::new(Mutex::new(None)));
         let tell = Arc::clone(&told);
         let first = script(move |cx| {
             *tell.lock() = Some(cx.monitor(&watched));
             Box::pin(async { Ok(()) })
         });
-        let watcher = places.a.spawn::<Puppet>(first).await.unwrap();
+        let watcher = nodes.a.spawn::<Puppet>(first).await.unwrap();
         let monitor = told.lock().unwrap();
-        let reason = end(&places.b, &target, End::Shutdown).await;
+        let reason = end(&nodes.b, &target, ExitKind::Shutdown).await;
         assert_eq!(watcher.seen().await, Ok(vec![Seen::Down(monitor, reason)]));
     }
 }
@@ -240,15 +238,15 @@ async fn a_monitor_made_in_init_holds() {
 /// process_SUITE: spawn_request_monitor_demonitor: the child does not start
 #[tokio::test]
 async fn a_monitor_made_in_an_init_that_fails_leaves_nothing() {
-    for places in both() {
-        let target = puppet(&places.b).await;
+    for nodes in both() {
+        let target = puppet(&nodes.b).await;
         let watched = target.any().clone();
         let first = script(move |cx| {
             cx.monitor(&watched);
             Box::pin(async { Err(ExitReason::error("no")) })
         });
-        places.a.spawn::<Puppet>(first).await.unwrap_err();
-        assert_eq!(watchers(&places.b, &target), 0);
+        nodes.a.spawn::<Puppet>(first).await.unwrap_err();
+        assert_eq!(watchers(&nodes.b, &target), 0);
     }
 }
 
@@ -256,9 +254,9 @@ async fn a_monitor_made_in_an_init_that_fails_leaves_nothing() {
 // promise: end.last
 #[tokio::test]
 async fn a_down_comes_after_all_that_the_dead_sent_before() {
-    for places in both() {
-        let (watcher, target) = (puppet(&places.a).await, puppet(&places.b).await);
-        let listener = places.a.spawn::<Ear>(()).await.unwrap();
+    for nodes in both() {
+        let (watcher, target) = (puppet(&nodes.a).await, puppet(&nodes.b).await);
+        let listener = nodes.a.spawn::<Ear>(()).await.unwrap();
         let to = listener.any().clone();
         let (watched, ear) = (target.any().clone(), listener.clone());
         ear.watch(watched).await.unwrap();
@@ -309,40 +307,40 @@ impl Ear {
 /// erl_link_SUITE: dist_process_monitors: two actors monitor each other, and the session is lost
 #[tokio::test]
 async fn two_that_watch_each_other_hear_once_of_the_cut() {
-    let places = there();
-    let (one, other) = (puppet(&places.a).await, puppet(&places.b).await);
+    let nodes = two_nodes();
+    let (one, other) = (puppet(&nodes.a).await, puppet(&nodes.b).await);
     let (to, back) = (watch(&one, &other).await, watch(&other, &one).await);
-    places.bridge().cut();
+    nodes.bridge().cut();
     let lost = |monitor| Ok(vec![Seen::Down(monitor, ExitReason::NoConnection)]);
     assert_eq!((one.seen().await, other.seen().await), (lost(to), lost(back)));
-    assert_eq!((watchers(&places.a, &one), watchers(&places.b, &other)), (0, 0));
+    assert_eq!((watchers(&nodes.a, &one), watchers(&nodes.b, &other)), (0, 0));
 }
 
 /// erl_link_SUITE: dist_process_monitors: two actors monitor each other, and both exit
 #[tokio::test]
-async fn two_that_watch_each_other_may_end_at_once() {
-    for places in both() {
-        let (one, other) = (puppet(&places.a).await, puppet(&places.b).await);
+async fn two_that_watch_each_other_may_exit_at_once() {
+    for nodes in both() {
+        let (one, other) = (puppet(&nodes.a).await, puppet(&nodes.b).await);
         watch(&one, &other).await;
         watch(&other, &one).await;
-        let ends = [places.a.monitor(&one), places.b.monitor(&other)];
-        End::Panic.befall(&places.a, &one);
-        End::Kill.befall(&places.b, &other);
+        let ends = [nodes.a.monitor(&one), nodes.b.monitor(&other)];
+        ExitKind::Panic.trigger(&nodes.a, &one);
+        ExitKind::Kill.trigger(&nodes.b, &other);
         let [first, second] = ends;
         assert_eq!(first.await.reason, ExitReason::Panic("boom".to_owned()));
         assert_eq!(second.await.reason, ExitReason::Killed);
-        assert_eq!(places.a.actors_count() + places.b.actors_count(), 0);
+        assert_eq!(nodes.a.actors_count() + nodes.b.actors_count(), 0);
     }
 }
 
 /// monitor_SUITE: large_exit
 #[tokio::test]
 async fn a_large_reason_is_cut_and_the_same_for_all() {
-    for places in both() {
-        let (watcher, target) = (puppet(&places.a).await, puppet(&places.b).await);
+    for nodes in both() {
+        let (watcher, target) = (puppet(&nodes.a).await, puppet(&nodes.b).await);
         let monitor = watch(&watcher, &target).await;
-        let (near, text) = (places.b.monitor(&target), "é".repeat(100_000));
-        places.b.stop(&target, ExitReason::Error(text.clone()));
+        let (near, text) = (nodes.b.monitor(&target), "é".repeat(100_000));
+        nodes.b.stop(&target, ExitReason::Error(text.clone()));
         let cut = ExitReason::Error("é".repeat(starlings_runtime::REASON_BYTES_MAX / 2));
         assert_eq!(near.await.reason, cut);
         assert_eq!(watcher.seen().await, Ok(vec![Seen::Down(monitor, cut)]));

@@ -76,7 +76,7 @@ async fn refuse_gives_back_what_is_too_much() {
 
 /// The runtime has one thread, so the actor takes nothing while the exits are sent.
 #[tokio::test]
-async fn exits_by_hand_have_a_bound_of_their_own() {
+async fn explicit_exit_signals_have_a_limit_of_their_own() {
     const ROOM: usize = 65_536;
     let node = node("a@h");
     let watcher = node.spawn::<Watcher>(true).capacity(10).await.unwrap();
@@ -108,7 +108,7 @@ async fn wait_lets_calls_wait_for_room_within_their_time() {
 
 /// An actor frees a slot for each message of a batch as it handles that message, not only at the end of the batch.
 #[tokio::test(start_paused = true)]
-async fn who_waits_for_room_has_it_with_the_next_message_that_is_handled() {
+async fn a_waiting_sender_gets_room_with_the_next_message_that_is_handled() {
     let node = node("a@h");
     let keeper = node.spawn::<Waits>(()).await.unwrap();
     keeper.wait(1000).unwrap();
@@ -129,7 +129,7 @@ async fn who_waits_for_room_has_it_with_the_next_message_that_is_handled() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn wait_ends_with_the_actor() {
+async fn wait_ends_when_the_actor_exits() {
     let node = node("a@h");
     let keeper = node.spawn::<Waits>(()).await.unwrap();
     keeper.wait(60_000).unwrap();

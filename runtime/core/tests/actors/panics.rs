@@ -15,7 +15,7 @@ use crate::bridge::Bridge;
 use crate::fixture::{
     Counter, CounterMethods as _, Watcher, WatcherMethods as _, eventually, node,
 };
-use crate::logs::{Log, said};
+use crate::logs::{Log, lines_containing};
 
 const PANICS: u8 = 101;
 const ARMED: u8 = 102;
@@ -24,16 +24,16 @@ const MUTE: u8 = 104;
 
 /// Panics when it is encoded or decoded, or becomes a value that panics when it is dropped.
 #[derive(Debug, PartialEq)]
-struct Touchy(u8);
+struct Panicky(u8);
 
-impl serde::Serialize for Touchy {
+impl serde::Serialize for Panicky {
     fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         assert!(self.0 != MUTE, "encoded");
         serializer.serialize_u8(self.0)
     }
 }
 
-impl<'de> serde::Deserialize<'de> for Touchy {
+impl<'de> serde::Deserialize<'de> for Panicky {
     fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         match u8::deserialize(deserializer)? {
             PANICS => panic!("decoded"),
@@ -43,7 +43,7 @@ impl<'de> serde::Deserialize<'de> for Touchy {
     }
 }
 
-impl Drop for Touchy {
+impl Drop for Panicky {
     fn drop(&mut self) {
         assert!(self.0 != LIVE, "dropped");
     }
@@ -54,23 +54,23 @@ struct Host;
 
 #[actor(name = "test.host_of_touchy", crate = starlings_runtime)]
 impl Host {
-    fn init(_first: Touchy) -> Self {
+    fn init(_first: Panicky) -> Self {
         Self
     }
 
     #[call]
-    fn take(&self, value: Touchy) -> u8 {
+    fn take(&self, value: Panicky) -> u8 {
         value.0
     }
 
     #[cast]
-    fn swallow(&self, value: Touchy) {
+    fn swallow(&self, value: Panicky) {
         drop(value);
     }
 
     #[call]
-    fn give(&self, value: u8) -> Touchy {
-        Touchy(value)
+    fn give(&self, value: u8) -> Panicky {
+        Panicky(value)
     }
 
     #[call]
@@ -80,8 +80,8 @@ impl Host {
 }
 
 #[remote(name = "test.touch", crate = starlings_runtime)]
-fn touch(value: Touchy) -> Touchy {
-    Touchy(value.0.saturating_sub(10))
+fn touch(value: Panicky) -> Panicky {
+    Panicky(value.0.saturating_sub(10))
 }
 
 fn host_node() -> Node {
@@ -94,7 +94,7 @@ fn host_node() -> Node {
 
 /// Returns a host on the other node, and a local watcher that notices if the session closes.
 async fn host_and_watcher(a: &Node, b: &Node) -> (Pid<Host>, Pid<Watcher>) {
-    let host = a.on(b.name()).spawn::<Host>(Touchy(0)).await.unwrap();
+    let host = a.on(b.name()).spawn::<Host>(Panicky(0)).await.unwrap();
     let watcher = a.spawn::<Watcher>(false).await.unwrap();
     watcher.watch(host.any().clone()).await.unwrap();
     (host, watcher)
@@ -102,22 +102,22 @@ async fn host_and_watcher(a: &Node, b: &Node) -> (Pid<Host>, Pid<Watcher>) {
 
 // promise: message.panic
 #[tokio::test]
-async fn a_panic_while_decoding_is_answered_and_the_session_goes_on() {
+async fn a_panic_while_decoding_is_answered_and_the_session_continues() {
     let (a, b) = (node("a@h"), host_node());
     let _bridge = Bridge::between(&a, &b);
     let (host, watcher) = host_and_watcher(&a, &b).await;
     let there = a.on(b.name());
-    let spawned = there.spawn::<Host>(Touchy(PANICS)).await;
+    let spawned = there.spawn::<Host>(Panicky(PANICS)).await;
     assert!(matches!(spawned, Err(SpawnError::BadArguments(_))), "{spawned:?}");
-    assert!(matches!(host.take(Touchy(PANICS)).await, Err(CallError::BadMessage(_))));
-    host.swallow(Touchy(PANICS)).unwrap();
+    assert!(matches!(host.take(Panicky(PANICS)).await, Err(CallError::BadMessage(_))));
+    host.swallow(Panicky(PANICS)).unwrap();
     assert!(
         matches!(host.give(PANICS).await, Err(CallError::BadMessage(_))),
         "the reply fails to decode"
     );
-    assert!(matches!(there.run(touch, Touchy(PANICS)).await, Err(RunError::BadArguments(_))));
-    assert!(matches!(there.run(touch, Touchy(10 + PANICS)).await, Err(RunError::BadOutput(_))));
-    assert_eq!(host.take(Touchy(7)).await, Ok(7));
+    assert!(matches!(there.run(touch, Panicky(PANICS)).await, Err(RunError::BadArguments(_))));
+    assert!(matches!(there.run(touch, Panicky(10 + PANICS)).await, Err(RunError::BadOutput(_))));
+    assert_eq!(host.take(Panicky(7)).await, Ok(7));
     assert_eq!(b.counters().read().refused, 1, "the cast was refused");
     assert_eq!(watcher.downs().await, Ok(vec![]), "the session stays open");
 }
@@ -128,17 +128,17 @@ async fn a_panic_while_encoding_is_answered_and_leaves_nothing() {
     let _bridge = Bridge::between(&a, &b);
     let (host, _) = host_and_watcher(&a, &b).await;
     let there = a.on(b.name());
-    assert!(matches!(host.take(Touchy(MUTE)).await, Err(CallError::BadMessage(_))));
-    assert!(matches!(host.swallow(Touchy(MUTE)), Err(CastError::BadMessage(_))));
+    assert!(matches!(host.take(Panicky(MUTE)).await, Err(CallError::BadMessage(_))));
+    assert!(matches!(host.swallow(Panicky(MUTE)), Err(CastError::BadMessage(_))));
     assert!(
         matches!(host.give(MUTE).await, Err(CallError::BadMessage(_))),
         "the reply fails to encode"
     );
-    let spawned = there.spawn::<Host>(Touchy(MUTE)).await;
+    let spawned = there.spawn::<Host>(Panicky(MUTE)).await;
     assert!(matches!(spawned, Err(SpawnError::BadArguments(_))), "{spawned:?}");
-    assert!(matches!(there.run(touch, Touchy(MUTE)).await, Err(RunError::BadArguments(_))));
-    assert!(matches!(there.run(touch, Touchy(10 + MUTE)).await, Err(RunError::BadOutput(_))));
-    assert_eq!(host.take(Touchy(7)).await, Ok(7), "the host is still running");
+    assert!(matches!(there.run(touch, Panicky(MUTE)).await, Err(RunError::BadArguments(_))));
+    assert!(matches!(there.run(touch, Panicky(10 + MUTE)).await, Err(RunError::BadOutput(_))));
+    assert_eq!(host.take(Panicky(7)).await, Ok(7), "the host is still running");
     assert_eq!(a.answers_awaited(), 0);
 }
 
@@ -152,11 +152,11 @@ async fn a_message_that_panics_when_it_is_dropped_unhandled_spares_the_session()
     let (node, pid) = (b.clone(), b.pid::<Host>(host.any()));
     let draining = tokio::spawn(async move { node.drain(&pid, Duration::from_secs(30)).await });
     let soon = Duration::from_millis(20);
-    let closed = async || host.take(Touchy(ARMED)).timeout(soon).await == Err(CallError::NoProc);
+    let closed = async || host.take(Panicky(ARMED)).timeout(soon).await == Err(CallError::NoProc);
     eventually("nothing more is let in", closed).await;
     for _ in 0..3 {
-        host.swallow(Touchy(ARMED)).unwrap();
-        assert_eq!(host.take(Touchy(ARMED)).await, Err(CallError::NoProc));
+        host.swallow(Panicky(ARMED)).unwrap();
+        assert_eq!(host.take(Panicky(ARMED)).await, Err(CallError::NoProc));
     }
     assert_eq!(watcher.downs().await, Ok(vec![]), "the session stays open");
     draining.abort();
@@ -172,7 +172,7 @@ impl Latest {
     }
 
     #[cast]
-    fn swallow(&self, value: Touchy) {
+    fn swallow(&self, value: Panicky) {
         drop(value);
     }
 }
@@ -183,38 +183,42 @@ async fn messages_that_panic_when_they_are_dropped_are_logged_with_whose_they_we
     let latest = node.spawn::<Latest>(()).await.unwrap();
     let _listening = log.listen();
     // The runtime has one thread, so the actor handles none of them.
-    (0..3).for_each(|_| latest.swallow(Touchy(LIVE)).unwrap());
-    let lines =
-        said(&log, &format!("the `Drop` of a discarded message panicked node=a@h pid={latest}"));
+    (0..3).for_each(|_| latest.swallow(Panicky(LIVE)).unwrap());
+    let lines = lines_containing(
+        &log,
+        &format!("the `Drop` of a discarded message panicked node=a@h pid={latest}"),
+    );
     assert_eq!(lines.len(), 1, "{}", log.text());
     node.kill(&latest);
     assert_eq!(node.monitor(&latest).await.reason, ExitReason::Killed);
-    let lines =
-        said(&log, &format!("caught a panic while dropping a value or waking a task pid={latest}"));
+    let lines = lines_containing(
+        &log,
+        &format!("caught a panic while dropping a value or waking a task pid={latest}"),
+    );
     assert_eq!(lines.len(), 2, "{}", log.text());
 }
 
 /// Panics when it is dropped, as does the value that its handler holds.
-struct Fragile(#[expect(dead_code, reason = "it is dropped")] Touchy);
+struct Fragile(#[expect(dead_code, reason = "it is dropped")] Panicky);
 
 #[actor(crate = starlings_runtime)]
 impl Fragile {
     fn init() -> Self {
-        Self(Touchy(LIVE))
+        Self(Panicky(LIVE))
     }
 
     #[call]
-    async fn hold(&self, _value: Touchy) {
+    async fn hold(&self, _value: Panicky) {
         std::future::pending::<()>().await;
     }
 }
 
 /// Goal: a second panic while the first one unwinds terminates the actor, but not the process.
 #[tokio::test]
-async fn an_actor_that_panics_twice_as_it_is_killed_ends_alone() {
+async fn an_actor_that_panics_twice_as_it_is_killed_exits_alone() {
     let node = node("a@h");
     let fragile = node.spawn::<Fragile>(()).await.unwrap();
-    let held = fragile.hold(Touchy(LIVE)).send();
+    let held = fragile.hold(Panicky(LIVE)).send();
     eventually("it holds it", async || node.actor_info(fragile.any()).unwrap().handled == 1).await;
     node.kill(&fragile);
     assert_eq!(node.monitor(&fragile).await.reason, ExitReason::Killed);
@@ -227,7 +231,7 @@ async fn arguments_that_panic_when_their_spawn_is_refused_spare_the_session() {
     let _bridge = Bridge::between(&a, &b);
     let (host, watcher) = host_and_watcher(&a, &b).await;
     b.register("taken", &b.bind(host.any())).unwrap();
-    let refused = a.on(b.name()).spawn::<Host>(Touchy(ARMED)).name("taken").await;
+    let refused = a.on(b.name()).spawn::<Host>(Panicky(ARMED)).name("taken").await;
     assert_eq!(refused.err(), Some(SpawnError::NameTaken("taken".to_owned())));
     assert_eq!(watcher.downs().await, Ok(vec![]), "the session stays open");
 }

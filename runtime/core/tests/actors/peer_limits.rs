@@ -57,7 +57,7 @@ async fn links_and_monitors_count_while_they_stand() {
     let standing = [a.monitor(&counter), a.monitor(&counter)];
     assert_eq!(a.monitor(&counter).await.reason.kind(), "Overloaded");
     let watcher = a.spawn::<Watcher>(true).await.unwrap();
-    watcher.bind(counter.any().clone()).await.unwrap();
+    watcher.link(counter.any().clone()).await.unwrap();
     eventually("it is refused", async || watcher.exits().await.unwrap().len() == 1).await;
     bridge.cut();
     for monitor in standing {

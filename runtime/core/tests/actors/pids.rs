@@ -59,7 +59,7 @@ async fn pids_are_equal_and_hash_alike_however_they_came() {
 }
 
 #[tokio::test]
-async fn a_pid_of_an_earlier_life_is_another_pid() {
+async fn a_pid_of_an_earlier_incarnation_is_another_pid() {
     let (old, new) = (node_at("a@h", 1), node_at("a@h", 2));
     let (one, two) =
         (old.spawn::<Counter>(0).await.unwrap(), new.spawn::<Counter>(0).await.unwrap());

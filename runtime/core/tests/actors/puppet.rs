@@ -153,7 +153,7 @@ pub(crate) async fn busy(
 
 /// The ways in which a test can make an actor exit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum End {
+pub(crate) enum ExitKind {
     Normal,
     Shutdown,
     Custom,
@@ -163,12 +163,19 @@ pub(crate) enum End {
     Exit,
 }
 
-pub(crate) const ENDS: [End; 7] =
-    [End::Normal, End::Shutdown, End::Custom, End::Error, End::Panic, End::Kill, End::Exit];
+pub(crate) const EXIT_KINDS: [ExitKind; 7] = [
+    ExitKind::Normal,
+    ExitKind::Shutdown,
+    ExitKind::Custom,
+    ExitKind::Error,
+    ExitKind::Panic,
+    ExitKind::Kill,
+    ExitKind::Exit,
+];
 
-impl End {
+impl ExitKind {
     /// Makes a puppet exit in this way, if it is alive. Returns the reason that other actors must see.
-    pub(crate) fn befall(self, node: &Node, puppet: &Pid<Puppet>) -> ExitReason {
+    pub(crate) fn trigger(self, node: &Node, puppet: &Pid<Puppet>) -> ExitReason {
         let fails =
             |reason| drop(puppet.play(script(|_| Box::pin(async move { Err::<(), _>(reason) }))));
         let stops = |reason: ExitReason| {
@@ -199,21 +206,21 @@ impl End {
 }
 
 /// Makes a local puppet exit, and waits until the exit has been reported to all.
-pub(crate) async fn end(node: &Node, puppet: &Pid<Puppet>, how: End) -> ExitReason {
+pub(crate) async fn end(node: &Node, puppet: &Pid<Puppet>, how: ExitKind) -> ExitReason {
     let ended = node.monitor(puppet);
-    let reason = how.befall(node, puppet);
+    let reason = how.trigger(node, puppet);
     assert_eq!(ended.await.reason, reason, "{how:?}");
     reason
 }
 
 /// The nodes of two actors: either the same node twice, or two connected nodes.
-pub(crate) struct Places {
+pub(crate) struct NodePair {
     pub(crate) a: Node,
     pub(crate) b: Node,
     bridge: Option<Bridge>,
 }
 
-impl Places {
+impl NodePair {
     /// The bridge between the two nodes.
     pub(crate) fn bridge(&self) -> &Bridge {
         self.bridge.as_ref().unwrap()
@@ -221,29 +228,29 @@ impl Places {
 }
 
 /// Places both actors on one node.
-pub(crate) fn here() -> Places {
+pub(crate) fn one_node() -> NodePair {
     alone(node("a@h"))
 }
 
 /// Places the actors on two connected nodes.
-pub(crate) fn there() -> Places {
+pub(crate) fn two_nodes() -> NodePair {
     joined(node("a@h"), node("b@h"))
 }
 
 /// Connects these two nodes.
-pub(crate) fn joined(a: Node, b: Node) -> Places {
+pub(crate) fn joined(a: Node, b: Node) -> NodePair {
     let bridge = Some(Bridge::between(&a, &b));
-    Places { a, b, bridge }
+    NodePair { a, b, bridge }
 }
 
 /// Uses this node for both actors.
-pub(crate) fn alone(a: Node) -> Places {
-    Places { b: a.clone(), a, bridge: None }
+pub(crate) fn alone(a: Node) -> NodePair {
+    NodePair { b: a.clone(), a, bridge: None }
 }
 
 /// Returns both placements: one node, and then two nodes.
-pub(crate) fn both() -> [Places; 2] {
-    [here(), there()]
+pub(crate) fn both() -> [NodePair; 2] {
+    [one_node(), two_nodes()]
 }
 
 /// How many monitors watch an actor of this node.

@@ -159,7 +159,7 @@ async fn links_and_monitors_cross_nodes_and_fire_when_the_session_goes() {
 
 // promise: node.life
 #[tokio::test]
-async fn a_pid_of_an_earlier_life_reaches_nobody() {
+async fn a_pid_of_an_earlier_incarnation_reaches_nobody() {
     let (a, old) = (node("a@h"), node_at("b@h", 1));
     let bridge = Bridge::between(&a, &old);
     let counter = a.on(old.name()).spawn::<Counter>(0).await.unwrap();

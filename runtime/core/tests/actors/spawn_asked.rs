@@ -8,14 +8,16 @@ use starlings_runtime::{
 };
 
 use crate::fixture::{CounterMethods as _, eventually, node};
-use crate::puppet::{Places, links};
+use crate::planned_child::{
+    LONG, Plan, PlannedChild, PlannedChildMethods as _, both, gate, reached, two_nodes,
+};
+use crate::puppet::{NodePair, links};
 use crate::spawning::Stuck;
-use crate::young::{LONG, Plan, Young, YoungMethods as _, both, gate, reached, there};
 
 /// An event that a parent saw, with the child if there was one.
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum Saw {
-    Born(TaskRef, Result<AnyPid, SpawnError>),
+    Spawned(TaskRef, Result<AnyPid, SpawnError>),
     Exit(AnyPid),
     Down(AnyPid),
 }
@@ -33,7 +35,7 @@ impl Parent {
 
     #[call]
     fn ask(&mut self, place: NodeId, plan: Plan, cx: &mut Cx<Self>) -> TaskRef {
-        let spawn = cx.node().on(&place).spawn::<Young>(plan);
+        let spawn = cx.node().on(&place).spawn::<PlannedChild>(plan);
         spawn.linked().monitored().request(cx).0
     }
 
@@ -52,7 +54,7 @@ impl Parent {
 
     #[call]
     fn ask_by_name(&mut self, place: NodeId, name: String, cx: &mut Cx<Self>) -> TaskRef {
-        let spawn = cx.node().on(&place).spawn::<Young>(Plan::Be(7));
+        let spawn = cx.node().on(&place).spawn::<PlannedChild>(Plan::Be(7));
         spawn.linked().name(name).request(cx)
     }
 
@@ -83,15 +85,15 @@ impl Parent {
     }
 
     #[info]
-    fn born(&mut self, done: TaskDone<Result<Pid<Young>, SpawnError>>) {
-        let born = done.result.unwrap().map(|child| child.any().clone());
-        self.0.push(Saw::Born(done.task, born));
+    fn spawned(&mut self, done: TaskDone<Result<Pid<PlannedChild>, SpawnError>>) {
+        let spawned = done.result.unwrap().map(|child| child.any().clone());
+        self.0.push(Saw::Spawned(done.task, spawned));
     }
 
     #[info]
     fn stuck(&mut self, done: TaskDone<Result<Pid<Stuck>, SpawnError>>) {
-        let born = done.result.unwrap().map(|child| child.any().clone());
-        self.0.push(Saw::Born(done.task, born));
+        let spawned = done.result.unwrap().map(|child| child.any().clone());
+        self.0.push(Saw::Spawned(done.task, spawned));
     }
 
     #[info]
@@ -105,15 +107,15 @@ impl Parent {
     }
 }
 
-async fn parent(places: &Places) -> (Pid<Parent>, NodeId) {
-    (places.a.spawn::<Parent>(()).await.unwrap(), places.b.name().clone())
+async fn parent(nodes: &NodePair) -> (Pid<Parent>, NodeId) {
+    (nodes.a.spawn::<Parent>(()).await.unwrap(), nodes.b.name().clone())
 }
 
 /// process_SUITE: spawn_request_link_child_exit, spawn_request_monitor_child_exit: the reply comes first
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_reply_to_a_spawn_that_is_not_awaited_comes_before_the_end_of_the_child() {
-    for places in both() {
-        let (parent, place) = parent(&places).await;
+async fn the_reply_to_a_spawn_that_is_not_awaited_comes_before_the_exit_of_the_child() {
+    for nodes in both() {
+        let (parent, place) = parent(&nodes).await;
         let mut asked = Vec::new();
         for _ in 0..200 {
             let plan = Plan::Stop(ExitReason::Shutdown);
@@ -122,9 +124,9 @@ async fn the_reply_to_a_spawn_that_is_not_awaited_comes_before_the_end_of_the_ch
         eventually("all", async || parent.saw().await.unwrap().len() == 600).await;
         let saw = parent.saw().await.unwrap();
         for task in asked {
-            let of_task = |saw: &Saw| matches!(saw, Saw::Born(of, _) if *of == task);
+            let of_task = |saw: &Saw| matches!(saw, Saw::Spawned(of, _) if *of == task);
             let at = saw.iter().position(of_task).unwrap();
-            let Saw::Born(_, Ok(child)) = &saw[at] else { panic!("{:?}", saw[at]) };
+            let Saw::Spawned(_, Ok(child)) = &saw[at] else { panic!("{:?}", saw[at]) };
             let ends = [Saw::Exit(child.clone()), Saw::Down(child.clone())];
             assert!(
                 ends.iter().all(|end| saw[at..].contains(end)),
@@ -137,67 +139,67 @@ async fn the_reply_to_a_spawn_that_is_not_awaited_comes_before_the_end_of_the_ch
 /// process_SUITE: spawn_request_bif, spawn_request_monitor_bad_args
 #[tokio::test]
 async fn a_parent_that_does_not_wait_is_told_how_its_spawn_went() {
-    for places in both() {
-        let (parent, place) = parent(&places).await;
+    for nodes in both() {
+        let (parent, place) = parent(&nodes).await;
         let task = parent.ask(place.clone(), Plan::Fail(ExitReason::Shutdown)).await.unwrap();
         eventually("the failure", async || !parent.saw().await.unwrap().is_empty()).await;
         let failed = Err(SpawnError::InitFailed(ExitReason::Shutdown));
-        assert_eq!(parent.saw().await.unwrap(), [Saw::Born(task, failed)]);
+        assert_eq!(parent.saw().await.unwrap(), [Saw::Spawned(task, failed)]);
 
         parent.ask(place, Plan::Be(7)).await.unwrap();
         eventually("the child", async || parent.saw().await.unwrap().len() > 1).await;
-        let Saw::Born(_, Ok(child)) = parent.saw().await.unwrap().remove(1) else { panic!() };
-        assert_eq!(places.a.pid::<Young>(&child).number().await, Ok(7));
+        let Saw::Spawned(_, Ok(child)) = parent.saw().await.unwrap().remove(1) else { panic!() };
+        assert_eq!(nodes.a.pid::<PlannedChild>(&child).number().await, Ok(7));
     }
 }
 
 /// process_SUITE: spawn_request_abandon_bif
 #[tokio::test]
-async fn a_spawn_that_its_parent_gives_up_leaves_no_child_and_no_word() {
-    for places in both() {
-        let (parent, place) = parent(&places).await;
-        let others = places.b.actors_count();
+async fn a_spawn_that_its_parent_abandons_leaves_no_child_and_no_message() {
+    for nodes in both() {
+        let (parent, place) = parent(&nodes).await;
+        let others = nodes.b.actors_count();
         let links = parent.ask_and_give_up(place.clone(), Plan::Be(7)).await;
         assert_eq!(links, Ok(0), "the child's exit must not affect the parent");
-        eventually("the child is gone", async || places.b.actors_count() == others).await;
+        eventually("the child is gone", async || nodes.b.actors_count() == others).await;
 
-        let (gate, plan) = gate(&places.b).await;
+        let (gate, plan) = gate(&nodes.b).await;
         let task = parent.ask(place, plan).await.unwrap();
-        reached(&places.b, &gate).await;
+        reached(&nodes.b, &gate).await;
         assert_eq!(parent.give_up(task).await, Ok(true));
         gate.release().unwrap();
-        eventually("no child", async || places.b.actors_count() == others + 1).await;
+        eventually("no child", async || nodes.b.actors_count() == others + 1).await;
         assert_eq!((parent.saw().await, parent.give_up(task).await), (Ok(vec![]), Ok(false)));
     }
 }
 
 /// process_SUITE: spawn_request_link_parent_exit
 #[tokio::test]
-async fn a_child_that_its_parent_has_not_heard_of_ends_with_it() {
-    let places = there();
-    let (parent, place) = parent(&places).await;
-    places.bridge().hold(&places.b);
+async fn a_child_that_its_parent_has_not_heard_of_exits_with_it() {
+    let nodes = two_nodes();
+    let (parent, place) = parent(&nodes).await;
+    nodes.bridge().hold(&nodes.b);
     parent.ask(place, Plan::Be(7)).await.unwrap();
-    eventually("the reply is held", async || places.bridge().held(&places.b) == 1).await;
-    places.a.kill(&parent);
-    eventually("it has ended", async || !places.a.is_alive(parent.any())).await;
-    places.bridge().let_go(&places.b);
-    eventually("the child is gone", async || places.b.actors_count() == 0).await;
+    eventually("the reply is held", async || nodes.bridge().held(&nodes.b) == 1).await;
+    nodes.a.kill(&parent);
+    eventually("it has ended", async || !nodes.a.is_alive(parent.any())).await;
+    nodes.bridge().release(&nodes.b);
+    eventually("the child is gone", async || nodes.b.actors_count() == 0).await;
 }
 
 /// Goal: if a parent unlinks from a child before the spawn's reply arrives, neither side keeps the link.
 #[tokio::test]
-async fn a_link_that_its_parent_ends_before_the_reply_is_none_on_both_sides() {
-    let places = there();
-    let (parent, place) = parent(&places).await;
-    places.bridge().hold(&places.b);
+async fn a_link_that_the_parent_removes_before_the_reply_is_gone_on_both_sides() {
+    let nodes = two_nodes();
+    let (parent, place) = parent(&nodes).await;
+    nodes.bridge().hold(&nodes.b);
     parent.ask_by_name(place, "child".into()).await.unwrap();
-    eventually("the reply is held", async || places.bridge().held(&places.b) == 1).await;
-    let child = places.b.whereis("child").unwrap();
+    eventually("the reply is held", async || nodes.bridge().held(&nodes.b) == 1).await;
+    let child = nodes.b.whereis("child").unwrap();
     parent.link_and_unlink(child.clone()).await.unwrap();
-    places.bridge().let_go(&places.b);
+    nodes.bridge().release(&nodes.b);
     eventually("the reply", async || !parent.saw().await.unwrap().is_empty()).await;
-    assert_eq!((links(&places.a, &parent), links(&places.b, &child)), (vec![], vec![]));
+    assert_eq!((links(&nodes.a, &parent), links(&nodes.b, &child)), (vec![], vec![]));
 }
 
 /// Goal: a child whose `init` blocks its thread delays neither its parent's exit nor the timeout of the spawn.
@@ -207,7 +209,7 @@ async fn a_requested_child_that_blocks_holds_nobody_up() {
     let parent = node.spawn::<Parent>(()).await.unwrap();
     let task = parent.ask_to_block(first, Duration::from_millis(50)).await.unwrap();
     eventually("the timeout", async || !parent.saw().await.unwrap().is_empty()).await;
-    assert_eq!(parent.saw().await.unwrap(), [Saw::Born(task, Err(SpawnError::Timeout))]);
+    assert_eq!(parent.saw().await.unwrap(), [Saw::Spawned(task, Err(SpawnError::Timeout))]);
     release.send(()).unwrap();
     eventually("it is killed as it comes back", async || node.actors_count() == 1).await;
 

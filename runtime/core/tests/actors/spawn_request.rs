@@ -4,34 +4,37 @@ use starlings_runtime::{CallError, Cx, Down, Exit, ExitReason, NodeId, Pid, acto
 use tokio::sync::oneshot;
 
 use crate::fixture::{CounterMethods as _, eventually};
-use crate::puppet::{
-    End, Puppet, PuppetMethods as _, Seen, end, links, on, puppet, script, trapper, watchers,
+use crate::planned_child::{
+    Plan, PlannedChild, PlannedChildMethods as _, begin_spawn, both, gate, reached, spawn_child,
+    two_nodes,
 };
-use crate::young::{Plan, Young, YoungMethods as _, bear, bearing, both, gate, reached, there};
+use crate::puppet::{
+    ExitKind, Puppet, PuppetMethods as _, Seen, end, links, on, puppet, script, trapper, watchers,
+};
 
 /// process_SUITE: spawn_request_bif
 #[tokio::test]
-async fn a_spawn_gives_a_pid_with_its_bonds() {
-    for places in both() {
-        let parent = puppet(&places.a).await;
-        let (child, _) = bear(&parent, &places.b, Plan::Be(7)).await.unwrap();
-        assert_eq!((child.any().node(), child.number().await), (places.b.name(), Ok(7)));
-        assert_eq!(links(&places.a, &parent), [child.any().clone()]);
-        assert_eq!(links(&places.b, &child), [parent.any().clone()]);
-        assert_eq!(watchers(&places.b, &child), 1);
-        assert_eq!(places.a.actor_info(parent.any()).unwrap().monitors, 1);
+async fn a_spawn_returns_a_pid_with_its_bonds() {
+    for nodes in both() {
+        let parent = puppet(&nodes.a).await;
+        let (child, _) = spawn_child(&parent, &nodes.b, Plan::Be(7)).await.unwrap();
+        assert_eq!((child.any().node(), child.number().await), (nodes.b.name(), Ok(7)));
+        assert_eq!(links(&nodes.a, &parent), [child.any().clone()]);
+        assert_eq!(links(&nodes.b, &child), [parent.any().clone()]);
+        assert_eq!(watchers(&nodes.b, &child), 1);
+        assert_eq!(nodes.a.actor_info(parent.any()).unwrap().monitors, 1);
     }
 }
 
 /// process_SUITE: spawn_request_monitor_demonitor
 #[tokio::test]
 async fn the_monitor_of_a_spawn_can_be_taken_back() {
-    for places in both() {
-        let parent = trapper(&places.a).await;
-        let (child, monitor) = bear(&parent, &places.b, Plan::Be(7)).await.unwrap();
+    for nodes in both() {
+        let parent = trapper(&nodes.a).await;
+        let (child, monitor) = spawn_child(&parent, &nodes.b, Plan::Be(7)).await.unwrap();
         assert!(on(&parent, move |cx| cx.demonitor(monitor)).await);
-        assert_eq!(watchers(&places.b, &child), 0);
-        places.a.kill(&child);
+        assert_eq!(watchers(&nodes.b, &child), 0);
+        nodes.a.kill(&child);
         let exit = vec![Seen::Exit(child.any().clone(), ExitReason::Killed)];
         eventually("the exit", async || parent.seen().await.unwrap() == exit).await;
     }
@@ -39,12 +42,12 @@ async fn the_monitor_of_a_spawn_can_be_taken_back() {
 
 /// process_SUITE: spawn_request_monitor_child_exit, spawn_request_link_child_exit
 #[tokio::test]
-async fn the_end_of_a_child_is_one_exit_and_one_down() {
+async fn the_exit_of_a_child_causes_one_exit_signal_and_one_down() {
     for reason in [ExitReason::Normal, ExitReason::custom("Moved", "x"), ExitReason::Shutdown] {
-        for places in both() {
-            let parent = trapper(&places.a).await;
-            let (child, monitor) = bear(&parent, &places.b, Plan::Be(7)).await.unwrap();
-            places.a.stop(&child, reason.clone());
+        for nodes in both() {
+            let parent = trapper(&nodes.a).await;
+            let (child, monitor) = spawn_child(&parent, &nodes.b, Plan::Be(7)).await.unwrap();
+            nodes.a.stop(&child, reason.clone());
             let down = Seen::Down(monitor, reason.clone());
             let expected = [Seen::Exit(child.any().clone(), reason.clone()), down];
             eventually("both", async || parent.seen().await.unwrap() == expected).await;
@@ -55,25 +58,25 @@ async fn the_end_of_a_child_is_one_exit_and_one_down() {
 /// process_SUITE: spawn_request_link_child_exit, with a child that exits immediately
 // promise: spawn.bonds
 #[tokio::test]
-async fn a_child_that_ends_at_once_takes_its_parent_along() {
-    for places in both() {
-        let parent = puppet(&places.a).await;
-        let ended = places.a.monitor(&parent);
+async fn a_child_that_exits_at_once_takes_its_parent_along() {
+    for nodes in both() {
+        let parent = puppet(&nodes.a).await;
+        let ended = nodes.a.monitor(&parent);
         let reason = ExitReason::custom("Brief", "life");
-        let _born = bearing(&parent, &places.b, Plan::Stop(reason.clone()));
+        let _born = begin_spawn(&parent, &nodes.b, Plan::Stop(reason.clone()));
         assert_eq!(ended.await.reason, reason);
     }
 }
 
 /// process_SUITE: spawn_request_link_parent_exit, spawn_request_link_parent_exit_compound_reason
 #[tokio::test]
-async fn the_end_of_a_parent_ends_its_child_for_the_same_reason() {
-    for how in [End::Error, End::Custom, End::Kill, End::Panic] {
-        for places in both() {
-            let parent = puppet(&places.a).await;
-            let (child, _) = bear(&parent, &places.b, Plan::Be(7)).await.unwrap();
-            let down = places.b.monitor(&child);
-            let reason = end(&places.a, &parent, how).await;
+async fn the_exit_of_a_parent_stops_its_child_for_the_same_reason() {
+    for how in [ExitKind::Error, ExitKind::Custom, ExitKind::Kill, ExitKind::Panic] {
+        for nodes in both() {
+            let parent = puppet(&nodes.a).await;
+            let (child, _) = spawn_child(&parent, &nodes.b, Plan::Be(7)).await.unwrap();
+            let down = nodes.b.monitor(&child);
+            let reason = end(&nodes.a, &parent, how).await;
             assert_eq!(down.await.reason, reason);
         }
     }
@@ -82,13 +85,13 @@ async fn the_end_of_a_parent_ends_its_child_for_the_same_reason() {
 /// Not from OTP: an unlink that is complete before the parent has its half of the link.
 #[tokio::test]
 async fn a_child_that_leaves_its_link_in_init_is_linked_on_neither_side() {
-    for places in both() {
-        let parent = puppet(&places.a).await;
+    for nodes in both() {
+        let parent = puppet(&nodes.a).await;
         let plan = Plan::Leave(parent.any().clone());
-        let (child, _) = bear(&parent, &places.b, plan).await.unwrap();
-        eventually("none is left", async || links(&places.a, &parent).is_empty()).await;
-        assert_eq!(links(&places.b, &child), []);
-        let reason = end(&places.a, &parent, End::Error).await;
+        let (child, _) = spawn_child(&parent, &nodes.b, plan).await.unwrap();
+        eventually("none is left", async || links(&nodes.a, &parent).is_empty()).await;
+        assert_eq!(links(&nodes.b, &child), []);
+        let reason = end(&nodes.a, &parent, ExitKind::Error).await;
         assert_ne!(reason, ExitReason::Normal);
         assert_eq!(child.number().await, Ok(0), "the child is still running");
     }
@@ -97,35 +100,35 @@ async fn a_child_that_leaves_its_link_in_init_is_linked_on_neither_side() {
 /// process_SUITE: spawn_request_link_parent_exit_nodedown
 // promise: link.lost
 #[tokio::test]
-async fn a_linked_child_ends_with_its_session_and_another_does_not() {
-    let places = there();
-    let parent = trapper(&places.a).await;
-    let (linked, monitor) = bear(&parent, &places.b, Plan::Be(1)).await.unwrap();
-    let free = places.a.on(places.b.name()).spawn::<Young>(Plan::Be(2)).await.unwrap();
-    let down = places.b.monitor(&linked);
-    places.bridge().cut();
+async fn a_linked_child_exits_with_its_session_and_another_does_not() {
+    let nodes = two_nodes();
+    let parent = trapper(&nodes.a).await;
+    let (linked, monitor) = spawn_child(&parent, &nodes.b, Plan::Be(1)).await.unwrap();
+    let free = nodes.a.on(nodes.b.name()).spawn::<PlannedChild>(Plan::Be(2)).await.unwrap();
+    let down = nodes.b.monitor(&linked);
+    nodes.bridge().cut();
     assert_eq!(down.await.reason, ExitReason::NoConnection);
     let lost = [
         Seen::Down(monitor, ExitReason::NoConnection),
         Seen::Exit(linked.any().clone(), ExitReason::NoConnection),
     ];
     assert_eq!(parent.seen().await.unwrap(), lost);
-    assert_eq!(places.b.pid::<Young>(free.any()).number().await, Ok(2));
+    assert_eq!(nodes.b.pid::<PlannedChild>(free.any()).number().await, Ok(2));
 }
 
 /// process_SUITE: dist_spawn_monitor
 #[tokio::test]
 async fn each_of_many_monitored_children_is_one_down() {
-    for places in both() {
-        let parent = trapper(&places.a).await;
+    for nodes in both() {
+        let parent = trapper(&nodes.a).await;
         let mut children = Vec::new();
         for n in 0..200 {
-            children.push(bearing(&parent, &places.b, Plan::Be(n)));
+            children.push(begin_spawn(&parent, &nodes.b, Plan::Be(n)));
         }
         let mut expected = Vec::new();
         for child in children {
             let (child, monitor) = child.await.unwrap().unwrap();
-            places.a.kill(&child);
+            nodes.a.kill(&child);
             expected.push(Seen::Exit(child.any().clone(), ExitReason::Killed));
             expected.push(Seen::Down(monitor, ExitReason::Killed));
         }
@@ -140,12 +143,11 @@ async fn each_of_many_monitored_children_is_one_down() {
 /// process_SUITE: dist_spawn_arg_list_mixup
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn each_of_many_spawns_at_once_gets_its_own_arguments() {
-    for places in both() {
+    for nodes in both() {
         let mut spawning = tokio::task::JoinSet::new();
         for n in 0..1000_u64 {
-            let (from, to) =
-                if n % 2 == 0 { (&places.a, &places.b) } else { (&places.b, &places.a) };
-            let spawn = from.on(to.name()).spawn::<Young>(Plan::Be(n));
+            let (from, to) = if n % 2 == 0 { (&nodes.a, &nodes.b) } else { (&nodes.b, &nodes.a) };
+            let spawn = from.on(to.name()).spawn::<PlannedChild>(Plan::Be(n));
             spawning.spawn(async move { (n, spawn.await.unwrap().number().await) });
         }
         while let Some(spawned) = spawning.join_next().await {
@@ -167,11 +169,11 @@ impl Parent {
     }
 
     #[call]
-    async fn bear(&mut self, place: NodeId, cx: &mut Cx<Self>) {
+    async fn spawn_child(&mut self, place: NodeId, cx: &mut Cx<Self>) {
         let to = cx.pid();
         let spawn = cx.node().on(&place).spawn::<Loud>(to).from(cx).linked().monitored();
-        let born = spawn.await.is_ok();
-        self.0.push(format!("born {born}"));
+        let spawned = spawn.await.is_ok();
+        self.0.push(format!("born {spawned}"));
     }
 
     #[cast]
@@ -212,7 +214,7 @@ impl Loud {
 /// process_SUITE: spawn_request_bif: "the reply precedes any other signal of the child"
 // promise: spawn.reply
 #[tokio::test]
-async fn an_asker_sees_nothing_of_its_child_before_the_reply() {
+async fn a_parent_sees_nothing_of_its_child_before_the_spawn_reply() {
     let node = |name: &str| {
         let incarnation = starlings_runtime::Incarnation(1);
         let node = name.parse().unwrap();
@@ -222,11 +224,11 @@ async fn an_asker_sees_nothing_of_its_child_before_the_reply() {
         parts.add_spawnable::<Parent>().unwrap();
         parts.start()
     };
-    let places =
+    let nodes =
         [crate::puppet::alone(node("a@h")), crate::puppet::joined(node("a@h"), node("b@h"))];
-    for places in places {
-        let parent = places.a.spawn::<Parent>(()).await.unwrap();
-        parent.bear(places.b.name().clone()).await.unwrap();
+    for nodes in nodes {
+        let parent = nodes.a.spawn::<Parent>(()).await.unwrap();
+        parent.spawn_child(nodes.b.name().clone()).await.unwrap();
         eventually("all", async || parent.log().await.unwrap().len() >= 5).await;
         let brief = ExitReason::custom("Brief", "life");
         let mut expected = vec!["born true".to_owned(), "heard 1".to_owned(), "heard 2".to_owned()];
@@ -237,45 +239,44 @@ async fn an_asker_sees_nothing_of_its_child_before_the_reply() {
 
 /// process_SUITE: spawn_request_link_parent_exit: the parent exits while the child starts on another node
 #[tokio::test]
-async fn a_child_that_comes_up_after_its_parent_ended_does_not_stay() {
-    for places in both() {
-        let (parent, (gate, plan)) = (puppet(&places.a).await, gate(&places.b).await);
-        let born = bearing(&parent, &places.b, plan);
-        reached(&places.b, &gate).await;
-        end(&places.a, &parent, End::Kill).await;
-        born.await.unwrap_err();
+async fn a_child_that_comes_up_after_its_parent_exited_does_not_stay() {
+    for nodes in both() {
+        let (parent, (gate, plan)) = (puppet(&nodes.a).await, gate(&nodes.b).await);
+        let spawned = begin_spawn(&parent, &nodes.b, plan);
+        reached(&nodes.b, &gate).await;
+        end(&nodes.a, &parent, ExitKind::Kill).await;
+        spawned.await.unwrap_err();
         gate.release().unwrap();
-        eventually("the child is gone", async || places.b.actors_count() == 1).await;
+        eventually("the child is gone", async || nodes.b.actors_count() == 1).await;
     }
 }
 
 /// process_SUITE: spawn_request_link_parent_exit: the parent exits while the reply is in flight
 #[tokio::test]
-async fn a_child_whose_parent_ended_before_the_reply_came_does_not_stay() {
-    let places = there();
-    let parent = puppet(&places.a).await;
-    places.bridge().hold(&places.b);
-    let _born = bearing(&parent, &places.b, Plan::Be(1));
-    eventually("the reply is held", async || places.bridge().held(&places.b) == 1).await;
-    end(&places.a, &parent, End::Exit).await;
-    assert_eq!(places.b.actors_count(), 1);
-    places.bridge().let_go(&places.b);
-    eventually("the child is gone", async || places.b.actors_count() == 0).await;
+async fn a_child_whose_parent_exited_before_the_reply_came_does_not_stay() {
+    let nodes = two_nodes();
+    let parent = puppet(&nodes.a).await;
+    nodes.bridge().hold(&nodes.b);
+    let _born = begin_spawn(&parent, &nodes.b, Plan::Be(1));
+    eventually("the reply is held", async || nodes.bridge().held(&nodes.b) == 1).await;
+    end(&nodes.a, &parent, ExitKind::Exit).await;
+    assert_eq!(nodes.b.actors_count(), 1);
+    nodes.bridge().release(&nodes.b);
+    eventually("the child is gone", async || nodes.b.actors_count() == 0).await;
 }
 
 /// process_SUITE: spawn_request_link_child_exit: the child exits while the reply is in flight
 // promise: spawn.bonds
 #[tokio::test]
-async fn the_end_of_a_child_that_overtakes_nothing_comes_after_the_reply() {
-    let places = there();
-    let parent = trapper(&places.a).await;
-    places.bridge().hold(&places.b);
+async fn the_exit_of_a_child_that_overtakes_nothing_comes_after_the_reply() {
+    let nodes = two_nodes();
+    let parent = trapper(&nodes.a).await;
+    nodes.bridge().hold(&nodes.b);
     let reason = ExitReason::custom("Brief", "life");
-    let born = bearing(&parent, &places.b, Plan::Stop(reason.clone()));
-    eventually("reply, exit and down are held", async || places.bridge().held(&places.b) == 3)
-        .await;
-    places.bridge().let_go(&places.b);
-    let (child, monitor) = born.await.unwrap().unwrap();
+    let spawned = begin_spawn(&parent, &nodes.b, Plan::Stop(reason.clone()));
+    eventually("reply, exit and down are held", async || nodes.bridge().held(&nodes.b) == 3).await;
+    nodes.bridge().release(&nodes.b);
+    let (child, monitor) = spawned.await.unwrap().unwrap();
     let expected =
         vec![Seen::Exit(child.any().clone(), reason.clone()), Seen::Down(monitor, reason)];
     assert_eq!(parent.seen().await, Ok(expected));
@@ -285,48 +286,48 @@ async fn the_end_of_a_child_that_overtakes_nothing_comes_after_the_reply() {
 /// because a spawn is always answered.
 #[tokio::test]
 async fn a_spawn_that_asks_for_no_bonds_makes_none() {
-    for places in both() {
-        let parent = trapper(&places.a).await;
+    for nodes in both() {
+        let parent = trapper(&nodes.a).await;
         let (sender, child) = oneshot::channel();
-        let place = places.b.name().clone();
-        let bear = script(move |cx| {
-            let spawn = cx.node().on(&place).spawn::<Young>(Plan::Be(3)).from(cx);
+        let place = nodes.b.name().clone();
+        let spawn_script = script(move |cx| {
+            let spawn = cx.node().on(&place).spawn::<PlannedChild>(Plan::Be(3)).from(cx);
             Box::pin(async move {
                 let _ = sender.send(spawn.await);
                 Ok(())
             })
         });
-        parent.play(bear).unwrap();
-        let child: Pid<Young> = child.await.unwrap().unwrap();
-        assert_eq!((links(&places.b, &child), watchers(&places.b, &child)), (vec![], 0));
-        places.b.kill(&child);
-        eventually("it ends", async || !places.b.is_alive(child.any())).await;
+        parent.play(spawn_script).unwrap();
+        let child: Pid<PlannedChild> = child.await.unwrap().unwrap();
+        assert_eq!((links(&nodes.b, &child), watchers(&nodes.b, &child)), (vec![], 0));
+        nodes.b.kill(&child);
+        eventually("it ends", async || !nodes.b.is_alive(child.any())).await;
         assert_eq!(child.number().await, Err(CallError::NoProc));
         assert_eq!(parent.seen().await, Ok(vec![]));
     }
 }
 
 /// Without a timeout, `init` runs in the parent's task, and the child is returned without a channel.
-async fn bear_at_once(parent: &Pid<Puppet>, plan: Plan) -> Pid<Young> {
-    let (sender, born) = oneshot::channel();
-    let bear = script(move |cx| {
-        let spawn = cx.spawn::<Young>(plan).linked();
+async fn spawn_inline(parent: &Pid<Puppet>, plan: Plan) -> Pid<PlannedChild> {
+    let (sender, spawned) = oneshot::channel();
+    let spawn_script = script(move |cx| {
+        let spawn = cx.spawn::<PlannedChild>(plan).linked();
         Box::pin(async move {
             let _ = sender.send(spawn.await);
             Ok(())
         })
     });
-    parent.play(bear).unwrap();
-    born.await.unwrap().unwrap()
+    parent.play(spawn_script).unwrap();
+    spawned.await.unwrap().unwrap()
 }
 
 #[tokio::test]
-async fn a_child_that_is_born_at_once_is_linked_on_both_sides_unless_it_leaves_in_init() {
+async fn a_child_that_starts_inline_is_linked_on_both_sides_unless_it_unlinks_in_init() {
     let node = crate::fixture::node("a@h");
     let parent = puppet(&node).await;
-    let left = bear_at_once(&parent, Plan::Leave(parent.any().clone())).await;
+    let left = spawn_inline(&parent, Plan::Leave(parent.any().clone())).await;
     assert_eq!((links(&node, &parent), links(&node, &left)), (vec![], vec![]));
-    let child = bear_at_once(&parent, Plan::Be(1)).await;
+    let child = spawn_inline(&parent, Plan::Be(1)).await;
     assert_eq!(links(&node, &parent), [child.any().clone()]);
     assert_eq!(links(&node, &child), [parent.any().clone()]);
 }

@@ -79,7 +79,7 @@ fn an_init_runs_in_the_runtime_of_its_node_whoever_asks() {
 }
 
 #[tokio::test]
-async fn who_spawns_without_end_lets_others_run() {
+async fn an_endless_loop_of_spawns_lets_other_tasks_run() {
     let node = node("a@h");
     let others = tokio::spawn(async {});
     while !others.is_finished() {

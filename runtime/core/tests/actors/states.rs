@@ -3,7 +3,7 @@
 use starlings_runtime::{AnyPid, CallError, CastError, ExitReason, Reply, actor};
 
 use crate::fixture::{eventually, node};
-use crate::puppet::{both, there};
+use crate::puppet::{both, two_nodes};
 
 /// Postpones puts while it is full, and takes while it is empty.
 #[derive(Debug)]
@@ -106,7 +106,7 @@ async fn what_waits_for_a_state_is_bounded_and_does_not_keep_out_what_opens_it()
 }
 
 #[tokio::test]
-async fn calls_that_wait_for_a_state_learn_of_the_end() {
+async fn calls_that_wait_for_a_state_learn_of_the_exit() {
     let node = node("a@h");
     let store = node.spawn::<Store>(()).await.unwrap();
     let waiting = store.take().send();
@@ -119,14 +119,14 @@ async fn calls_that_wait_for_a_state_learn_of_the_end() {
 /// opens the guard is still accepted, even from the same node.
 #[tokio::test]
 async fn a_method_of_which_too_much_waits_is_full_and_the_others_are_not() {
-    for places in both() {
-        let here = places.b.spawn::<Store>(()).await.unwrap();
-        let store = places.a.pid::<Store>(here.any());
+    for nodes in both() {
+        let here = nodes.b.spawn::<Store>(()).await.unwrap();
+        let store = nodes.a.pid::<Store>(here.any());
         let mut sent = 0;
         eventually("it is full", async || {
             let is_refused = store.put(sent) == Err(CastError::Overloaded);
             sent += u32::from(!is_refused);
-            let info = places.b.actor_info(here.any()).unwrap();
+            let info = nodes.b.actor_info(here.any()).unwrap();
             is_refused && info.mailbox_len == 0 && info.postponed >= 8
         })
         .await;
@@ -187,12 +187,12 @@ impl Counter {
 /// methods are. Those messages are waiting for one of this method.
 #[tokio::test]
 async fn a_method_that_others_wait_for_does_not_stay_full() {
-    for places in both() {
-        let here = places.b.spawn::<Counter>(()).await.unwrap();
-        let counter = places.a.pid::<Counter>(here.any());
+    for nodes in both() {
+        let here = nodes.b.spawn::<Counter>(()).await.unwrap();
+        let counter = nodes.a.pid::<Counter>(here.any());
         let waiting = async |count| {
             eventually("they wait", async || {
-                places.b.actor_info(here.any()).unwrap().postponed == count
+                nodes.b.actor_info(here.any()).unwrap().postponed == count
             })
             .await;
         };
@@ -250,15 +250,15 @@ gate!(Last, LastMethods, "test.last", 2, DropOldest);
 #[tokio::test]
 async fn what_waits_for_a_state_is_bounded_by_its_bytes_too() {
     const BYTES: usize = 17 << 20;
-    let places = there();
-    let here = places.b.spawn::<Strict>(()).await.unwrap();
-    let gate = places.a.pid::<Strict>(here.any());
+    let nodes = two_nodes();
+    let here = nodes.b.spawn::<Strict>(()).await.unwrap();
+    let gate = nodes.a.pid::<Strict>(here.any());
     let mut sent = 0;
     eventually("it is full", async || {
         let is_refused = gate.enter("x".repeat(BYTES)).is_err();
         sent += usize::from(!is_refused);
         assert!(sent < 10, "far more than 64 MiB was accepted");
-        is_refused && places.b.actor_info(here.any()).unwrap().mailbox_len == 0
+        is_refused && nodes.b.actor_info(here.any()).unwrap().mailbox_len == 0
     })
     .await;
     assert!(sent >= 4, "{sent}");

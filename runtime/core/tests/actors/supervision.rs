@@ -43,7 +43,7 @@ fn two_counters() -> SupervisorSpec {
 }
 
 #[tokio::test]
-async fn only_the_child_that_ended_is_restarted() {
+async fn only_the_child_that_exited_is_restarted() {
     let node = node("a@h");
     let supervisor = two_counters().start(&node).await.unwrap();
     let (one, two) =
@@ -57,7 +57,7 @@ async fn only_the_child_that_ended_is_restarted() {
 }
 
 #[tokio::test]
-async fn a_transient_child_is_restarted_only_after_an_abnormal_end() {
+async fn a_transient_child_is_restarted_only_after_an_abnormal_exit() {
     let node = node("a@h");
     let supervisor = two_counters().start(&node).await.unwrap();
     running(&node, &supervisor, "two").await.fail("bad".to_owned()).unwrap();
@@ -77,7 +77,7 @@ async fn a_temporary_child_is_forgotten() {
 }
 
 #[tokio::test]
-async fn more_restarts_than_the_intensity_end_the_supervisor_and_its_children() {
+async fn more_restarts_than_the_intensity_stop_the_supervisor_and_its_children() {
     let node = node("a@h");
     let spec = two_counters().intensity(2, Duration::from_secs(60));
     let supervisor = spec.start(&node).await.unwrap();

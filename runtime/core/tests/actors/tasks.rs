@@ -142,7 +142,7 @@ async fn a_task_ends_with_its_actor_and_when_it_is_cancelled() {
 
 /// Otherwise a supervisor that starts the next instance immediately would have two instances running.
 #[tokio::test(flavor = "multi_thread", worker_threads = 3)]
-async fn the_end_of_an_actor_is_told_when_its_tasks_are_gone() {
+async fn the_exit_of_an_actor_is_told_when_its_tasks_are_gone() {
     for kills in [false, true] {
         let node = node("a@h");
         let boss = node.spawn::<Boss>(()).await.unwrap();

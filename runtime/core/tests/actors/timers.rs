@@ -57,7 +57,7 @@ impl Clock {
     }
 
     #[cast]
-    fn let_go(&mut self) {
+    fn release(&mut self) {
         self.held = None;
     }
 
@@ -180,7 +180,7 @@ async fn a_timeout_goes_with_the_state_that_holds_it() {
     let (_node, clock) = clock().await;
     clock.hold("replaced", Duration::from_secs(1)).unwrap();
     clock.hold("let go", Duration::from_secs(1)).unwrap();
-    clock.let_go().unwrap();
+    clock.release().unwrap();
     clock.hold("kept", Duration::from_secs(1)).unwrap();
     tokio::time::sleep(Duration::from_secs(2)).await;
     let seen = seen(&clock).await;
@@ -327,7 +327,7 @@ impl Minefield {
 /// Goal: events that an actor leaves behind do not change its exit reason, and a second panicking drop does not abort the
 /// process.
 #[tokio::test(start_paused = true)]
-async fn events_that_panic_when_they_are_dropped_do_not_change_an_end() {
+async fn events_that_panic_when_they_are_dropped_do_not_change_an_exit() {
     for reason in [ExitReason::Normal, ExitReason::Killed] {
         let node = node("a@h");
         let minefield = node.spawn::<Minefield>(()).await.unwrap();

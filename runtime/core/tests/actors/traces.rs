@@ -73,8 +73,8 @@ async fn a_chain_of_messages_over_two_nodes_is_one_trace_when_somebody_listens()
     let text = log.text();
     let asked: Vec<_> = text.lines().filter(|line| line.ends_with("asked")).collect();
     assert_eq!(asked.len(), 3);
-    let said = format!("node=b@h pid=<0.1> kind=\"test.relay\" trace={:016x}", root.trace);
-    assert!(asked[2].contains(&said), "{}", asked[2]);
+    let fields = format!("node=b@h pid=<0.1> kind=\"test.relay\" trace={:016x}", root.trace);
+    assert!(asked[2].contains(&fields), "{}", asked[2]);
     assert_eq!(first.traces().await, Ok(vec![None; 3]), "the subscriber is gone");
 }
 
@@ -192,19 +192,25 @@ async fn what_comes_of_a_message_is_of_its_trace() {
     let log = Log::default();
     let _listening = log.listen();
     let root = origin.begin(b.name().clone()).await.unwrap();
-    let said = |what: &str| {
+    let line_ending_with = |what: &str| {
         let text = log.text();
         let mut lines = text.lines().filter(|line| line.ends_with(what)).map(ToOwned::to_owned);
         lines.next()
     };
-    eventually("the last", async || said("done").is_some() && said("rings").is_some()).await;
+    eventually("the last", async || {
+        line_ending_with("done").is_some() && line_ending_with("rings").is_some()
+    })
+    .await;
     for what in ["born", "runs", "asked", "next", "rings", "done"] {
-        let line = said(what).unwrap();
+        let line = line_ending_with(what).unwrap();
         assert!(line.contains(&format!("trace={:016x}", root.trace)), "{line}");
     }
     let span = format!("parent={:016x}", root.span);
     for what in ["born", "asked", "next", "rings", "done"] {
-        assert!(said(what).unwrap().contains(&span), "{what} is a child of the root span");
+        assert!(
+            line_ending_with(what).unwrap().contains(&span),
+            "{what} is a child of the root span"
+        );
     }
 }
 

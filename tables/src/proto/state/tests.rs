@@ -32,7 +32,7 @@ impl Restarted {
             let id = new_id(&node, &mut Random(1));
             (NodeInstance { node, incarnation: Incarnation(7) }, id)
         });
-        let list: Vec<_> = voters.iter().map(|(life, _)| life.node.clone()).collect();
+        let list: Vec<_> = voters.iter().map(|(instance, _)| instance.node.clone()).collect();
         let (me, id) = voters[0].clone();
         let mut snapshot = Snapshot::default();
         snapshot.head.last = LAST;
@@ -44,8 +44,8 @@ impl Restarted {
         let now = Duration::ZERO;
         let mut voter = Self { state: State::new(now, setup), now, voters, outbox: Vec::new() };
         for from in [B, C] {
-            let (life, id) = voter.voters[from].clone();
-            let up = Input::Up { home: AnyPid::unbound(life, 0), version: 1 };
+            let (instance, id) = voter.voters[from].clone();
+            let up = Input::Up { home: AnyPid::unbound(instance, 0), version: 1 };
             voter.state.handle(now, up, &mut voter.outbox);
             voter.announce(from, 1, Standing { id, group: Some(GROUP), ..Standing::default() });
         }

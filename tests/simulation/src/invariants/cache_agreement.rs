@@ -13,7 +13,7 @@ use crate::world::{Step, World};
 /// Checks that the replicas converge.
 #[derive(Debug, Default)]
 pub struct CacheAgreement {
-    lives: BTreeSet<ReplicaId>,
+    incarnations: BTreeSet<ReplicaId>,
 }
 
 impl Invariant<Node> for CacheAgreement {
@@ -24,8 +24,8 @@ impl Invariant<Node> for CacheAgreement {
     fn after_step(&mut self, world: &World<Node>, step: &Step<Node>) -> Result<(), String> {
         if let Some(node) = world.machine(step.node) {
             let (me, _) = node.latest();
-            if !self.lives.contains(&me) {
-                self.lives.insert(me);
+            if !self.incarnations.contains(&me) {
+                self.incarnations.insert(me);
             }
         }
         Ok(())
@@ -48,7 +48,7 @@ impl Invariant<Node> for CacheAgreement {
             }
             // `seen_of` must agree even for those departed replicas.
             let differs = |id: &&ReplicaId| node.cache.seen_of(id) != any.cache.seen_of(id);
-            if let Some(id) = self.lives.iter().find(differs) {
+            if let Some(id) = self.incarnations.iter().find(differs) {
                 return Err(format!("one of nodes {first} and {index} has seen more of {id:?}"));
             }
             if node.limit.is_none() && !writes.keys().eq(other.keys()) {

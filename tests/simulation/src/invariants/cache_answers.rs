@@ -127,11 +127,11 @@ impl CacheAnswers {
         for id in node.cache.confirmed_by(node.cache.number()) {
             let other = find(world, &id.instance).filter(|other| other.latest().0 == id);
             let Some(other) = other else { continue };
-            for (life, here) in begun.clone() {
-                let there = other.cache.seen_of(life);
+            for (incarnation, here) in begun.clone() {
+                let there = other.cache.seen_of(incarnation);
                 if there < *here {
                     return Err(format!(
-                        "{id:?} has confirmed {here} of {life:?}, and has {there}"
+                        "{id:?} has confirmed {here} of {incarnation:?}, and has {there}"
                     ));
                 }
             }

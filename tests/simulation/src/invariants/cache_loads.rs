@@ -19,7 +19,7 @@ pub struct CacheLoads {
     prefix: Text,
     /// How often each key was removed, which is also its value in the database.
     removed: BTreeMap<Text, u64>,
-    lives: BTreeMap<usize, NodeInstance>,
+    incarnations: BTreeMap<usize, NodeInstance>,
     /// The peers that each node has been connected to.
     met: BTreeMap<usize, BTreeSet<NodeInstance>>,
     /// Whether a removal may have been lost.
@@ -33,7 +33,7 @@ impl CacheLoads {
         Self {
             prefix,
             removed: BTreeMap::new(),
-            lives: BTreeMap::new(),
+            incarnations: BTreeMap::new(),
             met: BTreeMap::new(),
             has_lost: false,
         }
@@ -46,9 +46,10 @@ impl Invariant<Node> for CacheLoads {
     }
 
     fn after_step(&mut self, world: &World<Node>, step: &Step<Node>) -> Result<(), String> {
-        let is_first = !self.lives.contains_key(&step.node);
-        let life = self.lives.entry(step.node).or_insert_with(|| step.instance.clone());
-        self.has_lost |= *life != step.instance;
+        let is_first = !self.incarnations.contains_key(&step.node);
+        let incarnation =
+            self.incarnations.entry(step.node).or_insert_with(|| step.instance.clone());
+        self.has_lost |= *incarnation != step.instance;
         let met = self.met.entry(step.node).or_default();
         let connected = world.machine(step.node).map(Node::connected);
         met.extend(connected.into_iter().flatten().cloned());

@@ -116,7 +116,7 @@ impl Invariant<Node> for MonitorReplay {
             let (Some(node), Some(me)) = (world.machine(index), world.instance(index)) else {
                 continue;
             };
-            let mine = self.replays.iter().filter(|((life, _), _)| life == me);
+            let mine = self.replays.iter().filter(|((incarnation, _), _)| incarnation == me);
             mine.map(|(_, replay)| replay).try_for_each(|replay| replay.compare(node))?;
         }
         Ok(())

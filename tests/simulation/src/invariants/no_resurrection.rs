@@ -57,8 +57,8 @@ impl NoResurrection {
         if *pid.instance() == step.instance {
             self.left.insert(one);
         }
-        let lives = world.alive().iter().any(|n| world.instance(*n) == Some(pid.instance()));
-        if !lives || self.dead.contains(pid) {
+        let is_alive = world.alive().iter().any(|n| world.instance(*n) == Some(pid.instance()));
+        if !is_alive || self.dead.contains(pid) {
             self.gone.insert((step.instance.clone(), key.clone(), pid.clone()));
         }
     }

@@ -16,7 +16,7 @@ use crate::world::{Step, World};
 #[derive(Debug, Default)]
 pub struct TablesSerial {
     /// Whether a quorum of voters may lose their state, so that a new Raft group replaces the old one.
-    is_reckless: bool,
+    may_lose_quorum: bool,
     groups: BTreeMap<(u64, u64, u64), History>,
     refused: BTreeSet<u64>,
     /// For each fresh read, the last entry of each group that any node had seen when the read began.
@@ -40,10 +40,10 @@ fn check(holds: bool, why: impl FnOnce() -> String) -> Result<(), String> {
 }
 
 impl TablesSerial {
-    /// Set `is_reckless` for a run in which a quorum of voters may lose their state.
+    /// Set `may_lose_quorum` for a run in which a quorum of voters may lose their state.
     #[must_use]
-    pub fn new(is_reckless: bool) -> Self {
-        Self { is_reckless, ..Self::default() }
+    pub fn new(may_lose_quorum: bool) -> Self {
+        Self { may_lose_quorum, ..Self::default() }
     }
 
     fn of(&mut self, group: &Group) -> &mut History {
@@ -65,7 +65,7 @@ impl TablesSerial {
             Event::Committed(number, group, index) => {
                 self.of(group).committed.insert(*number, *index);
                 let used = self.groups.values().filter(|it| !it.committed.is_empty()).count();
-                check(self.is_reckless || used == 1, || {
+                check(self.may_lose_quorum || used == 1, || {
                     "two groups have acknowledged writes".to_owned()
                 })
             }
@@ -97,7 +97,7 @@ impl TablesSerial {
                 })
             }
             Event::Forgotten(number) => {
-                check(self.is_reckless, || format!("the outcome of {number} is forgotten"))
+                check(self.may_lose_quorum, || format!("the outcome of {number} is forgotten"))
             }
             Event::Dropped(number) => Err(format!("a copy has dropped the write {number}")),
             Event::RemovedItself => {
@@ -119,8 +119,8 @@ impl TablesSerial {
         if let Some(number) = self.refused.iter().find(|number| version(number).is_some()) {
             return Err(format!("{number} was refused, and is applied"));
         }
-        let is_reckless = self.is_reckless;
-        let histories = self.groups.iter().filter(|(of, _)| !is_reckless || **of == key(group));
+        let may_lose_quorum = self.may_lose_quorum;
+        let histories = self.groups.iter().filter(|(of, _)| !may_lose_quorum || **of == key(group));
         histories.flat_map(|(_, history)| &history.committed).try_for_each(|(number, index)| {
             check(version(number) == Some(*index), || {
                 format!("{number} was committed at {index}, and is at {:?}", version(number))

@@ -115,7 +115,7 @@ pub struct Node {
     me: AnyPid,
     /// The replica under test.
     pub cache: State,
-    disc: Disc,
+    disk: Disk,
     /// Whether the disk survives a crash.
     is_durable: bool,
     /// The cache's size limit in entries, if it has one.
@@ -150,7 +150,7 @@ const FAILED_SAVES: u32 = 300;
 
 /// The file of a cache.
 #[derive(Debug, Default)]
-struct Disc {
+struct Disk {
     writes: BTreeMap<Dot, Entry>,
     head: Option<Unsaved>,
     /// After a failed save, whether it reached the disk anyway. `owed` has the changes of that save.
@@ -158,7 +158,7 @@ struct Disc {
     owed: BTreeMap<Dot, Change>,
 }
 
-impl Disc {
+impl Disk {
     fn save(&mut self, mut unsaved: Unsaved) {
         for (dot, change) in std::mem::take(&mut unsaved.writes) {
             match change.write {
@@ -354,28 +354,28 @@ impl Node {
 
     /// Saves the changes. A save may fail as on a full disk, and a failed save may still have reached the disk.
     fn save(&mut self) {
-        if self.disc.failed.take() == Some(true) {
-            self.disc.owed.clear();
+        if self.disk.failed.take() == Some(true) {
+            self.disk.owed.clear();
         }
         if self.random.chance(FAILED_SAVES) {
             // Simulate that the file was moved away.
-            self.disc = Disc::default();
+            self.disk = Disk::default();
             self.cache.save_anew();
             (0..PARTS).for_each(|part| self.cache.note_part(part));
         }
         let Some(mut unsaved) = self.cache.take_unsaved() else { return };
-        unsaved.writes = with_later(std::mem::take(&mut self.disc.owed), unsaved.writes);
+        unsaved.writes = with_later(std::mem::take(&mut self.disk.owed), unsaved.writes);
         if self.random.chance(FAILED_SAVES) {
             let is_saved = self.random.chance(300);
             if is_saved {
-                self.disc.save(unsaved.clone());
+                self.disk.save(unsaved.clone());
             }
-            self.disc.owed = unsaved.writes;
+            self.disk.owed = unsaved.writes;
             self.cache.save_again();
-            self.disc.failed = Some(is_saved);
+            self.disk.failed = Some(is_saved);
             return;
         }
-        self.disc.save(unsaved);
+        self.disk.save(unsaved);
         let value = |write: &Entry| (text(write.key()), write.value().to_vec());
         let held: BTreeMap<_, _> = self
             .cache
@@ -384,7 +384,7 @@ impl Node {
             .iter()
             .map(|(name, write)| (name.clone(), value(write)))
             .collect();
-        let saved = self.disc.writes.values().filter(|write| write.is_live());
+        let saved = self.disk.writes.values().filter(|write| write.is_live());
         let saved = saved.filter_map(|it| Some((self.cache.name_of(it.dot())?, value(it))));
         assert_eq!(saved.collect::<BTreeMap<_, _>>(), held, "the file must match the cache");
     }
@@ -433,13 +433,13 @@ impl Node {
             }
             Command::Reopen => {
                 self.starts += 1;
-                (self.cache, self.disc) = (open(&self.me, self.starts), Disc::default());
+                (self.cache, self.disk) = (open(&self.me, self.starts), Disk::default());
                 self.reopened(outputs);
                 None
             }
             Command::Save => self.set(Self::save),
             Command::Reload => {
-                if let Some(cache) = self.disc.load(&self.me, self.starts + 1, self.now) {
+                if let Some(cache) = self.disk.load(&self.me, self.starts + 1, self.now) {
                     self.starts += 1;
                     self.cache = begin(cache, &self.me);
                     self.reopened(outputs);
@@ -499,7 +499,7 @@ impl Machine for Node {
         Self {
             cache: open(&me, 0),
             me,
-            disc: Disc::default(),
+            disk: Disk::default(),
             is_durable,
             limit: None,
             starts: 0,
@@ -516,12 +516,12 @@ impl Machine for Node {
         }
     }
 
-    fn again(me: NodeInstance, seed: u64, mut before: Self) -> Self {
+    fn recover(me: NodeInstance, seed: u64, mut before: Self) -> Self {
         let mut node = Self::new(me, seed);
         if before.is_durable
-            && let Some(cache) = before.disc.load(&node.me, 0, before.now)
+            && let Some(cache) = before.disk.load(&node.me, 0, before.now)
         {
-            (node.cache, node.disc) = (begin(cache, &node.me), before.disc);
+            (node.cache, node.disk) = (begin(cache, &node.me), before.disk);
         }
         (node.is_durable, node.now) = (before.is_durable, before.now);
         if let Some(limit) = before.limit {

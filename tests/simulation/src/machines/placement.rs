@@ -1,11 +1,11 @@
 //! A simulated node whose children fail over to other nodes, either as [standbys](Standbys) of a supervisor or as keyed
-//! actors in [shards](Slots).
+//! actors in [shards](Shards).
 //!
 //! This file has the parts that both share: sessions, server restarts, refused sends, and graceful shutdown. Children are
 //! numbered, and have the cluster names `c/0` and so on. Each counts its casts, and hands the count off to its successor.
 
-mod life;
-mod slots;
+mod instance;
+mod shards;
 mod standbys;
 
 use std::collections::BTreeSet;
@@ -18,8 +18,8 @@ use starlings_registry::proto::names::{self, BACKLOGS_SINCE, HANDING_ON_SINCE};
 use starlings_replication::proto::{Input as KitInput, Output as KitOutput, batch};
 use starlings_runtime::{AnyPid, NodeId, NodeInstance};
 
-pub use life::Life;
-pub use slots::{Slots, Talk};
+pub use instance::ChildInstance;
+pub use shards::{RoutingMessage, Shards};
 pub use standbys::Standbys;
 
 use super::registry::Service;
@@ -118,7 +118,7 @@ pub enum Message {
     /// A batch of messages for a service.
     Batch(Service, Bytes),
     /// A message between callers, hosts and actors.
-    Talk(Talk),
+    Routing(RoutingMessage),
     /// The node has shut down, and closes the session gracefully.
     Bye,
 }
@@ -147,7 +147,7 @@ pub enum Stage {
 /// The pure state machines that place the children, with minimal drivers.
 pub trait Placer {
     /// Whether all candidates have the same number of children in the end.
-    const EVENS_OUT: bool;
+    const REBALANCES: bool;
 
     /// Creates the placer for a node that has just started.
     fn new(me: &AnyPid) -> Self;
@@ -159,7 +159,7 @@ pub trait Placer {
     fn handle(&mut self, cx: &mut Cx, service: Service, input: &KitInput<'_>);
 
     /// Handles a message that is not for a service.
-    fn on_talk(&mut self, _cx: &mut Cx, _from: &NodeInstance, _talk: Talk) {}
+    fn on_routing_message(&mut self, _cx: &mut Cx, _from: &NodeInstance, _talk: RoutingMessage) {}
 
     /// Lets the actors do any work that is due.
     fn advance(&mut self, cx: &mut Cx);
@@ -183,7 +183,7 @@ pub trait Placer {
     fn names(&self) -> &names::State;
 
     /// The instance of a child that runs on this node, if any.
-    fn life(&self, child: u16) -> Option<&Life>;
+    fn instance(&self, child: u16) -> Option<&ChildInstance>;
 }
 
 /// A simulated node with a placer.
@@ -221,7 +221,7 @@ impl Cx {
         self.me.sibling(self.serial)
     }
 
-    fn say(&mut self, event: Event) {
+    fn emit(&mut self, event: Event) {
         self.outputs.push(Output::Event(event));
     }
 
@@ -276,7 +276,7 @@ impl<P: Placer> Node<P> {
             (Command::Restart(time), _) => cx.serves_at = cx.now + *time,
             (Command::Refuse(permille), _) => cx.refuses_permille = *permille,
             (Command::Begin, Stage::Boots) => cx.stage = Stage::Stays,
-            (Command::KillHost, Stage::Stays) if P::EVENS_OUT => cx.stage = Stage::Boots,
+            (Command::KillHost, Stage::Stays) if P::REBALANCES => cx.stage = Stage::Boots,
             (Command::Leave, Stage::Boots | Stage::Stays) => {
                 cx.stage = Stage::Drains(cx.setup.drain + cx.within(SLACK_MAX));
             }
@@ -301,7 +301,9 @@ impl<P: Placer> Node<P> {
                 }
             }
             Message::Batch(..) => {}
-            Message::Talk(talk) => self.placer.on_talk(&mut self.cx, from, talk),
+            Message::Routing(message) => {
+                self.placer.on_routing_message(&mut self.cx, from, message);
+            }
             Message::Bye => {
                 self.cx.shut_down.insert(from.clone());
                 self.on_down(from);
@@ -351,7 +353,7 @@ impl<P: Placer> Node<P> {
         self.cx.stage = Stage::Gone(self.cx.now);
         self.placer.command(&mut self.cx, &Command::Kill);
         let stranded = self.placer.names().names_with_values().filter_map(child_of);
-        stranded.for_each(|child| self.cx.say(Event::Stranded(child)));
+        stranded.for_each(|child| self.cx.emit(Event::Stranded(child)));
     }
 
     fn is_gone(&self) -> bool {
@@ -434,10 +436,13 @@ impl<P: Placer> Machine for Node<P> {
     fn dump(&self) -> String {
         let (names, Cx { stage, up, setup, .. }) = (self.placer.names(), &self.cx);
         let owners = names.names().take(40).map(|(name, it)| format!("{name}={}", it.pid.node()));
-        let lives = (0..setup.children).filter(|child| self.placer.life(*child).is_some());
-        let (owners, lives): (Vec<_>, Vec<_>) = (owners.collect(), lives.take(40).collect());
+        let instances = (0..setup.children).filter(|child| self.placer.instance(*child).is_some());
+        let (owners, instances): (Vec<_>, Vec<_>) =
+            (owners.collect(), instances.take(40).collect());
         let values: Vec<_> = names.names_with_values().take(40).collect();
-        format!("{stage:?}, up {up:?}\n    names {owners:?}\n    runs {lives:?}, has {values:?}")
+        format!(
+            "{stage:?}, up {up:?}\n    names {owners:?}\n    runs {instances:?}, has {values:?}"
+        )
     }
 }
 
@@ -449,7 +454,7 @@ impl fmt::Debug for Message {
                 let numbers = batch::read(bytes).into_iter().flatten().map(|it| it.number);
                 write!(f, "{service:?} {:?}, {} bytes", numbers.collect::<Vec<_>>(), bytes.len())
             }
-            Self::Talk(talk) => talk.fmt(f),
+            Self::Routing(message) => message.fmt(f),
             Self::Bye => f.write_str("Bye"),
         }
     }

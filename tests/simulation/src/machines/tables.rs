@@ -31,7 +31,7 @@ const SIZES: Sizes = Sizes { message_bytes: 200, log_bytes: 1500, snapshot_after
 
 /// The disk with which a node boots.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Disc {
+pub enum Disk {
     /// The node has no disk, and keeps its tables in memory.
     None,
     /// The file of the previous incarnation.
@@ -46,7 +46,7 @@ pub enum Disc {
 #[derive(Debug, Clone)]
 pub enum Command {
     /// Starts the tables, with this list of voters.
-    Boot(Vec<usize>, Disc),
+    Boot(Vec<usize>, Disk),
     /// A numbered write that moves 1 between two accounts. If the accounts are the same, the write reads nothing.
     Transfer(u64, u8, u8),
     /// A numbered linearizable (`fresh`) read.
@@ -58,7 +58,7 @@ pub enum Command {
     /// Freezes the process for this long.
     Pause(Duration),
     /// Makes the next save take this much longer.
-    SlowDisc(Duration),
+    SlowDisk(Duration),
     /// Copies the file.
     BackUp,
     /// Begins a shutdown.
@@ -113,7 +113,7 @@ pub struct Node {
     /// The time of the boot, and the rate of the node's clock in thousandths of the world's rate.
     clock: (Duration, u32),
     up: BTreeSet<NodeInstance>,
-    disc: Option<Saved>,
+    disk: Option<Saved>,
     backup: Option<Saved>,
     saving: Option<(Duration, Save)>,
     slow_save: Duration,
@@ -159,16 +159,16 @@ impl Node {
         now.saturating_sub(self.clock.0) * self.clock.1 / 1000
     }
 
-    fn boot(&mut self, now: Duration, list: &[usize], disc: Disc, outputs: &mut Outputs) {
+    fn boot(&mut self, now: Duration, list: &[usize], disk: Disk, outputs: &mut Outputs) {
         let name = |node| format!("n{node}@sim").parse::<NodeId>().expect("a name");
-        self.disc = match disc {
-            Disc::None | Disc::Wiped => None,
-            Disc::Kept => self.disc.take(),
-            Disc::Backup => self.backup.clone(),
+        self.disk = match disk {
+            Disk::None | Disk::Wiped => None,
+            Disk::Kept => self.disk.take(),
+            Disk::Backup => self.backup.clone(),
         };
-        self.seen = self.seen.take().filter(|_| disc == Disc::Kept);
+        self.seen = self.seen.take().filter(|_| disk == Disk::Kept);
         let (file, list) =
-            ((disc != Disc::None).then(|| self.disc.clone()), list.iter().map(name).collect());
+            ((disk != Disk::None).then(|| self.disk.clone()), list.iter().map(name).collect());
         let setup =
             Setup { me: self.me.clone(), list, file, seed: self.random.number(), sizes: SIZES };
         self.clock = (now, *self.random.pick(&[900, 1000, 1100]).expect("a rate"));
@@ -208,7 +208,7 @@ impl Node {
 
     fn on_command(&mut self, now: Duration, command: Command, outputs: &mut Outputs) {
         match command {
-            Command::Boot(list, disc) => self.boot(now, &list, disc, outputs),
+            Command::Boot(list, disk) => self.boot(now, &list, disk, outputs),
             Command::Transfer(number, from, to) => {
                 self.write(now, number, (from != to).then_some([from, to]), None, outputs);
             }
@@ -228,8 +228,8 @@ impl Node {
                 }
             }
             Command::Pause(span) => return self.paused = Some((now + span, Vec::new())),
-            Command::SlowDisc(span) => self.slow_save = span,
-            Command::BackUp => self.backup = self.disc.clone(),
+            Command::SlowDisk(span) => self.slow_save = span,
+            Command::BackUp => self.backup = self.disk.clone(),
             Command::Leave => self.tell(now, KitInput::Leaving, outputs),
             Command::ClaimReform => {
                 let attempt = self.act(now, outputs, State::reform_by_agreement);
@@ -384,7 +384,7 @@ impl Node {
                     self.random.between(Duration::from_micros(100), Duration::from_millis(30));
                 assert!(self.saving.is_none(), "one save at a time");
                 let is_used = |snapshot: &Snapshot| snapshot.head.sessions.begun > 0;
-                let empties_file = self.disc.as_ref().is_some_and(|disk| is_used(&disk.snapshot))
+                let empties_file = self.disk.as_ref().is_some_and(|disk| is_used(&disk.snapshot))
                     && save.snapshot.as_ref().is_some_and(|snapshot| !is_used(snapshot));
                 self.saving = Some((now + takes + std::mem::take(&mut self.slow_save), *save));
                 return empties_file.then_some(Event::DiscardedRows).into_iter().collect();
@@ -426,7 +426,7 @@ impl Node {
     /// Applies a save to the simulated disk, as the real code does to its file.
     fn store(&mut self, Save { identity, kept, entries, snapshot }: Save) {
         let (old, mut log) =
-            self.disc.take().map(|it| (it.snapshot, it.entries)).unwrap_or_default();
+            self.disk.take().map(|it| (it.snapshot, it.entries)).unwrap_or_default();
         let mut log: BTreeMap<_, _> = (old.head.last.index + 1..=kept).zip(log.drain(..)).collect();
         log.extend((kept + 1..).zip(entries));
         let snapshot = snapshot.unwrap_or(old);
@@ -435,7 +435,7 @@ impl Node {
             log.keys().copied().eq((snapshot.head.last.index + 1..).take(log.len())),
             "the log has a gap"
         );
-        self.disc = Some(Saved { identity, snapshot, entries: log.into_values().collect() });
+        self.disk = Some(Saved { identity, snapshot, entries: log.into_values().collect() });
     }
 }
 
@@ -478,7 +478,7 @@ impl Machine for Node {
 
     fn new(me: NodeInstance, seed: u64) -> Self {
         let (up, writes, reads, held) = Default::default();
-        let (state, disc, backup, saving, paused, view, seen, led) = Default::default();
+        let (state, disk, backup, saving, paused, view, seen, led) = Default::default();
         let (random, clock, slow_save, lease) =
             (Random::new(seed), (Duration::ZERO, 1000), Duration::ZERO, Duration::ZERO);
         Self {
@@ -487,7 +487,7 @@ impl Machine for Node {
             state,
             clock,
             up,
-            disc,
+            disk,
             backup,
             saving,
             slow_save,
@@ -503,11 +503,11 @@ impl Machine for Node {
     }
 
     /// A save that was in progress during the crash may or may not have reached the disk.
-    fn again(me: NodeInstance, seed: u64, mut before: Self) -> Self {
+    fn recover(me: NodeInstance, seed: u64, mut before: Self) -> Self {
         if let Some((_, save)) = before.saving.take().filter(|_| before.random.chance(500)) {
             before.store(save);
         }
-        Self { disc: before.disc, backup: before.backup, seen: before.seen, ..Self::new(me, seed) }
+        Self { disk: before.disk, backup: before.backup, seen: before.seen, ..Self::new(me, seed) }
     }
 
     fn handle(&mut self, now: Duration, input: InputOf<Self>, outputs: &mut Outputs) {

@@ -32,7 +32,7 @@ impl Chaos {
     }
 
     /// Injects each kind of fault with its probability.
-    pub fn strike<M: Machine>(&mut self, world: &mut World<M>) {
+    pub fn inject<M: Machine>(&mut self, world: &mut World<M>) {
         let len = world.len();
         let node = self.random.index(len);
         let other = (node + 1 + self.random.index(len.saturating_sub(1))) % len;
@@ -58,12 +58,12 @@ impl Chaos {
     }
 
     /// Ends all faults: restarts crashed nodes, heals all paths, stops message loss, and then runs for `rest`.
-    pub fn calm<M: Machine>(world: &mut World<M>, rest: Duration) {
+    pub fn end_faults<M: Machine>(world: &mut World<M>, rest: Duration) {
         for node in 0..world.len() {
             world.restart(node);
         }
         world.heal();
-        world.clear_weather();
+        world.stop_message_faults();
         world.run_for(rest);
     }
 }

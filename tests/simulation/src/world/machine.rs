@@ -20,7 +20,7 @@ pub trait Machine: Sized {
     fn new(me: NodeInstance, seed: u64) -> Self;
 
     /// Restarts a node after a crash, with the disk that its previous incarnation left.
-    fn again(me: NodeInstance, seed: u64, before: Self) -> Self {
+    fn recover(me: NodeInstance, seed: u64, before: Self) -> Self {
         drop(before);
         Self::new(me, seed)
     }

@@ -9,7 +9,7 @@ use super::random::Random;
 
 /// The network conditions on paths that no rule cuts.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Weather {
+pub struct NetworkConditions {
     /// The lowest one-way latency.
     pub latency_min: Duration,
     /// The highest one-way latency.
@@ -29,7 +29,7 @@ pub struct Weather {
     pub detection_max: Duration,
 }
 
-impl Weather {
+impl NetworkConditions {
     /// Sessions with the guarantees of the real transport.
     #[must_use]
     pub fn sessions(random: &mut Random) -> Self {
@@ -97,7 +97,7 @@ pub struct Rule {
 pub(super) struct Session {
     pub(super) number: u64,
     /// The incarnations on both sides.
-    pub(super) lives: [NodeInstance; 2],
+    pub(super) incarnations: [NodeInstance; 2],
     /// When each side learns of the session.
     pub(super) up_at: [Duration; 2],
     pub(super) up: [bool; 2],
@@ -119,7 +119,7 @@ impl Session {
 /// The paths of a world.
 #[derive(Debug)]
 pub(super) struct Paths {
-    pub(super) weather: Weather,
+    pub(super) conditions: NetworkConditions,
     pub(super) rules: Vec<Rule>,
     pub(super) sessions: BTreeMap<(usize, usize), Session>,
     pub(super) sessions_made: u64,
@@ -131,8 +131,8 @@ pub(super) fn pair(of: usize, other: usize) -> ((usize, usize), usize) {
 }
 
 impl Paths {
-    pub(super) fn new(weather: Weather) -> Self {
-        Self { weather, rules: Vec::new(), sessions: BTreeMap::new(), sessions_made: 0 }
+    pub(super) fn new(conditions: NetworkConditions) -> Self {
+        Self { conditions, rules: Vec::new(), sessions: BTreeMap::new(), sessions_made: 0 }
     }
 
     /// Whether a rule cuts the path from one node to another.
@@ -155,16 +155,16 @@ impl Paths {
         (from, to): (usize, usize),
         random: &mut Random,
     ) -> Vec<(Duration, Option<u64>)> {
-        let (least, most) = (self.weather.latency_min, self.weather.latency_max);
+        let (least, most) = (self.conditions.latency_min, self.conditions.latency_max);
         let arrival = now + random.between(least, most);
-        if !self.weather.ordered {
+        if !self.conditions.ordered {
             let session = self.sessions.get(&pair(to, from).0).map(|session| session.number);
-            let session = session.filter(|_| !self.weather.outlives);
-            if session.is_none() && !self.weather.outlives {
+            let session = session.filter(|_| !self.conditions.outlives);
+            if session.is_none() && !self.conditions.outlives {
                 return Vec::new();
             }
-            let lost = random.chance(self.weather.loss_permille);
-            let doubled = random.chance(self.weather.duplication_permille);
+            let lost = random.chance(self.conditions.loss_permille);
+            let doubled = random.chance(self.conditions.duplication_permille);
             let again = now + random.between(least, most * 4);
             return match (lost || self.is_cut(from, to), doubled) {
                 (true, _) => Vec::new(),

@@ -6,7 +6,7 @@ use std::time::Duration;
 use starlings_runtime::NodeInstance;
 
 use super::paths::{Rule, Session, Verdict, pair};
-use super::{Input, InputOf, Life, Machine, Node, Pending, World};
+use super::{Identity, Input, InputOf, Machine, Node, Pending, World};
 
 /// The longest delay before a session is opened on a working path.
 const REDIAL_MAX: Duration = Duration::from_millis(500);
@@ -49,9 +49,9 @@ impl<M: Machine> World<M> {
     }
 
     /// Stops the loss and duplication of messages.
-    pub fn clear_weather(&mut self) {
-        self.paths.weather.loss_permille = 0;
-        self.paths.weather.duplication_permille = 0;
+    pub fn stop_message_faults(&mut self) {
+        self.paths.conditions.loss_permille = 0;
+        self.paths.conditions.duplication_permille = 0;
     }
 
     /// Ends the session between two nodes, which then reconnect.
@@ -75,22 +75,25 @@ impl<M: Machine> World<M> {
 
     /// Starts a new incarnation of a node that is down, under the same name.
     pub fn restart(&mut self, node: usize) {
-        self.restart_as(node, Life::Next);
+        self.restart_as(node, Identity::Next);
     }
 
     /// Like [`World::restart`], with a choice of identity.
-    pub fn restart_as(&mut self, node: usize, life: Life) {
+    pub fn restart_as(&mut self, node: usize, identity: Identity) {
         if self.machine(node).is_some() {
             return;
         }
-        let Some(instance) = self.lives.get_mut(node).and_then(|lives| lives.next(node, life))
+        let Some(instance) = self
+            .incarnations
+            .get_mut(node)
+            .and_then(|incarnations| incarnations.next(node, identity))
         else {
             return;
         };
         self.trace.line(format_args!("{:?} start {instance:?}", self.now));
         let (me, seed) = (instance.clone(), self.random.number());
         let machine = match self.remains.get_mut(node).and_then(Option::take) {
-            Some(before) => M::again(me, seed, before),
+            Some(before) => M::recover(me, seed, before),
             None => M::new(me, seed),
         };
         let deadline = machine.deadline();
@@ -137,20 +140,20 @@ impl<M: Machine> World<M> {
         let (Some(low), Some(high)) = (self.instance(pair.0), self.instance(pair.1)) else {
             return;
         };
-        let lives = [low.clone(), high.clone()];
+        let incarnations = [low.clone(), high.clone()];
         if self.paths.sessions.contains_key(&pair) || !self.paths.is_whole(pair) {
             return;
         }
         self.paths.sessions_made += 1;
         let number = self.paths.sessions_made;
-        let (least, most) = (self.paths.weather.latency_min, self.paths.weather.latency_max);
+        let (least, most) = (self.paths.conditions.latency_min, self.paths.conditions.latency_max);
         let up_at = [(); 2].map(|()| self.now + self.random.between(least, most));
         for (side, at) in up_at.into_iter().enumerate() {
             self.schedule(at, Pending::Up { pair, number, side });
         }
         let session = Session {
             number,
-            lives,
+            incarnations,
             up_at,
             up: [false; 2],
             ended: false,
@@ -165,13 +168,16 @@ impl<M: Machine> World<M> {
         let Some(session) = self.paths.sessions.get_mut(&pair) else {
             return;
         };
-        let (number, lives, first) = (session.number, session.lives.clone(), !session.ended);
+        let (number, incarnations, first) =
+            (session.number, session.incarnations.clone(), !session.ended);
         session.ended = true;
-        for (side, (node, life)) in [pair.0, pair.1].into_iter().zip(&lives).enumerate() {
-            if self.instance(node) != Some(life) {
+        for (side, (node, incarnation)) in
+            [pair.0, pair.1].into_iter().zip(&incarnations).enumerate()
+        {
+            if self.instance(node) != Some(incarnation) {
                 self.session_down(pair, number, side);
             } else if first {
-                let most = self.paths.weather.detection_max;
+                let most = self.paths.conditions.detection_max;
                 let at = self.now + self.random.between(Duration::ZERO, most);
                 self.schedule(at, Pending::Down { pair, number, side });
             }
@@ -219,9 +225,10 @@ impl<M: Machine> World<M> {
         let Some(session) = self.paths.sessions.get(&pair) else {
             return;
         };
-        let [low, high] = session.lives.clone();
-        let (node, life, peer) = if side == 0 { (pair.0, low, high) } else { (pair.1, high, low) };
-        if self.paths.weather.announced && self.instance(node) == Some(&life) {
+        let [low, high] = session.incarnations.clone();
+        let (node, incarnation, peer) =
+            if side == 0 { (pair.0, low, high) } else { (pair.1, high, low) };
+        if self.paths.conditions.announced && self.instance(node) == Some(&incarnation) {
             self.feed(node, input(peer));
         }
     }

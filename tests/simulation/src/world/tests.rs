@@ -6,7 +6,9 @@ use std::time::Duration;
 
 use starlings_runtime::NodeInstance;
 
-use super::{Chaos, Input, InputOf, Machine, Output, OutputOf, Random, Step, Weather, World};
+use super::{
+    Chaos, Input, InputOf, Machine, NetworkConditions, Output, OutputOf, Random, Step, World,
+};
 use crate::invariant::Invariant;
 
 /// Periodically sends an increasing number to each connected node.
@@ -94,19 +96,22 @@ impl Invariant<Counter> for SessionRules {
 
 fn run(seed: u64, ordered: bool) -> (u64, u64) {
     let mut random = Random::new(seed);
-    let weather =
-        if ordered { Weather::sessions(&mut random) } else { Weather::lossy(&mut random) };
-    let mut world: World<Counter> = World::new("world", seed, 4, weather);
+    let conditions = if ordered {
+        NetworkConditions::sessions(&mut random)
+    } else {
+        NetworkConditions::lossy(&mut random)
+    };
+    let mut world: World<Counter> = World::new("world", seed, 4, conditions);
     let seen = Rc::new(RefCell::new(0));
     if ordered {
         world.check(SessionRules { seen: Rc::clone(&seen), up: Vec::new() });
     }
     let mut chaos = Chaos::new(seed);
     for _ in 0..200 {
-        chaos.strike(&mut world);
+        chaos.inject(&mut world);
         world.run_for(Duration::from_millis(100));
     }
-    Chaos::calm(&mut world, Duration::from_secs(10));
+    Chaos::end_faults(&mut world, Duration::from_secs(10));
     for node in 0..4 {
         assert_eq!(world.machine(node).map(|counter| counter.peers.len()), Some(3), "seed {seed}");
     }
@@ -130,8 +135,8 @@ fn a_seed_decides_the_run() {
 
 #[test]
 fn a_crash_loses_memory_and_raises_the_incarnation() {
-    let weather = Weather::sessions(&mut Random::new(1));
-    let mut world: World<Counter> = World::new("world", 1, 2, weather);
+    let conditions = NetworkConditions::sessions(&mut Random::new(1));
+    let mut world: World<Counter> = World::new("world", 1, 2, conditions);
     world.run_for(Duration::from_secs(5));
     world.crash(0);
     assert_eq!(world.alive(), [1]);

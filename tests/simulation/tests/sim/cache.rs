@@ -12,7 +12,7 @@ use starlings_simulation::invariants::cache_events::CacheEvents;
 use starlings_simulation::invariants::cache_loads::CacheLoads;
 use starlings_simulation::invariants::cache_truth::CacheTruth;
 use starlings_simulation::machines::cache::{Command, Node};
-use starlings_simulation::world::{Life, Random, Weather, World};
+use starlings_simulation::world::{Identity, NetworkConditions, Random, World};
 
 use crate::swarm::{Trace, Users, assert_repeats, run_under_faults, swarm};
 
@@ -129,12 +129,12 @@ impl Programs {
 fn come_and_go(random: &mut Random, world: &mut World<Node>) {
     let node = random.index(world.len());
     if world.machine(node).is_none() {
-        let life = match random.below(3) {
-            0 => Life::Next,
-            1 => Life::ClockSetBack,
-            _ => Life::Renamed,
+        let identity = match random.below(3) {
+            0 => Identity::Next,
+            1 => Identity::ClockSetBack,
+            _ => Identity::Renamed,
         };
-        world.restart_as(node, life);
+        world.restart_as(node, identity);
         if random.chance(300) {
             // The node connects to others, and leaves again right away.
             world.run_for(Duration::from_millis(random.below(3000)));
@@ -173,17 +173,17 @@ impl Users<Node> for Programs {
         }
     }
 
-    fn calm() -> Vec<Command> {
+    fn end_faults() -> Vec<Command> {
         vec![Command::Refuse(0), Command::Serve(true)]
     }
 }
 
-fn run(label: &'static str, seed: u64, weather: fn(&mut Random) -> Weather) -> Trace {
+fn run(label: &'static str, seed: u64, conditions: fn(&mut Random) -> NetworkConditions) -> Trace {
     let mut random = Random::new(seed);
-    let weather = weather(&mut random);
+    let conditions = conditions(&mut random);
     let len = 2 + random.index(6);
-    let weather_is_ordered = weather.ordered;
-    let mut world: World<Node> = World::new(label, seed, len, weather);
+    let weather_is_ordered = conditions.ordered;
+    let mut world: World<Node> = World::new(label, seed, len, conditions);
     let watched = (0..WATCHED).map(|number| key("k", number));
     // Watching the bulk keys makes a run three times as slow, so only every fifth seed does.
     let bulk = (0..BULK).map(|number| key("b", number)).filter(|_| seed.is_multiple_of(5));
@@ -222,18 +222,18 @@ fn run(label: &'static str, seed: u64, weather: fn(&mut Random) -> Weather) -> T
 // promise: cache.watch
 #[test]
 fn cache() {
-    swarm("cache", |seed| run("cache", seed, Weather::sessions));
+    swarm("cache", |seed| run("cache", seed, NetworkConditions::sessions));
 }
 
 // promise: cache.converge
 #[test]
 fn cache_lossy() {
-    swarm("cache_lossy", |seed| run("cache_lossy", seed, Weather::lossy));
+    swarm("cache_lossy", |seed| run("cache_lossy", seed, NetworkConditions::lossy));
 }
 
 #[test]
 fn cache_repeats_itself() {
-    for weather in [Weather::sessions, Weather::lossy] {
-        assert_repeats(|seed| run("cache", seed, weather));
+    for conditions in [NetworkConditions::sessions, NetworkConditions::lossy] {
+        assert_repeats(|seed| run("cache", seed, conditions));
     }
 }

@@ -50,9 +50,9 @@ fn swarm(seed: u64) -> (u64, u64) {
     for _ in 0..60 {
         let pause = faults.random.between(Duration::ZERO, secs(12));
         net.run_for(pause);
-        faults.strike(&mut net);
+        faults.inject(&mut net);
     }
-    Faults::calm(&mut net);
+    Faults::end_faults(&mut net);
     net.run_for(REST);
     if let Err(why) = net.oracle.agreement() {
         net.fail(&why);
@@ -221,7 +221,7 @@ fn hundred_that_start_at_once_find_each_other() {
 /// Goal: when a node restarts under the same name, all members learn of the new incarnation within a second or two, long
 /// before any could suspect the old one.
 #[test]
-fn restart_supersedes_the_life_before_at_once() {
+fn restart_supersedes_the_previous_incarnation_at_once() {
     let mut net = Net::cluster(1, 50, Config::default());
     net.run_for(secs(5));
     net.crash(9);

@@ -7,8 +7,8 @@ mod cluster;
 
 use std::time::Duration;
 
-use starlings_simulation::machines::placement::{Command, Placer, Slots, Stage, Standbys};
-use starlings_simulation::world::{Life, Random, run_all, seeds};
+use starlings_simulation::machines::placement::{Command, Placer, Shards, Stage, Standbys};
+use starlings_simulation::world::{Identity, Random, run_all, seeds};
 
 use crate::swarm::{Trace, assert_repeats};
 use cluster::{Cluster, Faults, TICK};
@@ -38,7 +38,7 @@ fn rates(random: &mut Random, faults: Faults) -> [u32; 11] {
 }
 
 /// Triggers each event with its probability.
-fn strike<P: Placer>(cluster: &mut Cluster<P>, rates: [u32; 11]) {
+fn inject<P: Placer>(cluster: &mut Cluster<P>, rates: [u32; 11]) {
     let (len, random) = (cluster.world.len(), &mut cluster.random);
     let [leave, spread, cast, kill, kill_host, exit, part, cut, flap, restart, refuse] =
         rates.map(|rate| random.chance(rate));
@@ -47,7 +47,7 @@ fn strike<P: Placer>(cluster: &mut Cluster<P>, rates: [u32; 11]) {
     let side: Vec<_> = (0..len).filter(|_| random.chance(500)).collect();
     let child = u16::try_from(random.below(cluster.setup.children.into())).unwrap();
     let (heal, join) = (random.chance(15), random.chance(80));
-    let life = if random.chance(300) { Life::Renamed } else { Life::Next };
+    let identity = if random.chance(300) { Identity::Renamed } else { Identity::Next };
     let leaving = if random.chance(300) { side.clone() } else { vec![node] };
     let commands = [
         (cast, Command::Cast(child)),
@@ -66,12 +66,12 @@ fn strike<P: Placer>(cluster: &mut Cluster<P>, rates: [u32; 11]) {
     if kill && cluster.may_go(node) {
         cluster.kill(node);
     }
-    if kill_host && P::EVENS_OUT && cluster.stage(node) == Some(Stage::Stays) {
+    if kill_host && P::REBALANCES && cluster.stage(node) == Some(Stage::Stays) {
         cluster.world.command(node, Command::KillHost);
         cluster.boot(node);
     }
     if join {
-        cluster.join(other, life);
+        cluster.join(other, identity);
     }
     if spread {
         cluster.tell_all(&Command::Spread);
@@ -89,14 +89,14 @@ fn run<P: Placer>(label: &'static str, seed: u64, faults: Faults) -> Cluster<P> 
     let (mut cluster, rates) =
         (Cluster::new(label, seed, size, faults), rates(&mut random, faults));
     for _ in 0..TICKS {
-        strike(&mut cluster, rates);
+        inject(&mut cluster, rates);
         cluster.tick();
     }
     cluster.rest();
     if faults == Faults::None {
         let tally = cluster.tally();
         cluster.expect(tally.beside == 0, "no child starts beside another copy");
-        cluster.expect(!P::EVENS_OUT || tally.sent == tally.counted, "no cast is lost");
+        cluster.expect(!P::REBALANCES || tally.sent == tally.counted, "no cast is lost");
         cluster.expect(cluster.count() == tally.counted, "no count is lost");
     }
     cluster
@@ -143,26 +143,26 @@ fn standbys_under_losses() {
 // promise: keyed.move
 // promise: keyed.even
 #[test]
-fn slots_without_faults() {
-    swarm::<Slots>("slots_without_faults", Faults::None);
+fn shards_without_faults() {
+    swarm::<Shards>("shards_without_faults", Faults::None);
 }
 
 // promise: keyed.one
 #[test]
-fn slots_under_kills() {
-    swarm::<Slots>("slots_under_kills", Faults::Kills);
+fn shards_under_kills() {
+    swarm::<Shards>("shards_under_kills", Faults::Kills);
 }
 
 // promise: keyed.one
 // promise: keyed.even
 #[test]
-fn slots_under_cuts() {
-    swarm::<Slots>("slots_under_cuts", Faults::Cuts);
+fn shards_under_cuts() {
+    swarm::<Shards>("shards_under_cuts", Faults::Cuts);
 }
 
 #[test]
-fn slots_under_losses() {
-    swarm::<Slots>("slots_under_losses", Faults::Losses);
+fn shards_under_losses() {
+    swarm::<Shards>("shards_under_losses", Faults::Losses);
 }
 
 /// Goal: handoff values are passed on by nodes that take a name and release it again before the values arrive.
@@ -184,20 +184,20 @@ fn several_nodes_leave_at_once() {
         cluster.rest();
     }
     run_all(&seeds(40), run::<Standbys>);
-    run_all(&seeds(40), run::<Slots>);
+    run_all(&seeds(40), run::<Shards>);
 }
 
 /// A node gives a shard to a node that leaves immediately. The first node takes the shard back, and must not open it
 /// while the values are still on their way there and back.
 // promise: keyed.move
 #[test]
-fn a_slot_that_comes_back_waits_for_its_values() {
-    run::<Slots>("a_slot_that_comes_back", 1563, Faults::None);
+fn a_shard_that_comes_back_waits_for_its_values() {
+    run::<Shards>("a_shard_that_comes_back", 1563, Faults::None);
 }
 
 #[test]
 fn placement_repeats_itself() {
     let label = "placement_repeats_itself";
     assert_repeats(|seed| Trace::of(&run::<Standbys>(label, seed, Faults::Losses).world));
-    assert_repeats(|seed| Trace::of(&run::<Slots>(label, seed, Faults::Losses).world));
+    assert_repeats(|seed| Trace::of(&run::<Shards>(label, seed, Faults::Losses).world));
 }

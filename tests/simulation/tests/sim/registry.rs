@@ -13,7 +13,7 @@ use starlings_simulation::invariants::one_owner::OneOwner;
 use starlings_simulation::invariants::registry_agreement::RegistryAgreement;
 use starlings_simulation::invariants::registry_own_writes::RegistryOwnWrites;
 use starlings_simulation::machines::registry::{Command, Event, Node};
-use starlings_simulation::world::{Random, Step, Weather, World, seeds};
+use starlings_simulation::world::{NetworkConditions, Random, Step, World, seeds};
 
 use crate::swarm::{Trace, Users, assert_repeats, run_under_faults, swarm};
 
@@ -71,16 +71,16 @@ impl Users<Node> for Programs {
         pause
     }
 
-    fn calm() -> Vec<Command> {
+    fn end_faults() -> Vec<Command> {
         vec![Command::Refuse(0), Command::Serve(true)]
     }
 }
 
-fn run(label: &'static str, seed: u64, weather: fn(&mut Random) -> Weather) -> Trace {
+fn run(label: &'static str, seed: u64, conditions: fn(&mut Random) -> NetworkConditions) -> Trace {
     let mut random = Random::new(seed);
-    let weather = weather(&mut random);
+    let conditions = conditions(&mut random);
     let len = 2 + random.index(4);
-    let mut world: World<Node> = World::new(label, seed, len, weather);
+    let mut world: World<Node> = World::new(label, seed, len, conditions);
     world.check(NoResurrection::default());
     world.check(MonitorReplay::default());
     world.check(ConflictOnce::default());
@@ -99,19 +99,19 @@ fn run(label: &'static str, seed: u64, weather: fn(&mut Random) -> Weather) -> T
 // promise: name.death
 #[test]
 fn registry() {
-    swarm("registry", |seed| run("registry", seed, Weather::sessions));
+    swarm("registry", |seed| run("registry", seed, NetworkConditions::sessions));
 }
 
 // promise: group.agree
 #[test]
 fn registry_lossy() {
-    swarm("registry_lossy", |seed| run("registry_lossy", seed, Weather::careless));
+    swarm("registry_lossy", |seed| run("registry_lossy", seed, NetworkConditions::careless));
 }
 
 #[test]
 fn registry_repeats_itself() {
-    for weather in [Weather::sessions, Weather::careless] {
-        assert_repeats(|seed| run("registry", seed, weather));
+    for conditions in [NetworkConditions::sessions, NetworkConditions::careless] {
+        assert_repeats(|seed| run("registry", seed, conditions));
     }
 }
 
@@ -123,8 +123,8 @@ fn names_have_one_owner_over_a_third_node() {
     let losses = Losses::default();
     for seed in seeds(100) {
         let mut random = Random::new(seed);
-        let weather = Weather::sessions(&mut random);
-        let mut world: World<Node> = World::new("names_have_one_owner_over", seed, 3, weather);
+        let conditions = NetworkConditions::sessions(&mut random);
+        let mut world: World<Node> = World::new("names_have_one_owner_over", seed, 3, conditions);
         world.check(ConflictOnce::default());
         world.check(RegistryOwnWrites);
         world.check(losses.clone());

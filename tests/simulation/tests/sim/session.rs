@@ -6,10 +6,10 @@ use std::time::Duration;
 use starlings_simulation::world::{Random, run_all, seeds};
 use starlings_transport::proto::peers::Side;
 
+mod isolation;
 mod net;
 mod node;
 mod oracle;
-mod spared;
 
 use net::Net;
 use node::{Input, any_pulse};
@@ -98,7 +98,7 @@ fn run(seed: u64, is_traced: bool) -> Run {
     for _ in 0..250 {
         let pause = faults.random.between(Duration::ZERO, Duration::from_millis(300));
         net.run_for(pause);
-        faults.strike(&mut net);
+        faults.inject(&mut net);
         connect_all(&mut net, &mut faults.random);
         if faults.random.chance(faults.talk) {
             net.feed(faults.random.index(len), Input::Say);
@@ -214,7 +214,7 @@ impl Faults {
         }
     }
 
-    fn strike(&mut self, net: &mut Net) {
+    fn inject(&mut self, net: &mut Net) {
         let len = net.nodes.len();
         let node = self.random.index(len);
         let other = (node + 1 + self.random.index(len - 1)) % len;

@@ -29,7 +29,7 @@ pub(crate) trait Users<M: Machine> {
     fn round(&mut self, random: &mut Random, world: &mut World<M>, pause: Duration) -> Duration;
 
     /// The commands that end the faults that the workload has caused on a node.
-    fn calm() -> Vec<M::Command>;
+    fn end_faults() -> Vec<M::Command>;
 }
 
 /// Runs the workload under faults. Then ends all faults, and checks the invariants at rest.
@@ -42,16 +42,16 @@ pub(crate) fn run_under_faults<M: Machine, U: Users<M>>(
     let mut chaos = Chaos::new(seed);
     let pause = Duration::from_millis(1 + random.below(400));
     for _ in 0..ROUNDS {
-        chaos.strike(&mut world);
+        chaos.inject(&mut world);
         let pause = users.round(&mut random, &mut world, pause);
         world.run_for(random.between(Duration::ZERO, pause));
     }
     for node in 0..world.len() {
-        for command in U::calm() {
+        for command in U::end_faults() {
             world.command(node, command);
         }
     }
-    Chaos::calm(&mut world, U::REST);
+    Chaos::end_faults(&mut world, U::REST);
     world.rest();
     Trace::of(&world)
 }

@@ -12,8 +12,8 @@ mod sessions;
 use std::time::Duration;
 
 use cluster::{Cluster, secs};
-use starlings_simulation::machines::tables::{Command, Disc};
-use starlings_simulation::world::{Random, Weather, run_all, seeds};
+use starlings_simulation::machines::tables::{Command, Disk};
+use starlings_simulation::world::{NetworkConditions, Random, run_all, seeds};
 
 /// The number of rounds in a run. Each round submits some work, may inject faults, and lets time pass.
 const ROUNDS: usize = 120;
@@ -37,24 +37,24 @@ fn tables_keep_their_promises_under_faults() {
 
 fn run(seed: u64) -> Run {
     let mut random = Random::new(seed ^ 0x7ab1e5);
-    let weather = match random.below(4) {
-        0 => Weather {
+    let conditions = match random.below(4) {
+        0 => NetworkConditions {
             latency_max: Duration::from_millis(1 + random.below(600)),
-            ..Weather::lossy(&mut random)
+            ..NetworkConditions::lossy(&mut random)
         },
-        1 => Weather {
+        1 => NetworkConditions {
             latency_max: Duration::from_millis(1 + random.below(100)),
-            ..Weather::careless(&mut random)
+            ..NetworkConditions::careless(&mut random)
         },
-        _ => Weather::sessions(&mut random),
+        _ => NetworkConditions::sessions(&mut random),
     };
     let (len, voters) =
         *random.pick(&[(3, 3), (3, 3), (4, 3), (5, 5), (5, 3), (3, 1), (2, 2)]).unwrap();
-    let disc = if random.chance(600) { Disc::Kept } else { Disc::None };
+    let disk = if random.chance(600) { Disk::Kept } else { Disk::None };
     // A sole voter that has lost its state immediately founds a new Raft group, even if other replicas remain.
-    let is_reckless = random.chance(200) && voters > 1;
+    let may_lose_quorum = random.chance(200) && voters > 1;
     let label = "tables_keep_their_promises_under_faults";
-    let mut cluster = Cluster::new(label, seed, (len, voters), weather, disc, is_reckless);
+    let mut cluster = Cluster::new(label, seed, (len, voters), conditions, disk, may_lose_quorum);
     // Each kind of fault is absent from half of the runs.
     let rates: [u32; 12] = [60, 40, 80, 60, 25, 30, 30, 30, 8, 30, 15, 600].map(|most| {
         if random.chance(500) { u32::try_from(random.below(most)).unwrap() } else { 0 }
@@ -65,14 +65,14 @@ fn run(seed: u64) -> Run {
         }
         for (fault, rate) in rates.into_iter().enumerate() {
             if random.chance(rate) {
-                strike(&mut cluster, fault, &mut random);
+                inject(&mut cluster, fault, &mut random);
             }
         }
         if random.chance(70) {
             cluster.world.heal();
         }
         if random.chance(200) {
-            cluster.start(random.index(len), disc);
+            cluster.start(random.index(len), disk);
         }
         let span = *random.pick(&[1, 10, 10, 100, 100, 400, 1500, 3000]).unwrap();
         cluster.world.run_for(random.between(Duration::ZERO, Duration::from_millis(span)));
@@ -94,7 +94,7 @@ fn work(cluster: &mut Cluster, random: &mut Random) {
     cluster.world.command(node, command);
 }
 
-fn strike(cluster: &mut Cluster, fault: usize, random: &mut Random) {
+fn inject(cluster: &mut Cluster, fault: usize, random: &mut Random) {
     let len = cluster.world.len();
     // Faults hit the leader more often than other nodes.
     let node = cluster.leader().filter(|_| random.chance(400)).unwrap_or_else(|| random.index(len));
@@ -106,24 +106,24 @@ fn strike(cluster: &mut Cluster, fault: usize, random: &mut Random) {
         1 => cluster.world.cut_one_way(node, other),
         2 => cluster.world.drop_session(node, other),
         3 => cluster.crash(node),
-        4 if cluster.may_forget() && cluster.disc == Disc::Kept => {
+        4 if cluster.may_forget() && cluster.disk == Disk::Kept => {
             cluster.crash(node);
-            cluster.start(node, Disc::Wiped);
+            cluster.start(node, Disk::Wiped);
         }
         5 => drop(
             cluster.world.command(node, Command::Pause(random.between(Duration::ZERO, secs(14)))),
         ),
         6 => drop(
-            cluster.world.command(node, Command::SlowDisc(random.between(Duration::ZERO, secs(8)))),
+            cluster.world.command(node, Command::SlowDisk(random.between(Duration::ZERO, secs(8)))),
         ),
-        7 if cluster.disc == Disc::Kept || cluster.may_forget() => cluster.restart_in_order(node),
+        7 if cluster.disk == Disk::Kept || cluster.may_forget() => cluster.restart_gracefully(node),
         8 => cluster.change_list(node, random),
-        9 if cluster.disc == Disc::Kept && random.chance(300) => {
+        9 if cluster.disk == Disk::Kept && random.chance(300) => {
             (0..len).for_each(|node| cluster.crash(node));
         }
         10 => cluster.restart_without_list(node),
         // Reform even if a quorum is still alive on the other side of a partition.
-        11 if cluster.is_reckless => drop(cluster.world.command(node, Command::Reform)),
+        11 if cluster.may_lose_quorum => drop(cluster.world.command(node, Command::Reform)),
         _ => {}
     }
 }

@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use starlings::prelude::*;
 use starlings::{AnyPid, CallError, Placement, Shutdown, spec_on};
-use starlings_tests::faults::children::{ChildSetup, ChildrenLog, Stop, Word};
+use starlings_tests::faults::children::{ChildSetup, ChildrenLog, Stop, StopReport};
 
 /// A child that reports the steps of its shutdown to a clerk on its supervisor's node.
 #[derive(Debug)]
@@ -35,11 +35,11 @@ impl Child {
 
     async fn terminate(&mut self, _reason: &ExitReason, cx: &mut Cx<Self>) {
         let (number, alive) = (self.number, here(cx.node()));
-        let _ = self.clerk.word(Word::Asked { number, alive });
+        let _ = self.clerk.word(StopReport::Asked { number, alive });
         if !self.obeys {
             std::future::pending::<()>().await;
         }
-        let _ = self.clerk.word(Word::Done(number));
+        let _ = self.clerk.word(StopReport::Done(number));
     }
 }
 
@@ -100,7 +100,7 @@ impl Clerk {
     }
 
     #[cast]
-    fn word(&mut self, word: Word) {
+    fn word(&mut self, word: StopReport) {
         self.log.words.push(word);
     }
 

@@ -5,27 +5,27 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use starlings::prelude::*;
-use starlings_tests::faults::{Came, LoggerLog, SessionLog, body};
+use starlings_tests::faults::{LoggerLog, Received, SessionLog, body};
 
-use crate::moves::Moves;
+use crate::progress::Progress;
 
 /// The most violations that a logger records.
-const BROKEN_MAX: usize = 20;
+const VIOLATIONS_MAX: usize = 20;
 
 /// Receives numbered messages.
 #[derive(Debug)]
 pub(crate) struct Logger {
-    life: u64,
+    incarnation: u64,
     sessions: Vec<Session>,
     /// For each stream, the number of the next call and the count of calls received.
     asked: BTreeMap<(u32, u32), (u64, u64)>,
-    broken: Vec<String>,
-    moves: Arc<Moves>,
+    violations: Vec<String>,
+    progress: Arc<Progress>,
 }
 
 #[derive(Debug)]
 struct Session {
-    peer_life: u64,
+    peer_incarnation: u64,
     /// For each stream, the count of messages received, which is also the number of the next one.
     streams: BTreeMap<(u32, u32), u64>,
     ended: Option<String>,
@@ -35,26 +35,28 @@ struct Session {
 impl Logger {
     fn init(cx: &mut Cx<Self>) -> Self {
         cx.monitor_nodes();
-        let (life, moves) = (cx.node().instance().incarnation.0, Moves::of(cx.node()));
-        let (sessions, broken) = (Vec::new(), Vec::new());
-        Self { life, sessions, asked: BTreeMap::new(), broken, moves }
+        let (incarnation, progress) = (cx.node().instance().incarnation.0, Progress::of(cx.node()));
+        let (sessions, violations) = (Vec::new(), Vec::new());
+        Self { incarnation, sessions, asked: BTreeMap::new(), violations, progress }
     }
 
     /// Receives the next message of a stream, addressed to the node incarnation `life`.
     #[cast]
     fn take(&mut self, life: u64, stream: (u32, u32), number: u64, bytes: Bytes) {
-        self.moves.note();
-        if life != self.life {
-            self.breaks(|| format!("a message for life {life} in {stream:?}"));
+        self.progress.note();
+        if life != self.incarnation {
+            self.record_violation(|| format!("a message for incarnation {life} in {stream:?}"));
         }
         if !body::is_body(body::stream(stream.0, stream.1, life), number, &bytes) {
-            self.breaks(|| format!("message {number} of {stream:?} has another body"));
+            self.record_violation(|| format!("message {number} of {stream:?} has another body"));
         }
         match self.next(stream) {
             Some(next) if *next == number => *next += 1,
             next => {
                 let next = next.copied();
-                self.breaks(|| format!("message {number} of {stream:?} in place of {next:?}"));
+                self.record_violation(|| {
+                    format!("message {number} of {stream:?} in place of {next:?}")
+                });
             }
         }
     }
@@ -72,8 +74,10 @@ impl Logger {
         let (next, count) = self.asked.entry(stream).or_default();
         let was = *next;
         (*next, *count) = (number + 1, *count + 1);
-        if number < was || life != self.life {
-            self.breaks(|| format!("call {number} of {stream:?} for life {life}, after {was}"));
+        if number < was || life != self.incarnation {
+            self.record_violation(|| {
+                format!("call {number} of {stream:?} for incarnation {life}, after {was}")
+            });
         }
         answer(life, stream, number)
     }
@@ -81,13 +85,13 @@ impl Logger {
     #[call]
     fn log(&self) -> String {
         let sessions = self.sessions.iter().map(Session::log).collect();
-        let asked = self.asked.iter().map(|((sender, epoch), (_, count))| Came {
+        let asked = self.asked.iter().map(|((sender, epoch), (_, count))| Received {
             sender: *sender,
             epoch: *epoch,
             count: *count,
         });
-        let (asked, broken) = (asked.collect(), self.broken.clone());
-        let log = LoggerLog { sessions, asked, broken };
+        let (asked, violations) = (asked.collect(), self.violations.clone());
+        let log = LoggerLog { sessions, asked, violations };
         serde_json::to_string(&log).unwrap()
     }
 
@@ -97,24 +101,30 @@ impl Logger {
         match event {
             NodeEvent::Up { peer, .. } => {
                 if is_open {
-                    self.breaks(|| format!("{peer:?} is up twice"));
+                    self.record_violation(|| format!("{peer:?} is up twice"));
                 }
-                let peer_life = peer.incarnation.0;
-                self.sessions.push(Session { peer_life, streams: BTreeMap::new(), ended: None });
+                let peer_incarnation = peer.incarnation.0;
+                self.sessions.push(Session {
+                    peer_incarnation,
+                    streams: BTreeMap::new(),
+                    ended: None,
+                });
             }
             NodeEvent::Down { peer, reason, .. } => match self.sessions.last_mut() {
-                Some(last) if is_open && last.peer_life == peer.incarnation.0 => {
+                Some(last) if is_open && last.peer_incarnation == peer.incarnation.0 => {
                     last.ended = Some(format!("{reason:?}"));
                 }
-                Some(_) | None => self.breaks(|| format!("{peer:?} is down, and was not up")),
+                Some(_) | None => {
+                    self.record_violation(|| format!("{peer:?} is down, and was not up"));
+                }
             },
         }
     }
 }
 
 /// The reply to a call, which differs from the reply to any other call.
-pub(crate) fn answer(life: u64, stream: (u32, u32), number: u64) -> u64 {
-    body::stream(stream.0, stream.1, life).rotate_left(17) ^ number
+pub(crate) fn answer(incarnation: u64, stream: (u32, u32), number: u64) -> u64 {
+    body::stream(stream.0, stream.1, incarnation).rotate_left(17) ^ number
 }
 
 impl Logger {
@@ -124,9 +134,9 @@ impl Logger {
         Some(session.streams.entry(stream).or_default())
     }
 
-    fn breaks(&mut self, what: impl FnOnce() -> String) {
-        if self.broken.len() < BROKEN_MAX {
-            self.broken.push(what());
+    fn record_violation(&mut self, what: impl FnOnce() -> String) {
+        if self.violations.len() < VIOLATIONS_MAX {
+            self.violations.push(what());
         }
     }
 }
@@ -134,14 +144,14 @@ impl Logger {
 impl Session {
     fn log(&self) -> SessionLog {
         let streams = self.streams.iter().filter(|(_, count)| **count > 0);
-        let came = |((sender, epoch), count): (&(u32, u32), &u64)| Came {
+        let received = |((sender, epoch), count): (&(u32, u32), &u64)| Received {
             sender: *sender,
             epoch: *epoch,
             count: *count,
         };
         SessionLog {
-            peer_life: self.peer_life,
-            streams: streams.map(came).collect(),
+            peer_incarnation: self.peer_incarnation,
+            streams: streams.map(received).collect(),
             ended: self.ended.clone(),
         }
     }

@@ -8,10 +8,10 @@
 mod asking;
 mod children;
 mod driving;
-mod end;
 mod in_order;
 mod logger;
-mod moves;
+mod paired_actor;
+mod progress;
 mod watcher;
 
 use std::sync::Arc;
@@ -20,14 +20,14 @@ use std::time::Duration;
 
 use starlings::prelude::*;
 use starlings::{AutoConnect, TRACE_TARGET};
-use starlings_tests::faults::{Command, Line, LoggerLog, NodeLog, Said, Setup, Started};
+use starlings_tests::faults::{Command, Line, LoggerLog, NodeLog, Response, Setup, Started};
 use tokio::io::{AsyncBufReadExt as _, BufReader};
 use tracing_subscriber::EnvFilter;
 
 use children::{Child, Clerk, ClerkMethods as _};
-use end::End;
 use logger::{Logger, LoggerMethods as _};
-use moves::Moves;
+use paired_actor::PairedActor;
+use progress::Progress;
 use watcher::{WATCHER, Watcher, WatcherMethods as _};
 
 /// The state that all commands share.
@@ -42,25 +42,25 @@ struct Harness {
 
 #[tokio::main]
 async fn main() {
-    end_by_panics();
+    exit_on_panic();
     if std::env::var_os("STARLINGS_FAULTS_TRACED").is_some() {
         trace_messages();
     }
     let setup = std::env::args().nth(1).unwrap();
     let harness = Harness::start(&serde_json::from_str(&setup).unwrap()).await;
-    say(0, Said::Started(harness.started()));
+    respond(0, Response::Started(harness.started()));
     let mut lines = BufReader::new(tokio::io::stdin()).lines();
     let mut n = 0;
     while let Some(line) = lines.next_line().await.unwrap() {
         n += 1;
         let (harness, command) = (harness.clone(), serde_json::from_str(&line).unwrap());
-        tokio::spawn(async move { say(n, harness.obey(command).await) });
+        tokio::spawn(async move { respond(n, harness.execute(command).await) });
     }
     harness.node.shutdown().await;
 }
 
 /// Makes a panic in any task exit the process. Otherwise the task's command would never be answered.
-fn end_by_panics() {
+fn exit_on_panic() {
     let report = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| {
         report(panic);
@@ -74,8 +74,8 @@ fn trace_messages() {
     tracing_subscriber::fmt().with_env_filter(wanted).with_writer(std::io::sink).init();
 }
 
-fn say(n: u64, said: Said) {
-    println!("{}", serde_json::to_string(&Line { n, said }).unwrap());
+fn respond(n: u64, response: Response) {
+    println!("{}", serde_json::to_string(&Line { n, response }).unwrap());
 }
 
 impl Harness {
@@ -84,7 +84,7 @@ impl Harness {
         let builder = Node::builder(&setup.name).listen(&setup.listen).cookie("faults");
         let builder = builder.heartbeat(heartbeat, setup.missed_max).user_lanes(2);
         let builder = builder.auto_connect(AutoConnect::Never).spawnable::<Logger>();
-        let builder = builder.spawnable::<End>().spawnable::<Child>();
+        let builder = builder.spawnable::<PairedActor>().spawnable::<Child>();
         let node = builder.start().await.unwrap();
         let mut loggers = Vec::new();
         for _ in 0..setup.loggers {
@@ -100,43 +100,43 @@ impl Harness {
         let pids = self.loggers.iter().map(|logger| format!("{:?}", logger.any()));
         Started {
             address: self.node.address().unwrap(),
-            life: self.node.instance().incarnation.0,
+            incarnation: self.node.instance().incarnation.0,
             loggers: pids.collect(),
         }
     }
 
-    async fn obey(self, command: Command) -> Said {
+    async fn execute(self, command: Command) -> Response {
         match command {
             Command::Connect { node, address } => {
                 let connected = self.node.connect(&node.parse().unwrap(), Some(&address)).await;
-                Said::Connected(connected.err().map(|error| error.to_string()))
+                Response::Connected(connected.err().map(|error| error.to_string()))
             }
             Command::Disconnect { node } => {
-                Said::Disconnected(self.node.disconnect(&node.parse().unwrap()))
+                Response::Disconnected(self.node.disconnect(&node.parse().unwrap()))
             }
-            Command::Drive(drive) => {
+            Command::Drive(workload) => {
                 let Self { node, watcher, accepted, .. } = self;
-                Said::Driven(driving::drive(node, watcher, accepted, drive).await)
+                Response::Driven(driving::drive(node, watcher, accepted, workload).await)
             }
-            Command::Progress => Said::Progress(self.accepted.load(Ordering::Relaxed)),
-            Command::Moves => {
-                let (moves, open) = Moves::of(&self.node).look();
-                Said::Moves { moves, open }
+            Command::Progress => Response::Progress(self.accepted.load(Ordering::Relaxed)),
+            Command::Snapshot => {
+                let (progress, open) = Progress::of(&self.node).snapshot();
+                Response::Snapshot { progress, open }
             }
             Command::Nodes => {
-                Said::Nodes(self.node.nodes().iter().map(ToString::to_string).collect())
+                Response::Nodes(self.node.nodes().iter().map(ToString::to_string).collect())
             }
-            Command::Log => Said::Log(self.log().await),
+            Command::Log => Response::Log(self.log().await),
             Command::Supervise(setup) => {
                 children::supervise(&self.node, &self.clerk, setup).await;
-                Said::Supervised
+                Response::Supervised
             }
             Command::EndSupervisor => {
                 self.clerk.end().await.unwrap();
-                Said::Ending
+                Response::Ending
             }
             Command::Children => {
-                Said::Children(serde_json::from_str(&self.clerk.log().await.unwrap()).unwrap())
+                Response::Children(serde_json::from_str(&self.clerk.log().await.unwrap()).unwrap())
             }
         }
     }

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use starlings::prelude::*;
 use starlings::{AnyPid, MonitorRef};
-use starlings_tests::faults::{TieEnd, TieId, WatchLog};
+use starlings_tests::faults::{PairId, PairLog, WatchLog};
 
 /// The watcher's registered name.
 pub(crate) const WATCHER: &str = "watcher";
@@ -18,7 +18,7 @@ pub(crate) struct Watcher {
     /// The target of each open monitor, and whether the session is known to have been up after the monitor was created.
     open: BTreeMap<MonitorRef, (AnyPid, bool)>,
     ended: BTreeSet<MonitorRef>,
-    ties: BTreeMap<(TieId, bool), TieEnd>,
+    pairs: BTreeMap<(PairId, bool), PairLog>,
     log: WatchLog,
 }
 
@@ -54,23 +54,23 @@ impl Watcher {
 
     #[call]
     fn log(&self) -> WatchLog {
-        let ties = self.ties.iter().map(|((tie, _), end)| (*tie, end.clone()));
+        let pairs = self.pairs.iter().map(|((pair_id, _), end)| (*pair_id, end.clone()));
         let open = self.open.iter().take(NAMED_MAX);
         let open = open.map(|(monitor, (pid, _))| format!("{monitor:?} of {pid:?}"));
-        WatchLog { ties: ties.collect(), open: open.collect(), ..self.log.clone() }
+        WatchLog { pairs: pairs.collect(), open: open.collect(), ..self.log.clone() }
     }
 
     /// Records what one actor of a pair has observed so far.
     #[cast]
-    fn saw(&mut self, tie: TieId, end: TieEnd) {
-        self.ties.insert((tie, end.is_maker), end);
+    fn saw(&mut self, tie: PairId, end: PairLog) {
+        self.pairs.insert((tie, end.is_maker), end);
     }
 
     #[info]
     fn down(&mut self, down: Down) {
         if self.open.remove(&down.monitor).is_none() {
             let again = if self.ended.contains(&down.monitor) { "again" } else { "of nobody's" };
-            self.log.broken.push(format!("{down:?} {again}"));
+            self.log.violations.push(format!("{down:?} {again}"));
             return;
         }
         self.ended.insert(down.monitor);
@@ -87,7 +87,7 @@ impl Watcher {
         if !open.is_empty() {
             let (count, named) = (open.len(), open.iter().take(NAMED_MAX).collect::<Vec<_>>());
             let what = format!("{peer:?} is down before {count} monitors have ended: of {named:?}");
-            self.log.broken.push(what);
+            self.log.violations.push(what);
         }
         self.log.nodes_down.push(format!("{reason:?}"));
     }

@@ -1,30 +1,31 @@
 //! Checks that the oracle reports each kind of violation that it is meant to detect.
 
 use super::*;
-use crate::faults::{Asked, SessionLog, TieId};
+use crate::faults::{CallLog, PairId, SessionLog};
 
 fn sent(accepted: u64, confirmed: u64, failed: bool) -> Sent {
     let failed = failed.then(|| "NoConnection".to_owned());
-    Sent { sender: 0, logger: 0, accepted, confirmed, failed, broken: None }
+    Sent { sender: 0, logger: 0, accepted, confirmed, failed, violation: None }
 }
 
 fn session(streams: &[(u32, u64)]) -> SessionLog {
-    let came = |(epoch, count): &(u32, u64)| Came { sender: 0, epoch: *epoch, count: *count };
-    SessionLog { peer_life: 1, streams: streams.iter().map(came).collect(), ended: None }
+    let received =
+        |(epoch, count): &(u32, u64)| Received { sender: 0, epoch: *epoch, count: *count };
+    SessionLog { peer_incarnation: 1, streams: streams.iter().map(received).collect(), ended: None }
 }
 
 /// Returns the oracle's complaints about these epochs and sessions.
 fn judged(epochs: Vec<Sent>, sessions: Vec<SessionLog>, watcher: WatchLog) -> Vec<String> {
     let streams = |sent| vec![sent];
-    let (asks, ties) = (Vec::new, Vec::new);
+    let (asks, pairs) = (Vec::new, Vec::new);
     let epochs = (0..).zip(epochs).map(|(epoch, sent)| {
         let streams = streams(sent);
-        Driven { epoch, streams, asks: asks(), ties: ties() }
+        SendLog { epoch, streams, asks: asks(), pairs: pairs() }
     });
-    let driven: Vec<_> = epochs.collect();
+    let send_logs: Vec<_> = epochs.collect();
     let loggers = vec![LoggerLog { sessions, ..LoggerLog::default() }];
     let received = NodeLog { loggers, watcher };
-    complaints(Sending { driven: &driven, received: &received, sender: None })
+    complaints(Sending { send_logs: &send_logs, received: &received, sender: None })
 }
 
 #[test]
@@ -63,18 +64,19 @@ fn everything_else_is() {
 }
 
 /// Counts the oracle's complaints about calls of which the logger received `count`.
-fn asked(asked: Asked, count: u64) -> usize {
-    let driven = Driven { epoch: 3, streams: vec![], asks: vec![asked], ties: vec![] };
-    let came = vec![Came { sender: 0, epoch: 3, count }];
-    let loggers = vec![LoggerLog { asked: came, ..LoggerLog::default() }];
+fn asked(asked: CallLog, count: u64) -> usize {
+    let send_log = SendLog { epoch: 3, streams: vec![], asks: vec![asked], pairs: vec![] };
+    let calls = vec![Received { sender: 0, epoch: 3, count }];
+    let loggers = vec![LoggerLog { asked: calls, ..LoggerLog::default() }];
     let received = NodeLog { loggers, watcher: WatchLog::default() };
-    complaints(Sending { driven: &[driven], received: &received, sender: None }).len()
+    complaints(Sending { send_logs: &[send_log], received: &received, sender: None }).len()
 }
 
 #[test]
-fn calls_end_once_and_are_carried_out_once() {
+fn calls_finish_once_and_are_handled_once() {
     let errors = BTreeMap::from([("Timeout".to_owned(), 2)]);
-    let log = |made| Asked { asked: made, answered: 3, errors: errors.clone(), ..Asked::default() };
+    let log =
+        |made| CallLog { asked: made, answered: 3, errors: errors.clone(), ..CallLog::default() };
     for count in 3..=5 {
         assert_eq!(asked(log(5), count), 0);
     }
@@ -82,24 +84,24 @@ fn calls_end_once_and_are_carried_out_once() {
     assert_eq!(asked(log(5), 6), 1, "more calls received than made");
     assert_eq!(asked(log(6), 5), 1, "a call that never finished");
     assert_eq!(asked(log(4), 4), 1, "a call that finished twice");
-    let broken = vec!["late".to_owned()];
-    assert_eq!(asked(Asked { broken, ..log(5) }, 5), 1);
+    let violations = vec!["late".to_owned()];
+    assert_eq!(asked(CallLog { violations, ..log(5) }, 5), 1);
 }
 
 /// Counts the oracle's complaints about a link. The arguments say which actors were killed, whether both knew of the
 /// link, how many exits and downs the maker received, and how many exits its partner received.
-fn tied(killed: (bool, bool), is_settled: bool, maker: (u32, u32), other: u32) -> usize {
-    let tie = TieId { life: 1, epoch: 0, number: 0 };
+fn linked(killed: (bool, bool), is_settled: bool, maker: (u32, u32), other: u32) -> usize {
+    let pair_id = PairId { incarnation: 1, epoch: 0, number: 0 };
     let (maker_killed, other_ends) = killed;
-    let tied = Tied { tie, is_settled, is_told: true, maker_killed, other_ends };
+    let linked = LinkedPair { pair_id, is_settled, is_told: true, maker_killed, other_ends };
     let node = |is_maker, (exits, downs)| {
-        let end = TieEnd { is_maker, exits, downs, ..TieEnd::default() };
-        let watcher = WatchLog { ties: vec![(tie, end)], ..WatchLog::default() };
+        let end = PairLog { is_maker, exits, downs, ..PairLog::default() };
+        let watcher = WatchLog { pairs: vec![(pair_id, end)], ..WatchLog::default() };
         NodeLog { loggers: vec![], watcher }
     };
-    let driven = Driven { epoch: 0, streams: vec![], asks: vec![], ties: vec![tied] };
+    let send_log = SendLog { epoch: 0, streams: vec![], asks: vec![], pairs: vec![linked] };
     let (sender, received) = (node(true, maker), node(false, (other, 0)));
-    let sending = Sending { driven: &[driven], received: &received, sender: Some(&sender) };
+    let sending = Sending { send_logs: &[send_log], received: &received, sender: Some(&sender) };
     complaints(sending).len()
 }
 
@@ -114,7 +116,7 @@ fn links_break_on_both_sides() {
         (maker, true, (1, 1), 1),
         (other, true, (1, 1), 0),
     ] {
-        assert_eq!(tied(killed, is_settled, of_maker, of_other), 0);
+        assert_eq!(linked(killed, is_settled, of_maker, of_other), 0);
     }
     for (what, killed, is_settled, of_maker, of_other) in [
         ("the maker alone", none, true, (1, 1), 0),
@@ -126,61 +128,61 @@ fn links_break_on_both_sides() {
         ("no exit of a maker that was killed", maker, true, (0, 0), 0),
         ("no exit of one that was killed", other, true, (0, 1), 0),
     ] {
-        assert_eq!(tied(killed, is_settled, of_maker, of_other), 1, "{what}");
+        assert_eq!(linked(killed, is_settled, of_maker, of_other), 1, "{what}");
     }
 }
 
 #[test]
-fn an_end_that_is_only_told_with_the_session_is_complained_of() {
-    let tie = TieId { life: 1, epoch: 0, number: 0 };
+fn an_exit_that_is_only_reported_when_the_session_ends_is_a_violation() {
+    let pair_id = PairId { incarnation: 1, epoch: 0, number: 0 };
     let (is_settled, is_told) = (false, false);
-    let tied = Tied { tie, is_settled, is_told, maker_killed: false, other_ends: true };
-    let driven = Driven { epoch: 0, streams: vec![], asks: vec![], ties: vec![tied] };
+    let linked = LinkedPair { pair_id, is_settled, is_told, maker_killed: false, other_ends: true };
+    let send_log = SendLog { epoch: 0, streams: vec![], asks: vec![], pairs: vec![linked] };
     let received = NodeLog::default();
-    let sending = Sending { driven: &[driven], received: &received, sender: None };
+    let sending = Sending { send_logs: &[send_log], received: &received, sender: None };
     assert_eq!(complaints(sending).len(), 1);
 }
 
 #[test]
-fn what_nothing_mends_is_said_at_once() {
-    let broken = Some("the count is not answered".to_owned());
-    let stream = Sent { broken, ..sent(10, 5, false) };
-    let driven = Driven { epoch: 0, streams: vec![stream], asks: vec![], ties: vec![] };
-    let said = broken_of(&driven);
-    assert!(said[0].starts_with("the count is not answered: Sent"), "{said:?}");
+fn a_violation_that_no_later_event_can_undo_is_reported_at_once() {
+    let violation = Some("the count is not answered".to_owned());
+    let stream = Sent { violation, ..sent(10, 5, false) };
+    let send_log = SendLog { epoch: 0, streams: vec![stream], asks: vec![], pairs: vec![] };
+    let found = violations_of(&send_log);
+    assert!(found[0].starts_with("the count is not answered: Sent"), "{found:?}");
 
-    let asked = Asked { broken: vec!["call 3 is open".to_owned()], ..Asked::default() };
-    let driven = Driven { epoch: 0, streams: vec![], asks: vec![asked], ties: vec![] };
-    assert_eq!(broken_of(&driven), ["call 3 is open: from 0 to 0"]);
+    let asked = CallLog { violations: vec!["call 3 is open".to_owned()], ..CallLog::default() };
+    let send_log = SendLog { epoch: 0, streams: vec![], asks: vec![asked], pairs: vec![] };
+    assert_eq!(violations_of(&send_log), ["call 3 is open: from 0 to 0"]);
 
     let mut log = NodeLog::default();
     assert_eq!(violations(&log), [""; 0]);
-    log.loggers.push(LoggerLog { broken: vec!["twice".to_owned()], ..LoggerLog::default() });
-    log.watcher.broken.push("again".to_owned());
+    log.loggers.push(LoggerLog { violations: vec!["twice".to_owned()], ..LoggerLog::default() });
+    log.watcher.violations.push("again".to_owned());
     assert_eq!(violations(&log), ["logger 0: twice", "watcher: again"]);
 }
 
 /// Returns the immediate complaint about an epoch, and checks that the final verdict includes it.
-fn broken_of(driven: &Driven) -> Vec<String> {
+fn violations_of(send_log: &SendLog) -> Vec<String> {
     let received = NodeLog { loggers: vec![LoggerLog::default()], watcher: WatchLog::default() };
-    let driven = std::slice::from_ref(driven);
-    let all = complaints(Sending { driven, received: &received, sender: None });
-    let said = driven.iter().flat_map(broken).collect::<Vec<_>>();
-    assert!(said.len() == 1 && all.contains(&said[0]), "{said:?} {all:?}");
-    said
+    let send_logs = std::slice::from_ref(send_log);
+    let all = complaints(Sending { send_logs, received: &received, sender: None });
+    let found = send_logs.iter().flat_map(sender_violations).collect::<Vec<_>>();
+    assert!(found.len() == 1 && all.contains(&found[0]), "{found:?} {all:?}");
+    found
 }
 
 #[test]
-fn monitors_that_do_not_end_are_named() {
+fn monitors_that_do_not_fire_are_named() {
     let open = vec!["#7 of <b.3>".to_owned()];
     let watcher = WatchLog { made: 3, ended: 2, open, ..WatchLog::default() };
-    let said = judged(vec![], vec![], watcher);
-    assert!(said[0].contains("#7 of <b.3>"), "{said:?}");
+    let found = judged(vec![], vec![], watcher);
+    assert!(found[0].contains("#7 of <b.3>"), "{found:?}");
 }
 
 #[test]
-fn what_the_ends_of_a_link_complain_of_is_told() {
-    let end = TieEnd { broken: vec!["a word after the end".to_owned()], ..TieEnd::default() };
-    let ties = vec![(TieId { life: 1, epoch: 0, number: 0 }, end)];
-    assert_eq!(judged(vec![], vec![], WatchLog { ties, ..WatchLog::default() }).len(), 1);
+fn violations_that_paired_actors_observe_are_reported() {
+    let end = PairLog { violations: vec!["a word after the end".to_owned()], ..PairLog::default() };
+    let pairs = vec![(PairId { incarnation: 1, epoch: 0, number: 0 }, end)];
+    assert_eq!(judged(vec![], vec![], WatchLog { pairs, ..WatchLog::default() }).len(), 1);
 }

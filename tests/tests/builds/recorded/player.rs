@@ -11,7 +11,7 @@ use starlings_replication::{Service, Services, announce, cast, child};
 use starlings_runtime::{Carrier, NodeInstance, NodeParts};
 use starlings_transport::{Cookie, Transport, TransportConfig};
 
-use super::PATIENCE;
+use super::DEADLINE;
 
 pub(super) const DIRECTORY: &str = "starlings.services";
 pub(super) const GROUPS: &str = "starlings.groups/default";
@@ -97,7 +97,7 @@ impl Player {
     /// Waits until a node knows the services of this one.
     pub(super) async fn is_known_to(&self, peer: &Node) {
         let knows = |service| Services::of(peer).nodes_of(service).contains(self.node.instance());
-        until(PATIENCE, async || SERVICES.into_iter().all(knows)).await.unwrap();
+        until(DEADLINE, async || SERVICES.into_iter().all(knows)).await.unwrap();
     }
 
     pub(super) fn says(&self, to: &Node, service: &str, batch: &Bytes) {

@@ -20,7 +20,7 @@ use starlings_replication::proto::{Input, Machine, Output};
 use starlings_runtime::{Incarnation, NodeInstance};
 
 use super::player::{DIRECTORY, GROUPS, MESH, NAMES, Player, SERVICES};
-use super::{PATIENCE, WORKERS, Worker, WorkerMessage, folder, start, view};
+use super::{DEADLINE, WORKERS, Worker, WorkerMessage, folder, start, view};
 
 /// A name that the recorded node owns at the end.
 pub(super) const OWNED: &str = "boss";
@@ -119,12 +119,12 @@ async fn this_build_is_recorded_if_that_is_asked_for() {
     }
     writer.names().claim(OWNED, &workers[0]).metadata(data).notify().await.unwrap();
     writer.names().register("other", &workers[0]).unwrap();
-    until(PATIENCE, async || is_complete(&player)).await.unwrap();
+    until(DEADLINE, async || is_complete(&player)).await.unwrap();
     writer.groups().leave(WORKERS, &workers[1]).unwrap();
     writer.names().re_register(OWNED, &workers[1]).unwrap();
     writer.names().unregister("other").await.unwrap();
     let cast = WorkerMessage::Work { number: 7 };
-    until(PATIENCE, async || writer.groups().snapshot(WORKERS).nodes().count() == 2).await.unwrap();
+    until(DEADLINE, async || writer.groups().snapshot(WORKERS).nodes().count() == 2).await.unwrap();
     assert_eq!(writer.groups().cast_all::<Worker>(WORKERS, &cast), Ok(2));
 
     // The player does not understand the request, so the name stays until the player unregisters it.
@@ -132,13 +132,13 @@ async fn this_build_is_recorded_if_that_is_asked_for() {
     let question = player.asked().unwrap();
     names.unregister(now, &key(ASKED), &mut Vec::new()).unwrap();
     says(NAMES, said(&mut names, &writer, false));
-    until(PATIENCE, async || writer.names().whereis(ASKED).is_none()).await.unwrap();
+    until(DEADLINE, async || writer.names().whereis(ASKED).is_none()).await.unwrap();
     writer.names().register(ASKED, &workers[0]).unwrap();
     let answer = ask(&player.node, writer.name(), NAMES, question.clone()).await.unwrap();
 
     writer.groups().join(LAST, &workers[0]).unwrap();
     writer.names().register(LAST, &workers[0]).unwrap();
-    until(PATIENCE, async || is_settled(&player)).await.unwrap();
+    until(DEADLINE, async || is_settled(&player)).await.unwrap();
 
     let version = env!("CARGO_PKG_VERSION");
     let mut text = format!("# Said by a node of version {version}, built from commit {commit}.\n");

@@ -167,7 +167,7 @@ fn a_slow_closing_delays_no_other_cache_and_survives_kills() {
 
 // promise: cache.independent
 #[test]
-fn a_cache_stays_open_however_often_its_actors_end() {
+fn a_cache_stays_open_however_often_its_actors_exit() {
     simulate(async |world| {
         let [a, b] = cluster(&world, ["a", "b"]).await;
         let there = b.open_cache("c").await.unwrap();

@@ -18,8 +18,8 @@ const ADDRESSES: [&str; 2] = ["10.213.0.1", "10.213.0.2"];
 fn ip(words: &str) -> Result<(), String> {
     let output = Program::new("ip").args(words.split(' ')).output();
     let output = output.map_err(|error| format!("ip: {error}"))?;
-    let said = String::from_utf8_lossy(&output.stderr);
-    if output.status.success() { Ok(()) } else { Err(format!("ip {words}: {said}")) }
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    if output.status.success() { Ok(()) } else { Err(format!("ip {words}: {stderr}")) }
 }
 
 impl Namespaces {
@@ -84,11 +84,13 @@ fn nodes_whose_cable_is_pulled_give_each_other_up_and_meet_again() {
     a.meet(&mut b, &address);
     epochs.drive_both((&mut a, &mut b), 100);
     assert!(a.disconnect("b@10.213.0.2"));
-    let (sent, came) = (epochs.sent(), epochs.judge((&mut a, &mut b)));
+    let (sent, received) = (epochs.sent(), epochs.judge((&mut a, &mut b)));
     for node in [&mut a, &mut b] {
         let mut downs = node.log_at_end().watcher.nodes_down;
         downs.pop();
         assert_eq!(downs, vec!["HeartbeatTimeout"; pulled as usize]);
     }
-    eprintln!("{sent} messages were sent and {came} came while a cable was pulled {pulled} times");
+    eprintln!(
+        "{sent} messages were sent and {received} came while a cable was pulled {pulled} times"
+    );
 }

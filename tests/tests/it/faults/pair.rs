@@ -3,11 +3,11 @@
 use std::time::Duration;
 
 use starlings_tests::faults::oracle::{self, Sending};
-use starlings_tests::faults::{Driven, Waited};
+use starlings_tests::faults::{SendLog, WaitTimer};
 
-use super::process::{Asked, Process};
-use super::quiet::until_driven;
+use super::process::{PendingCommand, Process};
 use super::relay::Relay;
+use super::stall_detector::until_send_logs;
 
 /// How long a completed operation may take to appear in the logs.
 const SETTLES: Duration = Duration::from_secs(10);
@@ -24,8 +24,8 @@ pub(crate) struct Pair {
 #[derive(Default)]
 pub(crate) struct Epochs {
     pub(crate) count: u32,
-    pub(crate) from_a: Vec<Driven>,
-    pub(crate) from_b: Vec<Driven>,
+    pub(crate) from_a: Vec<SendLog>,
+    pub(crate) from_b: Vec<SendLog>,
 }
 
 impl Pair {
@@ -50,8 +50,8 @@ impl Pair {
     pub(crate) fn connect_and_drive_both(&mut self, messages: u64) {
         self.drive_both(messages);
         let downs = [self.a.log(), self.b.log()].map(|log| log.watcher.nodes_down);
-        for driven in [&self.epochs.from_a, &self.epochs.from_b] {
-            let last = driven.last().unwrap();
+        for send_logs in [&self.epochs.from_a, &self.epochs.from_b] {
+            let last = send_logs.last().unwrap();
             let is_whole = last.streams.iter().all(|sent| sent.failed.is_none());
             assert!(is_whole, "{last:?}, after {downs:?}");
         }
@@ -72,24 +72,38 @@ impl Pair {
 impl Epochs {
     /// How many messages were accepted for sending.
     pub(crate) fn sent(&self) -> u64 {
-        let driven = self.from_a.iter().chain(&self.from_b);
-        driven.flat_map(|driven| &driven.streams).map(|sent| sent.accepted).sum()
+        let send_logs = self.from_a.iter().chain(&self.from_b);
+        send_logs.flat_map(|send_log| &send_log.streams).map(|sent| sent.accepted).sum()
     }
 
     /// Begins an epoch in which each node sends to the other.
-    pub(crate) fn begin(&mut self, a: &mut Process, b: &mut Process, messages: u64) -> [Asked; 2] {
+    pub(crate) fn begin(
+        &mut self,
+        a: &mut Process,
+        b: &mut Process,
+        messages: u64,
+    ) -> [PendingCommand; 2] {
         self.count += 1;
         let (to_a, to_b) = (a.started.clone(), b.started.clone());
         [a.drive(self.count, &to_b, messages), b.drive(self.count, &to_a, messages)]
     }
 
     /// Waits until the epoch has ended on both sides, and fails on any violation that no later event can undo.
-    pub(crate) fn end(&mut self, a: &mut Process, b: &mut Process, [from_a, from_b]: &[Asked; 2]) {
-        let [from_a, from_b] = until_driven([&mut *a, &mut *b], [from_a, from_b]);
-        for (node, driven) in [(a, &from_a), (b, &from_b)] {
-            let (broken, seen) = (oracle::broken(driven), oracle::violations(&node.log()));
+    pub(crate) fn end(
+        &mut self,
+        a: &mut Process,
+        b: &mut Process,
+        [from_a, from_b]: &[PendingCommand; 2],
+    ) {
+        let [from_a, from_b] = until_send_logs([&mut *a, &mut *b], [from_a, from_b]);
+        for (node, send_log) in [(a, &from_a), (b, &from_b)] {
+            let (violations, seen) =
+                (oracle::sender_violations(send_log), oracle::violations(&node.log()));
             let (name, epoch) = (&node.name, self.count);
-            assert!(broken.is_empty() && seen.is_empty(), "{name}, {epoch}: {broken:#?} {seen:#?}");
+            assert!(
+                violations.is_empty() && seen.is_empty(),
+                "{name}, {epoch}: {violations:#?} {seen:#?}"
+            );
         }
         self.from_a.push(from_a);
         self.from_b.push(from_b);
@@ -102,26 +116,26 @@ impl Epochs {
 
     /// Runs the oracle on both directions after all sessions have ended, and returns how many messages arrived.
     pub(crate) fn judge(&self, (a, b): (&mut Process, &mut Process)) -> u64 {
-        let mut came = 0;
+        let mut received = 0;
         settled(|| {
             let (of_a, of_b) = (a.log_at_end(), b.log_at_end());
-            came = oracle::came(&of_a) + oracle::came(&of_b);
-            let to_a = Sending { driven: &self.from_b, received: &of_a, sender: Some(&of_b) };
-            let to_b = Sending { driven: &self.from_a, received: &of_b, sender: Some(&of_a) };
+            received = oracle::received(&of_a) + oracle::received(&of_b);
+            let to_a = Sending { send_logs: &self.from_b, received: &of_a, sender: Some(&of_b) };
+            let to_b = Sending { send_logs: &self.from_a, received: &of_b, sender: Some(&of_a) };
             [oracle::complaints(to_a), oracle::complaints(to_b)].concat()
         });
-        came
+        received
     }
 }
 
 /// Repeats `judge` until it has no complaints, since missing events may still be on their way to the logs.
 pub(crate) fn settled(mut judge: impl FnMut() -> Vec<String>) {
-    let mut waited = Waited::start();
+    let mut timer = WaitTimer::start();
     loop {
         let complaints = judge();
         if complaints.is_empty() {
             return;
         }
-        assert!(!waited.is_over(SETTLES), "{complaints:#?}");
+        assert!(!timer.is_over(SETTLES), "{complaints:#?}");
     }
 }

@@ -8,13 +8,13 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError, sync_channel};
 use std::time::{Duration, Instant};
 
 use starlings_tests::faults::{
-    Command, Drive, Driven, Line, LoggerLog, NodeLog, Said, Setup, Started,
+    Command, Line, LoggerLog, NodeLog, Response, SendLog, Setup, Started, Workload,
 };
 
-use super::quiet;
+use super::stall_detector;
 
 /// How long a node may take for any operation.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(120);
+pub(crate) const DEADLINE: Duration = Duration::from_secs(120);
 
 /// How many loggers each node has.
 const LOGGERS: u32 = 3;
@@ -32,7 +32,7 @@ pub(crate) struct Process {
     child: Child,
     stdin: ChildStdin,
     lines: Receiver<Line>,
-    answers: BTreeMap<u64, Said>,
+    answers: BTreeMap<u64, Response>,
     asked: u64,
     /// The id of the node's process.
     id: u32,
@@ -40,7 +40,7 @@ pub(crate) struct Process {
 
 /// A command that is not answered yet.
 #[must_use]
-pub(crate) struct Asked(u64);
+pub(crate) struct PendingCommand(u64);
 
 impl Process {
     /// Starts a node on loopback with this heartbeat interval. It tolerates 5 missed heartbeats.
@@ -73,60 +73,66 @@ impl Process {
         });
         let (stdin, id) = (child.stdin.take().unwrap(), child.id());
         let first =
-            lines.recv_timeout(PATIENCE).expect("the node should report that it has started");
-        let Line { n: 0, said: Said::Started(started) } = first else { panic!("{first:?}") };
+            lines.recv_timeout(DEADLINE).expect("the node should report that it has started");
+        let Line { n: 0, response: Response::Started(started) } = first else {
+            panic!("{first:?}")
+        };
         let answers = BTreeMap::new();
         Self { name: setup.name, started, child, stdin, lines, answers, asked: 0, id }
     }
 
     /// Sends a command without waiting for its answer.
-    pub(crate) fn ask(&mut self, command: &Command) -> Asked {
+    pub(crate) fn ask(&mut self, command: &Command) -> PendingCommand {
         self.asked += 1;
         writeln!(self.stdin, "{}", serde_json::to_string(command).unwrap()).unwrap();
-        Asked(self.asked)
+        PendingCommand(self.asked)
     }
 
     /// The answer, if it comes within this time.
-    pub(crate) fn answer_within(&mut self, asked: &Asked, within: Duration) -> Option<Said> {
+    pub(crate) fn answer_within(
+        &mut self,
+        asked: &PendingCommand,
+        within: Duration,
+    ) -> Option<Response> {
         let deadline = Instant::now() + within;
         loop {
-            if let Some(said) = self.answers.remove(&asked.0) {
-                return Some(said);
+            if let Some(response) = self.answers.remove(&asked.0) {
+                return Some(response);
             }
             match self.lines.recv_timeout(deadline.saturating_duration_since(Instant::now())) {
-                Ok(line) => drop(self.answers.insert(line.n, line.said)),
+                Ok(line) => drop(self.answers.insert(line.n, line.response)),
                 Err(RecvTimeoutError::Timeout) => return None,
                 Err(RecvTimeoutError::Disconnected) => panic!("{} has exited", self.name),
             }
         }
     }
 
-    pub(crate) fn answer(&mut self, asked: &Asked) -> Said {
-        let said = self.answer_within(asked, PATIENCE);
-        said.unwrap_or_else(|| panic!("{}: no answer {}", self.name, asked.0))
+    pub(crate) fn answer(&mut self, asked: &PendingCommand) -> Response {
+        let response = self.answer_within(asked, DEADLINE);
+        response.unwrap_or_else(|| panic!("{}: no answer {}", self.name, asked.0))
     }
 
     /// Connects, retrying as needed, since the peer may still hold the previous session.
     fn connect(&mut self, node: &str, address: &str) {
         let command = Command::Connect { node: node.to_owned(), address: address.to_owned() };
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + DEADLINE;
         loop {
             let asked = self.ask(&command);
             match self.answer(&asked) {
-                Said::Connected(None) => return,
-                Said::Connected(Some(why)) => {
+                Response::Connected(None) => return,
+                Response::Connected(Some(why)) => {
                     assert!(Instant::now() < deadline, "{}: {why}", self.name);
                 }
-                Said::Started(_)
-                | Said::Disconnected(_)
-                | Said::Driven(_)
-                | Said::Progress(_)
-                | Said::Moves { .. }
-                | Said::Nodes(_)
-                | Said::Log(_)
-                | Said::Supervised
-                | Said::Ending
-                | Said::Children(_) => panic!("`Connect` got the response to another command"),
+                Response::Started(_)
+                | Response::Disconnected(_)
+                | Response::Driven(_)
+                | Response::Progress(_)
+                | Response::Snapshot { .. }
+                | Response::Nodes(_)
+                | Response::Log(_)
+                | Response::Supervised
+                | Response::Ending
+                | Response::Children(_) => panic!("`Connect` got the response to another command"),
             }
         }
     }
@@ -136,7 +142,7 @@ impl Process {
     /// One node's report is not enough: a fault may strike in between, and a node that has just lost a session may still
     /// list the peer for a moment.
     pub(crate) fn meet(&mut self, other: &mut Self, address: &str) {
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + DEADLINE;
         loop {
             let is_up_here = self.nodes().contains(&other.name);
             if is_up_here && other.nodes().contains(&self.name) {
@@ -156,7 +162,7 @@ impl Process {
 
     /// Waits until the node has no connections.
     pub(crate) fn settle_alone(&mut self) {
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + DEADLINE;
         while !self.nodes().is_empty() {
             assert!(
                 Instant::now() < deadline,
@@ -167,44 +173,48 @@ impl Process {
     }
 
     /// Starts sending `messages` messages per stream to the loggers of `to`.
-    pub(crate) fn drive(&mut self, epoch: u32, to: &Started, messages: u64) -> Asked {
+    pub(crate) fn drive(&mut self, epoch: u32, to: &Started, messages: u64) -> PendingCommand {
         let to = to.loggers.clone();
-        self.ask(&Command::Drive(Drive { epoch, to, senders: SENDERS, messages }))
+        self.ask(&Command::Drive(Workload { epoch, to, senders: SENDERS, messages }))
     }
 
     /// Waits for the send log for as long as this node makes progress. The receiver may be paused.
-    pub(crate) fn driven(&mut self, asked: &Asked) -> Driven {
-        let [driven] = quiet::until_driven([self], [asked]);
-        driven
+    pub(crate) fn send_log(&mut self, asked: &PendingCommand) -> SendLog {
+        let [send_log] = stall_detector::until_send_logs([self], [asked]);
+        send_log
     }
 
     /// Returns the node's progress counter and pending operations.
-    pub(crate) fn moves(&mut self) -> (u64, Vec<String>) {
-        let asked = self.ask(&Command::Moves);
-        let Said::Moves { moves, open } = self.answer(&asked) else {
-            panic!("expected `Said::Moves`")
+    pub(crate) fn snapshot(&mut self) -> (u64, Vec<String>) {
+        let asked = self.ask(&Command::Snapshot);
+        let Response::Snapshot { progress, open } = self.answer(&asked) else {
+            panic!("expected `Response::Snapshot`")
         };
-        (moves, open)
+        (progress, open)
     }
 
     /// Returns the send log, if the epoch ends within this time.
-    pub(crate) fn driven_within(&mut self, asked: &Asked, within: Duration) -> Option<Driven> {
-        let Said::Driven(driven) = self.answer_within(asked, within)? else {
-            panic!("expected `Said::Driven`")
+    pub(crate) fn send_log_within(
+        &mut self,
+        asked: &PendingCommand,
+        within: Duration,
+    ) -> Option<SendLog> {
+        let Response::Driven(send_log) = self.answer_within(asked, within)? else {
+            panic!("expected `Response::Driven`")
         };
-        Some(driven)
+        Some(send_log)
     }
 
     /// Waits until `count` messages were accepted for sending, for as long as this node makes progress.
     pub(crate) fn until_sent(&mut self, count: u64) {
-        quiet::until_sent(self, count);
+        stall_detector::until_sent(self, count);
     }
 
     /// How many messages were accepted for sending so far.
     pub(crate) fn progress(&mut self) -> u64 {
         let asked = self.ask(&Command::Progress);
-        let Said::Progress(count) = self.answer(&asked) else {
-            panic!("expected `Said::Progress`")
+        let Response::Progress(count) = self.answer(&asked) else {
+            panic!("expected `Response::Progress`")
         };
         count
     }
@@ -212,21 +222,23 @@ impl Process {
     /// Returns the connected nodes.
     pub(crate) fn nodes(&mut self) -> Vec<String> {
         let asked = self.ask(&Command::Nodes);
-        let Said::Nodes(nodes) = self.answer(&asked) else { panic!("expected `Said::Nodes`") };
+        let Response::Nodes(nodes) = self.answer(&asked) else {
+            panic!("expected `Response::Nodes`")
+        };
         nodes
     }
 
     /// Returns the node's logs so far.
     pub(crate) fn log(&mut self) -> NodeLog {
         let asked = self.ask(&Command::Log);
-        let Said::Log(log) = self.answer(&asked) else { panic!("expected `Said::Log`") };
+        let Response::Log(log) = self.answer(&asked) else { panic!("expected `Response::Log`") };
         log
     }
 
     /// Returns the node's logs once all loggers have seen every session end. The oracle judges anything that is still
     /// open.
     pub(crate) fn log_at_end(&mut self) -> NodeLog {
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + DEADLINE;
         loop {
             let log = self.log();
             let downs = log.watcher.nodes_down.len();
@@ -244,8 +256,8 @@ impl Process {
     /// Closes the session with another node gracefully.
     pub(crate) fn disconnect(&mut self, node: &str) -> bool {
         let asked = self.ask(&Command::Disconnect { node: node.to_owned() });
-        let Said::Disconnected(was) = self.answer(&asked) else {
-            panic!("expected `Said::Disconnected`")
+        let Response::Disconnected(was) = self.answer(&asked) else {
+            panic!("expected `Response::Disconnected`")
         };
         was
     }

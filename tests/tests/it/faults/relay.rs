@@ -21,12 +21,12 @@ pub(crate) enum Fault {
     /// Like `Reset`, but both ends see a clean end of stream.
     Truncate(u64),
     /// After this many bytes in total, all existing connections stop forwarding in this direction, but stay open.
-    Silence(Way, u64),
+    Silence(Direction, u64),
 }
 
 /// The direction of traffic.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Way {
+pub(crate) enum Direction {
     FromDialler,
     FromListener,
 }
@@ -42,14 +42,14 @@ struct State {
     fault: Fault,
     /// Bytes that went through since the fault was set.
     passed: u64,
-    has_struck: bool,
+    has_triggered: bool,
     /// How many faults have been set, which also identifies the current one.
     faults: u64,
     random: u64,
 }
 
 /// What happens to a chunk.
-enum Fate {
+enum ChunkAction {
     Pass(Duration),
     /// This many bytes pass, and then the connection is reset.
     Reset(usize),
@@ -63,8 +63,13 @@ impl Relay {
     /// A relay to `target`, whose delays are drawn from the seed.
     pub(crate) fn to(target: &str, seed: u64) -> Self {
         let runtime = Runtime::new().unwrap();
-        let state =
-            State { fault: Fault::None, passed: 0, has_struck: false, faults: 0, random: seed | 1 };
+        let state = State {
+            fault: Fault::None,
+            passed: 0,
+            has_triggered: false,
+            faults: 0,
+            random: seed | 1,
+        };
         let state = Arc::new(Mutex::new(state));
         let listener = runtime.block_on(TcpListener::bind("127.0.0.1:0")).unwrap();
         let address = listener.local_addr().unwrap().to_string();
@@ -82,43 +87,45 @@ impl Relay {
     /// Sets the fault to inject from now on. Connections that are already silent stay silent.
     pub(crate) fn set(&self, fault: Fault) {
         let mut state = self.state.lock().unwrap();
-        (state.fault, state.passed, state.has_struck) = (fault, 0, false);
+        (state.fault, state.passed, state.has_triggered) = (fault, 0, false);
         state.faults += 1;
     }
 
     /// Whether the current fault has been triggered.
-    pub(crate) fn has_struck(&self) -> bool {
-        self.state.lock().unwrap().has_struck
+    pub(crate) fn has_triggered(&self) -> bool {
+        self.state.lock().unwrap().has_triggered
     }
 }
 
 impl State {
-    fn fate(&mut self, way: Way, spared: Option<u64>, bytes: usize) -> Fate {
+    fn action(&mut self, direction: Direction, spared: Option<u64>, bytes: usize) -> ChunkAction {
         let before = self.passed;
         self.passed += bytes as u64;
-        let strikes = |after: u64| self.passed > after;
+        let triggers = |after: u64| self.passed > after;
         match self.fault {
             Fault::Delay(most) => {
                 self.random = self.random.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
-                Fate::Pass(most.mul_f64((self.random >> 40) as f64 / (1 << 24) as f64))
+                ChunkAction::Pass(most.mul_f64((self.random >> 40) as f64 / (1 << 24) as f64))
             }
-            Fault::Reset(after) | Fault::Truncate(after) if !self.has_struck && strikes(after) => {
+            Fault::Reset(after) | Fault::Truncate(after)
+                if !self.has_triggered && triggers(after) =>
+            {
                 let part = usize::try_from(after.saturating_sub(before)).unwrap().min(bytes);
-                self.has_struck = true;
+                self.has_triggered = true;
                 if matches!(self.fault, Fault::Reset(_)) {
-                    Fate::Reset(part)
+                    ChunkAction::Reset(part)
                 } else {
-                    Fate::Close(part)
+                    ChunkAction::Close(part)
                 }
             }
             Fault::Silence(which, after)
-                if which == way && strikes(after) && spared != Some(self.faults) =>
+                if which == direction && triggers(after) && spared != Some(self.faults) =>
             {
-                self.has_struck = true;
-                Fate::Silent
+                self.has_triggered = true;
+                ChunkAction::Silent
             }
             Fault::None | Fault::Reset(_) | Fault::Truncate(_) | Fault::Silence(..) => {
-                Fate::Pass(Duration::ZERO)
+                ChunkAction::Pass(Duration::ZERO)
             }
         }
     }
@@ -133,17 +140,17 @@ fn join(state: &Arc<Mutex<State>>, dialler: TcpStream, listener: TcpStream) {
         (dialler.into_split(), listener.into_split());
     let spared = {
         let state = state.lock().unwrap();
-        state.has_struck.then_some(state.faults)
+        state.has_triggered.then_some(state.faults)
     };
     let (end, ended) = watch::channel(None);
     let end = Arc::new(end);
-    for (way, from, to) in [
-        (Way::FromDialler, dialler_reads, listener_writes),
-        (Way::FromListener, listener_reads, dialler_writes),
+    for (direction, from, to) in [
+        (Direction::FromDialler, dialler_reads, listener_writes),
+        (Direction::FromListener, listener_reads, dialler_writes),
     ] {
         let (state, end, mut ended) = (Arc::clone(state), Arc::clone(&end), ended.clone());
         tokio::spawn(async move {
-            let mut pump = Pump { state, way, spared, from, to };
+            let mut pump = Pump { state, direction, spared, from, to };
             let how = tokio::select! {
                 how = pump.run() => how,
                 Ok(how) = ended.wait_for(Option::is_some) => how.unwrap_or(End::Closed),
@@ -168,7 +175,7 @@ enum End {
 
 struct Pump {
     state: Arc<Mutex<State>>,
-    way: Way,
+    direction: Direction,
     /// The fault that had already struck when this connection was made. It affects only older connections.
     spared: Option<u64>,
     from: OwnedReadHalf,
@@ -180,17 +187,17 @@ impl Pump {
         let mut piece = vec![0; 16 << 10];
         loop {
             let Ok(bytes @ 1..) = self.from.read(&mut piece).await else { return End::Closed };
-            let fate = self.state.lock().unwrap().fate(self.way, self.spared, bytes);
-            let (passes, then) = match fate {
-                Fate::Pass(delay) => {
+            let action = self.state.lock().unwrap().action(self.direction, self.spared, bytes);
+            let (passes, then) = match action {
+                ChunkAction::Pass(delay) => {
                     if !delay.is_zero() {
                         tokio::time::sleep(delay).await;
                     }
                     (bytes, None)
                 }
-                Fate::Reset(part) => (part, Some(End::Reset)),
-                Fate::Close(part) => (part, Some(End::Closed)),
-                Fate::Silent => std::future::pending().await,
+                ChunkAction::Reset(part) => (part, Some(End::Reset)),
+                ChunkAction::Close(part) => (part, Some(End::Closed)),
+                ChunkAction::Silent => std::future::pending().await,
             };
             if self.to.write_all(&piece[..passes]).await.is_err() {
                 return End::Closed;

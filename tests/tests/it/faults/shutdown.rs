@@ -2,10 +2,10 @@
 
 use std::time::Instant;
 
-use starlings_tests::faults::children::{ChildSetup, ChildrenLog, Stop, Word};
-use starlings_tests::faults::{Command, Said};
+use starlings_tests::faults::children::{ChildSetup, ChildrenLog, Stop, StopReport};
+use starlings_tests::faults::{Command, Response};
 
-use super::process::{PATIENCE, Process};
+use super::process::{DEADLINE, Process};
 
 /// A node with a supervisor, and two for its children.
 struct Three {
@@ -30,30 +30,30 @@ impl Three {
 
     /// Has node a start a supervisor with these children.
     fn supervise(&mut self, children: &[ChildSetup]) {
-        let said = say(&mut self.a, &Command::Supervise(children.to_vec()));
-        assert_eq!(said, Said::Supervised);
+        let response = request(&mut self.a, &Command::Supervise(children.to_vec()));
+        assert_eq!(response, Response::Supervised);
     }
 
     fn end_supervisor(&mut self) {
-        assert_eq!(say(&mut self.a, &Command::EndSupervisor), Said::Ending);
+        assert_eq!(request(&mut self.a, &Command::EndSupervisor), Response::Ending);
     }
 }
 
-fn say(node: &mut Process, command: &Command) -> Said {
+fn request(node: &mut Process, command: &Command) -> Response {
     let asked = node.ask(command);
     node.answer(&asked)
 }
 
 fn children(node: &mut Process) -> ChildrenLog {
-    let Said::Children(log) = say(node, &Command::Children) else {
-        panic!("expected `Said::Children`")
+    let Response::Children(log) = request(node, &Command::Children) else {
+        panic!("expected `Response::Children`")
     };
     log
 }
 
 /// Waits until the node's log of children satisfies `holds`.
 fn until(node: &mut Process, what: &str, holds: impl Fn(&ChildrenLog) -> bool) -> ChildrenLog {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + DEADLINE;
     loop {
         let log = children(node);
         if holds(&log) {
@@ -77,8 +77,8 @@ fn stubborn(number: u32, on: &str, stop: Stop) -> ChildSetup {
     ChildSetup { obeys: false, ..child(number, on, stop) }
 }
 
-fn asked(number: u32, alive: &[u32]) -> Word {
-    Word::Asked { number, alive: alive.to_vec() }
+fn asked(number: u32, alive: &[u32]) -> StopReport {
+    StopReport::Asked { number, alive: alive.to_vec() }
 }
 
 /// Returns each child's exit reason, ordered by child number.
@@ -109,14 +109,14 @@ fn children_elsewhere_stop_in_reverse_order_each_within_its_time() {
     let log = ended(&mut nodes.a, 6);
     let words = [
         asked(6, &[2, 6]),
-        Word::Done(6),
+        StopReport::Done(6),
         asked(4, &[1, 3, 4]),
-        Word::Done(4),
+        StopReport::Done(4),
         asked(3, &[1, 3]),
         asked(2, &[2]),
-        Word::Done(2),
+        StopReport::Done(2),
         asked(1, &[1]),
-        Word::Done(1),
+        StopReport::Done(1),
     ];
     assert_eq!(log.words, words);
     let (stopped, killed) = ("Shutdown", "Killed");
@@ -132,7 +132,7 @@ fn children_elsewhere_stop_in_reverse_order_each_within_its_time() {
 
 /// The fault that strikes while a child on node `b` is being stopped.
 #[derive(Debug, Clone, Copy)]
-enum Harm {
+enum Fault {
     Kill,
     Stop,
     Disconnect,
@@ -140,7 +140,7 @@ enum Harm {
 
 /// Stops a supervisor that waits without a limit for a child on node `b`, injects a fault into that node, and waits for
 /// the supervisor to exit. Returns the nodes, unless `b` was killed, and the log.
-fn ends_all_the_same(harm: Harm) -> (Option<Three>, ChildrenLog) {
+fn stop_despite(fault: Fault) -> (Option<Three>, ChildrenLog) {
     let mut nodes = Three::start();
     nodes.supervise(&[
         child(1, "c", Stop::Infinity),
@@ -154,16 +154,16 @@ fn ends_all_the_same(harm: Harm) -> (Option<Three>, ChildrenLog) {
     until(&mut nodes.a, "it is not asked", is_asked);
     let Three { mut a, b, mut c } = nodes;
     assert_eq!(children(&mut a).ended, None);
-    let left = match harm {
-        Harm::Kill => {
+    let left = match fault {
+        Fault::Kill => {
             b.kill();
             None
         }
-        Harm::Stop => {
+        Fault::Stop => {
             b.signal("-STOP");
             Some(b)
         }
-        Harm::Disconnect => {
+        Fault::Disconnect => {
             assert!(a.disconnect("b@localhost"));
             Some(b)
         }
@@ -172,16 +172,16 @@ fn ends_all_the_same(harm: Harm) -> (Option<Three>, ChildrenLog) {
     // The children on the other node are still stopped in reverse order, and none is restarted.
     let words = [
         asked(5, &[1, 3, 5]),
-        Word::Done(5),
+        StopReport::Done(5),
         asked(4, &[2, 4]),
         asked(3, &[1, 3]),
-        Word::Done(3),
+        StopReport::Done(3),
         asked(1, &[1]),
-        Word::Done(1),
+        StopReport::Done(1),
     ];
-    assert_eq!(log.words, words, "{harm:?}");
+    assert_eq!(log.words, words, "{fault:?}");
     let (stopped, lost) = ("Shutdown", "NoConnection");
-    assert_eq!(reasons(&log), [stopped, lost, stopped, lost, stopped], "{harm:?}");
+    assert_eq!(reasons(&log), [stopped, lost, stopped, lost, stopped], "{fault:?}");
     assert_eq!(log.ended.as_ref().unwrap().0, "Shutdown");
     assert_eq!(children(&mut c).here, [0; 0]);
     assert_eq!(children(&mut a).here, [0; 0]);
@@ -189,22 +189,22 @@ fn ends_all_the_same(harm: Harm) -> (Option<Three>, ChildrenLog) {
 }
 
 #[test]
-fn a_supervisor_ends_though_the_node_of_a_child_is_killed_meanwhile() {
-    ends_all_the_same(Harm::Kill);
+fn a_supervisor_exits_though_the_node_of_a_child_is_killed_meanwhile() {
+    stop_despite(Fault::Kill);
 }
 
 /// Goal: a node that is paused during the shutdown of a remote supervisor delays it by at most the silent period. After
 /// the node resumes, none of the children is left on it.
 #[test]
-fn a_supervisor_ends_though_the_node_of_a_child_stands_still_meanwhile() {
-    let (nodes, _) = ends_all_the_same(Harm::Stop);
+fn a_supervisor_exits_though_the_node_of_a_child_is_paused_meanwhile() {
+    let (nodes, _) = stop_despite(Fault::Stop);
     let mut nodes = nodes.unwrap();
     nodes.b.signal("-CONT");
     until(&mut nodes.b, "somebody is left", |log| log.here.is_empty());
 }
 
 #[test]
-fn a_supervisor_ends_though_the_node_of_a_child_is_disconnected_meanwhile() {
-    let (nodes, _) = ends_all_the_same(Harm::Disconnect);
+fn a_supervisor_exits_though_the_node_of_a_child_is_disconnected_meanwhile() {
+    let (nodes, _) = stop_despite(Fault::Disconnect);
     until(&mut nodes.unwrap().b, "somebody is left", |log| log.here.is_empty());
 }

@@ -36,8 +36,8 @@ fn a_node_that_is_stopped_for_a_moment_keeps_its_session() {
         }
         pair.epochs.end(a, b, &asked);
     }
-    for driven in pair.epochs.from_a.iter().chain(&pair.epochs.from_b) {
-        assert!(driven.streams.iter().all(|sent| sent.failed.is_none()), "{driven:?}");
+    for send_log in pair.epochs.from_a.iter().chain(&pair.epochs.from_b) {
+        assert!(send_log.streams.iter().all(|sent| sent.failed.is_none()), "{send_log:?}");
     }
     assert_eq!(a.nodes(), ["b@localhost"]);
     let (sent, epochs) = (pair.sent(), pair.epochs.count);
@@ -57,13 +57,13 @@ fn a_node_that_is_stopped_for_long_is_given_up_and_comes_back() {
     let asked = pair.epochs.begin(a, b, 1_000_000);
     a.until_sent(STREAMS * 10);
     b.signal("-STOP");
-    let driven = a.driven(&asked[0]);
-    assert!(driven.streams.iter().all(|sent| sent.failed.is_some()), "{driven:?}");
+    let send_log = a.send_log(&asked[0]);
+    assert!(send_log.streams.iter().all(|sent| sent.failed.is_some()), "{send_log:?}");
     a.settle_alone();
     b.signal("-CONT");
-    pair.epochs.from_a.push(driven);
-    let driven = b.driven(&asked[1]);
-    pair.epochs.from_b.push(driven);
+    pair.epochs.from_a.push(send_log);
+    let send_log = b.send_log(&asked[1]);
+    pair.epochs.from_b.push(send_log);
     b.settle_alone();
     pair.connect_and_drive_both(100);
     pair.a.disconnect("b@localhost");
@@ -75,11 +75,11 @@ fn a_node_that_is_stopped_for_long_is_given_up_and_comes_back() {
 /// Goal: after a `kill -9`, no message for the old incarnation of a node reaches the next one, although that has the same
 /// name, address and actor serials. All monitors of the old incarnation's actors fire.
 #[test]
-fn a_node_that_is_killed_leaves_nothing_to_its_next_life() {
+fn a_node_that_is_killed_leaves_nothing_to_its_next_incarnation() {
     let mut a = Process::start("a@localhost", 200);
     let mut b = Process::start("b@localhost", 200);
     let address = b.started.address.clone();
-    let (mut driven, mut round) = (Vec::new(), 0);
+    let (mut send_logs, mut round) = (Vec::new(), 0);
     while goes_on(round, 4, a.progress()) {
         a.meet(&mut b, &address);
         let before = a.progress();
@@ -87,40 +87,40 @@ fn a_node_that_is_killed_leaves_nothing_to_its_next_life() {
         a.until_sent(before + STREAMS * messages(500));
         let old = b.started.clone();
         b.kill();
-        let lost = a.driven(&asked);
+        let lost = a.send_log(&asked);
         assert!(lost.streams.iter().all(|sent| sent.failed.is_some()), "{lost:?}");
 
         b = Process::start_at("b@localhost", 200, &address, &[]);
-        assert!(b.started.life > old.life);
+        assert!(b.started.incarnation > old.incarnation);
         assert_eq!(serials(&b.started), serials(&old));
         a.meet(&mut b, &address);
         let (late, new) = (a.drive(3 * round + 1, &old, 100), b.started.clone());
         let new = a.drive(3 * round + 2, &new, 100);
-        let (late, new) = (a.driven(&late), a.driven(&new));
+        let (late, new) = (a.send_log(&late), a.send_log(&new));
         assert!(late.streams.iter().all(|sent| sent.confirmed == 0), "{late:?}");
         assert!(new.streams.iter().all(|sent| sent.confirmed == 100), "{new:?}");
         assert!(a.disconnect("b@localhost"));
         settled(|| {
-            let (driven, received) = (std::slice::from_ref(&new), &b.log_at_end());
-            oracle::complaints(Sending { driven, received, sender: None })
+            let (send_logs, received) = (std::slice::from_ref(&new), &b.log_at_end());
+            oracle::complaints(Sending { send_logs, received, sender: None })
         });
-        driven.extend([lost, late, new]);
-        for driven in driven.iter_mut() {
+        send_logs.extend([lost, late, new]);
+        for send_log in send_logs.iter_mut() {
             // Streams and calls are checked against the receiver's log, and the receiver of the first two epochs is gone.
-            driven.streams.clear();
-            driven.asks.clear();
+            send_log.streams.clear();
+            send_log.asks.clear();
         }
         round += 1;
     }
     // Only this node's actor is left of each pair, so the remote side cannot be checked.
-    for tied in driven.iter_mut().flat_map(|driven| &mut driven.ties) {
-        tied.is_settled = false;
+    for linked in send_logs.iter_mut().flat_map(|send_log| &mut send_log.pairs) {
+        linked.is_settled = false;
     }
-    assert!(driven.iter().any(|driven| driven.ties.len() > 1));
+    assert!(send_logs.iter().any(|send_log| send_log.pairs.len() > 1));
     settled(|| {
         let (log, nobody) = (a.log_at_end(), NodeLog::default());
-        let of_pairs = Sending { driven: &driven, received: &nobody, sender: Some(&log) };
-        let of_a = Sending { driven: &[], received: &log, sender: None };
+        let of_pairs = Sending { send_logs: &send_logs, received: &nobody, sender: Some(&log) };
+        let of_a = Sending { send_logs: &[], received: &log, sender: None };
         [oracle::complaints(of_pairs), oracle::complaints(of_a)].concat()
     });
     eprintln!("{} messages were sent to {round} nodes that were killed", a.progress());

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use starlings_tests::faults::oracle;
 use starlings_transport::LANE_BYTES_HARD;
 
-use super::process::{PATIENCE, Process, STREAMS};
+use super::process::{DEADLINE, Process, STREAMS};
 
 /// Long enough that no heartbeat times out during the test.
 const HEARTBEAT_MS: u64 = 60_000;
@@ -20,7 +20,7 @@ const STANDS_STILL: Duration = Duration::from_secs(1);
 
 /// Waits until the lane to the paused node is full, and returns the total number of messages accepted.
 fn until_full(node: &mut Process) -> u64 {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + DEADLINE;
     let (mut accepted, mut since) = (node.progress(), Instant::now());
     while since.elapsed() < STANDS_STILL {
         let now = node.progress();
@@ -35,7 +35,7 @@ fn until_full(node: &mut Process) -> u64 {
 /// Goal: a paused node costs its sender no more memory than one lane's limit, and delays no other traffic: all messages
 /// and calls to a third node continue.
 #[test]
-fn a_node_that_stands_still_costs_no_memory_and_holds_up_no_third_one() {
+fn a_node_that_is_paused_costs_no_memory_and_holds_up_no_third_one() {
     let [mut a, mut b, mut c] = ["a@localhost", "b@localhost", "c@localhost"]
         .map(|name| Process::start(name, HEARTBEAT_MS));
     for other in [&mut b, &mut c] {
@@ -44,7 +44,7 @@ fn a_node_that_stands_still_costs_no_memory_and_holds_up_no_third_one() {
     }
     for (epoch, other) in [(0, &b), (1, &c)] {
         let warm = a.drive(epoch, &other.started, FEW);
-        assert!(oracle::broken(&a.driven(&warm)).is_empty());
+        assert!(oracle::sender_violations(&a.send_log(&warm)).is_empty());
     }
     let (before, memory) = (a.progress(), a.memory());
     let to_b = a.drive(2, &b.started, TOO_MANY);
@@ -54,16 +54,16 @@ fn a_node_that_stands_still_costs_no_memory_and_holds_up_no_third_one() {
     assert!(full < before + STREAMS * TOO_MANY);
     for epoch in 3..6 {
         let to_c = a.drive(epoch, &c.started, FEW);
-        let driven = a.driven(&to_c);
-        assert!(driven.streams.iter().all(|sent| sent.confirmed == FEW), "{driven:?}");
-        assert!(driven.asks.iter().all(|asked| asked.answered > 0), "{driven:?}");
-        assert!(oracle::broken(&driven).is_empty(), "{driven:?}");
+        let send_log = a.send_log(&to_c);
+        assert!(send_log.streams.iter().all(|sent| sent.confirmed == FEW), "{send_log:?}");
+        assert!(send_log.asks.iter().all(|asked| asked.answered > 0), "{send_log:?}");
+        assert!(oracle::sender_violations(&send_log).is_empty(), "{send_log:?}");
     }
     let grown = a.memory().saturating_sub(memory);
     assert!(grown <= LANE_BYTES_HARD as u64, "memory grew by {grown} bytes");
     assert_eq!(a.nodes(), ["b@localhost", "c@localhost"], "the paused node must stay connected");
     b.kill();
-    let lost = a.driven(&to_b);
+    let lost = a.send_log(&to_b);
     assert!(lost.streams.iter().all(|sent| sent.failed.is_some()), "{lost:?}");
     assert_eq!(a.nodes(), ["c@localhost"]);
 }

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-use starlings_tests::faults::Asked;
+use starlings_tests::faults::CallLog;
 use starlings_tests::faults::oracle::{self, Sending};
 use starlings_transport::proto::handshake::{Claim, Dialler, Party};
 use starlings_transport::wire::{LANES_MIN, Pulse, Versions};
@@ -19,7 +19,7 @@ use tokio::runtime::Runtime;
 use tokio::time::timeout;
 
 use super::pair::settled;
-use super::process::{PATIENCE, Process};
+use super::process::{DEADLINE, Process};
 
 /// The number of connections in a normal run.
 const STRANGERS: u64 = 20_000;
@@ -138,7 +138,7 @@ fn hello(to: &str) -> Vec<u8> {
 /// handshake limit allows. An existing session is unaffected, and a new peer can connect although it shares its address
 /// with some of them.
 #[test]
-fn strangers_that_never_end_their_handshake_keep_nobody_out() {
+fn connections_that_never_finish_their_handshake_keep_nobody_out() {
     let count = std::env::var("STARLINGS_STRANGERS").map_or(STRANGERS, |n| n.parse().unwrap());
     let mut a = Process::start("a@localhost", 1000);
     let mut b = Process::start("b@localhost", 1000);
@@ -147,7 +147,7 @@ fn strangers_that_never_end_their_handshake_keep_nobody_out() {
     b.meet(&mut a, &address);
     // Send in one direction only, because the loggers of `a` also see its sessions with `c`.
     let asked = a.drive(0, &b.started, MESSAGES);
-    let mut driven = vec![a.driven(&asked)];
+    let mut send_logs = vec![a.send_log(&asked)];
     let (files, memory) = (a.files(), a.memory());
     let (mut files_most, mut memory_most, mut met) = (files, memory, Vec::new());
     let begun = Instant::now();
@@ -161,21 +161,21 @@ fn strangers_that_never_end_their_handshake_keep_nobody_out() {
         memory_most = memory_most.max(a.memory());
         assert!(c.disconnect("a@localhost"));
         while a.nodes().len() > 1 {
-            assert!(begun.elapsed() < PATIENCE, "a closed session must end on both nodes");
+            assert!(begun.elapsed() < DEADLINE, "a closed session must end on both nodes");
         }
         assert_eq!(b.nodes(), ["a@localhost"]);
     }
     let lasted = begun.elapsed();
-    driven.push(a.driven(&asked));
+    send_logs.push(a.send_log(&asked));
     let asked = a.drive(2, &b.started, MESSAGES);
-    driven.push(a.driven(&asked));
-    for driven in &driven {
-        assert!(driven.streams.iter().all(|sent| sent.failed.is_none()), "{driven:?}");
+    send_logs.push(a.send_log(&asked));
+    for send_log in &send_logs {
+        assert!(send_log.streams.iter().all(|sent| sent.failed.is_none()), "{send_log:?}");
         // On a machine that is busy or briefly paused, a call may time out.
-        let ends_well = |asked: &Asked| asked.errors.keys().all(|kind| kind == "Timeout");
-        assert!(driven.asks.iter().all(ends_well), "{driven:?}");
+        let ends_well = |asked: &CallLog| asked.errors.keys().all(|kind| kind == "Timeout");
+        assert!(send_log.asks.iter().all(ends_well), "{send_log:?}");
     }
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + DEADLINE;
     while a.files() > files {
         assert!(Instant::now() < deadline, "{} files are open, up from {files}", a.files());
     }
@@ -197,7 +197,7 @@ fn strangers_that_never_end_their_handshake_keep_nobody_out() {
     assert!(b.disconnect("a@localhost"));
     settled(|| {
         let (received, sender) = (&b.log_at_end(), Some(&a.log()));
-        oracle::complaints(Sending { driven: &driven, received, sender })
+        oracle::complaints(Sending { send_logs: &send_logs, received, sender })
     });
     let downs = b.log_at_end().watcher.nodes_down;
     assert_eq!(downs, ["Disconnected"], "the existing session must be unaffected");

@@ -108,7 +108,7 @@ fn keys_stay_available_when_all_hosts_are_evacuated_at_once() {
 }
 
 #[test]
-fn keys_stay_available_when_the_only_taker_leaves_during_an_evacuation() {
+fn keys_stay_available_when_the_only_successor_leaves_during_an_evacuation() {
     for is_killed in [false, true] {
         simulate(async |world| {
             let ([a, b], setup) = (start(&world, ["a", "b"]).await, Setup::default());
@@ -137,7 +137,7 @@ fn an_evacuation_to_a_host_that_has_fallen_silent_fails() {
 
 /// Each key has 10 s of work queued, which is twice its `shutdown` time.
 #[test]
-fn keys_with_a_backlog_are_started_on_a_taker_that_is_full() {
+fn keys_with_a_backlog_are_started_on_a_successor_that_is_full() {
     simulate(async |world| {
         let ([a, b], setup) = (start(&world, ["a", "b"]).await, Setup::default());
         host(&world, &a, setup.keyed()).await;

@@ -10,12 +10,12 @@ use crate::pipe::Binding;
 use crate::pipe::tests::authority::{Authority, localhost};
 
 /// How long a test waits for something before it fails.
-const PATIENCE: Duration = Duration::from_secs(20);
+const DEADLINE: Duration = Duration::from_secs(20);
 
 const ANY: &str = "127.0.0.1:0";
 
 async fn within<T>(future: impl Future<Output = T>) -> T {
-    timeout(PATIENCE, future).await.expect("the operation should finish in time")
+    timeout(DEADLINE, future).await.expect("the operation should finish in time")
 }
 
 /// A connection that never opens its stream.

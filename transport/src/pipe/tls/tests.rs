@@ -20,12 +20,12 @@ use crate::pipe::{Binding, TcpPipe};
 mod openssl;
 
 /// How long a test waits for something before it fails.
-const PATIENCE: Duration = Duration::from_secs(20);
+const DEADLINE: Duration = Duration::from_secs(20);
 
 const ANY: &str = "127.0.0.1:0";
 
 pub(super) async fn within<T>(future: impl Future<Output = T>) -> T {
-    timeout(PATIENCE, future).await.expect("the operation should finish in time")
+    timeout(DEADLINE, future).await.expect("the operation should finish in time")
 }
 
 /// Tries a dial. Succeeds if a byte passes both ways; otherwise returns the dialler's error.

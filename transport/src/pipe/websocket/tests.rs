@@ -14,12 +14,12 @@ use crate::pipe::tests::cases::place;
 mod proxies;
 
 /// How long a test waits for something before it fails.
-const PATIENCE: Duration = Duration::from_secs(20);
+const DEADLINE: Duration = Duration::from_secs(20);
 
 const ANY: &str = "ws://127.0.0.1:0/cluster/a";
 
 async fn within<T>(future: impl Future<Output = T>) -> T {
-    timeout(PATIENCE, future).await.expect("the operation should finish in time")
+    timeout(DEADLINE, future).await.expect("the operation should finish in time")
 }
 
 /// Opens a TCP connection to a listener, without WebSocket.

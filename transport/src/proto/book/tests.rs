@@ -111,7 +111,7 @@ fn a_book_that_is_full_of_peers_takes_what_the_program_says() {
 }
 
 #[test]
-fn a_peer_of_the_mesh_is_kept_until_its_session_ends_in_order() {
+fn a_peer_of_the_mesh_is_kept_until_its_session_closes_gracefully() {
     for (reason, is_by_hand, is_kept) in [
         (DownReason::Closed, false, true),
         (DownReason::HeartbeatTimeout, false, true),

@@ -272,7 +272,7 @@ fn suspected_hears_of_it_in_the_first_ping() {
 }
 
 #[test]
-fn later_life_supersedes_and_an_earlier_one_is_told_so() {
+fn later_incarnation_supersedes_and_an_earlier_one_is_told_so() {
     let mut member = Member::knowing(&["a"]);
     let outputs = member.hear(&fact("a", 2, 0), &Message::Gossip, &[]);
     let by = Incarnation(2);

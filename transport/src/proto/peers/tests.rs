@@ -275,7 +275,7 @@ fn session_being_disconnected_is_not_found() {
 }
 
 #[test]
-fn dial_of_this_node_ends_when_it_disconnects_and_that_of_the_other_goes_on() {
+fn dial_of_this_node_ends_when_it_disconnects_and_that_of_the_other_continues() {
     let mut a = Node::new("a@h");
     let disconnect = || Input::Disconnect("b@h".parse().unwrap());
     a.connect("b@h", 1);

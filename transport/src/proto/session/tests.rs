@@ -49,7 +49,7 @@ fn silence_of_the_peer_ends_the_session() {
 
 /// Goal: a process that was suspended does not declare its peers dead before it has read what they sent.
 #[test]
-fn an_end_that_stood_still_gives_its_peer_one_more_heartbeat() {
+fn a_side_that_was_paused_gives_its_peer_one_more_heartbeat() {
     let mut state = open();
     assert_eq!(handle(&mut state, at(60_000), Input::Elapsed), [Output::Heartbeat]);
     let outputs = handle(&mut state, at(61_000), Input::Elapsed);
@@ -58,7 +58,7 @@ fn an_end_that_stood_still_gives_its_peer_one_more_heartbeat() {
 
 /// Goal: messages that arrived while a process was suspended are delivered only if the peer still has the session.
 #[test]
-fn an_end_that_stood_still_delivers_nothing_until_its_peer_is_heard_anew() {
+fn a_side_that_was_paused_delivers_nothing_until_its_peer_is_heard_again() {
     for has_ended in [false, true] {
         let mut state = open();
         assert!(state.allows_delivery(at(3_000)));

@@ -14,7 +14,7 @@ use crate::testing::{Net, Node};
 
 /// Goal: an address learned from another node is tried if the program's address does not work, but does not replace it.
 #[tokio::test(start_paused = true)]
-async fn hearsay_comes_after_what_the_program_said() {
+async fn addresses_from_peers_come_after_configured_ones() {
     let network = MemoryNetwork::default();
     let net = Net::Memory(network.clone());
     let a = Node::start(&net, "a").await;
@@ -149,7 +149,7 @@ async fn known_address_is_tried_too_when_somebody_asks_for_the_node() {
 
 /// Goal: a dial is not restarted when another caller asks for the same node.
 #[tokio::test(start_paused = true)]
-async fn dial_goes_on_when_somebody_else_asks_for_the_node() {
+async fn dial_continues_when_somebody_else_asks_for_the_node() {
     let net = Net::Memory(MemoryNetwork::default());
     let a = Node::start(&net, "a").await;
     let b = "b@h".parse::<NodeId>().unwrap();

@@ -7,7 +7,7 @@ use starlings_runtime::{ConnectError, DownReason};
 use tokio::io::AsyncWriteExt;
 use tokio::time::{Instant, timeout};
 
-use super::by_hand::{dialler, ends, join, join_as, raw, session};
+use super::raw_peer::{dialler, ends, join, join_as, raw, session};
 use crate::cookie::Cookie;
 use crate::frame::{FRAME_BYTES_MAX, PACKED, header, put_envelope};
 use crate::greet::{self, Expect, HANDSHAKE_BYTES_MAX, HANDSHAKE_TIMEOUT};
@@ -20,8 +20,8 @@ use crate::wire::{
     VERSION_MIN,
 };
 
-mod again;
 mod envelopes;
+mod replays;
 
 /// Two nodes with a session that must not be disturbed.
 async fn bystanders(net: &Net) -> (Node, Node) {
@@ -353,7 +353,7 @@ async fn peer_that_lost_its_session_gets_another_at_once() {
 /// Goal: unauthenticated connections cannot flood the log, however many arrive. Each kind is logged once immediately, and
 /// then once a minute. All of them are counted.
 #[tokio::test(start_paused = true)]
-async fn a_thousand_strangers_of_each_kind_are_two_lines() {
+async fn a_thousand_unauthenticated_connections_of_each_kind_log_two_lines() {
     const COUNT: u64 = 1000;
     let net = Net::Memory(MemoryNetwork::default());
     let a = Node::start(&net, "a").await;

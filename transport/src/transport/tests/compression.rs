@@ -4,11 +4,11 @@ use starlings_runtime::NodeId;
 use tokio::io::AsyncReadExt;
 use tokio::time::timeout;
 
-use super::by_hand::{dialler, join_as};
+use super::raw_peer::{dialler, join_as};
 use crate::frame::{HEADER_BYTES, PACKED, header, put_envelope};
 use crate::pack::{CAN_PACK, Compress, unpack};
 use crate::pipe::{Connection, MemoryNetwork};
-use crate::testing::{Net, Node, PATIENCE};
+use crate::testing::{DEADLINE, Net, Node};
 use crate::wire::{FrameKind, LANES_MIN};
 
 /// The kind and the body of the next frame that is not a heartbeat.
@@ -25,7 +25,7 @@ async fn next(lane: &mut Connection) -> (u8, Vec<u8>) {
             }
         }
     };
-    timeout(PATIENCE, read).await.expect("a frame should arrive")
+    timeout(DEADLINE, read).await.expect("a frame should arrive")
 }
 
 /// Goal: each kind of lane has its own size threshold for compression, and frames are compressed only for a peer that can

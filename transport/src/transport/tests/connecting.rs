@@ -10,7 +10,7 @@ use crate::hub::MESH_DIALS_MAX;
 use crate::keep::keep;
 use crate::pipe::MemoryNetwork;
 use crate::proto::book::ANSWER_MAX;
-use crate::testing::{Event, Net, Node, PATIENCE};
+use crate::testing::{DEADLINE, Event, Net, Node};
 use crate::{AllowPeers, AutoConnect};
 
 fn backoff() -> Backoff {
@@ -74,7 +74,7 @@ async fn peer_that_is_not_there_yet_is_dialled_until_it_is() {
 /// it, again and again.
 /// Method: virtual time.
 #[tokio::test(start_paused = true)]
-async fn who_sends_to_a_node_that_was_found_silent_is_told_soon() {
+async fn a_send_to_a_node_that_was_found_silent_fails_soon() {
     let network = MemoryNetwork::default();
     let net = Net::Memory(network.clone());
     let a = Node::start(&net, "a").await;
@@ -82,7 +82,7 @@ async fn who_sends_to_a_node_that_was_found_silent_is_told_soon() {
     a.connect(&b).await.unwrap();
     let reach = async || {
         let start = Instant::now();
-        let reached = timeout(PATIENCE, dial::reach(a.hub.clone(), b.id())).await.unwrap();
+        let reached = timeout(DEADLINE, dial::reach(a.hub.clone(), b.id())).await.unwrap();
         (reached, start.elapsed())
     };
     network.swallow("b");
@@ -105,7 +105,7 @@ async fn who_sends_to_a_node_that_was_found_silent_is_told_soon() {
             tokio::time::sleep(Duration::from_millis(100)).await;
         }
     };
-    timeout(PATIENCE, healed).await.unwrap();
+    timeout(DEADLINE, healed).await.unwrap();
 }
 
 /// Makes `a` follow `b`, as a mesh does.
@@ -117,7 +117,7 @@ fn follow(a: &Node, b: &Node, address: Option<&str>) {
 
 /// Goal: a lost session is re-established, but one that either end closed gracefully is not.
 #[tokio::test]
-async fn peer_of_the_mesh_is_connected_again_unless_it_was_left_in_order() {
+async fn peer_of_the_mesh_is_connected_again_unless_it_was_left_gracefully() {
     let network = MemoryNetwork::default();
     let net = Net::Memory(network.clone());
     let a = Node::start(&net, "a").await;
@@ -289,7 +289,7 @@ async fn hundreds_of_failed_connects_leave_nothing() {
                 tokio::task::yield_now().await;
             }
         };
-        timeout(PATIENCE, nothing_is_left)
+        timeout(DEADLINE, nothing_is_left)
             .await
             .expect("both nodes should forget the failed connects");
         assert_eq!((a.events(), b.events()), (vec![], vec![]));

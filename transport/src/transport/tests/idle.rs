@@ -130,7 +130,7 @@ async fn session_with_a_peer_that_is_kept_stays() {
 
 /// Goal: closing an idle session does not count as a loss, after which `AutoConnect::Once` would not connect again.
 #[tokio::test(start_paused = true)]
-async fn end_for_want_of_use_is_no_loss_to_auto_connect() {
+async fn idle_close_is_no_loss_to_auto_connect() {
     let net = Net::Memory(MemoryNetwork::default());
     let once = |config: &mut TransportConfig| config.auto_connect = AutoConnect::Once;
     let a = start_as(&net, "a", once).await;

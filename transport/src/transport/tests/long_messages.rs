@@ -12,7 +12,7 @@ use crate::frame::ENVELOPE_BYTES_MAX;
 use crate::pack::Compress;
 use crate::pipe::MemoryNetwork;
 use crate::proto::bulk::{BEHIND_BYTES_SOFT, MESSAGE_BYTES_MAX};
-use crate::testing::{Event, Net, Node, PATIENCE, TAKES_LONG};
+use crate::testing::{DEADLINE, Event, Net, Node, TAKES_LONG};
 
 async fn pair(net: &Net, user_lanes: [u8; 2]) -> (Node, Node) {
     let start = async |name, user_lanes| {
@@ -176,7 +176,7 @@ async fn encoding_may_send_by_the_same_lane() {
 
 /// Goal: a sender that waits for room learns that the session has closed, instead of waiting forever.
 #[tokio::test]
-async fn who_waits_for_room_hears_of_the_end() {
+async fn a_sender_that_waits_for_room_learns_of_the_exit() {
     let network = MemoryNetwork::default();
     let (a, b) = pair(&Net::Memory(network.clone()), [1, 1]).await;
     network.silence("a", "b");
@@ -192,7 +192,7 @@ async fn who_waits_for_room_hears_of_the_end() {
     assert_eq!(sent.find(Result::is_err), Some(Err(OutletError::Overloaded)));
     let waits = Arc::clone(&outlet).ready(LaneKey(1));
     outlet.close(DownReason::Closed);
-    tokio::time::timeout(PATIENCE, waits)
+    tokio::time::timeout(DEADLINE, waits)
         .await
         .expect("the wait should end when the session closes");
     assert_eq!(send(), Err(OutletError::Closed));
@@ -211,7 +211,7 @@ async fn who_finds_the_room_taken_waits_for_the_next() {
         }
     };
     let both = async { tokio::join!(biased; one, send(&outlet, 2, &long)) };
-    tokio::time::timeout(PATIENCE, both).await.expect("the lane should drain");
+    tokio::time::timeout(DEADLINE, both).await.expect("the lane should drain");
     b.sees("all of them", |events| events.len() == 5).await;
 }
 
@@ -219,7 +219,7 @@ async fn who_finds_the_room_taken_waits_for_the_next() {
 /// Method: nothing is written, so the bulk lane stays full. One sender is at its limit, one has a first long
 /// message, and one has sent short messages only.
 #[tokio::test]
-async fn who_sends_short_messages_does_not_wait_for_the_long_ones_of_others() {
+async fn short_messages_do_not_wait_for_the_long_ones_of_other_senders() {
     let network = MemoryNetwork::default();
     let (a, b) = pair(&Net::Memory(network.clone()), [1, 1]).await;
     network.silence("a", "b");

@@ -14,7 +14,7 @@ use crate::cookie::Cookie;
 use crate::pipe::{Connection, MemoryNetwork};
 use crate::proto::handshake::{Agreement, Claim, Dialler, Listener, ListenerInput, Output, Party};
 use crate::proto::peers::{SessionKey, Side};
-use crate::testing::{Event, Net, Node, PATIENCE};
+use crate::testing::{DEADLINE, Event, Net, Node};
 use crate::wire::tests::instance;
 use crate::wire::{
     self, CONTROL_LANE, ChannelBinding, Opening, Pulse, VERSION_MAX, VERSION_MIN, Versions,
@@ -142,7 +142,7 @@ async fn says(connection: &mut Connection, hex: &str) {
 async fn hears(connection: &mut Connection, hex: &str) {
     let expected = bytes(hex);
     let mut heard = vec![0; expected.len()];
-    let read = timeout(PATIENCE, connection.read.read_exact(&mut heard)).await;
+    let read = timeout(DEADLINE, connection.read.read_exact(&mut heard)).await;
     read.expect("the node should send something").unwrap();
     assert_eq!(heard, expected);
 }

@@ -18,7 +18,7 @@ fn hello_and_challenge_have_their_bytes() {
 }
 
 #[test]
-fn words_about_a_session_that_is_not_needed_have_their_bytes() {
+fn messages_about_an_idle_session_have_their_bytes() {
     assert_eq!((FrameKind::Idle.byte(), FrameKind::Idle.since()), (7, 4));
     let words = [
         (Idle::Ask(vec![1, 300]), "000201ac02"),

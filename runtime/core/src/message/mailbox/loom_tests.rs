@@ -167,7 +167,7 @@ fn sender_that_gives_up_leaves_its_turn_to_the_next() {
 }
 
 #[test]
-fn sender_whose_method_is_full_goes_on_when_it_is_opened() {
+fn sender_whose_method_is_full_continues_when_it_is_opened() {
     loom::model(|| {
         let mailbox = Arc::new(Mailbox::new(8, Overflow::Refuse).guarded(|_| Some(0)));
         mailbox.shut_method(0);

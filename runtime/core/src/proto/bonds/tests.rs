@@ -40,7 +40,7 @@ fn is_trapped(effect: &Effect) -> bool {
 }
 
 /// The signals that an actor sends when it exits.
-fn last_words(
+fn exit_signals(
     farewell: ExitNotifications,
     me: &AnyPid,
     reason: &ExitReason,
@@ -66,7 +66,7 @@ fn trapped(bonds: &mut Bonds, from: &AnyPid, reason: ExitReason) -> QueuedExit {
 }
 
 #[test]
-fn exit_of_a_link_ends_or_is_trapped_once() {
+fn exit_of_a_link_stops_the_actor_or_is_trapped_once() {
     let other = pid("a@h", 1);
     let reason = ExitReason::Killed;
     let mut bonds = Bonds::default();
@@ -172,7 +172,7 @@ fn acknowledgement_of_an_earlier_unlink_does_not_end_a_later_link() {
 }
 
 #[test]
-fn normal_exit_spares_and_one_by_hand_needs_no_link() {
+fn normal_exit_spares_and_an_explicit_one_needs_no_link() {
     let other = pid("a@h", 1);
     let mut bonds = Bonds::default();
     bonds.link(other.clone());
@@ -231,7 +231,7 @@ fn node_that_goes_fires_its_links_and_monitors_and_takes_its_watchers() {
 }
 
 #[test]
-fn the_end_tells_everyone_once() {
+fn an_exit_notifies_everyone_once() {
     let linked = pid("a@h", 1);
     let watched = pid("a@h", 2);
     let watcher = pid("a@h", 3);
@@ -251,7 +251,7 @@ fn the_end_tells_everyone_once() {
 }
 
 #[test]
-fn down_counts_only_from_who_is_monitored() {
+fn down_counts_only_from_a_monitored_actor() {
     let other = pid("b@h", 1);
     let stranger = pid("c@h", 1);
     let monitor = MonitorRef(7);
@@ -273,7 +273,7 @@ fn nothing_is_kept_of_a_node_that_was_lost() {
 }
 
 #[test]
-fn monitors_of_a_lost_node_end_once_each_with_their_own_loss() {
+fn monitors_of_a_lost_node_fire_once_each_with_their_own_loss() {
     let target = pid("b@h", 1);
     let mut bonds = Bonds::default();
     (1..=5).for_each(|monitor| bonds.monitor(MonitorRef(monitor), target.clone()));

@@ -69,7 +69,7 @@ fn seven() -> u8 {
 }
 
 #[test]
-fn usual_types_are_looked_at_once() {
+fn usual_types_are_checked_once() {
     let leaf = || Box::new(Tree::Leaf(1));
     let many = Tree::Many { all: vec![*leaf()], named: [("a".into(), *leaf())].into() };
     always(&[Tree::Node(leaf(), Box::new(many)), Tree::Leaf(2)]);

@@ -45,8 +45,8 @@ fn each_task_and_each_thread_is_a_sender_of_its_own() {
     let task = runtime.spawn(async move {
         let (own, (sender, seen)) = (LaneKey::of_sender(), oneshot::channel());
         // A task that an actor starts is not that actor.
-        let life = async move { drop(sender.send(tokio::spawn(async { LaneKey::of_sender() }))) };
-        AsActor::new(7, life).await;
+        let body = async move { drop(sender.send(tokio::spawn(async { LaneKey::of_sender() }))) };
+        AsActor::new(7, body).await;
         [
             own,
             seen.await.expect("the actor should spawn a task").await.expect("a lane key"),
@@ -72,15 +72,15 @@ fn what_is_dropped_with_an_actor_is_dropped_by_it() {
     let runtime = runtime.expect("the runtime should build");
     let dropped = Arc::<Mutex<Vec<_>>>::default();
     let state = || Dropped(Arc::clone(&dropped));
-    let life = |state: Dropped| async move {
+    let body = |state: Dropped| async move {
         let _state = state;
         std::future::pending::<()>().await;
     };
     // The cases are: killed while waiting, never polled, exited, panicked, and dropped inside the code of another actor.
-    let killed = runtime.spawn(AsActor::new(1, life(state())));
+    let killed = runtime.spawn(AsActor::new(1, body(state())));
     killed.abort();
     assert!(runtime.block_on(killed).is_err());
-    drop(AsActor::new(2, life(state())));
+    drop(AsActor::new(2, body(state())));
     let ending = state();
     let panicking = state();
     let ended = runtime.spawn(AsActor::new(3, async move { drop(ending) }));
@@ -90,7 +90,7 @@ fn what_is_dropped_with_an_actor_is_dropped_by_it() {
         panic!("boom");
     }));
     assert!(runtime.block_on(panicked).is_err());
-    let inner = AsActor::new(5, life(state()));
+    let inner = AsActor::new(5, body(state()));
     let outer = state();
     let nested = runtime.spawn(AsActor::new(6, async move {
         drop(inner);

@@ -9,7 +9,7 @@ use crate::bridge::Bridge;
 use crate::fixture::{Counter, CounterMethods as _, Watcher, WatcherMethods as _, eventually};
 
 #[tokio::test]
-async fn a_spawned_function_is_an_actor_that_ends_with_it() {
+async fn a_spawned_function_is_an_actor_that_exits_with_it() {
     let (a, b) = (node("a@h"), node("b@h"));
     let _bridge = Bridge::between(&a, &b);
     for there in [a.name(), b.name()] {

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use starlings_runtime::{AnyPid, Incarnation, NodeInstance, actor};
 
-use crate::puppet::there;
+use crate::puppet::two_nodes;
 
 /// Receives pids from other actors.
 #[derive(Debug)]
@@ -27,13 +27,13 @@ impl Host {
 /// the session reader would be busy for minutes.
 #[tokio::test]
 async fn pids_of_many_nodes_that_never_were_are_taken_at_once() {
-    let places = there();
-    let host = places.b.spawn::<Host>(()).await.unwrap();
+    let nodes = two_nodes();
+    let host = nodes.b.spawn::<Host>(()).await.unwrap();
     let guest = |incarnation| {
         let instance = NodeInstance { node: "c@h".parse().unwrap(), incarnation };
         AnyPid::unbound(instance, 1)
     };
-    let guests: Vec<_> = (1..=200_000).map(|life| guest(Incarnation(life))).collect();
-    let host = places.a.pid::<Host>(host.any());
+    let guests: Vec<_> = (1..=200_000).map(|number| guest(Incarnation(number))).collect();
+    let host = nodes.a.pid::<Host>(host.any());
     assert_eq!(host.host(guests).timeout(Duration::from_secs(60)).await, Ok(200_000));
 }

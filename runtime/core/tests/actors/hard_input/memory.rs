@@ -41,19 +41,19 @@ fn casts_to_the_dead_leave_memory_flat() {
     let elsewhere = if std::env::var_os(MANY).is_some() { 10_000_000 } else { 1_000_000 };
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     runtime.block_on(async {
-        for (places, count) in both().into_iter().zip([10_000_000, elsewhere]) {
-            let counter = places.b.spawn::<Counter>(0).await.unwrap();
-            places.b.kill(&counter);
-            eventually("it ends", async || places.b.actors_count() == 0).await;
-            let dead: Pid<Counter> = places.a.pid(counter.any());
+        for (nodes, count) in both().into_iter().zip([10_000_000, elsewhere]) {
+            let counter = nodes.b.spawn::<Counter>(0).await.unwrap();
+            nodes.b.kill(&counter);
+            eventually("it ends", async || nodes.b.actors_count() == 0).await;
+            let dead: Pid<Counter> = nodes.a.pid(counter.any());
             let cast = || drop(dead.crash("x".repeat(100)));
             (0..count / 10).for_each(|_| cast());
             let before = resident_bytes();
             (0..count).for_each(|_| cast());
             let grown = resident_bytes().saturating_sub(before);
             assert!(grown < 4 << 20, "{grown} bytes for {count} casts");
-            let undeliverable = places.b.counters().read().undeliverable;
-            let remote = places.a.name() != places.b.name();
+            let undeliverable = nodes.b.counters().read().undeliverable;
+            let remote = nodes.a.name() != nodes.b.name();
             assert_eq!(undeliverable, if remote { count / 10 + count } else { 0 });
         }
     });
@@ -112,18 +112,18 @@ fn monitors_again_and_again_leave_memory_flat() {
     }
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     runtime.block_on(async {
-        for places in both() {
-            let [lives, dead] = [places.b.spawn(0), places.b.spawn(0)];
-            let (lives, dead): (Pid<Counter>, Pid<Counter>) =
-                (lives.await.unwrap(), dead.await.unwrap());
-            places.b.kill(&dead);
+        for nodes in both() {
+            let [alive, dead] = [nodes.b.spawn(0), nodes.b.spawn(0)];
+            let (alive, dead): (Pid<Counter>, Pid<Counter>) =
+                (alive.await.unwrap(), dead.await.unwrap());
+            nodes.b.kill(&dead);
             let rounds = async |count: usize| {
                 for _ in 0..count {
-                    drop(places.a.monitor(&lives));
-                    places.a.monitor(&dead).await;
+                    drop(nodes.a.monitor(&alive));
+                    nodes.a.monitor(&dead).await;
                 }
-                assert_eq!(lives.get().await, Ok(0));
-                assert_eq!(watchers(&places.b, &lives), 0);
+                assert_eq!(alive.get().await, Ok(0));
+                assert_eq!(watchers(&nodes.b, &alive), 0);
             };
             rounds(3_000).await;
             let before = resident_bytes();

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use starlings_runtime::{ExitReason, Pid};
 
-use super::{Log, LogMessage, LogMethods, PATIENCE, Pair};
+use super::{DEADLINE, Log, LogMessage, LogMethods, Pair};
 use crate::bridge::Bridge;
 use crate::fixture::{Counter, CounterMethods, eventually, node};
 use crate::puppet::{busy, on, trapper};
@@ -63,7 +63,7 @@ async fn session_is_needed_by_what_hangs_on_it() {
 }
 
 #[tokio::test]
-async fn upkeep_is_no_use_and_other_casts_by_name_are() {
+async fn background_casts_do_not_count_as_use_and_other_casts_by_name_do() {
     let pair = Pair::new().await;
     pair.b.register("log", &pair.b.bind(pair.log.any())).unwrap();
     forget_use(&pair);
@@ -78,7 +78,7 @@ async fn upkeep_is_no_use_and_other_casts_by_name_are() {
 
 /// Goal: messages with which nodes synchronize shared state do not reopen a session that is being closed.
 #[tokio::test]
-async fn upkeep_makes_no_session() {
+async fn background_casts_open_no_session() {
     let pair = Pair::new().await;
     pair.b.register("log", &pair.b.bind(pair.log.any())).unwrap();
     pair.bridge().freeze(&pair.a);
@@ -123,6 +123,6 @@ async fn bonds_taken_back_after_their_session_make_no_other_one() {
     pair.bridge().cut();
     go.send(()).unwrap();
     on(&watcher, |_| ()).await;
-    pair.a.stop_within(&watcher, ExitReason::Shutdown, PATIENCE).await;
+    pair.a.stop_within(&watcher, ExitReason::Shutdown, DEADLINE).await;
     assert_eq!(pair.carrier.dials.load(Ordering::SeqCst), 0);
 }

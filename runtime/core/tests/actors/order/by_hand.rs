@@ -8,27 +8,27 @@ use std::time::Duration;
 use starlings_runtime::{ExitReason, actor};
 use tokio::sync::Notify;
 
-use super::{MIXES, poll};
+use super::{SHUFFLES, poll};
 use crate::fixture::eventually;
-use crate::puppet::{puppet, there, watchers};
+use crate::puppet::{puppet, two_nodes, watchers};
 
 /// Goal: a monitor made outside of an actor leaves nothing behind when another task drops it, and a stop does not overtake
 /// its monitor.
 #[tokio::test]
-async fn a_monitor_by_hand_keeps_its_place() {
-    for seed in 0..MIXES {
-        let places = there();
-        let (x, y) = (puppet(&places.b).await, puppet(&places.b).await);
-        let (far_x, far_y) = (places.a.bind(x.as_ref()), places.a.bind(y.as_ref()));
-        places.bridge().hold(&places.a);
-        let monitor = places.a.monitor(&far_x);
+async fn a_monitor_made_outside_an_actor_keeps_its_place() {
+    for seed in 0..SHUFFLES {
+        let nodes = two_nodes();
+        let (x, y) = (puppet(&nodes.b).await, puppet(&nodes.b).await);
+        let (far_x, far_y) = (nodes.a.bind(x.as_ref()), nodes.a.bind(y.as_ref()));
+        nodes.bridge().hold(&nodes.a);
+        let monitor = nodes.a.monitor(&far_x);
         tokio::spawn(async move { drop(monitor) }).await.unwrap();
-        let mut end = pin!(places.a.stop_within(&far_y, ExitReason::Shutdown, Duration::MAX));
+        let mut end = pin!(nodes.a.stop_within(&far_y, ExitReason::Shutdown, Duration::MAX));
         assert!(poll(end.as_mut()).is_pending());
-        assert_eq!(places.bridge().held(&places.a), 4);
-        places.bridge().mix(&places.a, seed);
-        places.bridge().let_go(&places.a);
-        assert_eq!((watchers(&places.b, &x), end.await), (0, ExitReason::Shutdown), "seed {seed}");
+        assert_eq!(nodes.bridge().held(&nodes.a), 4);
+        nodes.bridge().shuffle_lanes(&nodes.a, seed);
+        nodes.bridge().release(&nodes.a);
+        assert_eq!((watchers(&nodes.b, &x), end.await), (0, ExitReason::Shutdown), "seed {seed}");
     }
 }
 
@@ -54,21 +54,21 @@ impl Small {
 }
 
 #[tokio::test]
-async fn a_receiver_that_goes_on_is_not_taken_for_full() {
-    for seed in 0..MIXES {
-        let (places, gate) = (there(), Arc::<Notify>::default());
-        let small = places.b.spawn::<Small>(Arc::clone(&gate)).await.unwrap();
-        let far = places.a.pid::<Small>(small.any());
+async fn a_receiver_that_continues_is_not_taken_for_full() {
+    for seed in 0..SHUFFLES {
+        let (nodes, gate) = (two_nodes(), Arc::<Notify>::default());
+        let small = nodes.b.spawn::<Small>(Arc::clone(&gate)).await.unwrap();
+        let far = nodes.a.pid::<Small>(small.any());
         // The receiver sends a pause and a resume, and both are held back.
-        places.bridge().hold(&places.b);
+        nodes.bridge().hold(&nodes.b);
         (0..6).for_each(|_| far.wait().unwrap());
         let held = async || {
             gate.notify_one();
-            places.bridge().held(&places.b) == 2
+            nodes.bridge().held(&nodes.b) == 2
         };
         eventually("it went on", held).await;
-        places.bridge().mix(&places.b, seed);
-        places.bridge().let_go(&places.b);
+        nodes.bridge().shuffle_lanes(&nodes.b, seed);
+        nodes.bridge().release(&nodes.b);
         let works = async || {
             gate.notify_one();
             tokio::time::timeout(Duration::from_millis(5), far.get())

@@ -75,7 +75,7 @@ async fn drop_oldest_drops_casts_and_answers_calls_of_other_nodes() {
 
 /// Goal: senders on other nodes resume when the mailbox is half empty, not when it is empty.
 #[tokio::test(start_paused = true)]
-async fn a_sender_elsewhere_goes_on_when_the_mailbox_is_half_empty() {
+async fn a_sender_elsewhere_continues_when_the_mailbox_is_half_empty() {
     let (a, b) = (node("a@h"), node("b@h"));
     let _bridge = Bridge::between(&a, &b);
     let here = b.spawn::<Refuses>(()).await.unwrap();
@@ -139,7 +139,7 @@ async fn an_actor_of_another_node_that_is_not_done_in_time_is_killed() {
         let seconds = if is_reached { 1 } else { 2 };
         assert_eq!(asked.elapsed().as_secs(), seconds, "{drains} {is_reached}");
         assert_eq!(b.is_alive(here.any()), !is_reached);
-        bridge.let_go(&a);
+        bridge.release(&a);
         let answer = hung.await.unwrap();
         let killed = CallError::Down(ExitReason::Killed);
         assert!(answer == Err(killed) || answer == Err(CallError::NoProc), "{answer:?}");

@@ -186,7 +186,7 @@ async fn a_child_that_takes_too_long_to_stop_is_killed() {
 
 /// Like the calls of OTP's `supervisor`, these calls have no timeout.
 #[tokio::test(start_paused = true)]
-async fn who_stops_or_starts_a_child_waits_as_long_as_that_takes() {
+async fn a_request_to_stop_or_start_a_child_waits_as_long_as_that_takes() {
     let (node, log, minute) = (node("a@h"), Log::default(), Duration::from_secs(60));
     let slow = Plan::new("a", &log).holds(&Arc::default());
     let slow = slow.starts([Start::Up, Start::Hang(Arc::default())]).child();
@@ -198,7 +198,7 @@ async fn who_stops_or_starts_a_child_waits_as_long_as_that_takes() {
 }
 
 #[tokio::test]
-async fn children_are_added_only_to_a_supervisor_that_lives() {
+async fn children_are_added_only_to_a_running_supervisor() {
     let (a, b, log) = (node("a@h"), node("b@h"), Log::default());
     let _bridge = Bridge::between(&a, &b);
     let supervisor = Supervisor::one_for_one().start(&b).await.unwrap();
@@ -229,7 +229,7 @@ async fn children_are_added_only_to_a_supervisor_that_lives() {
 
 /// This differs from OTP, where an exit signal sent by `exit/2` cannot be distinguished from a real exit.
 #[tokio::test]
-async fn exits_sent_by_hand_do_not_count_as_ends_of_children() {
+async fn explicit_exit_signals_do_not_count_as_exits_of_children() {
     let (node, log) = (node("a@h"), Log::default());
     let spec = Supervisor::one_for_one().child(worker("a", &log));
     let supervisor: Pid<Supervisor> = spec.start(&node).await.unwrap();

@@ -175,7 +175,7 @@ async fn the_loss_of_a_node_counts_as_one_restart_however_many_children_it_had()
 }
 
 #[tokio::test]
-async fn a_child_that_has_ended_gives_its_place_back() {
+async fn a_child_that_has_exited_gives_its_place_back() {
     let (a, b) = (node("a@h"), node("b@h"));
     let _bridge = Bridge::between(&a, &b);
     let spread = |id: &str| spec_on::<Counter>(Placement::Spread, 1).id(id).transient();

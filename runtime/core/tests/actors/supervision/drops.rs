@@ -69,7 +69,7 @@ async fn start(node: &Node, log: &Log, dropped: &Arc<AtomicUsize>) -> Pid<Superv
 }
 
 #[tokio::test]
-async fn arguments_and_values_handed_over_whose_drop_panics_do_not_end_their_supervisor() {
+async fn arguments_and_restart_states_whose_drop_panics_do_not_stop_their_supervisor() {
     let (node, log, dropped) = (node("a@h"), Log::default(), Arc::default());
     let supervisor = start(&node, &log, &dropped).await;
     let sibling = up(&node, &supervisor, "sibling", None).await;
@@ -82,7 +82,7 @@ async fn arguments_and_values_handed_over_whose_drop_panics_do_not_end_their_sup
 }
 
 #[tokio::test]
-async fn drops_that_panic_do_not_change_the_reason_for_which_a_supervisor_ends() {
+async fn drops_that_panic_do_not_change_the_reason_for_which_a_supervisor_exits() {
     let (node, log, dropped) = (node("a@h"), Log::default(), Arc::default());
     let supervisor = start(&node, &log, &dropped).await;
     let ended = node.monitor(&supervisor);

@@ -128,7 +128,7 @@ async fn dynamic_children_are_stopped_all_at_once() {
 
 /// Uses more children than the supervisor stops in one step, both when it is told to stop and when it gives up.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn thousands_of_children_end_with_their_supervisor() {
+async fn thousands_of_children_exit_with_their_supervisor() {
     for gives_up in [false, true] {
         let (node, log) = (node("a@h"), Log::default());
         let (gate, shut) = (Arc::new(Notify::new()), Arc::new(Notify::new()));

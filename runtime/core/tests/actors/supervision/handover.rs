@@ -62,7 +62,7 @@ async fn start(node: &Node, child: ChildSpec) -> Pid<Supervisor> {
 
 // promise: supervisor.handover
 #[tokio::test]
-async fn what_a_child_hands_over_is_taken_by_its_next_life() {
+async fn local_restart_state_reaches_the_next_instance_of_a_child() {
     let node = node("a@h");
     let supervisor = start(&node, spec::<Keeper>(()).keep_local_restart_state()).await;
     let first = keeper(&node, &supervisor, 0).await;
@@ -101,7 +101,7 @@ impl Leaver {
 }
 
 #[tokio::test]
-async fn what_was_handed_over_goes_with_the_child_and_with_the_supervisor() {
+async fn local_restart_state_is_dropped_with_the_child_and_with_the_supervisor() {
     let (node, value) = (node("a@h"), Arc::new(()));
     let supervisor = Supervisor::one_for_one().start(&node).await.unwrap();
     let leaver =
@@ -120,7 +120,7 @@ async fn what_was_handed_over_goes_with_the_child_and_with_the_supervisor() {
 
 /// Otherwise the value would be silently lost when the child moves to another node.
 #[tokio::test]
-async fn a_child_that_may_live_on_another_node_cannot_hand_over() {
+async fn a_child_that_may_run_on_another_node_cannot_keep_local_restart_state() {
     let node = super::placement::node_with::<Keeper>("a@h");
     let placed = |at| spec_on::<Keeper>(at, ()).id("keeper").keep_local_restart_state();
     let supervisor = Supervisor::one_for_one().start(&node).await.unwrap();

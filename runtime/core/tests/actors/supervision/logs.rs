@@ -7,7 +7,7 @@ use starlings_runtime::{ExitReason, Placement, Shutdown, Supervisor, spec_on};
 use super::worker::{self, Plan, Start, WorkerMethods as _, up};
 use crate::bridge::Bridge;
 use crate::fixture::{Counter, eventually, node};
-use crate::logs::{Log, assert_one, said};
+use crate::logs::{Log, assert_one, lines_containing};
 
 #[tokio::test]
 async fn restarts_and_starts_that_fail_are_logged_with_node_child_and_error() {
@@ -64,7 +64,8 @@ async fn that_a_node_starts_no_more_children_is_logged() {
     let supervisor = Supervisor::one_for_one().child(child).start(&a).await.unwrap();
     let _listening = listener.listen();
     b.shutdown().await;
-    eventually("it is logged", async || !said(&listener, "child restarted").is_empty()).await;
+    eventually("it is logged", async || !lines_containing(&listener, "child restarted").is_empty())
+        .await;
     let fields = format!("node=a@h supervisor={supervisor} child=\"one\" peer=b@h");
     assert_one(
         &listener,

@@ -49,7 +49,7 @@ async fn spread_children_go_where_there_are_fewest_and_move_when_a_node_goes() {
 /// Goal: every instance of a child is registered under its name, on whichever node it runs, even if the supervisor got the
 /// spec from another node.
 #[tokio::test]
-async fn a_child_has_its_name_in_each_life() {
+async fn each_instance_of_a_child_has_its_name() {
     let (a, b) = (node("a@h"), node("b@h"));
     let _bridge = Bridge::between(&a, &b);
     let on_b = Placement::FirstOf(vec![b.name().clone()]);

@@ -79,7 +79,7 @@ async fn a_permanent_child_is_always_restarted() {
 /// supervisor_SUITE: transient_normal, transient_shutdown, transient_abnormal
 // promise: supervisor.restart
 #[tokio::test]
-async fn a_transient_child_is_restarted_after_an_abnormal_end_and_else_kept_stopped() {
+async fn a_transient_child_is_restarted_after_an_abnormal_exit_and_else_kept_stopped() {
     for (reason, abnormal) in reasons() {
         for (name, strategy) in strategies() {
             let expected = match (abnormal, name) {
@@ -142,7 +142,7 @@ async fn a_child_that_hangs_in_its_restart_can_be_terminated() {
 
 /// supervisor_SUITE: hanging_restart_loop_rest_for_one
 #[tokio::test(start_paused = true)]
-async fn a_group_that_hangs_in_its_restart_lets_the_supervisor_answer_and_end() {
+async fn a_group_that_hangs_in_its_restart_lets_the_supervisor_answer_and_exit() {
     let (node, log) = (node("a@h"), Log::default());
     let plan = Plan::new("b", &log).starts([Start::Up, Start::Hang(Arc::default())]);
     let spec = Supervisor::rest_for_one().child(worker("a", &log));
@@ -222,7 +222,7 @@ impl Blocked {
 
 /// Not from OTP, whose schedulers can preempt a process. Tokio cannot preempt a task.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_child_that_blocks_a_thread_in_its_init_holds_up_neither_its_supervisor_nor_its_end() {
+async fn a_child_that_blocks_a_thread_in_its_init_holds_up_neither_its_supervisor_nor_its_exit() {
     let (node, (release, released)) = (node("a@h"), channel());
     let blocked = spec::<Blocked>(Arc::new(Mutex::new(released)));
     let supervisor = Supervisor::one_for_one().start(&node).await.unwrap();

@@ -27,7 +27,7 @@ async fn start(node: &Node, log: &Log, when: AutoShutdown, restart: Restart) -> 
 /// supervisor_SUITE: auto_shutdown any_significant; significant_temporary, significant_transient
 // promise: supervisor.significant
 #[tokio::test]
-async fn any_significant_child_that_ends_for_good_ends_the_supervisor() {
+async fn any_significant_child_that_exits_permanently_stops_the_supervisor() {
     let cases = [
         (Restart::Temporary, ExitReason::Normal),
         (Restart::Temporary, ExitReason::error("bad")),
@@ -46,7 +46,7 @@ async fn any_significant_child_that_ends_for_good_ends_the_supervisor() {
 
 /// supervisor_SUITE: significant_transient, with an abnormal exit
 #[tokio::test]
-async fn a_significant_child_that_is_restarted_has_not_ended() {
+async fn a_significant_child_that_is_restarted_has_not_exited() {
     let (node, log) = (node("a@h"), Log::default());
     let supervisor = start(&node, &log, AutoShutdown::AnySignificant, Restart::Transient).await;
     let a = up(&node, &supervisor, "a", None).await;
@@ -57,7 +57,7 @@ async fn a_significant_child_that_is_restarted_has_not_ended() {
 /// supervisor_SUITE: auto_shutdown all_significant
 // promise: supervisor.significant
 #[tokio::test]
-async fn the_last_significant_child_ends_the_supervisor() {
+async fn the_last_significant_child_stops_the_supervisor() {
     for restart in [Restart::Temporary, Restart::Transient] {
         let (node, log) = (node("a@h"), Log::default());
         let supervisor = start(&node, &log, AutoShutdown::AllSignificant, restart).await;
@@ -75,7 +75,7 @@ async fn the_last_significant_child_ends_the_supervisor() {
 
 /// supervisor_SUITE: significant_bystander, and children that are not significant
 #[tokio::test]
-async fn children_that_are_not_significant_or_are_terminated_by_hand_end_nothing() {
+async fn children_that_are_not_significant_or_are_terminated_explicitly_stop_nothing() {
     let (node, log) = (node("a@h"), Log::default());
     let spec = Supervisor::one_for_one().auto_shutdown(AutoShutdown::AnySignificant);
     let spec = spec.child(worker("plain", &log).temporary());

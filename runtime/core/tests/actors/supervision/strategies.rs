@@ -25,7 +25,7 @@ async fn three(node: &Node, log: &Log, spec: SupervisorSpec) -> Pid<Supervisor> 
 /// supervisor_SUITE: one_for_one
 // promise: supervisor.strategy
 #[tokio::test]
-async fn one_for_one_restarts_the_one_that_ended() {
+async fn one_for_one_restarts_the_one_that_exited() {
     let (node, log) = (node("a@h"), Log::default());
     let supervisor = three(&node, &log, Supervisor::one_for_one()).await;
     let b = up(&node, &supervisor, "b", None).await;
@@ -62,7 +62,7 @@ async fn rest_for_one_leaves_those_before_alone() {
 /// supervisor_SUITE: one_for_one_escalation, one_for_all_escalation, rest_for_one_escalation
 // promise: supervisor.intensity
 #[tokio::test]
-async fn too_many_restarts_end_the_children_in_reverse_order_and_then_the_supervisor() {
+async fn too_many_restarts_stop_the_children_in_reverse_order_and_then_the_supervisor() {
     let strategies =
         [Supervisor::one_for_one(), Supervisor::one_for_all(), Supervisor::rest_for_one()];
     for strategy in strategies {
@@ -101,7 +101,7 @@ async fn one_for_all_restarts_all_again_when_another_child_fails_to_start() {
 
 /// supervisor_SUITE: rest_for_one_other_child_fails_restart
 #[tokio::test]
-async fn rest_for_one_goes_on_from_the_child_that_failed_to_start() {
+async fn rest_for_one_continues_from_the_child_that_failed_to_start() {
     let (node, log) = (node("a@h"), Log::default());
     let c = Plan::new("c", &log).starts([Start::Up, Start::Panic]).child();
     let spec = Supervisor::rest_for_one().intensity(2, MINUTE);

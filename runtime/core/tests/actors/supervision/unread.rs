@@ -13,7 +13,7 @@ use tokio::time::{Instant, timeout};
 
 use super::worker::{Log, Plan, Start, eventually_written, pids, states, worker, written};
 use crate::fixture::node;
-use crate::logs::said;
+use crate::logs::lines_containing;
 
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -45,7 +45,7 @@ async fn a_restart_is_logged_at_once_and_the_next_call_sees_the_new_instance() {
     let _listening = listener.listen();
     let spec = Supervisor::one_for_one().child(worker("a", &log).name("a"));
     let supervisor = restart(&node, spec).await;
-    assert_eq!(said(&listener, "child restarted").len(), 1);
+    assert_eq!(lines_containing(&listener, "child restarted").len(), 1);
     assert!(node.journal().entries().iter().any(|(_, entry)| entry.kind == "Restarted"));
     assert_eq!(pids(&supervisor).await, [node.whereis("a").unwrap()]);
 }

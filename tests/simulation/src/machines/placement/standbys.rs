@@ -14,7 +14,7 @@ use starlings_replication::proto::{Input, Machine as _};
 use starlings_runtime::service::{Sight, Standing, Turns};
 use starlings_runtime::{AnyPid, NodeInstance};
 
-use super::{Command, Cx, Event, Life, Placer, Service, Stage, child_of, name};
+use super::{ChildInstance, Command, Cx, Event, Placer, Service, Stage, child_of, name};
 
 /// How long `init` waits for a node that has values for it but sends nothing. This models the registry's limit.
 const VALUES_WAIT_MAX: Duration = Duration::from_secs(3);
@@ -31,7 +31,7 @@ pub struct Standbys {
     owners: BTreeMap<u16, AnyPid>,
     /// The children that have registered their names and are waiting for values, and since when.
     waiting: BTreeMap<u16, (AnyPid, Duration)>,
-    lives: BTreeMap<u16, Life>,
+    instances: BTreeMap<u16, ChildInstance>,
     /// The children that are starting or stopping.
     busy: BTreeSet<u16>,
     /// Pending notifications to the supervisor: the children whose names have changed owner.
@@ -57,17 +57,19 @@ impl Standbys {
             if let News::Values(name) = &news {
                 self.serve(cx, name);
             } else if let News::Dropped { name, why, .. } = news {
-                cx.say(Event::Dropped(child_of(&name).expect("a child"), why));
+                cx.emit(Event::Dropped(child_of(&name).expect("a child"), why));
             }
         }
     }
 
     /// Delivers the values for a name to its owner, if the owner runs on this node.
     fn serve(&mut self, cx: &mut Cx, name: &Key) {
-        let life = child_of(name).and_then(|child| self.lives.get_mut(&child));
+        let instance = child_of(name).and_then(|child| self.instances.get_mut(&child));
         let owner = self.names.whereis(name);
-        if let Some(life) = life.filter(|life| owner.is_some_and(|owner| owner.pid == life.pid)) {
-            life.give(cx, self.names.take_values(name));
+        if let Some(instance) =
+            instance.filter(|instance| owner.is_some_and(|owner| owner.pid == instance.pid))
+        {
+            instance.give(cx, self.names.take_values(name));
         }
     }
 
@@ -117,7 +119,7 @@ impl Standbys {
 
     fn pid(&self, child: u16) -> Option<&AnyPid> {
         let waiting = || self.waiting.get(&child).map(|(pid, _)| pid);
-        self.lives.get(&child).map(|life| &life.pid).or_else(waiting)
+        self.instances.get(&child).map(|instance| &instance.pid).or_else(waiting)
     }
 
     fn claim(&mut self, cx: &mut Cx, child: u16) {
@@ -134,23 +136,23 @@ impl Standbys {
     }
 
     fn stop_child(&mut self, cx: &mut Cx, child: u16) {
-        if let Some(life) = self.lives.get_mut(&child) {
-            life.stop(cx);
+        if let Some(instance) = self.instances.get_mut(&child) {
+            instance.stop(cx);
             self.busy.insert(child);
         }
     }
 
-    fn advance_life(&mut self, cx: &mut Cx, child: u16) {
-        let Some(life) = self.lives.get_mut(&child) else { return };
-        let (left, pid, now) = (life.advance(cx), life.pid.clone(), cx.now);
+    fn advance_instance(&mut self, cx: &mut Cx, child: u16) {
+        let Some(instance) = self.instances.get_mut(&child) else { return };
+        let (left, pid, now) = (instance.advance(cx), instance.pid.clone(), cx.now);
         if let Some(values) = left {
-            self.lives.remove(&child);
+            self.instances.remove(&child);
             self.with_names(cx, |names, outbox| {
                 names.hand_on(&name(child), values);
                 names.handle(now, Input::Ended(&pid), outbox);
             });
             self.look(cx, child);
-        } else if life.runs() {
+        } else if instance.runs() {
             self.turns.note_started(child);
         } else {
             self.busy.insert(child);
@@ -159,11 +161,11 @@ impl Standbys {
 }
 
 impl Placer for Standbys {
-    const EVENS_OUT: bool = false;
+    const REBALANCES: bool = false;
 
     fn new(me: &AnyPid) -> Self {
         let (names, groups) = (names::State::new(me.clone()), groups::State::new(me.clone()));
-        let (turns, owners, waiting, lives, busy, changed) = Default::default();
+        let (turns, owners, waiting, instances, busy, changed) = Default::default();
         Self {
             me: me.sibling(1 << 32),
             names,
@@ -171,7 +173,7 @@ impl Placer for Standbys {
             turns,
             owners,
             waiting,
-            lives,
+            instances,
             busy,
             changed,
         }
@@ -188,7 +190,7 @@ impl Placer for Standbys {
                 self.look(cx, child);
             }),
             Command::Cast(child) => {
-                self.lives.get_mut(&child).into_iter().for_each(|it| it.cast(cx));
+                self.instances.get_mut(&child).into_iter().for_each(|it| it.cast(cx));
             }
             Command::Exit(child) => self.stop_child(cx, child),
             Command::Leave => {
@@ -196,8 +198,8 @@ impl Placer for Standbys {
                 self.groups.handle(cx.now, Input::Ended(&self.me), &mut Vec::new());
             }
             Command::Kill => {
-                for (child, life) in &mut self.lives {
-                    self.names.hand_on(&name(*child), life.kill(cx));
+                for (child, instance) in &mut self.instances {
+                    self.names.hand_on(&name(*child), instance.kill(cx));
                 }
             }
             Command::Set(_)
@@ -228,21 +230,24 @@ impl Placer for Standbys {
                 self.waiting.insert(child, (pid, since));
                 continue;
             }
-            let life = Life::begin(cx, child, pid, self.names.take_values(&name(child)));
-            self.lives.insert(child, life);
+            let instance =
+                ChildInstance::begin(cx, child, pid, self.names.take_values(&name(child)));
+            self.instances.insert(child, instance);
             self.busy.insert(child);
             if cx.stage == Stage::Stops {
                 self.stop_child(cx, child);
             }
         }
-        std::mem::take(&mut self.busy).into_iter().for_each(|child| self.advance_life(cx, child));
+        std::mem::take(&mut self.busy)
+            .into_iter()
+            .for_each(|child| self.advance_instance(cx, child));
     }
 
     fn deadline(&self) -> Option<Duration> {
         let waits = self.waiting.iter().map(|(child, (_, since))| self.waits_until(*child, *since));
-        let lives = self.busy.iter().filter_map(|child| self.lives.get(child)?.deadline());
+        let instances = self.busy.iter().filter_map(|child| self.instances.get(child)?.deadline());
         let reports = self.changed.first().map(|_| Duration::ZERO);
-        waits.chain(lives).chain(reports).chain(self.turns.deadline()).min()
+        waits.chain(instances).chain(reports).chain(self.turns.deadline()).min()
     }
 
     fn service_deadline(&self) -> Option<Duration> {
@@ -254,7 +259,7 @@ impl Placer for Standbys {
     }
 
     fn has_stopped(&self) -> bool {
-        self.lives.is_empty() && self.waiting.is_empty()
+        self.instances.is_empty() && self.waiting.is_empty()
     }
 
     fn is_handing_on(&self) -> bool {
@@ -268,7 +273,7 @@ impl Placer for Standbys {
         &self.names
     }
 
-    fn life(&self, child: u16) -> Option<&Life> {
-        self.lives.get(&child)
+    fn instance(&self, child: u16) -> Option<&ChildInstance> {
+        self.instances.get(&child)
     }
 }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use starlings_simulation::machines::cache::{Command, Event, Node};
-use starlings_simulation::world::{Random, Weather, World, run_all, seeds};
+use starlings_simulation::world::{NetworkConditions, Random, World, run_all, seeds};
 
 const PERIOD: Duration = Duration::from_secs(1);
 const PERIODS: u32 = 6;
@@ -16,10 +16,14 @@ fn run(seed: u64) {
     let mut random = Random::new(seed);
     let delay = Duration::from_millis(1 + random.below(40));
     let latency_min = if random.chance(500) { delay } else { delay / 2 };
-    let weather = Weather { latency_min, latency_max: delay, ..Weather::sessions(&mut random) };
+    let conditions = NetworkConditions {
+        latency_min,
+        latency_max: delay,
+        ..NetworkConditions::sessions(&mut random)
+    };
     let len = 2 + random.index(5);
     let is_round_robin = random.chance(500);
-    let mut world: World<Node> = World::new("rate_limit", seed, len, weather);
+    let mut world: World<Node> = World::new("rate_limit", seed, len, conditions);
     for node in 0..len {
         world.command(node, Command::RealSizes);
     }

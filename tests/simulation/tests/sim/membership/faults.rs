@@ -44,7 +44,7 @@ impl Faults {
         }
     }
 
-    pub(crate) fn strike(&mut self, net: &mut Net) {
+    pub(crate) fn inject(&mut self, net: &mut Net) {
         let len = net.hosts.len();
         (net.loss, net.repeats) = (self.loss, self.repeats);
         let host = self.random.index(len);
@@ -105,7 +105,7 @@ impl Faults {
     }
 
     /// Ends all faults: heals the network, stops starvation, and restarts all hosts.
-    pub(crate) fn calm(net: &mut Net) {
+    pub(crate) fn end_faults(net: &mut Net) {
         (net.loss, net.repeats) = (0, 0);
         net.heal();
         for host in 0..net.hosts.len() {

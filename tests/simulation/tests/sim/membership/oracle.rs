@@ -22,7 +22,7 @@ use starlings_transport::proto::membership::{Output, Reason, State};
 const PROBE: Duration = Duration::from_secs(1);
 
 #[derive(Debug, Default, Clone)]
-struct Life {
+struct IncarnationRecord {
     /// When the incarnation stopped, if it has, and whether it left gracefully.
     ended: Option<(Duration, bool)>,
     /// The incarnation's latest refutation number.
@@ -32,7 +32,7 @@ struct Life {
 #[derive(Debug)]
 pub(crate) struct Oracle {
     /// All incarnations of each host, starting with incarnation 1.
-    lives: Vec<Vec<Life>>,
+    records: Vec<Vec<IncarnationRecord>>,
     /// For each observer and subject, the incarnation that the observer considers up, or 0.
     up: Vec<Vec<u64>>,
     /// For each observer and subject, the last incarnation that was reported down, and up to which refutation number.
@@ -53,7 +53,7 @@ pub(crate) struct Oracle {
 impl Oracle {
     pub(crate) fn new(len: usize) -> Self {
         Self {
-            lives: vec![Vec::new(); len],
+            records: vec![Vec::new(); len],
             up: vec![vec![0; len]; len],
             down: vec![vec![(0, 0); len]; len],
             accused: BTreeSet::new(),
@@ -67,15 +67,15 @@ impl Oracle {
     }
 
     pub(crate) fn started(&mut self, host: usize, incarnation: u64) {
-        self.lives[host].push(Life::default());
-        assert_eq!(self.lives[host].len() as u64, incarnation);
+        self.records[host].push(IncarnationRecord::default());
+        assert_eq!(self.records[host].len() as u64, incarnation);
         self.up[host].fill(0);
         self.down[host].fill((0, 0));
     }
 
     pub(crate) fn ended(&mut self, now: Duration, host: usize, has_left: bool) {
-        if let Some(life) = self.lives[host].last_mut() {
-            life.ended.get_or_insert((now, has_left));
+        if let Some(record) = self.records[host].last_mut() {
+            record.ended.get_or_insert((now, has_left));
         }
         if !has_left {
             self.up[host].fill(0);
@@ -83,8 +83,8 @@ impl Oracle {
     }
 
     pub(crate) fn note_refutation(&mut self, host: usize, refutation: u32) {
-        if let Some(life) = self.lives[host].last_mut() {
-            life.refutation = refutation;
+        if let Some(record) = self.records[host].last_mut() {
+            record.refutation = refutation;
         }
     }
 
@@ -128,21 +128,21 @@ impl Oracle {
         member: &NodeInstance,
         refutation: u32,
     ) -> Result<(), String> {
-        let (subject, life) = (index(&member.node), member.incarnation.0);
-        let what = format!("{observer} has {subject}, life {life}, up");
+        let (subject, incarnation) = (index(&member.node), member.incarnation.0);
+        let what = format!("{observer} has {subject}, incarnation {incarnation}, up");
         let up = &mut self.up[observer][subject];
         if *up != 0 {
-            return Err(format!("{what}, and has it up already as life {up}"));
+            return Err(format!("{what}, and has it up already as incarnation {up}"));
         }
-        *up = life;
+        *up = incarnation;
         self.ups += 1;
         let (down, down_up_to) = self.down[observer][subject];
-        if life < down {
-            return Err(format!("{what} after life {down}"));
+        if incarnation < down {
+            return Err(format!("{what} after incarnation {down}"));
         }
-        let Life { ended, refutation: last } = *self.life(subject, life)?;
+        let IncarnationRecord { ended, refutation: last } = *self.record(subject, incarnation)?;
         let is_news = down_up_to < refutation && refutation <= last;
-        if life == down && ended.is_some() && !is_news {
+        if incarnation == down && ended.is_some() && !is_news {
             let numbers = format!("{refutation} of {last}, down up to {down_up_to}");
             return Err(format!("{what} again after its end: {ended:?}, refutation {numbers}"));
         }
@@ -156,26 +156,27 @@ impl Oracle {
         (member, refutation): (&NodeInstance, u32),
         reason: &Reason,
     ) -> Result<(), String> {
-        let (subject, life) = (index(&member.node), member.incarnation.0);
-        let what = format!("{observer} has {subject}, life {life}, down for {reason:?}");
-        let members = 1 + self.up[observer].iter().filter(|life| **life != 0).count();
+        let (subject, incarnation) = (index(&member.node), member.incarnation.0);
+        let what =
+            format!("{observer} has {subject}, incarnation {incarnation}, down for {reason:?}");
+        let members = 1 + self.up[observer].iter().filter(|incarnation| **incarnation != 0).count();
         let up = std::mem::take(&mut self.up[observer][subject]);
-        if up != life {
-            return Err(format!("{what}, and has life {up} up"));
+        if up != incarnation {
+            return Err(format!("{what}, and has incarnation {up} up"));
         }
         // Only a verdict can be refuted.
         let up_to = if matches!(reason, Reason::Verdict { .. }) { refutation } else { u32::MAX };
-        self.down[observer][subject] = (life, up_to);
-        let ended = self.life(subject, life)?.ended;
+        self.down[observer][subject] = (incarnation, up_to);
+        let ended = self.record(subject, incarnation)?.ended;
         match reason {
             Reason::Left if ended.is_some_and(|(_, left)| left) => Ok(()),
             Reason::Left => Err(format!("{what}, and it has not left")),
-            Reason::Superseded { by } if by.0 > life => self.life(subject, by.0).map(drop),
+            Reason::Superseded { by } if by.0 > incarnation => self.record(subject, by.0).map(drop),
             Reason::Superseded { .. } => Err(what),
             Reason::Verdict { accusers } => {
                 let is_alone = self.heard[observer] + PROBE <= now;
                 let least = if members >= 3 && !self.may_judge_alone && !is_alone { 2 } else { 1 };
-                self.check_accusers(least, &what, (subject, life), accusers)?;
+                self.check_accusers(least, &what, (subject, incarnation), accusers)?;
                 match ended {
                     Some((since, _)) => self.detections.push(now - since),
                     None => self.false_verdicts.push((subject, observer)),
@@ -189,7 +190,7 @@ impl Oracle {
         &self,
         least: usize,
         what: &str,
-        (subject, life): (usize, u64),
+        (subject, incarnation): (usize, u64),
         accusers: &[NodeId],
     ) -> Result<(), String> {
         let distinct: BTreeSet<_> = accusers.iter().map(index).collect();
@@ -197,7 +198,7 @@ impl Oracle {
             return Err(format!("{what}, which takes {least} accusers"));
         }
         for accuser in distinct {
-            if accuser == subject || !self.accused.contains(&(accuser, subject, life)) {
+            if accuser == subject || !self.accused.contains(&(accuser, subject, incarnation)) {
                 return Err(format!("{what}, and {accuser} has not accused it"));
             }
         }
@@ -206,15 +207,17 @@ impl Oracle {
 
     /// Checks that every running host considers exactly the running hosts up.
     pub(crate) fn agreement(&self) -> Result<(), String> {
-        let running: Vec<_> = self.lives.iter().map(|lives| running(lives)).collect();
+        let running: Vec<_> = self.records.iter().map(|records| running(records)).collect();
         for (observer, own) in running.iter().enumerate() {
             if *own == 0 {
                 continue;
             }
-            for (subject, life) in running.iter().enumerate() {
+            for (subject, incarnation) in running.iter().enumerate() {
                 let up = self.up[observer][subject];
-                if subject != observer && up != *life {
-                    return Err(format!("{observer} has life {up} of {subject} up, not {life}"));
+                if subject != observer && up != *incarnation {
+                    return Err(format!(
+                        "{observer} has incarnation {up} of {subject} up, not {incarnation}"
+                    ));
                 }
             }
         }
@@ -226,16 +229,16 @@ impl Oracle {
         self.up.iter().filter(|seen| seen[subject] != 0).count()
     }
 
-    fn life(&self, host: usize, incarnation: u64) -> Result<&Life, String> {
-        let life = incarnation.checked_sub(1).and_then(|at| usize::try_from(at).ok());
-        let life = life.and_then(|at| self.lives[host].get(at));
-        life.ok_or_else(|| format!("{host} has no life {incarnation}"))
+    fn record(&self, host: usize, incarnation: u64) -> Result<&IncarnationRecord, String> {
+        let record = incarnation.checked_sub(1).and_then(|at| usize::try_from(at).ok());
+        let record = record.and_then(|at| self.records[host].get(at));
+        record.ok_or_else(|| format!("{host} has no incarnation {incarnation}"))
     }
 }
 
-fn running(lives: &[Life]) -> u64 {
-    match lives.last() {
-        Some(life) if life.ended.is_none() => lives.len() as u64,
+fn running(records: &[IncarnationRecord]) -> u64 {
+    match records.last() {
+        Some(record) if record.ended.is_none() => records.len() as u64,
         _ => 0,
     }
 }

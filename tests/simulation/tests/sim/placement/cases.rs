@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use starlings_simulation::machines::placement::{
-    Command, Placer, Setup, Slots, Stage, Standbys, name,
+    Command, Placer, Setup, Shards, Stage, Standbys, name,
 };
-use starlings_simulation::world::{Life, Random, Weather, World, run_all, seeds};
+use starlings_simulation::world::{Identity, NetworkConditions, Random, World, run_all, seeds};
 
 use super::cluster::{Cluster, Faults, TICK};
 
@@ -28,8 +28,12 @@ fn settled<P: Placer>(mut cluster: Cluster<P>, up: usize) -> Cluster<P> {
 /// Like [`settled`], with nodes that detect the end of a session immediately, as after a connection reset.
 fn alert<P: Placer>(label: &'static str, seed: u64, len: usize) -> Cluster<P> {
     let mut random = Random::new(seed);
-    let weather = Weather { detection_max: TICK, ..Weather::sessions(&mut random) };
-    settled(Cluster::in_world(World::new(label, seed, len, weather), random, 9, Faults::Cuts), len)
+    let conditions =
+        NetworkConditions { detection_max: TICK, ..NetworkConditions::sessions(&mut random) };
+    settled(
+        Cluster::in_world(World::new(label, seed, len, conditions), random, 9, Faults::Cuts),
+        len,
+    )
 }
 
 /// Makes the node of child 0 leave, and runs until the moment a successor has taken the name. Returns the successor's
@@ -64,7 +68,7 @@ fn twenty_nodes_join_and_no_child_starts() {
     each_seed(2, |seed| {
         let cluster = Cluster::<Standbys>::new("twenty_nodes_join", seed, (22, 10), Faults::None);
         let mut cluster = settled(cluster, 2);
-        (2..22).for_each(|node| cluster.join(node, Life::Next));
+        (2..22).for_each(|node| cluster.join(node, Identity::Next));
         cluster.rest();
         expect_starts(&cluster, 10);
     });
@@ -79,7 +83,7 @@ fn two_halves_with_many_children_meet() {
         let mut cluster = settled(cluster, 2);
         let places =
             |it: &Cluster<P>| (0..children).map(|child| it.places(child)).collect::<Vec<_>>();
-        cluster.run_secs(if P::EVENS_OUT { 40 } else { 0 });
+        cluster.run_secs(if P::REBALANCES { 40 } else { 0 });
         let before = places(&cluster);
         cluster.world.partition(&[0]);
         cluster.run_secs(6);
@@ -96,7 +100,7 @@ fn two_halves_with_many_children_meet() {
         cluster.expect(places(&cluster) == before, "the older instances stay");
     }
     case::<Standbys>(10_000);
-    case::<Slots>(256);
+    case::<Shards>(256);
 }
 
 /// Method: a node leaves. The moment the successor has taken the name, kill its node, a third node or the leaving node.
@@ -116,7 +120,7 @@ fn a_node_is_killed_while_a_value_is_fetched() {
     }
     for victim in 0..3 {
         each_seed(6, |seed| case::<Standbys>(seed, victim));
-        each_seed(6, |seed| case::<Slots>(seed, victim));
+        each_seed(6, |seed| case::<Shards>(seed, victim));
     }
 }
 
@@ -135,7 +139,7 @@ fn the_node_that_fetches_leaves_too() {
         expect_counts(&cluster);
     }
     each_seed(40, case::<Standbys>);
-    each_seed(40, case::<Slots>);
+    each_seed(40, case::<Shards>);
 }
 
 /// Method: the third node is not a candidate. It tells the loser about the winner, and relays the loser's value.
@@ -161,14 +165,14 @@ fn two_nodes_heal_over_a_third_one_alone() {
         cluster.rest();
     }
     each_seed(8, case::<Standbys>);
-    each_seed(8, case::<Slots>);
+    each_seed(8, case::<Shards>);
 }
 
 /// A standby that is in doubt must not take the name when the session is back but the owner's claims have not arrived
 /// yet.
 // promise: supervisor.seen
 #[test]
-fn a_link_that_is_cut_or_flaps_makes_no_second_copy() {
+fn a_link_that_is_cut_or_flaps_makes_no_second_instance() {
     fn case<P: Placer>(seed: u64) {
         let mut cluster =
             settled(Cluster::<P>::new("a_link_that_is", seed, (3, 9), Faults::Cuts), 3);
@@ -189,12 +193,12 @@ fn a_link_that_is_cut_or_flaps_makes_no_second_copy() {
         cluster.expect(cluster.tally().beside == 0, "no second copy");
     }
     each_seed(8, case::<Standbys>);
-    each_seed(8, case::<Slots>);
+    each_seed(8, case::<Shards>);
 }
 
 /// Method: there are only two nodes, so no third node can see the owner.
 #[test]
-fn a_session_that_is_reset_makes_no_second_copy() {
+fn a_session_that_is_reset_makes_no_second_instance() {
     fn case<P: Placer>(seed: u64) {
         let mut cluster = alert::<P>("a_session_that_is_reset", seed, 2);
         let starts = cluster.tally().starts;
@@ -205,7 +209,7 @@ fn a_session_that_is_reset_makes_no_second_copy() {
         expect_starts(&cluster, starts);
     }
     each_seed(4, case::<Standbys>);
-    each_seed(4, case::<Slots>);
+    each_seed(4, case::<Shards>);
 }
 
 /// Method: one link is cut, and the session between the owner and the only node that sees it is reset.
@@ -222,7 +226,7 @@ fn a_node_that_sees_the_owner_again_says_so() {
         expect_starts(&cluster, starts);
     }
     each_seed(4, case::<Standbys>);
-    each_seed(4, case::<Slots>);
+    each_seed(4, case::<Shards>);
 }
 
 /// Method: the server of one node is stopped while its session is reset.
@@ -238,7 +242,7 @@ fn nothing_is_free_while_the_claims_of_a_node_that_is_back_are_on_their_way() {
         expect_starts(&cluster, starts);
     }
     each_seed(4, case::<Standbys>);
-    each_seed(4, case::<Slots>);
+    each_seed(4, case::<Shards>);
 }
 
 // promise: handoff.kept
@@ -257,7 +261,7 @@ fn five_nodes_are_rolled_twenty_times_and_no_count_is_lost() {
             }
             let time = cluster.world.now() - began;
             cluster.expect(time < Duration::from_millis(2400), "no successor waits for a turn");
-            cluster.join(node, if node == 0 { Life::Renamed } else { Life::Next });
+            cluster.join(node, if node == 0 { Identity::Renamed } else { Identity::Next });
             cluster.until("the node is back", |it| it.stage(node) == Some(Stage::Stays));
         }
         cluster.rest();
@@ -266,7 +270,7 @@ fn five_nodes_are_rolled_twenty_times_and_no_count_is_lost() {
         cluster.expect(tally.beside == 0 && tally.sent <= tally.counted, "no cast is lost");
     }
     each_seed(1, case::<Standbys>);
-    each_seed(1, case::<Slots>);
+    each_seed(1, case::<Shards>);
 }
 
 #[test]
@@ -285,7 +289,7 @@ fn no_successor_waits_for_a_node_that_drains() {
         expect_counts(&cluster);
     }
     each_seed(4, case::<Standbys>);
-    each_seed(4, case::<Slots>);
+    each_seed(4, case::<Shards>);
 }
 
 /// Goal: shards move after the quiet period, 32 at a time and once each, and no cast is lost.
@@ -295,9 +299,9 @@ fn no_successor_waits_for_a_node_that_drains() {
 fn casts_meet_the_moves_to_a_node_that_has_joined() {
     each_seed(3, |seed| {
         let mut cluster =
-            settled(Cluster::<Slots>::new("casts_meet", seed, (3, 240), Faults::None), 2);
+            settled(Cluster::<Shards>::new("casts_meet", seed, (3, 240), Faults::None), 2);
         let starts = cluster.tally().starts;
-        cluster.join(2, Life::Next);
+        cluster.join(2, Identity::Next);
         cluster.until("the node has joined", |it| it.stage(2) == Some(Stage::Stays));
         cluster.run_secs(9);
         expect_starts(&cluster, starts);
@@ -318,13 +322,13 @@ fn casts_meet_the_moves_to_a_node_that_has_joined() {
 /// Method: a caller's server is stopped, so the caller does not learn that shards are closing. It has no cached pids.
 // promise: keyed.move
 #[test]
-fn a_slot_that_closes_gives_out_no_pids() {
+fn a_shard_that_closes_returns_no_pids() {
     each_seed(3, |seed| {
-        let weather = Weather::sessions(&mut Random::new(seed));
-        let world = World::new("a_slot_that_closes", seed, 2, weather);
+        let conditions = NetworkConditions::sessions(&mut Random::new(seed));
+        let world = World::new("a_shard_that_closes", seed, 2, conditions);
         let mut cluster =
-            settled(Cluster::<Slots>::in_world(world, Random::new(seed), 120, Faults::Losses), 1);
-        cluster.join(1, Life::Next);
+            settled(Cluster::<Shards>::in_world(world, Random::new(seed), 120, Faults::Losses), 1);
+        cluster.join(1, Identity::Next);
         cluster.run_secs(2);
         cluster.world.command(1, Command::Restart(30 * TICK));
         cluster.world.command(0, Command::Leave);
@@ -341,12 +345,12 @@ fn a_slot_that_closes_gives_out_no_pids() {
 /// pending values.
 // promise: keyed.move
 #[test]
-fn thousands_of_slots_move_at_once_and_no_value_is_late() {
-    let mut cluster = Cluster::<Slots>::new("thousands_of_slots", 0, (2, 8000), Faults::None);
+fn thousands_of_shards_move_at_once_and_no_value_is_late() {
+    let mut cluster = Cluster::<Shards>::new("thousands_of_shards", 0, (2, 8000), Faults::None);
     (cluster.setup.work_max, cluster.setup.lag_max) = Default::default();
     cluster.boot(0);
     let mut cluster = settled(cluster, 1);
-    cluster.join(1, Life::Next);
+    cluster.join(1, Identity::Next);
     cluster.run_secs(2);
     cluster.world.command(0, Command::Leave);
     cluster.until("the node has left", |it| it.stage(0).is_none());
@@ -357,12 +361,12 @@ fn thousands_of_slots_move_at_once_and_no_value_is_late() {
 /// Goal: no shard moves to the new node, because it would appear free to the node that cannot see the new node.
 // promise: keyed.even
 #[test]
-fn no_slot_moves_while_candidates_do_not_see_each_other() {
+fn no_shard_moves_while_candidates_do_not_see_each_other() {
     each_seed(4, |seed| {
         let mut cluster =
-            settled(Cluster::<Slots>::new("no_slot_moves", seed, (3, 12), Faults::Cuts), 2);
+            settled(Cluster::<Shards>::new("no_shard_moves", seed, (3, 12), Faults::Cuts), 2);
         let starts = cluster.tally().starts;
-        cluster.join(2, Life::Next);
+        cluster.join(2, Identity::Next);
         cluster.run_secs(3);
         cluster.world.cut_one_way(0, 2);
         cluster.run_secs(30);
@@ -377,12 +381,14 @@ fn no_slot_moves_while_candidates_do_not_see_each_other() {
 fn values_come_once_where_messages_are_lost_and_doubled() {
     each_seed(10, |seed| {
         let mut random = Random::new(seed);
-        let weather = Weather::careless(&mut random);
-        let weather = Weather { loss_permille: 300, duplication_permille: 300, ..weather };
-        let world = World::new("values_come_once", seed, 4, weather);
-        let mut cluster = settled(Cluster::<Slots>::in_world(world, random, 12, Faults::Losses), 1);
+        let conditions = NetworkConditions::careless(&mut random);
+        let conditions =
+            NetworkConditions { loss_permille: 300, duplication_permille: 300, ..conditions };
+        let world = World::new("values_come_once", seed, 4, conditions);
+        let mut cluster =
+            settled(Cluster::<Shards>::in_world(world, random, 12, Faults::Losses), 1);
         for node in 1..4 {
-            cluster.join(node, Life::Next);
+            cluster.join(node, Identity::Next);
             cluster.run_secs(30);
         }
         cluster.rest();
@@ -399,7 +405,7 @@ fn an_earlier_build_is_the_successor() {
         cluster.boot(0);
         let mut cluster = settled(cluster, 1);
         for (old, new) in [(0, 1), (1, 0)] {
-            cluster.join(new, Life::Next);
+            cluster.join(new, Identity::Next);
             cluster.run_secs(3);
             cluster.world.command(old, Command::Leave);
             let time = cluster.until("the node has left", |it| it.stage(old).is_none());

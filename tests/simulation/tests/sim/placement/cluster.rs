@@ -7,10 +7,10 @@ use std::time::Duration;
 
 use starlings_replication::proto::Machine as _;
 use starlings_simulation::invariant::Invariant;
-use starlings_simulation::invariants::one_copy::OneCopy;
+use starlings_simulation::invariants::single_instance::SingleInstance;
 use starlings_simulation::invariants::values_kept::ValuesKept;
 use starlings_simulation::machines::placement::{Command, Event, Node, Placer, Setup, Stage};
-use starlings_simulation::world::{Life, Random, Step, Weather, World};
+use starlings_simulation::world::{Identity, NetworkConditions, Random, Step, World};
 
 /// The time between two actions of the operator, which is longer than a message takes.
 pub(super) const TICK: Duration = Duration::from_millis(100);
@@ -70,10 +70,13 @@ impl<P: Placer> Cluster<P> {
     pub(super) fn new(label: &'static str, seed: u64, size: (usize, u16), faults: Faults) -> Self {
         let mut random = Random::new(seed);
         let is_lossy = faults == Faults::Losses && random.chance(500);
-        let mut weather = if is_lossy { Weather::careless } else { Weather::sessions }(&mut random);
+        let mut conditions =
+            if is_lossy { NetworkConditions::careless } else { NetworkConditions::sessions }(
+                &mut random,
+            );
         // The transport guarantees that nodes detect a silent peer less than one election turn apart.
-        weather.detection_max = weather.detection_max * 2 / 3;
-        Self::in_world(World::new(label, seed, size.0, weather), random, size.1, faults)
+        conditions.detection_max = conditions.detection_max * 2 / 3;
+        Self::in_world(World::new(label, seed, size.0, conditions), random, size.1, faults)
     }
 
     /// Like [`Cluster::new`], in a freshly created world.
@@ -84,7 +87,7 @@ impl<P: Placer> Cluster<P> {
         faults: Faults,
     ) -> Self {
         let (tally, is_slow) = (Rc::default(), faults == Faults::Losses);
-        world.check(OneCopy::within(if is_slow { REST } else { OVERLAP_MAX }));
+        world.check(SingleInstance::within(if is_slow { REST } else { OVERLAP_MAX }));
         world.check(ValuesKept::new(faults > Faults::None, is_slow));
         world.check(Counting(Rc::clone(&tally)));
         let [work_max, lag_max] = [150, 100].map(|most| Duration::from_millis(random.below(most)));
@@ -118,14 +121,15 @@ impl<P: Placer> Cluster<P> {
     /// The nodes on which a child runs.
     pub(super) fn places(&self, child: u16) -> Vec<usize> {
         let mut nodes = self.world.alive();
-        nodes.retain(|node| self.placer(*node).life(child).is_some());
+        nodes.retain(|node| self.placer(*node).instance(child).is_some());
         nodes
     }
 
     /// The sum of all children's counts.
     pub(super) fn count(&self) -> u64 {
-        let of = |node| (0..self.setup.children).filter_map(move |it| self.placer(node).life(it));
-        self.world.alive().into_iter().flat_map(of).map(|life| life.count).sum()
+        let of =
+            |node| (0..self.setup.children).filter_map(move |it| self.placer(node).instance(it));
+        self.world.alive().into_iter().flat_map(of).map(|instance| instance.count).sum()
     }
 
     #[track_caller]
@@ -141,9 +145,9 @@ impl<P: Placer> Cluster<P> {
     }
 
     /// Starts a node, if it is down.
-    pub(super) fn join(&mut self, node: usize, life: Life) {
+    pub(super) fn join(&mut self, node: usize, identity: Identity) {
         if self.stage(node).is_none() {
-            self.world.restart_as(node, life);
+            self.world.restart_as(node, identity);
             self.boot(node);
         }
     }
@@ -199,7 +203,10 @@ impl<P: Placer> Cluster<P> {
 
     /// Runs until each child has exactly one running instance.
     pub(super) fn until_all_run(&mut self) -> Duration {
-        let runs = |it: &Self, child| matches!(it.places(child)[..], [node] if it.placer(node).life(child).unwrap().runs());
+        let runs = |it: &Self, child| {
+            let is_running = |node| it.placer(node).instance(child).unwrap().runs();
+            matches!(it.places(child)[..], [node] if is_running(node))
+        };
         self.until("all run", |it| (0..it.setup.children).all(|child| runs(it, child)))
     }
 
@@ -212,7 +219,7 @@ impl<P: Placer> Cluster<P> {
     /// arrive.
     pub(super) fn rest(&mut self) {
         self.world.heal();
-        self.world.clear_weather();
+        self.world.stop_message_faults();
         self.tell_all(&Command::Refuse(0));
         self.until("programs begin, and shutdowns end", |it| {
             let has_begun =
@@ -226,7 +233,7 @@ impl<P: Placer> Cluster<P> {
         self.world.run_for(REST);
         let after = self.tally().clone();
         self.expect((after.starts, after.ends) == (before.starts, before.ends), "nothing moves");
-        let callers = if P::EVENS_OUT { self.world.alive().len() as u64 } else { 1 };
+        let callers = if P::REBALANCES { self.world.alive().len() as u64 } else { 1 };
         let casts = callers * u64::from(self.setup.children);
         self.expect(after.counted - before.counted >= casts, "casts arrive at rest");
     }

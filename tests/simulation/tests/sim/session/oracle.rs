@@ -121,7 +121,7 @@ impl Oracle {
             return Err(format!("{me:?}: {envelope:?} without a session"));
         }
         if to != me {
-            return Err(format!("{me:?}: {envelope:?} is for another life"));
+            return Err(format!("{me:?}: {envelope:?} is for another incarnation"));
         }
         let next = self.places.entry((me.clone(), key, pair)).or_default();
         if *next != *place {

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use starlings_simulation::machines::tables::{Command, Disc, Event};
-use starlings_simulation::world::{Random, Weather, run_all, seeds};
+use starlings_simulation::machines::tables::{Command, Disk, Event};
+use starlings_simulation::world::{NetworkConditions, Random, run_all, seeds};
 use starlings_tables::proto::{COPIES_MAX, HaltReason, NoQuorumCause, ReformError};
 
 use super::cluster::{Cluster, secs};
@@ -11,13 +11,13 @@ use super::cluster::{Cluster, secs};
 /// Runs a case on three voters, and lets them come to rest.
 pub(super) fn case(
     label: &'static str,
-    disc: Disc,
-    is_reckless: bool,
+    disk: Disk,
+    may_lose_quorum: bool,
     steps: impl Fn(&mut Cluster) + Sync,
 ) {
     run_all(&seeds(12), |seed| {
-        let weather = Weather::sessions(&mut Random::new(seed));
-        let mut cluster = Cluster::new(label, seed, (3, 3), weather, disc, is_reckless);
+        let conditions = NetworkConditions::sessions(&mut Random::new(seed));
+        let mut cluster = Cluster::new(label, seed, (3, 3), conditions, disk, may_lose_quorum);
         steps(&mut cluster);
         cluster.come_to_rest();
     });
@@ -58,7 +58,7 @@ fn holds(cluster: &Cluster, node: usize) -> bool {
 
 #[test]
 fn a_founder_dies_unheard() {
-    case("a_founder_dies_unheard", Disc::None, false, |cluster| {
+    case("a_founder_dies_unheard", Disk::None, false, |cluster| {
         found_unheard(cluster);
         cluster.world.crash(0);
     });
@@ -66,8 +66,8 @@ fn a_founder_dies_unheard() {
 
 /// Sequence: the other two nodes lose their member ids when they restart, because they had nothing to save.
 #[test]
-fn a_founders_disc_remembers_a_group_that_never_was() {
-    case("a_founders_disc_remembers", Disc::Kept, false, |cluster| {
+fn a_founders_disk_remembers_a_group_that_never_was() {
+    case("a_founders_disk_remembers", Disk::Kept, false, |cluster| {
         found_unheard(cluster);
         (0..3).for_each(|node| cluster.world.crash(node));
     });
@@ -76,7 +76,7 @@ fn a_founders_disc_remembers_a_group_that_never_was() {
 /// Goal: a member that has not received any operation does not abandon a group in which other members have.
 #[test]
 fn a_blank_member_stays_while_another_has_operations() {
-    case("a_blank_member_stays", Disc::Kept, false, |cluster| {
+    case("a_blank_member_stays", Disk::Kept, false, |cluster| {
         cluster.expect("the group is complete", secs(30), Cluster::is_whole);
         cluster.world.run_for(secs(1));
         let id = cluster.status(2).unwrap().id;
@@ -84,7 +84,7 @@ fn a_blank_member_stays_while_another_has_operations() {
         cluster.write(0);
         cluster.world.crash(0);
         cluster.world.crash(1);
-        cluster.start(1, Disc::Wiped);
+        cluster.start(1, Disk::Wiped);
         cluster.world.heal();
         cluster.world.run_for(secs(40));
         assert_eq!(cluster.status(2).unwrap().id, id);
@@ -93,11 +93,11 @@ fn a_blank_member_stays_while_another_has_operations() {
 
 #[test]
 fn a_wiped_voter_is_another_member() {
-    case("a_wiped_voter_is_another_member", Disc::Kept, false, |cluster| {
+    case("a_wiped_voter_is_another_member", Disk::Kept, false, |cluster| {
         let [_, follower, _] = settled(cluster);
         let before = cluster.status(follower).unwrap().id;
         cluster.world.crash(follower);
-        cluster.start(follower, Disc::Wiped);
+        cluster.start(follower, Disk::Wiped);
         cluster.expect("the wiped node votes again", secs(15), Cluster::is_whole);
         assert!(!cluster.status(follower).unwrap().config.is_voter(before));
     });
@@ -105,7 +105,7 @@ fn a_wiped_voter_is_another_member() {
 
 #[test]
 fn a_member_that_comes_back_deposes_no_leader() {
-    case("a_member_that_comes_back", Disc::None, false, |cluster| {
+    case("a_member_that_comes_back", Disk::None, false, |cluster| {
         let [leader, follower, _] = settled(cluster);
         let term = cluster.status(leader).unwrap().term;
         for _ in 0..3 {
@@ -121,7 +121,7 @@ fn a_member_that_comes_back_deposes_no_leader() {
 /// Sequence: a frozen leader resumes, and sees all client sessions as expired.
 #[test]
 fn a_deposed_leader_ends_no_session() {
-    case("a_deposed_leader_ends_no_session", Disc::Kept, false, |cluster| {
+    case("a_deposed_leader_ends_no_session", Disk::Kept, false, |cluster| {
         let [leader, holder, _] = settled(cluster);
         cluster.world.command(leader, Command::Pause(secs(20)));
         cluster.world.run_for(secs(10));
@@ -133,7 +133,7 @@ fn a_deposed_leader_ends_no_session() {
 
 #[test]
 fn a_lock_outlasts_the_crash_of_the_leader() {
-    case("a_lock_outlasts_the_crash", Disc::Kept, false, |cluster| {
+    case("a_lock_outlasts_the_crash", Disk::Kept, false, |cluster| {
         let [leader, holder, _] = settled(cluster);
         lock(cluster, holder);
         cluster.world.crash(leader);
@@ -143,9 +143,9 @@ fn a_lock_outlasts_the_crash_of_the_leader() {
 }
 
 #[test]
-fn the_lock_of_a_node_that_is_cut_off_or_stands_still_goes_to_another() {
+fn the_lock_of_a_node_that_is_cut_off_or_is_paused_goes_to_another() {
     for is_cut in [true, false] {
-        case("the_lock_of_a_node_that_is_cut_off", Disc::None, false, |cluster| {
+        case("the_lock_of_a_node_that_is_cut_off", Disk::None, false, |cluster| {
             let [leader, holder, other] = settled(cluster);
             for (holder, next) in [(holder, other), (leader, other)] {
                 lock(cluster, holder);
@@ -165,10 +165,10 @@ fn the_lock_of_a_node_that_is_cut_off_or_stands_still_goes_to_another() {
 /// Sequence: the leader commits a write that reads nothing, and the sender learns this only from the next leader.
 #[test]
 fn a_request_that_arrives_over_two_leaders_is_applied_once() {
-    case("a_request_that_arrives_over_two_leaders", Disc::Kept, false, |cluster| {
+    case("a_request_that_arrives_over_two_leaders", Disk::Kept, false, |cluster| {
         let [leader, sender, _] = settled(cluster);
         let number = cluster.number();
-        cluster.world.command(sender, Command::SlowDisc(secs(2)));
+        cluster.world.command(sender, Command::SlowDisk(secs(2)));
         cluster.world.command(sender, Command::Transfer(number, 0, 0));
         cluster.world.run_for(secs(1));
         cluster.world.crash(leader);
@@ -179,10 +179,10 @@ fn a_request_that_arrives_over_two_leaders_is_applied_once() {
 
 #[test]
 fn a_rolling_restart_of_three_memories_loses_nothing() {
-    case("a_rolling_restart_of_three_memories", Disc::None, false, |cluster| {
+    case("a_rolling_restart_of_three_memories", Disk::None, false, |cluster| {
         settled(cluster);
         for node in [0, 1, 2, 2, 1, 0] {
-            cluster.restart_in_order(node);
+            cluster.restart_gracefully(node);
             // Wait as a readiness probe of the node's port would.
             cluster.expect("the node is connected", secs(15), |it| {
                 (0..3).all(|other| other == node || it.world.is_linked(node, other))
@@ -195,16 +195,17 @@ fn a_rolling_restart_of_three_memories_loses_nothing() {
 #[test]
 fn one_node_grows_to_three_and_writes_meanwhile() {
     run_all(&seeds(12), |seed| {
-        let weather = Weather::sessions(&mut Random::new(seed));
-        let mut cluster = Cluster::new("one_node_grows", seed, (3, 0), weather, Disc::Kept, false);
+        let conditions = NetworkConditions::sessions(&mut Random::new(seed));
+        let mut cluster =
+            Cluster::new("one_node_grows", seed, (3, 0), conditions, Disk::Kept, false);
         cluster.write(2);
         (0..3).for_each(|node| cluster.world.crash(node));
         cluster.list = vec![0, 1, 2];
-        cluster.start(2, Disc::Kept);
+        cluster.start(2, Disk::Kept);
         // The other two nodes have also run alone, but without writing.
         for node in [0, 1] {
             cluster.write(2);
-            cluster.start(node, Disc::Kept);
+            cluster.start(node, Disk::Kept);
         }
         cluster.come_to_rest();
     });
@@ -212,7 +213,7 @@ fn one_node_grows_to_three_and_writes_meanwhile() {
 
 #[test]
 fn a_file_from_a_backup_halts_its_node() {
-    case("a_file_from_a_backup", Disc::Kept, false, |cluster| {
+    case("a_file_from_a_backup", Disk::Kept, false, |cluster| {
         let [leader, follower, other] = settled(cluster);
         cluster.world.command(follower, Command::BackUp);
         cluster.world.partition(&[other]);
@@ -221,21 +222,21 @@ fn a_file_from_a_backup_halts_its_node() {
         cluster.world.run_for(secs(8));
         // Crash the leader too, which knows how much the follower had saved.
         [leader, follower].into_iter().for_each(|node| cluster.world.crash(node));
-        cluster.start(follower, Disc::Backup);
+        cluster.start(follower, Disk::Backup);
         cluster.expect("the node halts", secs(10), |it| {
             it.state(follower).unwrap().halt() == Some(HaltReason::Backup)
         });
         cluster.world.crash(follower);
-        cluster.start(follower, Disc::Wiped);
+        cluster.start(follower, Disk::Wiped);
     });
 }
 
 #[test]
-fn a_lost_majority_is_reformed_where_the_log_is_longest() {
+fn a_lost_quorum_is_reformed_where_the_log_is_longest() {
     run_all(&seeds(12), |seed| {
-        let weather = Weather::sessions(&mut Random::new(seed));
+        let conditions = NetworkConditions::sessions(&mut Random::new(seed));
         let mut cluster =
-            Cluster::new("a_lost_majority_is_reformed", seed, (4, 3), weather, Disc::Kept, true);
+            Cluster::new("a_lost_quorum_is_reformed", seed, (4, 3), conditions, Disk::Kept, true);
         settled(&mut cluster);
         let reform =
             |cluster: &mut Cluster, node| cluster.world.command(node, Command::Reform).pop();
@@ -244,7 +245,7 @@ fn a_lost_majority_is_reformed_where_the_log_is_longest() {
         cluster.write(2);
         for node in [0, 1] {
             cluster.world.crash(node);
-            cluster.start(node, Disc::Wiped);
+            cluster.start(node, Disk::Wiped);
         }
         cluster.world.heal();
         cluster.world.run_for(secs(30));
@@ -269,14 +270,14 @@ fn a_lost_majority_is_reformed_where_the_log_is_longest() {
 #[test]
 fn files_of_two_groups_stay_as_they_are() {
     run_all(&seeds(6), |seed| {
-        let weather = Weather::sessions(&mut Random::new(seed));
+        let conditions = NetworkConditions::sessions(&mut Random::new(seed));
         let mut cluster =
-            Cluster::new("files_of_two_groups", seed, (2, 0), weather, Disc::Kept, true);
+            Cluster::new("files_of_two_groups", seed, (2, 0), conditions, Disk::Kept, true);
         (0..2).for_each(|node| cluster.write(node));
         let groups = |cluster: &Cluster| [0, 1].map(|node| cluster.status(node).unwrap().group);
         let before = groups(&cluster);
         cluster.list = vec![0, 1];
-        (0..2).for_each(|node| cluster.restart_in_order(node));
+        (0..2).for_each(|node| cluster.restart_gracefully(node));
         cluster.world.run_for(secs(60));
         assert_eq!(groups(&cluster), before);
         assert_ne!(before[0], before[1]);
@@ -285,8 +286,8 @@ fn files_of_two_groups_stay_as_they_are() {
 
 /// Sequence: the two groups reconnect, and later the majority has no leader for a while.
 #[test]
-fn a_majority_keeps_its_rows_beside_a_minority_that_was_reformed() {
-    case("a_majority_keeps_its_rows", Disc::Kept, true, |cluster| {
+fn a_quorum_keeps_its_rows_beside_a_minority_that_was_reformed() {
+    case("a_quorum_keeps_its_rows", Disk::Kept, true, |cluster| {
         let [leader, _, apart] = settled(cluster);
         cluster.world.partition(&[apart]);
         cluster.world.run_for(secs(20));
@@ -298,7 +299,7 @@ fn a_majority_keeps_its_rows_beside_a_minority_that_was_reformed() {
         cluster.world.heal();
         cluster.world.run_for(secs(10));
         cluster.world.crash(leader);
-        cluster.start(leader, Disc::Kept);
+        cluster.start(leader, Disk::Kept);
         cluster.world.partition(&[leader]);
         cluster.world.run_for(secs(30));
     });
@@ -306,7 +307,7 @@ fn a_majority_keeps_its_rows_beside_a_minority_that_was_reformed() {
 
 #[test]
 fn a_voter_without_its_list_is_not_reformed() {
-    case("a_voter_without_its_list", Disc::Kept, false, |cluster| {
+    case("a_voter_without_its_list", Disk::Kept, false, |cluster| {
         let [_, node, _] = settled(cluster);
         cluster.restart_without_list(node);
         cluster.world.run_for(secs(20));
@@ -318,7 +319,7 @@ fn a_voter_without_its_list_is_not_reformed() {
 
 #[test]
 fn a_member_that_has_got_no_rows_is_not_reformed() {
-    case("a_member_that_has_got_no_rows", Disc::Kept, false, |cluster| {
+    case("a_member_that_has_got_no_rows", Disk::Kept, false, |cluster| {
         cluster.expect("the group is complete", secs(30), Cluster::is_whole);
         cluster.world.partition(&[2]);
         cluster.write(0);
@@ -332,14 +333,14 @@ fn a_member_that_has_got_no_rows_is_not_reformed() {
 #[test]
 fn a_new_copy_takes_the_place_of_one_that_has_left() {
     run_all(&seeds(2), |seed| {
-        let (weather, last) = (Weather::sessions(&mut Random::new(seed)), COPIES_MAX);
+        let (conditions, last) = (NetworkConditions::sessions(&mut Random::new(seed)), COPIES_MAX);
         let mut cluster =
-            Cluster::new("a_new_copy_takes", seed, (last + 1, 3), weather, Disc::Kept, false);
+            Cluster::new("a_new_copy_takes", seed, (last + 1, 3), conditions, Disk::Kept, false);
         cluster.world.crash(last);
         let is_full = |it: &Cluster| it.status(0).unwrap().config.members().count() == COPIES_MAX;
         cluster.expect("the group is full", secs(30), is_full);
         cluster.world.crash(last - 1);
-        cluster.start(last, Disc::Kept);
+        cluster.start(last, Disk::Kept);
         cluster.expect("the node has a replica", secs(20), |it| {
             it.world.machine(last).unwrap().view().is_some()
         });
@@ -349,11 +350,11 @@ fn a_new_copy_takes_the_place_of_one_that_has_left() {
 /// Goal: a voter whose disk hangs is reported as down, so that an operator does not stop a second voter.
 #[test]
 fn a_voter_whose_file_hangs_is_not_up() {
-    case("a_voter_whose_file_hangs", Disc::Kept, false, |cluster| {
+    case("a_voter_whose_file_hangs", Disk::Kept, false, |cluster| {
         let [stuck, node, other] = settled(cluster);
         let id = cluster.status(stuck).unwrap().id;
         let is_up = |it: &Cluster| [stuck, node].map(|at| it.state(at).unwrap().is_up(id));
-        cluster.world.command(stuck, Command::SlowDisc(secs(60)));
+        cluster.world.command(stuck, Command::SlowDisk(secs(60)));
         cluster.write(node);
         cluster.expect("both see it as down", secs(10), |it| is_up(it) == [false; 2]);
         assert_eq!(cluster.status(stuck).unwrap().leader, None);
@@ -369,13 +370,13 @@ fn a_voter_whose_file_hangs_is_not_up() {
 #[test]
 fn the_only_voter_keeps_a_blank_group_that_has_a_copy() {
     run_all(&seeds(12), |seed| {
-        let weather = Weather::sessions(&mut Random::new(seed));
+        let conditions = NetworkConditions::sessions(&mut Random::new(seed));
         let mut cluster =
-            Cluster::new("the_only_voter_keeps", seed, (2, 1), weather, Disc::Kept, false);
+            Cluster::new("the_only_voter_keeps", seed, (2, 1), conditions, Disk::Kept, false);
         cluster.expect("the group is complete", secs(30), Cluster::is_whole);
         cluster.world.run_for(secs(2));
         let number = cluster.number();
-        cluster.world.command(0, Command::SlowDisc(secs(2)));
+        cluster.world.command(0, Command::SlowDisk(secs(2)));
         cluster.world.command(0, Command::Transfer(number, 0, 1));
         cluster.world.run_for(secs(1));
         cluster.world.crash(0);
@@ -388,13 +389,19 @@ fn the_only_voter_keeps_a_blank_group_that_has_a_copy() {
 #[test]
 fn a_blank_member_stays_while_a_majority_is_connected() {
     run_all(&seeds(12), |seed| {
-        let weather = Weather::sessions(&mut Random::new(seed));
-        let mut cluster =
-            Cluster::new("a_blank_member_stays_while_a", seed, (2, 2), weather, Disc::Kept, false);
+        let conditions = NetworkConditions::sessions(&mut Random::new(seed));
+        let mut cluster = Cluster::new(
+            "a_blank_member_stays_while_a",
+            seed,
+            (2, 2),
+            conditions,
+            Disk::Kept,
+            false,
+        );
         cluster.expect("the group is complete", secs(30), Cluster::is_whole);
         cluster.world.run_for(secs(2));
         let (leader, number) = (cluster.leader().unwrap(), cluster.number());
-        cluster.world.command(leader, Command::SlowDisc(secs(30)));
+        cluster.world.command(leader, Command::SlowDisk(secs(30)));
         cluster.world.partition(&[leader]);
         cluster.world.command(leader, Command::Transfer(number, 0, 1));
         cluster.world.run_for(Duration::from_millis(100));

@@ -8,8 +8,8 @@ use std::time::Duration;
 use starlings_replication::proto::Machine as _;
 use starlings_simulation::invariant::Invariant;
 use starlings_simulation::invariants::tables_serial::TablesSerial;
-use starlings_simulation::machines::tables::{Command, Disc, Event, Node};
-use starlings_simulation::world::{Random, Step, Weather, World};
+use starlings_simulation::machines::tables::{Command, Disk, Event, Node};
+use starlings_simulation::world::{NetworkConditions, Random, Step, World};
 use starlings_tables::proto::{State, Status};
 
 pub(super) const fn secs(count: u64) -> Duration {
@@ -18,11 +18,11 @@ pub(super) const fn secs(count: u64) -> Duration {
 
 pub(super) struct Cluster {
     pub(super) world: World<Node>,
-    pub(super) disc: Disc,
+    pub(super) disk: Disk,
     /// The list of voters that nodes start with.
     pub(super) list: Vec<usize>,
     /// Whether the quorum may be lost, and the Raft group reformed.
-    pub(super) is_reckless: bool,
+    pub(super) may_lose_quorum: bool,
     /// The list of voters that each node last started with.
     lists: BTreeMap<usize, Vec<usize>>,
     numbers: u64,
@@ -51,16 +51,16 @@ impl Cluster {
         label: &'static str,
         seed: u64,
         (len, voters): (usize, usize),
-        weather: Weather,
-        disc: Disc,
-        is_reckless: bool,
+        conditions: NetworkConditions,
+        disk: Disk,
+        may_lose_quorum: bool,
     ) -> Self {
-        let (mut world, events) = (World::new(label, seed, len, weather), Rc::default());
-        world.check(TablesSerial::new(is_reckless));
+        let (mut world, events) = (World::new(label, seed, len, conditions), Rc::default());
+        world.check(TablesSerial::new(may_lose_quorum));
         world.check(Record(Rc::clone(&events)));
         let (list, lists) = ((0..voters).collect(), BTreeMap::new());
-        let mut cluster = Self { world, disc, list, is_reckless, lists, numbers: 0, events };
-        (0..len).for_each(|node| cluster.start(node, disc));
+        let mut cluster = Self { world, disk, list, may_lose_quorum, lists, numbers: 0, events };
+        (0..len).for_each(|node| cluster.start(node, disk));
         cluster
     }
 
@@ -100,11 +100,11 @@ impl Cluster {
     }
 
     /// Starts a node, unless it is running.
-    pub(super) fn start(&mut self, node: usize, disc: Disc) {
+    pub(super) fn start(&mut self, node: usize, disk: Disk) {
         if self.state(node).is_none() {
             self.world.restart(node);
             self.lists.insert(node, self.list.clone());
-            self.world.command(node, Command::Boot(self.list.clone(), disc));
+            self.world.command(node, Command::Boot(self.list.clone(), disk));
         }
     }
 
@@ -123,14 +123,14 @@ impl Cluster {
         })
     }
 
-    /// Whether a node may lose its state. Unless the run is reckless, a quorum of voters must keep theirs.
+    /// Whether a node may lose its state. Unless `may_lose_quorum` is set, a quorum of voters must keep theirs.
     pub(super) fn may_forget(&self) -> bool {
         let has_one_list = self.lists.values().all(|list| *list == self.list);
-        has_one_list && (self.is_reckless || (self.list.len() >= 3 && self.is_whole()))
+        has_one_list && (self.may_lose_quorum || (self.list.len() >= 3 && self.is_whole()))
     }
 
     pub(super) fn crash(&mut self, node: usize) {
-        if self.disc == Disc::Kept || self.may_forget() {
+        if self.disk == Disk::Kept || self.may_forget() {
             self.world.crash(node);
         }
     }
@@ -151,9 +151,9 @@ impl Cluster {
     }
 
     /// Shuts a node down gracefully, and starts it again.
-    pub(super) fn restart_in_order(&mut self, node: usize) {
+    pub(super) fn restart_gracefully(&mut self, node: usize) {
         self.shut_down(node);
-        self.start(node, self.disc);
+        self.start(node, self.disk);
     }
 
     /// Shuts a node down gracefully, and returns how long that took.
@@ -172,13 +172,13 @@ impl Cluster {
     /// Simulates a mistake: restarts a node that has rows without its list of voters. Its next start has the list again.
     pub(super) fn restart_without_list(&mut self, node: usize) {
         let rows = self.state(node).and_then(State::snapshot);
-        if self.disc == Disc::Kept
+        if self.disk == Disk::Kept
             && self.may_forget()
             && rows.is_some_and(|it| it.head.sessions.begun > 0)
         {
             let list = std::mem::take(&mut self.list);
             self.world.crash(node);
-            self.start(node, Disc::Kept);
+            self.start(node, Disk::Kept);
             self.list = list;
         }
     }
@@ -186,8 +186,8 @@ impl Cluster {
     /// Adds, removes or replaces `node` in the list of voters that nodes start with from now on.
     pub(super) fn change_list(&mut self, node: usize, random: &mut Random) {
         let is_settled = self.is_whole() && self.lists.values().all(|list| *list == self.list);
-        let least = if self.disc == Disc::Kept { 1 } else { 3 };
-        if !is_settled || self.is_reckless || self.list.len() < least {
+        let least = if self.disk == Disk::Kept { 1 } else { 3 };
+        if !is_settled || self.may_lose_quorum || self.list.len() < least {
             return;
         }
         let other = random.index(self.world.len());
@@ -229,7 +229,7 @@ impl Cluster {
         for node in 0..len {
             if self.status(node).unwrap().group.is_some_and(|it| Some(it) != group) {
                 self.world.crash(node);
-                self.start(node, if self.disc == Disc::None { Disc::None } else { Disc::Wiped });
+                self.start(node, if self.disk == Disk::None { Disk::None } else { Disk::Wiped });
             }
         }
     }
@@ -237,17 +237,17 @@ impl Cluster {
     /// Ends all faults, completes any change of voters, reforms the group if it was lost, and checks all invariants.
     pub(super) fn come_to_rest(&mut self) {
         let len = self.world.len();
-        (0..len).for_each(|node| self.start(node, self.disc));
+        (0..len).for_each(|node| self.start(node, self.disk));
         self.world.heal();
-        self.world.clear_weather();
+        self.world.stop_message_faults();
         self.world.run_for(secs(15));
         for node in 0..len {
             if self.lists[&node] != self.list {
-                self.restart_in_order(node);
+                self.restart_gracefully(node);
                 self.world.run_for(secs(6));
             }
         }
-        if !self.until(secs(45), Self::is_whole) && self.is_reckless {
+        if !self.until(secs(45), Self::is_whole) && self.may_lose_quorum {
             self.choose_survivor();
         }
         self.expect("the group is complete", secs(30), Self::is_whole);

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use starlings_replication::proto::Machine as _;
-use starlings_simulation::machines::tables::{Command, Disc};
-use starlings_simulation::world::{Random, Weather, run_all, seeds};
+use starlings_simulation::machines::tables::{Command, Disk};
+use starlings_simulation::world::{NetworkConditions, Random, run_all, seeds};
 
 use super::cases::{case, settled};
 use super::cluster::{Cluster, secs};
@@ -12,7 +12,7 @@ use super::cluster::{Cluster, secs};
 /// Starts a node whose connections come up only after a delay.
 fn start_late(cluster: &mut Cluster, node: usize) {
     cluster.world.partition(&[node]);
-    cluster.start(node, cluster.disc);
+    cluster.start(node, cluster.disk);
 }
 
 /// Method: the list of voters changes, and the current leader fails just after it has appended its nth configuration
@@ -24,13 +24,13 @@ fn a_group_survives_an_outage_at_each_step_of_removing_its_leader() {
     for (voters, list) in changes {
         run_all(&seeds(24), |seed| {
             let mut random = Random::new(seed);
-            let weather = Weather::sessions(&mut random);
+            let conditions = NetworkConditions::sessions(&mut random);
             let mut cluster = Cluster::new(
                 "a_group_survives_an_outage",
                 seed,
                 (4, voters),
-                weather,
-                Disc::Kept,
+                conditions,
+                Disk::Kept,
                 false,
             );
             cluster.expect("the group is complete", secs(30), Cluster::is_whole);
@@ -38,7 +38,7 @@ fn a_group_survives_an_outage_at_each_step_of_removing_its_leader() {
             cluster.list = list.to_vec();
             for node in 0..4 {
                 cluster.world.crash(node);
-                cluster.start(node, Disc::Kept);
+                cluster.start(node, Disk::Kept);
             }
             for _ in 0..=random.below(6) {
                 let config = |it: &Cluster| Some(it.status(it.leader()?)?.config);
@@ -64,8 +64,8 @@ fn a_group_survives_an_outage_at_each_step_of_removing_its_leader() {
 
 #[test]
 fn a_leader_has_a_successor_before_it_leaves() {
-    for disc in [Disc::None, Disc::Kept] {
-        case("a_leader_has_a_successor", disc, false, |cluster| {
+    for disk in [Disk::None, Disk::Kept] {
+        case("a_leader_has_a_successor", disk, false, |cluster| {
             let [leader, ..] = settled(cluster);
             cluster.world.command(leader, Command::Leave);
             cluster.expect("the node has left", secs(3), |it| it.has_left(leader));
@@ -77,7 +77,7 @@ fn a_leader_has_a_successor_before_it_leaves() {
 
 #[test]
 fn a_rolling_restart_without_files_waits_for_nodes_that_connect_late() {
-    case("a_rolling_restart_without_files_waits", Disc::None, false, |cluster| {
+    case("a_rolling_restart_without_files_waits", Disk::None, false, |cluster| {
         settled(cluster);
         cluster.shut_down(2);
         start_late(cluster, 2);
@@ -95,7 +95,7 @@ fn a_rolling_restart_without_files_waits_for_nodes_that_connect_late() {
 
 #[test]
 fn two_voters_without_files_that_shut_down_together_leave_one_at_a_time() {
-    case("two_voters_without_files", Disc::None, false, |cluster| {
+    case("two_voters_without_files", Disk::None, false, |cluster| {
         let [leader, follower, _] = settled(cluster);
         let mut leaving = vec![leader, follower];
         for node in &leaving {
@@ -109,7 +109,7 @@ fn two_voters_without_files_that_shut_down_together_leave_one_at_a_time() {
             let left: Vec<_> = leaving.extract_if(.., |node| cluster.has_left(*node)).collect();
             assert_eq!(left.len(), 1);
             cluster.world.crash(left[0]);
-            cluster.start(left[0], Disc::None);
+            cluster.start(left[0], Disk::None);
         }
     });
 }
@@ -117,9 +117,9 @@ fn two_voters_without_files_that_shut_down_together_leave_one_at_a_time() {
 #[test]
 fn voters_that_all_shut_down_do_not_wait_for_each_other() {
     run_all(&seeds(12), |seed| {
-        let weather = Weather::sessions(&mut Random::new(seed));
+        let conditions = NetworkConditions::sessions(&mut Random::new(seed));
         let mut cluster =
-            Cluster::new("voters_that_all_shut_down", seed, (3, 3), weather, Disc::None, false);
+            Cluster::new("voters_that_all_shut_down", seed, (3, 3), conditions, Disk::None, false);
         settled(&mut cluster);
         cluster.shut_down(0);
         cluster.world.command(1, Command::Leave);
@@ -131,7 +131,7 @@ fn voters_that_all_shut_down_do_not_wait_for_each_other() {
 
 #[test]
 fn a_restarted_voter_is_ready_once_it_votes_or_while_there_is_no_leader() {
-    case("a_restarted_voter_is_ready", Disc::None, false, |cluster| {
+    case("a_restarted_voter_is_ready", Disk::None, false, |cluster| {
         let [_, node, _] = settled(cluster);
         cluster.shut_down(node);
         start_late(cluster, node);
@@ -152,12 +152,18 @@ fn a_restarted_voter_is_ready_once_it_votes_or_while_there_is_no_leader() {
 #[test]
 fn a_voter_without_a_file_stays_until_a_connected_replacement_votes() {
     run_all(&seeds(6), |seed| {
-        let weather = Weather::sessions(&mut Random::new(seed));
-        let mut cluster =
-            Cluster::new("a_voter_without_a_file_stays", seed, (5, 5), weather, Disc::None, false);
+        let conditions = NetworkConditions::sessions(&mut Random::new(seed));
+        let mut cluster = Cluster::new(
+            "a_voter_without_a_file_stays",
+            seed,
+            (5, 5),
+            conditions,
+            Disk::None,
+            false,
+        );
         settled(&mut cluster);
         cluster.shut_down(4);
-        cluster.start(4, Disc::None);
+        cluster.start(4, Disk::None);
         let id = cluster.status(4).unwrap().id;
         while cluster.state(0).unwrap().node_of(id).is_none() {
             cluster.world.run_for(Duration::from_micros(50));
@@ -172,7 +178,7 @@ fn a_voter_without_a_file_stays_until_a_connected_replacement_votes() {
 /// Goal: neither of two followers counts on the other because of a hello that was sent before their shutdowns began.
 #[test]
 fn two_followers_that_never_wrote_do_not_leave_at_the_same_moment() {
-    case("two_followers_that_never_wrote", Disc::None, false, |cluster| {
+    case("two_followers_that_never_wrote", Disk::None, false, |cluster| {
         let [leader, first, second] = written_by_the_leader(cluster);
         cluster.world.command(first, Command::Leave);
         cluster.world.command(second, Command::Leave);
@@ -182,7 +188,7 @@ fn two_followers_that_never_wrote_do_not_leave_at_the_same_moment() {
         cluster.world.crash(left);
         assert!(!cluster.until(secs(3), |it| it.has_left(last)));
         cluster.write(leader);
-        cluster.start(left, Disc::None);
+        cluster.start(left, Disk::None);
         cluster.expect("the other has left", secs(15), |it| it.has_left(last));
         cluster.world.crash(last);
     });
@@ -190,7 +196,7 @@ fn two_followers_that_never_wrote_do_not_leave_at_the_same_moment() {
 
 #[test]
 fn a_voter_without_a_file_does_not_count_on_a_voter_that_has_fallen_silent() {
-    case("a_voter_does_not_count_on_a_silent_one", Disc::None, false, |cluster| {
+    case("a_voter_without_a_file_does_not", Disk::None, false, |cluster| {
         let [_, leaving, silent] = written_by_the_leader(cluster);
         cluster.world.command(silent, Command::Pause(secs(3)));
         cluster.world.command(leaving, Command::Leave);

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use starlings_simulation::machines::tables::{Command, Disc, Event};
-use starlings_simulation::world::{Random, Weather, run_all, seeds};
+use starlings_simulation::machines::tables::{Command, Disk, Event};
+use starlings_simulation::world::{NetworkConditions, Random, run_all, seeds};
 
 use super::cases::settled;
 use super::cluster::{Cluster, secs};
@@ -14,13 +14,13 @@ const LEARNER: usize = 3;
 /// Runs a case from the moment at which the last voter has joined the group that a learner has reformed.
 fn after_a_reform(
     label: &'static str,
-    disc: Disc,
+    disk: Disk,
     steps: impl Fn(&mut Cluster, &mut Random) + Sync,
 ) {
     run_all(&seeds(24), |seed| {
         let mut random = Random::new(seed);
-        let weather = Weather::sessions(&mut random);
-        let mut cluster = Cluster::new(label, seed, (4, 3), weather, disc, true);
+        let conditions = NetworkConditions::sessions(&mut random);
+        let mut cluster = Cluster::new(label, seed, (4, 3), conditions, disk, true);
         settled(&mut cluster);
         let rows = row_count(&cluster, VOTER);
         cluster.world.crash(1);
@@ -47,13 +47,13 @@ fn row_count(cluster: &Cluster, node: usize) -> usize {
 
 #[test]
 fn a_survivor_can_reform_again_if_the_reformer_vanishes() {
-    for disc in [Disc::None, Disc::Kept] {
-        after_a_reform("a_survivor_can_reform_again", disc, |cluster, random| {
+    for disk in [Disk::None, Disk::Kept] {
+        after_a_reform("a_survivor_can_reform_again", disk, |cluster, random| {
             cluster.world.run_for(random.between(Duration::ZERO, Duration::from_millis(100)));
             cluster.world.crash(LEARNER);
-            if disc == Disc::Kept && random.chance(500) {
+            if disk == Disk::Kept && random.chance(500) {
                 cluster.world.crash(VOTER);
-                cluster.start(VOTER, disc);
+                cluster.start(VOTER, disk);
             }
             cluster.world.run_for(secs(20));
             reform(cluster, VOTER);
@@ -63,7 +63,7 @@ fn a_survivor_can_reform_again_if_the_reformer_vanishes() {
 
 #[test]
 fn a_survivor_follows_the_reformer_after_a_broken_connection() {
-    after_a_reform("a_survivor_follows_the_reformer", Disc::Kept, |cluster, _| {
+    after_a_reform("a_survivor_follows_the_reformer", Disk::Kept, |cluster, _| {
         cluster.world.partition(&[LEARNER]);
         cluster.world.run_for(secs(20));
         cluster.world.heal();
@@ -74,7 +74,7 @@ fn a_survivor_follows_the_reformer_after_a_broken_connection() {
 
 #[test]
 fn a_reformer_without_a_file_passes_its_writes_on_before_it_leaves() {
-    after_a_reform("a_reformer_without_a_file", Disc::None, |cluster, _| {
+    after_a_reform("a_reformer_without_a_file", Disk::None, |cluster, _| {
         let number = cluster.number();
         cluster.world.command(LEARNER, Command::Transfer(number, 0, 0));
         let rows = row_count(cluster, LEARNER);
@@ -91,13 +91,13 @@ fn a_reformer_without_a_file_passes_its_writes_on_before_it_leaves() {
 /// Runs a case on the last voter and a learner, some time after the other voters were lost.
 fn with_two_survivors(
     label: &'static str,
-    disc: Disc,
+    disk: Disk,
     steps: impl Fn(&mut Cluster, &mut Random) + Sync,
 ) {
     run_all(&seeds(48), |seed| {
         let mut random = Random::new(seed);
-        let weather = Weather::sessions(&mut random);
-        let mut cluster = Cluster::new(label, seed, (4, 3), weather, disc, true);
+        let conditions = NetworkConditions::sessions(&mut random);
+        let mut cluster = Cluster::new(label, seed, (4, 3), conditions, disk, true);
         settled(&mut cluster);
         cluster.world.crash(1);
         cluster.world.crash(2);
@@ -117,15 +117,15 @@ fn claim(cluster: &mut Cluster, node: usize) -> Option<bool> {
 
 #[test]
 fn only_one_of_two_connected_survivors_reforms() {
-    for disc in [Disc::None, Disc::Kept] {
-        with_two_survivors("only_one_of_two_survivors_reforms", disc, |cluster, random| {
+    for disk in [Disk::None, Disk::Kept] {
+        with_two_survivors("only_one_of_two_connected", disk, |cluster, random| {
             let mut outcomes = [None; 2];
             let deadline = cluster.world.now() + secs(10);
             while outcomes.contains(&None) && cluster.world.now() < deadline {
                 for (outcome, node) in outcomes.iter_mut().zip([VOTER, LEARNER]) {
                     if outcome.is_none() && random.chance(500) {
                         // A slow save delays the news of a reform.
-                        cluster.world.command(node, Command::SlowDisc(secs(1)));
+                        cluster.world.command(node, Command::SlowDisk(secs(1)));
                         *outcome = claim(cluster, node);
                     }
                 }
@@ -144,8 +144,8 @@ fn only_one_of_two_connected_survivors_reforms() {
 
 #[test]
 fn a_survivor_that_is_saving_its_reform_acknowledges_no_claim() {
-    with_two_survivors("a_survivor_that_is_saving", Disc::Kept, |cluster, _| {
-        cluster.world.command(VOTER, Command::SlowDisc(secs(3)));
+    with_two_survivors("a_survivor_that_is_saving", Disk::Kept, |cluster, _| {
+        cluster.world.command(VOTER, Command::SlowDisk(secs(3)));
         assert!(claim_until_decided(cluster, VOTER));
         assert!(!claim_until_decided(cluster, LEARNER));
     });
@@ -154,7 +154,7 @@ fn a_survivor_that_is_saving_its_reform_acknowledges_no_claim() {
 #[test]
 fn an_abandoned_claim_hinders_no_later_reform() {
     for [first, second] in [[VOTER, LEARNER], [LEARNER, VOTER]] {
-        with_two_survivors("an_abandoned_claim", Disc::Kept, |cluster, _| {
+        with_two_survivors("an_abandoned_claim", Disk::Kept, |cluster, _| {
             assert_eq!(claim(cluster, first), None);
             cluster.world.run_for(secs(2));
             assert!(claim_until_decided(cluster, second));
@@ -165,7 +165,7 @@ fn an_abandoned_claim_hinders_no_later_reform() {
 #[test]
 fn a_new_call_outranks_an_abandoned_claim_even_if_it_has_abandoned_one_itself() {
     for [first, second] in [[VOTER, LEARNER], [LEARNER, VOTER]] {
-        with_two_survivors("two_abandoned_claims", Disc::Kept, |cluster, _| {
+        with_two_survivors("a_new_call_outranks", Disk::Kept, |cluster, _| {
             for node in [first, second] {
                 assert_eq!(claim(cluster, node), None);
                 cluster.world.run_for(secs(10));
@@ -177,7 +177,7 @@ fn a_new_call_outranks_an_abandoned_claim_even_if_it_has_abandoned_one_itself() 
 
 #[test]
 fn a_broken_connection_does_not_count_as_an_acknowledgement() {
-    with_two_survivors("a_broken_connection", Disc::Kept, |cluster, _| {
+    with_two_survivors("a_broken_connection", Disk::Kept, |cluster, _| {
         cluster.world.partition(&[LEARNER]);
         cluster.world.drop_session(VOTER, LEARNER);
         cluster.world.run_for(secs(1));

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use starlings_simulation::machines::tables::{Command, Disc, Event};
+use starlings_simulation::machines::tables::{Command, Disk, Event};
 
 use super::cases::case;
 use super::cluster::{Cluster, secs};
@@ -28,7 +28,7 @@ fn write_into_an_outage(cluster: &mut Cluster, node: usize, leader: usize) -> u6
 /// Sequence: the node never sees its first session open, so its second session has the same token.
 #[test]
 fn a_committed_write_is_reported_after_two_long_outages() {
-    case("a_committed_write_is_reported", Disc::None, false, |cluster| {
+    case("a_committed_write_is_reported", Disk::None, false, |cluster| {
         cluster.expect("the group is complete", secs(30), Cluster::is_whole);
         cluster.world.run_for(secs(2));
         let leader = cluster.leader().unwrap();

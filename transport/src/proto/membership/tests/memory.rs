@@ -3,7 +3,7 @@
 use super::*;
 
 #[test]
-fn left_stays_away_for_its_life_only() {
+fn left_applies_to_one_incarnation_only() {
     let mut member = Member::knowing(&["a", "b"]);
     let b = fact("b", 1, 0);
     let outputs = member.hear(&b, &Message::Gossip, &[Update::Left(fact("a", 1, 0))]);

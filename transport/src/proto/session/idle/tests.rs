@@ -80,7 +80,7 @@ fn agreed() -> State {
 }
 
 #[test]
-fn end_that_is_quiet_for_the_time_asks_and_closes_when_the_other_agrees() {
+fn side_that_is_quiet_for_the_time_asks_and_closes_when_the_other_agrees() {
     let mut state = dialler();
     assert_eq!(asks(&mut state), AFTER);
     let outputs = heard(&mut state, AFTER + 1, agree(), quiet());
@@ -107,7 +107,7 @@ fn need_puts_the_ask_off_for_the_whole_time() {
 }
 
 #[test]
-fn end_that_needs_it_or_is_not_quiet_or_misses_something_declines() {
+fn side_that_needs_it_or_is_not_quiet_or_misses_something_declines() {
     let declines = [Output::Thaw, Output::Idle(Idle::Decline)];
     let late = 2 * AFTER;
     let theirs = || Idle::Ask(vec![9, 0]);
@@ -132,14 +132,14 @@ fn end_that_needs_it_or_is_not_quiet_or_misses_something_declines() {
 }
 
 #[test]
-fn end_that_closes_no_sessions_does_not_look() {
+fn side_that_closes_no_sessions_does_not_poll() {
     let mut never = state(None, true);
     assert_eq!(handle(&mut never, 500_000, Input::Elapsed), []);
     assert_eq!(never.deadline(), Some(at(1_000_000)));
 }
 
 #[test]
-fn asker_that_is_declined_asks_again_soon_and_agrees_meanwhile() {
+fn requester_that_is_declined_asks_again_soon_and_agrees_meanwhile() {
     let mut state = dialler();
     let asked = asks(&mut state);
     assert_eq!(heard(&mut state, asked, Idle::Decline, quiet()), []);
@@ -152,7 +152,7 @@ fn asker_that_is_declined_asks_again_soon_and_agrees_meanwhile() {
 }
 
 #[test]
-fn asker_that_needs_it_meanwhile_or_misses_something_withdraws() {
+fn requester_that_needs_it_meanwhile_or_misses_something_withdraws() {
     let withdraws = [Output::Thaw, Output::Idle(Idle::Withdraw)];
     for facts in [facts(true, 7, 9), facts(false, 8, 9), facts(false, 7, 8)] {
         let mut state = dialler();
@@ -162,7 +162,7 @@ fn asker_that_needs_it_meanwhile_or_misses_something_withdraws() {
 }
 
 #[test]
-fn end_that_agreed_goes_on_after_a_withdrawal_and_ends_with_the_goodbye() {
+fn side_that_agreed_continues_after_a_withdrawal_and_closes_with_the_goodbye() {
     let mut state = agreed();
     assert_eq!(heard(&mut state, 2 * AFTER, Idle::Withdraw, quiet()), [Output::Thaw]);
     let mut state = agreed();
@@ -177,7 +177,7 @@ fn end_that_agreed_goes_on_after_a_withdrawal_and_ends_with_the_goodbye() {
 
 /// Goal: an end that has agreed to close waits only a bounded time for the other end.
 #[test]
-fn end_that_agreed_and_hears_no_more_ends_after_the_silent_period() {
+fn side_that_agreed_and_hears_no_more_closes_after_the_silent_period() {
     let pulse = Pulse { heartbeat_ms: 100, silent_ms: 500 };
     let rules = IdleRules { after: Some(at(AFTER)), is_dialler: false };
     let mut state = State::new(at(0), 3, [pulse; 2]).with_idle(rules);
@@ -195,7 +195,7 @@ fn end_that_agreed_and_hears_no_more_ends_after_the_silent_period() {
 /// The end that says goodbye waits for as long as the peer may still be alive, not only for the grace period. If it
 /// dialled again too early, it would cut the peer off.
 #[test]
-fn goodbye_for_want_of_use_is_waited_for() {
+fn goodbye_of_an_idle_close_is_waited_for() {
     let mut state = dialler();
     let asked = asks(&mut state);
     heard(&mut state, asked, agree(), quiet());
@@ -216,7 +216,7 @@ fn of_asks_that_cross_that_of_the_dialler_counts() {
 }
 
 #[test]
-fn words_out_of_turn_are_violations() {
+fn unexpected_messages_are_violations() {
     let is_violation =
         |outputs: &[Output]| matches!(outputs, [Output::Closed(DownReason::ProtocolError(_))]);
     for said in [agree(), Idle::Decline, Idle::Withdraw] {
@@ -267,7 +267,7 @@ fn session_that_is_over_for_the_peer_ends_while_it_is_closed() {
 
 /// Goal: messages that are sent during an idle close do not reconnect a node from which the program has disconnected.
 #[test]
-fn disconnect_counts_while_the_session_is_closed_for_want_of_use() {
+fn disconnect_applies_while_the_session_is_closed_as_idle() {
     let (mut state, now) = closing();
     assert_eq!(handle(&mut state, now, Input::Close(DownReason::Disconnected)), []);
     assert!(state.is_by_hand());
@@ -282,7 +282,7 @@ fn disconnect_counts_while_the_session_is_closed_for_want_of_use() {
 /// Goal: a node that disconnects or shuts down does not wait for a peer that is slow to close the idle
 /// session.
 #[test]
-fn disconnect_shortens_an_end_for_want_of_use() {
+fn disconnect_shortens_an_idle_close() {
     for reason in [DownReason::Disconnected, DownReason::Shutdown] {
         let mut state = dialler();
         let now = asks(&mut state);

@@ -122,7 +122,7 @@ fn bytes_fill_a_mailbox_too() {
 
 /// Otherwise local senders that take every free slot would starve the senders on other nodes.
 #[test]
-fn sender_elsewhere_goes_on_though_another_one_keeps_the_mailbox_full() {
+fn sender_elsewhere_continues_though_another_one_keeps_the_mailbox_full() {
     const CAPACITY: usize = 4;
     let mailbox = Mailbox::<u32>::new(CAPACITY, Overflow::Wait);
     let woken = Arc::default();

@@ -24,7 +24,7 @@ fn link_that_has_yet_to_leave_survives_a_loss_and_one_that_left_before_does_not(
 
 /// The other side had removed an earlier link, and forgot the pending unlink when the session was lost.
 #[test]
-fn link_that_the_other_side_ended_before_it_was_asked_is_taken_back() {
+fn link_that_the_other_side_removed_before_it_was_asked_is_taken_back() {
     let other = pid("b@h", 1);
     let (mut bonds, link) = asked(&other);
     bonds.handle(&me(), Signal::Unlink { from: other.clone(), unlink: 7 });

@@ -12,7 +12,7 @@ fn with_newborn(child: &AnyPid) -> Bonds {
 }
 
 #[test]
-fn exit_of_a_newborn_is_held_back_until_its_birth_is_known() {
+fn exit_of_a_new_child_is_deferred_until_its_spawn_is_reported() {
     let child = pid("a@h", 1);
     let stranger = pid("a@h", 2);
     let mut bonds = with_newborn(&child);
@@ -28,7 +28,7 @@ fn exit_of_a_newborn_is_held_back_until_its_birth_is_known() {
 }
 
 #[test]
-fn newborn_that_lives_is_a_link_like_others_once_its_birth_is_known() {
+fn new_child_that_survives_is_an_ordinary_link_once_its_spawn_is_reported() {
     let child = pid("a@h", 1);
     let mut bonds = with_newborn(&child);
     assert_eq!(bonds.release(&child), None);
@@ -36,7 +36,7 @@ fn newborn_that_lives_is_a_link_like_others_once_its_birth_is_known() {
 }
 
 #[test]
-fn newborn_that_leaves_its_link_and_links_again_is_held_back_all_the_same() {
+fn new_child_that_leaves_its_link_and_links_again_is_held_back_anyway() {
     let child = pid("a@h", 1);
     let mut bonds = with_newborn(&child);
     bonds.handle(&me(), Signal::Unlink { from: child.clone(), unlink: 1 });
@@ -46,7 +46,7 @@ fn newborn_that_leaves_its_link_and_links_again_is_held_back_all_the_same() {
 }
 
 #[test]
-fn newborn_that_is_lost_with_its_node_is_held_back() {
+fn new_child_that_is_lost_with_its_node_is_held_back() {
     let child = pid("b@h", 1);
     let mut bonds = with_newborn(&child);
     assert_eq!(lost(&mut bonds, &child), [Effect::Nothing]);
@@ -57,7 +57,7 @@ fn newborn_that_is_lost_with_its_node_is_held_back() {
 }
 
 #[test]
-fn newborn_that_was_given_up_leaves_nothing_behind() {
+fn new_child_that_was_given_up_leaves_nothing_behind() {
     let child = pid("a@h", 1);
     let mut bonds = with_newborn(&child);
     bonds.handle(&me(), exit(&child, ExitReason::Killed, true));
@@ -67,7 +67,7 @@ fn newborn_that_was_given_up_leaves_nothing_behind() {
 }
 
 #[test]
-fn newborn_is_told_of_the_end_of_its_supervisor() {
+fn new_child_is_told_of_the_exit_of_its_supervisor() {
     let child = pid("a@h", 1);
     let mut bonds = with_newborn(&child);
     assert_eq!(bonds.take_all().links, std::slice::from_ref(&child));
@@ -75,15 +75,15 @@ fn newborn_is_told_of_the_end_of_its_supervisor() {
 }
 
 #[test]
-fn exits_that_are_ignored_leave_nothing_behind_and_links_that_stand_hear_of_the_end() {
+fn ignored_exit_signals_leave_nothing_behind_and_remaining_links_are_notified_of_the_exit() {
     let ended = pid("a@h", 1);
-    let lives = pid("a@h", 2);
+    let alive = pid("a@h", 2);
     let mut bonds = with_newborn(&ended);
-    bonds.link(lives.clone());
+    bonds.link(alive.clone());
     bonds.ignore_exits();
     for linked in [true, false] {
         assert_eq!(bonds.handle(&me(), exit(&ended, ExitReason::Killed, linked)), Effect::Nothing);
     }
     assert_eq!((bonds.release(&ended), bonds.links.len()), (None, 1));
-    assert_eq!(bonds.take_all().links, [lives]);
+    assert_eq!(bonds.take_all().links, [alive]);
 }

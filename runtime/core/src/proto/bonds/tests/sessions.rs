@@ -25,7 +25,7 @@ struct World {
     random: Random,
     /// The actors of all incarnations of all nodes, indexed by serial.
     actors: Vec<Actor>,
-    lives: Vec<u64>,
+    incarnations: Vec<u64>,
     /// The incarnation of the second node to which the first node believes it is connected.
     peers: BTreeMap<(usize, usize), u64>,
     /// The sessions that still work, with the lower node index first.
@@ -44,10 +44,10 @@ struct Actor {
     node: usize,
     pid: AnyPid,
     bonds: Bonds,
-    /// The signals to send, each with the epoch in which it was queued. `said` is the signal that has been sent, but
+    /// The signals to send, each with the epoch in which it was queued. `in_flight` is the signal that has been sent, but
     /// whose outcome is not recorded yet.
     outgoing: VecDeque<(AnyPid, Signal, u64)>,
-    said: Option<(AnyPid, Signal, u64, Result<u64, ExitReason>)>,
+    in_flight: Option<(AnyPid, Signal, u64, Result<u64, ExitReason>)>,
     mailbox: VecDeque<Event>,
     ended: Option<ExitReason>,
 }
@@ -64,9 +64,9 @@ struct Watched {
     ends: u32,
 }
 
-fn instance(node: usize, life: u64) -> NodeInstance {
+fn instance(node: usize, incarnation: u64) -> NodeInstance {
     let name = format!("n{node}@h").parse().unwrap();
-    NodeInstance { node: name, incarnation: Incarnation(life) }
+    NodeInstance { node: name, incarnation: Incarnation(incarnation) }
 }
 
 fn pair(one: usize, other: usize) -> (usize, usize) {
@@ -81,7 +81,7 @@ impl World {
     fn new(seed: u64) -> Self {
         let mut world = Self { random: Random(seed), ..Self::default() };
         let nodes = 2 + world.random.below(6);
-        world.lives = vec![0; nodes];
+        world.incarnations = vec![0; nodes];
         (0..nodes).for_each(|node| world.start(node));
         world
     }
@@ -96,19 +96,20 @@ impl World {
                 self.ways.retain(|(_, to), _| *to != index);
             }
             if actor.node == node {
-                (actor.outgoing, actor.said) = Default::default();
+                (actor.outgoing, actor.in_flight) = Default::default();
             }
         }
         self.sides.retain(|(of, _), _| *of != node);
         self.whole.retain(|(one, other)| *one != node && *other != node);
         self.peers.retain(|(of, _), _| *of != node);
-        self.lives[node] += 1;
+        self.incarnations[node] += 1;
         for _ in 0..ACTORS_OF_A_NODE {
-            let pid = AnyPid::unbound(instance(node, self.lives[node]), self.actors.len() as u64);
+            let pid =
+                AnyPid::unbound(instance(node, self.incarnations[node]), self.actors.len() as u64);
             let (bonds, mailbox, outgoing) = Default::default();
-            let said = None;
+            let in_flight = None;
             let ended = None;
-            self.actors.push(Actor { node, pid, bonds, outgoing, said, mailbox, ended });
+            self.actors.push(Actor { node, pid, bonds, outgoing, in_flight, mailbox, ended });
         }
     }
 
@@ -118,7 +119,7 @@ impl World {
     }
 
     /// Queues a signal for an actor to send.
-    fn say(&mut self, me: usize, to: &AnyPid, signal: Signal) {
+    fn queue_signal(&mut self, me: usize, to: &AnyPid, signal: Signal) {
         let epoch = self.epoch(self.actors[me].node, to);
         let Actor { bonds, outgoing, .. } = &mut self.actors[me];
         bonds.on_signal_queued(to, &signal);
@@ -127,15 +128,15 @@ impl World {
 
     /// Lets an actor record the outcome of its last signal, or else send its next one. Returns `false` if there is
     /// neither.
-    fn speak(&mut self, me: usize) -> bool {
-        if let Some((to, signal, epoch, sent)) = self.actors[me].said.take() {
+    fn send_next(&mut self, me: usize) -> bool {
+        if let Some((to, signal, epoch, sent)) = self.actors[me].in_flight.take() {
             self.note(me, &to, &signal, epoch, sent);
             return true;
         }
         let Some((to, signal, epoch)) = self.actors[me].outgoing.pop_front() else { return false };
         let sent = self.send(me, &to, signal.clone());
         if self.actors[me].node != self.actors[index(&to)].node {
-            self.actors[me].said = Some((to, signal, epoch, sent));
+            self.actors[me].in_flight = Some((to, signal, epoch, sent));
         }
         true
     }
@@ -161,7 +162,7 @@ impl World {
             if let Effect::Answer(to, signal) = effect {
                 outgoing.push_front((to, signal, now));
             } else {
-                self.feel(me, effect);
+                self.apply_effect(me, effect);
             }
         }
     }
@@ -182,12 +183,12 @@ impl World {
         match what {
             0..4 => {
                 if bonds.link(to.clone()) {
-                    self.say(me, &to, Signal::Link { from });
+                    self.queue_signal(me, &to, Signal::Link { from });
                 }
             }
             4..6 => {
                 if bonds.unlink(&to, next) {
-                    self.say(me, &to, Signal::Unlink { from, unlink: next });
+                    self.queue_signal(me, &to, Signal::Unlink { from, unlink: next });
                 }
             }
             6..11 => {
@@ -195,14 +196,14 @@ impl World {
                 bonds.monitor(monitor, to.clone());
                 let watched = Watched { watcher: me, target: to.clone(), ends: 0 };
                 self.monitors.insert(monitor, watched);
-                self.say(me, &to, Signal::Monitor { watcher: from, monitor });
+                self.queue_signal(me, &to, Signal::Monitor { watcher: from, monitor });
             }
             11 | 12 => {
                 let monitor = bonds.monitors.keys().next().copied();
                 let target = monitor.and_then(|monitor| bonds.demonitor(monitor));
                 if let Some((monitor, target)) = monitor.zip(target) {
                     self.monitors.get_mut(&monitor).unwrap().ends += 1;
-                    self.say(me, &target, Signal::Demonitor { watcher: from, monitor });
+                    self.queue_signal(me, &target, Signal::Demonitor { watcher: from, monitor });
                 }
             }
             13 | 14 => bonds.set_trap_exits(!next.is_multiple_of(4)),
@@ -216,8 +217,8 @@ impl World {
         let target = actor.pid.clone();
         actor.ended = Some(reason.clone());
         actor.mailbox.clear();
-        for (to, signal) in last_words(farewell, &target, &reason) {
-            self.say(me, &to, signal);
+        for (to, signal) in exit_signals(farewell, &target, &reason) {
+            self.queue_signal(me, &to, signal);
         }
     }
 
@@ -237,18 +238,18 @@ impl World {
         let Actor { pid, bonds, ended, .. } = &mut self.actors[me];
         if ended.is_none() {
             let effect = bonds.handle(pid, signal);
-            self.feel(me, effect);
+            self.apply_effect(me, effect);
         } else if let Some((back, signal)) = signal.bounced(pid, ExitReason::NoProc) {
-            self.say(me, &back, signal);
+            self.queue_signal(me, &back, signal);
         }
     }
 
-    fn feel(&mut self, me: usize, effect: Effect) {
+    fn apply_effect(&mut self, me: usize, effect: Effect) {
         match effect {
             Effect::Refused(signal) => panic!("{signal:?} is refused without a limit"),
             Effect::Ends(_) if self.actors[me].ended.is_some() => {}
             Effect::Ends(reason) => self.end(me, reason),
-            Effect::Answer(back, signal) => self.say(me, &back, signal),
+            Effect::Answer(back, signal) => self.queue_signal(me, &back, signal),
             Effect::Nothing | Effect::Bonded(_) => {}
             event @ (Effect::LinkEnded(_) | Effect::Exit(_) | Effect::Down(_)) => {
                 self.actors[me].mailbox.push_back(Event::One(event));
@@ -257,7 +258,7 @@ impl World {
     }
 
     /// An actor handles an event, if it has one.
-    fn see(&mut self, me: usize) -> bool {
+    fn handle_event(&mut self, me: usize) -> bool {
         let Actor { bonds, mailbox, .. } = &mut self.actors[me];
         let down = match mailbox.pop_front() {
             None => return false,
@@ -290,12 +291,12 @@ impl World {
     }
 
     fn settle(&mut self) {
-        let nodes = self.lives.len();
+        let nodes = self.incarnations.len();
         let pairs = || (0..nodes * nodes).map(|pair| (pair / nodes, pair % nodes));
         while self.deliver()
-            || (0..self.actors.len()).any(|me| self.speak(me) || self.see(me))
+            || (0..self.actors.len()).any(|me| self.send_next(me) || self.handle_event(me))
             || self.tell()
-            || pairs().any(|(here, there)| self.hear_loss(here, there))
+            || pairs().any(|(here, there)| self.detect_loss(here, there))
             || self.dial_in_vain()
         {}
     }
@@ -334,7 +335,7 @@ impl World {
 fn bonds_agree_whatever_becomes_of_sessions_and_nodes() {
     let mut losses = 0;
     let mut downs = 0;
-    let mut lives = 0;
+    let mut incarnations = 0;
     for seed in 0..SEEDS {
         let mut world = World::new(seed);
         let run = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| {
@@ -344,7 +345,7 @@ fn bonds_agree_whatever_becomes_of_sessions_and_nodes() {
                     2..4 => drop(world.deliver()),
                     4 | 5 => {
                         let me = world.random.below(world.actors.len());
-                        let _ = world.speak(me) || world.see(me);
+                        let _ = world.send_next(me) || world.handle_event(me);
                     }
                     6 => drop(world.tell()),
                     _ => world.fail(),
@@ -356,8 +357,11 @@ fn bonds_agree_whatever_becomes_of_sessions_and_nodes() {
         assert!(run.is_ok(), "seed {seed}");
         losses += world.losses;
         downs += world.downs;
-        lives += world.lives.iter().sum::<u64>();
+        incarnations += world.incarnations.iter().sum::<u64>();
     }
     // Check that the simulation exercised enough cases.
-    assert!(losses > 10_000 && downs > 10_000 && lives > 70_000, "{losses} {downs} {lives}");
+    assert!(
+        losses > 10_000 && downs > 10_000 && incarnations > 70_000,
+        "{losses} {downs} {incarnations}"
+    );
 }

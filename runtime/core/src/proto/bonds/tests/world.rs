@@ -122,7 +122,7 @@ impl World {
         self.ended[me] = Some(reason.clone());
         self.mailboxes[me].clear();
         let from = actor(me);
-        for (to, signal) in last_words(farewell, &from, &reason) {
+        for (to, signal) in exit_signals(farewell, &from, &reason) {
             self.send(me, &to, signal);
         }
     }
@@ -156,7 +156,7 @@ impl World {
     }
 
     /// An actor handles an event, if it has one.
-    fn see(&mut self, me: usize) -> bool {
+    fn handle_event(&mut self, me: usize) -> bool {
         match self.mailboxes[me].pop_front() {
             Some(Effect::LinkEnded(queued)) => {
                 let from = index(&queued.exit.pid);
@@ -192,7 +192,7 @@ impl World {
     }
 
     fn settle(&mut self) {
-        while self.deliver() || (0..ACTORS).any(|me| self.see(me)) {}
+        while self.deliver() || (0..ACTORS).any(|me| self.handle_event(me)) {}
     }
 
     fn check(&self) {
@@ -232,7 +232,7 @@ fn bonds_agree_whatever_crosses_on_the_way() {
                     1 => drop(world.deliver()),
                     _ => {
                         let me = world.random.below(ACTORS);
-                        world.see(me);
+                        world.handle_event(me);
                     }
                 }
             }

@@ -26,7 +26,7 @@ fn restart(run: &mut Run, key: ChildKey, serial: u64) {
 }
 
 #[test]
-fn delays_double_up_to_the_maximum_and_begin_anew_after_a_time_up() {
+fn delays_double_up_to_the_maximum_and_begin_again_after_a_time_up() {
     let mut run = Run::new(Strategy::OneForOne, 100);
     let key = run.running(delayed(0.0), 1);
     for (crashes, seconds) in [1, 2, 4, 8, 8].into_iter().enumerate() {

@@ -55,7 +55,7 @@ fn loss_of_a_node_counts_once_however_many_children_were_there() {
 }
 
 #[test]
-fn orderly_end_of_a_node_counts_once_with_its_loss() {
+fn graceful_shutdown_of_a_node_counts_once_with_its_loss() {
     let (mut run, keys) = on_another_node(4, Restart::Transient);
     for (key, serial) in keys.iter().zip(1..=3) {
         assert_eq!(end(&mut run, serial, ExitReason::Killed), [start(*key)]);

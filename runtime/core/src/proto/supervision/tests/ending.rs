@@ -47,7 +47,7 @@ fn many_dynamic_children_are_stopped_some_at_a_time_and_none_waits_for_another()
 }
 
 #[test]
-fn supervisor_that_ends_waits_for_no_delay() {
+fn supervisor_that_exits_waits_for_no_delay() {
     let mut run = Run::new(Strategy::OneForOne, 3);
     let backoff = Some(Box::new(Backoff::new(Duration::from_secs(1), Duration::from_secs(1))));
     run.running(ChildRules { backoff, ..child("slow", Restart::Permanent) }, 1);
@@ -59,7 +59,7 @@ fn supervisor_that_ends_waits_for_no_delay() {
 }
 
 #[test]
-fn significant_child_that_waits_for_its_restart_has_not_ended_for_good() {
+fn significant_child_that_waits_for_its_restart_has_not_exited_permanently() {
     let mut run = Run::new(Strategy::OneForOne, 3);
     run.state.rules.auto_shutdown = AutoShutdown::AllSignificant;
     let significant = |id| ChildRules { significant: true, ..child(id, Restart::Transient) };

@@ -8,7 +8,7 @@
 //! | Model | Description | Traces |
 //! |---|---|---|
 //! | `otp` | a supervisor as OTP's manual describes it: a mailbox, one operation at a time | restart groups; the half of the traces of independent children in which operations do not overlap |
-//! | `apart` | one such supervisor for each child, sharing the list of children and the limits | independent children |
+//! | `independent` | one such supervisor for each child, sharing the list of children and the limits | independent children |
 //!
 //! Traces of independent children in which only one operation runs at a time are checked against both models, which
 //! also checks the models against each other. The models share the code for counting node losses (`losses`), for
@@ -24,8 +24,8 @@
 //!
 //! The traces do not cover jitter or invalid supervisor specs, which have their own tests next to this file.
 
-mod apart;
 mod ending;
+mod independent;
 mod log;
 mod losses;
 mod otp;
@@ -35,7 +35,7 @@ mod world;
 
 use std::io::Write as _;
 
-use self::apart::Apart;
+use self::independent::Independent;
 use self::log::{Answered, History, Log, Op, Report};
 use self::otp::Otp;
 use self::setup::Setup;
@@ -54,7 +54,7 @@ const STRATEGIES: [Strategy; 4] =
 struct Figures {
     traces: u64,
     with_otp: u64,
-    with_apart: u64,
+    with_independent: u64,
     with_both: u64,
     entries: u64,
     restarts: u64,
@@ -84,10 +84,10 @@ fn decisions_are_those_of_an_independent_model_of_otp() {
     }
     for (strategy, figures) in STRATEGIES.iter().zip(figures) {
         writeln!(std::io::stderr(), "{strategy:?}: {figures:?}").unwrap();
-        let Figures { traces, with_otp, with_apart, with_both, .. } = figures;
+        let Figures { traces, with_otp, with_independent, with_both, .. } = figures;
         assert_eq!(
             traces,
-            with_otp + with_apart - with_both,
+            with_otp + with_independent - with_both,
             "each trace is compared with at least one model"
         );
         let tried = [
@@ -117,13 +117,13 @@ fn compare(seed: u64, strategy: Strategy, figures: &mut Figures) {
     figures.count(&ours, &log);
     figures.cut_short += u64::from(cut_short);
     let with_otp = strategy.is_grouped() || one_at_a_time;
-    let with_apart = !strategy.is_grouped();
+    let with_independent = !strategy.is_grouped();
     figures.with_otp += u64::from(with_otp);
-    figures.with_apart += u64::from(with_apart);
-    figures.with_both += u64::from(with_otp && with_apart);
+    figures.with_independent += u64::from(with_independent);
+    figures.with_both += u64::from(with_otp && with_independent);
     let otp = with_otp.then(|| Otp::new(&setup, log.clone()).run());
-    let apart = with_apart.then(|| Apart::new(&setup, log.clone()).run());
-    for (model, theirs) in [("otp", otp), ("apart", apart)] {
+    let independent = with_independent.then(|| Independent::new(&setup, log.clone()).run());
+    for (model, theirs) in [("otp", otp), ("independent", independent)] {
         let Some(theirs) = theirs else { continue };
         let History { mut report, restarts, explained, standby, differs } = theirs;
         if report.ended.is_some() {
@@ -134,7 +134,7 @@ fn compare(seed: u64, strategy: Strategy, figures: &mut Figures) {
         let same = differs.is_none() && ours == report;
         let trace = format_args!("{model}, seed {seed}, {setup:#?}\n{log}");
         assert!(same, "ours: {ours:#?}\nmodel: {report:#?}\n{differs:?}\n{trace}");
-        if model == "apart" || !with_apart {
+        if model == "independent" || !with_independent {
             figures.restarts += restarts;
             figures.explained += explained;
             figures.standby += standby;

@@ -91,7 +91,7 @@ fn group_of_a_loser_waits_with_it() {
 /// Goal: a supervisor does not fail if a child's cluster name is taken at its first start, and the child starts once the
 /// name's owner has exited.
 #[test]
-fn child_that_finds_its_name_taken_starts_at_the_end_of_the_owner() {
+fn child_that_finds_its_name_taken_starts_at_the_exit_of_the_owner() {
     let taken = |key| Input::StartFailed { key, error: SpawnError::NameTaken("leader".to_owned()) };
     for strategy in [Strategy::OneForOne, Strategy::RestForOne, Strategy::OneForAll] {
         let mut run = Run::before(strategy, 0);

@@ -301,7 +301,7 @@ fn specs_that_cannot_be_are_refused_and_change_nothing() {
 }
 
 #[test]
-fn late_report_of_a_stop_says_nothing_of_the_next_life() {
+fn late_report_of_a_stop_does_not_affect_the_next_instance() {
     let mut run = Run::new(Strategy::OneForOne, 3);
     let key = run.running(child("c", Restart::Permanent), 1);
     run.ask(terminate("c"));

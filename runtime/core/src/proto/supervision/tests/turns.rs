@@ -44,7 +44,7 @@ fn a_candidate_waits_for_those_before_it_for_a_lost_node_and_until_it_is_known()
 }
 
 #[test]
-fn an_owner_in_between_begins_the_turns_anew_and_a_taken_name_costs_nothing() {
+fn an_owner_in_between_begins_the_turns_again_and_a_taken_name_costs_nothing() {
     let mut turns = standby();
     assert_eq!(wait(&mut turns, FREE_AT, 1, false), 2000);
     turns.note_changed(KEY);
@@ -83,7 +83,7 @@ fn the_holder_comes_first_and_names_spread_over_the_others() {
 /// Method: 2 to 7 candidates see the name become free up to 1.5 s apart, and see the last holder leave up to 200 ms after
 /// that. Some candidates are stuck, and start nothing. A claim takes 100 ms to reach the others.
 #[test]
-fn one_candidate_starts_whenever_each_learns_of_the_end() {
+fn one_candidate_starts_whenever_each_learns_of_the_exit() {
     for seed in 0..2000 {
         let mut random = Random(seed);
         let len = 2 + random.below(6);

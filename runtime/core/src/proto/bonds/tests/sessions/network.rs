@@ -27,13 +27,13 @@ impl World {
     ) -> Result<u64, ExitReason> {
         let here = self.actors[from].node;
         let there = self.actors[index(to)].node;
-        let life = to.instance().incarnation.0;
+        let incarnation = to.instance().incarnation.0;
         let met = self.peers.get(&(here, there)).copied();
-        if here == there || met == Some(life) && self.whole.contains(&pair(here, there)) {
+        if here == there || met == Some(incarnation) && self.whole.contains(&pair(here, there)) {
             self.ways.entry((from, index(to))).or_default().push_back(signal);
-        } else if met != Some(life) {
+        } else if met != Some(incarnation) {
             let side = self.sides.entry((here, to.instance().clone())).or_default();
-            if met > Some(life) {
+            if met > Some(incarnation) {
                 return Err(ExitReason::NoProc);
             }
             if side.kept.is_empty() && self.random.below(4) == 0 {
@@ -47,15 +47,15 @@ impl World {
     /// Establishes a session, unless an actor has not been notified of the previous session's loss yet.
     fn connect(&mut self, here: usize, there: usize) {
         let ways = [(here, there), (there, here)];
-        let ends = ways.map(|(of, to)| (of, instance(to, self.lives[to])));
+        let ends = ways.map(|(of, to)| (of, instance(to, self.incarnations[to])));
         let has_untold =
             |end| self.sides.get(end).is_some_and(|side: &Side| !side.untold.is_empty());
         let is_met = ways.iter().any(|way| self.peers.contains_key(way));
         if here == there || is_met || ends.iter().any(has_untold) {
             return;
         }
-        self.peers.insert((here, there), self.lives[there]);
-        self.peers.insert((there, here), self.lives[here]);
+        self.peers.insert((here, there), self.incarnations[there]);
+        self.peers.insert((there, here), self.incarnations[here]);
         self.whole.insert(pair(here, there));
         for end in ends {
             for (from, to, signal) in std::mem::take(&mut self.sides.entry(end).or_default().kept) {
@@ -67,9 +67,9 @@ impl World {
     /// Fails a dial for which signals are buffered, if there is one.
     pub(super) fn dial_in_vain(&mut self) -> bool {
         let is_met = |of: usize, there: &NodeInstance| {
-            (0..self.lives.len()).any(|to| {
+            (0..self.incarnations.len()).any(|to| {
                 let met = self.peers.get(&(of, to));
-                met.is_some_and(|life| instance(to, *life) == *there)
+                met.is_some_and(|incarnation| instance(to, *incarnation) == *there)
             })
         };
         let waits = |((of, there), side): &(&(usize, NodeInstance), &Side)| {
@@ -93,14 +93,14 @@ impl World {
     }
 
     /// Lets a node notice that its session is broken, if it is.
-    pub(super) fn hear_loss(&mut self, here: usize, there: usize) -> bool {
+    pub(super) fn detect_loss(&mut self, here: usize, there: usize) -> bool {
         if self.whole.contains(&pair(here, there)) {
             return false;
         }
-        let Some(life) = self.peers.remove(&(here, there)) else { return false };
+        let Some(incarnation) = self.peers.remove(&(here, there)) else { return false };
         let nodes: Vec<_> = self.actors.iter().map(|actor| actor.node).collect();
         self.ways.retain(|(from, to), _| (nodes[*from], nodes[*to]) != (there, here));
-        self.end_epoch(here, &instance(there, life), &ExitReason::NoConnection);
+        self.end_epoch(here, &instance(there, incarnation), &ExitReason::NoConnection);
         true
     }
 
@@ -115,14 +115,14 @@ impl World {
         if actor.ended.is_none() {
             let loss = actor.bonds.lose(there, epoch, &reason);
             actor.mailbox.extend(loss.monitors.map(Event::Lost));
-            loss.links.into_iter().for_each(|effect| self.feel(me, effect));
+            loss.links.into_iter().for_each(|effect| self.apply_effect(me, effect));
         }
         true
     }
 
     /// Applies a random event to a session or a node.
     pub(super) fn fail(&mut self) {
-        let nodes = self.lives.len();
+        let nodes = self.incarnations.len();
         let here = self.random.below(nodes);
         let there = self.random.below(nodes);
         match self.random.below(16) {
@@ -130,7 +130,7 @@ impl World {
             1..4 => drop(self.whole.remove(&pair(here, there))),
             4 => drop(self.dial_in_vain()),
             5..10 => self.connect(here, there),
-            _ => drop(self.hear_loss(here, there)),
+            _ => drop(self.detect_loss(here, there)),
         }
     }
 }

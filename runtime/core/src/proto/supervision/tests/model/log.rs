@@ -45,7 +45,7 @@ impl Message {
 
     /// Whether this is the exit of the given instance.
     pub(super) fn is_exit_of(&self, name: Name, attempt: Attempt) -> bool {
-        matches!(self, Self::Exit(of, life, _) if (*of, *life) == (name, attempt))
+        matches!(self, Self::Exit(of, number, _) if (*of, *number) == (name, attempt))
     }
 }
 

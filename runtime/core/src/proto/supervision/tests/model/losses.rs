@@ -73,7 +73,7 @@ impl<'a> Restarts<'a> {
     }
 
     /// Returns the number of a child's next instance.
-    pub(super) fn next_life(&mut self, name: Name) -> Attempt {
+    pub(super) fn next_instance(&mut self, name: Name) -> Attempt {
         let attempt = self.attempts.entry(name).or_default();
         *attempt += 1;
         *attempt
@@ -100,9 +100,10 @@ impl<'a> Restarts<'a> {
         let period = self.setup.period;
         let place = self.place(name);
         let why = why.filter(|_| place > 0);
-        let lives = self.attempts.iter().map(|(name, attempt)| (*name, *attempt));
-        let there: BTreeSet<_> =
-            lives.filter(|(name, attempt)| self.setup.place(*name, *attempt) == place).collect();
+        let instances = self.attempts.iter().map(|(name, attempt)| (*name, *attempt));
+        let there: BTreeSet<_> = instances
+            .filter(|(name, attempt)| self.setup.place(*name, *attempt) == place)
+            .collect();
         let this = (name, self.attempts.get(&name).copied().unwrap_or_default());
         self.times.retain(|counted| now.saturating_sub(counted.at) <= period);
         let losses = self.times.iter_mut().filter_map(|counted| counted.loss.as_mut());

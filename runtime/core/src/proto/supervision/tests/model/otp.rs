@@ -226,7 +226,7 @@ impl<'a> Otp<'a> {
         self.at = Some((name, Left::Stopping(attempt)));
         let ends = |entry: &Entry| match entry {
             Entry::Arrived(message) => message.is_exit_of(name, attempt),
-            Entry::Stopped(of, life) => (*of, *life) == (name, attempt),
+            Entry::Stopped(of, number) => (*of, *number) == (name, attempt),
             Entry::Started(..) => false,
         };
         self.wait(ends).map(drop)
@@ -237,7 +237,7 @@ impl<'a> Otp<'a> {
     }
 
     fn start(&mut self, name: Name) -> Result<Outcome, Stop> {
-        let attempt = self.restarts.next_life(name);
+        let attempt = self.restarts.next_instance(name);
         self.report.ops.push(Op::Start(name, attempt));
         self.at = Some((name, Left::Starting(attempt)));
         let is_it = |entry: &Entry| matches!(entry, Entry::Started(of, a, _) if *of == name && *a == attempt);

@@ -107,7 +107,7 @@ impl Setup {
     }
 
     /// The pid of one instance of a child.
-    pub(super) fn life(&self, name: Name, attempt: Attempt) -> AnyPid {
+    pub(super) fn pid(&self, name: Name, attempt: Attempt) -> AnyPid {
         let instance = self.nodes[self.place(name, attempt)].clone();
         AnyPid::unbound(instance, 1000 * (name + 1) + u64::from(attempt))
     }

@@ -213,7 +213,7 @@ impl<'a> World<'a> {
             start.outcome = Outcome::Lost;
             never_up.push((start.name, start.attempt));
         }
-        self.alive.retain(|life, _| !never_up.contains(life));
+        self.alive.retain(|instance, _| !never_up.contains(instance));
         let here = |(name, attempt): &&_| self.setup.place(*name, *attempt) == place;
         let gone: Vec<_> = self.alive.keys().filter(here).copied().collect();
         for (name, attempt) in gone {
@@ -249,7 +249,7 @@ impl<'a> World<'a> {
         self.log.note(Entry::Started(name, attempt, outcome));
         let held = self.held.remove(&(name, attempt)).filter(|_| outcome == Outcome::Up);
         self.input(match outcome {
-            Outcome::Up => Input::Started { key, pid: self.setup.life(name, attempt) },
+            Outcome::Up => Input::Started { key, pid: self.setup.pid(name, attempt) },
             Outcome::Ignored => Input::Ignored { key },
             Outcome::Failed => Input::StartFailed { key, error: SpawnError::Timeout },
             Outcome::Taken => {
@@ -273,7 +273,7 @@ impl<'a> World<'a> {
     fn complete_stop(&mut self, who: (Name, Attempt)) {
         let (key, exited) = self.stops[&who];
         let (name, attempt) = who;
-        let pid = self.setup.life(name, attempt);
+        let pid = self.setup.pid(name, attempt);
         if self.alive.remove(&who).is_some() {
             self.log.note(Entry::Stopped(name, attempt));
         }
@@ -312,7 +312,7 @@ impl<'a> World<'a> {
         if let Some((_, exited)) = self.stops.get_mut(&(name, attempt)) {
             *exited = true;
         }
-        self.input(Input::Exited { pid: self.setup.life(name, attempt), reason });
+        self.input(Input::Exited { pid: self.setup.pid(name, attempt), reason });
     }
 
     fn is_starting(&self, name: Name, attempt: Attempt) -> bool {

@@ -15,13 +15,13 @@ impl World<'_> {
     /// other kind of request has to wait.
     pub(super) fn ask_too_often(&mut self) {
         let stopping = self.stops.iter().find(|(_, (_, exited))| !exited);
-        let Some((name, attempt)) = stopping.map(|(life, _)| *life) else { return };
+        let Some((name, attempt)) = stopping.map(|(instance, _)| *instance) else { return };
         let is_tight = self.setup.requests_max <= REQUESTS_TIGHT;
         if self.setup.strategy != Strategy::Dynamic || !is_tight || self.random.one_in(4) {
             return;
         }
         for _ in 0..self.setup.requests_max + 2 {
-            let selector = ChildSelector::Pid(self.setup.life(name, attempt));
+            let selector = ChildSelector::Pid(self.setup.pid(name, attempt));
             self.say(Asked::TerminatePid(name, attempt), Request::Terminate(selector));
         }
     }
@@ -49,8 +49,8 @@ impl World<'_> {
                 (Asked::Terminate(name), Request::Terminate(ChildSelector::Id(id)))
             }
             3..=5 => {
-                let Some((name, attempt)) = self.some_life() else { return };
-                let selector = ChildSelector::Pid(self.setup.life(name, attempt));
+                let Some((name, attempt)) = self.some_instance() else { return };
+                let selector = ChildSelector::Pid(self.setup.pid(name, attempt));
                 (Asked::TerminatePid(name, attempt), Request::Terminate(selector))
             }
             6 => (Asked::StartAgain(name), Request::StartAgain(id)),
@@ -67,7 +67,7 @@ impl World<'_> {
     }
 
     /// Picks an instance whose start has been reported, so that a caller could know its pid. Most picks are alive.
-    fn some_life(&mut self) -> Option<(Name, Attempt)> {
+    fn some_instance(&mut self) -> Option<(Name, Attempt)> {
         if !self.stops.is_empty() && self.random.one_in(2) {
             let which = self.random.below(self.stops.len());
             return self.stops.keys().nth(which).copied();
@@ -79,7 +79,7 @@ impl World<'_> {
         let name = self.random.below(POOL) as Name;
         let attempts = &self.attempts;
         let earlier = attempts.get(&name).map(|most| 1 + self.random.below(*most as usize));
-        let life = alive.or_else(|| earlier.map(|attempt| (name, attempt as Attempt)));
-        life.filter(|(name, attempt)| !self.is_starting(*name, *attempt))
+        let instance = alive.or_else(|| earlier.map(|attempt| (name, attempt as Attempt)));
+        instance.filter(|(name, attempt)| !self.is_starting(*name, *attempt))
     }
 }

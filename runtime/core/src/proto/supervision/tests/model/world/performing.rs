@@ -66,7 +66,7 @@ impl World<'_> {
             Output::Stop { key, pid, shutdown } => {
                 let name = self.names[&key];
                 let attempt = (pid.serial() % 1000) as Attempt;
-                assert_eq!(pid, self.setup.life(name, attempt));
+                assert_eq!(pid, self.setup.pid(name, attempt));
                 assert_eq!(shutdown, self.setup.pool(name).shutdown);
                 self.check_order(key);
                 self.report.ops.push(Op::Stop(name, attempt));

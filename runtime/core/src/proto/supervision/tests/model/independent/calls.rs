@@ -2,29 +2,31 @@
 
 use super::super::super::super::{AutoShutdown, Restart};
 use super::super::log::{Answered, Asked, Attempt, Name, Op, Outcome};
-use super::{Apart, Child, For, Life};
+use super::{Child, ChildState, For, Independent};
 
-impl Apart<'_> {
+impl Independent<'_> {
     /// Returns the answer, or `None` if the request has to wait.
     pub(super) fn call(&mut self, request: u64, asked: Asked) -> Option<Answered> {
         let name = asked.name();
         let is_there = self.find(name).is_some();
-        match (asked, self.life(name)) {
+        match (asked, self.state(name)) {
             (Asked::Add(_), _) => self.add(request, name),
-            (Asked::TerminatePid(_, attempt), Life::Up(up, _)) if up == attempt => {
+            (Asked::TerminatePid(_, attempt), ChildState::Up(up, _)) if up == attempt => {
                 self.terminate(request, name, Some(up))
             }
             (Asked::TerminatePid(..), _) => Some(Answered::NotFound),
             _ if !is_there => Some(Answered::NotFound),
-            (Asked::Terminate(_), Life::Up(up, _)) => self.terminate(request, name, Some(up)),
+            (Asked::Terminate(_), ChildState::Up(up, _)) => self.terminate(request, name, Some(up)),
             (Asked::Terminate(_), _) => self.terminate(request, name, None),
-            (_, Life::Up(..) | Life::Starting(..) | Life::Stopping(..)) => Some(Answered::Running),
-            (_, Life::Restarting(_) | Life::Waiting(_)) => Some(Answered::Restarting),
-            (Asked::StartAgain(_), Life::Down) => {
+            (_, ChildState::Up(..) | ChildState::Starting(..) | ChildState::Stopping(..)) => {
+                Some(Answered::Running)
+            }
+            (_, ChildState::Restarting(_) | ChildState::Waiting(_)) => Some(Answered::Restarting),
+            (Asked::StartAgain(_), ChildState::Down) => {
                 self.start(name, For::StartAgain(request));
                 None
             }
-            (Asked::Delete(_), Life::Down) => {
+            (Asked::Delete(_), ChildState::Down) => {
                 self.children.retain(|child| child.spec.name != name);
                 Some(Answered::Done)
             }
@@ -53,7 +55,7 @@ impl Apart<'_> {
     fn terminate(&mut self, request: u64, name: Name, up: Option<Attempt>) -> Option<Answered> {
         if let Some(attempt) = up.filter(|attempt| !self.has_exited(name, *attempt)) {
             self.report.ops.push(Op::Stop(name, attempt));
-            self.set_life(name, Life::Stopping(attempt, request));
+            self.set_state(name, ChildState::Stopping(attempt, request));
             return None;
         }
         self.put_down(name);

@@ -149,7 +149,7 @@ async fn a_call_says_how_long_its_caller_waits() {
 
 /// Goal: replies to calls that never existed are ignored, but an actor that was spawned without a request is killed.
 #[tokio::test]
-async fn answers_to_nobody_are_dropped_and_the_session_goes_on() {
+async fn answers_to_nobody_are_dropped_and_the_session_continues() {
     let (a, b) = (node("a@h"), node("b@h"));
     let (good, kept) = session(&a, &b);
     let nobody = varint(1 << 40);
@@ -166,7 +166,7 @@ async fn answers_to_nobody_are_dropped_and_the_session_goes_on() {
 
 /// Goal: a node does not send a traced spawn to an older node, which would close the session on receiving it.
 #[tokio::test]
-async fn only_who_says_so_is_sent_spawns_within_a_trace() {
+async fn only_peers_that_support_them_are_sent_spawns_within_a_trace() {
     let (a, b) = (node("a@h"), node("b@h"));
     let _listening = Log::default().listen_at(Level::TRACE);
     // The kinds are a plain spawn and a traced envelope. The first greeting lists no types.
@@ -183,7 +183,7 @@ async fn only_who_says_so_is_sent_spawns_within_a_trace() {
 
 /// Goal: an older node gets the lower half of a long trace id, in the envelope that it knows.
 #[tokio::test]
-async fn only_who_says_so_is_sent_long_trace_ids() {
+async fn only_peers_that_support_them_are_sent_long_trace_ids() {
     let (a, b) = (node("a@h"), node("b@h"));
     let _listening = Log::default().listen_at(Level::TRACE);
     let older = [&[1, 16], &b".traced-requests"[..], &[0]].concat();

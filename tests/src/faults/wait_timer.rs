@@ -4,31 +4,31 @@ use std::time::{Duration, Instant};
 
 /// The most time that counts between two polls. A longer gap means that the process was paused or starved of CPU, and
 /// that the awaited work could not run either.
-const LOOK_MAX: Duration = Duration::from_millis(100);
+const POLL_GAP_MAX: Duration = Duration::from_millis(100);
 
 /// The time spent waiting, summed over the gaps between polls.
 #[derive(Debug)]
-pub struct Waited {
-    looked: Instant,
+pub struct WaitTimer {
+    last_poll: Instant,
     waited: Duration,
 }
 
-impl Waited {
+impl WaitTimer {
     /// Starts measuring.
     #[must_use]
     pub fn start() -> Self {
-        Self { looked: now(), waited: Duration::ZERO }
+        Self { last_poll: now(), waited: Duration::ZERO }
     }
 
     /// Records a poll, and returns whether the wait has exceeded `most`.
     pub fn is_over(&mut self, most: Duration) -> bool {
-        self.looked_at(now());
+        self.record_poll(now());
         self.waited > most
     }
 
-    fn looked_at(&mut self, now: Instant) {
-        self.waited += now.saturating_duration_since(self.looked).min(LOOK_MAX);
-        self.looked = now;
+    fn record_poll(&mut self, now: Instant) {
+        self.waited += now.saturating_duration_since(self.last_poll).min(POLL_GAP_MAX);
+        self.last_poll = now;
     }
 }
 
@@ -42,14 +42,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn time_in_which_nobody_looked_counts_for_little() {
-        let mut waited = Waited::start();
-        let start = waited.looked;
-        waited.looked_at(start + Duration::from_secs(600));
-        assert_eq!(waited.waited, LOOK_MAX);
+    fn a_long_gap_between_polls_is_capped() {
+        let mut timer = WaitTimer::start();
+        let start = timer.last_poll;
+        timer.record_poll(start + Duration::from_secs(600));
+        assert_eq!(timer.waited, POLL_GAP_MAX);
         for ms in 1..=50 {
-            waited.looked_at(start + Duration::from_secs(600) + Duration::from_millis(ms));
+            timer.record_poll(start + Duration::from_secs(600) + Duration::from_millis(ms));
         }
-        assert_eq!(waited.waited, LOOK_MAX + Duration::from_millis(50));
+        assert_eq!(timer.waited, POLL_GAP_MAX + Duration::from_millis(50));
     }
 }

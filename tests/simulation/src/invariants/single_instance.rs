@@ -10,7 +10,7 @@ use crate::world::{Input, Step, World};
 
 /// Tracks where each child runs.
 #[derive(Debug, Default)]
-pub struct OneCopy {
+pub struct SingleInstance {
     overlap_max: Duration,
     /// On which nodes a child runs, and since when.
     copies: BTreeMap<u16, BTreeMap<usize, Duration>>,
@@ -19,7 +19,7 @@ pub struct OneCopy {
     up_at: BTreeMap<usize, Duration>,
 }
 
-impl OneCopy {
+impl SingleInstance {
     /// Allows two instances to overlap for `overlap_max`.
     #[must_use]
     pub fn within(overlap_max: Duration) -> Self {
@@ -42,9 +42,9 @@ impl OneCopy {
     }
 }
 
-impl<P: Placer> Invariant<Node<P>> for OneCopy {
+impl<P: Placer> Invariant<Node<P>> for SingleInstance {
     fn name(&self) -> &'static str {
-        "one copy"
+        "single instance"
     }
 
     fn after_step(&mut self, world: &World<Node<P>>, step: &Step<Node<P>>) -> Result<(), String> {
@@ -71,8 +71,8 @@ impl<P: Placer> Invariant<Node<P>> for OneCopy {
         let staying = nodes.iter().filter(|(_, node)| node.cx.stage == Stage::Stays);
         let mut shares: BTreeMap<_, _> = staying.map(|(index, _)| (*index, 0)).collect();
         for child in 0..nodes.first().map_or(0, |(_, node)| node.cx.setup.children) {
-            let lives = nodes.iter().filter(|(_, node)| node.placer.life(child).is_some());
-            let places: Vec<_> = lives.map(|(index, _)| *index).collect();
+            let running = nodes.iter().filter(|(_, node)| node.placer.instance(child).is_some());
+            let places: Vec<_> = running.map(|(index, _)| *index).collect();
             let [place] = places[..] else {
                 return Err(format!("child {child} runs on {places:?}"));
             };
@@ -87,7 +87,7 @@ impl<P: Placer> Invariant<Node<P>> for OneCopy {
             }
         }
         let spread = shares.values().max().zip(shares.values().min());
-        if P::EVENS_OUT && spread.is_some_and(|(most, least)| most - least > 1) {
+        if P::REBALANCES && spread.is_some_and(|(most, least)| most - least > 1) {
             return Err(format!("the shares are {shares:?}"));
         }
         Ok(())

@@ -5,7 +5,7 @@ use tokio::time::timeout;
 use super::*;
 use crate::pipe::Connection;
 use crate::proto::handshake::{Dialler, Output};
-use crate::testing::{Event, PATIENCE};
+use crate::testing::{DEADLINE, Event};
 
 /// A lane whose handshake the test drives, with the messages sent on it. An `Err` from its methods is the listener's
 /// refusal.
@@ -88,7 +88,7 @@ async fn lane_that_is_there_is_not_let_in_again() {
                 tokio::task::yield_now().await;
             }
         };
-        timeout(PATIENCE, both).await.expect("both lanes should arrive");
+        timeout(DEADLINE, both).await.expect("both lanes should arrive");
         let again = join(&net, &a, b"secret", 1).await.err();
         assert_eq!(
             again, unknown,

@@ -42,7 +42,7 @@ async fn succeed(node: &Node) -> Pid<Member> {
 /// Goal: a successor on the same node can take the name without retrying.
 // promise: end.known
 #[tokio::test(flavor = "multi_thread")]
-async fn a_name_is_free_when_the_end_of_its_owner_is_heard_of() {
+async fn a_name_is_free_when_the_exit_of_its_owner_is_heard_of() {
     let node = Node::builder("a@h").start().await.unwrap();
     for _ in 0..ROUNDS {
         let member = succeed(&node).await;
@@ -55,7 +55,7 @@ async fn a_name_is_free_when_the_end_of_its_owner_is_heard_of() {
 /// Goal: a successor needs no retry either when the owner exits on another, connected node.
 // promise: end.known
 #[test]
-fn a_name_is_free_when_the_end_of_its_remote_owner_is_heard_of() {
+fn a_name_is_free_when_the_exit_of_its_remote_owner_is_heard_of() {
     simulate(async |world| {
         let [a, b] = cluster(&world, ["a", "b"]).await;
         for _ in 0..SIMULATED_ROUNDS {

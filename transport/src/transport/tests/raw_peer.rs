@@ -8,7 +8,7 @@ use crate::cookie::Cookie;
 use crate::greet::{self, Expect};
 use crate::pipe::Connection;
 use crate::proto::handshake::{Claim, Dialler, Output, Party};
-use crate::testing::{Net, Node, PATIENCE};
+use crate::testing::{DEADLINE, Net, Node};
 use crate::wire::tests::instance;
 use crate::wire::{self, Handshake, LANES_MIN, Pulse, SERVICE_LANE_SINCE, Versions};
 
@@ -77,6 +77,6 @@ pub(super) async fn session(net: &Net, node: &Node) -> Vec<Connection> {
 
 pub(super) async fn ends(connection: &mut Connection) {
     let mut rest = Vec::new();
-    let ended = timeout(PATIENCE, connection.read.read_to_end(&mut rest)).await;
+    let ended = timeout(DEADLINE, connection.read.read_to_end(&mut rest)).await;
     let _ = ended.expect("the connection should close");
 }

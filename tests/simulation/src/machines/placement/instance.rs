@@ -10,7 +10,7 @@ use super::{Cx, Event};
 
 /// An actor that counts its casts.
 #[derive(Debug)]
-pub struct Life {
+pub struct ChildInstance {
     /// The casts that this instance has handled, plus the counts in the values that it has read.
     pub count: u64,
     pub(super) pid: AnyPid,
@@ -28,7 +28,7 @@ enum Phase {
     Stops(Duration),
 }
 
-impl Life {
+impl ChildInstance {
     /// Whether the instance is handling messages.
     #[must_use]
     pub fn runs(&self) -> bool {
@@ -37,14 +37,14 @@ impl Life {
 
     /// Begins `init`, which reads the first value.
     pub(super) fn begin(cx: &mut Cx, child: u16, pid: AnyPid, given: Vec<Value>) -> Self {
-        cx.say(Event::Began(child));
+        cx.emit(Event::Began(child));
         let phase = Phase::Starts(cx.within(cx.setup.work_max));
-        let mut life = Self { count: 0, pid, child, phase, given, is_asked_to_stop: false };
-        if !life.given.is_empty() {
-            let first = life.given.remove(0);
-            life.read(cx, &first, Event::Read);
+        let mut instance = Self { count: 0, pid, child, phase, given, is_asked_to_stop: false };
+        if !instance.given.is_empty() {
+            let first = instance.given.remove(0);
+            instance.read(cx, &first, Event::Read);
         }
-        life
+        instance
     }
 
     pub(super) fn give(&mut self, cx: &mut Cx, values: Vec<Value>) {
@@ -57,7 +57,7 @@ impl Life {
     pub(super) fn cast(&mut self, cx: &mut Cx) {
         if self.runs() {
             self.count += 1;
-            cx.say(Event::Counted(self.child));
+            cx.emit(Event::Counted(self.child));
         }
     }
 
@@ -88,14 +88,14 @@ impl Life {
             let (bytes, form) = encode_kept(&(number, self.count)).expect("two numbers");
             let encoded = Encoded { form, bytes: bytes.into() };
             self.given.insert(0, Value { key: String::new(), encoded });
-            cx.say(Event::Left(self.child, number));
+            cx.emit(Event::Left(self.child, number));
         }
         self.kill(cx)
     }
 
     /// Exits without a handoff, and returns the values that the instance has not read.
     pub(super) fn kill(&mut self, cx: &mut Cx) -> Vec<Value> {
-        cx.say(Event::Ended(self.child));
+        cx.emit(Event::Ended(self.child));
         std::mem::take(&mut self.given)
     }
 
@@ -110,6 +110,6 @@ impl Life {
         let Encoded { form, bytes } = &value.encoded;
         let (number, count): (u64, u64) = decode_kept(bytes, *form).expect("two numbers");
         self.count = self.count.saturating_add(count);
-        cx.say(event(self.child, number));
+        cx.emit(event(self.child, number));
     }
 }

@@ -11,7 +11,7 @@ const NAMED_MAX: usize = 20;
 
 /// A node's progress counter and pending operations.
 #[derive(Debug, Default)]
-pub(crate) struct Moves {
+pub(crate) struct Progress {
     count: AtomicU64,
     open: Mutex<BTreeMap<u64, String>>,
     opened: AtomicU64,
@@ -20,11 +20,11 @@ pub(crate) struct Moves {
 /// Marks an operation as pending until this guard is dropped.
 #[must_use]
 pub(crate) struct Open {
-    moves: Arc<Moves>,
+    progress: Arc<Progress>,
     number: u64,
 }
 
-impl Moves {
+impl Progress {
     /// Returns the tracker of this node.
     pub(crate) fn of(node: &Node) -> Arc<Self> {
         node.extension(Self::default)
@@ -39,11 +39,11 @@ impl Moves {
     pub(crate) fn open(self: &Arc<Self>, what: String) -> Open {
         let number = self.opened.fetch_add(1, Ordering::Relaxed);
         self.open.lock().unwrap().insert(number, what);
-        Open { moves: Arc::clone(self), number }
+        Open { progress: Arc::clone(self), number }
     }
 
     /// Returns the progress counter and the first pending operations.
-    pub(crate) fn look(&self) -> (u64, Vec<String>) {
+    pub(crate) fn snapshot(&self) -> (u64, Vec<String>) {
         let open = self.open.lock().unwrap();
         let open = open.values().take(NAMED_MAX).cloned().collect();
         (self.count.load(Ordering::Relaxed), open)
@@ -52,6 +52,6 @@ impl Moves {
 
 impl Drop for Open {
     fn drop(&mut self) {
-        self.moves.open.lock().unwrap().remove(&self.number);
+        self.progress.open.lock().unwrap().remove(&self.number);
     }
 }

@@ -6,10 +6,10 @@ use super::super::super::super::{AutoShutdown, Backoff, ExitCause, Restart, Stra
 use super::super::log::{Answered, Attempt, Go, Message, Name, Op, Outcome, Stop};
 use super::super::losses::{Why, pause};
 use super::super::standby;
-use super::{Apart, Child, For, Life, calls};
+use super::{Child, ChildState, For, Independent, calls};
 use crate::reason::ExitReason;
 
-impl Apart<'_> {
+impl Independent<'_> {
     /// Handles a child that exited by itself.
     pub(super) fn ended(&mut self, name: Name, reason: &ExitReason, up: Duration) -> Go {
         let Some(child) = self.find(name) else { return Ok(()) };
@@ -28,7 +28,7 @@ impl Apart<'_> {
             return self.restart(name, Why::of(reason), false);
         }
         self.put_down(name);
-        let mut left = self.children.iter().filter(|child| child.life != Life::Down);
+        let mut left = self.children.iter().filter(|child| child.state != ChildState::Down);
         let ends = match self.setup.auto_shutdown {
             AutoShutdown::Never => false,
             AutoShutdown::AnySignificant => significant,
@@ -45,12 +45,12 @@ impl Apart<'_> {
             && let Some(starts) = child.standby
         {
             child.standby = Some(starts + 1);
-            child.life = Life::Waiting(now + standby::delay(starts));
+            child.state = ChildState::Waiting(now + standby::delay(starts));
             self.restarts.standby += 1;
             return Ok(());
         }
         if let Some(child) = self.find(name).filter(|_| lacks_node) {
-            child.life = Life::Waiting(now + pause(child.pauses));
+            child.state = ChildState::Waiting(now + pause(child.pauses));
             child.pauses += 1;
             return Ok(());
         }
@@ -62,7 +62,7 @@ impl Apart<'_> {
         if let Some(Backoff { base, max, .. }) = child.spec.backoff {
             let delay = (0..child.streak).fold(base, |delay, _| (delay * 2).min(max)).min(max);
             child.streak += 1;
-            child.life = Life::Waiting(now + delay);
+            child.state = ChildState::Waiting(now + delay);
         } else {
             self.start(name, For::Restart);
         }
@@ -70,9 +70,9 @@ impl Apart<'_> {
     }
 
     pub(super) fn start(&mut self, name: Name, what_for: For) {
-        let attempt = self.restarts.next_life(name);
+        let attempt = self.restarts.next_instance(name);
         self.report.ops.push(Op::Start(name, attempt));
-        self.set_life(name, Life::Starting(attempt, what_for));
+        self.set_state(name, ChildState::Starting(attempt, what_for));
     }
 
     pub(super) fn started(
@@ -84,14 +84,14 @@ impl Apart<'_> {
     ) -> Go {
         match outcome {
             Outcome::Up => {
-                self.set_life(name, Life::Up(attempt, self.now));
+                self.set_state(name, ChildState::Up(attempt, self.now));
                 self.find(name)
                     .into_iter()
                     .for_each(|child| (child.standby, child.pauses) = (None, 0));
             }
             Outcome::Ignored => self.put_down(name),
             Outcome::Taken if self.waits(name, what_for) => {
-                self.set_life(name, Life::Restarting(false));
+                self.set_state(name, ChildState::Restarting(false));
                 if let Some(child) = self.find(name) {
                     child.standby = child.standby.or(Some(0));
                 }
@@ -107,9 +107,9 @@ impl Apart<'_> {
                     return Err(Stop::For(ExitCause::StartFailed));
                 }
                 For::Add(_) => self.children.retain(|child| child.spec.name != name),
-                For::StartAgain(_) => self.set_life(name, Life::Down),
+                For::StartAgain(_) => self.set_state(name, ChildState::Down),
                 For::Restart => {
-                    self.set_life(name, Life::Restarting(outcome == Outcome::Lost));
+                    self.set_state(name, ChildState::Restarting(outcome == Outcome::Lost));
                     let mailbox = self.mailboxes.entry(name).or_default();
                     mailbox.push_back(Message::TryAgain(name));
                 }
@@ -117,10 +117,10 @@ impl Apart<'_> {
         }
         match what_for {
             For::Beginning => self.begin_next(),
-            For::Restart => self.heed(name),
+            For::Restart => self.process_mailbox(name),
             For::Add(request) | For::StartAgain(request) => {
                 self.report.answers.insert(request, calls::answer(outcome));
-                self.heed(name)
+                self.process_mailbox(name)
             }
         }
     }
@@ -134,12 +134,12 @@ impl Apart<'_> {
     pub(super) fn stopped(&mut self, name: Name, request: u64) -> Go {
         self.put_down(name);
         self.report.answers.insert(request, Answered::Done);
-        self.heed(name)
+        self.process_mailbox(name)
     }
 
     /// Marks a child as stopped. Temporary and dynamic children are removed.
     pub(super) fn put_down(&mut self, name: Name) {
-        self.set_life(name, Life::Down);
+        self.set_state(name, ChildState::Down);
         let dynamic = self.setup.strategy == Strategy::Dynamic;
         self.children.retain(|child| {
             child.spec.name != name || !(dynamic || child.spec.restart == Restart::Temporary)

@@ -12,14 +12,14 @@ use starlings_registry::proto::names::{self, Value};
 use starlings_replication::proto::{Input, Machine as _};
 use starlings_runtime::{AnyPid, NodeInstance};
 
-use super::{Command, Cx, Event, Life, Message, Placer, Service, child_of};
+use super::{ChildInstance, Command, Cx, Event, Message, Placer, Service, child_of};
 
 /// How long a caller waits for a pid before it asks again.
 const ASK_PAUSE: Duration = Duration::from_millis(400);
 
 /// A message between callers, hosts and actors.
 #[derive(Debug, Clone)]
-pub enum Talk {
+pub enum RoutingMessage {
     /// Asks a host for the pid of a shard's actor. The number counts the changes of the shard's route.
     Find(AnyPid, Slot, u64),
     /// The reply to `Find`: its fields, followed by the pid.
@@ -30,14 +30,14 @@ pub enum Talk {
 
 /// The keyed actor service of one node, with its host, actors and callers.
 #[derive(Debug)]
-pub struct Slots {
+pub struct Shards {
     kind: Key,
     state: State,
     host: Option<AnyPid>,
     /// The host's mailbox, with the time at which the host handles each message.
     mailbox: VecDeque<(Duration, Mail)>,
     /// For each shard, the last order that changed its stage, and its actor.
-    slots: BTreeMap<Slot, (Order, Life)>,
+    slots: BTreeMap<Slot, (Order, ChildInstance)>,
     routes: BTreeMap<Slot, Known>,
 }
 
@@ -58,7 +58,7 @@ struct Known {
 }
 
 /// The host.
-impl Slots {
+impl Shards {
     fn apply(&mut self, cx: &mut Cx, act: impl FnOnce(&mut State, Duration, &Key, &mut Outbox)) {
         let mut outbox = Vec::new();
         act(&mut self.state, cx.now, &self.kind, &mut outbox);
@@ -70,7 +70,7 @@ impl Slots {
                 }
                 Some(proto::Event::Host(host, order)) => self.post(cx, &host, Mail::Order(order)),
                 Some(proto::Event::Dropped(name, _, why)) => {
-                    cx.say(Event::Dropped(child_of(&name).expect("a slot"), why));
+                    cx.emit(Event::Dropped(child_of(&name).expect("a slot"), why));
                 }
                 Some(_) | None => {}
             }
@@ -91,15 +91,15 @@ impl Slots {
                 self.start(cx, slot, values);
             }
             Order::Take(slot) => {
-                if let Some((Order::Open(_), life)) = self.slots.get_mut(&slot) {
-                    life.give(cx, self.state.take_values(&self.kind, slot));
+                if let Some((Order::Open(_), instance)) = self.slots.get_mut(&slot) {
+                    instance.give(cx, self.state.take_values(&self.kind, slot));
                 }
             }
             Order::Shut(slot) | Order::Drain(slot) => {
-                let (stage, life) = self.slots.get_mut(&slot).expect("a slot that was opened");
+                let (stage, instance) = self.slots.get_mut(&slot).expect("a slot that was opened");
                 *stage = order;
                 if order == Order::Drain(slot) {
-                    life.stop(cx);
+                    instance.stop(cx);
                 }
             }
             Order::End => {
@@ -112,12 +112,12 @@ impl Slots {
 
     fn start(&mut self, cx: &mut Cx, slot: Slot, values: Vec<Value>) {
         let pid = cx.spawn();
-        self.slots.insert(slot, (Order::Open(slot), Life::begin(cx, slot, pid, values)));
+        self.slots.insert(slot, (Order::Open(slot), ChildInstance::begin(cx, slot, pid, values)));
     }
 
-    fn advance_life(&mut self, cx: &mut Cx, slot: Slot) {
-        let Some((stage, life)) = self.slots.get_mut(&slot) else { return };
-        let (stage, Some(values)) = (*stage, life.advance(cx)) else { return };
+    fn advance_instance(&mut self, cx: &mut Cx, slot: Slot) {
+        let Some((stage, instance)) = self.slots.get_mut(&slot) else { return };
+        let (stage, Some(values)) = (*stage, instance.advance(cx)) else { return };
         self.slots.remove(&slot);
         if stage == Order::Drain(slot) {
             return self
@@ -129,10 +129,11 @@ impl Slots {
         self.apply(cx, |state, now, kind, outbox| state.void_pids(now, (kind, slot), outbox));
     }
 
-    fn kill(&mut self, cx: &mut Cx, end: fn(&mut Life, &mut Cx) -> Vec<Value>) {
+    fn kill(&mut self, cx: &mut Cx, end: fn(&mut ChildInstance, &mut Cx) -> Vec<Value>) {
         self.mailbox.clear();
-        let lives = std::mem::take(&mut self.slots).into_iter();
-        let left = lives.map(|(slot, (_, mut life))| (slot, end(&mut life, cx))).collect();
+        let instances = std::mem::take(&mut self.slots).into_iter();
+        let left =
+            instances.map(|(slot, (_, mut instance))| (slot, end(&mut instance, cx))).collect();
         if self.host.take().is_some() {
             self.apply(cx, |state, now, kind, outbox| state.abandon(now, kind, left, outbox));
         }
@@ -140,12 +141,12 @@ impl Slots {
 }
 
 /// The callers.
-impl Slots {
-    fn talk(&mut self, cx: &mut Cx, to: &NodeInstance, talk: Talk) {
+impl Shards {
+    fn send_message(&mut self, cx: &mut Cx, to: &NodeInstance, message: RoutingMessage) {
         if to == cx.me.instance() {
-            return self.on_talk(cx, to, talk);
+            return self.on_routing_message(cx, to, message);
         }
-        cx.tell(to, Message::Talk(talk));
+        cx.tell(to, Message::Routing(message));
     }
 
     /// Sends the casts that are waiting for a shard, or asks its host for the pid.
@@ -155,21 +156,21 @@ impl Slots {
         };
         if let Some(pid) = found.or_else(|| known.pid.clone()) {
             for _ in 0..std::mem::take(&mut known.casts) {
-                cx.say(Event::Sent(slot));
-                self.talk(cx, pid.instance(), Talk::Cast(slot, pid.clone()));
+                cx.emit(Event::Sent(slot));
+                self.send_message(cx, pid.instance(), RoutingMessage::Cast(slot, pid.clone()));
             }
         } else if let Route::Open(host) = known.route.clone()
             && known.ask_at <= cx.now
         {
             known.ask_at = cx.now + ASK_PAUSE;
-            let question = Talk::Find(host.clone(), slot, known.change);
-            self.talk(cx, host.instance(), question);
+            let question = RoutingMessage::Find(host.clone(), slot, known.change);
+            self.send_message(cx, host.instance(), question);
         }
     }
 }
 
-impl Placer for Slots {
-    const EVENS_OUT: bool = true;
+impl Placer for Shards {
+    const REBALANCES: bool = true;
 
     fn new(me: &AnyPid) -> Self {
         let (host, mailbox, slots, routes) = Default::default();
@@ -193,8 +194,8 @@ impl Placer for Slots {
             }
             Command::Spread => self.apply(cx, State::spread),
             Command::Leave => self.apply(cx, |state, now, _, outbox| state.withdraw(now, outbox)),
-            Command::KillHost => self.kill(cx, Life::end),
-            Command::Kill => self.kill(cx, Life::kill),
+            Command::KillHost => self.kill(cx, ChildInstance::end),
+            Command::Kill => self.kill(cx, ChildInstance::kill),
             Command::Set(_) | Command::Restart(_) | Command::Refuse(_) => {}
         }
     }
@@ -205,12 +206,12 @@ impl Placer for Slots {
         }
     }
 
-    fn on_talk(&mut self, cx: &mut Cx, from: &NodeInstance, talk: Talk) {
-        match talk {
-            Talk::Find(host, slot, change) => {
+    fn on_routing_message(&mut self, cx: &mut Cx, from: &NodeInstance, message: RoutingMessage) {
+        match message {
+            RoutingMessage::Find(host, slot, change) => {
                 self.post(cx, &host, Mail::Find(from.clone(), slot, change));
             }
-            Talk::Found(host, slot, change, pid) => {
+            RoutingMessage::Found(host, slot, change, pid) => {
                 let known = self.routes.entry(slot).or_default();
                 if known.change == change {
                     known.pid = Some(pid.clone());
@@ -219,11 +220,12 @@ impl Placer for Slots {
                     self.send_casts(cx, slot, Some(pid));
                 }
             }
-            Talk::Cast(slot, pid) => {
-                let life = self.slots.get_mut(&slot).filter(|(_, life)| life.pid == pid);
-                match life.filter(|(_, life)| life.runs()) {
-                    Some((_, life)) => life.cast(cx),
-                    None if cx.setup.returns_casts => cx.say(Event::Returned(slot)),
+            RoutingMessage::Cast(slot, pid) => {
+                let instance =
+                    self.slots.get_mut(&slot).filter(|(_, instance)| instance.pid == pid);
+                match instance.filter(|(_, instance)| instance.runs()) {
+                    Some((_, instance)) => instance.cast(cx),
+                    None if cx.setup.returns_casts => cx.emit(Event::Returned(slot)),
                     None => {}
                 }
             }
@@ -235,16 +237,21 @@ impl Placer for Slots {
             match mail {
                 Mail::Order(order) => self.on_order(cx, order),
                 Mail::Find(from, slot, change) => {
-                    if let Some((Order::Open(_), life)) = self.slots.get(&slot)
-                        && let Some(host) = self.host.clone().filter(|_| life.runs())
+                    if let Some((Order::Open(_), instance)) = self.slots.get(&slot)
+                        && let Some(host) = self.host.clone().filter(|_| instance.runs())
                     {
-                        self.talk(cx, &from, Talk::Found(host, slot, change, life.pid.clone()));
+                        self.send_message(
+                            cx,
+                            &from,
+                            RoutingMessage::Found(host, slot, change, instance.pid.clone()),
+                        );
                     }
                 }
             }
         }
-        let busy = self.slots.iter().filter(|(_, (_, life))| !life.runs()).map(|(slot, _)| *slot);
-        busy.collect::<Vec<_>>().into_iter().for_each(|slot| self.advance_life(cx, slot));
+        let busy =
+            self.slots.iter().filter(|(_, (_, instance))| !instance.runs()).map(|(slot, _)| *slot);
+        busy.collect::<Vec<_>>().into_iter().for_each(|slot| self.advance_instance(cx, slot));
         let waiting = self.routes.iter().filter(|(_, it)| it.casts > 0).map(|(slot, _)| *slot);
         waiting.collect::<Vec<_>>().into_iter().for_each(|slot| self.send_casts(cx, slot, None));
     }
@@ -252,8 +259,8 @@ impl Placer for Slots {
     fn deadline(&self) -> Option<Duration> {
         let asks = |it: &&Known| it.casts > 0 && matches!(it.route, Route::Open(_));
         let asks = self.routes.values().filter(asks).map(|known| known.ask_at);
-        let lives = self.slots.values().filter_map(|(_, life)| life.deadline());
-        asks.chain(lives).chain(self.mailbox.front().map(|(at, _)| *at)).min()
+        let instances = self.slots.values().filter_map(|(_, instance)| instance.deadline());
+        asks.chain(instances).chain(self.mailbox.front().map(|(at, _)| *at)).min()
     }
 
     fn service_deadline(&self) -> Option<Duration> {
@@ -276,7 +283,7 @@ impl Placer for Slots {
         self.state.names()
     }
 
-    fn life(&self, child: u16) -> Option<&Life> {
-        self.slots.get(&child).map(|(_, life)| life)
+    fn instance(&self, child: u16) -> Option<&ChildInstance> {
+        self.slots.get(&child).map(|(_, instance)| instance)
     }
 }

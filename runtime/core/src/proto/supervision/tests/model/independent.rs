@@ -5,7 +5,7 @@
 //! When operations do not overlap, this model behaves like `otp`, and both are run.
 
 mod calls;
-mod lives;
+mod lifecycle;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -20,7 +20,7 @@ use super::setup::{Setup, Spec};
 use super::standby::loser;
 
 #[derive(Debug, Clone, Copy, PartialEq)]
-enum Life {
+enum ChildState {
     Down,
     Starting(Attempt, For),
     Up(Attempt, Duration),
@@ -40,10 +40,10 @@ enum For {
     StartAgain(u64),
 }
 
-impl Life {
+impl ChildState {
     /// Whether this instance is running or stopping.
     fn is_of(self, attempt: Attempt) -> bool {
-        matches!(self, Self::Up(life, _) | Self::Stopping(life, _) if life == attempt)
+        matches!(self, Self::Up(current, _) | Self::Stopping(current, _) if current == attempt)
     }
 
     /// The purpose of this instance's start, if it is starting.
@@ -68,7 +68,7 @@ struct Child {
     spec: Spec,
     /// The request that added the child, or 0 for an initial child. Children are sorted by this number.
     asked: u64,
-    life: Life,
+    state: ChildState,
     streak: u32,
     /// The number of restarts since the child lost a cluster name, until a start succeeds.
     standby: Option<u32>,
@@ -78,11 +78,11 @@ struct Child {
 
 impl Child {
     fn new(spec: Spec, asked: u64) -> Self {
-        Self { spec, asked, life: Life::Down, streak: 0, standby: None, pauses: 0 }
+        Self { spec, asked, state: ChildState::Down, streak: 0, standby: None, pauses: 0 }
     }
 }
 
-pub(super) struct Apart<'a> {
+pub(super) struct Independent<'a> {
     setup: &'a Setup,
     log: Log,
     now: Duration,
@@ -97,7 +97,7 @@ pub(super) struct Apart<'a> {
     report: Report,
 }
 
-impl<'a> Apart<'a> {
+impl<'a> Independent<'a> {
     pub(super) fn new(setup: &'a Setup, log: Log) -> Self {
         let children = setup.children.iter().cloned();
         let child = |spec| Child::new(spec, 0);
@@ -126,11 +126,14 @@ impl<'a> Apart<'a> {
 
     fn left(&self, child: &Child) -> Left {
         let name = child.spec.name;
-        match child.life {
-            Life::Starting(attempt, _) => Left::Starting(attempt),
-            Life::Up(attempt, _) if !self.has_exited(name, attempt) => Left::Up(attempt),
-            Life::Stopping(attempt, _) => Left::Stopping(attempt),
-            Life::Down | Life::Up(..) | Life::Restarting(_) | Life::Waiting(_) => Left::Down,
+        match child.state {
+            ChildState::Starting(attempt, _) => Left::Starting(attempt),
+            ChildState::Up(attempt, _) if !self.has_exited(name, attempt) => Left::Up(attempt),
+            ChildState::Stopping(attempt, _) => Left::Stopping(attempt),
+            ChildState::Down
+            | ChildState::Up(..)
+            | ChildState::Restarting(_)
+            | ChildState::Waiting(_) => Left::Down,
         }
     }
 
@@ -139,23 +142,23 @@ impl<'a> Apart<'a> {
         while let Some(entry) = self.log.next() {
             if let Some((name, attempt)) = loser(&entry)
                 && let Some(child) = self.find(name)
-                && child.life.is_of(attempt)
+                && child.state.is_of(attempt)
             {
                 child.standby = Some(0);
             }
             match entry {
                 Entry::Arrived(message) => self.arrive(message)?,
                 Entry::Started(name, attempt, outcome) => {
-                    let life = self.life(name);
-                    let Some(what_for) = life.started_for(attempt) else {
-                        return Err(Stop::Differs(format!("{entry:?}: it is {life:?}")));
+                    let state = self.state(name);
+                    let Some(what_for) = state.started_for(attempt) else {
+                        return Err(Stop::Differs(format!("{entry:?}: it is {state:?}")));
                     };
                     self.started(name, attempt, outcome, what_for)?;
                 }
                 Entry::Stopped(name, attempt) => {
-                    let life = self.life(name);
-                    let Some(request) = life.stopped_for(attempt) else {
-                        return Err(Stop::Differs(format!("{entry:?}: it is {life:?}")));
+                    let state = self.state(name);
+                    let Some(request) = state.stopped_for(attempt) else {
+                        return Err(Stop::Differs(format!("{entry:?}: it is {state:?}")));
                     };
                     self.stopped(name, request)?;
                 }
@@ -186,14 +189,14 @@ impl<'a> Apart<'a> {
         match message {
             Message::Clock(now) => self.now = now,
             Message::Elapsed => {
-                let waiting = self.children.iter().filter_map(|child| match child.life {
-                    Life::Waiting(at) if at <= self.now => Some((at, child.spec.name)),
-                    Life::Waiting(_)
-                    | Life::Down
-                    | Life::Starting(..)
-                    | Life::Up(..)
-                    | Life::Stopping(..)
-                    | Life::Restarting(_) => None,
+                let waiting = self.children.iter().filter_map(|child| match child.state {
+                    ChildState::Waiting(at) if at <= self.now => Some((at, child.spec.name)),
+                    ChildState::Waiting(_)
+                    | ChildState::Down
+                    | ChildState::Starting(..)
+                    | ChildState::Up(..)
+                    | ChildState::Stopping(..)
+                    | ChildState::Restarting(_) => None,
                 });
                 let mut due = waiting.collect::<Vec<_>>();
                 due.sort_by_key(|(at, _)| *at);
@@ -202,7 +205,7 @@ impl<'a> Apart<'a> {
                 }
             }
             Message::End => return Err(Stop::For(ExitCause::Asked)),
-            Message::Exit(name, attempt, _) => match self.life(name).stopped_for(attempt) {
+            Message::Exit(name, attempt, _) => match self.state(name).stopped_for(attempt) {
                 Some(request) => self.stopped(name, request)?,
                 None => self.deliver(name, message)?,
             },
@@ -229,7 +232,7 @@ impl<'a> Apart<'a> {
             self.report.answers.insert(request, Answered::Busy);
             return Ok(());
         }
-        if let (Asked::Terminate(_), Life::Starting(attempt, _)) = (asked, self.life(name))
+        if let (Asked::Terminate(_), ChildState::Starting(attempt, _)) = (asked, self.state(name))
             && self.begun
         {
             self.report.ops.push(Op::Cancel(name, attempt));
@@ -244,11 +247,11 @@ impl<'a> Apart<'a> {
             return Ok(());
         }
         self.mailboxes.entry(name).or_default().push_back(message);
-        self.heed(name)
+        self.process_mailbox(name)
     }
 
     /// Handles the messages in a child's mailbox until one of them begins a start or a stop.
-    fn heed(&mut self, name: Name) -> Go {
+    fn process_mailbox(&mut self, name: Name) -> Go {
         while !self.is_busy(name)
             && let Some(message) = self.mailboxes.get_mut(&name).and_then(VecDeque::pop_front)
         {
@@ -276,20 +279,20 @@ impl<'a> Apart<'a> {
     /// Whether the request names an id, or the pid of the child's current instance.
     fn is_known(&self, asked: Asked) -> bool {
         let Asked::TerminatePid(name, attempt) = asked else { return true };
-        self.life(name).is_of(attempt)
+        self.state(name).is_of(attempt)
     }
 
     fn handle(&mut self, name: Name, message: Message) -> Go {
-        match (message, self.life(name)) {
-            (Message::Exit(_, attempt, reason), Life::Up(up, since)) if up == attempt => {
+        match (message, self.state(name)) {
+            (Message::Exit(_, attempt, reason), ChildState::Up(up, since)) if up == attempt => {
                 self.ended(name, &reason, self.now.saturating_sub(since))
             }
-            (Message::TryAgain(_), Life::Restarting(lost)) => self.restart(
+            (Message::TryAgain(_), ChildState::Restarting(lost)) => self.restart(
                 name,
                 lost.then_some(Why::Lost),
                 lost && self.restarts.was_unsent(name),
             ),
-            (Message::Due(_, at), Life::Waiting(until)) if at == until => {
+            (Message::Due(_, at), ChildState::Waiting(until)) if at == until => {
                 self.start(name, For::Restart);
                 Ok(())
             }
@@ -304,7 +307,8 @@ impl<'a> Apart<'a> {
     }
 
     fn is_busy(&self, name: Name) -> bool {
-        let under_way = matches!(self.life(name), Life::Starting(..) | Life::Stopping(..));
+        let under_way =
+            matches!(self.state(name), ChildState::Starting(..) | ChildState::Stopping(..));
         !self.begun || under_way
     }
 
@@ -314,28 +318,29 @@ impl<'a> Apart<'a> {
     }
 
     /// Returns `Down` if there is no such child.
-    fn life(&self, name: Name) -> Life {
+    fn state(&self, name: Name) -> ChildState {
         let child = self.children.iter().find(|child| child.spec.name == name);
-        child.map_or(Life::Down, |child| child.life)
+        child.map_or(ChildState::Down, |child| child.state)
     }
 
     fn find(&mut self, name: Name) -> Option<&mut Child> {
         self.children.iter_mut().find(|child| child.spec.name == name)
     }
 
-    fn set_life(&mut self, name: Name, life: Life) {
+    fn set_state(&mut self, name: Name, state: ChildState) {
         if let Some(child) = self.find(name) {
-            child.life = life;
+            child.state = state;
         }
     }
 }
 
 fn place(child: &Child) -> Place {
-    match child.life {
-        Life::Up(attempt, _) => Place::Up(attempt),
-        Life::Waiting(at) => Place::Waiting(at),
-        Life::Down | Life::Starting(..) | Life::Stopping(..) | Life::Restarting(_) => {
-            Place::Stopped
-        }
+    match child.state {
+        ChildState::Up(attempt, _) => Place::Up(attempt),
+        ChildState::Waiting(at) => Place::Waiting(at),
+        ChildState::Down
+        | ChildState::Starting(..)
+        | ChildState::Stopping(..)
+        | ChildState::Restarting(_) => Place::Stopped,
     }
 }

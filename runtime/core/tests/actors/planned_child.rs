@@ -10,7 +10,7 @@ use starlings_runtime::{
 use tokio::sync::oneshot;
 
 use crate::fixture::{Counter, CounterMethods as _, eventually};
-use crate::puppet::{Places, Puppet, PuppetMethods as _, alone, joined, script};
+use crate::puppet::{NodePair, Puppet, PuppetMethods as _, alone, joined, script};
 
 /// What an `init` does.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -29,10 +29,10 @@ pub(crate) enum Plan {
 }
 
 #[derive(Debug)]
-pub(crate) struct Young(u64);
+pub(crate) struct PlannedChild(u64);
 
-#[actor(name = "test.young", crate = starlings_runtime)]
-impl Young {
+#[actor(name = "test.planned_child", crate = starlings_runtime)]
+impl PlannedChild {
     async fn init(plan: Plan, cx: &mut Cx<Self>) -> Result<Self> {
         match plan {
             Plan::Be(number) => return Ok(Self(number)),
@@ -58,54 +58,58 @@ impl Young {
 /// Longer than any test.
 pub(crate) const LONG: Duration = Duration::from_secs(3600);
 
-fn young_node(name: &str) -> Node {
+fn spawning_node(name: &str) -> Node {
     let instance = NodeInstance { node: name.parse().unwrap(), incarnation: Incarnation(1) };
     let mut parts = NodeParts::new(instance);
-    parts.add_spawnable::<Young>().unwrap();
+    parts.add_spawnable::<PlannedChild>().unwrap();
     parts.add_spawnable::<Counter>().unwrap();
     parts.start()
 }
 
-pub(crate) fn here() -> Places {
-    alone(young_node("a@h"))
+pub(crate) fn one_node() -> NodePair {
+    alone(spawning_node("a@h"))
 }
 
-pub(crate) fn there() -> Places {
-    joined(young_node("a@h"), young_node("b@h"))
+pub(crate) fn two_nodes() -> NodePair {
+    joined(spawning_node("a@h"), spawning_node("b@h"))
 }
 
-pub(crate) fn both() -> [Places; 2] {
-    [here(), there()]
+pub(crate) fn both() -> [NodePair; 2] {
+    [one_node(), two_nodes()]
 }
 
-pub(crate) type Born = Result<(Pid<Young>, MonitorRef), SpawnError>;
+pub(crate) type SpawnResult = Result<(Pid<PlannedChild>, MonitorRef), SpawnError>;
 
 /// Makes a puppet spawn a linked and monitored child on the node `place`, from within a handler.
-pub(crate) fn bearing(parent: &Pid<Puppet>, place: &Node, plan: Plan) -> oneshot::Receiver<Born> {
-    bearing_within(parent, place, plan, LONG)
+pub(crate) fn begin_spawn(
+    parent: &Pid<Puppet>,
+    place: &Node,
+    plan: Plan,
+) -> oneshot::Receiver<SpawnResult> {
+    begin_spawn_within(parent, place, plan, LONG)
 }
 
-pub(crate) fn bearing_within(
+pub(crate) fn begin_spawn_within(
     parent: &Pid<Puppet>,
     place: &Node,
     plan: Plan,
     timeout: Duration,
-) -> oneshot::Receiver<Born> {
-    let (sender, born) = oneshot::channel();
+) -> oneshot::Receiver<SpawnResult> {
+    let (sender, spawned) = oneshot::channel();
     let place = place.name().clone();
-    let bear = script(move |cx| {
-        let spawn = cx.node().on(&place).spawn::<Young>(plan).from(cx).timeout(timeout);
+    let spawn_script = script(move |cx| {
+        let spawn = cx.node().on(&place).spawn::<PlannedChild>(plan).from(cx).timeout(timeout);
         Box::pin(async move {
             let _ = sender.send(spawn.linked().monitored().await);
             Ok(())
         })
     });
-    parent.play(bear).unwrap();
-    born
+    parent.play(spawn_script).unwrap();
+    spawned
 }
 
-pub(crate) async fn bear(parent: &Pid<Puppet>, place: &Node, plan: Plan) -> Born {
-    bearing(parent, place, plan).await.unwrap()
+pub(crate) async fn spawn_child(parent: &Pid<Puppet>, place: &Node, plan: Plan) -> SpawnResult {
+    begin_spawn(parent, place, plan).await.unwrap()
 }
 
 /// Spawns a gate on this node, and returns it with a plan that makes a child wait there.

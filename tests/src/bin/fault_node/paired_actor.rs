@@ -1,4 +1,4 @@
-//! Pairs of actors ("ties"), one on each node. The maker links to and monitors the other, which sends it messages.
+//! Pairs of actors, one on each node. The maker links to and monitors the other, which sends it messages.
 //!
 //! ```text
 //!   maker                                other
@@ -14,30 +14,30 @@ use std::time::Duration;
 use serde_bytes::ByteBuf;
 use starlings::prelude::*;
 use starlings::{AnyPid, CallError, CastError};
-use starlings_tests::faults::{TieEnd, TieId, Tied, Waited};
+use starlings_tests::faults::{LinkedPair, PairId, PairLog, WaitTimer};
 
-use crate::moves::Moves;
+use crate::progress::Progress;
 use crate::watcher::{WATCHER, Watcher, WatcherMethods as _};
 
 /// One actor of a pair. It traps exits, and reports its observations to the watcher on its node.
 #[derive(Debug)]
-pub(crate) struct End {
-    tie: TieId,
-    log: TieEnd,
+pub(crate) struct PairedActor {
+    pair_id: PairId,
+    log: PairLog,
     /// The number of messages that the partner sends before it exits normally.
     words: u64,
     watcher: Pid<Watcher>,
-    moves: Arc<Moves>,
+    progress: Arc<Progress>,
 }
 
 #[actor(name = "faults.end")]
-impl End {
-    fn init(tie: TieId, cx: &mut Cx<Self>) -> Result<Self, ExitReason> {
+impl PairedActor {
+    fn init(tie: PairId, cx: &mut Cx<Self>) -> Result<Self, ExitReason> {
         cx.trap_exits(true);
         let watcher = cx.node().whereis(WATCHER).ok_or_else(|| ExitReason::error("no watcher"))?;
         let watcher = cx.node().pid(&watcher);
-        let moves = Moves::of(cx.node());
-        Ok(Self { tie, log: TieEnd::default(), words: 0, watcher, moves })
+        let progress = Progress::of(cx.node());
+        Ok(Self { pair_id: tie, log: PairLog::default(), words: 0, watcher, progress })
     }
 
     /// Links to and monitors `other`, which makes this actor the maker of the pair.
@@ -47,7 +47,7 @@ impl End {
         cx.monitor(&other);
         self.words = words;
         self.log.is_maker = true;
-        self.tell();
+        self.report();
     }
 
     /// Checks that the partner is alive. This actor makes the call itself, so a reply proves that its link and monitor
@@ -75,11 +75,14 @@ impl End {
         let (listener, place) = (cx.node().pid::<Self>(&to), cx.node().on(to.node()));
         for number in from..words {
             let bytes = ByteBuf::from(vec![0; if number % 63 == 40 { LONG_BYTES } else { 8 }]);
-            let said = match number % 2 {
+            let sent = match number % 2 {
                 0 => listener.word(number, bytes),
-                _ => place.cast_named::<Self>(&name(self.tie), EndMessage::Word { number, bytes }),
+                _ => place.cast_named::<Self>(
+                    &name(self.pair_id),
+                    PairedActorMessage::Word { number, bytes },
+                ),
             };
-            match said {
+            match sent {
                 Ok(()) => {}
                 Err(CastError::Overloaded) => {
                     // Retry later. A cast to this actor itself is always accepted.
@@ -98,13 +101,13 @@ impl End {
     #[cast]
     fn word(&mut self, number: u64, _bytes: ByteBuf) {
         if number != self.log.words {
-            self.breaks(format!("word {number} in place of {}", self.log.words));
+            self.record_violation(format!("word {number} in place of {}", self.log.words));
         }
         if self.log.exits + self.log.downs > 0 {
-            self.breaks(format!("word {number} after the end"));
+            self.record_violation(format!("word {number} after the end"));
         }
         self.log.words += 1;
-        self.moves.note();
+        self.progress.note();
     }
 
     #[info]
@@ -120,29 +123,31 @@ impl End {
     }
 }
 
-impl End {
+impl PairedActor {
     fn end(&mut self, what: &str, reason: &ExitReason) {
         if *reason == ExitReason::Normal && self.log.words != self.words {
-            let (came, words) = (self.log.words, self.words);
-            self.breaks(format!("{what} of one that ended well after {came} of {words} words"));
+            let (received, words) = (self.log.words, self.words);
+            self.record_violation(format!(
+                "{what} of one that ended well after {received} of {words} words"
+            ));
         }
-        self.tell();
+        self.report();
     }
 
-    fn breaks(&mut self, what: String) {
-        self.log.broken.push(what);
-        self.tell();
+    fn record_violation(&mut self, what: String) {
+        self.log.violations.push(what);
+        self.report();
     }
 
-    fn tell(&self) {
-        self.moves.note();
-        self.watcher.saw(self.tie, self.log.clone()).unwrap();
+    fn report(&self) {
+        self.progress.note();
+        self.watcher.saw(self.pair_id, self.log.clone()).unwrap();
     }
 }
 
 /// How a link is broken.
 #[derive(Debug, Clone, Copy)]
-enum Fate {
+enum LinkBreak {
     /// The session is lost.
     Session,
     /// The partner exits after sending all its messages.
@@ -160,8 +165,8 @@ const WORDS: u64 = 300;
 const LONG_BYTES: usize = 100 << 10;
 
 /// The name under which the maker of a pair is registered on its node.
-fn name(tie: TieId) -> String {
-    format!("maker.{}.{}.{}", tie.life, tie.epoch, tie.number)
+fn name(pair_id: PairId) -> String {
+    format!("maker.{}.{}.{}", pair_id.incarnation, pair_id.epoch, pair_id.number)
 }
 
 /// The timeout for the maker's `settle`. Its inner call finishes much sooner, and the test detects stalls separately, so
@@ -175,16 +180,16 @@ const TOLD_WITHIN: Duration = Duration::from_secs(20);
 const TOLD_AFTERWARDS: Duration = Duration::from_secs(5);
 
 /// Spawns an actor on `there`, links a local actor to it, and breaks the link. Returns `None` if the spawn fails.
-pub(crate) async fn make(node: &Node, there: &NodeId, tie: TieId) -> Option<Tied> {
-    let fate = match tie.number % 4 {
-        0 => Fate::Session,
-        1 => Fate::Ends,
-        2 => Fate::OtherIsKilled,
-        _ => Fate::MakerIsKilled,
+pub(crate) async fn make(node: &Node, there: &NodeId, pair_id: PairId) -> Option<LinkedPair> {
+    let link_break = match pair_id.number % 4 {
+        0 => LinkBreak::Session,
+        1 => LinkBreak::Ends,
+        2 => LinkBreak::OtherIsKilled,
+        _ => LinkBreak::MakerIsKilled,
     };
-    let _open = Moves::of(node).open(format!("{tie:?}, {fate:?}"));
-    let other = node.on(there).spawn::<End>(tie).await.ok()?;
-    let maker = node.spawn::<End>(tie).name(name(tie)).await.unwrap();
+    let _open = Progress::of(node).open(format!("{pair_id:?}, {link_break:?}"));
+    let other = node.on(there).spawn::<PairedActor>(pair_id).await.ok()?;
+    let maker = node.spawn::<PairedActor>(pair_id).name(name(pair_id)).await.unwrap();
     let made = maker.tie(other.any().clone(), WORDS).await;
     assert!(made.is_ok(), "{made:?}");
     let is_settled = match maker.settle(other.any().clone()).timeout(SETTLED_WITHIN).await.unwrap()
@@ -193,24 +198,24 @@ pub(crate) async fn make(node: &Node, there: &NodeId, tie: TieId) -> Option<Tied
         Err(CallError::NoProc) => panic!("the partner must still be alive"),
         Err(_) => false,
     };
-    let _ = other.speak(maker.any().clone(), 0, WORDS, matches!(fate, Fate::Ends));
-    match fate {
-        Fate::Session | Fate::Ends => {}
-        Fate::OtherIsKilled => node.kill(&other),
-        Fate::MakerIsKilled => node.kill(&maker),
+    let _ = other.speak(maker.any().clone(), 0, WORDS, matches!(link_break, LinkBreak::Ends));
+    match link_break {
+        LinkBreak::Session | LinkBreak::Ends => {}
+        LinkBreak::OtherIsKilled => node.kill(&other),
+        LinkBreak::MakerIsKilled => node.kill(&maker),
     }
-    let maker_killed = matches!(fate, Fate::MakerIsKilled);
-    let is_told = match fate {
-        Fate::Session | Fate::MakerIsKilled => true,
-        Fate::Ends | Fate::OtherIsKilled => is_told(node, there, &maker).await,
+    let maker_killed = matches!(link_break, LinkBreak::MakerIsKilled);
+    let is_told = match link_break {
+        LinkBreak::Session | LinkBreak::MakerIsKilled => true,
+        LinkBreak::Ends | LinkBreak::OtherIsKilled => is_told(node, there, &maker).await,
     };
-    let other_ends = matches!(fate, Fate::Ends | Fate::OtherIsKilled);
-    Some(Tied { tie, is_settled, is_told, maker_killed, other_ends })
+    let other_ends = matches!(link_break, LinkBreak::Ends | LinkBreak::OtherIsKilled);
+    Some(LinkedPair { pair_id, is_settled, is_told, maker_killed, other_ends })
 }
 
 /// Whether the maker is notified in time that its partner has exited or the session is lost.
-async fn is_told(node: &Node, there: &NodeId, maker: &Pid<End>) -> bool {
-    let (mut together, mut alone) = (Waited::start(), Waited::start());
+async fn is_told(node: &Node, there: &NodeId, maker: &Pid<PairedActor>) -> bool {
+    let (mut together, mut alone) = (WaitTimer::start(), WaitTimer::start());
     while !maker.knows().await.unwrap() {
         let is_over = match node.nodes().contains(there) {
             true => together.is_over(TOLD_WITHIN),
