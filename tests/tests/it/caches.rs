@@ -150,15 +150,16 @@ fn a_first_copy_with_large_values_does_not_keep_starting_over_on_a_slow_link() {
 // promise: cache.ready
 #[tokio::test(flavor = "multi_thread")]
 async fn a_large_cache_arrives_whole() {
+    let len = if cfg!(starlings_long) { 1_000_000 } else { 100_000 };
     let network = MemoryNetwork::default();
     let a = network::start(&network, "a").await;
     let here = a.open_cache("c").await.unwrap();
-    here.put_all((0..1_000_000).map(|number| (number.to_string(), number))).unwrap();
+    here.put_all((0..len).map(|number| (number.to_string(), number))).unwrap();
     let b = network::start(&network, "b").await;
     let there = b.open_cache("c").await.unwrap();
     connect(&b, &a).await;
     b.ready().await;
-    assert_eq!((there.len(), there.get("999999")), (1_000_000, Ok(Some(999_999))));
+    assert_eq!((there.len(), there.get((len - 1).to_string())), (len, Ok(Some(len - 1))));
     there.put("own", &1).unwrap();
     until(DEADLINE, async || here.contains("own")).await.unwrap();
     assert_eq!(there.get("own"), Ok(Some(1)));

@@ -69,14 +69,14 @@ async fn nodes_that_share_a_seed_reach_each_others_pids_on_demand() {
 }
 
 /// The number of nodes, and the index offsets of the nodes that each one calls.
-const NODES: usize = 80;
+const NODES: usize = if cfg!(starlings_long) { 80 } else { 40 };
 const CALLED: [usize; 2] = [1, 7];
 
 /// Goal: in a large cluster, a node holds only the sessions that it uses, and none when it is idle. Pids work regardless.
 /// Method: each node calls two others, and so is called by two.
 // promise: node.gossip
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn eighty_nodes_hold_the_sessions_that_they_use() {
+async fn many_nodes_hold_the_sessions_that_they_use() {
     let start = async |place: usize, seeds: &[String]| {
         let mut gossip = MembershipConfig::new(seeds);
         gossip.timings.gossip_interval = Duration::from_millis(100);

@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
-use starlings::prelude::*;
 use starlings::keyed::RebalanceStatus;
+use starlings::prelude::*;
 use starlings::{Kind, NodeId};
 
 use super::PATIENCE;
@@ -47,7 +47,11 @@ async fn kind_on(node: &Node, place: &NodeId) -> child::Result<Kind<Tally>> {
 /// Waits until the shards of the only kind are open.
 pub async fn until_even(node: &Node) -> child::Result<()> {
     let began = Instant::now();
-    while !node.kinds().iter().any(|it| *it.rebalance_status() == RebalanceStatus::Even) {
+    while !node
+        .kinds()
+        .iter()
+        .any(|it| *it.rebalance_status() == RebalanceStatus::Even)
+    {
         if began.elapsed() > PATIENCE {
             return Err("the slots did not open".into());
         }

@@ -72,11 +72,12 @@ fn what_is_read_again_and_again_outlives_what_is_read_once() {
 /// Goal: the policy never holds more than its capacity, and knows what it holds.
 #[test]
 fn a_policy_agrees_with_a_plain_account_of_it() {
+    let steps = if cfg!(starlings_long) { 20_000 } else { 2_000 };
     let mut policy = Policy::new(1000);
     let mut held = BTreeMap::new();
     let mut read = BTreeSet::new();
     let mut random = 1_u64;
-    for _ in 0..20_000 {
+    for _ in 0..steps {
         random = random.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
         let hash = random >> 40 & 255;
         let act = random >> 50 & 15;

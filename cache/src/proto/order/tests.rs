@@ -51,7 +51,8 @@ fn random(seed: &mut u64) -> u64 {
 /// Goal: whatever changes while the keys are sorted, the order is that of a sorted map.
 #[test]
 fn what_changes_meanwhile_is_in_the_order() {
-    for seed in 0..20 {
+    let seeds = if cfg!(starlings_long) { 20 } else { 3 };
+    for seed in 0..seeds {
         let mut both = Both::new(20_000);
         let mut random_of = seed;
         let done = AtomicBool::new(false);

@@ -492,9 +492,10 @@ fn idle_replicas_are_quiet() {
 /// Method: a replica is started again a thousand times, once a day, and overwrites what the one before wrote.
 #[test]
 fn restarts_and_operations_leave_nothing_behind() {
+    let restarts = if cfg!(starlings_long) { 1000 } else { 200 };
     let mut net = Net::new(&["a", "b"]);
     net.connect("a", "b");
-    for start in 2..1002 {
+    for start in 2..2 + restarts {
         net.put("b", "k", &start.to_string());
         net.remove("b", "k");
         net.put("b", "own", "b");

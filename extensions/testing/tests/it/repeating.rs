@@ -58,7 +58,8 @@ async fn all_faults(world: World) -> Fallible<()> {
 }
 
 fn digests() -> Vec<u64> {
-    World::seeds(4).try_run(all_faults).unwrap().iter().map(|run| run.digest).collect()
+    let seeds = if cfg!(starlings_long) { 4 } else { 2 };
+    World::seeds(seeds).try_run(all_faults).unwrap().iter().map(|run| run.digest).collect()
 }
 
 /// Makes the test print its digests instead of comparing them.

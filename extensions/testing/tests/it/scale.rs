@@ -10,7 +10,7 @@ use tokio::time::sleep;
 
 use crate::shop::{Fallible, secs};
 
-const KEYS_PER_NODE: usize = 1000;
+const KEYS_PER_NODE: usize = if cfg!(starlings_long) { 1000 } else { 50 };
 
 /// The first node of each ten is lost.
 const LOST_EVERY: usize = 10;

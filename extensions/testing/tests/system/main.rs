@@ -17,6 +17,7 @@ mod locks;
 mod plan;
 mod services;
 
+use std::cell::Cell;
 use std::error::Error;
 use std::time::Duration;
 
@@ -30,8 +31,11 @@ use tokio::time::sleep;
 
 type Fallible<T> = Result<T, Box<dyn Error>>;
 
-/// The number of seeds that run by default. The first runs twice, which takes about a minute in a debug build.
-const SEEDS: u64 = 1;
+/// The number of seeds in a long run. The first runs twice, to check that it repeats.
+const SEEDS: u64 = 2;
+
+/// The number of seeds in a short run. They take up to a minute in a debug build.
+const SMALL_SEEDS: usize = 2;
 
 /// How long the cluster may take to recover once the faults have stopped.
 const RECOVERY: Duration = Duration::from_secs(60);
@@ -42,7 +46,22 @@ fn the_guarantees_hold_under_faults() {
         .parse_lossy(std::env::var("RUST_LOG").unwrap_or_default());
     let log = tracing_subscriber::fmt().with_env_filter(filter).without_time().with_test_writer();
     let _log = tracing::subscriber::set_default(log.finish());
-    World::seeds(SEEDS).run(run);
+    let is_chosen = |name| std::env::var_os(name).is_some();
+    if cfg!(starlings_long) || is_chosen("STARLINGS_SEED") || is_chosen("STARLINGS_SEEDS") {
+        return World::seeds(SEEDS).run(run);
+    }
+    for seed in (0..).filter(|seed| plan_of(*seed).is_small()).take(SMALL_SEEDS) {
+        World::only_seed(seed).allow_nondeterminism().run(run);
+    }
+}
+
+fn plan_of(seed: u64) -> Plan {
+    let plan = Cell::new(None);
+    World::only_seed(seed).allow_nondeterminism().run(async |world| {
+        plan.set(Some(Plan::draw(&world)));
+        Ok(())
+    });
+    plan.get().unwrap()
 }
 
 async fn run(world: World) -> Fallible<()> {

@@ -29,6 +29,12 @@ pub(crate) struct Plan {
 }
 
 impl Plan {
+    /// Whether the plan has a real cluster, and yet runs quickly without optimization.
+    pub(crate) fn is_small(&self) -> bool {
+        let requests = self.requests_per_second * self.duration.as_secs() + u64::from(self.burst);
+        self.nodes == 3 && requests <= 600
+    }
+
     pub(crate) fn draw(world: &World) -> Self {
         let one_in = |count: u32| world.random(0..count) == 0;
         let nodes = world.random(1..=NODES_MAX);

@@ -88,10 +88,11 @@ async fn a_link_that_is_sent_after_a_loss_goes_by_the_next_session() {
 /// In each round, a session is lost and re-established while a link is being made. Both sides must eventually agree.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_link_whose_session_is_made_again_at_any_moment_is_one_or_none() {
+    let rounds = if cfg!(starlings_long) { 5_000 } else { 1_000 };
     let (a, b) = (node("a@h"), node("b@h"));
     let (one, other) = (trapper(&a).await, trapper(&b).await);
     let mut bridge = Bridge::between(&a, &b);
-    for round in 0..5_000 {
+    for round in 0..rounds {
         let (nodes, start) = ((a.clone(), b.clone()), Arc::new(std::sync::Barrier::new(2)));
         let starts = Arc::clone(&start);
         let again = tokio::task::spawn_blocking(move || {

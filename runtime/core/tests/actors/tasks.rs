@@ -109,7 +109,7 @@ async fn a_task_that_panics_says_so_and_spares_its_actor() {
     boss.add(u32::MAX, 1, gate).await.unwrap();
     eventually("it is done", async || !boss.done().await.unwrap().is_empty()).await;
     let done = boss.done().await.unwrap();
-    assert_eq!(done[0].result, Err(ExitReason::Panic("it fits".to_owned())));
+    assert_eq!(done[0].result, Err(ExitReason::Panic("the sum should not overflow".to_owned())));
 }
 
 #[tokio::test]

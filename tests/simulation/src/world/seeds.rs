@@ -3,8 +3,8 @@
 use std::panic::resume_unwind;
 use std::{env, thread};
 
-/// Returns the seeds of a swarm test. `STARLINGS_SEED` selects one seed, and `STARLINGS_SEEDS` a count or a range such as
-/// `1000..2000`. The default is the first `len` seeds.
+/// Returns the seeds of a test: the one in `STARLINGS_SEED`, or else as many as `STARLINGS_SEEDS` says, which may also be
+/// a range such as `1000..2000`. Without those, it returns `len` seeds in a long run, and a fortieth of them otherwise.
 ///
 /// # Panics
 /// If a variable has any other format.
@@ -19,7 +19,8 @@ pub fn seeds(len: u64) -> Vec<u64> {
             Some((first, end)) => (number(first)..number(end)).collect(),
             None => (0..number(&seeds)).collect(),
         },
-        Err(_) => (0..len).collect(),
+        Err(_) if cfg!(starlings_long) => (0..len).collect(),
+        Err(_) => (0..len.div_ceil(40)).collect(),
     }
 }
 

@@ -121,8 +121,9 @@ fn run(seed: u64, ordered: bool) -> (u64, u64) {
 
 #[test]
 fn sessions_keep_their_rules_under_faults() {
-    let seen: u64 = (0..20).map(|seed| run(seed, true).1).sum();
-    assert!(seen > 10_000, "{seen}");
+    let seeds = if cfg!(starlings_long) { 20 } else { 5 };
+    let seen: u64 = (0..seeds).map(|seed| run(seed, true).1).sum();
+    assert!(seen > 500 * seeds, "{seen}");
 }
 
 #[test]

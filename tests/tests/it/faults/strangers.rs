@@ -22,7 +22,7 @@ use super::pair::settled;
 use super::process::{DEADLINE, Process};
 
 /// The number of connections in a normal run.
-const STRANGERS: u64 = 20_000;
+const STRANGERS: u64 = if cfg!(starlings_long) { 20_000 } else { 4_000 };
 
 /// The number of concurrent connections: more than twice the listener's limit on handshakes.
 const AT_ONCE: u64 = 600;

@@ -38,10 +38,11 @@ fn casts_to_the_dead_leave_memory_flat() {
         assert!(passes_alone("hard_input::memory::casts_to_the_dead_leave_memory_flat"));
         return;
     }
-    let elsewhere = if std::env::var_os(MANY).is_some() { 10_000_000 } else { 1_000_000 };
+    let here = if cfg!(starlings_long) { 10_000_000 } else { 1_000_000 };
+    let elsewhere = if std::env::var_os(MANY).is_some() { 10_000_000 } else { here / 10 };
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     runtime.block_on(async {
-        for (nodes, count) in both().into_iter().zip([10_000_000, elsewhere]) {
+        for (nodes, count) in both().into_iter().zip([here, elsewhere]) {
             let counter = nodes.b.spawn::<Counter>(0).await.unwrap();
             nodes.b.kill(&counter);
             eventually("it ends", async || nodes.b.actors_count() == 0).await;

@@ -21,11 +21,12 @@ fn is_long() -> bool {
 }
 
 /// Goal: every member detects every crash in bounded time, and no running member is declared down.
-/// Method: three of 100 hosts crash one after the other, with 0, 10 and 30 % loss.
+/// Method: three of 100 hosts crash one after the other, without loss, and in a long run also with 10 and 30 % loss.
 // promise: node.crash
 #[test]
 fn crash_is_seen_by_all_of_a_hundred() {
-    for (loss, within) in DETECTED_WITHIN {
+    let losses = if cfg!(starlings_long) { DETECTED_WITHIN.len() } else { 1 };
+    for (loss, within) in DETECTED_WITHIN.into_iter().take(losses) {
         let mut found = Found::default();
         for seed in seeds(2) {
             let mut net = Net::cluster(seed, 100, Config::default());
@@ -48,6 +49,7 @@ fn crash_is_seen_by_all_of_a_hundred() {
 /// Goal: crashes are detected in bounded time among a thousand hosts too.
 /// Method: measure each host's traffic at rest, and then crash ten hosts at once.
 #[test]
+#[cfg_attr(not(starlings_long), ignore = "runs in .ci/long")]
 fn crash_is_seen_by_all_of_a_thousand() {
     let len = 1000;
     for (loss, within) in &DETECTED_WITHIN[..if is_long() { 2 } else { 1 }] {
@@ -99,6 +101,7 @@ fn bytes_are_few_at_rest_and_bounded_in_churn() {
 /// Method: every third of 100 hosts receives datagrams late, or keeps freezing for 1 to 5 s. A long run also tries 1,000
 /// hosts, where a few false verdicts in a minute are allowed.
 #[test]
+#[cfg_attr(not(starlings_long), ignore = "runs in .ci/long")]
 fn starved_third_and_loss_make_no_false_verdicts() {
     let span = secs(if is_long() { 600 } else { 60 });
     let (late, stalls) = starve(100, span, |_| {});
@@ -115,6 +118,7 @@ fn starved_third_and_loss_make_no_false_verdicts() {
 /// Goal: measure what each extension to SWIM contributes, under conditions in which plain SWIM fails.
 /// Method: starve hosts as above, with suspicions a quarter as long. Compare all extensions, all but one, and none.
 #[test]
+#[cfg_attr(not(starlings_long), ignore = "runs in .ci/long")]
 fn each_part_makes_false_verdicts_fewer() {
     let span = secs(if is_long() { 60 } else { 25 });
     let variants = if is_long() { &VARIANTS[..] } else { &[VARIANTS[0], VARIANTS[7]][..] };

@@ -346,7 +346,8 @@ fn a_shard_that_closes_returns_no_pids() {
 // promise: keyed.move
 #[test]
 fn thousands_of_shards_move_at_once_and_no_value_is_late() {
-    let mut cluster = Cluster::<Shards>::new("thousands_of_shards", 0, (2, 8000), Faults::None);
+    let children = if cfg!(starlings_long) { 8000 } else { 2000 };
+    let mut cluster = Cluster::<Shards>::new("thousands_of_shards", 0, (2, children), Faults::None);
     (cluster.setup.work_max, cluster.setup.lag_max) = Default::default();
     cluster.boot(0);
     let mut cluster = settled(cluster, 1);

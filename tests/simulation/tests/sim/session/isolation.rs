@@ -67,11 +67,11 @@ fn sessions_outlive_changes_of_their_times() {
 }
 
 /// Goal: a clock jump closes at most the sessions of its own node, and those are reopened.
-/// Method: 100 seeds; one clock jumps ahead by up to an hour.
+/// Method: one clock jumps ahead by up to an hour.
 #[test]
 fn clock_that_jumps_ends_no_sessions_but_its_own() {
     let mut ended = 0;
-    for seed in seeds(100) {
+    for seed in seeds(400) {
         let (mut net, mut random) = connected(seed);
         let jumps = random.index(net.nodes.len());
         let of_others = |net: &Net| {

@@ -18,7 +18,7 @@ use crate::proto::random::Random;
 
 const ACTORS_OF_A_NODE: usize = 2;
 const STEPS: usize = 100;
-const SEEDS: u64 = 20_000;
+const SEEDS: u64 = if cfg!(starlings_long) { 20_000 } else { 4_000 };
 
 #[derive(Default)]
 struct World {

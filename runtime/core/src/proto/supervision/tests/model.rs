@@ -44,7 +44,7 @@ use super::super::{ExitCause, Strategy};
 use crate::proto::random::Random;
 
 /// The default number of traces. `STARLINGS_TRACES` overrides it.
-const TRACES: u64 = 100_000;
+const TRACES: u64 = if cfg!(starlings_long) { 100_000 } else { 10_000 };
 
 const STRATEGIES: [Strategy; 4] =
     [Strategy::OneForOne, Strategy::OneForAll, Strategy::RestForOne, Strategy::Dynamic];
