@@ -94,9 +94,10 @@ fn a_watch_has_the_changes_of_its_range_also_over_a_partition() {
 async fn a_watcher_that_lags_is_told_and_begins_again() {
     let node = alone().await;
     let table = numbers(&node).await;
-    let mirror = node.spawn::<Mirror>(table.clone()).await.unwrap();
+    let capacity = if cfg!(starlings_long) { CAPACITY_DEFAULT } else { 1000 };
+    let mirror = node.spawn::<Mirror>(table.clone()).capacity(capacity).await.unwrap();
     mirror.dawdle().unwrap();
-    for key in 10..10 + 3 * CAPACITY_DEFAULT as u64 {
+    for key in 10..10 + 3 * capacity as u64 {
         table.put(&key, &0).await.unwrap();
     }
     sees(&mirror, &committed_rows(&node).await, 1).await;

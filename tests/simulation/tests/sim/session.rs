@@ -27,7 +27,7 @@ struct Run {
 }
 
 /// Goal: sessions satisfy the oracle under any faults, and at rest every pair of nodes has exactly one.
-/// Method: 1,000 seeds, of which every twentieth runs twice more. There are 2 to 7 nodes, which keep dialing each other.
+/// Method: every twentieth seed runs twice more. There are 2 to 7 nodes, which keep dialing each other.
 /// On each node, four senders send short and long messages to five receivers, addressed by pid, name or reply slot. Some
 /// nodes close sessions that are idle for 100 to 1,000 ms, and need them again later; some speak an earlier version,
 /// which cannot close idle sessions. Nodes change their heartbeat settings, and their clocks differ and jump ahead.
@@ -62,7 +62,7 @@ fn sessions_keep_their_promises_under_faults_and_recover() {
 
 /// Goal: two nodes that dial each other at the same moment get exactly one session without retrying, whatever the
 /// latencies.
-/// Method: 200 seeds, each with different latencies. Neither node dials again.
+/// Method: each seed has different latencies. Neither node dials again.
 #[test]
 fn dials_that_cross_make_one_session() {
     let mut made_by_the_greater = 0;

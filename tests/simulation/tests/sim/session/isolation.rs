@@ -13,7 +13,7 @@ use super::{all_are_connected_once, any_side, connect_all};
 
 /// Goal: a partition times out all sessions across it at both ends, and none within a side. After it heals, every pair
 /// has a session again.
-/// Method: 100 seeds, with 3 to 7 nodes that keep dialing, and sides of any size.
+/// Method: 3 to 7 nodes that keep dialing, and sides of any size.
 #[test]
 fn partition_ends_the_sessions_across_it_and_no_others() {
     for seed in seeds(100) {
@@ -50,7 +50,7 @@ fn partition_ends_the_sessions_across_it_and_no_others() {
 }
 
 /// Goal: changing the heartbeat settings closes no session.
-/// Method: 100 seeds. Nodes change their settings repeatedly, even while the previous change is still in flight.
+/// Method: nodes change their settings repeatedly, even while the previous change is still in flight.
 #[test]
 fn sessions_outlive_changes_of_their_times() {
     for seed in seeds(100) {
