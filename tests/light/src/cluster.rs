@@ -4,7 +4,7 @@ use starlings::prelude::*;
 use starlings::until;
 
 use crate::shell::{COOKIE, Shell};
-use crate::{Counter, DEADLINE, Outcome};
+use crate::{Counter, CounterMethods as _, DEADLINE, Outcome};
 
 const LIGHT: &str = "light@localhost";
 

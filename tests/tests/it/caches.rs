@@ -159,7 +159,7 @@ async fn a_large_cache_arrives_whole() {
     let there = b.open_cache("c").await.unwrap();
     connect(&b, &a).await;
     b.ready().await;
-    assert_eq!((there.len(), there.get((len - 1).to_string())), (len, Ok(Some(len - 1))));
+    assert_eq!((there.len(), there.get(&(len - 1).to_string())), (len, Ok(Some(len - 1))));
     there.put("own", &1).unwrap();
     until(DEADLINE, async || here.contains("own")).await.unwrap();
     assert_eq!(there.get("own"), Ok(Some(1)));
