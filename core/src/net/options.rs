@@ -159,8 +159,8 @@ impl NodeBuilder {
     /// Keeps this node connected to another: it starts trying when it starts, even if the other node is not running yet,
     /// and reconnects whenever the session is lost.
     ///
-    /// The delay between attempts grows from 100 ms to 30 s, with 20% jitter. [`Node::disconnect`] stops the attempts. The
-    /// node logs a warning when it cannot connect, and another whenever the reason changes.
+    /// The delay between attempts grows from 100 ms to 30 s, with 20% jitter.
+    /// [`Node::disconnect`](crate::Node::disconnect) stops the attempts. The node logs a warning when it cannot connect, and another whenever the reason changes.
     pub fn keep_connected(mut self, node: impl Into<String>, address: impl Into<String>) -> Self {
         self.net.peers.push(Peer { node: node.into(), address: address.into(), is_kept: true });
         self

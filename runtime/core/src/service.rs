@@ -14,11 +14,11 @@
 //! | Subject | Items |
 //! |---|---|
 //! | lifecycle listeners | [`Follower`] |
-//! | extensions and waiters | [`Waiters`]; [`KeptStore`], an extension, with [`KeptChange`], [`KeptMark`] and [`OnKeptChanged`] |
-//! | hosting actors | [`Hosted`], [`OnStart`], [`QueuedStart`] |
+//! | extensions and waiters | [`Waiters`]; [`KeptStore`] (the durable record of the keys passed to `keep`), with [`KeptChange`], [`KeptMark`] and [`OnKeptChanged`] |
+//! | starting instances of keyed actors | [`Hosted`], [`OnStart`], [`QueuedStart`] |
 //! | electing cluster singletons | [`Turns`], [`Sight`], [`Standing`], and [`RegistryPort`](crate::RegistryPort) |
 //! | state handoff | [`Handoff`], [`Encoded`] |
-//! | gates of saved state | [`Gate`], [`Admission`], [`AskGate`], [`HeldReply`] |
+//! | input and output gates, which hold messages and replies for persistent actor state | [`Gate`], [`Admission`], [`AskGate`], [`HeldReply`] |
 //! | routing: finding an instance | [`Namespace`], [`Locator`], [`Location`], [`Need`], [`RouteChanges`], [`Retry`] |
 //! | routing: sending to it | [`AddressSpace`], [`Address`], [`HostRequest`], [`RelayedCall`], [`Recipient`], [`CAST_WAIT_MAX`] |
 //! | stored values | [`Form`], [`NAMED_FORM`], [`encode_kept`], [`encode_named`], [`decode_kept`], [`ReadBack`], [`StoreError`] |
@@ -26,12 +26,12 @@
 //! | the journal and inspection | [`Journal`], [`Entry`], [`Topic`], [`Seen`] |
 //! | schemas | [`Interface`], [`Operation`], [`OperationKind`], [`Signature`], [`Shape`], [`Outline`], [`make_up_values`], [`Check`], [`check_of`], [`Invoker`] |
 //! | retries and random numbers | [`backoff_delay`], [`splitmix64`] |
-//! | the transport's port | in the crate's root: [`Carrier`](crate::Carrier) and [`Outlet`](crate::Outlet) send, [`Ingress`](crate::Ingress) and [`SessionIngress`](crate::SessionIngress) receive |
+//! | the interface to the transport | in the crate's root: [`Carrier`](crate::Carrier) and [`Outlet`](crate::Outlet) send, [`Ingress`](crate::Ingress) and [`SessionIngress`](crate::SessionIngress) receive |
 //!
 //! # Hidden methods
 //!
-//! These methods belong to the same interface. They are hidden on the pages of their types, which applications read.
-//! Each is documented in the source.
+//! These methods belong to the same interface. They are `#[doc(hidden)]`, so that application authors do not see them
+//! on the pages of their types. Each is documented in the source.
 //!
 //! ## Lifecycle listeners and events
 //!
@@ -44,7 +44,7 @@
 //! | `Node::at_stop` | intercepts the first request to stop or drain a local actor |
 //! | `Node::notify_failure` | sends an event, and logs a warning if the actor ignores it |
 //! | `Node::notify_lazily` | sends an event, and wakes an idle actor only if it is urgent |
-//! | `Node::offer` | sends an event unless many are waiting in the mailbox |
+//! | `Node::offer` | sends an event unless the actor's mailbox is far over its capacity |
 //! | `Node::has_room` | whether `offer` would accept an event |
 //!
 //! ## Extensions, waiters and start-up
@@ -74,19 +74,19 @@
 //! | `RegistryPort::is_handing_over_keys` | whether keyed actors are still moving to other nodes |
 //! | `RegistryPort::is_voter` | whether the node is a voter of replicated tables |
 //!
-//! ## Hosting, handoff and gates of saved state
+//! ## Hosting, state handoff, and input and output gates
 //!
 //! | Method | Purpose |
 //! |---|---|
 //! | `Node::start_hosted` | starts an instance with the settings in [`Hosted`] |
 //! | `Node::drain_hosted` | lets an instance handle its mailbox and exit |
-//! | `Node::kill_hosted` | kills an instance, and moves its casts to its [`Handoff`] |
+//! | `Node::kill_hosted` | kills an instance, and moves the casts in its mailbox to its [`Handoff`] |
 //! | `Node::queue_start` | suspends the start timeout of an actor that waits in a queue |
-//! | `Node::drop_backlog` | reports casts that were kept for a successor as dead letters |
+//! | `Node::drop_backlog` | turns the casts that were waiting for a successor into dead letters |
 //! | `RegistryPort::register_successor` | gives a cluster name to an actor, and returns its [`Handoff`] |
 //! | `Cx::lasting_name` | the key or cluster name that all instances of an actor share |
 //! | `Cx::set_gate`, `Cx::gate` | sets and returns the [`Gate`] of an instance |
-//! | `Cx::can_hold_all_replies` | whether a gate that is set now can hold every reply |
+//! | `Cx::can_hold_all_replies` | whether a gate set now would hold every reply; it misses calls whose handlers have started |
 //!
 //! ## Routing
 //!
@@ -97,13 +97,13 @@
 //! | `Ref::from_address` | wraps an [`Address`] in a reference with the actor's methods |
 //! | `Node::deliver_encoded` | delivers an encoded cast to a local actor |
 //! | `Call::time_limit` | the timeout of a call |
-//! | `AnyPid::is_on_node_that_returns_casts` | whether an actor's node returns the casts that reach a closed mailbox |
+//! | `AnyPid::is_on_node_that_returns_casts` | whether an actor's node sends back casts that reach a closed mailbox (earlier releases drop them) |
 //!
 //! ## Stored values
 //!
 //! | Method | Purpose |
 //! |---|---|
-//! | `Node::encode_stored` | encodes a value, and returns its bytes and its [`Form`] |
+//! | `Node::encode_stored` | encodes a value, and returns its bytes and its [`Form`] (a tag for the encoding and schema) |
 //! | `Node::read_kept` | decodes a stored value, and binds its pids to the node |
 //! | `Node::binding` | runs any decoder, and binds the pids that it reads to the node |
 //! | `Node::has_named_values` | whether the node was built with `named_values` |
@@ -113,11 +113,11 @@
 //! | Method | Purpose |
 //! |---|---|
 //! | `Node::platform`, `Ingress::platform` | the [`Platform`] of the program's actors |
-//! | `Node::service_platform` | the platform that keeps running while the program blocks its threads |
+//! | `Node::service_platform` | the platform for services, which keeps running even if the program blocks its own threads |
 //! | `Actor::ON_SERVICE_THREAD` | runs an actor on that platform, and sends its messages on the service lane |
 //! | `NodeParts::start_on` | starts a node on a platform, which may be simulated |
 //! | `Alarm::set_on_platform` | sets an alarm that rings on a given platform |
-//! | `Requeue::spawn_on` | spawns the helper task on a given platform |
+//! | `Requeue::spawn_on` | like `Requeue::spawn`, but on a given platform |
 //! | `Node::spawn_stand_in` | starts a test double that passes each message to a closure |
 //!
 //! ## The journal and inspection
@@ -140,15 +140,15 @@
 //! | `Remote::invoke` | sends a message whose arguments an [`Invoker`] supplies |
 //! | `Wire::method_name` | the name of the method that a message is for |
 //!
-//! ## The transport's port
+//! ## The interface to the transport
 //!
 //! | Method | Purpose |
 //! |---|---|
 //! | `Node::set_carrier` | sets the node's transport |
-//! | `Node::ingress` | the port through which a transport hands its sessions to the node |
+//! | `Node::ingress` | the interface through which a transport hands its sessions to the node |
 //! | `Node::hold_while` | keeps an idle session open while a service needs it |
 //! | `Carrier::abort` | closes all sessions at once, without a goodbye |
-//! | `LaneKey::SERVICES` | a key of the service lane |
+//! | `LaneKey::SERVICES` | a key that selects the service lane, the ordered stream for the messages of services |
 //! | `AnyPid::note_on_service_thread` | makes calls to an actor use the service lane |
 //! | `Counters::set_refused_connections` | registers the transport's counter of refused connections |
 

@@ -1,6 +1,7 @@
-//! The leader's view of one follower's log, and what it sends to that follower next.
+//! Raft log replication: the leader's view of one follower's log, and what the leader sends to that follower next.
 //!
-//! Entries are sent once, within a window. A follower that has missed some says so in its answer to the next heartbeat.
+//! `Append` messages (Raft's AppendEntries) are pipelined up to a window, and are not resent on a timer. If a follower
+//! has missed entries, its answer to the next heartbeat shows the gap, and the leader rewinds and sends them again.
 
 use std::time::Duration;
 
@@ -9,25 +10,29 @@ use super::snapshot_transfer::SnapshotSender;
 use super::wire::{Append, Appended, Body, Echo};
 use super::{SILENCE_MAX, Sizes};
 
-/// Most messages of entries that are in flight to one follower. They fill half of a lane.
+/// The limit on unacknowledged entries for one follower, in full-size messages. At the default size, they fill half of
+/// the buffer of a lane (an ordered stream of the connection).
 const WINDOW: u64 = 8;
 
 #[derive(Debug)]
 pub(super) struct Progress {
-    /// The last entry that it is known to have.
+    /// The last entry that the follower is known to have: Raft's `matchIndex`.
     pub(super) match_index: u64,
-    /// The latest round that it has answered.
+    /// The latest heartbeat round that the follower has answered. Rounds confirm the leader for linearizable reads.
     pub(super) round: u64,
-    /// When it last answered.
+    /// When the follower last answered.
     pub(super) last_heard: Duration,
-    /// While it answers: the entry after which it needs the log, now or when it has its snapshot.
+    /// The follower still needs the entries after this index, so compaction tries to keep them. During a snapshot
+    /// transfer, this is the snapshot's last index. `None` before the follower answers, and after it disconnects.
     pub(super) needs_log_after: Option<u64>,
     /// The last entry that was sent: Raft's `nextIndex`, minus one.
     sent_index: u64,
-    /// The last entry that it knows to be committed, or was told.
+    /// The highest commit index that the follower has reported or has been sent.
     known_commit: u64,
+    /// How often the leader has restarted replication to this follower. Answers echo this count, so that an answer to
+    /// a message from before the latest rewind cannot cause another rewind.
     rewinds: u64,
-    /// Whether it is to be sent something, even if there is no news.
+    /// Whether the next `flush` must send an `Append`, even without new entries or a new commit index.
     is_due: bool,
     /// Whether `sent_index` is a guess. If so, no entries are sent until the follower has answered.
     is_probing: bool,
@@ -51,7 +56,7 @@ impl Progress {
         }
     }
 
-    /// Whether it answers, and lacks no more entries than one window holds.
+    /// Whether the follower has answered recently, needs no snapshot, and is at most one window behind.
     pub(super) fn is_caught_up(&self, now: Duration, replica: &Replica, sizes: &Sizes) -> bool {
         let missing = replica.log.weight(self.match_index, replica.last_applied());
         self.match_index >= replica.log.snapshot_index().max(1)
@@ -63,7 +68,7 @@ impl Progress {
         self.is_due = true;
     }
 
-    /// Its session has ended: a snapshot that nobody takes would keep old rows in memory.
+    /// Handles the loss of the follower's connection. Drops any snapshot transfer, which would keep old rows in memory.
     pub(super) fn on_down(&mut self) {
         self.snapshot = None;
         self.needs_log_after = None;
@@ -77,7 +82,7 @@ impl Progress {
         }
     }
 
-    /// Takes its answer. `transfers` counts the snapshots of the term.
+    /// Handles the follower's answer to an `Append`. `transfers` counts the snapshot transfers started in this term.
     pub(super) fn on_appended(
         &mut self,
         now: Duration,
@@ -109,7 +114,8 @@ impl Progress {
             self.sent_index = self.match_index;
             self.is_probing = false;
         } else if last > log.snapshot_index() {
-            // It drops the entry that it is asked for, if it has another one there.
+            // The logs conflict, so probe at the end of the shorter one. A follower that has a different entry at that
+            // index drops it.
             self.sent_index = last.min(log.last().index);
             self.is_probing = true;
             self.is_due = true;
@@ -133,7 +139,7 @@ impl Progress {
         }
     }
 
-    /// Sends what is due.
+    /// Sends the entries that fit in the window, any pending heartbeat or commit index, and the next snapshot pieces.
     pub(super) fn flush(
         &mut self,
         replica: &Replica,
@@ -175,7 +181,8 @@ impl Progress {
             self.is_due = false;
             self.known_commit = self.known_commit.max(commit.min(self.sent_index));
         }
-        // Not before it has answered: that may say that it knows.
+        // Send a new commit index on its own only after the follower has acknowledged all entries that were sent,
+        // because that acknowledgement may show that the follower already knows the index.
         let has_news = !self.is_probing
             && self.match_index == self.sent_index
             && self.known_commit < commit.min(self.sent_index);

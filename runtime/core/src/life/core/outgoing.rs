@@ -1,4 +1,4 @@
-//! Sends the signals about an actor's bonds to the actors on the other side.
+//! Sends the signals about an actor's links and monitors (together, its *bonds*) to the actors at their other ends.
 
 use std::collections::VecDeque;
 
@@ -11,9 +11,9 @@ use crate::proto::bonds::{Bonds, Effect};
 use crate::reason::ExitReason;
 use crate::remote::carrier::LaneKey;
 
-/// The queue of outgoing link signals. They are sent in the order in which the table of bonds changed, because one
-/// thread at a time sends for all threads that changed it. Otherwise a link could overtake the acknowledgement of an
-/// earlier unlink, and would exist on one side only.
+/// The queue of outgoing link signals. Several threads may change an actor's links, but only one at a time sends from
+/// this queue, so the signals leave in the order of the changes. Otherwise a link could overtake the acknowledgement of
+/// an earlier unlink, and would exist on one side only.
 #[derive(Default)]
 pub(super) struct Outgoing {
     /// The signals that wait to be sent, oldest first.
@@ -26,7 +26,8 @@ pub(super) struct Outgoing {
 struct QueuedSignal {
     to: AnyPid,
     signal: Signal,
-    /// The connection epoch in which the signal was queued.
+    /// The connection epoch in which the signal was queued. The epoch increases whenever a session with the receiver's
+    /// node is lost or cannot be established.
     epoch: u64,
 }
 
@@ -116,8 +117,8 @@ impl Core {
         monitor
     }
 
-    /// Sends a signal about a bond, and records the session on which the bond depends from then on. The signal was
-    /// queued in the connection epoch `queued_in`.
+    /// Sends a signal about a bond. For a remote actor, also records the connection epoch in which the signal was sent,
+    /// so that the bond ends if that session is lost. `queued_in` is the epoch in which the signal was queued.
     fn send_bond(&self, node: &Node, lane: LaneKey, to: &AnyPid, signal: Signal, queued_in: u64) {
         if to.is_local() {
             node.signal_by(lane, to, signal);
@@ -136,8 +137,8 @@ impl Core {
                     cell.act(node, effect);
                 }
             }
-            // This actor has exited in the meantime. If the other side had removed an earlier link before that, it was
-            // not told of the exit, so tell it here.
+            // This actor exited while its `Link` was being sent. If the other actor had unlinked before the exit, it
+            // got no exit signal, yet this `Link` links it again. So send the exit signal here.
             Err(reason) if matches!(signal, Signal::Link { .. }) => {
                 let from = self.pid.clone();
                 let reason = node.exit_reason_for(to, self, &reason);
@@ -162,11 +163,11 @@ impl Lifecycle {
             return Err(reason.clone());
         }
         let mut waiting = self.outgoing.iter().flat_map(|outgoing| &outgoing.queue);
-        // The epoch is read under the lock, because a thread that reports a later session loss to this actor waits for
-        // the same lock.
         let is_last = !waiting.any(|later| later.to == *to && later.signal.replaces(signal));
         Ok(match &mut self.bonds {
             Some(bonds) if is_last => {
+                // Read the current epoch while holding the lifecycle lock. A thread that reports a later session loss
+                // needs the same lock, so it sees the epoch that is recorded here.
                 bonds.on_signal_sent(to, signal, sent, to.home().epoch(), unlink)
             }
             Some(_) | None => Effect::Nothing,

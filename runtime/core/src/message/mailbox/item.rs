@@ -22,8 +22,8 @@ pub enum Overflow {
     /// Waiting calls are woken in order of arrival, but a new message that finds room may overtake them.
     Wait,
     /// The oldest queued message is dropped to make room. The actor may hold up to twice the capacity, because messages
-    /// that it has already taken from the mailbox are not dropped. Above [`REMOTE_BYTES_MAX`](super::REMOTE_BYTES_MAX),
-    /// the new message is refused instead.
+    /// that it has already taken from the mailbox are not dropped. A message from another node is refused instead if
+    /// it would take the total size of such messages above [`REMOTE_BYTES_MAX`](super::REMOTE_BYTES_MAX).
     DropOldest,
     /// The new message is dropped, and the cast returns `Ok`.
     DropNewest,
@@ -46,7 +46,7 @@ impl<M> Item<M> {
         }
     }
 
-    /// Returns the message, or `None` for an event.
+    /// Returns the message, or `None` for an event (`Info`).
     pub(crate) fn into_message(self) -> Option<M> {
         match self {
             Self::Message(message) => Some(message),
@@ -76,7 +76,7 @@ impl<M> Item<M> {
     }
 }
 
-/// Why a message was refused, with the message.
+/// Why a message was refused. Each variant returns the message to the sender.
 #[derive(Debug)]
 pub(crate) enum Refused<M> {
     Full(M),
@@ -93,10 +93,12 @@ pub(crate) struct Fill {
     /// The memory that the messages take: their slots, plus the encoded size of those from other nodes.
     pub(crate) bytes: u64,
     pub(crate) handled: u64,
+    /// The number of messages that wait for their method's guard to allow them.
     pub(crate) postponed: u64,
     /// Whether the actor has nothing to do.
     pub(crate) is_waiting: bool,
     pub(crate) dropped: u64,
     pub(crate) capacity: u64,
+    /// The approximate age of the oldest unhandled message.
     pub(crate) oldest: Option<Duration>,
 }

@@ -1,4 +1,5 @@
-//! Explores every interleaving of one or two senders with the actor, to check that no wake-up is lost.
+//! Model checks the mailbox with loom: explores the interleavings of one or two senders with the actor, to check that
+//! no message or wake-up is lost. Tests that use `bounded` explore only those with at most three preemptions.
 
 mod closing;
 
@@ -166,6 +167,8 @@ fn sender_that_gives_up_leaves_its_turn_to_the_next() {
     });
 }
 
+/// A method with a guard is *full* when no more of its messages may be postponed. Its senders then wait, even though
+/// the mailbox has room.
 #[test]
 fn sender_whose_method_is_full_continues_when_it_is_opened() {
     loom::model(|| {
@@ -293,7 +296,8 @@ fn handle_once<M>(mailbox: &Mailbox<M>) {
     }
 }
 
-/// Otherwise the peer would wait forever, or keep sending until its session is closed for flooding.
+/// When a pause and a resume race, the last one sent to the peer must match the mailbox's state. Otherwise the peer
+/// would wait forever, or keep sending until its session is closed for flooding.
 #[test]
 fn peer_is_told_last_whether_it_is_to_pause() {
     bounded().check(|| {

@@ -1,4 +1,5 @@
-//! A simulated datagram network. Datagrams are delayed, lost, duplicated or blocked, and hosts crash, starve or restart.
+//! A simulated datagram network for testing gossip membership (SWIM). Datagrams are delayed, lost, duplicated or
+//! blocked, and hosts crash, restart or are starved of CPU time.
 
 #![expect(
     clippy::unwrap_used,
@@ -27,6 +28,7 @@ const LINES_MAX: usize = 60;
 enum Event {
     /// A datagram arrives: the receiver, the sender and the bytes.
     Arrive(usize, usize, Vec<u8>),
+    /// A host's timer fires: the host, and the incarnation that set the timer.
     Wake(usize, u64),
     /// A starved host freezes for a while.
     Stall(usize),
@@ -63,7 +65,7 @@ pub(crate) struct Net {
     /// How many of every thousand datagrams are lost, and how many are duplicated.
     pub(crate) loss: u32,
     pub(crate) repeats: u32,
-    /// One-way cuts, as `(from, to)`.
+    /// One-way partitions, as `(from, to)`: datagrams in that direction are dropped.
     pub(crate) cuts: BTreeSet<(usize, usize)>,
     /// A sample of earlier datagrams, for replaying.
     pub(crate) recorded: VecDeque<Vec<u8>>,
@@ -121,6 +123,7 @@ impl Net {
         self.oracle.started(host, incarnation);
     }
 
+    /// Passes one input to a running host, and returns its outputs without acting on them.
     pub(super) fn ask(&mut self, host: usize, input: Input) -> Vec<Output> {
         let mut outbox = Vec::new();
         let state = self.hosts[host].state.as_mut().unwrap();
@@ -129,7 +132,7 @@ impl Net {
         outbox
     }
 
-    /// Passes an output of a running host to the oracle.
+    /// Passes an output of a running host to the oracle, and fails the test if the output violates an invariant.
     pub(super) fn observe(&mut self, host: usize, output: &Output) {
         let (me, state) = (self.instance(host), self.hosts[host].state.as_ref().unwrap());
         if let Err(why) = self.oracle.observe(self.now, host, (&me, state), output) {
@@ -137,7 +140,7 @@ impl Net {
         }
     }
 
-    /// Starts a new incarnation of a host, unless the host is running.
+    /// Starts a new incarnation of a host, unless the host is running. `seeds` are the hosts through which it joins.
     pub(crate) fn start(&mut self, host: usize, seeds: &[usize]) {
         if self.hosts[host].state.is_some() {
             return;
@@ -276,8 +279,10 @@ impl Net {
     fn transmit(&mut self, from: usize, to: usize, bytes: Vec<u8>) {
         self.hash = (self.hash ^ (to as u64 + bytes.len() as u64)).wrapping_mul(0x0100_0000_01b3);
         if self.random.chance(20) {
+            if self.recorded.len() == 200 {
+                self.recorded.pop_front();
+            }
             self.recorded.push_back(bytes.clone());
-            self.recorded.truncate(200);
         }
         let is_cut = self.hosts[from].side != self.hosts[to].side;
         if is_cut || self.cuts.contains(&(from, to)) || self.random.chance(self.loss) {
