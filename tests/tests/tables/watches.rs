@@ -94,11 +94,13 @@ fn a_watch_has_the_changes_of_its_range_also_over_a_partition() {
 async fn a_watcher_that_lags_is_told_and_begins_again() {
     let node = alone().await;
     let table = numbers(&node).await;
-    let capacity = if cfg!(starlings_long) { CAPACITY_DEFAULT } else { 1000 };
-    let mirror = node.spawn::<Mirror>(table.clone()).capacity(capacity).await.unwrap();
+    let mirror = node.spawn::<Mirror>(table.clone()).await.unwrap();
     mirror.dawdle().unwrap();
-    for key in 10..10 + 3 * capacity as u64 {
-        table.put(&key, &0).await.unwrap();
+    let rows = if cfg!(starlings_long) { 3 * CAPACITY_DEFAULT } else { CAPACITY_DEFAULT + 2048 };
+    for first in (10..10 + rows as u64).step_by(256) {
+        let batch = node
+            .transaction(|tx| (first..first + 256).try_for_each(|key| tx.put(&table, &key, &0)));
+        batch.await.unwrap();
     }
     sees(&mirror, &committed_rows(&node).await, 1).await;
     table.put(&10, &1).await.unwrap();

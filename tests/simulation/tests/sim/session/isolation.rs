@@ -71,7 +71,7 @@ fn sessions_outlive_changes_of_their_times() {
 #[test]
 fn clock_that_jumps_ends_no_sessions_but_its_own() {
     let mut ended = 0;
-    for seed in seeds(400) {
+    for seed in seeds(1600) {
         let (mut net, mut random) = connected(seed);
         let jumps = random.index(net.nodes.len());
         let of_others = |net: &Net| {

@@ -361,7 +361,7 @@ fn bonds_agree_whatever_becomes_of_sessions_and_nodes() {
     }
     // Check that the simulation exercised enough cases.
     assert!(
-        losses > 10_000 && downs > 10_000 && incarnations > 70_000,
+        losses > SEEDS / 2 && downs > SEEDS / 2 && incarnations > SEEDS * 7 / 2,
         "{losses} {downs} {incarnations}"
     );
 }
