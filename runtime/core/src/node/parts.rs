@@ -112,7 +112,7 @@ impl NodeParts {
     #[must_use]
     pub fn start_on(self, platform: Platform) -> Node {
         let timers = Arc::new(Timers::new(platform.clone()));
-        let waiters = Waiters::new(Arc::clone(&timers));
+        let waiters = Waiters::new();
         let node = Node(Arc::new_cyclic(|weak| NodeInner {
             me: Arc::new(Peer::new(self.instance, true, weak.clone(), Some(timers))),
             serials: AtomicU64::new(1),

@@ -16,7 +16,7 @@ use std::sync::{Arc, OnceLock};
 use std::task::Waker;
 use std::time::Duration;
 
-pub(crate) use deadline::{Deadline, Timed, timeout_at};
+pub(crate) use deadline::{Deadline, Timed};
 use parking_lot::Mutex;
 use wake_batch::DeferredWakes;
 

@@ -18,11 +18,11 @@
 //!
 //! A condition must not change any of this state, or its waiter would wake itself forever. A condition that depends on
 //! the time uses [`Waiters::until_due`]. Mailboxes wake nobody, because that would add work to every message.
+//!
+//! A waiter sleeps on its own tokio runtime, because it may outlive the node's runtime, and with it the node's timers.
 
 mod budget;
 
-use std::future::pending;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering, fence};
 use std::time::Duration;
 
@@ -30,10 +30,10 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::sync::futures::Notified;
 use tokio::task::coop::consume_budget;
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep_until, timeout_at};
 
 use super::Node;
-use super::timers::{Timers, saturating_add, timeout_at};
+use super::timers::saturating_add;
 use budget::Budget;
 
 /// How often conditions are checked after [`Waiters::enable_polling`].
@@ -49,7 +49,6 @@ pub struct Waiters {
     is_polling: AtomicBool,
     changed: Notify,
     budget: Mutex<Budget>,
-    timers: Arc<Timers>,
 }
 
 impl Node {
@@ -64,13 +63,12 @@ impl Node {
 
 /// For writers.
 impl Waiters {
-    pub(super) fn new(timers: Arc<Timers>) -> Self {
+    pub(super) fn new() -> Self {
         Self {
             is_watched: AtomicBool::new(false),
             is_polling: AtomicBool::new(false),
             changed: Notify::new(),
             budget: Mutex::new(Budget::new(Instant::now())),
-            timers,
         }
     }
 
@@ -139,7 +137,7 @@ impl Waiters {
             self.budget.lock().charge(began, now);
             let poll_at = self.is_polling.load(Ordering::Relaxed).then(|| now + POLL_INTERVAL);
             match due_at.into_iter().chain(poll_at).min() {
-                Some(at) => drop(timeout_at(Arc::clone(&self.timers), at, changed).await),
+                Some(at) => drop(timeout_at(at, changed).await),
                 None => changed.await,
             }
             self.wait_for_budget(due_at).await;
@@ -161,7 +159,7 @@ impl Waiters {
         let affordable_at = now + self.budget.lock().pause(now);
         let at = due_at.map_or(affordable_at, |at| at.min(affordable_at));
         if at > now {
-            timeout_at(Arc::clone(&self.timers), at, pending::<()>()).await;
+            sleep_until(at).await;
         }
         consume_budget().await;
     }

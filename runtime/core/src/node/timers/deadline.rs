@@ -134,12 +134,6 @@ pub(crate) fn timeout<F: Future>(timers: Arc<Timers>, timeout: Duration, future:
     Timed { future, guard: DeadlineGuard { deadline, timers } }
 }
 
-/// Awaits a future until `at`, without the slack of a timeout. Returns `None` if it takes longer.
-pub(crate) fn timeout_at<F: Future>(timers: Arc<Timers>, at: Instant, future: F) -> Timed<F> {
-    let deadline = Deadline { when: When::At { at, granule_ms: 1 }, set: None };
-    Timed { future, guard: DeadlineGuard { deadline, timers } }
-}
-
 pin_project! {
     /// See [`timeout`].
     pub(crate) struct Timed<F> {

@@ -1,8 +1,8 @@
 //! Limits the time that the waiters of a node spend on checking their conditions.
 //!
 //! Without a limit, a busy node would check every condition after every change. All waiters share one budget, so that
-//! many cheap conditions are limited like one expensive condition. Checks take no time on a paused clock, so they are
-//! never delayed there, and simulations stay deterministic.
+//! many cheap conditions are limited like one expensive condition. Checks take no time on a paused clock, so each
+//! has a fixed cost there, and simulations stay deterministic.
 
 use std::time::Duration;
 
@@ -13,6 +13,10 @@ const COST_FACTOR: u32 = 16;
 
 /// The duration of a check is rounded up to a multiple of this, which covers waking the waiter's task.
 const COST_UNIT: Duration = Duration::from_micros(10);
+
+/// The cost of a check that takes no time. On a paused clock, it allows for 1,000 checks in a row and 200 more in each
+/// millisecond, so that ordinary waits are exact in virtual time.
+const COST_MIN: Duration = Duration::from_micros(5);
 
 /// The debt up to which checks are not delayed. It allows for about 30 cheap checks in a row.
 const DEBT_ALLOWED: Duration = Duration::from_millis(5);
@@ -35,7 +39,7 @@ impl Budget {
     pub(super) fn charge(&mut self, began: Instant, now: Instant) {
         let units = (now - began).as_nanos().div_ceil(COST_UNIT.as_nanos());
         let cost = (COST_UNIT * COST_FACTOR).saturating_mul(units.try_into().unwrap_or(u32::MAX));
-        self.paid_at = now + (self.debt(now) + cost).min(DEBT_ALLOWED + PAUSE_MAX);
+        self.paid_at = now + (self.debt(now) + cost.max(COST_MIN)).min(DEBT_ALLOWED + PAUSE_MAX);
     }
 
     /// How long the next check must wait.
@@ -65,7 +69,8 @@ mod tests {
     fn only_expensive_or_many_checks_delay_the_next_one() {
         let cheap = Duration::from_nanos(100);
         assert_eq!(pause_after(30, cheap), Duration::ZERO);
-        assert_eq!(pause_after(10_000, Duration::ZERO), Duration::ZERO);
+        assert_eq!(pause_after(1000, Duration::ZERO), Duration::ZERO);
+        assert_eq!(pause_after(10_000, Duration::ZERO), PAUSE_MAX);
         assert_eq!(pause_after(1, Duration::from_millis(1)), Duration::from_millis(11));
         assert_eq!(pause_after(10_000, cheap), PAUSE_MAX);
         assert_eq!(pause_after(1, Duration::from_secs(60)), PAUSE_MAX);

@@ -1,5 +1,8 @@
 use std::cell::Cell;
+use std::sync::Arc;
+use std::sync::atomic::AtomicU32;
 
+use tokio::runtime::Builder;
 use tokio::task::yield_now;
 use tokio::time::{sleep, timeout};
 
@@ -120,4 +123,48 @@ async fn no_wake_up_is_lost_between_threads() {
     for player in players {
         timeout(millis(60_000), player).await.unwrap().unwrap();
     }
+}
+
+#[test]
+fn deadlines_and_pauses_end_after_the_runtime_of_the_node_is_dropped() {
+    let runtime = || Builder::new_current_thread().enable_all().start_paused(true).build().unwrap();
+    let node = runtime().block_on(async { node() });
+    let waiters = node.state_waiters();
+    runtime().block_on(async {
+        let gives_up = async { assert!(!waiters.within(millis(9001), || false).await) };
+        assert_eq!(time_of(gives_up, || ()).await, millis(9001));
+
+        let holds = Cell::new(false);
+        let change = || {
+            waiters.budget.lock().charge(Instant::now() - millis(1000), Instant::now());
+            holds.set(true);
+            waiters.wake();
+        };
+        assert_eq!(time_of(waiters.until(|| holds.get()), change).await, millis(7023));
+    });
+}
+
+#[tokio::test(start_paused = true)]
+async fn many_waiters_do_not_check_after_every_change_on_a_paused_clock() {
+    let (node, began) = (node(), Instant::now());
+    let (holds, checks) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicU32::new(0)));
+    let waits = [(); 200].map(|()| {
+        let (node, holds, checks) = (node.clone(), Arc::clone(&holds), Arc::clone(&checks));
+        let check = move || {
+            checks.fetch_add(1, Ordering::Relaxed);
+            holds.load(Ordering::Relaxed)
+        };
+        tokio::spawn(async move { node.state_waiters().until(check).await })
+    });
+    for _ in 0..2000 {
+        node.state_waiters().wake();
+        yield_now().await;
+    }
+    holds.store(true, Ordering::Relaxed);
+    node.state_waiters().wake();
+    for wait in waits {
+        timeout(millis(60_000), wait).await.unwrap().unwrap();
+    }
+    assert!(checks.load(Ordering::Relaxed) < 2000, "{checks:?}");
+    assert!(began.elapsed() <= millis(20));
 }
