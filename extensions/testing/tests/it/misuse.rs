@@ -1,6 +1,8 @@
 //! A run that fails, never ends, or misuses the world says why.
 
 use std::process::Command;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use starlings::prelude::*;
 use starlings::{MembershipConfig, NodeBuilder};
@@ -290,4 +292,37 @@ fn the_environment_selects_the_seeds() {
         let printed = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
         assert!(printed.contains(expected), "{name}={value}: {printed}");
     }
+}
+
+/// Its `Clone` panics once after the flag is set.
+struct FaultyClone(Arc<AtomicBool>);
+
+impl Clone for FaultyClone {
+    fn clone(&self) -> Self {
+        assert!(!self.0.swap(false, Ordering::SeqCst), "in a clone");
+        Self(Arc::clone(&self.0))
+    }
+}
+
+struct Restarted;
+
+#[actor(spawnable = false)]
+impl Restarted {
+    fn init(_args: FaultyClone) -> Self {
+        Self
+    }
+}
+
+#[test]
+fn a_panic_in_the_clone_of_the_arguments_of_a_child_fails_the_run() {
+    assert_says(World::seeds(1), &["panicked", "in a clone"], async |world: World| {
+        let [a] = world.start(["a"], plain).await?;
+        let args = FaultyClone(Arc::default());
+        let child = spec::<Restarted>(args.clone()).name("child");
+        let _supervisor = Supervisor::one_for_one().child(child).start(&a).await?;
+        args.0.store(true, Ordering::SeqCst);
+        a.kill(&a.whereis("child").unwrap());
+        sleep(secs(1)).await;
+        Ok(())
+    });
 }

@@ -153,7 +153,9 @@ impl Supervisor {
             reporter.report(outcome);
         };
         if is_local {
-            cx.node().run(async move { inline::run(starting) });
+            let (node, supervisor) = (cx.node().clone(), self.reports.supervisor().clone());
+            let on_panic = move |reason: &ExitReason| report_panic(&node, &supervisor, reason);
+            cx.node().run(async move { inline::run(starting, on_panic) });
         } else {
             cx.node().run(starting);
         }
@@ -188,6 +190,12 @@ impl Supervisor {
             | Input::Terminate(_) => {}
         }
     }
+}
+
+/// Reports a panic of a start that has no task of its own any more.
+fn report_panic(node: &Node, supervisor: &AnyPid, reason: &ExitReason) {
+    node.platform().note_exit(std::any::type_name::<Supervisor>(), reason);
+    tracing::warn!(node = %node.name(), %supervisor, %reason, "caught a panic while starting a child");
 }
 
 fn log_restart(supervisor: &AnyPid, child: &str, pid: &AnyPid) {
