@@ -44,7 +44,6 @@ async fn main() -> Outcome {
     a_supervisor_restarts_its_child(&node).await?;
     #[cfg(not(feature = "registry"))]
     names_and_groups_ask_for_their_feature(&node).await;
-    #[cfg(feature = "registry")]
     a_strong_name_asks_for_its_feature(&node).await;
     node.shutdown().await;
 
@@ -68,20 +67,20 @@ async fn a_supervisor_restarts_its_child(node: &Node) -> Outcome {
 
 #[cfg(not(feature = "registry"))]
 async fn names_and_groups_ask_for_their_feature(node: &Node) {
-    assert_needs("registry", node.spawn::<Counter>(0).cluster_name("total").await);
-    assert_needs("registry", node.spawn::<Counter>(0).group("counters").await);
+    assert_needs(node, "registry", node.spawn::<Counter>(0).cluster_name("total").await);
+    assert_needs(node, "registry", node.spawn::<Counter>(0).group("counters").await);
     let singleton = Supervisor::one_for_one().child(spec::<Counter>(0).cluster_name("total"));
-    assert_needs("registry", singleton.start(node).await);
+    assert_needs(node, "registry", singleton.start(node).await);
 }
 
-#[cfg(feature = "registry")]
 async fn a_strong_name_asks_for_its_feature(node: &Node) {
     let singleton = Supervisor::one_for_one().child(spec::<Counter>(0).strong_name("total"));
-    assert_needs("tables", singleton.start(node).await);
+    assert_needs(node, "tables", singleton.start(node).await);
 }
 
 #[track_caller]
-fn assert_needs<T>(feature: &str, started: Result<T, SpawnError>) {
+fn assert_needs<T>(node: &Node, feature: &str, started: Result<T, SpawnError>) {
     let error = started.err().map(|error| error.to_string()).unwrap_or_default();
     assert!(error.contains(&format!("feature `{feature}`")), "{error:?}");
+    assert!(error.contains(&format!("the node {} has no", node.name())), "{error:?}");
 }

@@ -16,8 +16,23 @@ use crate::pid::AnyPid;
 use crate::remote::carrier::BoxFuture;
 use crate::routing::locator::{Locator, Namespace};
 
-const NO_REGISTRY: &str =
-    "this node has no registry, which needs the feature `registry` of `starlings-core`";
+fn no_registry(node: &Node) -> String {
+    let node = node.name();
+    format!(
+        "the node {node} has no registry, which needs the feature `registry` of `starlings-core`"
+    )
+}
+
+fn name_needs_registry(node: &Node, name: &str) -> SpawnError {
+    SpawnError::BadArguments(format!("cannot register the name {name:?}: {}", no_registry(node)))
+}
+
+fn name_needs_tables(node: &Node, name: &str) -> SpawnError {
+    let node = node.name();
+    SpawnError::BadArguments(format!(
+        "cannot register the strong name {name:?}: the node {node} has no tables, which need the feature `tables` of `starlings-core`"
+    ))
+}
 
 /// The operations on process groups and cluster names that the runtime needs.
 pub trait RegistryPort: Send + Sync + fmt::Debug + 'static {
@@ -39,8 +54,8 @@ pub trait RegistryPort: Send + Sync + fmt::Debug + 'static {
     /// `NameTaken`, or `BadArguments`. Nothing has changed.
     #[deprecated = "the runtime calls `register_successor`; to register a name, use `Names::register`"]
     fn register(&self, node: &Node, name: &str, pid: &AnyPid) -> Result<(), SpawnError> {
-        let _ = (node, pid);
-        Err(SpawnError::BadArguments(format!("cannot register the name {name:?}: {NO_REGISTRY}")))
+        let _ = pid;
+        Err(name_needs_registry(node, name))
     }
 
     /// Returns the actor that owns a cluster name in the default scope.
@@ -116,10 +131,8 @@ pub trait RegistryPort: Send + Sync + fmt::Debug + 'static {
         name: &str,
         pid: &AnyPid,
     ) -> BoxFuture<'static, Result<(), SpawnError>> {
-        let _ = (node, pid);
-        Box::pin(std::future::ready(Err(SpawnError::BadArguments(format!(
-            "cannot register the strong name {name:?}: this node has no tables, which need the feature `tables` of `starlings-core`"
-        )))))
+        let _ = pid;
+        Box::pin(std::future::ready(Err(name_needs_tables(node, name))))
     }
 
     /// Whether the last owner of a seemingly free name may still hold it. That is so if the owner's node is unreachable
@@ -270,14 +283,13 @@ impl Node {
             SpawnName::Cluster(name, on_conflict) => (name, *on_conflict),
             SpawnName::Strong(name) => (name, OnConflict::Exit),
         };
-        let none = || {
-            SpawnError::BadArguments(format!("cannot register the name {text:?}: {NO_REGISTRY}"))
-        };
-        let registry = self.registry().ok_or_else(none)?;
+        let is_strong = matches!(name, SpawnName::Strong(_));
+        let missing = if is_strong { name_needs_tables } else { name_needs_registry };
+        let registry = self.registry().ok_or_else(|| missing(self, text))?;
         let handoff =
             registry.register_successor(self, text, pid, on_conflict)?.unwrap_or_default();
         handoff.set_name(Arc::default(), text.as_str().into());
-        if matches!(name, SpawnName::Strong(_)) {
+        if is_strong {
             handoff.start_if(registry.register_strong(self, text, pid));
         }
         Ok(Some(handoff))
@@ -299,7 +311,7 @@ impl Node {
     pub(crate) fn join(&self, (scope, group): &GroupName, pid: &AnyPid) -> Result<(), SpawnError> {
         let refused =
             |why: &str| SpawnError::BadArguments(format!("cannot join the group {group:?}: {why}"));
-        let groups = self.registry().ok_or_else(|| refused(NO_REGISTRY))?;
+        let groups = self.registry().ok_or_else(|| refused(&no_registry(self)))?;
         groups.join(self, scope.as_deref(), group, pid).map_err(|why| refused(&why))
     }
 }
