@@ -1,4 +1,7 @@
 //! Generates the code that turns the `impl` block into an actor.
+//!
+//! Every generated name that is not documented API starts with `__starlings_`, in the case that fits its kind. Hygiene is
+//! not enough: it does not cover items, and a binding cannot shadow a constant or a unit struct, such as a remote function.
 
 mod calling;
 mod reference;
@@ -71,8 +74,8 @@ fn message(actor: &Actor) -> TokenStream {
 
         #[automatically_derived]
         impl ::core::fmt::Debug for #ident {
-            fn fmt(&self, f: &mut ::core::fmt::Formatter<'_>) -> ::core::fmt::Result {
-                f.write_str(::core::stringify!(#ident))
+            fn fmt(&self, __starlings_f: &mut ::core::fmt::Formatter<'_>) -> ::core::fmt::Result {
+                __starlings_f.write_str(::core::stringify!(#ident))
             }
         }
     }
@@ -101,7 +104,7 @@ fn methods(actor: &Actor) -> TokenStream {
                     }
                     None => quote!(::core::option::Option::None),
                 };
-                let make = quote!(|reply| #message::#variant { #(#args,)* reply });
+                let make = quote!(|__starlings_reply| #message::#variant { #(#args,)* reply: __starlings_reply });
                 quote!(#rt::Call::new(self, #decode, #make))
             }
         }
@@ -185,11 +188,11 @@ fn behaviour(actor: &Actor) -> TokenStream {
 
             async fn handle(
                 &mut self,
-                mut message: #message,
+                mut __starlings_message: #message,
                 #cx: &mut #rt::Cx<Self>,
             ) -> #rt::Result<()> {
                 #defer
-                match message { #(#arms)* }
+                match __starlings_message { #(#arms)* }
             }
 
             #info
@@ -232,16 +235,16 @@ fn guards(actor: &Actor) -> Option<TokenStream> {
     });
     let admits = guarded().map(|(index, _, guard)| quote!(#index => Self::#guard(self),));
     Some(quote! {
-        fn guarded(message: &#message) -> ::core::option::Option<usize> {
+        fn guarded(__starlings_message: &#message) -> ::core::option::Option<usize> {
             #[allow(unreachable_patterns, reason = "all methods may have guards")]
-            match message {
+            match __starlings_message {
                 #(#indices)*
                 _ => ::core::option::Option::None,
             }
         }
 
-        fn admits(&self, method: usize) -> bool {
-            match method {
+        fn admits(&self, __starlings_method: usize) -> bool {
+            match __starlings_method {
                 #(#admits)*
                 _ => true,
             }
@@ -256,35 +259,35 @@ fn refuse(actor: &Actor) -> TokenStream {
     let calls: Vec<_> = calls(actor).map(variant).collect();
     quote! {
         #[inline]
-        fn is_given_up(message: &#message) -> bool {
+        fn is_given_up(__starlings_message: &#message) -> bool {
             #[allow(unreachable_patterns, reason = "an actor may have calls only")]
-            match message {
-                #(#message::#calls { reply, .. } => reply.is_given_up(),)*
+            match __starlings_message {
+                #(#message::#calls { reply: __starlings_reply, .. } => __starlings_reply.is_given_up(),)*
                 _ => false,
             }
         }
 
-        fn is_call(message: &#message) -> bool {
+        fn is_call(__starlings_message: &#message) -> bool {
             #[allow(unreachable_patterns, reason = "an actor may have calls only")]
-            match message {
+            match __starlings_message {
                 #(#message::#calls { .. } => true,)*
                 _ => false,
             }
         }
 
         #[inline]
-        fn reply_of(message: &mut #message) -> ::core::option::Option<&mut dyn #rt::AnyReply> {
+        fn reply_of(__starlings_message: &mut #message) -> ::core::option::Option<&mut dyn #rt::AnyReply> {
             #[allow(unreachable_patterns, reason = "an actor may have calls only")]
-            match message {
-                #(#message::#calls { reply, .. } => ::core::option::Option::Some(reply),)*
+            match __starlings_message {
+                #(#message::#calls { reply: __starlings_reply, .. } => ::core::option::Option::Some(__starlings_reply),)*
                 _ => ::core::option::Option::None,
             }
         }
 
-        fn refuse(message: #message, error: #rt::CallError) {
+        fn refuse(__starlings_message: #message, __starlings_error: #rt::CallError) {
             #[allow(unreachable_patterns, reason = "an actor may have calls only")]
-            match message {
-                #(#message::#calls { reply, .. } => reply.fail(error),)*
+            match __starlings_message {
+                #(#message::#calls { reply: __starlings_reply, .. } => __starlings_reply.fail(__starlings_error),)*
                 _ => {}
             }
         }
@@ -299,8 +302,8 @@ fn defer(actor: &Actor) -> Option<TokenStream> {
     calls.first()?;
     Some(quote! {
         #[allow(unreachable_patterns, reason = "an actor may have such calls only")]
-        match &mut message {
-            #(#message::#calls { reply, .. } => #cx.defer(reply),)*
+        match &mut __starlings_message {
+            #(#message::#calls { reply: __starlings_reply, .. } => #cx.defer(__starlings_reply),)*
             _ => {}
         }
     })
@@ -325,17 +328,17 @@ fn arm(actor: &Actor, method: &Method) -> TokenStream {
         }
         Kind::Call(_) if function.defers_reply() => {
             let outcome = outcome(&quote!(#rt::Outcome::outcome), rt, function);
-            quote!(#message::#variant { #(#args,)* reply } => #outcome)
+            quote!(#message::#variant { #(#args,)* reply: __starlings_reply } => #outcome)
         }
         Kind::Call(_) => {
             let call = invoke(function);
             let cx = context();
             let answering = actor.options.overflow.is_some().then(|| quote!(#cx.before_answer();));
             quote! {
-                #message::#variant { #(#args,)* reply } => {
-                    let value = #call;
+                #message::#variant { #(#args,)* reply: __starlings_reply } => {
+                    let __starlings_value = #call;
                     #answering
-                    reply.send(value);
+                    __starlings_reply.send(__starlings_value);
                     ::core::result::Result::Ok(())
                 }
             }
@@ -353,18 +356,18 @@ fn info(actor: &Actor) -> TokenStream {
         let outcome = outcome(&quote!(#rt::Outcome::outcome), rt, function);
         let event = function.arguments().map(|(event, ty)| {
             quote! {
-                let info = match info.downcast::<#ty>() {
+                let __starlings_info = match __starlings_info.downcast::<#ty>() {
                     ::core::result::Result::Ok(#event) => return #outcome,
-                    ::core::result::Result::Err(info) => info,
+                    ::core::result::Result::Err(__starlings_info) => __starlings_info,
                 };
             }
         });
         quote!(#(#event)*)
     });
     quote! {
-        async fn info(&mut self, info: #rt::Info, #cx: &mut #rt::Cx<Self>) -> #rt::Result<()> {
+        async fn info(&mut self, __starlings_info: #rt::Info, #cx: &mut #rt::Cx<Self>) -> #rt::Result<()> {
             #(#attempts)*
-            #rt::unhandled_info(#cx.node(), &#cx.pid(), &info);
+            #rt::unhandled_info(#cx.node(), &#cx.pid(), &__starlings_info);
             ::core::result::Result::Ok(())
         }
     }

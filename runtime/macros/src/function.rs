@@ -196,14 +196,14 @@ fn expand(options: &Options, function: &ItemFn, params: &[Param], output: &Type)
 
             fn key() -> #rt::MethodKey {
                 // A pure function of the types, computed once.
-                static KEY: ::std::sync::OnceLock<#rt::MethodKey> = ::std::sync::OnceLock::new();
-                *KEY.get_or_init(|| #rt::function_key_of(#name, &[#(#shapes),*], &#output_shape))
+                static __STARLINGS_KEY: ::std::sync::OnceLock<#rt::MethodKey> = ::std::sync::OnceLock::new();
+                *__STARLINGS_KEY.get_or_init(|| #rt::function_key_of(#name, &[#(#shapes),*], &#output_shape))
             }
 
             fn trips() -> ::core::option::Option<&'static #rt::FunctionTrips> {
                 // Caches the results of the types' round-trip checks.
-                static TRIPS: #rt::FunctionTrips = #rt::FunctionTrips::new();
-                ::core::option::Option::Some(&TRIPS)
+                static __STARLINGS_TRIPS: #rt::FunctionTrips = #rt::FunctionTrips::new();
+                ::core::option::Option::Some(&__STARLINGS_TRIPS)
             }
 
             #run
@@ -235,7 +235,7 @@ fn written_names(function: &ItemFn, params: &[Param]) -> Vec<String> {
 
 /// A name that cannot clash with one in the user's code.
 pub(crate) fn hygienic_ident(name: &str) -> Ident {
-    Ident::new(name, Span::mixed_site())
+    Ident::new(&format!("__starlings_{name}"), Span::mixed_site())
 }
 
 impl Param {

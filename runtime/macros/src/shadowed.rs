@@ -23,22 +23,22 @@ fn warnings(infos: &[Function]) -> Option<TokenStream> {
         let method = Ident::new("second_info", name.span());
         // Skip methods with the same name, since `#[cfg]` keeps only one of them.
         for (_, earlier) in events().take(index).filter(|(other, _)| *other != name) {
-            calls.push(quote!(__Events::<#earlier, #later>([], []).#method();));
+            calls.push(quote!(__StarlingsEvents::<#earlier, #later>([], []).#method();));
         }
     }
     calls.first()?;
     Some(quote! {
         #[allow(dead_code, reason = "only the compiler looks at it")]
         const _: fn() = || {
-            struct __Events<A, B>([A; 0], [B; 0]);
-            impl<A> __Events<A, A> {
+            struct __StarlingsEvents<A, B>([A; 0], [B; 0]);
+            impl<A> __StarlingsEvents<A, A> {
                 #[deprecated = "this #[info] method never runs: an earlier #[info] method handles the same event type"]
                 fn second_info(&self) {}
             }
-            trait __Differ {
+            trait __StarlingsDiffer {
                 fn second_info(&self) {}
             }
-            impl<A, B> __Differ for __Events<A, B> {}
+            impl<A, B> __StarlingsDiffer for __StarlingsEvents<A, B> {}
             #(#calls)*
         };
     })

@@ -5,11 +5,12 @@ use quote::{ToTokens as _, quote, quote_spanned};
 use syn::spanned::Spanned;
 use syn::{Ident, Path};
 
+use crate::function::hygienic_ident;
 use crate::parse::{Function, Param};
 
 /// Returns the variable that holds the context. It is hygienic, so a user's argument named `cx` does not shadow it.
 pub(super) fn context() -> Ident {
-    Ident::new("cx", Span::mixed_site())
+    hygienic_ident("cx")
 }
 
 /// Generates the call of a function whose error, of any type, makes the actor exit. The converted return value is
@@ -18,8 +19,8 @@ pub(super) fn outcome(take: &TokenStream, rt: &Path, function: &Function) -> Tok
     // Use the span of the return type, so that type errors point at it.
     let at = Span::mixed_site().located_at(function.output.span());
     let call = invoke(function);
-    let returned = Ident::new("returned", at);
-    let kind = Ident::new("kind", at);
+    let returned = Ident::new("__starlings_returned", at);
+    let kind = Ident::new("__starlings_kind", at);
     let taken = quote_spanned!(at=> #kind.take(#returned));
     quote! {
         {
@@ -38,7 +39,7 @@ pub(super) fn invoke(function: &Function) -> TokenStream {
     let receiver = function.takes_self.then(|| quote!(self));
     let args = function.params.iter().map(|param| match param {
         Param::Context => context().into_token_stream(),
-        Param::Reply(_) => quote!(reply),
+        Param::Reply(_) => quote!(__starlings_reply),
         Param::Argument(ident, _) => quote!(#ident),
     });
     let args = receiver.into_iter().chain(args);

@@ -12,7 +12,7 @@ pub(super) fn methods(actor: &Actor) -> Option<TokenStream> {
     actor.options.name.as_ref()?;
     let ty = &actor.ty;
     let rt = &actor.options.runtime;
-    let name = format_ident!("{}MethodsByRef", actor.ident);
+    let name = format_ident!("__Starlings{}MethodsByRef", actor.ident);
     let doc =
         format!("The calls and casts that can be sent to [`{}`] through a `Ref`.", actor.ident);
     let methods = actor.methods.iter().map(|it| method(actor, it));
@@ -34,8 +34,8 @@ pub(super) fn methods(actor: &Actor) -> Option<TokenStream> {
         #[automatically_derived]
         impl ::core::convert::From<#rt::Target> for #name {
             #[inline]
-            fn from(target: #rt::Target) -> Self {
-                Self(target)
+            fn from(__starlings_target: #rt::Target) -> Self {
+                Self(__starlings_target)
             }
         }
 
@@ -73,7 +73,7 @@ fn method(actor: &Actor, method: &Method) -> TokenStream {
         ),
         Kind::Call(reply) => {
             let decode = wire_call(rt, reply, &quote!(decode_reply));
-            let make = quote!(|reply| #message::#variant { #(#args,)* reply });
+            let make = quote!(|__starlings_reply| #message::#variant { #(#args,)* reply: __starlings_reply });
             (
                 quote!(#rt::RefCall<#ty, #reply>),
                 quote!(self.0.call::<#ty, #reply>(::core::option::Option::Some(#decode), #make)),

@@ -50,31 +50,31 @@ pub(super) fn remote(actor: &Actor) -> TokenStream {
 
             fn methods() -> &'static [#rt::Method] {
                 // A pure function of the types, computed once.
-                static METHODS: ::std::sync::OnceLock<::std::vec::Vec<#rt::Method>> =
+                static __STARLINGS_METHODS: ::std::sync::OnceLock<::std::vec::Vec<#rt::Method>> =
                     ::std::sync::OnceLock::new();
-                METHODS.get_or_init(|| ::std::vec![#(#entries),*])
+                __STARLINGS_METHODS.get_or_init(|| ::std::vec![#(#entries),*])
             }
 
             #args
             #invoke
 
-            fn method(message: &#message) -> usize {
-                match *message { #indices }
+            fn method(__starlings_message: &#message) -> usize {
+                match *__starlings_message { #indices }
             }
 
             fn encode(
-                message: &#message,
+                __starlings_message: &#message,
                 #out: &mut #rt::Envelope,
             ) -> ::core::result::Result<(), #rt::WireError> {
-                match *message { #encodes }
+                match *__starlings_message { #encodes }
             }
 
             fn decode(
-                method: usize,
+                __starlings_method: usize,
                 #payload: &[u8],
-                reply: #rt::ReplyTo,
+                __starlings_reply: #rt::ReplyTo,
             ) -> ::core::result::Result<#message, #rt::WireError> {
-                match method {
+                match __starlings_method {
                     #decodes
                     _ => ::core::result::Result::Err(#rt::WireError::DeserializeBadEncoding),
                 }
@@ -118,8 +118,8 @@ pub(crate) fn checks_function(rt: &Path, checks: &TokenStream) -> TokenStream {
     quote! {
         fn checks() -> ::core::option::Option<&'static #rt::Checks> {
             // A pure function of the types, computed once.
-            static CHECKS: ::std::sync::OnceLock<#rt::Checks> = ::std::sync::OnceLock::new();
-            ::core::option::Option::Some(CHECKS.get_or_init(|| #checks))
+            static __STARLINGS_CHECKS: ::std::sync::OnceLock<#rt::Checks> = ::std::sync::OnceLock::new();
+            ::core::option::Option::Some(__STARLINGS_CHECKS.get_or_init(|| #checks))
         }
     }
 }
@@ -142,13 +142,13 @@ fn args(actor: &Actor) -> TokenStream {
             #trip
             // Require the trait for each argument type, so that an error points at that type.
             let _ = || (#(#shapes),*);
-            ::core::option::Option::Some(&TRIP)
+            ::core::option::Option::Some(&__STARLINGS_TRIP)
         }
 
         fn args_key() -> ::core::option::Option<&'static ::std::sync::OnceLock<#rt::MethodKey>> {
             // A pure function of the types, computed once.
-            static KEY: ::std::sync::OnceLock<#rt::MethodKey> = ::std::sync::OnceLock::new();
-            ::core::option::Option::Some(&KEY)
+            static __STARLINGS_KEY: ::std::sync::OnceLock<#rt::MethodKey> = ::std::sync::OnceLock::new();
+            ::core::option::Option::Some(&__STARLINGS_KEY)
         }
     }
 }
@@ -169,15 +169,15 @@ fn invoke(actor: &Actor) -> TokenStream {
         let send = match &method.kind {
             Kind::Cast => quote!(#rt::Invoker::cast(#invoker, #message::#variant { #(#args),* })),
             Kind::Call(ty) => {
-                let make = quote!(|reply| #message::#variant { #(#args,)* reply });
+                let make = quote!(|__starlings_reply| #message::#variant { #(#args,)* reply: __starlings_reply });
                 wire_call(rt, ty, &quote!(call::<Self>(#invoker, #make)))
             }
         };
         quote!(#index => { #(#taken)* #send; ::core::option::Option::Some(()) })
     });
     quote! {
-        fn invoke(method: usize, #invoker: &mut impl #rt::Invoker<Self>) -> ::core::option::Option<()> {
-            match method {
+        fn invoke(__starlings_method: usize, #invoker: &mut impl #rt::Invoker<Self>) -> ::core::option::Option<()> {
+            match __starlings_method {
                 #(#arms)*
                 _ => ::core::option::Option::None,
             }
@@ -213,13 +213,13 @@ fn encodes(actor: &Actor) -> TokenStream {
             let args: Vec<_> = method.function.arguments().map(|(arg, _)| arg).collect();
             let fixed = fixed(method).into_iter().map(|(arg, ty)| {
                 let trip = trip(rt);
-                let append = wire_call(rt, ty, &quote!(append(#arg, &TRIP, #out)?));
+                let append = wire_call(rt, ty, &quote!(append(#arg, &__STARLINGS_TRIP, #out)?));
                 quote!({ #trip #append; })
             });
             let keys = tail_keys(rt, method);
             let tails = tails(method);
             let tails = tails.iter().enumerate().map(|(at, (arg, ty))| {
-                let key = quote!((#keys_name[#at], &TRIP));
+                let key = quote!((#keys_name[#at], &__STARLINGS_TRIP));
                 let trip = trip(rt);
                 let append = wire_call(rt, ty, &quote!(append_tail(#arg, #key, #out)?));
                 quote!({ #trip #append; })
@@ -254,8 +254,10 @@ fn decodes(actor: &Actor) -> TokenStream {
                 Kind::Cast => quote!(),
                 Kind::Call(ty) => {
                     let trip = trip(rt);
-                    let append = wire_call(rt, ty, &quote!(append(value, &TRIP, out)));
-                    quote!(reply: #rt::Reply::encoded(reply, |value, out| { #trip #append }))
+                    let arguments = quote!(__starlings_value, &__STARLINGS_TRIP, __starlings_out);
+                    let append = wire_call(rt, ty, &quote!(append(#arguments)));
+                    let encode = quote!(|__starlings_value, __starlings_out| { #trip #append });
+                    quote!(reply: #rt::Reply::encoded(__starlings_reply, #encode))
                 }
             };
             let fixed = fixed(method).into_iter().map(|(arg, ty)| {
@@ -285,9 +287,9 @@ fn decodes(actor: &Actor) -> TokenStream {
         .collect()
 }
 
-/// Generates the static `TRIP`, which caches the result of a type's round-trip check.
+/// Generates the static `__STARLINGS_TRIP`, which caches the result of a type's round-trip check.
 fn trip(rt: &Path) -> TokenStream {
-    quote!(static TRIP: #rt::RoundTrip = #rt::RoundTrip::new();)
+    quote!(static __STARLINGS_TRIP: #rt::RoundTrip = #rt::RoundTrip::new();)
 }
 
 /// Generates a call of the `Travels` function `what` for a type. Every requirement of the wire format goes through this
@@ -319,7 +321,7 @@ fn tail_keys(rt: &Path, method: &Method) -> TokenStream {
     let tails = tails.into_iter().map(|(_, ty)| wire_call(rt, ty, &quote!(tail_key())));
     quote! {
         // A pure function of the types, computed once.
-        static KEYS: ::std::sync::OnceLock<[u32; #len]> = ::std::sync::OnceLock::new();
-        let #keys = KEYS.get_or_init(|| [#(#tails),*]);
+        static __STARLINGS_KEYS: ::std::sync::OnceLock<[u32; #len]> = ::std::sync::OnceLock::new();
+        let #keys = __STARLINGS_KEYS.get_or_init(|| [#(#tails),*]);
     }
 }
