@@ -49,7 +49,7 @@ impl Cast<'_> {
     fn deliver(&self, node: &Node) {
         let Some(groups) = Groups::find(node, self.scope) else { return };
         for pid in groups.local_members(self.group.as_str()) {
-            node.deliver_encoded(&pid, self.method, self.check, self.payload);
+            node.deliver_checked(&pid, self.method, self.check, self.payload);
         }
     }
 }

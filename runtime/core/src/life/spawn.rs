@@ -234,6 +234,15 @@ impl<A: Actor> Spawn<A> {
         self
     }
 
+    /// Makes a local child the actor of a key. When the node shuts down, the spawner must stop that child.
+    #[doc(hidden)]
+    #[deprecated(since = "0.1.3", note = "use `Node::start_hosted`")]
+    pub fn hosted(mut self, handoff: Arc<Handoff>, start_timeout: Duration) -> Self {
+        self.options.handoff = Some(handoff);
+        self.options.timeout = start_timeout;
+        self
+    }
+
     /// Starts the spawn immediately, for a spawner that does not know the actor type.
     pub(crate) fn start_untyped(self) -> BoxFuture<'static, Result<AnyPid, SpawnError>> {
         match self.start() {
