@@ -14,7 +14,7 @@ use starlings_runtime::{
 };
 use tokio::sync::Semaphore;
 
-use crate::reports::walk::{self, Line};
+use crate::reports::walk::{self, Line, Wait};
 
 /// The local name of each node's inspector.
 const INSPECTOR: &str = "starlings.inspector";
@@ -27,7 +27,7 @@ const FALLBACK: &str = "starlings.inspector.apart";
 const FALLBACK_AFTER: Duration = Duration::from_secs(1);
 
 /// How long the call `tree` waits for a supervisor. This must be less than the 5 s that its caller waits.
-const SUPERVISOR_WAIT_MAX: Duration = Duration::from_secs(3);
+pub(crate) const SUPERVISOR_WAIT_MAX: Duration = Duration::from_secs(3);
 
 /// Most calls of `tree` that are in progress at once, since each holds a tree in memory. Further ones get `Overloaded`.
 const WALKS_MAX: usize = 256;
@@ -144,7 +144,7 @@ fn answer_with_tree(node: Node, reply: Reply<Vec<TreeNode>>) {
         return reply.fail(CallError::Overloaded);
     };
     node.platform().here().spawn(Box::pin(async move {
-        let lines = walk::tree(&node, SUPERVISOR_WAIT_MAX).await;
+        let lines = walk::tree(&node, Wait { each: SUPERVISOR_WAIT_MAX, deadline: None }).await;
         drop(permit);
         reply.send(lines.into_iter().map(tree_node).collect());
     }));

@@ -61,7 +61,7 @@ fn add(node: &Node) {
 pub(crate) async fn ask(node: &Node, of: &NodeId, query: Query) -> Result<Report, ReportError> {
     match Reports::of(node).ask(of, &query).await {
         Err(ReportError::Call(CallError::NoProc)) => fallback::ask(node, of, query).await,
-        Err(ReportError::NoReport { .. }) if query.name() == "actor" => {
+        Err(ReportError::NoReport { .. }) if matches!(query.name(), "actor" | "full_tree") => {
             fallback::ask(node, of, query).await
         }
         answer => answer,

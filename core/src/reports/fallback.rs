@@ -1,7 +1,7 @@
 //! Reports about a node of an earlier release, assembled from calls to its inspector.
 //!
-//! Releases before 0.1.2 have no reports, and 0.1.2 lacks the report `actor`. Cells that the inspector cannot fill are
-//! empty.
+//! Releases before 0.1.2 have no reports, and 0.1.2 lacks the reports `actor` and `full_tree`. Cells that the inspector
+//! cannot fill are empty.
 
 #![expect(deprecated, reason = "earlier releases answer only through their inspector")]
 
@@ -12,7 +12,7 @@ use super::walk::Line;
 use super::{SERVICES, actor, process, service_row, trees};
 use crate::inspector::{self, InspectorMethods as _, NodeStats, TreeNode};
 
-const KNOWN: [&str; 5] = ["actor", "node", "services", "sessions", "tree"];
+const KNOWN: [&str; 6] = ["actor", "full_tree", "node", "services", "sessions", "tree"];
 
 /// The columns of the report `sessions` that the inspector can fill.
 const SESSIONS: &[&str] = &["peer", "is_hidden"];
@@ -32,7 +32,9 @@ pub(super) async fn ask(node: &Node, of: &NodeId, query: Query) -> Result<Report
         "node" => (process::NODE, vec![node_row(inspector.stats().await?)]),
         "services" => (SERVICES, holdings(node, of).await?.into_iter().map(service_row).collect()),
         "sessions" => (SESSIONS, inspector.stats().await?.nodes.iter().map(session_row).collect()),
-        "tree" => (trees::TREE, inspector.tree().await?.into_iter().map(tree_row).collect()),
+        "tree" | "full_tree" => {
+            (trees::TREE, inspector.tree().await?.into_iter().map(tree_row).collect())
+        }
         _ => return Err(ReportError::NoReport { known: KNOWN.map(ToOwned::to_owned).into() }),
     };
     let mut rows = Rows::new(columns, query)?;

@@ -1,16 +1,21 @@
-//! The reports `tree`, which lists the supervision trees, and `outline`, which folds many siblings of one type into one
-//! line.
+//! The reports `tree`, which lists the supervision trees, `full_tree`, which waits longer for slow supervisors, and
+//! `outline`, which folds many siblings of one type into one line.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use starlings_replication::{Cell, Reports, Rows};
 use starlings_runtime::Node;
+use tokio::time::Instant;
 
-use super::walk::{self, Line};
+use super::walk::{self, Line, Wait};
+use crate::inspector::SUPERVISOR_WAIT_MAX as FULL_WAIT_MAX;
 
-/// How long these reports wait for a supervisor. One that takes longer than 500 ms deserves the operator's attention.
+/// How long `tree` and `outline` wait for a supervisor. One that takes longer than 500 ms deserves attention.
 const SUPERVISOR_WAIT_MAX: Duration = Duration::from_millis(500);
+
+/// How long a whole walk may take. The rest of a report's 5 s is left for building and sending its rows.
+const WALK_TIME_MAX: Duration = Duration::from_millis(4500);
 
 /// Most children of one type under one supervisor that keep their own lines in the outline. More are hard to scan.
 const SIBLINGS_MAX: u64 = 8;
@@ -24,17 +29,10 @@ const OUTLINE: &[&str] =
     &["depth", "id", "pid", "type", "restarts", "mailbox", "is_silent", "count"];
 
 pub(super) fn add(reports: &Reports) {
-    reports.add("tree", TREE, async |node, mut rows| {
-        let lines = walk(&node, &mut rows).await;
-        rows.aside_on(&node.platform().here(), |rows| {
-            for line in lines {
-                rows.push(row(line));
-            }
-        })
-        .await
-    });
+    reports.add("tree", TREE, |node, rows| tree(node, rows, SUPERVISOR_WAIT_MAX));
+    reports.add("full_tree", TREE, |node, rows| tree(node, rows, FULL_WAIT_MAX));
     reports.add("outline", OUTLINE, async |node, mut rows| {
-        let lines = walk(&node, &mut rows).await;
+        let lines = walk(&node, &mut rows, SUPERVISOR_WAIT_MAX).await;
         rows.aside_on(&node.platform().here(), |rows| {
             for (line, count) in fold(lines) {
                 rows.push([row(line), vec![count.into()]].concat());
@@ -44,8 +42,19 @@ pub(super) fn add(reports: &Reports) {
     });
 }
 
-async fn walk(node: &Node, rows: &mut Rows) -> Vec<Line> {
-    let lines = walk::tree(node, SUPERVISOR_WAIT_MAX).await;
+async fn tree(node: Node, mut rows: Rows, each: Duration) -> Rows {
+    let lines = walk(&node, &mut rows, each).await;
+    rows.aside_on(&node.platform().here(), |rows| {
+        for line in lines {
+            rows.push(row(line));
+        }
+    })
+    .await
+}
+
+async fn walk(node: &Node, rows: &mut Rows, each: Duration) -> Vec<Line> {
+    let deadline = Some(Instant::now() + WALK_TIME_MAX);
+    let lines = walk::tree(node, Wait { each, deadline }).await;
     rows.note_cost(LINE_COST.mul_f64(lines.len() as f64));
     lines
 }

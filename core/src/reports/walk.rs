@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use starlings_runtime::{AnyPid, BoxFuture, ChildInfo, Node, Supervisor, SupervisorMethods as _};
+use tokio::time::Instant;
 
 /// Supervisors deeper than this are listed without their children.
 const DEPTH_MAX: u32 = 16;
@@ -24,8 +25,24 @@ pub(crate) struct Line {
     pub(crate) is_silent: Option<bool>,
 }
 
-/// Lists all supervision trees, depth first. Supervisors are queried concurrently, and each has `wait` to answer.
-pub(crate) async fn tree(node: &Node, wait: Duration) -> Vec<Line> {
+/// How long a walk waits for supervisors.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Wait {
+    /// The time that each supervisor has to answer.
+    pub(crate) each: Duration,
+    /// The end of the whole walk. The waits for nested supervisors add up.
+    pub(crate) deadline: Option<Instant>,
+}
+
+impl Wait {
+    fn next_deadline(self) -> Instant {
+        let own = Instant::now() + self.each;
+        self.deadline.map_or(own, |deadline| deadline.min(own))
+    }
+}
+
+/// Lists all supervision trees, depth first. Sibling supervisors are queried concurrently.
+pub(crate) async fn tree(node: &Node, wait: Wait) -> Vec<Line> {
     let root = |pid: AnyPid| {
         let info = node.actor_info(&pid);
         let name = info.as_ref().and_then(|info| info.names.first().cloned());
@@ -44,7 +61,7 @@ pub(crate) async fn tree(node: &Node, wait: Duration) -> Vec<Line> {
 }
 
 /// Returns these lines, with each supervisor followed by its descendants. The flag marks the supervisors.
-fn siblings(node: Node, lines: Vec<(Line, bool)>, wait: Duration) -> BoxFuture<'static, Vec<Line>> {
+fn siblings(node: Node, lines: Vec<(Line, bool)>, wait: Wait) -> BoxFuture<'static, Vec<Line>> {
     let ask = |(line, is_supervisor): (Line, bool)| {
         let node = node.clone();
         let depth = line.depth + 1;
@@ -72,9 +89,12 @@ fn siblings(node: Node, lines: Vec<(Line, bool)>, wait: Duration) -> BoxFuture<'
 }
 
 /// Returns `None` if the supervisor does not answer.
-async fn descendants(node: Node, pid: AnyPid, depth: u32, wait: Duration) -> Option<Vec<Line>> {
+async fn descendants(node: Node, pid: AnyPid, depth: u32, wait: Wait) -> Option<Vec<Line>> {
     // A call's own timeout would run on the program's threads, which may be blocked.
-    let asked = tokio::time::timeout(wait, node.pid::<Supervisor>(&pid).which_children());
+    let asked = tokio::time::timeout_at(
+        wait.next_deadline(),
+        node.pid::<Supervisor>(&pid).which_children(),
+    );
     let line = |child: ChildInfo| {
         let ChildInfo { id, pid, type_name, restarts, is_supervisor, .. } = child;
         let info = pid.as_ref().and_then(|pid| node.actor_info(pid));

@@ -9,7 +9,7 @@ use serde_json::{Map, Value, json};
 use starlings::inspection::{Cell, Escaped, Query, Report, ReportError, peers_in};
 use starlings::nodes::NodeExt as _;
 use starlings::{AnyPid, Node, NodeId};
-use tokio::time::{Instant, timeout};
+use tokio::time::timeout;
 
 use super::reports::to_json;
 use crate::failure::Failure;
@@ -21,16 +21,10 @@ use crate::words::Words;
 /// its threads, and still serves reports.
 const DELIVERY_WAIT_MAX: Duration = Duration::from_secs(1);
 
-/// How long `tree` asks again while a supervisor is silent. One report gives a supervisor only 500 ms.
-const SUPERVISOR_WAIT_MAX: Duration = Duration::from_secs(3);
-
-/// The shortest interval between two such queries.
-const TREE_INTERVAL: Duration = Duration::from_millis(500);
-
 /// Deeper lines are shown at this depth, because the depth comes from another node and cannot be trusted.
 const DEPTH_MAX: u64 = 64;
 
-/// One row of the report `tree`.
+/// One row of the report `full_tree`.
 struct TreeLine {
     depth: u64,
     id: String,
@@ -38,17 +32,31 @@ struct TreeLine {
     type_name: String,
     restarts: u64,
     mailbox_len: Option<u64>,
+    /// Whether this is a supervisor that did not answer, so that its children are missing.
+    is_silent: bool,
 }
 
 pub(super) async fn tree(session: &mut Session, mut words: Words<'_>) -> Outcome {
     let target = session.target_node(&mut words).await?;
     words.end()?;
     await_delivery(&session.node, &target).await;
-    let tree = ask_for_tree(&session.node, &target).await?;
-    let lines: Vec<_> = (0..tree.rows.len()).map(|row| TreeLine::read(&tree, row)).collect();
-    let text = render_tree(&lines, &mut session.pids);
-    let value = nested(&mut lines.into_iter().peekable(), 0, &mut session.pids);
-    Ok(Answer { value, text: Some(text) })
+    let tree = session.node.report(&target, all_rows("full_tree")).await?;
+    Ok(tree_answer(&tree, &mut session.pids))
+}
+
+fn tree_answer(tree: &Report, pids: &mut Pids) -> Answer {
+    let lines: Vec<_> = (0..tree.rows.len()).map(|row| TreeLine::read(tree, row)).collect();
+    let omitted = tree.total.saturating_sub(lines.len() as u64);
+    let mut text = render_tree(&lines, pids);
+    let mut value = nested(&mut lines.into_iter().peekable(), 0, pids);
+    // The answer is a list of roots, so the count goes into the root at which the list was cut.
+    if omitted > 0
+        && let Some(Value::Object(last)) = value.as_array_mut().and_then(|roots| roots.last_mut())
+    {
+        last.insert("omitted".to_owned(), omitted.into());
+        text += &format!("actors omitted: {omitted}\n");
+    }
+    Answer { value, text: Some(text) }
 }
 
 pub(super) async fn info(session: &mut Session, mut words: Words<'_>) -> Outcome {
@@ -113,19 +121,6 @@ async fn await_delivery(node: &Node, target: &NodeId) {
     let _ = timeout(DELIVERY_WAIT_MAX, node.on(target).whereis("starlings.node")).await;
 }
 
-async fn ask_for_tree(node: &Node, target: &NodeId) -> Result<Report, ReportError> {
-    let deadline = Instant::now() + SUPERVISOR_WAIT_MAX;
-    loop {
-        let next_at = Instant::now() + TREE_INTERVAL;
-        let tree = node.report(target, all_rows("tree")).await?;
-        let is_complete = tree.column("is_silent").all(|cell| *cell != Cell::Flag(true));
-        if is_complete || next_at >= deadline {
-            return Ok(tree);
-        }
-        tokio::time::sleep_until(next_at).await;
-    }
-}
-
 fn all_rows(report: &str) -> Query {
     Query::new(report).limit(usize::MAX)
 }
@@ -170,6 +165,7 @@ impl TreeLine {
             type_name: text(tree, row, "type").unwrap_or_default().to_owned(),
             restarts: count(tree, row, "restarts").unwrap_or_default(),
             mailbox_len: count(tree, row, "mailbox"),
+            is_silent: tree.cell(row, "is_silent") == Some(&Cell::Flag(true)),
         }
     }
 }
@@ -183,14 +179,18 @@ fn nested(
     let mut level = Vec::new();
     while let Some(line) = lines.next_if(|line| line.depth >= depth) {
         let children = nested(lines, line.depth.min(DEPTH_MAX) + 1, pids);
-        level.push(json!({
+        let mut actor = json!({
             "id": line.id,
             "pid": line.pid.map(|pid| pids.show(&pid)),
             "type": line.type_name,
             "restarts": line.restarts,
             "mailbox": line.mailbox_len,
             "children": children,
-        }));
+        });
+        if let Some(actor) = actor.as_object_mut().filter(|_| line.is_silent) {
+            actor.insert("is_silent".to_owned(), true.into());
+        }
+        level.push(actor);
     }
     Value::Array(level)
 }
@@ -216,6 +216,9 @@ fn render_tree(lines: &[TreeLine], pids: &mut Pids) -> String {
         if let Some(waiting) = line.mailbox_len.filter(|len| *len > 0) {
             text += &format!("  waiting: {waiting}");
         }
+        if line.is_silent {
+            text += "  does not answer: its children are not shown";
+        }
         text.push('\n');
     }
     text
@@ -223,7 +226,24 @@ fn render_tree(lines: &[TreeLine], pids: &mut Pids) -> String {
 
 #[cfg(test)]
 mod tests {
+    use starlings::nodes::StartNode as _;
+
     use super::*;
+
+    #[tokio::test]
+    async fn a_tree_shows_what_is_missing() {
+        let node = Node::builder("a@localhost").start().await.unwrap();
+        let mut tree = Report::default();
+        tree.columns = ["id", "is_silent"].map(ToOwned::to_owned).into();
+        tree.rows = vec![vec!["quick".into(), false.into()], vec!["slow".into(), true.into()]];
+        tree.total = 5;
+        let Answer { value, text } = tree_answer(&tree, &mut Pids::new(node));
+        assert_eq!(value.pointer("/0/is_silent"), None);
+        assert_eq!(value.pointer("/1/is_silent"), Some(&json!(true)));
+        assert_eq!(value.pointer("/1/omitted"), Some(&json!(3)));
+        let ending = "does not answer: its children are not shown\nactors omitted: 3\n";
+        assert!(text.is_some_and(|text| text.ends_with(ending)));
+    }
 
     #[test]
     fn the_peers_that_are_behind_are_read_from_their_cell() {

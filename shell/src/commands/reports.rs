@@ -46,15 +46,28 @@ pub(super) async fn named(session: &mut Session, name: &str, mut words: Words<'_
 
 /// Adds the likely cause to the error for a missing report that belongs to an optional part of a node.
 fn explain(error: ReportError, target: &NodeId, name: &str) -> Failure {
-    let is_missing = matches!(error, ReportError::NoReport { .. });
+    let feature = if let ReportError::NoReport { known } = &error {
+        missing_feature(name, known)
+    } else {
+        None
+    };
     let mut failure = Failure::from(error);
-    if is_missing && let Some((_, feature)) = FEATURES.iter().find(|(report, _)| *report == name) {
+    if let Some(feature) = feature {
         failure.message = format!(
             "{target} was built without the feature `{feature}`, or runs an earlier release: {}",
             failure.message
         );
     }
     failure
+}
+
+/// Returns the feature that a node must lack if it has the `known` reports, but not the report `name`.
+fn missing_feature(name: &str, known: &[String]) -> Option<&'static str> {
+    if matches!(name, "voters" | "tables" | "locks") {
+        // These reports are also missing until a node uses its tables. But `tables` enables `registry`, which adds `names`.
+        return known.iter().all(|report| report != "names").then_some("tables");
+    }
+    FEATURES.iter().find(|(report, _)| *report == name).map(|(_, feature)| *feature)
 }
 
 pub(super) fn answer(report: &Report, pids: &mut Pids) -> Answer {
