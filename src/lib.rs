@@ -76,7 +76,7 @@
 //!
 //! A [`Supervisor`] restarts actors that crash. Start the same supervisor on several nodes, and its children also
 //! survive the loss of a node. A child with a cluster name is a singleton, which runs on one node at a time. [`Keyed`]
-//! spreads one actor for each key over all the nodes. Address both through a [`Ref`], which has the actor's
+//! spreads one actor for each key over all the nodes. Address both through a [`Ref`](actors::Ref), which has the actor's
 //! methods, and stays valid when the actor restarts or moves:
 //!
 //! ```

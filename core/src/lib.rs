@@ -54,6 +54,7 @@ mod registry;
 mod renamed;
 #[cfg(feature = "reports")]
 mod reports;
+mod root_exports;
 #[cfg(feature = "reports")]
 mod system;
 mod topics;
@@ -68,50 +69,9 @@ pub use topics::*;
 pub use starlings_runtime::{Node, actor, remote};
 pub use until::{NeverTrue, until};
 
-#[cfg(feature = "net")]
-#[doc(hidden)]
-pub use net::options::NodeSimulation;
-
-#[cfg(feature = "reports")]
-#[doc(hidden)]
-#[expect(deprecated, reason = "programs import it from here")]
-pub use node_ext::inspector;
-#[cfg(feature = "net")]
-#[doc(hidden)]
-#[expect(deprecated, reason = "programs import them from here")]
-pub use node_ext::{address, set_heartbeat};
-
-// The items that existing programs import from the root. Others are only in their modules, because a name such as `Lock`
-// or `Query` would make `use starlings::*` ambiguous beside another glob import. Without `no_inline`, rustdoc lists
-// them all.
-#[cfg(feature = "cache")]
+// Without `no_inline`, rustdoc lists all these items.
 #[doc(hidden, no_inline)]
-pub use caches::*;
-#[doc(hidden, no_inline)]
-#[expect(deprecated, reason = "programs import it from here")]
-pub use inspection::Plain;
-#[cfg(feature = "reports")]
-#[doc(hidden, no_inline)]
-#[expect(deprecated, reason = "programs import them from here")]
-pub use inspection::{Holding, Inspector, InspectorMethods, NodeStats, TreeNode};
-#[cfg(feature = "keyed")]
-#[doc(hidden, no_inline)]
-pub use keyed::{
-    Evacuate, Evening, HostStats, Keyed, KeyedActors, KeyedError, Kind, KindInfo, Move, MoveCause,
-    ViaKey,
-};
-#[doc(hidden, no_inline)]
-pub use {
-    actors::*,
-    inspection::{ActorInfo, Counters, Counts},
-    nodes::*,
-    spawning::*,
-    supervision::*,
-    timers::*,
-};
-#[cfg(feature = "registry")]
-#[doc(hidden, no_inline)]
-pub use {groups::*, names::*};
+pub use root_exports::*;
 
 /// The target of the log events of a node's start and of its own supervision tree. Programs filter by it.
 const LOG_TARGET: &str = "starlings::system";

@@ -4,23 +4,27 @@
 //! glob import provides the constructor of the same name, for expressions and patterns.
 //!
 //! Enums and traits keep their earlier names through a plain `use`, without a warning: a program cannot import variants
-//! through a type alias, and a trait has no alias.
+//! through a type alias, and a trait has no alias. So do types that a release exported from two crates: an alias is a
+//! separate item, which would be ambiguous in a program that imports both crates by glob.
 
 mod constructors {
     #[cfg(feature = "net")]
     pub use starlings_discovery::LookError;
     #[cfg(feature = "registry")]
     pub use starlings_registry::Full;
-    pub use starlings_runtime::Plain;
 }
 
+#[cfg(any(feature = "net", feature = "registry"))]
 pub use constructors::*;
 #[cfg(feature = "net")]
 pub use starlings_discovery::DiscoveryStrategy as Strategy;
+#[cfg(feature = "net")]
+pub use starlings_discovery::proto::places::DiscoveredNode as Place;
 #[cfg(feature = "keyed")]
 pub use starlings_keyed::RebalanceStatus as Evening;
+pub use starlings_runtime::Escaped as Plain;
 #[cfg(feature = "tables")]
-pub use starlings_tables::{HaltReason as Halt, NoQuorumCause as Cause};
+pub use starlings_tables::{HaltReason as Halt, NoQuorumCause as Cause, PendingWrite as Unsettled};
 
 /// The earlier name of [`LocalNode`](crate::discovery::LocalNode).
 #[cfg(feature = "net")]
@@ -51,17 +55,3 @@ pub type Claiming = starlings_registry::Claim;
 #[cfg(feature = "registry")]
 #[deprecated = "renamed to `TooManyFacts`"]
 pub type Full = starlings_registry::TooManyFacts;
-
-/// The earlier name of [`DiscoveredNode`](crate::discovery::DiscoveredNode).
-#[cfg(feature = "net")]
-#[deprecated = "renamed to `DiscoveredNode`"]
-pub type Place = starlings_discovery::proto::places::DiscoveredNode;
-
-/// The earlier name of [`PendingWrite`](crate::tables::PendingWrite).
-#[cfg(feature = "tables")]
-#[deprecated = "renamed to `PendingWrite`"]
-pub type Unsettled = starlings_tables::PendingWrite;
-
-/// The earlier name of [`Escaped`](crate::inspection::Escaped).
-#[deprecated = "renamed to `Escaped`"]
-pub type Plain<T> = starlings_runtime::Escaped<T>;

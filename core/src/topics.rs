@@ -1,7 +1,7 @@
 //! The public items by topic.
 
 #[cfg(doc)]
-use crate::*;
+use crate::{actors::Ref, *};
 
 /// Actors, their pids, and the messages that they exchange.
 ///
@@ -224,6 +224,9 @@ pub mod nodes {
     pub use crate::net::HeartbeatError;
     #[cfg(feature = "net")]
     pub use crate::net::connect::ConnectTo;
+    #[cfg(feature = "net")]
+    #[doc(hidden)]
+    pub use crate::net::options::NodeSimulation;
     pub use crate::node_ext::NodeExt;
 }
 
@@ -474,7 +477,6 @@ pub mod tables {
     #[cfg(feature = "keyed")]
     pub use crate::kind_ext::KindExt;
     #[doc(hidden)]
-    #[expect(deprecated, reason = "programs import them from here")]
     pub use crate::renamed::{Cause, Halt, Unsettled};
 }
 
@@ -512,7 +514,7 @@ pub mod tables {
 #[doc(alias("introspection", "observability"))]
 pub mod inspection {
     #[cfg(feature = "reports")]
-    pub use starlings_replication::{Cell, Query, Report, ReportError, Reports, Rows};
+    pub use starlings_replication::{Cell, Holding, Query, Report, ReportError, Reports, Rows};
     pub use starlings_runtime::{ActorInfo, Counters, Counts, Escaped};
 
     #[cfg(feature = "reports")]
@@ -522,14 +524,5 @@ pub mod inspection {
     #[doc(hidden)]
     pub use crate::net::reports::peers_in;
     #[doc(hidden)]
-    #[expect(deprecated, reason = "programs import it from here")]
     pub use crate::renamed::Plain;
-
-    /// How much data one replicated service holds on a node, as [`holdings`](crate::NodeExt::holdings) returns it.
-    #[cfg(feature = "reports")]
-    #[deprecated(
-        since = "0.1.3",
-        note = "use `node.report` with the report `services`; to implement a service, use `starlings_replication::Holding`"
-    )]
-    pub type Holding = starlings_replication::Holding;
 }

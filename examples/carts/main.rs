@@ -11,7 +11,7 @@ mod shop;
 
 use std::path::Path;
 
-use starlings::{CallError, RefError};
+use starlings::actors::{CallError, RefError};
 use tokio::task::JoinSet;
 
 use restarts::Shop;

@@ -32,6 +32,7 @@ programs! {
     named_values
     names
     observer
+    own_names
     paused_clock
     persist
     refs

@@ -9,7 +9,8 @@ use std::task::Poll;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use starlings::{Node, NodeBuilder, NodeId, NodeSimulation, StartNode as _};
+use starlings::nodes::NodeSimulation;
+use starlings::{Node, NodeBuilder, NodeId, StartNode as _};
 
 use super::{Member, World};
 use crate::disk::Disk;
