@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use starlings::prelude::*;
 use starlings::tables::{TableChanged, TableLagged};
-use starlings::{CAPACITY_DEFAULT, until};
+use starlings::until;
 
 use crate::common::{DEADLINE, Idle, Numbers, alone, assert_fails, committed_rows, numbers, put};
 use crate::simulated::{cut_off, heal, simulate, three_voters};
@@ -94,10 +94,11 @@ fn a_watch_has_the_changes_of_its_range_also_over_a_partition() {
 async fn a_watcher_that_lags_is_told_and_begins_again() {
     let node = alone().await;
     let table = numbers(&node).await;
-    let mirror = node.spawn::<Mirror>(table.clone()).await.unwrap();
+    let mirror = node.spawn::<Mirror>(table.clone()).capacity(100).await.unwrap();
     mirror.dawdle().unwrap();
-    let rows = if cfg!(starlings_long) { 3 * CAPACITY_DEFAULT } else { CAPACITY_DEFAULT + 2048 };
-    for first in (10..10 + rows as u64).step_by(256) {
+    // A mailbox takes 65,536 events beyond its capacity.
+    let rows: u64 = if cfg!(starlings_long) { 200_000 } else { 68_000 };
+    for first in (10..10 + rows).step_by(256) {
         let batch = node
             .transaction(|tx| (first..first + 256).try_for_each(|key| tx.put(&table, &key, &0)));
         batch.await.unwrap();
