@@ -333,7 +333,7 @@ impl World {
 // promise: link.agree
 #[test]
 fn bonds_agree_whatever_becomes_of_sessions_and_nodes() {
-    let mut losses = 0;
+    let mut losses = 0_u32;
     let mut downs = 0;
     let mut incarnations = 0;
     for seed in 0..SEEDS {
@@ -361,7 +361,7 @@ fn bonds_agree_whatever_becomes_of_sessions_and_nodes() {
     }
     // Check that the simulation exercised enough cases.
     assert!(
-        losses > SEEDS / 2 && downs > SEEDS / 2 && incarnations > SEEDS * 7 / 2,
+        u64::from(losses.min(downs)) > SEEDS / 2 && incarnations > SEEDS * 7 / 2,
         "{losses} {downs} {incarnations}"
     );
 }
