@@ -98,10 +98,8 @@ async fn a_watcher_that_lags_is_told_and_begins_again() {
     mirror.dawdle().unwrap();
     // A mailbox takes 65,536 events beyond its capacity.
     let rows: u64 = if cfg!(starlings_long) { 200_000 } else { 68_000 };
-    for first in (10..10 + rows).step_by(256) {
-        let batch = node
-            .transaction(|tx| (first..first + 256).try_for_each(|key| tx.put(&table, &key, &0)));
-        batch.await.unwrap();
+    for key in 10..10 + rows {
+        table.put(&key, &0).await.unwrap();
     }
     sees(&mirror, &committed_rows(&node).await, 1).await;
     table.put(&10, &1).await.unwrap();

@@ -126,9 +126,9 @@ mod tests {
     }
 
     #[test]
-    #[should_panic(expected = "in the first poll")]
     fn panic_in_the_first_poll_reaches_the_caller() {
-        run(async { panic!("in the first poll") }, |_| ());
+        let outcome = catch_panic(|| run(async { panic!("in the first poll") }, |_| ()));
+        assert_eq!(outcome, Err(ExitReason::Panic("in the first poll".to_owned())));
     }
 
     #[test]
