@@ -18,6 +18,7 @@ const TOTALS: &[&str] = &["topic", "kind", "count"];
 /// Adds the reports about actors to a node, and returns the child specs of the actors that answer other nodes.
 pub(crate) fn install(node: &Node) -> Vec<ChildSpec> {
     add(node);
+    #[cfg_attr(not(feature = "net"), expect(unused_mut, reason = "only `net` adds a child"))]
     let mut children = vec![crate::inspector::child(), Reports::child()];
     #[cfg(feature = "net")]
     if crate::net::transport(node).is_some() {
