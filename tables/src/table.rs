@@ -87,12 +87,12 @@ pub struct TableStats {
 }
 
 impl TableStats {
-    pub(crate) fn of(rows: &Rows, table: &str) -> Self {
-        rows.table(table).map_or_else(Self::default, |table| Self {
+    pub(crate) fn of(rows: &Rows, name: &str) -> Self {
+        rows.table(name).map_or_else(Self::default, |table| Self {
             rows: table.rows.len(),
             bytes: table.bytes,
             version: table.written,
-            rows_without_names: table.rows.len() - table.named,
+            rows_without_names: table.rows.len() - rows.named_rows(name),
         })
     }
 }

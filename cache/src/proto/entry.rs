@@ -104,9 +104,6 @@ pub struct Share {
     pub removed_at: u64,
     /// The value of `added` as of `removed_at`.
     pub removed: i64,
-    /// The period that it belongs to. Messages carry it at the end of the item, where earlier builds skip it.
-    #[serde(skip)]
-    pub period: Period,
 }
 
 impl Share {
@@ -124,8 +121,9 @@ impl Share {
         }
     }
 
-    pub(super) fn to_bytes(self) -> [u8; 40] {
-        let Self { begun, added, removed_at, removed, period } = self;
+    /// Encodes the value of an entry: the share, followed by the period that it belongs to.
+    pub(super) fn to_bytes(self, period: Period) -> [u8; 40] {
+        let Self { begun, added, removed_at, removed } = self;
         let mut bytes = [0; 40];
         let parts = [
             added.to_le_bytes(),
@@ -142,13 +140,12 @@ impl Share {
     pub(super) fn from_bytes(bytes: &[u8]) -> Self {
         let (words, _) = bytes.as_chunks::<8>();
         let word = |at: usize| words.get(at).copied().unwrap_or_default();
-        let [added, begun, removed_at, removed, period] = [0, 1, 2, 3, 4].map(word);
+        let [added, begun, removed_at, removed] = [0, 1, 2, 3].map(word);
         Self {
             begun: u64::from_le_bytes(begun),
             added: i64::from_le_bytes(added),
             removed_at: u64::from_le_bytes(removed_at),
             removed: i64::from_le_bytes(removed),
-            period: Period(u64::from_le_bytes(period)),
         }
     }
 }
@@ -262,6 +259,12 @@ impl Entry {
         Share::from_bytes(self.value())
     }
 
+    /// The period that the share belongs to.
+    pub(super) fn period(&self) -> Period {
+        let (words, _) = self.value().as_chunks::<8>();
+        words.get(4).map_or(Period::NONE, |word| Period(u64::from_le_bytes(*word)))
+    }
+
     /// The same write, with another share.
     pub(super) fn with_share(&self, share: Share, scratch: &mut Vec<u8>) -> Self {
         let dot = self.dot();
@@ -269,7 +272,7 @@ impl Entry {
         let form = self.form();
         let end = self.end();
         let key = self.key();
-        let value = share.to_bytes();
+        let value = share.to_bytes(self.period());
         Self::new(&Parts { dot, stamp, form, end, key, value: &value }, scratch)
     }
 

@@ -8,20 +8,20 @@ use starlings_replication::proto::Output;
 use starlings_replication::proto::batch::Message;
 use starlings_runtime::NodeInstance;
 
-use super::entry::{Dot, Share};
+use super::entry::{Dot, Period, Share};
 use super::interface::Outbox;
 use super::log::{Extent, Op};
 use super::peers::Peers;
 use super::replicas::Replicas;
 use super::store::Store;
 use super::table::hash;
-use super::wire::{MoreItem, Named, OpItem, OpKey, Ops, Written, read_body};
+use super::wire::{Named, OpItem, OpKey, Ops, Trailer, Written, read_body};
 
 /// An `Ops` message that has arrived.
 pub(super) struct IncomingOps<'a> {
     message: Message<'a>,
     head: Ops,
-    items: Vec<(OpItem<'a>, MoreItem)>,
+    items: Vec<(OpItem<'a>, Trailer)>,
     named: Named,
     /// The index of the replica that made the operations.
     place: u32,
@@ -42,6 +42,7 @@ pub(super) struct Received<'a> {
     pub(super) extent: Extent,
     pub(super) written: Option<(Dot, Written<'a>)>,
     pub(super) share: Option<Share>,
+    pub(super) period: Period,
     /// Whether the sender is missing the write that the operation made.
     pub(super) is_missing: bool,
 }
@@ -99,7 +100,7 @@ impl<'a> IncomingOps<'a> {
         // Most removals in a message carry the same vector, so reuse the previous one.
         let mut numbers = &[][..];
         let mut vector = Arc::default();
-        for (item, more) in items {
+        for (item, Trailer { more, period }) in items {
             number = number.checked_add(item.step).filter(|number| *number <= head.to)?;
             let gone = if more.is_of_all { Dot::ALL } else { named.dot(item.gone)? };
             let extent = match more.sum {
@@ -119,13 +120,13 @@ impl<'a> IncomingOps<'a> {
                     (hash(written.key), Some((dot, written)))
                 }
             };
-            let share = more.whole_share();
             let is_missing = more.is_missing;
             ops.push(Received {
                 op: Op { number, hash, gone },
                 extent,
                 written,
-                share,
+                share: more.share,
+                period: *period,
                 is_missing,
             });
         }

@@ -7,14 +7,14 @@ use bytes::Bytes;
 use starlings_replication::proto::Output;
 use starlings_replication::proto::batch::{Batch, Need};
 
-use super::entry::{Dot, Entry, Share, millis_up};
+use super::entry::{Dot, Entry, millis_up};
 use super::interface::Outbox;
 use super::log::Extent;
 use super::peers::Peers;
 use super::replicas::Replica;
 use super::store::Store;
 use super::table::hash;
-use super::wire::{Items, MoreItem, Names, OPS, OpItem, OpKey, Ops, Written};
+use super::wire::{Items, MoreItem, Names, OPS, OpItem, OpKey, Ops, Trailer, Written};
 
 /// The maximum number of operations that are examined for one message. They take about 1 ms here and about 2 ms to apply
 /// at the receiver, during which the cache is locked.
@@ -59,7 +59,7 @@ pub(super) fn written<T>(
     names: &mut Names,
     entry: &Entry,
     now: Duration,
-    send: impl FnOnce(Written<'_>, Option<Share>) -> T,
+    send: impl FnOnce(Written<'_>) -> T,
 ) -> T {
     let left_ms = |end: Duration| millis_up(end.saturating_sub(now)).saturating_add(1);
     let share = entry.is_share().then(|| entry.share());
@@ -74,7 +74,7 @@ pub(super) fn written<T>(
         key: entry.key(),
         value: sum.as_ref().map_or_else(|| entry.value(), |sum| &sum[..]),
     };
-    send(written, share)
+    send(written)
 }
 
 /// Builds a message with as many of a replica's operations after `from` as fit, and returns it with the last number
@@ -127,11 +127,11 @@ fn operations(now: Duration, store: &Store, peers: &Peers, place: u32, from: u64
             Extent::Seen(seen) => more.seen = names.vector(seen),
         }
         match &entry {
-            Some(entry) => written(&mut names, entry, now, |written, share| {
+            Some(entry) => written(&mut names, entry, now, |written| {
                 let item = OpItem { step, gone, key: OpKey::Written(written) };
-                items.push(&item, &more.with_share(share));
+                items.push(&item, &Trailer::of_write(entry, more));
             }),
-            None => items.push(&OpItem { step, gone, key: OpKey::Hash(op.hash) }, &more),
+            None => items.push(&OpItem { step, gone, key: OpKey::Hash(op.hash) }, &more.into()),
         }
         at = op.number;
     }

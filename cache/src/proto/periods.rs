@@ -55,7 +55,7 @@ impl Member {
     fn of(write: &Entry) -> Option<Self> {
         (write.is_share() && write.is_live()).then(|| Self {
             hash: hash(write.key()),
-            period: write.share().period,
+            period: write.period(),
             end_ms: write.end().map_or(0, |end| millis_up(end).saturating_add(1)),
             dot: write.dot(),
         })

@@ -28,7 +28,7 @@ use super::store::{Merge, Store, Writer};
 use super::sync_sender::OutgoingSyncs;
 use super::table::{PARTS, hashes_of, part_of};
 use super::wire::{
-    COPIED, COPY, Copied, Copy, Listed, MoreCopy, MoreItem, MorePart, Named, PART, Part, read_body,
+    COPIED, COPY, Copied, Copy, Listed, MoreCopy, MorePart, Named, PART, Part, Trailer, read_body,
     send,
 };
 
@@ -410,7 +410,7 @@ impl Receiver<'_> {
         now: Duration,
         mut sync: IncomingSync,
         message: &Message<'_>,
-        (head, items, named): (&Part, &[(Listed<'_>, MoreItem)], &Named),
+        (head, items, named): (&Part, &[(Listed<'_>, Trailer)], &Named),
         outbox: &mut Outbox,
     ) -> Option<()> {
         let first = sync.part;
@@ -429,8 +429,8 @@ impl Receiver<'_> {
                 self.sync_receiver.sync = Some(sync);
                 return Some(());
             }
-            if let Some((item, more)) = item {
-                self.on_listed(now, &mut sync, item, more, named, outbox)?;
+            if let Some((item, trailer)) = item {
+                self.on_listed(now, &mut sync, item, trailer, named, outbox)?;
             }
         }
         sync.after = Some(head.to);
@@ -456,7 +456,7 @@ impl Receiver<'_> {
         now: Duration,
         sync: &mut IncomingSync,
         item: &Listed<'_>,
-        more: &MoreItem,
+        Trailer { more, period }: &Trailer,
         named: &Named,
         outbox: &mut Outbox,
     ) -> Option<()> {
@@ -467,7 +467,8 @@ impl Receiver<'_> {
                 let dot = named.dot((written.replica, written.number))?;
                 let merge = Merge {
                     replaces: Dot::NONE,
-                    share: more.whole_share(),
+                    share: more.share,
+                    period: *period,
                     is_certain: sync.is_certain,
                 };
                 self.writer().merge_write(now, dot, written, merge, outbox);

@@ -21,7 +21,8 @@ use super::seen::{Ahead, Vector};
 use super::store::Store;
 use super::table::{PARTS, hashes_of, part_of};
 use super::wire::{
-    Copied, Copy, Items, Listed, MoreCopy, MoreItem, MorePart, Names, PART, Part, read_more,
+    Copied, Copy, Items, Listed, MoreCopy, MoreItem, MorePart, Names, PART, Part, Trailer,
+    read_more,
 };
 
 /// The full syncs that this replica is sending.
@@ -239,7 +240,7 @@ impl Sender<'_> {
         }
         let unsure = self.context.missing.unsure();
         more.unsure = unsure.map(|(it, from, to)| (names.name(it), from, to)).collect();
-        let plain = MoreItem::default();
+        let plain = Trailer::default();
         let first = sent.map_or(0, |sent| sent.saturating_add(1));
         let mut to = first;
         'parts: for part in part_of(first)..PARTS {
@@ -291,7 +292,7 @@ impl Sender<'_> {
     ) {
         for (dot, Gone { hash, sum }) in sync.gone.get(&part).into_iter().flatten() {
             let gone = Listed::Gone(names.name(dot.replica), dot.number, *hash);
-            items.push(&gone, &MoreItem { sum: *sum, ..MoreItem::default() });
+            items.push(&gone, &MoreItem { sum: *sum, ..MoreItem::default() }.into());
         }
         for (hash, seen) in sync.removed.get(&part).into_iter().flatten() {
             more.removed.push((*hash, names.vector(seen)));
@@ -324,10 +325,13 @@ impl Sender<'_> {
         self.content.each_at(hash, |entry| {
             let Dot { replica, number } = entry.dot();
             if number <= sync.has.get(replica) && !entry.is_share() {
-                items.push(&Listed::Known(names.name(replica), number), &MoreItem::default());
+                items.push(&Listed::Known(names.name(replica), number), &Trailer::default());
             } else if !entry.is_over(now) {
-                written(names, entry, now, |written, share| {
-                    items.push(&Listed::Written(written), &MoreItem::default().with_share(share));
+                written(names, entry, now, |written| {
+                    items.push(
+                        &Listed::Written(written),
+                        &Trailer::of_write(entry, MoreItem::default()),
+                    );
                 });
             }
         });

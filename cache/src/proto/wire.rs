@@ -16,7 +16,7 @@ use starlings_replication::proto::batch::{Batch, Message, Need, encode, put_byte
 use starlings_replication::proto::readers::BATCH_BYTES;
 use starlings_runtime::{Form, NodeInstance};
 
-use super::entry::{Dot, Period, Share};
+use super::entry::{Dot, Entry, Period, Share};
 use super::interface::Outbox;
 use super::replicas::{ReplicaId, Replicas};
 use super::seen::Vector;
@@ -161,18 +161,29 @@ pub struct MoreItem {
     pub seen: Vec<(u32, u64)>,
     /// Whether the sender is missing the write that the operation made.
     pub is_missing: bool,
-    /// The period of `share`.
-    pub period: Period,
 }
 
-impl MoreItem {
-    pub(super) fn with_share(self, share: Option<Share>) -> Self {
-        Self { share, period: share.map_or(Period::NONE, |share| share.period), ..self }
-    }
+/// Everything that follows an item: a [`MoreItem`], and then the fields that were added later.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Trailer {
+    pub(super) more: MoreItem,
+    /// The period of the share in `more`.
+    pub(super) period: Period,
+}
 
-    /// The share, with its period.
-    pub(super) fn whole_share(&self) -> Option<Share> {
-        self.share.map(|share| Share { period: self.period, ..share })
+impl Trailer {
+    /// The trailer of an item that carries this write.
+    pub(super) fn of_write(entry: &Entry, more: MoreItem) -> Self {
+        if !entry.is_share() {
+            return more.into();
+        }
+        Self { more: MoreItem { share: Some(entry.share()), ..more }, period: entry.period() }
+    }
+}
+
+impl From<MoreItem> for Trailer {
+    fn from(more: MoreItem) -> Self {
+        Self { more, period: Period::NONE }
     }
 }
 
@@ -364,13 +375,13 @@ pub(super) struct Items {
 
 impl Items {
     /// Appends an item, followed by the fields that the first release did not have.
-    pub(super) fn push(&mut self, item: &impl Serialize, more: &MoreItem) {
+    pub(super) fn push(&mut self, item: &impl Serialize, trailer: &Trailer) {
         let mut scratch = std::mem::take(&mut self.scratch);
         scratch.clear();
-        let encoded = if *more == MoreItem::default() {
+        let encoded = if *trailer == Trailer::default() {
             postcard::to_extend(item, scratch)
         } else {
-            postcard::to_extend(&(item, more), scratch)
+            postcard::to_extend(&(item, trailer), scratch)
         };
         // These types always encode; an error would leave out the item.
         if let Ok(item) = encoded {
@@ -393,7 +404,7 @@ impl Items {
 }
 
 /// A head, its later fields, and the items.
-type Body<H, M, I> = (H, M, Vec<(I, MoreItem)>);
+type Body<H, M, I> = (H, M, Vec<(I, Trailer)>);
 
 /// An estimate of an item's size in bytes, so that the list of items rarely has to grow.
 const ITEM_BYTES: usize = 64;

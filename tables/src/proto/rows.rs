@@ -15,7 +15,24 @@ use super::wire::Read;
 
 /// All tables. A clone is a snapshot.
 #[derive(Debug, Clone, Default)]
-pub struct Rows(Tree<Table>);
+pub struct Rows(Tree<Counted>);
+
+/// A table, and the number of its rows whose values are stored with field names.
+#[derive(Debug, Clone)]
+struct Counted {
+    table: Table,
+    named: usize,
+}
+
+impl Item for Counted {
+    fn key(&self) -> &[u8] {
+        self.table.key()
+    }
+
+    fn is_same(&self, other: &Self) -> bool {
+        self.table.is_same(&other.table)
+    }
+}
 
 /// One table that was written to.
 #[derive(Debug, Clone)]
@@ -26,8 +43,6 @@ pub struct Table {
     pub rows: Tree<Row>,
     /// Their bytes.
     pub bytes: usize,
-    /// How many of them have a value with names.
-    pub named: usize,
     /// The index of the last entry that changed it.
     pub written: u64,
 }
@@ -47,12 +62,18 @@ impl Rows {
     /// A table, if it was ever written to.
     #[must_use]
     pub fn table(&self, name: &str) -> Option<&Table> {
-        self.0.get(name.as_bytes())
+        self.0.get(name.as_bytes()).map(|counted| &counted.table)
+    }
+
+    /// The number of rows of a table whose values are stored with field names.
+    #[must_use]
+    pub fn named_rows(&self, name: &str) -> usize {
+        self.0.get(name.as_bytes()).map_or(0, |counted| counted.named)
     }
 
     /// All tables, by name.
     pub fn tables(&self) -> impl Iterator<Item = Table> + use<> {
-        self.0.from(&[])
+        self.0.from(&[]).map(|counted| counted.table)
     }
 
     /// A row.
@@ -63,32 +84,31 @@ impl Rows {
 
     /// Puts or removes a row on behalf of the entry at `index`. Returns the row that previously had the key.
     pub fn set(&mut self, index: u64, name: &str, key: &[u8], row: Option<Row>) -> Option<Row> {
-        let table = self.written(index, name)?;
+        let Counted { table, named } = self.mark_written(index, name)?;
         table.bytes += row.as_ref().map_or(0, |row| row.bytes().len());
-        table.named += usize::from(row.as_ref().is_some_and(|row| row.form() == NAMED_FORM));
+        *named += usize::from(row.as_ref().is_some_and(|row| row.form() == NAMED_FORM));
         let before = match row {
             Some(row) => table.rows.insert(row),
             None => table.rows.remove(key),
         };
         table.bytes -= before.as_ref().map_or(0, |row| row.bytes().len());
-        table.named -= usize::from(before.as_ref().is_some_and(|row| row.form() == NAMED_FORM));
+        *named -= usize::from(before.as_ref().is_some_and(|row| row.form() == NAMED_FORM));
         before
     }
 
     /// Notes that the entry at `index` has changed a table, which is made if it is new.
-    pub(super) fn written(&mut self, index: u64, name: &str) -> Option<&mut Table> {
+    pub(super) fn written(&mut self, index: u64, name: &str) {
+        self.mark_written(index, name);
+    }
+
+    fn mark_written(&mut self, index: u64, name: &str) -> Option<&mut Counted> {
         if self.table(name).is_none() {
-            self.0.insert(Table {
-                name: name.into(),
-                rows: Tree::default(),
-                bytes: 0,
-                named: 0,
-                written: 0,
-            });
+            let table = Table { name: name.into(), rows: Tree::default(), bytes: 0, written: 0 };
+            self.0.insert(Counted { table, named: 0 });
         }
-        let table = self.0.get_mut(name.as_bytes())?;
-        table.written = table.written.max(index);
-        Some(table)
+        let counted = self.0.get_mut(name.as_bytes())?;
+        counted.table.written = counted.table.written.max(index);
+        Some(counted)
     }
 
     /// Whether what was read when the entry `at` was the last one would be read again.
@@ -118,6 +138,7 @@ impl Rows {
     ) {
         let empty = Tree::default();
         self.0.changes_since(&earlier.0, |old, new| {
+            let [old, new] = [old, new].map(|counted| counted.map(|counted| &counted.table));
             let name = old.or(new).map_or("", |table| &table.name);
             let [old, new] = [old, new].map(|table| table.map_or(&empty, |table| &table.rows));
             new.changes_since(old, |old, new| visit(name, old, new));

@@ -35,6 +35,7 @@ programs! {
     own_names
     paused_clock
     persist
+    proto_structs
     refs
     remote_spawn
     renamed

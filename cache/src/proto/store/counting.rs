@@ -59,8 +59,8 @@ impl Writer<'_> {
             self.current_lifetime(hash, key, own.as_ref(), stamp).unwrap_or_else(new_lifetime);
         let dot = self.log_operation(hash, gone, Extent::Write);
         let begun = Share { begun: dot.number, ..Share::default() };
-        let share = Share { added, period, ..own.as_ref().map_or(begun, Entry::share) };
-        let parts = Parts { dot, stamp, form: SHARE, end, key, value: &share.to_bytes() };
+        let share = Share { added, ..own.as_ref().map_or(begun, Entry::share) };
+        let parts = Parts { dot, stamp, form: SHARE, end, key, value: &share.to_bytes(period) };
         let new = Entry::new(&parts, &mut self.store.scratch);
         self.change(hash, &[gone], vec![new], outbox);
         Ok(Some(self.store.content.sum_of(hash, key)))

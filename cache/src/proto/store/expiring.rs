@@ -53,12 +53,12 @@ impl Writer<'_> {
     /// Ends the period of a share that has expired. Returns the writes to drop: the shares of that period, and the values
     /// that had lost against them, whose removal is replicated.
     fn expire_share(&mut self, now: Duration, hash: u64, share: &Entry) -> Vec<Dot> {
-        let period = share.share().period;
+        let period = share.period();
         if period != Period::NONE {
             self.store.ended_periods.note(now, hash, period);
         }
         let expires = |write: &&Entry| {
-            let is_of_period = period != Period::NONE && write.share().period == period;
+            let is_of_period = period != Period::NONE && write.period() == period;
             write.is_share() && (is_of_period || write.dot() == share.dot())
         };
         let writes = self.store.content.writes_of(hash, share.key());

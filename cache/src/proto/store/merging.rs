@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::Writer;
 use crate::proto::clock::Stamp;
-use crate::proto::entry::{Dot, Entry, Parts, SHARE, Share};
+use crate::proto::entry::{Dot, Entry, Parts, Period, SHARE, Share};
 use crate::proto::interface::{KEY_BYTES_MAX, Outbox, VALUE_BYTES_MAX};
 use crate::proto::log::Extent;
 use crate::proto::op_receiver::{Delta, Received};
@@ -20,6 +20,8 @@ pub(in crate::proto) struct Merge {
     pub(in crate::proto) replaces: Dot,
     /// The full share, if the write belongs to a counter and the sender has included it.
     pub(in crate::proto) share: Option<Share>,
+    /// The period of `share`.
+    pub(in crate::proto) period: Period,
     /// Whether the sender has seen all removals that were seen here, so that it can tell missing writes from removed ones.
     pub(in crate::proto) is_certain: bool,
 }
@@ -34,9 +36,10 @@ impl Writer<'_> {
     ) {
         let Delta { place, to, ref ops } = *delta;
         // Apply the writes before the removals, so that no key is without a value in between.
-        for Received { op, written, share, .. } in ops {
+        for Received { op, written, share, period, .. } in ops {
             if let Some((dot, written)) = written {
-                let merge = Merge { replaces: op.gone, share: *share, is_certain: false };
+                let merge =
+                    Merge { replaces: op.gone, share: *share, period: *period, is_certain: false };
                 self.merge_write(now, *dot, written, merge, outbox);
             }
         }
@@ -186,7 +189,7 @@ impl Writer<'_> {
         now: Duration,
         dot: Dot,
         written: &Written<'_>,
-        Merge { replaces, share, is_certain }: Merge,
+        Merge { replaces, share, period, is_certain }: Merge,
         outbox: &mut Outbox,
     ) -> bool {
         let Written { stamp, left_ms, form, key, value, .. } = *written;
@@ -205,7 +208,7 @@ impl Writer<'_> {
         if form == SHARE {
             // The first release sends only the remaining amount of a share.
             let share = share.unwrap_or_else(|| Share::from_bytes(value));
-            return self.merge_share(hash, &parts, share, is_news, outbox);
+            return self.merge_share(hash, &parts, share, period, is_news, outbox);
         }
         if !is_news {
             return false;
@@ -225,18 +228,21 @@ impl Writer<'_> {
         hash: u64,
         parts: &Parts<'_>,
         mut share: Share,
+        period: Period,
         is_news: bool,
         outbox: &mut Outbox,
     ) -> bool {
         let dot = parts.dot;
-        let is_over = self.store.ended_periods.contains(hash, share.period);
+        let is_over = self.store.ended_periods.contains(hash, period);
         let Some(known) = self.store.content.share_of(hash, parts.key, dot.replica) else {
             if !is_news || is_over {
                 return false;
             }
             self.store.context.remove_from(hash, dot, &mut share);
-            let entry =
-                Entry::new(&Parts { value: &share.to_bytes(), ..*parts }, &mut self.store.scratch);
+            let entry = Entry::new(
+                &Parts { value: &share.to_bytes(period), ..*parts },
+                &mut self.store.scratch,
+            );
             return self.change(hash, &[], vec![entry], outbox);
         };
         let mut known_share = known.share();
@@ -256,8 +262,10 @@ impl Writer<'_> {
         }
         share.remove(known_share.removed_at, known_share.removed);
         self.store.context.remove_from(hash, dot, &mut share);
-        let entry =
-            Entry::new(&Parts { value: &share.to_bytes(), ..*parts }, &mut self.store.scratch);
+        let entry = Entry::new(
+            &Parts { value: &share.to_bytes(period), ..*parts },
+            &mut self.store.scratch,
+        );
         self.change(hash, &[known.dot()], vec![entry], outbox)
     }
 }

@@ -34,7 +34,7 @@ impl Net {
         self.act("a", |state: &mut State, now: Now, _| {
             let replica =
                 state.store.replicas_mut().add(&ReplicaId { instance: instance("old"), start });
-            let bytes = Share { begun: 1, added, ..Share::default() }.to_bytes();
+            let bytes = Share { begun: 1, added, ..Share::default() }.to_bytes(Period::NONE);
             let dot = Dot { replica, number: 1 };
             let saved =
                 Saved { dot, stamp: start, form: SHARE, left, key: b"k", value: &bytes[..32] };
@@ -95,7 +95,7 @@ fn a_share_of_an_earlier_build_is_joined_unless_it_is_left_over() {
     net.restore_earlier_share(1, 5, Some(SECOND));
     let periods = |net: &Net| -> Vec<_> {
         let shares = net.replicas[&instance("a")].writes_of(b"k");
-        shares.iter().map(Entry::share).map(|share| share.period).collect()
+        shares.iter().map(Entry::period).collect()
     };
     assert_eq!(periods(&net), [Period::NONE]);
     assert_eq!(net.count_for("a", 60 * SECOND), 6);
