@@ -150,6 +150,15 @@ fn has_searched(node: &Node) -> bool {
     discovery::is_settled(node) && transport(node).is_none_or(|transport| transport.has_tried_all())
 }
 
+/// In a cluster with gossip, waits for the seeds, and tries once to connect to each member.
+pub(crate) async fn meet_gossip_members(node: &Node) {
+    if let Some(transport) = transport(node).filter(|transport| transport.has_gossip()) {
+        // Discovery strategies add seeds.
+        node.state_waiters().until(|| discovery::is_settled(node)).await;
+        starlings_discovery::meet_members(node, &transport).await;
+    }
+}
+
 pub(crate) fn transport(node: &Node) -> Option<Arc<Transport>> {
     node.find_extension::<Arc<Transport>>().as_deref().cloned()
 }

@@ -64,9 +64,11 @@ pub trait NodeExt {
 
     /// Waits until this node has found its peers, and has received their names and groups.
     ///
-    /// That is the case when every discovery strategy has been polled, every `keep_connected` peer has been tried, and
-    /// the data that the connected peers share has arrived. A node that is alone is ready immediately. If several nodes
-    /// start together, the first to be ready may therefore find no peer, but all later ones find it.
+    /// That is the case when every discovery strategy has been polled, every `keep_connected` peer and each of its own peers
+    /// has been tried, and the data that the connected peers share has arrived. A node that is alone is ready immediately.
+    /// If several nodes start together, the first to be ready may therefore find no peer, but all later ones find it.
+    ///
+    /// With gossip, this waits a few probe intervals at most for the seeds, and then connects to every member once.
     ///
     /// A connected peer that does not answer delays this; use `tokio::time::timeout` to limit the wait.
     fn ready(&self) -> impl Future<Output = ()> + Send;

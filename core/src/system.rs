@@ -93,6 +93,7 @@ async fn shut_down_with(node: Node, system: Monitor) {
 /// Waits until all known nodes have been tried, and the data that the connected ones share has arrived.
 pub(crate) async fn ready(node: &Node) {
     let services = Services::of(node);
-    let is_ready = || services.have_searched() && node.is_informed() && services.are_ready();
-    node.state_waiters().until(is_ready).await;
+    #[cfg(feature = "net")]
+    net::meet_gossip_members(node).await;
+    node.state_waiters().until(|| services.have_met() && services.are_ready()).await;
 }

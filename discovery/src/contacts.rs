@@ -5,11 +5,13 @@
 //! names, group members or caches of its own adds no session.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::future::poll_fn;
 use std::sync::Arc;
+use std::task::Poll;
 use std::time::Duration;
 
 use starlings_replication::Services;
-use starlings_runtime::{ChildSpec, Cx, NodeInstance, Timeout, actor, spec};
+use starlings_runtime::{ChildSpec, Cx, Node, NodeInstance, Timeout, actor, spec};
 use starlings_transport::{Transport, reconnect};
 
 /// How often the member list is compared with the followed nodes. A name that is registered in between can take this
@@ -23,6 +25,32 @@ const REFOLLOW_POLLS: u32 = 60;
 #[must_use]
 pub fn contacts(transport: Arc<Transport>) -> ChildSpec {
     spec::<Contacts>(transport).id("contacts")
+}
+
+/// The number of members that [`meet_members`] dials at once, as many as the mesh does.
+const DIALS_AT_ONCE: usize = 16;
+
+/// Waits until gossip has listed the members, and then tries once to connect to each of them.
+///
+/// Gossip does not say which members have names or groups, so a node that needs to know them all has to ask every member.
+pub async fn meet_members(node: &Node, transport: &Transport) {
+    node.state_waiters().until(|| !transport.is_joining()).await;
+    let members = transport.members().into_iter();
+    let mut queued = members.map(|(member, address)| transport.reach_member(member.node, address));
+    let mut dials = Vec::new();
+    poll_fn(|context| {
+        loop {
+            dials.extend(queued.by_ref().take(DIALS_AT_ONCE - dials.len()));
+            let running = dials.len();
+            dials.retain_mut(|dial| dial.as_mut().poll(context).is_pending());
+            match dials.len() {
+                0 if running == 0 => return Poll::Ready(()),
+                pending if pending == running => return Poll::Pending,
+                _ => {}
+            }
+        }
+    })
+    .await;
 }
 
 /// Follows the other members while this node shares facts.

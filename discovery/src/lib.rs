@@ -26,7 +26,7 @@ mod mapper;
 mod mesh;
 mod strategy;
 
-pub use contacts::contacts;
+pub use contacts::{contacts, meet_members};
 pub use finder::{Discovery, StrategyStatus};
 pub use interfaces::is_local;
 pub use mapper::{Locator, Mapper, NAMES_PORT, NAMES_PURPOSE, NamedNode, names_at};

@@ -20,6 +20,9 @@ use crate::proto::mesh::{Input, Output, State};
 /// The local name of the server, the same on all nodes.
 const MESH: &str = "starlings.mesh";
 
+/// The version of the service. From version 2 on, a server ends each list of peers with [`Message::Listed`].
+const VERSION: u32 = 2;
+
 /// An effect of the mesh that is not a message.
 #[derive(Debug)]
 pub(crate) enum MeshEvent {
@@ -41,7 +44,7 @@ pub fn mesh(node: &Node, transport: Arc<Transport>, advertise: Option<String>) -
     let all = transport.address_of_all().filter(|_| address.is_none());
     let port = all.map(|all| all.port());
     let state = State::new(node.name().clone(), address).at_any(port);
-    let mesh = Driver::new(node, MESH.to_owned(), 1, state, Dialler(Arc::clone(&transport)));
+    let mesh = Driver::new(node, MESH.to_owned(), VERSION, state, Dialler(Arc::clone(&transport)));
     node.follow(Arc::new(NodeListener {
         mesh: Arc::downgrade(&mesh),
         transport: Arc::downgrade(&transport),
@@ -66,17 +69,24 @@ impl Machine for State {
                 None => outbox.extend(kit::Output::unknown(from, &message)),
             },
             kit::Input::Elapsed => step(self, now, Input::Elapsed, outbox),
+            kit::Input::Up { home, version } => {
+                let peer = home.instance().clone();
+                step(self, now, Input::Lists { peer, is_running: version >= 2 }, outbox);
+            }
+            kit::Input::Down(peer) => {
+                step(self, now, Input::Lists { peer: peer.clone(), is_running: false }, outbox);
+            }
             // A refused message is recovered by the periodic requests.
-            kit::Input::Refused(_)
-            | kit::Input::Up { .. }
-            | kit::Input::Down(_)
-            | kit::Input::Ended(_)
-            | kit::Input::Leaving => {}
+            kit::Input::Refused(_) | kit::Input::Ended(_) | kit::Input::Leaving => {}
         }
     }
 
     fn deadline(&self) -> Option<Duration> {
         self.deadline()
+    }
+
+    fn lacks(&self, peer: &NodeInstance) -> bool {
+        self.awaits_list_of(peer)
     }
 }
 

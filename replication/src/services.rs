@@ -244,8 +244,19 @@ impl Services {
     /// has passed. After that, a service that knows no other replica is alone.
     pub async fn met(&self) {
         let waiters = self.node.state_waiters();
-        waiters.until(|| self.have_searched()).await;
-        waiters.within(SHARED_WAIT_MAX, || self.node.is_informed()).await;
+        for _ in 0..DISCOVERY_ROUNDS {
+            waiters.until(|| self.have_searched()).await;
+            if !waiters.within(SHARED_WAIT_MAX, || self.node.is_informed()).await {
+                return;
+            }
+        }
+    }
+
+    /// Whether the initial discovery has finished, and all discovered nodes have sent their data.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn have_met(&self) -> bool {
+        (0..DISCOVERY_ROUNDS).all(|_| self.have_searched() && self.node.is_informed())
     }
 
     /// Waits until all connected nodes know which services this one runs, and this one knows which they ran before, or
@@ -351,6 +362,10 @@ impl Services {
             || self.directory.effects().each().iter().any(|service| service.lacks(peer))
     }
 }
+
+/// How often discovery and the arrival of data are checked in turn. The data of a seed lists its own peers, which this node
+/// then dials and waits for in the second round.
+const DISCOVERY_ROUNDS: usize = 2;
 
 /// Returns a pid of this node, from which the pids of its actors can be built.
 #[must_use]

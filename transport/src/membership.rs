@@ -158,6 +158,10 @@ impl<R: Receiver> Membership<R> {
         self.joins.notify_one();
     }
 
+    pub(crate) fn is_joining(&self) -> bool {
+        self.state.lock().is_joining()
+    }
+
     pub(crate) fn metrics(&self) -> Metrics {
         self.state.lock().metrics()
     }
@@ -169,7 +173,14 @@ impl<R: Receiver> Membership<R> {
     }
 
     fn handle(&self, input: Input, outbox: &mut Vec<Output>) {
-        self.state.lock().handle(self.hub.clock.now(), input, outbox);
+        let mut state = self.state.lock();
+        let was_joining = state.is_joining();
+        state.handle(self.hub.clock.now(), input, outbox);
+        let has_joined = was_joining && !state.is_joining();
+        drop(state);
+        if has_joined {
+            self.hub.receiver().wake_waiters();
+        }
     }
 
     /// Handles the datagrams that wait in the socket. The first one is in `buffer` already.

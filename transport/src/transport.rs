@@ -358,6 +358,25 @@ impl Transport {
         self.membership.as_ref().map(|membership| membership.members()).unwrap_or_default()
     }
 
+    /// Whether the node still waits for its gossip seeds to send their members; `false` without gossip.
+    #[must_use]
+    pub fn is_joining(&self) -> bool {
+        self.membership.as_ref().is_some_and(|membership| membership.is_joining())
+    }
+
+    /// Connects to a gossip member, as a message to it would. The session closes again when it is idle.
+    ///
+    /// # Errors
+    /// Any [`ConnectError`].
+    pub fn reach_member(
+        &self,
+        node: NodeId,
+        address: String,
+    ) -> BoxFuture<'static, Result<(), ConnectError>> {
+        self.hub.learn_address(&node, address);
+        self.reach(node)
+    }
+
     /// Whether the node takes part in gossip.
     #[must_use]
     pub const fn has_gossip(&self) -> bool {

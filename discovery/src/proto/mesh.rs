@@ -5,9 +5,9 @@
 //!        ◀──────── session ────────▶
 //!        ◀───── Meet(where x is) ───          each says where it can be dialled, if anywhere
 //!        ────── Know(p, q) ────────▶  dials p and q
+//!        ────── Listed ────────────▶  is ready once it has tried p and q
 //! ```
 //!
-//! Of two peers that a node has met, it tells the later one the address of the earlier. If only the later one
 //! When a node has met two peers, it sends the later one the address of the earlier one. If only the later one can be
 //! dialled, it tells the earlier one instead. A joining node therefore learns all addresses in one message, usually no
 //! other node gets a message, and each pair needs one dial.
@@ -72,6 +72,8 @@ pub(crate) enum Input {
     Up(NodeInstance),
     /// That session is down.
     Down(NodeInstance),
+    /// A peer has started or stopped a mesh server that ends its lists with [`Message::Listed`].
+    Lists { peer: NodeInstance, is_running: bool },
     /// A node sent a message.
     Received { from: NodeInstance, message: Message },
     /// The remote end of the session with a peer is at this host.
@@ -120,6 +122,16 @@ struct Peer {
     sees_at: Option<IpAddr>,
     /// The address of this node that was last sent to the peer.
     told: Option<String>,
+    list: List,
+}
+
+/// Whether a peer has sent the list of its own peers.
+#[derive(Debug, PartialEq, Eq)]
+enum List {
+    /// The peer runs no mesh server, or one of a release that does not mark the end of its list.
+    NotExpected,
+    Expected,
+    Received,
 }
 
 #[derive(Debug)]
@@ -154,6 +166,12 @@ impl State {
         self.peers.values().map(|peer| &peer.instance)
     }
 
+    /// Whether a peer has yet to send the list of its own peers.
+    pub(crate) fn awaits_list_of(&self, peer: &NodeInstance) -> bool {
+        let known = self.peers.get(&peer.node);
+        known.is_some_and(|known| known.instance == *peer && known.list == List::Expected)
+    }
+
     /// When [`Input::Elapsed`] is due.
     pub(crate) fn deadline(&self) -> Option<Duration> {
         (!self.peers.is_empty()).then_some(self.ask_at)
@@ -166,7 +184,13 @@ impl State {
                 if !self.is_connected(&peer) {
                     let met = Met::NotYet(now);
                     let (sees_at, told) = Default::default();
-                    let entry = Peer { instance: peer.clone(), met, sees_at, told };
+                    let entry = Peer {
+                        instance: peer.clone(),
+                        met,
+                        sees_at,
+                        told,
+                        list: List::NotExpected,
+                    };
                     self.peers.insert(peer.node.clone(), entry);
                     outbox.push(Output::Follow { node: peer.node.clone(), address: None });
                     outbox.push(self.meet(peer, false));
@@ -196,12 +220,27 @@ impl State {
             Input::Received { from, message: Message::Seen(host) } => {
                 self.on_seen(&from, host, outbox);
             }
+            Input::Received { from, message: Message::Listed } => {
+                self.set_list(&from, List::Received);
+            }
+            Input::Lists { peer, is_running: true } => self.set_list(&peer, List::Expected),
+            Input::Lists { peer, is_running: false } => self.set_list(&peer, List::NotExpected),
             Input::Sees { peer, host } => {
                 if self.is_connected(&peer) {
                     outbox.push(Output::Send { to: peer, message: Message::Seen(host) });
                 }
             }
             Input::Elapsed => self.on_elapsed(now, outbox),
+        }
+    }
+
+    /// Records the state of a peer's list. A list that was received stays so for the rest of the session.
+    fn set_list(&mut self, peer: &NodeInstance, list: List) {
+        let known = self.peers.get_mut(&peer.node);
+        if let Some(known) =
+            known.filter(|known| known.instance == *peer && known.list != List::Received)
+        {
+            known.list = list;
         }
     }
 
@@ -291,6 +330,7 @@ impl State {
         if let Some(peer) = self.peers.get_mut(&from.node) {
             peer.met = Met::At(address);
         }
+        outbox.push(Output::Send { to: from, message: Message::Listed });
     }
 
     /// Asks a peer soon, since messages may have been missed.
@@ -313,8 +353,13 @@ impl State {
         }
         let behind = (Bound::Excluded(&self.asked), Bound::Unbounded);
         let next = self.peers.range(behind).next().or_else(|| self.peers.first_key_value());
-        if let Some(peer) = next.map(|(_, peer)| peer.instance.clone()) {
-            self.asked = peer.node.clone();
+        if let Some((node, _)) = next {
+            self.asked = node.clone();
+        }
+        // A peer whose list was lost is asked out of turn, because `ready` waits for that list.
+        let is_due = |peer: &&Peer| peer.instance.node == self.asked || peer.list == List::Expected;
+        let due = self.peers.values().filter(is_due).map(|peer| peer.instance.clone());
+        for peer in due.collect::<Vec<_>>() {
             outbox.push(self.meet(peer, true));
         }
     }

@@ -143,3 +143,32 @@ async fn names_and_groups_reach_all_nodes_that_know_each_other_by_gossip() {
     let found = nodes[2].names().find::<Echo>("echo").unwrap();
     assert_eq!(found.echo().await.unwrap(), "hello");
 }
+
+/// Goal: a node that joins through one seed knows the names on the seed's peers when it is ready, with gossip and with the
+/// mesh. Otherwise it would start a second instance of a singleton.
+// promise: node.ready
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_ready_node_knows_the_names_on_nodes_that_it_only_heard_of() {
+    for has_gossip in [true, false] {
+        let join = async |name: &str, seed: Option<&Node>| {
+            let mut builder = Node::builder(name).listen("127.0.0.1:0").cookie("it");
+            let address = seed.map(|seed| seed.address().unwrap());
+            if has_gossip {
+                builder = builder.gossip(MembershipConfig::new(address));
+            } else if let Some(address) = address {
+                builder = builder.keep_connected("seed@localhost", address);
+            }
+            let node = builder.start().await.unwrap();
+            node.ready().await;
+            node
+        };
+        let seed = join("seed@localhost", None).await;
+        let host = join("host@localhost", Some(&seed)).await;
+        let one = host.spawn::<Echo>(String::new()).cluster_name("one").await.unwrap();
+        for round in 0..5 {
+            let node = join(&format!("n{round}@localhost"), Some(&seed)).await;
+            assert_eq!(node.names().whereis("one").as_ref(), Some(one.any()), "{has_gossip}");
+            node.shutdown().await;
+        }
+    }
+}

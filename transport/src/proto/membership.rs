@@ -34,6 +34,7 @@ mod events;
 mod facts;
 mod gossip;
 mod health;
+mod joining;
 mod members;
 mod probe;
 mod random;
@@ -59,6 +60,7 @@ pub use wire::{
 
 use gossip::UpdateQueue;
 use health::Health;
+use joining::Joining;
 use members::Members;
 use probe::{Probe, Relay};
 use random::Random;
@@ -102,6 +104,7 @@ pub struct State {
     period_at: Duration,
     relays: BTreeMap<u32, Relay>,
     seeds: BTreeSet<Address>,
+    joining: Option<Joining>,
     rejoin_at: Duration,
     sync_at: Duration,
     /// Until this instant, the node is catching up, so it does not gossip the `Up` updates that it learns from table
@@ -150,6 +153,7 @@ impl State {
             period_at: now + random.around(config.probe_interval),
             relays: BTreeMap::new(),
             seeds: BTreeSet::new(),
+            joining: None,
             rejoin_at: now,
             sync_at: now + random.around(config.rejoin_interval),
             settles_at: now + config.sync_interval,
@@ -195,7 +199,16 @@ impl State {
             Input::Heard(member) => self.on_heard(now, &member),
             Input::Elapsed => self.on_elapsed(now, outbox),
         }
+        if self.joining.as_ref().is_some_and(|joining| joining.is_over(now, self.digest())) {
+            self.joining = None;
+        }
         self.due = self.deadline().map(|due| due.max(now));
+    }
+
+    /// Whether this node still waits for its seeds to send their members. The wait ends after a few probe intervals.
+    #[must_use]
+    pub const fn is_joining(&self) -> bool {
+        self.joining.is_some() && matches!(self.phase, Phase::Member | Phase::Superseded)
     }
 
     /// Other members that are up, suspected ones included, in the order of their names.

@@ -67,6 +67,8 @@ fn meets(state: &mut State, index: usize, listens: bool) -> Vec<Output> {
     let address = listens.then(|| known(index).address);
     let mut said = run(state, says(index, address.clone(), false));
     assert_eq!(said.remove(0), Output::Follow { node: instance(index, 1).node, address });
+    let listed = Output::Send { to: instance(index, 1), message: Message::Listed };
+    assert_eq!(said.pop(), Some(listed));
     said
 }
 
@@ -257,6 +259,19 @@ fn what_is_said_is_bounded() {
 }
 
 #[test]
+fn a_peer_is_asked_out_of_turn_until_its_list_has_arrived() {
+    let mut state = met(&[(1, true), (2, true)]);
+    let peer = instance(2, 1);
+    assert!(!state.awaits_list_of(&peer), "an older release does not mark the end of its list");
+    run(&mut state, Input::Lists { peer: peer.clone(), is_running: true });
+    assert!(state.awaits_list_of(&peer));
+    assert_eq!(run_at(ASK_MAX, &mut state, Input::Elapsed), [meet(1, true), meet(2, true)]);
+    run(&mut state, Input::Received { from: peer.clone(), message: Message::Listed });
+    run(&mut state, Input::Lists { peer: peer.clone(), is_running: true });
+    assert!(!state.awaits_list_of(&peer));
+}
+
+#[test]
 fn golden_bytes_of_messages() {
     let golden = |message: Message, bytes: &[u8]| {
         assert_eq!(&message.encode()[..], bytes, "{message:?}");
@@ -269,6 +284,7 @@ fn golden_bytes_of_messages() {
     let known = Known { node, address: "h:2".to_owned() };
     let bytes = [1, 5, 11, 1, 3, b'b', b'@', b'h', 0xac, 2, 3, b'h', b':', b'2'];
     golden(Message::Know(vec![known]), &bytes);
+    golden(Message::Listed, &[1, 8, 0]);
 }
 
 /// Goal: the nodes form a single mesh, regardless of which node connects to which, of message loss and reordering, and of

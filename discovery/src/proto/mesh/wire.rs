@@ -10,6 +10,7 @@ use starlings_runtime::NodeInstance;
 const MEET: u32 = 1;
 const KNOW: u32 = 2;
 const SEEN: u32 = 3;
+const LISTED: u32 = 4;
 
 /// One message. The session names its sender.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -21,6 +22,8 @@ pub(crate) enum Message {
     Know(Vec<Known>),
     /// The host at which the sender sees the receiver.
     Seen(IpAddr),
+    /// Ends the answer to a `Meet`: the sender has listed all its peers, of which there may be none.
+    Listed,
 }
 
 /// One incarnation of a node, and the address at which it can be dialled.
@@ -38,6 +41,7 @@ impl Message {
             }
             Self::Know(known) => Batch::of(KNOW, Need::Required, known),
             Self::Seen(host) => Batch::of(SEEN, Need::Optional, host),
+            Self::Listed => Batch::of(LISTED, Need::Optional, &()),
         }
     }
 
@@ -50,6 +54,7 @@ impl Message {
             }
             KNOW => Some(Self::Know(message.read()?.0)),
             SEEN => Some(Self::Seen(message.read()?.0)),
+            LISTED => Some(Self::Listed),
             _ => None,
         }
     }

@@ -9,6 +9,7 @@ use starlings_runtime::NodeId;
 use super::State;
 use super::TAG_BYTES;
 use super::events::Output;
+use super::joining::Joining;
 use super::wire::{self, Address, DATAGRAM_BYTES_MAX, Fact, Message};
 
 /// The maximum number of seeds that a node keeps. Excess seeds are dropped at random, starting with those at which no
@@ -39,7 +40,12 @@ pub(super) struct Transfer {
 
 impl State {
     pub(super) fn on_join(&mut self, now: Duration, seeds: Vec<Address>) {
+        let known = self.seeds.len();
         self.seeds.extend(seeds.into_iter().filter(|seed| *seed != self.me.address));
+        if self.seeds.len() > known && self.members.up_len() == 0 {
+            let asked = self.seeds.len().min(SEEDS_AT_ONCE);
+            self.joining = Some(Joining::new(now, self.config.probe_interval, asked));
+        }
         let excess = self.seeds.len().saturating_sub(SEEDS_MAX);
         if excess > 0 {
             // Choose at random, so that the nodes of a starting cluster do not all keep the same seeds, which may be
@@ -121,6 +127,8 @@ impl State {
         let own = self.digest();
         if !is_answer {
             self.send(from, &Message::Sync { digest: own, is_answer: true }, outbox);
+        } else if let Some(joining) = &mut self.joining {
+            joining.on_answer(&from.member.node, digest);
         }
         let has_transfer = self.transfers.iter().any(|transfer| transfer.to == from.address);
         if digest == own || has_transfer {
