@@ -44,7 +44,8 @@ pub enum TableError {
         "the write may or may not have been committed: this node shut down or changed its Raft group before it learned the outcome, this `save` was merged into one whose outcome is unknown, or another node made the write"
     )]
     Forgotten,
-    /// The transaction ran 16 times, and each time something that it had read was changed meanwhile.
+    /// The transaction has not committed within 5 s of its first conflict, or has waited that long for its turn at a row
+    /// while no other transaction on that row finished.
     #[error(
         "the transaction conflicted with other writes on every attempt, and was not committed: retry it, or take a lock first"
     )]
@@ -149,6 +150,30 @@ pub enum TableError {
         "`persist` cannot hold the replies of this actor: write the actor with `#[actor]` and call `saved` in `init`, or await `save` instead"
     )]
     CannotHoldReplies,
+    /// This node has no replica, because the Raft group already has 16. It can write, lock, save state and
+    /// [`fetch`](crate::Table::fetch) rows, but it cannot read locally, take snapshots or watch.
+    #[error(
+        "this node has no replica of the tables, because the Raft group is full: read with `fetch` or in a transaction, or use a node that has a replica"
+    )]
+    NoReplica,
+    /// The operation needs release 0.1.3 on all replicas. The text names a replica that runs an earlier release, or that
+    /// this node has not been connected to since it started.
+    #[error(
+        "this operation needs release 0.1.3 or later on every replica, but {} runs an earlier release or has not been reached: upgrade or start that node",
+        Escaped(.0)
+    )]
+    NotUpgraded(String),
+    /// The sum of an [`add`](crate::Table::add) does not fit in an `i64`. The text names the row.
+    #[error("cannot add to {}: the sum would overflow an i64", Escaped(.0))]
+    Overflow(String),
+    /// A backup cannot be written, read or restored.
+    #[error("cannot use the backup {}: {}", Escaped(&path.to_string_lossy()), Escaped(why))]
+    Backup {
+        /// The path of the backup.
+        path: PathBuf,
+        /// What is wrong.
+        why: String,
+    },
     /// The error was received from a node of a newer release, and this release does not know its variant. The text is
     /// that node's message.
     #[error("{}", Escaped(.0))]
@@ -200,6 +225,10 @@ impl TableError {
             Self::Closed => "Closed",
             Self::PersistFailed => "PersistFailed",
             Self::CannotHoldReplies => "CannotHoldReplies",
+            Self::NoReplica => "NoReplica",
+            Self::NotUpgraded(_) => "NotUpgraded",
+            Self::Overflow(_) => "Overflow",
+            Self::Backup { .. } => "Backup",
             Self::Unrecognized(_) => "Unrecognized",
         }
     }

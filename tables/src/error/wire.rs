@@ -48,10 +48,14 @@ fn details_of(error: &TableError) -> Vec<String> {
         | TableError::UndeclaredIndex(text)
         | TableError::IndexNotBuilt(text)
         | TableError::BadList(text)
+        | TableError::NotUpgraded(text)
+        | TableError::Overflow(text)
         | TableError::Unrecognized(text) => vec![text.clone()],
         TableError::WrongKey { stored, wanted } => vec![stored.clone(), wanted.clone()],
         TableError::Busy { key, node } => vec![key.clone(), node.as_str().to_owned()],
-        TableError::Storage { path, why } => vec![path.to_string_lossy().into_owned(), why.clone()],
+        TableError::Storage { path, why } | TableError::Backup { path, why } => {
+            vec![path.to_string_lossy().into_owned(), why.clone()]
+        }
         TableError::Halted(halt) => vec![name_of_halt(*halt).to_owned()],
         TableError::Reform(ReformError::Behind(node) | ReformError::Preempted(node)) => {
             vec![node.as_str().to_owned()]
@@ -70,6 +74,7 @@ fn details_of(error: &TableError) -> Vec<String> {
         | TableError::Replaced
         | TableError::PersistFailed
         | TableError::CannotHoldReplies
+        | TableError::NoReplica
         | TableError::Closed => Vec::new(),
     }
 }
@@ -111,6 +116,10 @@ fn error_from(kind: &str, details: &[&str]) -> Option<TableError> {
         ("NotLost", _) => ReformError::NotLost.into(),
         ("Behind", [node, ..]) => ReformError::Behind(node.parse().ok()?).into(),
         ("Preempted", [node, ..]) => ReformError::Preempted(node.parse().ok()?).into(),
+        ("NoReplica", _) => TableError::NoReplica,
+        ("NotUpgraded", &[node, ..]) => TableError::NotUpgraded(node.into()),
+        ("Overflow", &[row, ..]) => TableError::Overflow(row.into()),
+        ("Backup", &[path, why, ..]) => TableError::Backup { path: path.into(), why: why.into() },
         ("Closed", _) => TableError::Closed,
         ("Unrecognized", &[message, ..]) => TableError::Unrecognized(message.into()),
         _ => return None,

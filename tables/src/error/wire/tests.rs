@@ -54,6 +54,10 @@ fn examples() -> Vec<TableError> {
         TableError::Closed,
         TableError::PersistFailed,
         TableError::CannotHoldReplies,
+        TableError::NoReplica,
+        TableError::NotUpgraded(text()),
+        TableError::Overflow(text()),
+        TableError::Backup { path: "/backup".into(), why: text() },
         TableError::Unrecognized(text()),
     ];
     all.extend(causes.map(TableError::NoQuorum));
