@@ -470,8 +470,8 @@ pub mod tables {
         Abort, ActorTx, HaltReason, Index, KEY_BYTES_MAX, Lock, Locking, Member, NoQuorumCause,
         PendingWrite, ReformError, SaveState, SavedRows, SavedStates, TRANSACTION_BYTES_MAX, Table,
         TableChanged, TableError, TableKey, TableLagged, TableRows, TableSnapshot, TableStats,
-        TableWatch, Tables, TablesConfig, TextKey, ToKey, Token, Tx, VALUE_BYTES_MAX, Voters,
-        WRITES_MAX,
+        TableWatch, Tables, TablesConfig, TextKey, ToKey, Token, Tx, VALUE_BYTES_MAX, Versioned,
+        Voters, WRITES_MAX,
     };
 
     #[cfg(feature = "keyed")]

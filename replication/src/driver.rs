@@ -51,6 +51,10 @@ pub trait Effects<M: Machine>: Send + Sync + fmt::Debug + Sized + 'static {
     /// KiB: larger messages wait for the program's threads, and so does [`Input::Up`].
     const ON_SERVICE_THREAD: bool = false;
 
+    /// Whether a service on the service thread limits its own bytes in flight, to well below 64 MiB for each node. A full
+    /// connection then queues its batches instead of refusing them.
+    const HAS_FLOW_CONTROL: bool = false;
+
     /// Performs an event. The machine is locked, so this must not block.
     fn on_event(&self, node: &Node, machine: &mut M, event: M::Event);
 
@@ -296,7 +300,11 @@ impl<M: Machine, S: Effects<M>> Driver<M, S> {
     }
 
     fn address(&self) -> Address<'_> {
-        Address { name: &self.name, is_on_service_thread: S::ON_SERVICE_THREAD }
+        Address {
+            name: &self.name,
+            is_on_service_thread: S::ON_SERVICE_THREAD,
+            has_flow_control: S::HAS_FLOW_CONTROL,
+        }
     }
 
     /// Spawns a task on the server's threads. Use it for slow work.

@@ -139,7 +139,13 @@ pub async fn ask(
     service: &str,
     question: Bytes,
 ) -> Result<Bytes, CallError> {
-    ask_on(node, to, Address { name: service, is_on_service_thread: false }, question).await
+    ask_on(
+        node,
+        to,
+        Address { name: service, is_on_service_thread: false, has_flow_control: false },
+        question,
+    )
+    .await
 }
 
 /// Identifies the server of a service on any node.
@@ -147,22 +153,25 @@ pub async fn ask(
 pub(crate) struct Address<'a> {
     pub(crate) name: &'a str,
     pub(crate) is_on_service_thread: bool,
+    pub(crate) has_flow_control: bool,
 }
 
 /// Sends a batch of replication messages as background traffic.
 pub(crate) fn send(
     node: &Node,
     to: &NodeId,
-    Address { name, is_on_service_thread }: Address<'_>,
+    Address { name, is_on_service_thread, has_flow_control }: Address<'_>,
     batch: Bytes,
 ) -> Result<(), CastError> {
     let remote = node.on(to);
     let from = Origin::of(node);
     if is_on_service_thread {
-        remote.cast_named_in_background::<ServerApart>(
-            name,
-            ServerApartMessage::Receive { from, batch },
-        )
+        let message = ServerApartMessage::Receive { from, batch };
+        if has_flow_control {
+            remote.cast_named_with_own_flow_control::<ServerApart>(name, message)
+        } else {
+            remote.cast_named_in_background::<ServerApart>(name, message)
+        }
     } else {
         remote.cast_named_in_background::<Server>(name, ServerMessage::Receive { from, batch })
     }
@@ -171,7 +180,7 @@ pub(crate) fn send(
 pub(crate) fn ask_on<'a>(
     node: &'a Node,
     to: &'a NodeId,
-    Address { name, is_on_service_thread }: Address<'a>,
+    Address { name, is_on_service_thread, .. }: Address<'a>,
     question: Bytes,
 ) -> BoxFuture<'a, Result<Bytes, CallError>> {
     Box::pin(async move {

@@ -7,15 +7,18 @@ use std::time::Duration;
 use arc_swap::ArcSwapOption;
 use bytes::Bytes;
 use parking_lot::Mutex;
+use starlings_replication::proto::batch;
 use starlings_replication::{Driver, Effects};
 use starlings_runtime::service::Topic;
 use starlings_runtime::{Node, NodeInstance};
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
 
+use crate::fetch::{FETCH, RemovalWaits};
 use crate::index::Declared;
 use crate::kept::KeptSubscribers;
 use crate::lock::Holders;
 use crate::proto::{Answer, Event, State, View};
+use crate::transaction::Turns;
 use crate::waiters::Waiters;
 use crate::watch::Watches;
 use crate::write_window::WriteWindow;
@@ -49,6 +52,8 @@ pub(crate) struct Shared {
     pub(crate) kept: KeptSubscribers,
     pub(crate) holders: Holders,
     pub(crate) waiters: Waiters,
+    pub(crate) removal_waits: RemovalWaits,
+    pub(crate) turns: Turns,
     pub(crate) indexes: Declared,
     #[cfg(feature = "durable")]
     pub(crate) file: Option<Arc<crate::file::File>>,
@@ -56,6 +61,7 @@ pub(crate) struct Shared {
 
 impl Effects<State> for Shared {
     const ON_SERVICE_THREAD: bool = true;
+    const HAS_FLOW_CONTROL: bool = true;
 
     fn on_event(&self, node: &Node, state: &mut State, event: Event) {
         match event {
@@ -118,6 +124,12 @@ impl Effects<State> for Shared {
     }
 
     fn on_handled(&self, node: &Node, state: &mut State) {
+        if state.is_guest() && self.view.load().is_some() {
+            self.watches.withdraw(node, &self.view);
+            self.waiters.wake_all();
+            tracing::warn!(node = %node.name(),
+                "this node has lost its replica of the tables to another node: it can still write, lock and fetch rows, but local reads and watches fail");
+        }
         if state.take_bootstrapped() && !state.list().is_empty() {
             tracing::info!(node = %node.name(), "the tables start empty: no voter had any rows, so this node has created a new Raft group");
         }
@@ -137,6 +149,11 @@ impl Effects<State> for Shared {
         question: &[u8],
         reply: starlings_runtime::Reply<Bytes>,
     ) {
+        if let Some(message) =
+            batch::read(question).unwrap_or_default().iter().find(|it| it.number == FETCH)
+        {
+            return crate::fetch::on_question(driver, message, reply);
+        }
         crate::reform::on_question(driver, from, question, reply);
     }
 }

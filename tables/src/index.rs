@@ -96,9 +96,18 @@ impl<I: TableKey, K: TableKey, V: Serialize + DeserializeOwned> Index<I, K, V> {
     /// # Errors
     /// The errors of [`Tables::transaction`](crate::Tables::transaction). Partial work is not undone, and a later call
     /// starts over. `BadValue` and `TooLarge` name the row that cannot be read, or whose index key is too long.
+    /// `NoReplica` on a node without a replica, unless the index is built already.
     pub async fn build(&self) -> Result<(), TableError> {
         let tables = &self.table.raw.tables;
         let begin = |tx: &mut Tx<'_>| {
+            // A guest cannot build an index, but its program may make the same call as the others do.
+            if tx.check_replica().is_err() {
+                return self
+                    .mark(tx, |is_built| is_built)?
+                    .filter(|is_built| *is_built)
+                    .map(Some)
+                    .ok_or(TableError::NoReplica);
+            }
             let is_kept = self.mark(tx, |is_built| is_built)?.is_some();
             // A removal that broke off has left rows, which no writer has kept since.
             let is_clean = is_kept || tx.rows(&self.rows, Span::default(), 1).is_empty();
@@ -160,7 +169,8 @@ impl<I: TableKey, K: TableKey, V: Serialize + DeserializeOwned> Index<I, K, V> {
     /// # Errors
     /// The same as [`Tables::transaction`](crate::Tables::transaction). A later call removes what is left.
     pub async fn remove(&self) -> Result<(), TableError> {
-        self.table.raw.tables.transaction(|tx| self.mark(tx, |_| None)).await?;
+        let unmark = |tx: &mut Tx<'_>| tx.check_replica().and_then(|()| self.mark(tx, |_| None));
+        self.table.raw.tables.transaction(unmark).await?;
         self.clear().await
     }
 
@@ -171,6 +181,15 @@ impl<I: TableKey, K: TableKey, V: Serialize + DeserializeOwned> Index<I, K, V> {
             Ok(())
         };
         self.in_batches(&self.rows, remove, false).await
+    }
+
+    /// Waits until the local replica has every write that any node acknowledged before this call, so that the next read of the
+    /// index is linearizable, as in `by_city.fresh().await?.get("Oslo")?`.
+    ///
+    /// # Errors
+    /// The same as [`Table::fresh`].
+    pub async fn fresh(&self) -> Result<&Self, TableError> {
+        self.table.raw.tables.fresh_view().await.map(|_| self)
     }
 
     /// Returns the rows that have this index key, from the local replica, sorted by primary key.
@@ -280,6 +299,7 @@ impl<I: TableKey, K: TableKey, V: Serialize + DeserializeOwned> Index<I, K, V> {
         let mut next = Some((None, Vec::new()));
         while let Some((seen, from)) = &next {
             let batch = |tx: &mut Tx<'_>| {
+                tx.check_replica()?;
                 match self.mark(tx, |is_built| is_built)? {
                     is_built if is_built.is_some() != is_kept => return Err(self.not_built()),
                     Some(true) => return Ok(None),
@@ -337,12 +357,35 @@ impl Tx<'_> {
         V: Serialize + DeserializeOwned,
         Q: ToKey + ?Sized,
     {
+        self.find_within(index, Span::beginning_with(bytes_of(key)))
+    }
+
+    /// Returns the rows whose index keys are within a range, sorted by index key. A row that enters or leaves the range before
+    /// the commit makes the transaction conflict.
+    ///
+    /// # Errors
+    /// The same as [`Index::get`].
+    pub fn find_range<I: TableKey, K: TableKey, V: Serialize + DeserializeOwned>(
+        &mut self,
+        index: &Index<I, K, V>,
+        keys: impl RangeBounds<I>,
+    ) -> Result<Vec<(K, V)>, TableError> {
+        self.find_within(index, Span::of_first_parts(&keys))
+    }
+
+    fn find_within<I: TableKey, K: TableKey, V: Serialize + DeserializeOwned>(
+        &mut self,
+        index: &Index<I, K, V>,
+        span: Span,
+    ) -> Result<Vec<(K, V)>, TableError> {
         let table = &index.table;
-        index.check_built(self.described(&table.raw)?.as_ref())?;
-        let found = self.rows(&index.rows, Span::beginning_with(bytes_of(key)), usize::MAX);
-        let rows =
-            found.iter().filter_map(|row| self.row(&table.raw.name, own_key::<I>(row)?.to_vec()));
-        rows.map(|row| table.pair_of(&row)).collect()
+        let described = self.described(&table.raw)?;
+        let found = self.rows(&index.rows, span, usize::MAX);
+        let row_of = |entry: &Row| self.row(&table.raw.name, own_key::<I>(entry)?.to_vec());
+        let rows: Vec<_> = found.iter().filter_map(row_of).collect();
+        self.check_fetched()?;
+        index.check_built(described.as_ref())?;
+        rows.iter().map(|row| table.pair_of(row)).collect()
     }
 
     /// What a write to a table changes in its indexes.

@@ -11,7 +11,7 @@
 //!
 //! | to | see |
 //! |---|---|
-//! | read and write | `table`, `transaction`, `read_set`, `catalog`, `index`, `watch` |
+//! | read and write | `table`, `transaction`, `read_set`, `fetch`, `catalog`, `index`, `watch` |
 //! | exclude others | `lock`, `waiters`, `suspension`, `strong`, `saved` |
 //! | encode values | `value`, `rewrite` |
 //! | run the machine | `config`, `service`, `effects`, `write_window`, `fair_queue`, `voters`, `reform`, `file` |
@@ -23,6 +23,7 @@ mod config;
 mod effects;
 mod error;
 mod fair_queue;
+mod fetch;
 #[cfg(feature = "durable")]
 mod file;
 mod index;
@@ -53,7 +54,7 @@ pub use proto::{HaltReason, NoQuorumCause, ReformError};
 pub use reform::RemoteReformError;
 pub use saved::{ActorTx, SaveState, SavedRows, SavedStates, StateHosts};
 pub use service::{Tables, children};
-pub use table::{Table, TableRows, TableSnapshot, TableStats};
+pub use table::{Table, TableRows, TableSnapshot, TableStats, Versioned};
 pub use transaction::{KEY_BYTES_MAX, TRANSACTION_BYTES_MAX, Tx, VALUE_BYTES_MAX, WRITES_MAX};
 pub use voters::{Member, Voters};
 pub use watch::{TableChanged, TableLagged, TableWatch};

@@ -108,6 +108,24 @@ impl Tables {
         granted.map(Lock).filter(Lock::is_held)
     }
 
+    /// Waits until a condition on the row of a lock or a name holds. It may fail on a guest, which asks the leader.
+    async fn until_changed(
+        &self,
+        table: &'static str,
+        key: &[u8],
+        holds: impl Fn(&View) -> bool,
+    ) -> Result<(), TableError> {
+        loop {
+            let waiter = self.shared().waiters.join(table, key);
+            waiter.until(|| self.is_guest() || self.view().is_ok_and(|view| holds(&view))).await;
+            let view = self.view_of_key(table, key).await?;
+            match view.rows.get(table, key).filter(|_| !holds(&view)).map(Row::version) {
+                Some(version) => self.wait_for_removal(table, key, version).await,
+                None => return Ok(()),
+            }
+        }
+    }
+
     /// The pid in the row of a lock or a name.
     pub(crate) fn holder_of(&self, row: &Row) -> Result<AnyPid, TableError> {
         self.node().read_kept(row.value(), row.form()).map_err(TableError::BadValue)
@@ -196,9 +214,9 @@ impl Lock {
     pub async fn unlock(self) -> Result<(), TableError> {
         let tables = &self.0.holder.tables;
         self.0.holder.release(Hold::Released);
-        let waiter = tables.shared().waiters.join(self.0.row.0, &self.0.row.1);
-        let is_gone = || tables.view().is_ok_and(|view| !self.is_in(&view));
-        timeout(WAIT_MAX, waiter.until(is_gone)).await.map_err(|_| tables.trouble())
+        let (table, key) = &self.0.row;
+        let gone = tables.until_changed(table, key, |view| !self.is_in(view));
+        timeout(WAIT_MAX, gone).await.unwrap_or_else(|_| Err(tables.trouble()))
     }
 
     fn is_in(&self, view: &View) -> bool {
@@ -216,6 +234,7 @@ impl Tx<'_> {
     pub fn holds(&mut self, lock: &Lock) -> Result<(), TableError> {
         let (table, key) = &lock.0.row;
         self.row(&(*table).into(), key.clone());
+        self.check_fetched()?;
         let is_held = *lock.0.holder.hold.borrow() == Hold::Held && lock.is_in(self.view);
         if is_held { Ok(()) } else { Err(TableError::LockLost) }
     }

@@ -6,9 +6,11 @@
 //!          ├─ departure                       when a node that shuts down may leave
 //!          ├─ leader_changes                  which changes of the leader are logged
 //!          ├─ persistence                     what waits for the file
+//!          ├─ fragments                       long messages
 //!          ├─ client ── requests, reads       this node's writes, linearizable reads and lease
 //!          └─ raft_node ─┬─ election          followers and candidates
 //!                        ├─ leader ── proposals, reconfiguration, progress ── snapshot_transfer
+//!                        │            └─ reservations, guest_reports
 //!                        └─ replica ─┬─ log   the Raft log
 //!                                    └─ store ── rows ── tree, row
 //! ```
@@ -26,10 +28,10 @@ pub mod wire;
 
 mod catch_up;
 mod client;
-
 mod departure;
 mod election;
-
+mod fragments;
+mod guest_reports;
 mod leader;
 mod leader_changes;
 mod log;
@@ -42,18 +44,20 @@ mod reads;
 mod reconfiguration;
 mod replica;
 mod requests;
+mod reservations;
 mod snapshot_transfer;
 mod state;
+mod window;
 
 use std::time::Duration;
 
 pub use membership::{COPIES_MAX, VOTERS_MAX, is_of};
 pub use persistence::{Identity, Save, Saved};
 pub use requests::Answer;
-pub(crate) use requests::{REQUESTS_BYTES_MAX, REQUESTS_MAX};
+pub(crate) use requests::{Content, REQUESTS_BYTES_MAX, REQUESTS_MAX};
 use starlings_runtime::NodeId;
 use starlings_runtime::service::splitmix64;
-pub use state::{Setup, State, Status};
+pub use state::{GuestStatus, Setup, State, Status};
 
 use rows::Rows;
 use wire::Group;
@@ -183,7 +187,7 @@ pub enum NoQuorumCause {
     MajorityLost,
     /// Other nodes have a leader, but it has not added this node as a replica.
     #[error(
-        "the leader has not added this node as a replica: the leader is still copying the rows to it, is unreachable, or already has {COPIES_MAX} replicas"
+        "the leader has not added this node as a replica: the leader is still copying the rows to it, is unreachable, or runs an earlier release and already has {COPIES_MAX} replicas"
     )]
     NoCopy,
     /// This node, or a voter that is needed for a quorum, has been unable to save its file for 5 s.

@@ -11,11 +11,14 @@ use crate::proto::row::Row;
 use crate::proto::tree::Item as _;
 use crate::service::Tables;
 use crate::table::{Table, TableStats};
-use crate::transaction::{Encoded, Tx};
+use crate::transaction::{Encoded, Strategy, Tx};
 use crate::value::state_text;
 
 /// Most rows that one transaction converts. A concurrent write to any of them makes it run again.
 const BATCH_ROWS_MAX: usize = 128;
+
+/// Most runs of a batch before it is halved.
+const BATCH_RUNS_MAX: u32 = 4;
 
 /// A transaction takes no further row once its old rows have this many bytes, since other writes wait behind it.
 const BATCH_BYTES_MAX: usize = 256 << 10;
@@ -150,13 +153,16 @@ impl Rewrite<'_> {
         let mut skipped = None;
         let mut rows_max = BATCH_ROWS_MAX;
         loop {
-            let batch = match self.tables.transaction(|tx| self.batch(tx, &span, rows_max)).await {
+            let runs_max = (rows_max > 1).then_some(BATCH_RUNS_MAX);
+            let strategy = Strategy { runs_max, ..Strategy::default() };
+            let batch = match self.tables.run(strategy, |tx| self.batch(tx, &span, rows_max)).await
+            {
                 // Fewer rows meet fewer conflicts, and write fewer rows of indexes.
                 Err(TableError::Contended | TableError::TooLarge { .. }) if rows_max > 1 => {
                     rows_max /= 2;
                     continue;
                 }
-                batch => batch?,
+                batch => batch?.value,
             };
             converted += batch.converted;
             skipped = skipped.or(batch.skipped);
@@ -170,6 +176,7 @@ impl Rewrite<'_> {
 
     /// Converts the first rows of a span that have no names.
     fn batch(&self, tx: &mut Tx<'_>, span: &Span, rows_max: usize) -> Result<Batch, TableError> {
+        tx.check_replica()?;
         let table = self.table.into();
         let mut batch = Batch::default();
         let mut bytes = 0;

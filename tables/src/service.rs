@@ -18,7 +18,7 @@ use crate::error::{PendingWrite, TableError};
 use crate::kept::KeptKeys;
 use crate::lock::Holder;
 use crate::proto::wire::{Group, Outcome};
-use crate::proto::{Answer, Setup, Sizes, State, View, WAIT_MAX};
+use crate::proto::{Answer, Content, Setup, Sizes, State, View, WAIT_MAX};
 use crate::write_window::WriteKind;
 
 /// The local name of the server, the same on all nodes.
@@ -64,7 +64,7 @@ enum Storage {
 
 /// The outcome of a write.
 pub(crate) enum Written {
-    /// By the entry with this index. The holder has the rows that it owns.
+    /// With the number of [`Outcome::Committed`]. The holder has the rows that it owns.
     Committed(u64, Option<Holder>),
     Conflict,
 }
@@ -191,7 +191,22 @@ impl Tables {
 
     /// The rows of this copy.
     pub(crate) fn view(&self) -> Result<Arc<View>, TableError> {
-        self.shared().view.load_full().ok_or_else(|| self.trouble())
+        self.shared().view.load_full().ok_or_else(|| self.why_no_view())
+    }
+
+    /// The error of a local read while there are no rows.
+    pub(crate) fn why_no_view(&self) -> TableError {
+        let trouble = self.trouble();
+        if matches!(trouble, TableError::NoQuorum(_)) && self.is_guest() {
+            TableError::NoReplica
+        } else {
+            trouble
+        }
+    }
+
+    /// Whether this node works without a replica.
+    pub(crate) fn is_guest(&self) -> bool {
+        self.shared().view.load().is_none() && self.driver().read(State::is_guest)
     }
 
     /// The same, once the copy has been up to date.
@@ -201,12 +216,19 @@ impl Tables {
         consume_budget().await;
         match self.shared().view.load_full() {
             Some(view) => Ok(view),
+            None if self.is_guest() => self.view(),
             None => self.fresh_view().await,
         }
     }
 
     /// Rows that have all writes that were acknowledged before this call, on whichever node.
     pub(crate) async fn fresh_view(&self) -> Result<Arc<View>, TableError> {
+        self.catch_up().await?;
+        self.view()
+    }
+
+    /// Waits until this node's later reads include all writes that were acknowledged before this call, on whichever node.
+    pub(crate) async fn catch_up(&self) -> Result<(), TableError> {
         consume_budget().await;
         self.check_open().await?;
         let (reader, is_fresh) = oneshot::channel();
@@ -217,7 +239,7 @@ impl Tables {
             Ok::<_, TableError>(())
         })?;
         match timeout(PATIENCE, is_fresh).await {
-            Ok(Ok(true)) => self.view(),
+            Ok(Ok(true)) => Ok(()),
             Ok(Ok(false) | Err(_)) | Err(_) => Err(self.trouble()),
         }
     }
@@ -227,7 +249,7 @@ impl Tables {
         &self,
         group: Group,
         change: Bytes,
-        is_owned: bool,
+        content: Content,
         kind: WriteKind,
     ) -> Result<Written, TableError> {
         self.check_open().await?;
@@ -237,17 +259,22 @@ impl Tables {
             .driver()
             .command(|state, now, outbox| {
                 state.halt().map_or(Ok(()), Err)?;
-                if state.group() != Some(group) {
+                if state.client_group() != Some(group) {
                     return Ok(None);
                 }
-                let number = state.write(now, change, is_owned).ok_or(TableError::Overloaded)?;
+                let is_owned = content == Content::OwnedRows;
+                let number = match content {
+                    Content::Command => state.command(now, change),
+                    Content::Change | Content::OwnedRows => state.write(now, change, is_owned),
+                };
+                let number = number.ok_or(TableError::Overloaded)?;
                 self.shared().writers.lock().insert(number, Writer { reply_to, permit });
                 let holder = is_owned.then(|| Holder::new(self, number));
                 state.step(now, outbox);
                 Ok::<_, TableError>(Some(holder))
             })
             .map_err(|_| TableError::Closed)??;
-        let Some(holder) = taken else { return self.fresh_view().await.map(|_| Written::Conflict) };
+        let Some(holder) = taken else { return self.catch_up().await.map(|()| Written::Conflict) };
         let answer = match reply.try_recv() {
             // A node on its own has answered already.
             Ok(answer) => Ok(Ok(answer)),

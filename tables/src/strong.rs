@@ -61,7 +61,7 @@ impl Tables {
     /// # Errors
     /// `NoQuorum` until the local replica has caught up for the first time.
     pub async fn whereis_strong(&self, name: &str) -> Result<Option<AnyPid>, TableError> {
-        let view = self.first_view().await?;
+        let view = self.view_of_key(NAMES, name.as_bytes()).await?;
         view.rows.get(NAMES, name.as_bytes()).map(|row| self.holder_of(row)).transpose()
     }
 }

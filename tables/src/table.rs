@@ -1,5 +1,8 @@
 //! One table, with the types of its keys and values: reads from this node's copy, and single writes.
 
+mod atomic;
+mod clearing;
+
 use std::borrow::Borrow;
 use std::fmt;
 use std::marker::PhantomData;
@@ -22,6 +25,7 @@ use crate::proto::rows::{Rows, Within};
 use crate::proto::tree::Item as _;
 use crate::service::Tables;
 use crate::transaction::Encoded;
+pub use atomic::Versioned;
 
 /// A sorted map that is replicated with Raft. `node.open_table(name)` returns this handle, which is cheap to clone.
 ///
@@ -31,7 +35,7 @@ use crate::transaction::Encoded;
 ///
 /// A write returns once a quorum of the voters has it. Reads use the local replica, from any thread and without waiting.
 /// They see this node's own writes immediately, and the writes of other nodes shortly after. For a linearizable read, use
-/// [`Table::fresh`].
+/// [`Table::fetch`] or [`Table::fresh`].
 ///
 /// # Examples
 ///
@@ -114,7 +118,7 @@ impl Tables {
         let raw = Untyped { tables: self.clone(), name: name.into(), keys: K::kind(), checked };
         match self.first_view().await {
             Ok(view) => raw.check_keys(&view)?,
-            Err(TableError::NoQuorum(_)) => {}
+            Err(TableError::NoQuorum(_) | TableError::NoReplica) => {}
             Err(error) => return Err(error),
         }
         Ok(Table { raw: Arc::new(raw), types: PhantomData })
@@ -155,6 +159,14 @@ impl Untyped {
         Ok(())
     }
 
+    /// The error for a prefix whose kind cannot begin the keys.
+    pub(crate) fn wrong_prefix(&self, kind: &str) -> TableError {
+        TableError::WrongKey {
+            stored: self.keys.clone(),
+            wanted: format!("keys that begin with {kind}"),
+        }
+    }
+
     /// Names a row in an error.
     pub(crate) fn row_text(&self, key: &[u8]) -> String {
         format!("row {} of table `{}`", key_text(&self.keys, key), self.name)
@@ -172,13 +184,13 @@ impl<K: TableKey, V: Serialize + DeserializeOwned> Table<K, V> {
     ///
     /// # Errors
     /// `BadValue` or `WrongKey` if the table was written with other types. `NoQuorum` until the local replica has caught up
-    /// for the first time.
+    /// for the first time, and `NoReplica` on a node that has none.
     pub fn get<Q: ToKey + ?Sized>(&self, key: &Q) -> Result<Option<V>, TableError>
     where
         K: Borrow<Q>,
     {
         let view = self.raw.tables.shared().view.load();
-        let view = view.as_ref().ok_or_else(|| self.raw.tables.trouble())?;
+        let view = view.as_ref().ok_or_else(|| self.raw.tables.why_no_view())?;
         self.raw.check_keys(view)?;
         view.rows.get(self.name(), &bytes_of(key)).map(|row| self.value_of(row)).transpose()
     }
@@ -362,8 +374,7 @@ impl<K: TableKey, V: Serialize + DeserializeOwned> TableSnapshot<K, V> {
 impl<K, V> TableRows<K, V> {
     fn take_error(&mut self) -> Option<TableError> {
         let WrongPrefix(kind) = self.error.take()?;
-        let wanted = format!("keys that begin with {kind}");
-        Some(TableError::WrongKey { stored: self.table.raw.keys.clone(), wanted })
+        Some(self.table.raw.wrong_prefix(&kind))
     }
 }
 

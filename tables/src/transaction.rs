@@ -1,11 +1,13 @@
 //! Transactions: a closure runs on a snapshot, and what it writes is applied if what it has read is still so.
 
+mod running;
+mod turns;
+
 use std::borrow::Borrow;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::ops::RangeBounds;
 use std::sync::Arc;
-use std::time::Duration;
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -13,17 +15,18 @@ use starlings_runtime::service::Form;
 
 use crate::catalog::{CATALOG, Description, TABLES_MAX};
 use crate::error::{TableError, counted};
-use crate::lock::{Holder, Token};
-use crate::proto::View;
-use crate::proto::keys::{Span, TableKey, ToKey, after, bytes_of};
+use crate::fetch::{Coverage, Direction, Source, Wanted};
+use crate::proto::keys::{Span, TableKey, TextKey, ToKey, bytes_of, mismatched_prefix};
 use crate::proto::row::Row;
 use crate::proto::rows::Rows;
-use crate::proto::tree::Item as _;
-use crate::proto::wire::{Change, Write};
+use crate::proto::wire::{Change, Command, Read, Write};
+use crate::proto::{Content, View};
 use crate::read_set::ReadSet;
-use crate::service::{Tables, Written};
+use crate::service::Tables;
 use crate::table::{Table, Untyped};
 use crate::write_window::WriteKind;
+pub(crate) use running::{Finished, Strategy};
+pub(crate) use turns::{Contested, Turns};
 
 /// The maximum size of an encoded key, in bytes. Encoding adds two bytes to a string.
 ///
@@ -45,9 +48,6 @@ pub const TRANSACTION_BYTES_MAX: usize = 4 << 20;
 /// Each replica takes about 20 ms to apply this many.
 pub const WRITES_MAX: usize = 10_000;
 
-/// Most times that a transaction runs before it fails. It waits between the later runs, for up to a second in total.
-const RUNS_MAX: u32 = 16;
-
 /// An encoded value.
 pub(crate) type Encoded = (Vec<u8>, Form);
 
@@ -60,6 +60,9 @@ pub(crate) type Encoded = (Vec<u8>, Form);
 /// Transactions are optimistic: if another write changes something that the closure has read, the closure runs again.
 /// It must therefore have no side effects. Return an [`Abort`](crate::Abort) to give up without writing.
 ///
+/// On a node [without a replica](Tables::has_replica), a read of a row that has not been fetched yet fails with `NoReplica`.
+/// Return that error with `?`: the row is then fetched, and the closure runs again.
+///
 /// # Examples
 ///
 #[cfg_attr(not(doctest), doc = include_str!("examples/transaction.md"))]
@@ -67,9 +70,15 @@ pub(crate) type Encoded = (Vec<u8>, Form);
 pub struct Tx<'a> {
     pub(crate) tables: &'a Tables,
     pub(crate) view: &'a View,
+    /// Which keys `view` covers, if it is an excerpt.
+    coverage: Option<&'a Coverage>,
+    /// The reads that the excerpt did not cover. If there are any, the run is discarded.
+    missed: Wanted,
     reads: ReadSet,
     /// By table and key.
     writes: BTreeMap<(Arc<str>, Vec<u8>), Option<Encoded>>,
+    /// An encoded [`Command`].
+    command: Option<Vec<u8>>,
     /// The snapshot with these writes, once a range was read that has one of them.
     overlay: Option<Rows>,
     /// The number of tables that this transaction is the first to write to.
@@ -81,80 +90,22 @@ pub struct Tx<'a> {
     pub(crate) kind: WriteKind,
 }
 
-impl Tables {
-    /// Runs a serializable transaction. Either all its writes are applied atomically, at a moment when everything that it
-    /// read is still current, or none is.
-    ///
-    /// If another write conflicts with it, the closure runs again, up to 16 times in total. It must therefore have no side
-    /// effects other than its writes, and must not block. A transaction that writes nothing, or aborts, has also seen every
-    /// write that was acknowledged before the call.
-    ///
-    /// # Errors
-    /// Nothing is written after an error of the closure, such as `Aborted`, `TooLarge` or `BadValue`, or after `NoQuorum`,
-    /// `Contended`, `Overloaded`, `Storage`, `Halted` or `Closed`. After `Unknown` or `Forgotten`, the transaction may have
-    /// been committed.
-    ///
-    /// # Cancel safety
-    /// If the future is dropped, the transaction may still be committed, at most once and as a whole.
-    pub async fn transaction<T>(
-        &self,
-        body: impl FnMut(&mut Tx<'_>) -> Result<T, TableError>,
-    ) -> Result<T, TableError> {
-        Ok(self.run(body).await?.0)
-    }
-
-    /// Like [`Self::transaction`], but also returns the holder of any rows that the transaction owns.
-    pub(crate) async fn run<T>(
-        &self,
-        mut body: impl FnMut(&mut Tx<'_>) -> Result<T, TableError>,
-    ) -> Result<(T, Option<(Token, Holder)>), TableError> {
-        // Whether this copy has all that was acknowledged before the call.
-        let mut is_fresh = false;
-        for run in 0..RUNS_MAX {
-            if run > 2 {
-                // Those that meet again and again part by chance.
-                let chance =
-                    xxhash_rust::xxh3::xxh3_64(&self.driver().now().as_nanos().to_le_bytes());
-                tokio::time::sleep(Duration::from_millis(chance % (1 << (run - 2).min(8)))).await;
-            }
-            let view = self.first_view().await?;
-            let mut tx = Tx {
-                tables: self,
-                view: &view,
-                reads: ReadSet::default(),
-                writes: BTreeMap::new(),
-                overlay: None,
-                new_tables: 0,
-                written: 0,
-                is_owned: false,
-                kind: WriteKind::Ordinary,
-            };
-            match body(&mut tx) {
-                Ok(value) if !tx.writes.is_empty() => {
-                    let change = tx.encode()?;
-                    let group = view.group;
-                    let Tx { is_owned, kind, .. } = tx;
-                    drop(tx);
-                    drop(view);
-                    if let Written::Committed(version, holder) =
-                        self.write(group, change, is_owned, kind).await?
-                    {
-                        return Ok((
-                            value,
-                            holder.map(|holder| (Token { epoch: group.began, version }, holder)),
-                        ));
-                    }
-                }
-                Err(error @ TableError::TooLarge { .. }) => return Err(error),
-                outcome => {
-                    if is_fresh || tx.reads.is_empty() || tx.holds_in(&*self.fresh_view().await?) {
-                        return outcome.map(|value| (value, None));
-                    }
-                    is_fresh = true;
-                }
-            }
+impl<'a> Tx<'a> {
+    fn new(tables: &'a Tables, source: &'a Source) -> Self {
+        Self {
+            tables,
+            view: &source.view,
+            coverage: source.coverage.as_ref(),
+            missed: Wanted::default(),
+            reads: ReadSet::default(),
+            writes: BTreeMap::new(),
+            command: None,
+            overlay: None,
+            new_tables: 0,
+            written: 0,
+            is_owned: false,
+            kind: WriteKind::Ordinary,
         }
-        Err(TableError::Contended)
     }
 }
 
@@ -169,8 +120,7 @@ impl Tx<'_> {
         V: Serialize + DeserializeOwned,
         Q: ToKey + ?Sized,
     {
-        table.raw.check_keys(self.view)?;
-        self.row(&table.raw.name, bytes_of(key)).map(|row| table.value_of(&row)).transpose()
+        self.checked_row(&table.raw, bytes_of(key))?.map(|row| table.value_of(&row)).transpose()
     }
 
     /// Returns the rows within a range. A concurrent insertion or removal within the range also counts as a conflict.
@@ -195,11 +145,87 @@ impl Tx<'_> {
         keys: impl RangeBounds<K>,
         count: usize,
     ) -> Result<Vec<(K, V)>, TableError> {
-        table.raw.check_keys(self.view)?;
-        self.rows(&table.raw.name, Span::of(&keys), count)
-            .iter()
-            .map(|row| table.pair_of(row))
-            .collect()
+        self.pairs(table, Span::of(&keys), Direction::Ascending, count)
+    }
+
+    /// Returns up to `count` rows from the end of a range, with the highest key first. Changes before the last of these rows do
+    /// not count as conflicts.
+    ///
+    /// # Errors
+    /// The same as [`Tx::get`].
+    pub fn last<K: TableKey, V: Serialize + DeserializeOwned>(
+        &mut self,
+        table: &Table<K, V>,
+        keys: impl RangeBounds<K>,
+        count: usize,
+    ) -> Result<Vec<(K, V)>, TableError> {
+        self.pairs(table, Span::of(&keys), Direction::Descending, count)
+    }
+
+    /// For tuple keys, returns the rows whose keys begin with the given element or elements.
+    ///
+    /// # Errors
+    /// `WrongKey` if `first` does not have the types of the leading elements: write `&7_u64` instead of `&7`. Otherwise the same
+    /// as [`Tx::get`].
+    pub fn prefix<K: TableKey, V: Serialize + DeserializeOwned>(
+        &mut self,
+        table: &Table<K, V>,
+        first: &(impl ToKey + ?Sized),
+    ) -> Result<Vec<(K, V)>, TableError> {
+        if let Some(kind) = mismatched_prefix(&table.raw.keys, first) {
+            return Err(table.raw.wrong_prefix(&kind));
+        }
+        self.pairs(table, Span::beginning_with(bytes_of(first)), Direction::Ascending, usize::MAX)
+    }
+
+    /// Returns the rows whose keys start with this text. For tuple keys, the first element is compared.
+    ///
+    /// # Errors
+    /// The same as [`Tx::get`].
+    pub fn starts_with<K: TableKey + TextKey, V: Serialize + DeserializeOwned>(
+        &mut self,
+        table: &Table<K, V>,
+        start: &str,
+    ) -> Result<Vec<(K, V)>, TableError> {
+        self.pairs(table, Span::of_text_start(start), Direction::Ascending, usize::MAX)
+    }
+
+    fn pairs<K: TableKey, V: Serialize + DeserializeOwned>(
+        &mut self,
+        table: &Table<K, V>,
+        span: Span,
+        direction: Direction,
+        count: usize,
+    ) -> Result<Vec<(K, V)>, TableError> {
+        let rows = self.rows_from(&table.raw.name, span, direction, count);
+        self.check_readable(&table.raw)?;
+        rows.iter().map(|row| table.pair_of(row)).collect()
+    }
+
+    /// Reads a row of one of the program's tables.
+    pub(crate) fn checked_row(
+        &mut self,
+        table: &Untyped,
+        key: Vec<u8>,
+    ) -> Result<Option<Row>, TableError> {
+        let row = self.row(&table.name, key);
+        self.check_readable(table).map(|()| row)
+    }
+
+    /// Checks, after a read of a table, that its result may be given to the program.
+    pub(crate) fn check_readable(&self, table: &Untyped) -> Result<(), TableError> {
+        self.check_fetched()?;
+        table.check_keys(self.view)
+    }
+
+    /// Fails on a guest, for code that reads `view` directly.
+    pub(crate) const fn check_replica(&self) -> Result<(), TableError> {
+        if self.coverage.is_some() { Err(TableError::NoReplica) } else { Ok(()) }
+    }
+
+    /// Fails once a read has missed the excerpt, so that the program never sees a row as absent that is merely not fetched.
+    pub(crate) fn check_fetched(&self) -> Result<(), TableError> {
+        if self.missed.is_empty() { Ok(()) } else { Err(TableError::NoReplica) }
     }
 
     /// Sets the value of a key.
@@ -235,8 +261,7 @@ impl Tx<'_> {
     }
 
     pub(crate) fn take(&mut self, table: &Untyped, key: Vec<u8>) -> Result<bool, TableError> {
-        table.check_keys(self.view)?;
-        let is_there = self.row(&table.name, key.clone()).is_some();
+        let is_there = self.checked_row(table, key.clone())?.is_some();
         if is_there {
             self.change(table, key, None)?;
         }
@@ -272,8 +297,9 @@ impl Tx<'_> {
     /// The row of a table in the catalog, unless it is reset.
     pub(crate) fn described(&mut self, table: &Untyped) -> Result<Option<Row>, TableError> {
         let row = self.row(&self.tables.shared().indexes.catalog, table.name.as_bytes().to_vec());
+        let in_replica = || self.view.rows.table(CATALOG).map_or(0, |catalog| catalog.rows.len());
         let count =
-            self.view.rows.table(CATALOG).map_or(0, |catalog| catalog.rows.len()) + self.new_tables;
+            self.coverage.map_or_else(in_replica, |excerpt| excerpt.tables) + self.new_tables;
         TableError::check_size(
             counted::TABLES,
             if row.is_some() { 0 } else { count + 1 },
@@ -303,13 +329,31 @@ impl Tx<'_> {
         if let Some(written) = self.writes.get(&place) {
             return written_row(&place.1, written.as_ref());
         }
-        let row = self.view.rows.get(table, &place.1).cloned();
+        let row = self.peek(table, &place.1);
         self.reads.note_key(table, place.1, row.is_some());
         row
     }
 
+    /// Reads a row of the snapshot. A later change of it is no conflict.
+    pub(crate) fn peek(&mut self, table: &str, key: &[u8]) -> Option<Row> {
+        if self.coverage.is_some_and(|coverage| !coverage.has_key(table, key)) {
+            self.missed.add_key(table, key);
+        }
+        self.view.rows.get(table, key).cloned()
+    }
+
     /// Reads the first rows of a span.
-    pub(crate) fn rows(&mut self, table: &Arc<str>, mut span: Span, count: usize) -> Vec<Row> {
+    pub(crate) fn rows(&mut self, table: &Arc<str>, span: Span, count: usize) -> Vec<Row> {
+        self.rows_from(table, span, Direction::Ascending, count)
+    }
+
+    fn rows_from(
+        &mut self,
+        table: &Arc<str>,
+        span: Span,
+        direction: Direction,
+        count: usize,
+    ) -> Vec<Row> {
         let written = self.writes.range((Arc::clone(table), span.from.clone())..).next();
         if self.overlay.is_none()
             && written.is_some_and(|((name, key), _)| name == table && span.contains(key))
@@ -320,20 +364,48 @@ impl Tx<'_> {
             }
         }
         let own = self.overlay.as_ref().unwrap_or(&self.view.rows);
-        let rows: Vec<_> = own.within(table, span.clone()).take(count).collect();
-        if rows.len() == count {
-            span.to = Some(
-                rows.last().map_or_else(|| span.from.clone(), |row| after(row.key().to_vec())),
-            );
+        let mut read = span.clone();
+        let rows = direction.read(own, table, &mut read, count);
+        if count > 0 && self.coverage.is_some_and(|coverage| !coverage.has_span(table, &read)) {
+            // Each of its own writes may have removed one of the rows.
+            self.missed.add_range(table, span, direction, count.saturating_add(self.writes.len()));
         }
-        self.reads.note_span(table, span, &self.view.rows);
+        self.reads.note_span(table, read, &self.view.rows);
         rows
     }
 
-    /// Whether all that it has read is so in later rows too.
-    fn holds_in(&self, later: &View) -> bool {
-        later.group == self.view.group
-            && self.reads.iter().all(|read| later.rows.holds(self.view.index, &read))
+    /// Adds a command. The caller has checked that all members understand it.
+    pub(crate) fn command(&mut self, command: &Command<'_>) {
+        self.command = postcard::to_allocvec(command).ok();
+    }
+
+    fn has_writes(&self) -> bool {
+        !self.writes.is_empty() || self.command.is_some()
+    }
+
+    fn discard_writes(&mut self) {
+        self.writes.clear();
+    }
+
+    /// The reads on which it conflicts with any transaction like it: rows that it also writes, and ranges of tables that it
+    /// writes to.
+    fn contested(&self) -> impl Iterator<Item = Contested> {
+        let is_written = |read: &Read<'_>| {
+            let from = if let Read::Key { key, .. } = read { key.to_vec() } else { Vec::new() };
+            let next = self.writes.range((Arc::from(read.table()), from)..).next();
+            next.is_some_and(|((table, written), _)| {
+                **table == *read.table() && !matches!(read, Read::Key { key, .. } if key != written)
+            })
+        };
+        self.reads.iter().filter(is_written).map(|read| Contested::of(&read))
+    }
+
+    const fn content(&self) -> Content {
+        match (&self.command, self.is_owned) {
+            (Some(_), _) => Content::Command,
+            (None, true) => Content::OwnedRows,
+            (None, false) => Content::Change,
+        }
     }
 
     fn encode(&self) -> Result<bytes::Bytes, TableError> {
@@ -352,7 +424,8 @@ impl Tx<'_> {
             reads: self.reads.iter().collect(),
             writes: writes.collect(),
         };
-        let bytes = postcard::to_extend(&change, Vec::with_capacity(256)).unwrap_or_default();
+        let mut bytes = postcard::to_extend(&change, Vec::with_capacity(256)).unwrap_or_default();
+        bytes.extend(self.command.iter().flatten());
         TableError::check_size(counted::TRANSACTION_BYTES, bytes.len(), TRANSACTION_BYTES_MAX)?;
         Ok(bytes.into())
     }

@@ -47,15 +47,22 @@ impl Tables {
         self.driver().read(voters)
     }
 
-    /// Waits, without a time limit, until this node reaches a quorum and its replica is up to date.
+    /// Whether this node has a replica or is going to get one. This is `false` once the leader has said that the Raft group is
+    /// full, and local reads then fail with [`TableError::NoReplica`].
+    #[must_use]
+    pub fn has_replica(&self) -> bool {
+        !self.is_guest()
+    }
+
+    /// Waits, without a time limit, until this node reaches a quorum and its replica, if it gets one, is up to date.
     ///
     /// # Errors
     /// `Halted`, `Storage` or `Closed`.
     pub async fn ready(&self) -> Result<(), TableError> {
         loop {
-            match self.fresh_view().await {
+            match self.catch_up().await {
                 Err(TableError::NoQuorum(_)) => {}
-                outcome => return outcome.map(drop),
+                outcome => return outcome,
             }
         }
     }

@@ -107,7 +107,7 @@ impl<K: TableKey, V: Serialize + DeserializeOwned + 'static> Table<K, V> {
         let mut guard = tables.shared().watches.0.lock();
         let Some(view) = tables.shared().view.load_full() else {
             drop(guard);
-            return Err(tables.trouble());
+            return Err(tables.why_no_view());
         };
         let snapshot = self.at(view)?;
         let Watching { count, by_table, actors } = &mut *guard;

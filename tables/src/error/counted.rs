@@ -7,12 +7,13 @@ pub(crate) const TRANSACTION_BYTES: &str = "bytes of a transaction";
 pub(crate) const WRITES: &str = "writes of a transaction";
 pub(crate) const LOCK_KEYS: &str = "keys of a lock";
 pub(crate) const TABLES: &str = "tables";
+pub(crate) const FETCHED_BYTES: &str = "bytes of rows that a node without a replica reads at once";
 pub(crate) const WATCHES: &str = "watches of a table";
 
 /// The start of a text that also names the index and the row.
 pub(crate) const NAMED_INDEX_KEY_BYTES: &str = "bytes of the key in index";
 
-const ALL: [&str; 8] = [
+const ALL: [&str; 9] = [
     KEY_BYTES,
     INDEX_KEY_BYTES,
     VALUE_BYTES,
@@ -21,6 +22,7 @@ const ALL: [&str; 8] = [
     LOCK_KEYS,
     TABLES,
     WATCHES,
+    FETCHED_BYTES,
 ];
 
 /// Returns the constant for a text from another node. The field is `'static`, so keeping any other text would leak it.

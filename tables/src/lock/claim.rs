@@ -10,10 +10,11 @@ use tokio::time::{Instant, timeout, timeout_at};
 use super::{FAR, Lock};
 use crate::catalog::{LOCKS, NAMES};
 use crate::error::{TableError, counted};
-use crate::proto::WAIT_MAX;
+use crate::fetch::Wanted;
 use crate::proto::row::Row;
+use crate::proto::{View, WAIT_MAX};
 use crate::service::Tables;
-use crate::transaction::{WRITES_MAX, check_sizes};
+use crate::transaction::{Finished, Strategy, WRITES_MAX, check_sizes};
 
 /// How long a lock is waited for by default. 30 s: longer than the lock of a node that was killed stays.
 const LOCK_WAIT_DEFAULT: Duration = Duration::from_secs(30);
@@ -94,20 +95,37 @@ impl Locking {
         first: &[u8],
         busy: &mut Option<TableError>,
     ) -> Result<Lock, TableError> {
+        let mut blocker = None;
         loop {
             // A waiter asks nobody while this replica shows a holder. Its turn lasts until another key is in its way, so it
             // keeps nobody from a key that is free.
             *busy = self.busy().or_else(|| busy.take());
-            let key = self.taken().unwrap_or(first);
+            let key = self.taken().or(blocker).unwrap_or(first);
             let waiter = self.tables.shared().waiters.join(self.table, key);
             let _turn = waiter.turn().await;
+            if blocker.take().is_some() {
+                let is_free = |view: &View| view.rows.get(self.table, key).is_none();
+                // If this fails, so does the next attempt.
+                let _ = self.tables.until_changed(self.table, key, is_free).await;
+            }
             loop {
                 waiter.until(|| !self.is_taken(key)).await;
                 if !self.is_taken(key) && self.taken().is_some() {
                     break;
                 }
                 match self.try_once(first).await {
-                    Err(error @ TableError::Busy { .. }) => *busy = Some(error),
+                    Err(TableError::Busy { key: taken, node }) => {
+                        *busy = Some(TableError::Busy { key: taken.clone(), node });
+                        // A guest has no replica that would show the release.
+                        if self.tables.is_guest() {
+                            blocker = self
+                                .keys
+                                .iter()
+                                .map(String::as_bytes)
+                                .find(|key| *key == taken.as_bytes());
+                            break;
+                        }
+                    }
                     Err(
                         TableError::NoQuorum(_) | TableError::Contended | TableError::Overloaded,
                     ) => {}
@@ -126,7 +144,7 @@ impl Locking {
     async fn try_once(&self, first: &[u8]) -> Result<Lock, TableError> {
         let table = Arc::<str>::from(self.table);
         let pid = encode_kept(&self.pid).map_err(TableError::BadValue)?;
-        let claim = self.tables.run(|tx| {
+        let claim = self.tables.run(Strategy::default(), |tx| {
             for key in &self.keys {
                 if let Some(row) = tx.row(&table, key.as_bytes().to_vec()) {
                     return Err(self.held_by(key, &row));
@@ -139,7 +157,7 @@ impl Locking {
             Ok(())
         });
         match claim.await {
-            Ok(((), held)) => {
+            Ok(Finished { held, .. }) => {
                 let (token, holder) = held.ok_or(TableError::LockLost)?;
                 Ok(Lock::granted(holder, token, self.table, first.to_vec()))
             }
@@ -152,21 +170,32 @@ impl Locking {
     /// Waits until none of the keys has a row that this node has given up.
     async fn own_releases(&self) -> Result<(), TableError> {
         let deadline = Instant::now() + WAIT_MAX;
-        for key in self.keys.iter().map(String::as_bytes).filter(|key| self.is_released(key)) {
-            let waiter = self.tables.shared().waiters.join(self.table, key);
-            let gone = timeout_at(deadline, waiter.until(|| !self.is_released(key))).await;
-            gone.map_err(|_| self.tables.trouble())?;
+        let mut wanted = Wanted::default();
+        for key in &self.keys {
+            wanted.add_key(self.table, key.as_bytes());
+        }
+        let source = self.tables.source(&wanted).await?;
+        let is_released = |key: &&[u8]| {
+            source.view.rows.get(self.table, key).is_some_and(|row| self.is_released(row))
+        };
+        let released: Vec<_> = self.keys.iter().map(String::as_bytes).filter(is_released).collect();
+        drop(source);
+        for key in released {
+            let is_settled = |view: &View| {
+                !view.rows.get(self.table, key).is_some_and(|row| self.is_released(row))
+            };
+            let gone = timeout_at(deadline, self.tables.until_changed(self.table, key, is_settled));
+            gone.await.unwrap_or_else(|_| Err(self.tables.trouble()))?;
         }
         Ok(())
     }
 
-    /// Whether a key still has the row of a lock that this node has dropped or lost, or of an actor here that has exited.
-    fn is_released(&self, key: &[u8]) -> bool {
-        let Some(row) = self.row(key) else { return false };
-        let Ok(pid) = self.tables.holder_of(&row) else { return false };
+    /// Whether a row is that of a lock that this node has dropped or lost, or of an actor here that has exited.
+    fn is_released(&self, row: &Row) -> bool {
+        let Ok(pid) = self.tables.holder_of(row) else { return false };
         let is_kept = row.owner().is_some_and(|it| self.tables.shared().holders.has(it.holder));
         let has_exited = self.table == NAMES && !self.tables.node().is_alive(&pid);
-        pid.is_local() && (!is_kept || has_exited)
+        pid.is_local() && (!is_kept || has_exited) && !self.tables.has_left()
     }
 
     /// The row of a key in this node's replica, unless the replica will not change any more.

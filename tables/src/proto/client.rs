@@ -6,9 +6,8 @@ use std::time::Duration;
 use bytes::Bytes;
 
 use super::reads::Reads;
-use super::replica::Replica;
-use super::requests::{Answer, Requests};
-use super::wire::{Body, MemberId, Outcome};
+use super::requests::{Answer, Content, Requests};
+use super::wire::{Body, MemberId, Outcome, Sessions};
 use super::{Event, LEASE_TIME, Random, Sizes};
 
 /// What became of a write whose rows have an owner.
@@ -19,6 +18,16 @@ enum Holder {
         is_wanted: bool,
     },
     Held,
+}
+
+/// The state of the group after one entry, as far as it concerns this node. It comes from the replica, or from the leader's
+/// report to a guest.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Applied<'a> {
+    pub(super) index: u64,
+    pub(super) sessions: &'a Sessions,
+    pub(super) may_have_forgotten: bool,
+    pub(super) is_sole_voter: bool,
 }
 
 #[derive(Debug)]
@@ -85,8 +94,9 @@ impl Client {
         self.requests.is_empty() && self.requests.session().is_none()
     }
 
-    pub(super) fn write(&mut self, now: Duration, change: Bytes, is_owned: bool) -> Option<u64> {
-        let number = self.requests.write(now, change, is_owned)?;
+    pub(super) fn write(&mut self, now: Duration, change: Bytes, content: Content) -> Option<u64> {
+        let number = self.requests.write(now, change, content)?;
+        let is_owned = content == Content::OwnedRows;
         self.holders.extend(is_owned.then_some((number, Holder::Taking { is_wanted: true })));
         Some(number)
     }
@@ -126,21 +136,20 @@ impl Client {
         self.answer(now, answers, events);
     }
 
-    /// Takes what the copy knows. Readers get its rows before these events.
-    pub(super) fn observe(&mut self, now: Duration, replica: &Replica, events: &mut Vec<Event>) {
+    /// Takes the outcomes of the entries that were applied. Readers get its rows before these events.
+    pub(super) fn observe(&mut self, now: Duration, applied: Applied<'_>, events: &mut Vec<Event>) {
         let mut answers = Vec::new();
-        self.requests.observe(replica.store().sessions(), &mut self.random, &mut answers);
+        self.requests.observe(
+            applied.sessions,
+            applied.may_have_forgotten,
+            &mut self.random,
+            &mut answers,
+        );
         events.extend(
-            self.reads
-                .observe(replica.last_applied())
-                .map(|ticket| Event::Read { ticket, is_fresh: true }),
+            self.reads.observe(applied.index).map(|ticket| Event::Read { ticket, is_fresh: true }),
         );
         let renewed = self.reads.renewed(self.requests.session()).filter(|_| !self.is_leaving);
-        let config = replica.log.config();
-        let me = replica.log.me();
-        let is_sole_voter = || config.members().all(|id| config.is_voter(id) == (id == me));
-        let is_endless =
-            self.is_alone || (self.trusts_sole_voter && config.is_voter(me) && is_sole_voter());
+        let is_endless = self.is_alone || (self.trusts_sole_voter && applied.is_sole_voter);
         let until = |at| if is_endless { Duration::MAX } else { at + LEASE_TIME };
         self.set_lease(now, renewed.map_or(Duration::ZERO, until), events);
         self.answer(now, answers, events);

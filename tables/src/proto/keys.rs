@@ -311,6 +311,11 @@ impl Span {
         }
     }
 
+    /// Whether some key is in both spans, provided that neither is empty.
+    pub(crate) fn overlaps(&self, other: &Self) -> bool {
+        self.contains(&other.from) || other.contains(&self.from)
+    }
+
     /// Whether a key is one of them.
     #[must_use]
     pub fn contains(&self, key: &[u8]) -> bool {

@@ -1,7 +1,8 @@
 //! The leader of one term: it batches operations into entries, confirms linearizable reads, expires the sessions that
 //! are not renewed, changes the configuration, and hands over to a successor before it leaves.
 //!
-//! One entry is uncommitted at a time. Operations that arrive meanwhile go into the next one.
+//! While an entry is uncommitted, a few small operations wait and share the next entry. Larger amounts are appended at once,
+//! so that one save takes all that has gathered.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -10,13 +11,15 @@ use bytes::Bytes;
 use starlings_replication::proto::batch::{self, Batch};
 
 use super::client::Client;
+use super::guest_reports::GuestReports;
 use super::log::Outgoing;
 use super::membership::Membership;
 use super::progress::Progress;
 use super::proposals::ProposalQueue;
 use super::reconfiguration::{Change, Reconfiguration};
 use super::replica::Replica;
-use super::wire::{Appended, Body, Entry, MemberId, Op};
+use super::reservations::Reservations;
+use super::wire::{Appended, Body, Entry, MemberId, Op, Report};
 use super::{HEARTBEAT, SESSION_TIME, SILENCE_MAX, Sizes};
 
 /// Most reads that wait for their round. Further ones are dropped, and retried; a node asks once a second.
@@ -25,11 +28,18 @@ const READS_MAX: usize = 1024;
 /// How long a copy that does not vote stays a member without answering. 1 min: it outlasts a restart.
 const LEARNER_AWAY_MAX: Duration = Duration::from_secs(60);
 
+/// How long after a majority of the others a leader may save an entry, before it hands over. Each commit waits for the
+/// leader's disk.
+const OVERTAKEN_MAX: Duration = Duration::from_secs(1);
+
 #[derive(Debug)]
 pub(super) struct LeaderState {
     pub(super) term: u64,
     followers: BTreeMap<MemberId, Progress>,
     proposals: ProposalQueue,
+    reservations: Reservations,
+    guests: GuestReports,
+    disk: Disk,
     /// A majority that answers a round confirms that no later leader was elected before the round began.
     round: u64,
     reads: VecDeque<PendingRead>,
@@ -40,6 +50,21 @@ pub(super) struct LeaderState {
     is_review_due: bool,
     /// The number of snapshots that were sent in this term.
     transfers: u64,
+    /// The last entry that ends expired sessions.
+    expiry_index: u64,
+}
+
+/// How the leader's disk compares with those of its followers.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Disk {
+    KeepsUp,
+    /// A majority without the leader has saved this entry, and the leader has not.
+    Overtaken {
+        index: u64,
+        since: Duration,
+    },
+    /// The leader hands over if another voter can lead.
+    Slow,
 }
 
 /// What the leader has done in one step.
@@ -66,17 +91,28 @@ impl LeaderState {
             term,
             followers: BTreeMap::new(),
             proposals: ProposalQueue::default(),
+            reservations: Reservations::default(),
+            guests: GuestReports::default(),
+            disk: Disk::KeepsUp,
             round: 0,
             reads: VecDeque::new(),
             renewed: BTreeMap::new(),
             heartbeat_at: now + HEARTBEAT,
             is_review_due: true,
             transfers: 0,
+            expiry_index: 0,
         }
     }
 
-    pub(super) const fn deadline(&self) -> Duration {
-        self.heartbeat_at
+    pub(super) fn deadline(&self) -> Duration {
+        let slow_at = match self.disk {
+            Disk::Overtaken { since, .. } => Some(since + OVERTAKEN_MAX),
+            Disk::KeepsUp | Disk::Slow => None,
+        };
+        [slow_at, self.reservations.deadline()]
+            .into_iter()
+            .flatten()
+            .fold(self.heartbeat_at, Duration::min)
     }
 
     /// The earliest entry after which a follower will need the log.
@@ -102,8 +138,19 @@ impl LeaderState {
         self.is_review_due = true;
     }
 
-    pub(super) fn on_submit(&mut self, ops: &Bytes, replica: &Replica) {
-        self.proposals.add(ops, replica.store().sessions());
+    /// A guest has sent the request that is handled next.
+    pub(super) fn on_guest(&mut self, now: Duration, guest: MemberId) {
+        self.guests.on_request(now, guest);
+    }
+
+    pub(super) fn take_reports(&mut self, replica: &Replica) -> Vec<(MemberId, Report)> {
+        self.guests.take(replica)
+    }
+
+    pub(super) fn on_submit(&mut self, from: MemberId, ops: &Bytes, replica: &Replica) {
+        if !self.proposals.add(ops, replica.store().sessions(), &mut self.reservations) {
+            self.guests.schedule(from, replica.last_applied());
+        }
     }
 
     pub(super) fn on_read(
@@ -119,6 +166,7 @@ impl LeaderState {
             // Not the last one that is committed: a follower may know of a later one. And if the end of this session is
             // in the log, its node sees that before it counts on the renewal.
             let index = replica.log.last().index;
+            self.guests.schedule(from, index);
             let answer = Body::ReadAt { number, index };
             self.reads.push_back(PendingRead { round: self.round + 1, from, answer });
         }
@@ -130,16 +178,24 @@ impl LeaderState {
         from: MemberId,
         answer: &Appended,
         replica: &Replica,
+        sizes: &Sizes,
     ) {
         if let Some(follower) = self.followers.get_mut(&from) {
-            follower.on_appended(now, answer, replica, &mut self.transfers);
+            follower.on_appended(now, answer, replica, sizes, &mut self.transfers);
             self.is_review_due |= !replica.log.config().is_voter(from);
         }
     }
 
-    pub(super) fn on_pieces(&mut self, from: MemberId, transfer: u64, count: u64) {
+    pub(super) fn on_pieces(
+        &mut self,
+        now: Duration,
+        from: MemberId,
+        transfer: u64,
+        count: u64,
+        sizes: &Sizes,
+    ) {
         if let Some(follower) = self.followers.get_mut(&from) {
-            follower.on_pieces(transfer, count);
+            follower.on_pieces(now, transfer, count, sizes);
         }
     }
 
@@ -148,6 +204,7 @@ impl LeaderState {
         &mut self,
         now: Duration,
         replica: &Replica,
+        sizes: &Sizes,
         outgoing: &mut Outgoing,
     ) -> bool {
         if now < self.heartbeat_at {
@@ -156,13 +213,54 @@ impl LeaderState {
         self.heartbeat_at = now + HEARTBEAT;
         self.round += 1;
         self.is_review_due = true;
+        self.guests.forget_silent(now);
         for (id, follower) in &mut self.followers {
-            follower.on_heartbeat(|body| outgoing.push((*id, body)));
+            follower.on_heartbeat(sizes, |body| outgoing.push((*id, body)));
         }
         self.is_quorum(replica, |follower| now < follower.last_heard + SILENCE_MAX)
     }
 
-    /// Appends the next entry, unless one is uncommitted, nothing is queued, or the leader is handing over.
+    /// Tells the Raft core how far each follower has come, which commits entries.
+    pub(super) fn count_matches(&self, replica: &mut Replica) {
+        for (id, follower) in &self.followers {
+            replica.log.on_matched(*id, follower.match_index);
+        }
+    }
+
+    /// Acts on the entries that were applied since the last call.
+    pub(super) fn on_applied(&mut self, now: Duration, replica: &mut Replica) {
+        let applied = replica.last_applied();
+        self.proposals.on_applied(applied);
+        for member in &replica.journal().members {
+            self.guests.schedule(*member, applied);
+        }
+        let conflicts = std::mem::take(&mut replica.journal().conflicts);
+        if self.reservations.update(now, &conflicts, replica.store().sessions()) {
+            self.proposals.unpark(&mut self.reservations);
+        }
+        self.compare_disks(now, replica);
+    }
+
+    fn compare_disks(&mut self, now: Duration, replica: &Replica) {
+        let stable = replica.log.stable_index();
+        match self.disk {
+            Disk::Overtaken { index, since } if stable < index => {
+                if since + OVERTAKEN_MAX <= now {
+                    self.disk = Disk::Slow;
+                    self.is_review_due = true;
+                }
+            }
+            Disk::KeepsUp | Disk::Overtaken { .. } => {
+                let is_overtaken = stable < replica.log.last().index
+                    && replica.log.config().is_quorum(|id| self.match_index(id) > stable);
+                let overtaken = Disk::Overtaken { index: stable + 1, since: now };
+                self.disk = if is_overtaken { overtaken } else { Disk::KeepsUp };
+            }
+            Disk::Slow => {}
+        }
+    }
+
+    /// Appends the next entry if one is due, or hands over.
     pub(super) fn propose(
         &mut self,
         now: Duration,
@@ -174,39 +272,91 @@ impl LeaderState {
         if replica.log.is_being_removed() {
             return self.hand_over(replica, &replica.log.config().new_voters);
         }
-        if replica.last_applied() < replica.log.last().index {
+        // Raft allows one change of members at a time, and none before the first entry of the term is committed.
+        if replica.last_applied() < replica.log.last_control_index() {
             return Proposed::Nothing;
         }
+        let index = replica.log.last().index + 1;
         let mut batches = Vec::new();
         if self.is_review_due {
-            let reconfiguration = Reconfiguration {
-                me: replica.log.me(),
-                is_leaving: client.is_leaving(),
-                config: replica.log.config(),
-                membership: members,
-                is_caught_up: &|id| {
-                    self.followers.get(&id).is_some_and(|it| it.is_caught_up(now, replica, sizes))
-                },
-                is_away: &|id| {
-                    self.followers.get(&id).is_some_and(|it| it.last_heard + LEARNER_AWAY_MAX < now)
-                },
-            };
-            match reconfiguration.next() {
+            match self.next_change(now, replica, members, client, sizes) {
                 Some(Change::Config(config)) => {
                     replica.propose(Entry::Config(config));
                     return Proposed::Entry;
                 }
                 Some(Change::Leader(successors)) => return self.hand_over(replica, &successors),
-                None => self.is_review_due = false,
+                None if self.disk == Disk::Slow => self.disk = Disk::KeepsUp,
+                None => {}
             }
-            batches.extend(self.expire_sessions(now, replica, client.token()));
+            self.is_review_due = false;
+            if self.expiry_index <= replica.last_applied()
+                && let Some(ends) = self.expire_sessions(now, replica, client.token())
+            {
+                self.expiry_index = index;
+                batches.push(ends);
+            }
         }
-        self.proposals.take(sizes.message_bytes, &mut batches);
+        if self.has_entry_ready(replica, sizes) {
+            self.take_operations(now, replica, members, sizes, &mut batches);
+        }
         if batches.is_empty() {
             return Proposed::Nothing;
         }
         replica.propose(Entry::Ops(batches));
         Proposed::Entry
+    }
+
+    fn next_change(
+        &self,
+        now: Duration,
+        replica: &Replica,
+        members: &Membership,
+        client: &Client,
+        sizes: &Sizes,
+    ) -> Option<Change> {
+        let reconfiguration = Reconfiguration {
+            me: replica.log.me(),
+            wants_successor: client.is_leaving() || self.disk == Disk::Slow,
+            config: replica.log.config(),
+            membership: members,
+            is_caught_up: &|id| {
+                self.followers.get(&id).is_some_and(|it| it.is_caught_up(now, replica, sizes))
+            },
+            is_away: &|id| {
+                self.followers.get(&id).is_some_and(|it| it.last_heard + LEARNER_AWAY_MAX < now)
+            },
+        };
+        reconfiguration.next()
+    }
+
+    fn has_entry_ready(&self, replica: &Replica, sizes: &Sizes) -> bool {
+        let uncommitted = replica.log.weight(replica.last_applied(), replica.log.last().index);
+        let bytes_min = if uncommitted == 0 { 1 } else { sizes.message_bytes / 8 };
+        self.proposals.ready_bytes() >= bytes_min && uncommitted < sizes.log_bytes
+    }
+
+    /// Takes the operations of the next entry, unless writers must wait for a listed node that is catching up for its vote.
+    fn take_operations(
+        &mut self,
+        now: Duration,
+        replica: &Replica,
+        members: &Membership,
+        sizes: &Sizes,
+        batches: &mut Vec<Bytes>,
+    ) {
+        let is_awaited = |id: MemberId, follower: &Progress| {
+            !replica.log.config().is_voter(id)
+                && follower.lags(now, replica, sizes)
+                && members.is_listed(id)
+        };
+        if self.followers.iter().any(|(id, it)| !it.has_credit() && is_awaited(*id, it)) {
+            return;
+        }
+        self.proposals.take(replica.log.last().index + 1, sizes.message_bytes, batches);
+        let bytes = batches.iter().map(|batch| batch.len() as u64).sum();
+        for (_, follower) in self.followers.iter_mut().filter(|(id, it)| is_awaited(**id, it)) {
+            follower.spend_credit(bytes);
+        }
     }
 
     /// Waits until a quorum and one of the successors have the whole log, so that the successor can win an election.
@@ -266,7 +416,7 @@ impl LeaderState {
             let follower =
                 self.followers.entry(id).or_insert_with(|| Progress::new(now, log.stable_index()));
             if members.is_present(id) {
-                follower.flush(replica, self.round, sizes, |body| outgoing.push((id, body)));
+                follower.flush(now, replica, self.round, sizes, |body| outgoing.push((id, body)));
             }
         }
     }

@@ -1,7 +1,8 @@
 //! The log, the term and the vote of one member: the Raft core `noraft`, and the entries that it only counts.
 //!
 //! The core decides who leads, what a follower appends, and what is committed. When entries are sent is decided by
-//! `progress`. The core takes an entry for saved once it has it, so it gets no message while a save is under way.
+//! `progress`. The core counts the leader's own entries as saved, so it must never hear that a follower has an entry that the
+//! leader has not saved.
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -26,7 +27,12 @@ pub(super) struct Log {
     compacted_weight: u64,
     /// The entries up to this one are in the file as they are here.
     stable_index: u64,
+    /// What `stable_index` will be when the save in progress is done.
+    saving_index: u64,
+    /// Whether the term or the vote has changed since the last save began.
     has_unsaved_vote: bool,
+    /// No later entry begins a term or changes the members.
+    last_control_index: u64,
 }
 
 /// The leader's log contradicts an entry that is committed here: some file was not what it had been.
@@ -59,7 +65,9 @@ impl Log {
             entries: VecDeque::new(),
             compacted_weight: 0,
             stable_index,
+            saving_index: stable_index,
             has_unsaved_vote: false,
+            last_control_index: 0,
         };
         for entry in entries {
             log.push(entry);
@@ -147,6 +155,15 @@ impl Log {
         self.stable_index
     }
 
+    pub(super) fn stable_position(&self) -> Position {
+        self.position(self.stable_index).unwrap_or_default()
+    }
+
+    /// For a leader, its last entry that begins a term or changes the members.
+    pub(super) const fn last_control_index(&self) -> u64 {
+        self.last_control_index
+    }
+
     pub(super) const fn has_unsaved_vote(&self) -> bool {
         self.has_unsaved_vote
     }
@@ -155,9 +172,14 @@ impl Log {
         !self.has_unsaved_vote && self.stable_index == self.last().index
     }
 
-    pub(super) fn mark_saved(&mut self) {
-        self.stable_index = self.last().index;
+    /// A save of the term, the vote and all entries begins.
+    pub(super) fn begin_save(&mut self) {
+        self.saving_index = self.last().index;
         self.has_unsaved_vote = false;
+    }
+
+    pub(super) const fn finish_save(&mut self) {
+        self.stable_index = self.saving_index;
     }
 
     /// Begins the log of a new group, and campaigns in its first term.
@@ -212,12 +234,27 @@ impl Log {
         self.step_core(&voted, &mut Vec::new());
     }
 
-    pub(super) fn on_appended(&mut self, from: MemberId, term: u64, last: Position) {
+    /// Learns of a later term from the answer of a follower.
+    pub(super) fn on_later_term(&mut self, from: MemberId, term: u64) {
+        self.reply_to_core(from, term, Position::default());
+    }
+
+    /// As the leader, counts the entries that both this member and a follower have saved.
+    pub(super) fn on_matched(&mut self, from: MemberId, match_index: u64) {
         // A leader that was elected under such a configuration commits nothing, and hands over instead. Otherwise the
         // core would complete the change, by appending a configuration without the leader.
-        if term == self.term() && self.is_being_removed() {
+        if self.is_being_removed() {
             return;
         }
+        let index = match_index.min(self.stable_index);
+        let is_news =
+            self.raft.follower_match_index(from.into()).is_some_and(|it| it.get() < index);
+        if is_news && let Some(last) = self.position(index) {
+            self.reply_to_core(from, self.term(), last);
+        }
+    }
+
+    fn reply_to_core(&mut self, from: MemberId, term: u64, last: Position) {
         let from = from.into();
         let term = Term::new(term);
         let last_position = last.into();
@@ -250,7 +287,9 @@ impl Log {
         }
         self.compacted_weight =
             self.entries.drain(..covered).next_back().map_or(self.compacted_weight, |it| it.1);
-        self.stable_index = if is_kept { self.stable_index.max(last.index) } else { last.index };
+        for index in [&mut self.stable_index, &mut self.saving_index] {
+            *index = if is_kept { last.index.max(*index) } else { last.index };
+        }
         self.config = self.raft.config().into();
         true
     }
@@ -276,8 +315,12 @@ impl Log {
         let mut has_new_members = self.count_up_to(kept) < self.entries.len();
         self.entries.truncate(self.count_up_to(kept));
         self.stable_index = self.stable_index.min(kept);
+        self.saving_index = self.saving_index.min(kept);
         for (position, entry) in appended.iter().flat_map(LogEntries::iter_with_positions) {
             has_new_members |= matches!(entry, LogEntry::ClusterConfig(_));
+            if !matches!(entry, LogEntry::Command) {
+                self.last_control_index = position.index.get();
+            }
             self.push(match entry {
                 LogEntry::Term(term) => Entry::Term(term.get()),
                 LogEntry::ClusterConfig(config) => Entry::Config((&config).into()),

@@ -3,17 +3,19 @@
 //!
 //! Two nodes are *related* if their lists of voters share a name. Only related nodes can be in one group.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use starlings_runtime::{NodeId, NodeInstance};
 
-use super::wire::{Config, Group, Hello, HelloTail, Mark, MemberId, Position, Standing};
+use super::wire::{
+    COMMAND_OP, Config, Group, Hello, HelloTail, Leadership, Mark, MemberId, Position, Standing,
+};
 use super::{NoQuorumCause, Random};
 
 /// Most voters of a Raft group. Each write waits for a quorum of them.
 pub const VOTERS_MAX: usize = 7;
 
-/// Most replicas of a Raft group, including the voters; further nodes get none. The leader sends every entry to each.
+/// Most replicas of a Raft group, including the voters; further nodes are guests. The leader sends every entry to each.
 pub const COPIES_MAX: usize = 16;
 
 /// A new id for a memory of this node.
@@ -47,6 +49,11 @@ pub(super) struct Membership {
     /// The nodes of members whose latest incarnation has announced its shutdown, whether it is still connected or not. Each
     /// has the ids that were known by then, some of which may be of earlier incarnations.
     shutdowns: BTreeMap<NodeInstance, Vec<MemberId>>,
+    /// The members and present nodes that are known to understand commands, whether they are connected now or not.
+    upgraded: BTreeSet<MemberId>,
+    /// The connected nodes whose last hello has a [`Leadership`].
+    leading: BTreeSet<NodeInstance>,
+    copies_max: usize,
 }
 
 impl Membership {
@@ -60,7 +67,62 @@ impl Membership {
             marks: BTreeMap::new(),
             tails: BTreeMap::new(),
             shutdowns: BTreeMap::new(),
+            upgraded: BTreeSet::new(),
+            leading: BTreeSet::new(),
+            copies_max: COPIES_MAX,
         }
+    }
+
+    pub(super) const fn copies_max(&self) -> usize {
+        self.copies_max
+    }
+
+    pub(super) const fn set_copies_max(&mut self, copies_max: usize) {
+        self.copies_max = copies_max;
+    }
+
+    /// Whether a present node is on its own list of voters.
+    pub(super) fn is_listed(&self, id: MemberId) -> bool {
+        self.node_of(id).zip(self.list_of(id)).is_some_and(|(peer, list)| list.contains(&peer.node))
+    }
+
+    pub(super) fn is_upgraded(&self, id: MemberId) -> bool {
+        self.upgraded.contains(&id)
+    }
+
+    /// The present nodes that say that they lead, each with its group.
+    pub(super) fn leaders(&self) -> impl Iterator<Item = (MemberId, Group, &Leadership)> {
+        self.leading.iter().filter_map(|peer| {
+            let Standing { id, group, .. } = self.hello(peer)?.standing;
+            let leadership = self.tails.get(peer)?.leadership.as_ref()?;
+            self.is_present(id).then_some((id, group?, leadership))
+        })
+    }
+
+    /// What this member announces while it leads.
+    pub(super) fn leadership(&self, me: MemberId, term: u64, config: &Config) -> Leadership {
+        let stays = |id: &MemberId| config.is_voter(*id) || self.is_present(*id);
+        Leadership {
+            term,
+            config: config.clone(),
+            upgraded: config.members().filter(|id| *id == me || self.is_upgraded(*id)).collect(),
+            is_full: config.members().filter(stays).count() >= self.copies_max,
+        }
+    }
+
+    /// Records which nodes understand commands, according to a hello.
+    fn note_upgrades(&mut self, hello: &Hello, tail: Option<&HelloTail>, config: Option<&Config>) {
+        let leadership = tail.and_then(|tail| tail.leadership.as_ref());
+        let vouched = leadership.map_or(&[][..], |leadership| &leadership.upgraded);
+        // What a connected node says of itself counts more than what the leader has heard.
+        self.upgraded.extend(vouched.iter().filter(|id| !self.present.contains_key(id)));
+        if hello.op_max >= COMMAND_OP {
+            self.upgraded.insert(hello.standing.id);
+        } else {
+            self.upgraded.remove(&hello.standing.id);
+        }
+        let is_member = |id| config.is_some_and(|config| config.members().any(|it| it == id));
+        self.upgraded.retain(|id| self.present.contains_key(id) || is_member(*id));
     }
 
     /// The name of this node.
@@ -187,6 +249,11 @@ impl Membership {
         self.present_tails().any(|(_, tail)| tail.is_leader)
     }
 
+    /// Whether a connected node is in this group.
+    pub(super) fn has_member_of(&self, group: Group) -> bool {
+        self.related().any(|(_, hello)| hello.standing.group == Some(group))
+    }
+
     /// A connected node that has rows of this group.
     pub(super) fn node_with_rows_of(&self, group: Group) -> Option<&NodeId> {
         let has_rows = |it: &Standing| it.group == Some(group) && !it.is_blank && !it.has_halted;
@@ -206,6 +273,7 @@ impl Membership {
     pub(super) fn on_down(&mut self, peer: &NodeInstance) -> Option<Hello> {
         let hello = self.peers.remove(peer).flatten();
         self.tails.remove(peer);
+        self.leading.remove(peer);
         self.update_present();
         hello
     }
@@ -231,6 +299,12 @@ impl Membership {
         }
         self.marks.retain(|id, _| is_member(id));
         self.update_present();
+        self.note_upgrades(hello, tail.as_ref(), config);
+        if tail.as_ref().is_some_and(|tail| tail.leadership.is_some()) {
+            self.leading.insert(from.clone());
+        } else {
+            self.leading.remove(from);
+        }
         let has_member =
             |node: &NodeId| config.is_some_and(|it| it.members().any(|id| is_of(id, node)));
         self.shutdowns.retain(|it, _| it.node != from.node && has_member(&it.node));

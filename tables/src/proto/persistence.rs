@@ -1,7 +1,9 @@
 //! What a member keeps in its file, and what waits for a save.
 //!
-//! While a save is under way, the member takes no message, and sends none that rests on what is being saved. What
-//! arrives meanwhile is then handled together, and shares the next save.
+//! A member keeps working while it saves entries: it acknowledges only those that are saved. A new term, a vote and a
+//! snapshot from the leader are different, because nearly every message depends on them. Until they are saved, the member is
+//! *paused*: it handles no message and sends none. A member whose save has taken 5 s is paused too, so that others
+//! replace it.
 
 use std::time::Duration;
 
@@ -13,7 +15,7 @@ use super::log::Outgoing;
 use super::store::Snapshot;
 use super::wire::{Body, Entry, Group, MemberId, Route};
 
-/// Most messages that wait for a save. Further ones are dropped, as the network might drop them. Windows limit their
+/// Most messages that wait for the end of a pause. Further ones are dropped, as the network might drop them. Windows limit their
 /// size.
 const WAITING_MAX: usize = 1024;
 
@@ -61,16 +63,15 @@ pub struct Save {
 pub(super) struct Persistence {
     /// How many saves are done.
     pub(super) saves: u64,
-    in_progress: Option<SaveInProgress>,
+    /// When the save in progress began.
+    began: Option<Duration>,
+    pause: Option<Pause>,
 }
 
-/// A save that has begun, and the messages that wait for it.
+/// The messages that wait while a member is paused.
 #[derive(Debug, Default)]
-pub(super) struct SaveInProgress {
-    began: Duration,
-    /// These are sent when the save is done.
+pub(super) struct Pause {
     pub(super) outgoing: Outgoing,
-    /// These have arrived during the save.
     pub(super) incoming: Vec<Incoming>,
 }
 
@@ -88,34 +89,42 @@ impl Persistence {
     }
 
     pub(super) const fn is_busy(&self) -> bool {
-        self.in_progress.is_some()
+        self.began.is_some()
     }
 
     /// Whether the save takes longer than others wait for a member.
     pub(super) fn is_stuck(&self, now: Duration) -> bool {
-        self.in_progress.as_ref().is_some_and(|save| save.began + SILENCE_MAX <= now)
+        self.began.is_some_and(|began| began + SILENCE_MAX <= now)
     }
 
-    /// A save begins. The entries of a leader go ahead, and are saved by its followers at the same time, unless its term
-    /// is not saved yet.
-    pub(super) fn begin(&mut self, now: Duration, has_unsaved_vote: bool, outgoing: &mut Outgoing) {
-        let waits = |(_, body): &mut (MemberId, Body)| {
-            has_unsaved_vote || !matches!(body, Body::Append(_) | Body::Submit(_))
-        };
-        let outgoing = outgoing.extract_if(.., waits).collect();
-        self.in_progress = Some(SaveInProgress { began: now, outgoing, incoming: Vec::new() });
+    pub(super) const fn is_paused(&self) -> bool {
+        self.pause.is_some()
+    }
+
+    /// Pauses the member, and holds these messages back.
+    pub(super) fn pause(&mut self, outgoing: &mut Outgoing) {
+        self.pause.get_or_insert_default().outgoing.append(outgoing);
     }
 
     pub(super) fn hold(&mut self, message: Incoming) {
-        if let Some(save) = self.in_progress.as_mut().filter(|it| it.incoming.len() < WAITING_MAX) {
-            save.incoming.push(message);
+        if let Some(pause) = self.pause.as_mut().filter(|it| it.incoming.len() < WAITING_MAX) {
+            pause.incoming.push(message);
         }
     }
 
-    /// Ends the save in progress, and returns the messages that have waited for it.
-    pub(super) fn finish(&mut self) -> Option<SaveInProgress> {
-        let save = self.in_progress.take()?;
-        self.saves += 1;
-        Some(save)
+    /// Ends a pause, and returns the messages that have waited.
+    pub(super) fn resume(&mut self) -> Pause {
+        self.pause.take().unwrap_or_default()
+    }
+
+    pub(super) const fn begin(&mut self, now: Duration) {
+        self.began = Some(now);
+    }
+
+    /// Ends the save in progress. Returns `false` if there is none.
+    pub(super) fn finish(&mut self) -> bool {
+        let was_busy = self.began.take().is_some();
+        self.saves += u64::from(was_busy);
+        was_busy
     }
 }

@@ -7,12 +7,9 @@ use std::time::Duration;
 
 use super::replica::Replica;
 use super::snapshot_transfer::SnapshotSender;
+use super::window::Window;
 use super::wire::{Append, Appended, Body, Echo};
-use super::{SILENCE_MAX, Sizes};
-
-/// The limit on unacknowledged entries for one follower, in full-size messages. At the default size, they fill half of
-/// the buffer of a lane (an ordered stream of the connection).
-const WINDOW: u64 = 8;
+use super::{HEARTBEAT, SILENCE_MAX, Sizes};
 
 #[derive(Debug)]
 pub(super) struct Progress {
@@ -37,6 +34,10 @@ pub(super) struct Progress {
     /// Whether `sent_index` is a guess. If so, no entries are sent until the follower has answered.
     is_probing: bool,
     snapshot: Option<SnapshotSender>,
+    window: Window,
+    /// The bytes that the leader may append while it [waits](Progress::lags) for this follower: half of what the follower
+    /// acknowledges, and one smallest window for each heartbeat.
+    credit: u64,
 }
 
 impl Progress {
@@ -53,6 +54,8 @@ impl Progress {
             is_due: true,
             is_probing: true,
             snapshot: None,
+            window: Window::new(),
+            credit: 0,
         }
     }
 
@@ -60,8 +63,30 @@ impl Progress {
     pub(super) fn is_caught_up(&self, now: Duration, replica: &Replica, sizes: &Sizes) -> bool {
         let missing = replica.log.weight(self.match_index, replica.last_applied());
         self.match_index >= replica.log.snapshot_index().max(1)
-            && missing <= WINDOW * sizes.message_bytes
+            && missing <= self.window.bytes(sizes)
             && now < self.last_heard + SILENCE_MAX
+    }
+
+    /// Whether the follower answers, and is so far behind that it may never catch up unless writers slow down. During a
+    /// snapshot transfer, that is when half of the entries that the leader keeps for it have gathered.
+    pub(super) fn lags(&self, now: Duration, replica: &Replica, sizes: &Sizes) -> bool {
+        let Some(after) = self.needs_log_after else { return false };
+        let backlog_max =
+            if self.snapshot.is_some() { 4 * sizes.log_bytes } else { self.window.bytes(sizes) };
+        now < self.last_heard + 2 * HEARTBEAT
+            && replica.log.weight(after, replica.last_applied()) > backlog_max
+    }
+
+    pub(super) const fn has_credit(&self) -> bool {
+        self.credit > 0
+    }
+
+    pub(super) const fn spend_credit(&mut self, bytes: u64) {
+        self.credit = self.credit.saturating_sub(bytes);
+    }
+
+    fn add_credit(&mut self, bytes: u64, sizes: &Sizes) {
+        self.credit = (self.credit + bytes).min(sizes.log_bytes);
     }
 
     pub(super) const fn mark_due(&mut self) {
@@ -75,7 +100,8 @@ impl Progress {
         self.is_probing = true;
     }
 
-    pub(super) fn on_heartbeat(&mut self, mut send: impl FnMut(Body)) {
+    pub(super) fn on_heartbeat(&mut self, sizes: &Sizes, mut send: impl FnMut(Body)) {
+        self.add_credit(Window::new().bytes(sizes), sizes);
         self.is_due = true;
         for piece in self.snapshot.iter_mut().flat_map(SnapshotSender::overdue) {
             send(Body::Piece(piece));
@@ -88,6 +114,7 @@ impl Progress {
         now: Duration,
         answer: &Appended,
         replica: &Replica,
+        sizes: &Sizes,
         transfers: &mut u64,
     ) {
         let log = &replica.log;
@@ -96,6 +123,8 @@ impl Progress {
         self.round = self.round.max(answer.echo.round);
         let is_matched = log.has(answer.last);
         if is_matched {
+            self.add_credit(log.weight(self.match_index, last) / 2, sizes);
+            self.window.on_acknowledged(now, last);
             self.match_index = self.match_index.max(last);
             self.known_commit = self.known_commit.max(answer.commit);
             self.sent_index = self.sent_index.max(last);
@@ -110,6 +139,7 @@ impl Progress {
             return;
         }
         self.rewinds += 1;
+        self.window.on_loss();
         if is_matched {
             self.sent_index = self.match_index;
             self.is_probing = false;
@@ -129,9 +159,10 @@ impl Progress {
         }
     }
 
-    pub(super) fn on_pieces(&mut self, transfer: u64, count: u64) {
+    pub(super) fn on_pieces(&mut self, now: Duration, transfer: u64, count: u64, sizes: &Sizes) {
+        self.add_credit(sizes.message_bytes / 2, sizes);
         let is_over = |snapshot: &mut SnapshotSender| {
-            !snapshot.confirm(transfer, count) || snapshot.is_done()
+            !snapshot.confirm(now, transfer, count) || snapshot.is_done()
         };
         if self.snapshot.take_if(is_over).is_some() {
             self.rewinds += 1;
@@ -142,6 +173,7 @@ impl Progress {
     /// Sends the entries that fit in the window, any pending heartbeat or commit index, and the next snapshot pieces.
     pub(super) fn flush(
         &mut self,
+        now: Duration,
         replica: &Replica,
         round: u64,
         sizes: &Sizes,
@@ -162,10 +194,11 @@ impl Progress {
             let before = log.position(after).unwrap_or_default();
             send(Body::Append(Append { term, commit, saved, echo, before, entries }));
         };
-        while !self.is_probing
-            && self.sent_index < log.last().index
-            && log.weight(self.match_index, self.sent_index) < WINDOW * sizes.message_bytes
-        {
+        while !self.is_probing && self.sent_index < log.last().index {
+            if log.weight(self.match_index, self.sent_index) >= self.window.bytes(sizes) {
+                self.window.on_full(now, self.sent_index);
+                break;
+            }
             let after = self.sent_index;
             let mut entries = Vec::new();
             for entry in log.after(after) {
@@ -181,18 +214,16 @@ impl Progress {
             self.is_due = false;
             self.known_commit = self.known_commit.max(commit.min(self.sent_index));
         }
-        // Send a new commit index on its own only after the follower has acknowledged all entries that were sent,
-        // because that acknowledgement may show that the follower already knows the index.
-        let has_news = !self.is_probing
-            && self.match_index == self.sent_index
-            && self.known_commit < commit.min(self.sent_index);
+        // Send a new commit index on its own only for entries that the follower has acknowledged, because that
+        // acknowledgement may show that the follower already knows the index.
+        let has_news = !self.is_probing && self.known_commit < commit.min(self.match_index);
         if self.is_due || has_news {
             append(self.sent_index, Vec::new(), echo.filter(|_| self.is_due));
             self.is_due = false;
             self.known_commit = self.known_commit.max(commit.min(self.match_index));
         }
         let piece_bytes = usize::try_from(sizes.message_bytes).unwrap_or(usize::MAX);
-        for piece in self.snapshot.iter_mut().flat_map(|it| it.fill(piece_bytes)) {
+        for piece in self.snapshot.iter_mut().flat_map(|it| it.fill(now, piece_bytes)) {
             send(Body::Piece(piece));
         }
     }

@@ -8,10 +8,12 @@ use std::collections::{BTreeSet, VecDeque};
 use bytes::Bytes;
 use starlings_replication::proto::batch::{self, Batch, Message, Need};
 
+use super::reservations::Reservations;
 use super::wire::{Op, Sessions};
 
-/// Most bytes of queued operations. Further ones are dropped, and their nodes send them again.
-const QUEUED_BYTES_MAX: usize = 16 << 20;
+/// Most bytes of queued operations: the largest windows of eight nodes. Further ones are dropped, and their nodes send them
+/// again.
+const QUEUED_BYTES_MAX: usize = 64 << 20;
 
 /// Operations with the same key have the effect of one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -21,61 +23,107 @@ enum Key {
     End(u64),
 }
 
+/// A batch of operations, and their keys.
+#[derive(Debug)]
+struct Queued {
+    ops: Bytes,
+    keys: Vec<Key>,
+}
+
 #[derive(Debug, Default)]
 pub(super) struct ProposalQueue {
-    batches: VecDeque<(Bytes, Vec<Key>)>,
-    bytes: usize,
-    /// The keys of the queued operations, and of those in the uncommitted entry.
+    ready: VecDeque<Queued>,
+    ready_bytes: usize,
+    /// Single writes that wait for a reservation.
+    parked: Vec<Queued>,
+    parked_bytes: usize,
+    /// The keys of the queued operations, and of those in entries that are not applied yet.
     keys: BTreeSet<Key>,
-    /// The keys of the operations in the uncommitted entry.
-    proposed: Vec<Key>,
+    /// The latter, each with the index of its entry.
+    proposed: VecDeque<(u64, Key)>,
 }
 
 impl ProposalQueue {
-    /// Takes the operations of a batch that this build knows, and that are neither applied nor on their way.
-    pub(super) fn add(&mut self, ops: &Bytes, sessions: &Sessions) {
-        if self.bytes >= QUEUED_BYTES_MAX {
-            return;
-        }
-        let mut new = batch::read(ops).unwrap_or_default();
-        let mut keys = Vec::new();
-        let all = new.len();
-        new.retain(|message| {
-            let key = key(message, sessions).filter(|key| self.keys.insert(*key));
-            keys.extend(key);
-            key.is_some()
-        });
-        let ops = match new.len() {
-            0 => return,
-            len if len == all => ops.clone(),
-            _ => {
-                let mut batch = Batch::default();
-                for op in &new {
-                    batch.push(op.number, Need::Required, op.body);
-                }
-                batch.into_bytes()
-            }
-        };
-        self.bytes += ops.len();
-        self.batches.push_back((ops, keys));
+    pub(super) const fn ready_bytes(&self) -> u64 {
+        self.ready_bytes as u64
     }
 
-    /// Appends the batches of the next entry, once the last one is applied.
-    pub(super) fn take(&mut self, bytes_max: u64, entry: &mut Vec<Bytes>) {
-        for key in self.proposed.drain(..) {
+    /// Takes the operations of a batch that this build knows, and that are neither applied nor on their way. Returns whether
+    /// it has taken all.
+    pub(super) fn add(
+        &mut self,
+        ops: &Bytes,
+        sessions: &Sessions,
+        reservations: &mut Reservations,
+    ) -> bool {
+        if self.ready_bytes + self.parked_bytes >= QUEUED_BYTES_MAX {
+            return false;
+        }
+        let mut ready = batch::read(ops).unwrap_or_default();
+        let mut keys = Vec::new();
+        let all = ready.len();
+        let parked_before = self.parked.len();
+        ready.retain(|message| {
+            let Some(key) = key(message, sessions).filter(|key| self.keys.insert(*key)) else {
+                return false;
+            };
+            if reservations.admits(message) {
+                keys.push(key);
+                return true;
+            }
+            let ops = batch_of(&[*message]);
+            self.parked_bytes += ops.len();
+            self.parked.push(Queued { ops, keys: vec![key] });
+            false
+        });
+        if !ready.is_empty() {
+            let ops = if ready.len() == all { ops.clone() } else { batch_of(&ready) };
+            self.ready_bytes += ops.len();
+            self.ready.push_back(Queued { ops, keys });
+        }
+        ready.len() + self.parked.len() - parked_before == all
+    }
+
+    /// Queues the parked writes that no longer have to wait.
+    pub(super) fn unpark(&mut self, reservations: &mut Reservations) {
+        let is_admitted = |parked: &mut Queued| {
+            batch::read(&parked.ops).unwrap_or_default().iter().all(|op| reservations.admits(op))
+        };
+        for queued in self.parked.extract_if(.., is_admitted) {
+            self.parked_bytes -= queued.ops.len();
+            self.ready_bytes += queued.ops.len();
+            self.ready.push_back(queued);
+        }
+    }
+
+    /// Forgets the operations of the entries up to this one. The store recognizes their duplicates.
+    pub(super) fn on_applied(&mut self, index: u64) {
+        while let Some((_, key)) = self.proposed.pop_front_if(|(entry, _)| *entry <= index) {
             self.keys.remove(&key);
         }
+    }
+
+    /// Appends the batches of the entry that will have this index.
+    pub(super) fn take(&mut self, index: u64, bytes_max: u64, entry: &mut Vec<Bytes>) {
         let mut bytes = 0;
-        while let Some((ops, keys)) = self
-            .batches
-            .pop_front_if(|(ops, _)| bytes == 0 || (bytes + ops.len()) as u64 <= bytes_max)
+        while let Some(Queued { ops, keys }) = self
+            .ready
+            .pop_front_if(|next| bytes == 0 || (bytes + next.ops.len()) as u64 <= bytes_max)
         {
             bytes += ops.len();
-            self.proposed.extend(keys);
+            self.proposed.extend(keys.into_iter().map(|key| (index, key)));
             entry.push(ops);
         }
-        self.bytes -= bytes;
+        self.ready_bytes -= bytes;
     }
+}
+
+fn batch_of(ops: &[Message<'_>]) -> Bytes {
+    let mut batch = Batch::default();
+    for op in ops {
+        batch.push(op.number, Need::Required, op.body);
+    }
+    batch.into_bytes()
 }
 
 /// The key of an operation, unless it is known to have no effect.

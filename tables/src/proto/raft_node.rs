@@ -8,7 +8,7 @@ use super::leader::{LeaderState, Proposed};
 use super::log::Outgoing;
 use super::membership::Membership;
 use super::replica::Replica;
-use super::wire::{Body, Group, MemberId, Position, Standing};
+use super::wire::{Appended, Body, Group, MemberId, Position, Report, Standing};
 use super::{HaltReason, Random, SILENCE_MAX, Sizes};
 
 /// Messages with a higher term are ignored: no correct member reaches it.
@@ -141,6 +141,7 @@ impl RaftNode {
         now: Duration,
         from: MemberId,
         body: Body,
+        sizes: &Sizes,
         outgoing: &mut Outgoing,
     ) -> Result<(), HaltReason> {
         let term_before = self.replica.log.term();
@@ -180,12 +181,7 @@ impl RaftNode {
                 return Ok(());
             }
             Body::Appended(answer) if answer.term <= TERM_MAX => {
-                if let Some(leader_state) =
-                    self.leader_state.as_mut().filter(|it| it.term == answer.term)
-                {
-                    leader_state.on_appended(now, from, &answer, &self.replica);
-                }
-                self.replica.log.on_appended(from, answer.term, answer.last);
+                self.on_appended(now, from, &answer, sizes)
             }
             Body::Piece(piece)
                 if piece.term == term_before && self.election.leader() == Some(from) =>
@@ -196,10 +192,12 @@ impl RaftNode {
                 );
             }
             Body::Pieces { transfer, count } => {
-                self.as_leader(|leader_state, _| leader_state.on_pieces(from, transfer, count));
+                self.as_leader(|leader_state, _| {
+                    leader_state.on_pieces(now, from, transfer, count, sizes);
+                });
             }
             Body::Submit(ops) => {
-                self.as_leader(|leader_state, replica| leader_state.on_submit(&ops, replica));
+                self.as_leader(|leader_state, replica| leader_state.on_submit(from, &ops, replica));
             }
             Body::Read { number, session } => {
                 self.as_leader(|leader_state, replica| {
@@ -215,10 +213,19 @@ impl RaftNode {
         Ok(())
     }
 
-    pub(super) fn on_elapsed(&mut self, now: Duration, outgoing: &mut Outgoing) {
+    fn on_appended(&mut self, now: Duration, from: MemberId, answer: &Appended, sizes: &Sizes) {
+        if answer.term > self.replica.log.term() {
+            self.replica.log.on_later_term(from, answer.term);
+        } else if let Some(leader) = self.leader_state.as_mut().filter(|it| it.term == answer.term)
+        {
+            leader.on_appended(now, from, answer, &self.replica, sizes);
+        }
+    }
+
+    pub(super) fn on_elapsed(&mut self, now: Duration, sizes: &Sizes, outgoing: &mut Outgoing) {
         match &mut self.leader_state {
             Some(leader_state) => {
-                if !leader_state.on_elapsed(now, &self.replica, outgoing) {
+                if !leader_state.on_elapsed(now, &self.replica, sizes, outgoing) {
                     self.replica.log.step_down();
                 }
             }
@@ -228,6 +235,31 @@ impl RaftNode {
             }
         }
         self.sync_role(now);
+    }
+
+    /// Commits and applies the entries that a quorum has saved.
+    pub(super) fn apply(&mut self, now: Duration) -> Result<(), HaltReason> {
+        if let Some(leader_state) = &self.leader_state {
+            leader_state.count_matches(&mut self.replica);
+        }
+        self.replica.apply()?;
+        if let Some(leader_state) = &mut self.leader_state {
+            leader_state.on_applied(now, &mut self.replica);
+        }
+        let journal = self.replica.journal();
+        journal.members.clear();
+        journal.conflicts.clear();
+        Ok(())
+    }
+
+    /// A guest has sent the request that is handled next.
+    pub(super) fn on_guest(&mut self, now: Duration, guest: MemberId) {
+        self.as_leader(|leader, _| leader.on_guest(now, guest));
+    }
+
+    /// As the leader, takes the reports that are due for guests.
+    pub(super) fn take_reports(&mut self) -> Vec<(MemberId, Report)> {
+        self.leader_state.as_mut().map(|it| it.take_reports(&self.replica)).unwrap_or_default()
     }
 
     /// As the leader, answers reads, and appends the next entry or hands over. Returns whether it has done one of the two.
@@ -251,7 +283,7 @@ impl RaftNode {
         proposed != Proposed::Nothing
     }
 
-    /// Sends followers what is due, and drops the entries that nobody is likely to need.
+    /// Sends the followers or the leader what is due, and drops the entries that nobody is likely to need.
     pub(super) fn flush(
         &mut self,
         now: Duration,
@@ -262,6 +294,8 @@ impl RaftNode {
         self.as_leader(|leader_state, replica| {
             leader_state.flush(now, replica, members, sizes, outgoing);
         });
+        outgoing
+            .extend(self.replica.take_answer().map(|(to, answer)| (to, Body::Appended(answer))));
         self.replica
             .compact(self.leader_state.as_ref().and_then(LeaderState::oldest_needed), sizes);
     }

@@ -8,7 +8,7 @@
 
 use starlings_runtime::NodeId;
 
-use super::membership::{COPIES_MAX, Membership, is_of};
+use super::membership::{Membership, is_of};
 use super::wire::{Config, MemberId};
 
 /// A change of the group.
@@ -23,7 +23,8 @@ pub(super) enum Change {
 /// The group as its leader sees it, while the configuration is committed.
 pub(super) struct Reconfiguration<'a> {
     pub(super) me: MemberId,
-    pub(super) is_leaving: bool,
+    /// Whether the leader is shutting down, or its disk is slow.
+    pub(super) wants_successor: bool,
     pub(super) config: &'a Config,
     pub(super) membership: &'a Membership,
     /// Whether a follower answers, and has nearly all entries.
@@ -64,7 +65,7 @@ impl Reconfiguration<'_> {
                 learners,
             }));
         }
-        let hands_over = (is_omitted || self.is_leaving) && !successors.is_empty();
+        let hands_over = (is_omitted || self.wants_successor) && !successors.is_empty();
         hands_over.then_some(Change::Leader(successors))
     }
 
@@ -80,13 +81,14 @@ impl Reconfiguration<'_> {
         let mut learners = config.learners.clone();
         learners.retain(|id| membership.is_present(*id) || !is_gone(*id));
         let is_new = |id| !config.members().any(|member| member == id);
-        for (id, node) in membership.present().filter(|(id, _)| is_new(*id)) {
-            let is_listed = membership.list_of(id).is_some_and(|list| list.contains(node));
+        for (id, _) in membership.present().filter(|(id, _)| is_new(*id)) {
             // Otherwise a rolling restart under new names would run out of places.
-            if config.voters.len() + learners.len() >= COPIES_MAX {
+            if config.voters.len() + learners.len() >= membership.copies_max() {
                 learners.retain(|id| membership.is_present(*id));
             }
-            if is_listed || config.voters.len() + learners.len() < COPIES_MAX {
+            if membership.is_listed(id)
+                || config.voters.len() + learners.len() < membership.copies_max()
+            {
                 learners.push(id);
             }
         }

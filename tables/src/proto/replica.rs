@@ -2,8 +2,8 @@
 
 use super::log::{Diverged, HardState, Log};
 use super::snapshot_transfer::SnapshotReceiver;
-use super::store::{Snapshot, Store, UnknownOp};
-use super::wire::{Append, Appended, Echo, Entry, MemberId, Piece};
+use super::store::{Journal, Snapshot, Store, UnknownOp};
+use super::wire::{Append, Appended, Echo, Entry, MemberId, Piece, Position};
 use super::{HaltReason, Sizes};
 
 /// Terms and indexes above this are of no honest member: the core would overflow.
@@ -14,13 +14,29 @@ const NUMBER_MAX: u64 = 1 << 62;
 pub(super) struct Replica {
     pub(super) log: Log,
     store: Store,
-    /// The last entry that is known to be committed, or will be once this member has saved it.
+    /// The last entry that is known to be committed.
     commit_index: u64,
     last_applied: u64,
     has_ops: bool,
     incoming_snapshot: SnapshotReceiver,
     /// The weight of what was applied since the file got a snapshot; `None` if it needs one.
     bytes_since_snapshot: Option<u64>,
+    /// The bytes of the rows that were removed since then. The file keeps them, and so does memory.
+    freed_since_snapshot: u64,
+    last_append: Option<LastAppend>,
+}
+
+/// The latest `Append` of the leader that wanted an answer. It is answered again whenever more entries are saved.
+#[derive(Debug, Clone, Copy)]
+struct LastAppend {
+    leader: MemberId,
+    term: u64,
+    has_fitted: bool,
+    echo: Echo,
+    /// The last entry that the leader has saved.
+    leader_saved: u64,
+    /// The entry that the last answer named; `None` if an answer is due at once.
+    answered: Option<Position>,
 }
 
 impl Replica {
@@ -39,6 +55,8 @@ impl Replica {
             has_ops,
             incoming_snapshot,
             bytes_since_snapshot: Some(0),
+            freed_since_snapshot: 0,
+            last_append: None,
         }
     }
 
@@ -50,6 +68,11 @@ impl Replica {
 
     pub(super) const fn store(&self) -> &Store {
         &self.store
+    }
+
+    /// What has been applied since the journal was last cleared.
+    pub(super) const fn journal(&mut self) -> &mut Journal {
+        self.store.journal()
     }
 
     pub(super) const fn last_applied(&self) -> u64 {
@@ -79,7 +102,8 @@ impl Replica {
         self.log.propose(entry);
     }
 
-    /// Handles a leader's entries, and returns the answer if one is wanted.
+    /// Handles a leader's entries. Returns the answer for a leader of an earlier term; the present one gets
+    /// [`Replica::take_answer`].
     pub(super) fn on_append(
         &mut self,
         from: MemberId,
@@ -102,25 +126,62 @@ impl Replica {
         if self.log.stable_index() < self.last_applied {
             return Err(HaltReason::Diverged);
         }
-        let last = self.log.last();
-        let me = self.log.me();
         if has_fitted {
             self.incoming_snapshot.abandon();
         }
         self.has_ops |= has_fitted && entries.iter().any(is_ops);
-        // An entry of the leader's own term is committed once a majority has saved it. Of three voters, the leader and
-        // this one are that, so no caller here waits for the leader's word.
-        let is_on_majority = last.term == term
-            && last.index <= saved
-            && self.log.config().is_quorum(|id| id == from || id == me);
-        if is_current && is_on_majority {
-            self.commit_index = self.commit_index.max(last.index);
+        let Some(echo) = echo else { return Ok(None) };
+        if !is_current {
+            // The sender may lead a later term by the time that the answer comes, with other rounds.
+            return Ok(Some(self.answer(false, Echo::default())));
         }
-        let term = self.log.term();
+        // New entries are answered when they are saved. Heartbeats, rounds and gaps do not wait for the disk.
+        let can_wait = |last: &LastAppend| {
+            has_fitted && !entries.is_empty() && last.term == term && last.echo == echo
+        };
+        let answered = self.last_append.filter(can_wait).and_then(|last| last.answered);
+        self.last_append = Some(LastAppend {
+            leader: from,
+            term,
+            has_fitted,
+            echo,
+            leader_saved: saved,
+            answered,
+        });
+        Ok(None)
+    }
+
+    /// The answer that is due for the leader, if any.
+    pub(super) fn take_answer(&mut self) -> Option<(MemberId, Appended)> {
+        let last = self.last_append.as_mut().filter(|last| last.term == self.log.term())?;
+        let stable = self.log.stable_position();
+        if last.answered.is_some_and(|answered| answered == stable || !last.has_fitted) {
+            return None;
+        }
+        last.answered = Some(stable);
+        let LastAppend { leader, has_fitted, echo, .. } = *last;
+        Some((leader, self.answer(has_fitted, echo)))
+    }
+
+    fn answer(&self, has_fitted: bool, echo: Echo) -> Appended {
         let commit = self.commit_index.max(self.log.commit_index());
-        // The sender may lead a later term by the time that the answer comes, with other rounds.
-        let echo = echo.map(|echo| if is_current { echo } else { Echo::default() });
-        Ok(echo.map(|echo| Appended { term, last, commit, has_fitted, echo }))
+        Appended {
+            term: self.log.term(),
+            last: self.log.stable_position(),
+            commit,
+            has_fitted,
+            echo,
+        }
+    }
+
+    /// The last entry of the leader's term that both the leader and this member have saved, if the two are a majority. It is
+    /// committed, so no caller here has to wait for the leader's word.
+    fn saved_on_majority(&self) -> Option<u64> {
+        let last = self.last_append.filter(|last| last.term == self.log.term())?;
+        let entry = self.log.position(last.leader_saved.min(self.log.stable_index()))?;
+        let is_majority =
+            self.log.config().is_quorum(|id| id == last.leader || id == self.log.me());
+        (entry.term == last.term && is_majority).then_some(entry.index)
     }
 
     /// Handles a chunk of the leader's snapshot, and returns how many consecutive chunks have arrived.
@@ -141,7 +202,7 @@ impl Replica {
 
     /// Applies the entries that are committed.
     pub(super) fn apply(&mut self) -> Result<(), HaltReason> {
-        self.commit_index = self.commit_index.max(self.commit_index());
+        self.commit_index = self.commit_index().max(self.saved_on_majority().unwrap_or(0));
         self.apply_up_to(self.commit_index())
     }
 
@@ -156,6 +217,7 @@ impl Replica {
             self.bytes_since_snapshot =
                 self.bytes_since_snapshot.map(|weight| weight + entry.weight());
         }
+        self.freed_since_snapshot += std::mem::take(&mut self.store.journal().freed_bytes);
         Ok(())
     }
 
@@ -178,24 +240,36 @@ impl Replica {
         }
     }
 
-    /// Whether the file lacks something.
-    pub(super) fn is_saved(&self) -> bool {
-        self.log.is_saved() && self.bytes_since_snapshot.is_some()
+    /// Whether the file lacks a term, a vote or a snapshot that messages depend on.
+    pub(super) const fn has_unsaved_promise(&self) -> bool {
+        self.log.has_unsaved_vote() || self.bytes_since_snapshot.is_none()
     }
 
-    /// The snapshot for the next save, if one is due.
-    pub(super) fn take_due_snapshot(&mut self, sizes: &Sizes) -> Option<Snapshot> {
-        if self.bytes_since_snapshot.is_some_and(|weight| weight <= sizes.snapshot_after_bytes) {
+    /// Whether the file lacks something, or keeps many rows that were removed.
+    pub(super) fn needs_save(&self, sizes: &Sizes) -> bool {
+        self.has_unsaved_promise()
+            || !self.log.is_saved()
+            || self.freed_since_snapshot > sizes.snapshot_after_bytes
+    }
+
+    /// A save begins. Returns the snapshot for it, if one is due.
+    pub(super) fn begin_save(&mut self, sizes: &Sizes) -> Option<Snapshot> {
+        self.log.begin_save();
+        let is_recent = |weight| weight + self.freed_since_snapshot <= sizes.snapshot_after_bytes;
+        if self.bytes_since_snapshot.is_some_and(is_recent) {
             return None;
         }
         self.bytes_since_snapshot = Some(0);
+        self.freed_since_snapshot = 0;
         self.snapshot()
     }
 
     /// Without a file, all counts as saved at once.
     pub(super) fn mark_saved_without_file(&mut self) {
-        self.log.mark_saved();
+        self.log.begin_save();
+        self.log.finish_save();
         self.bytes_since_snapshot = Some(0);
+        self.freed_since_snapshot = 0;
     }
 }
 

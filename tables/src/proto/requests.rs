@@ -10,6 +10,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use starlings_replication::proto::batch::{Batch, MESSAGES_MAX};
 
+use super::window::Window;
 use super::wire::{MemberId, Op, Outcome, Request, Session, Sessions};
 use super::{HEARTBEAT, Random, Sizes, WAIT_MAX};
 
@@ -40,9 +41,19 @@ pub enum Answer {
     Forgotten,
 }
 
+/// What the bytes of a write are.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Content {
+    Change,
+    /// A change whose rows belong to the session.
+    OwnedRows,
+    /// A change that is followed by a command.
+    Command,
+}
+
 #[derive(Debug)]
 enum Kind {
-    Write { change: Bytes, is_owned: bool, deadline: Duration },
+    Write { change: Bytes, content: Content, deadline: Duration },
     Cancel,
     Release(u64),
 }
@@ -81,6 +92,7 @@ pub(super) struct Requests {
     unsent: u64,
     /// The bytes of the others.
     sent_bytes: usize,
+    window: Window,
 }
 
 impl Requests {
@@ -96,6 +108,7 @@ impl Requests {
             bytes: 0,
             unsent: 0,
             sent_bytes: 0,
+            window: Window::new(),
         }
     }
 
@@ -112,10 +125,10 @@ impl Requests {
     }
 
     /// Queues a write, and returns its number, or `None` if too many are waiting.
-    pub(super) fn write(&mut self, now: Duration, change: Bytes, is_owned: bool) -> Option<u64> {
+    pub(super) fn write(&mut self, now: Duration, change: Bytes, content: Content) -> Option<u64> {
         let has_room = self.pending.len() - self.releases < REQUESTS_MAX
             && self.bytes + change.len() <= REQUESTS_BYTES_MAX;
-        has_room.then(|| self.add(Kind::Write { change, is_owned, deadline: now + WAIT_MAX }))
+        has_room.then(|| self.add(Kind::Write { change, content, deadline: now + WAIT_MAX }))
     }
 
     /// Has the rows of a committed write removed.
@@ -153,6 +166,7 @@ impl Requests {
     pub(super) fn observe(
         &mut self,
         sessions: &Sessions,
+        may_have_forgotten: bool,
         random: &mut Random,
         answers: &mut Vec<(u64, Answer)>,
     ) -> bool {
@@ -175,7 +189,7 @@ impl Requests {
         }
         if open.is_none() {
             // Without outcomes, no request was applied, unless the session is too old to be remembered.
-            let is_known = known.is_some() || sessions.ended.len() < super::store::ENDED_MAX;
+            let is_known = known.is_some() || !may_have_forgotten;
             self.reset(is_known, random, answers);
         }
         open.is_none()
@@ -212,6 +226,7 @@ impl Requests {
             answers.push((number, if sent.is_some() { Answer::Unknown } else { Answer::NotSent }));
         }
         if self.resend_at().is_some_and(|at| at <= now) {
+            self.window.on_loss();
             self.resend_all();
         }
     }
@@ -234,7 +249,9 @@ impl Requests {
         has_lease: bool,
         sizes: &Sizes,
     ) -> Option<Bytes> {
-        let floor = *self.pending.keys().next()?;
+        let floor = self.pending.keys().next().copied();
+        self.window.on_acknowledged(now, floor.map_or(self.numbers, |floor| floor - 1));
+        let floor = floor?;
         let Some(session) = self.session else {
             return self.session_control(now, Op::Begin(self.token, me));
         };
@@ -247,18 +264,25 @@ impl Requests {
         let mut batch = None;
         let mut bytes = 0;
         for (number, pending) in self.pending.range_mut(self.unsent..).take(MESSAGES_MAX) {
+            if self.sent_bytes as u64 > self.window.bytes(sizes) {
+                self.window.on_full(now, number - 1);
+                break;
+            }
             let is_full = (bytes > 0 && (bytes + pending.bytes()) as u64 > sizes.message_bytes)
-                || self.sent_bytes as u64 > 8 * sizes.message_bytes
                 || *number >= floor + AHEAD_MAX;
             let request = Request { session, number: *number, floor };
             let op = match &pending.kind {
                 _ if is_full => break,
-                Kind::Write { is_owned: true, .. } if !has_lease => break,
+                Kind::Write { content: Content::OwnedRows, .. } if !has_lease => break,
                 Kind::Write { change, .. } => Op::Write(request, change),
                 Kind::Cancel => Op::Cancel(request),
                 Kind::Release(holder) => Op::Release(request, *holder),
             };
-            op.write(batch.get_or_insert_default());
+            if matches!(pending.kind, Kind::Write { content: Content::Command, .. }) {
+                op.write_command(batch.get_or_insert_default());
+            } else {
+                op.write(batch.get_or_insert_default());
+            }
             bytes = bytes + pending.bytes() + 32;
             self.sent_bytes += pending.bytes();
             pending.sent = Some(now);
@@ -289,7 +313,7 @@ mod tests {
         for (bytes, is_sent_again) in [(100, true), (3 << 20, false)] {
             let mut requests = Requests { session: Some(1), ..Requests::new(1) };
             let sizes = Sizes::default();
-            requests.write(Duration::ZERO, vec![0; bytes].into(), false);
+            requests.write(Duration::ZERO, vec![0; bytes].into(), Content::Change);
             assert!(requests.flush(Duration::ZERO, 1, true, &sizes).is_some());
             requests.on_elapsed(4 * HEARTBEAT, &mut Vec::new());
             assert_eq!(requests.flush(4 * HEARTBEAT, 1, true, &sizes).is_some(), is_sent_again);

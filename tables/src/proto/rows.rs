@@ -8,10 +8,13 @@ use std::sync::Arc;
 
 use starlings_runtime::service::NAMED_FORM;
 
-use super::keys::Span;
+use super::keys::{Span, after};
 use super::row::Row;
 use super::tree::{Item, Tree};
 use super::wire::Read;
+
+/// A table without rows, which counts as changed whenever a table is dropped. It stands in for the tables that no longer exist.
+const DROPPED: &str = "starlings.dropped";
 
 /// All tables. A clone is a snapshot.
 #[derive(Debug, Clone, Default)]
@@ -111,6 +114,20 @@ impl Rows {
         Some(counted)
     }
 
+    /// Removes all rows of a table, and returns their bytes.
+    pub(super) fn clear(&mut self, index: u64, name: &str) -> usize {
+        let Some(Counted { table, named }) = self.mark_written(index, name) else { return 0 };
+        table.rows = Tree::default();
+        *named = 0;
+        std::mem::take(&mut table.bytes)
+    }
+
+    /// Removes a table, and returns the bytes of its rows.
+    pub(super) fn drop_table(&mut self, index: u64, name: &str) -> usize {
+        self.mark_written(index, DROPPED);
+        self.0.remove(name.as_bytes()).map_or(0, |counted| counted.table.bytes)
+    }
+
     /// Whether what was read when the entry `at` was the last one would be read again.
     #[must_use]
     pub fn holds(&self, at: u64, read: &Read<'_>) -> bool {
@@ -126,7 +143,10 @@ impl Rows {
                 let is_old = |row: Option<Row>| row.is_some_and(|row| row.version() <= at);
                 (0..count).all(|_| is_old(rows.next())) && rows.next().is_none()
             }
-            Read::Table { table } => self.table(table).is_none_or(|table| table.written <= at),
+            Read::Table { table } => {
+                let table = self.table(table).or_else(|| self.table(DROPPED));
+                table.is_none_or(|table| table.written <= at)
+            }
         }
     }
 
@@ -161,6 +181,24 @@ impl Rows {
     pub fn within(&self, table: &str, span: Span) -> Within {
         let rows = self.table(table).map(|table| table.rows.clone()).unwrap_or_default();
         Within { cursor: rows.from(&span.from), rows, to: span.to }
+    }
+}
+
+impl<'a> Read<'a> {
+    pub(crate) const fn table(&self) -> &'a str {
+        let (Self::Key { table, .. } | Self::Range { table, .. } | Self::Table { table }) = *self;
+        table
+    }
+
+    /// The keys that were read.
+    pub(crate) fn span(&self) -> Span {
+        match *self {
+            Self::Key { key, .. } => Span { from: key.to_vec(), to: Some(after(key.to_vec())) },
+            Self::Range { from, to, .. } => {
+                Span { from: from.to_vec(), to: to.map(<[u8]>::to_vec) }
+            }
+            Self::Table { .. } => Span::default(),
+        }
     }
 }
 

@@ -5,19 +5,19 @@
 //!   record:   length varint, bytes
 //! ```
 //!
-//! The records are cut into pieces anywhere. A few pieces are on their way at a time, and are sent again if none arrives.
+//! The records are cut into pieces anywhere. A window of pieces is in flight at a time, and is sent again if none arrives.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt;
+use std::time::Duration;
 
 use starlings_replication::proto::batch;
 
 use super::row::Row;
 use super::store::Snapshot;
+use super::tree::Item as _;
+use super::window::{MESSAGES_MAX, Window};
 use super::wire::Piece;
-
-/// Most chunks that are in flight to one follower. At 32 KiB each, they fill half of a lane.
-const WINDOW: usize = 8;
 
 /// The leader's end.
 pub(super) struct SnapshotSender {
@@ -25,11 +25,12 @@ pub(super) struct SnapshotSender {
     pub(super) index: u64,
     next: Piece,
     /// What is encoded and in no piece yet.
-    bytes: VecDeque<u8>,
+    bytes: Vec<u8>,
     /// The rows; `None` ends a table.
     rows: Box<dyn Iterator<Item = Option<Row>> + Send>,
     unconfirmed: VecDeque<Piece>,
     has_advanced: bool,
+    window: Window,
 }
 
 impl SnapshotSender {
@@ -40,40 +41,45 @@ impl SnapshotSender {
         Self {
             index: snapshot.head.last.index,
             next: Piece { term, transfer, number: 0, is_last: false, bytes: bytes::Bytes::new() },
-            bytes: head.into(),
+            bytes: head,
             rows: Box::new(rows),
             unconfirmed: VecDeque::new(),
             has_advanced: true,
+            window: Window::new(),
         }
     }
 
     /// The new pieces that the window has room for.
-    pub(super) fn fill(&mut self, piece_bytes: usize) -> Vec<Piece> {
+    pub(super) fn fill(&mut self, now: Duration, piece_bytes: usize) -> Vec<Piece> {
         let sent = self.unconfirmed.len();
-        let mut record = Vec::new();
-        while self.unconfirmed.len() < WINDOW && !self.next.is_last {
+        while !self.next.is_last {
+            if self.unconfirmed.len() as u64 >= self.window.messages() {
+                self.window.on_full(now, self.next.number);
+                break;
+            }
             while self.bytes.len() <= piece_bytes {
                 let Some(row) = self.rows.next() else { break };
-                batch::put_bytes(&mut record, row.as_ref().map_or(&[], Row::bytes));
-                self.bytes.extend(&record);
-                record.clear();
+                batch::put_bytes(&mut self.bytes, row.as_ref().map_or(&[], Row::bytes));
             }
-            let bytes = self.bytes.drain(..piece_bytes.min(self.bytes.len())).collect();
+            let rest = self.bytes.split_off(piece_bytes.min(self.bytes.len()));
+            let mut bytes = std::mem::replace(&mut self.bytes, rest);
+            bytes.shrink_to_fit();
             self.next.is_last = self.bytes.is_empty();
-            self.unconfirmed.push_back(Piece { bytes, ..self.next });
+            self.unconfirmed.push_back(Piece { bytes: bytes.into(), ..self.next });
             self.next.number += 1;
         }
         self.unconfirmed.iter().skip(sent).cloned().collect()
     }
 
     /// Notes how many pieces the follower has; `false` if that is fewer than before: it has lost them.
-    pub(super) fn confirm(&mut self, transfer: u64, count: u64) -> bool {
+    pub(super) fn confirm(&mut self, now: Duration, transfer: u64, count: u64) -> bool {
         if transfer != self.next.transfer {
             return true;
         }
         while self.unconfirmed.pop_front_if(|piece| piece.number < count).is_some() {
             self.has_advanced = true;
         }
+        self.window.on_acknowledged(now, count);
         count > 0 || self.unconfirmed.front().is_some_and(|piece| piece.number == 0)
     }
 
@@ -84,8 +90,13 @@ impl SnapshotSender {
 
     /// At each heartbeat: the pieces to send again, if none has arrived since the last one.
     pub(super) fn overdue(&mut self) -> Vec<Piece> {
-        let is_stuck = !std::mem::take(&mut self.has_advanced);
-        self.unconfirmed.iter().filter(|_| is_stuck).cloned().collect()
+        if std::mem::take(&mut self.has_advanced) {
+            return Vec::new();
+        }
+        // The follower may only be busy, so duplicates must not pile up.
+        self.window = Window::new();
+        let count = usize::try_from(self.window.messages()).unwrap_or(usize::MAX);
+        self.unconfirmed.iter().take(count).cloned().collect()
     }
 }
 
@@ -127,7 +138,7 @@ impl SnapshotReceiver {
         if transfer > self.transfer {
             *self = Self { transfer, ..Self::default() };
         }
-        if (self.count..self.count + WINDOW as u64).contains(&piece.number) {
+        if (self.count..self.count + MESSAGES_MAX).contains(&piece.number) {
             self.early.insert(piece.number, piece.clone());
         }
         let mut has_last = false;
@@ -163,8 +174,9 @@ impl SnapshotReceiver {
                 }
                 Some(_) if record.is_empty() => self.table += 1,
                 Some(snapshot) => {
-                    let (table, _) = snapshot.head.tables.get(self.table)?.clone();
-                    snapshot.add(&table, &Row::decode(record)?);
+                    let (table, _) = snapshot.head.tables.get(self.table)?;
+                    let row = Row::decode(record)?;
+                    snapshot.rows.set(0, table, row.key(), Some(row.clone()));
                 }
             }
         }

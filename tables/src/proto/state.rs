@@ -1,29 +1,36 @@
 //! The machine of one node: which group it is in, and the order in which its parts take their steps.
 
+mod guest;
 mod reform;
+mod saving;
 
 use std::time::Duration;
 
 use bytes::Bytes;
 use starlings_replication::Holding;
-use starlings_replication::proto::batch::{Batch, Message, Need};
+use starlings_replication::proto::batch::{self, Batch, Message, Need};
 use starlings_replication::proto::{Input, Machine, Output};
 use starlings_runtime::{NodeId, NodeInstance};
 
 use super::catch_up::CatchUp;
-use super::client::Client;
+use super::client::{Applied, Client};
 use super::departure::Departure;
+use super::fragments::Fragments;
 use super::leader_changes::LeaderChanges;
 use super::log::{HardState, Outgoing};
 use super::membership::{Membership, is_behind, is_of, new_id};
-use super::persistence::{Identity, Incoming, Persistence, Save, SaveInProgress, Saved};
+use super::persistence::{Identity, Incoming, Persistence, Saved};
 use super::raft_node::RaftNode;
 use super::replica::Replica;
+use super::requests::Content;
 use super::store::Snapshot;
 use super::wire::{
-    Body, Config, Group, HELLO, Hello, HelloTail, MEMBER, Mark, MemberId, OP_MAX, Route, Standing,
+    Body, Config, FRAGMENT, GUEST, Group, GuestMessage, HELLO, Hello, HelloTail, Leadership,
+    MEMBER, Mark, MemberId, OP_MAX, Route, Standing,
 };
 use super::{Event, HEARTBEAT, HaltReason, NoQuorumCause, Random, Sizes, View};
+use guest::Guest;
+pub use guest::GuestStatus;
 
 type Outbox = Vec<Output<Event>>;
 
@@ -54,6 +61,9 @@ pub struct State {
     raft: Option<RaftNode>,
     /// Its member in the old group, while `raft` waits for the snapshot of a reformed one.
     fallback: Option<RaftNode>,
+    /// Set while the client works without a replica.
+    guest: Option<Guest>,
+    fragments: Fragments,
     membership: Membership,
     /// When a related node last said its first hello.
     peer_met_at: Duration,
@@ -119,6 +129,8 @@ impl State {
             id: new_id(&me.node, &mut random),
             raft: None,
             fallback: None,
+            guest: None,
+            fragments: Fragments::default(),
             peer_met_at: now,
             member_lost_at: None,
             catch_up: CatchUp::new(now),
@@ -164,7 +176,29 @@ impl State {
     /// Submits an encoded [`Change`](super::wire::Change). Returns the number that its [`Event::Answer`] will have, or
     /// `None` if too many writes are waiting.
     pub fn write(&mut self, now: Duration, change: Bytes, is_owned: bool) -> Option<u64> {
-        self.client.write(now, change, is_owned)
+        self.client.write(now, change, if is_owned { Content::OwnedRows } else { Content::Change })
+    }
+
+    /// Like [`State::write`], for an encoded `Change` that is followed by a [`Command`](super::wire::Command). A replica of
+    /// an earlier release would halt at it, so ask [`State::outdated_member`] first.
+    pub fn command(&mut self, now: Duration, bytes: Bytes) -> Option<u64> {
+        self.client.write(now, bytes, Content::Command)
+    }
+
+    /// A member that is not known to understand commands, if there is one.
+    #[must_use]
+    pub fn outdated_member(&self) -> Option<MemberId> {
+        if let Some(guest) = &self.guest {
+            let (_, leadership) = self.announced_leader(guest.group)?;
+            return leadership.config.members().find(|id| !leadership.upgraded.contains(id));
+        }
+        self.config()?.members().find(|id| *id != self.id && !self.membership.is_upgraded(*id))
+    }
+
+    /// Lowers the number of replicas, so that a small simulation has guests.
+    #[doc(hidden)]
+    pub const fn limit_replicas(&mut self, count: usize) {
+        self.membership.set_copies_max(count);
     }
 
     /// Requests an [`Event::Read`], and returns its ticket.
@@ -175,25 +209,6 @@ impl State {
     /// Gives up the rows of a write that owns them.
     pub fn release(&mut self, number: u64) {
         self.client.release(number);
-    }
-
-    /// The [`Event::Save`] is on disk.
-    pub fn saved(&mut self, now: Duration, outbox: &mut Outbox) {
-        let Some(SaveInProgress { mut outgoing, incoming, .. }) =
-            self.file.as_mut().and_then(Persistence::finish)
-        else {
-            return;
-        };
-        if let Some(raft) = &mut self.raft {
-            raft.replica.log.mark_saved();
-        }
-        self.announce(now, outbox);
-        outgoing.retain(|_| self.halt.is_none());
-        self.send(&mut outgoing, outbox);
-        for Incoming { from, route, body } in incoming {
-            self.on_member(now, &from, route, body, &mut outgoing);
-        }
-        self.step_with(now, outgoing, outbox);
     }
 
     /// Keeps this node from creating an empty group.
@@ -261,6 +276,19 @@ impl State {
     #[must_use]
     pub fn status(&self) -> Status {
         let replica = self.raft.as_ref().map(|raft| &raft.replica);
+        let announced = self.guest.as_ref().and_then(|guest| self.announced_leader(guest.group));
+        if let Some((leader, Leadership { term, config, .. })) = announced {
+            let applied = self.guest_status().map_or(0, |guest| guest.index);
+            let group = self.client_group();
+            return Status {
+                id: self.id,
+                group,
+                config: config.clone(),
+                leader: Some(leader),
+                term: *term,
+                applied,
+            };
+        }
         Status {
             id: self.id,
             group: self.group(),
@@ -275,6 +303,12 @@ impl State {
     #[must_use]
     pub fn group(&self) -> Option<Group> {
         self.raft.as_ref().map(|raft| raft.group)
+    }
+
+    /// The group that gets its writes. Unlike [`State::group`], this is also known to a guest.
+    #[must_use]
+    pub fn client_group(&self) -> Option<Group> {
+        self.guest.as_ref().map(|guest| guest.group).or_else(|| self.group())
     }
 
     /// The voters that its program lists.
@@ -331,20 +365,15 @@ impl State {
     }
 
     fn leader(&self) -> Option<MemberId> {
-        self.raft
-            .as_ref()?
-            .leader()
-            .filter(|_| self.halt.is_none() && !self.last_hello.standing.is_stuck)
+        let leader = match &self.guest {
+            Some(guest) => self.announced_leader(guest.group).map(|(id, _)| id),
+            None => self.raft.as_ref()?.leader(),
+        };
+        leader.filter(|_| self.halt.is_none() && !self.last_hello.standing.is_stuck)
     }
 
     fn config(&self) -> Option<&Config> {
         self.raft.as_ref().map(|raft| raft.replica.log.config())
-    }
-
-    /// Whether it waits for its file.
-    #[must_use]
-    pub fn is_saving(&self) -> bool {
-        self.file.as_ref().is_some_and(Persistence::is_busy)
     }
 
     /// Microseconds of the wall clock, if the machine began with its node, and else a little less.
@@ -366,6 +395,7 @@ impl State {
     /// Forgets the group, and so the id: it has promised that group things.
     fn leave_group(&mut self, now: Duration, outbox: &mut Outbox) {
         self.raft = None;
+        self.guest = None;
         self.reform_claimed_at = None;
         self.id = new_id(&self.me.node, &mut self.random);
         self.membership.set_group(None);
@@ -391,14 +421,19 @@ impl State {
                 let tail = postcard::take_from_bytes(rest).ok().map(|(tail, _)| tail);
                 self.on_hello(now, from, &hello, tail, outbox);
             }),
-            MEMBER => message.read::<(Route, Body)>().map(|((route, body), _)| {
-                match self.file.as_mut().filter(|it| it.is_busy()) {
-                    Some(file) => {
-                        file.hold(Incoming { from: from.clone(), route, body });
-                        // A slow save must not look like a silent leader.
-                        self.note_sender(now, route.from);
-                    }
-                    None => self.on_member(now, from, route, body, outgoing),
+            MEMBER => message.read().map(|((route, body), _)| {
+                self.on_member(now, from, route, body, outgoing);
+            }),
+            GUEST => message.read().map(|((route, message), _)| {
+                self.on_guest_message(now, from, route, message, outgoing);
+            }),
+            FRAGMENT => message.read().map(|(fragment, _)| {
+                let is_present = self.membership.hello(from).is_some();
+                let joined = is_present.then(|| self.fragments.join(from, &fragment)).flatten();
+                let messages =
+                    batch::read(joined.as_deref().unwrap_or_default()).unwrap_or_default();
+                for message in messages.iter().filter(|message| message.number != FRAGMENT) {
+                    self.on_received(now, from, message, outgoing, outbox);
                 }
             }),
             _ => return outbox.extend(Output::unknown(from, message)),
@@ -460,20 +495,31 @@ impl State {
         body: Body,
         outgoing: &mut Outgoing,
     ) {
-        if self.halt.is_some()
-            || route.to != self.id
-            || route.from == self.id
-            || !self.membership.admits(from, route.from, route.saves)
-        {
+        if let Some(file) = self.file.as_mut().filter(|file| file.is_paused()) {
+            file.hold(Incoming { from: from.clone(), route, body });
+            // A slow save must not look like a silent leader.
+            return self.note_sender(now, route.from);
+        }
+        if !self.accepts(from, route) {
             return;
         }
-        if self.raft.is_none() {
+        let is_for_client = matches!(body, Body::ReadAt { .. });
+        if self.raft.is_none() && !is_for_client {
             self.enter(now, route.group, Replica::new(self.id, Snapshot::default()));
         }
-        if self.group() == Some(route.group) {
+        let group = if is_for_client { self.client_group() } else { self.group() };
+        if group == Some(route.group) {
             self.deliver(now, route.from, body, outgoing);
             self.note_sender(now, route.from);
         }
+    }
+
+    /// Whether a message is meant for this node, and comes from a node whose messages count.
+    fn accepts(&mut self, from: &NodeInstance, route: Route) -> bool {
+        self.halt.is_none()
+            && route.to == self.id
+            && route.from != self.id
+            && self.membership.admits(from, route.from, route.saves)
     }
 
     fn note_sender(&mut self, now: Duration, from: MemberId) {
@@ -487,7 +533,7 @@ impl State {
             return self.client.on_read_at(number, index);
         }
         if let Some(Err(halt)) =
-            self.raft.as_mut().map(|raft| raft.on_message(now, from, body, outgoing))
+            self.raft.as_mut().map(|raft| raft.on_message(now, from, body, &self.sizes, outgoing))
         {
             self.halt = Some(halt);
         }
@@ -504,13 +550,16 @@ impl State {
     }
 
     fn step_with(&mut self, now: Duration, mut outgoing: Outgoing, outbox: &mut Outbox) {
-        if self.is_saving() && self.halt.is_none() {
+        self.watch_save(now, &mut outgoing);
+        if self.is_paused() && self.halt.is_none() {
             return self.announce(now, outbox);
         }
         if self.halt.is_none() {
-            self.choose_group(now, &mut outgoing, outbox);
+            if !self.is_saving() {
+                self.choose_group(now, &mut outgoing, outbox);
+            }
             if let Some(raft) = &mut self.raft {
-                raft.on_elapsed(now, &mut outgoing);
+                raft.on_elapsed(now, &self.sizes, &mut outgoing);
             }
             while self.halt.is_none() && self.advance(now, &mut outgoing, outbox) {}
         }
@@ -523,30 +572,11 @@ impl State {
         }
         if let Some(raft) = &mut self.raft {
             raft.flush(now, &self.membership, &self.sizes, &mut outgoing);
-            // The file keeps the rows of the old group until the reformed one has sent its snapshot.
-            let must_save = !raft.replica.is_saved() && self.fallback.is_none();
-            if let Some(file) = self.file.as_mut().filter(|_| must_save) {
-                let snapshot = raft.replica.take_due_snapshot(&self.sizes);
-                let log = &raft.replica.log;
-                let identity = Identity {
-                    id: self.id,
-                    group: raft.group,
-                    term: log.term(),
-                    vote: log.voted_for(),
-                    saves: file.saves + 1,
-                };
-                let kept = log.stable_index();
-                let entries = log.after(log.stable_index()).cloned().collect();
-                file.begin(now, log.has_unsaved_vote(), &mut outgoing);
-                self.send(&mut outgoing, outbox);
-                return outbox.push(Output::Event(Event::Save(Box::new(Save {
-                    identity,
-                    kept,
-                    entries,
-                    snapshot,
-                }))));
+            for (to, report) in raft.take_reports() {
+                self.send_guest_message(to, &GuestMessage::Report(report), outbox);
             }
         }
+        self.save(now, &mut outgoing, outbox);
         self.announce(now, outbox);
         self.send(&mut outgoing, outbox);
     }
@@ -596,35 +626,25 @@ impl State {
         if self.is_making_progress() {
             self.catch_up.on_progress(now);
         }
-        let Some(raft) = &mut self.raft else { return false };
-        if self.file.is_none() {
-            raft.replica.mark_saved_without_file();
+        if let Some(raft) = &mut self.raft {
+            if self.file.is_none() {
+                raft.replica.mark_saved_without_file();
+            }
+            if let Err(halt) = raft.apply(now) {
+                self.halt = Some(halt);
+                return false;
+            }
         }
-        if let Err(halt) = raft.replica.apply() {
-            self.halt = Some(halt);
-            return false;
+        self.choose_role(now, outbox);
+        self.observe(now, outbox);
+        let leader = self.able_leader();
+        while let Some((to, body)) = self.client.flush(now, self.id, leader, &self.sizes) {
+            if self.is_guest() {
+                self.send_guest_message(to, &GuestMessage::Request(body), outbox);
+            } else {
+                outgoing.push((to, body));
+            }
         }
-        let replica = &raft.replica;
-        let mut events = Vec::new();
-        self.client.observe(now, replica, &mut events);
-        let shown = self.client.is_current().then_some((raft.group, replica.last_applied()));
-        if shown.is_some() && std::mem::replace(&mut self.shown, shown) != shown {
-            let view = View {
-                rows: replica.store().rows().clone(),
-                index: replica.last_applied(),
-                group: raft.group,
-            };
-            outbox.push(Output::Event(Event::View(view)));
-        }
-        outbox.extend(events.into_iter().map(Output::Event));
-        // A leader that is cut off from its majority takes no writes: their callers would not learn the outcomes.
-        let is_able = |leader: &MemberId| match *leader == self.id {
-            true => self.membership.have_quorum(self.id, replica.log.config()),
-            false => self.membership.is_present(*leader),
-        };
-        let leader = raft.leader().filter(is_able).map(|leader| (leader, replica.log.term()));
-        outgoing
-            .extend(std::iter::from_fn(|| self.client.flush(now, self.id, leader, &self.sizes)));
         let me = self.id;
         let own: Vec<_> = outgoing.extract_if(.., |(to, _)| *to == me).collect();
         let has_own = !own.is_empty();
@@ -635,25 +655,82 @@ impl State {
         let has_entry = self.raft.as_mut().is_some_and(|it| {
             it.advance(now, &self.membership, &self.client, &self.sizes, outgoing)
         });
-        has_own || has_entry || outgoing.iter().any(|(to, _)| *to == me)
+        // Without a file, an entry that the core has appended by itself is saved, and may be committed, in the next turn.
+        let is_unsaved =
+            self.file.is_none() && self.raft.as_ref().is_some_and(|it| !it.replica.log.is_saved());
+        has_own || has_entry || is_unsaved || outgoing.iter().any(|(to, _)| *to == me)
     }
 
-    fn send(&self, outgoing: &mut Outgoing, outbox: &mut Outbox) {
-        let from = self.id;
-        let saves = self.file.as_ref().map_or(0, |file| file.saves);
+    /// Shows readers the latest rows, and then tells callers their outcomes.
+    fn observe(&mut self, now: Duration, outbox: &mut Outbox) {
+        let mut events = Vec::new();
+        if let Some(guest) = &self.guest {
+            if let Some(applied) = guest.applied() {
+                self.client.observe(now, applied, &mut events);
+            }
+        } else if let Some(RaftNode { replica, group, .. }) = &self.raft {
+            let index = replica.last_applied();
+            let config = replica.log.config();
+            let applied = Applied {
+                index,
+                sessions: replica.store().sessions(),
+                may_have_forgotten: replica.store().may_have_forgotten(),
+                is_sole_voter: config.voters == [self.id]
+                    && config.new_voters.iter().all(|id| *id == self.id),
+            };
+            self.client.observe(now, applied, &mut events);
+            let shown = self.client.is_current().then_some((*group, index));
+            if shown.is_some() && std::mem::replace(&mut self.shown, shown) != shown {
+                let view = View { rows: replica.store().rows().clone(), index, group: *group };
+                outbox.push(Output::Event(Event::View(view)));
+            }
+        }
+        outbox.extend(events.into_iter().map(Output::Event));
+    }
+
+    /// The leader that the client sends to, and its term. A leader that is cut off from its majority takes no writes, because
+    /// their callers would not learn the outcomes.
+    fn able_leader(&self) -> Option<(MemberId, u64)> {
+        if let Some(guest) = &self.guest {
+            return self
+                .announced_leader(guest.group)
+                .map(|(id, leadership)| (id, leadership.term));
+        }
+        let raft = self.raft.as_ref()?;
+        let is_able = |leader: &MemberId| match *leader == self.id {
+            true => self.membership.have_quorum(self.id, raft.replica.log.config()),
+            false => self.membership.is_present(*leader),
+        };
+        raft.leader().filter(is_able).map(|leader| (leader, raft.replica.log.term()))
+    }
+
+    fn send(&mut self, outgoing: &mut Outgoing, outbox: &mut Outbox) {
         for (to, body) in outgoing.drain(..) {
-            if let Some((node, group)) = self.membership.node_of(to).zip(self.group()) {
-                let bytes =
-                    Batch::of(MEMBER, Need::Required, &(Route { group, from, to, saves }, body));
-                outbox.push(Output::Send { to: vec![node.clone()], bytes });
+            if let Some(route) = self.group().map(|group| self.route(group, to)) {
+                self.transmit(to, Batch::of(MEMBER, Need::Required, &(route, body)), outbox);
             }
         }
     }
 
-    /// Tells the others where this node stands, if that has changed or is due. Only what is saved is told.
+    fn route(&self, group: Group, to: MemberId) -> Route {
+        Route { group, from: self.id, to, saves: self.file.as_ref().map_or(0, |file| file.saves) }
+    }
+
+    /// Sends a batch to a connected node, in fragments if it is long and the node reads those.
+    fn transmit(&mut self, to: MemberId, batch: Bytes, outbox: &mut Outbox) {
+        let Some(node) = self.membership.node_of(to) else { return };
+        let mut send = |bytes| outbox.push(Output::Send { to: vec![node.clone()], bytes });
+        if self.membership.is_upgraded(to) {
+            self.fragments.cut(batch, &self.sizes, send);
+        } else {
+            send(batch);
+        }
+    }
+
+    /// Tells the others where this node stands, if that has changed or is due. A paused member repeats what it said last.
     fn announce(&mut self, now: Duration, outbox: &mut Outbox) {
         let standing = match (&self.file, &self.raft) {
-            (Some(file), _) if file.is_busy() => {
+            (Some(file), _) if file.is_paused() => {
                 Standing { is_stuck: file.is_stuck(now), ..self.last_hello.standing }
             }
             (_, Some(raft)) => raft.standing(),
@@ -661,8 +738,8 @@ impl State {
         };
         let standing = Standing { has_halted: self.halt.is_some(), ..standing };
         let is_leaving = self.client.is_leaving();
-        // The standing is out of date during a save, and may hide a reform. So the claim stays until the save is done.
-        let claims_reform = if self.is_saving() {
+        // The standing is out of date during a pause, and may hide a reform. So the claim stays until the pause is over.
+        let claims_reform = if self.is_paused() {
             self.last_hello.tail.claims_reform
         } else {
             self.reform_claimed_at.is_some()
@@ -678,6 +755,7 @@ impl State {
                 && self.raft.as_ref().is_some_and(|raft| {
                     self.membership.sees_restarted_voter(raft.replica.log.config())
                 }),
+            leadership: self.leadership(),
         };
         if standing == self.last_hello.standing
             && tail == self.last_hello.tail
@@ -702,6 +780,23 @@ impl State {
                 self.membership.peers().filter(is_told).map(|(peer, _)| peer.clone()).collect();
             self.send_hello(to, asks, outbox);
         }
+    }
+
+    fn leadership(&self) -> Option<Leadership> {
+        if self.is_paused() {
+            return self
+                .last_hello
+                .tail
+                .leadership
+                .clone()
+                .filter(|_| self.leader() == Some(self.id));
+        }
+        let raft = self
+            .raft
+            .as_ref()
+            .filter(|_| !self.list().is_empty() && self.leader() == Some(self.id))?;
+        let log = &raft.replica.log;
+        Some(self.membership.leadership(self.id, log.term(), log.config()))
     }
 
     fn send_hello(&mut self, to: Vec<NodeInstance>, asks: bool, outbox: &mut Outbox) {
@@ -737,6 +832,7 @@ impl Machine for State {
                 self.catch_up.on_connected(now);
             }
             Input::Down(peer) => {
+                self.fragments.on_down(peer);
                 if self.membership.present().any(|(_, node)| *node == peer.node) {
                     self.member_lost_at = Some(now);
                 }
@@ -769,7 +865,7 @@ impl Machine for State {
     }
 
     fn deadline(&self) -> Option<Duration> {
-        let takes_part = !self.is_saving() && self.halt.is_none();
+        let takes_part = !self.is_paused() && self.halt.is_none();
         let is_watched =
             !self.list().is_empty() || self.membership.peers().any(|(_, is_silent)| is_silent);
         let hello = Some(self.last_hello.next_at)
@@ -793,6 +889,9 @@ impl Machine for State {
     /// The group does not need this node any more, its session has ended, and another node leads. Without a quorum, the
     /// last two cannot happen.
     fn has_left(&self) -> bool {
+        if self.is_guest() {
+            return self.client.has_left() || self.leader().is_none();
+        }
         let Some(departure) = self.departure() else { return true };
         let has_quorum =
             self.config().is_some_and(|config| self.membership.have_quorum(self.id, config));

@@ -4,17 +4,23 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use starlings_replication::proto::batch;
+use starlings_runtime::service::{Form, NAMED_FORM, decode_kept, encode_named};
 
+use super::keys::Span;
 use super::row::{Owner, Row};
 use super::rows::Rows;
 use super::tree::Item as _;
 use super::wire::{
-    Change, Config, Head, OP_MAX, Op, Outcome, Position, Request, Session, Sessions,
+    Command, Config, Head, MemberId, OP_MAX, Op, Outcome, Position, Request, Session, Sessions,
+    Transaction, Write,
 };
 
 /// Most ended sessions whose outcomes are kept. A node that returns after more sessions than this have ended does not
 /// learn what became of its last requests.
 pub const ENDED_MAX: usize = 256;
+
+/// Most conflicts in the journal. Further ones get no reservation.
+const CONFLICTS_MAX: usize = 256;
 
 /// Rows and sessions.
 #[derive(Debug, Default)]
@@ -23,6 +29,33 @@ pub struct Store {
     sessions: Sessions,
     /// The rows that have an owner: it, the table and the key.
     owned: BTreeSet<(Owner, String, Vec<u8>)>,
+    journal: Journal,
+}
+
+/// What the entries that were applied lately have done. Only its own node uses it, so it is no part of a snapshot.
+#[derive(Debug, Default)]
+pub(super) struct Journal {
+    pub(super) conflicts: Vec<Conflict>,
+    /// The members whose sessions have changed, each once.
+    pub(super) members: Vec<MemberId>,
+    /// By how much rows have shrunk.
+    pub(super) freed_bytes: u64,
+}
+
+/// A transaction that was refused, and the first of its reads that no longer held.
+#[derive(Debug)]
+pub(super) struct Conflict {
+    pub(super) request: Request,
+    pub(super) table: String,
+    pub(super) span: Span,
+}
+
+impl Journal {
+    fn note_member(&mut self, member: MemberId) {
+        if !self.members.contains(&member) {
+            self.members.push(member);
+        }
+    }
 }
 
 /// A store as it was after one entry. Cheap to make: the rows are shared.
@@ -64,7 +97,7 @@ impl Store {
             let entry = |row: Row| Some((row.owner()?, table.name.to_string(), row.key().to_vec()));
             owned.extend(table.rows.from(&[]).filter_map(entry));
         }
-        Self { rows, sessions: head.sessions, owned }
+        Self { rows, sessions: head.sessions, owned, journal: Journal::default() }
     }
 
     /// A snapshot, if `last` is the entry that was applied last.
@@ -87,6 +120,15 @@ impl Store {
         &self.sessions
     }
 
+    pub(super) const fn journal(&mut self) -> &mut Journal {
+        &mut self.journal
+    }
+
+    /// Whether the outcomes of some ended session may have been dropped.
+    pub(super) const fn may_have_forgotten(&self) -> bool {
+        self.sessions.ended.len() >= ENDED_MAX
+    }
+
     /// Applies the operations of the entry at `index`. Malformed ones are skipped, by all copies alike.
     ///
     /// # Errors
@@ -94,7 +136,7 @@ impl Store {
     pub fn apply(&mut self, index: u64, batches: &[Bytes]) -> Result<(), UnknownOp> {
         for message in batches.iter().flat_map(|bytes| batch::read(bytes).unwrap_or_default()) {
             match Op::read(&message) {
-                Some(op) => self.on_op(index, op),
+                Some(op) => self.on_op(index, message.number, op),
                 None if message.number > OP_MAX && message.is_required => return Err(UnknownOp),
                 None => {}
             }
@@ -102,9 +144,10 @@ impl Store {
         Ok(())
     }
 
-    fn on_op(&mut self, index: u64, op: Op<'_>) {
+    fn on_op(&mut self, index: u64, number: u32, op: Op<'_>) {
         match op {
             Op::Begin(token, member) => {
+                self.journal.note_member(member);
                 if self.sessions.open.values().all(|session| session.token != token) {
                     self.sessions.begun += 1;
                     let session = Session { token, member, floor: 0, outcomes: BTreeMap::new() };
@@ -112,7 +155,10 @@ impl Store {
                 }
             }
             Op::Write(request, change) => {
-                self.once(request, |store| store.write(index, request, change));
+                self.once(request, |store| match Transaction::read(number, change) {
+                    Some(transaction) => store.commit(index, request, transaction),
+                    None => Outcome::Cancelled,
+                });
             }
             Op::Cancel(request) => self.once(request, |_| Outcome::Cancelled),
             Op::Release(request, holder) => self.once(request, |store| {
@@ -121,8 +167,10 @@ impl Store {
             }),
             Op::End(session) => {
                 self.release(index, session, 0, u64::MAX);
+                let Some(session) = self.sessions.open.remove(&session) else { return };
+                self.journal.note_member(session.member);
                 let ended = &mut self.sessions.ended;
-                ended.extend(self.sessions.open.remove(&session));
+                ended.push(session);
                 ended.drain(..ended.len().saturating_sub(ENDED_MAX));
             }
         }
@@ -131,6 +179,7 @@ impl Store {
     /// Carries out a request, unless it has come before or its session has ended.
     fn once(&mut self, request: Request, act: impl FnOnce(&mut Self) -> Outcome) {
         let Some(session) = self.sessions.open.get_mut(&request.session) else { return };
+        self.journal.note_member(session.member);
         session.floor = session.floor.max(request.floor);
         while let Some(known) =
             session.outcomes.first_entry().filter(|it| *it.key() < session.floor)
@@ -146,28 +195,67 @@ impl Store {
         }
     }
 
-    fn write(&mut self, index: u64, request: Request, change: &[u8]) -> Outcome {
-        let Ok((change, _)) = postcard::take_from_bytes::<Change<'_>>(change) else {
-            return Outcome::Cancelled;
-        };
-        if !change.reads.iter().all(|read| self.rows.holds(change.at, read)) {
+    fn commit(&mut self, index: u64, request: Request, transaction: Transaction<'_>) -> Outcome {
+        let Transaction { change, command } = transaction;
+        if let Some(read) = change.reads.iter().find(|read| !self.rows.holds(change.at, read)) {
+            // The loser of a lock waits for its release, and does not retry at once.
+            let takes_lock = change.writes.iter().any(|write| write.is_owned);
+            if !takes_lock && self.journal.conflicts.len() < CONFLICTS_MAX {
+                let table = read.table().to_owned();
+                self.journal.conflicts.push(Conflict { request, table, span: read.span() });
+            }
             return Outcome::Conflict;
         }
-        for write in change.writes {
-            let owner = Owner { session: request.session, holder: request.number };
-            let owner = write.is_owned.then_some(owner);
-            let row =
-                write.value.and_then(|it| Row::new(index, write.key, (write.form, it), owner));
-            let entry = |owner| (owner, write.table.to_owned(), write.key.to_vec());
-            let owner = row.as_ref().and(owner);
-            if let Some(before) =
-                self.rows.set(index, write.table, write.key, row).and_then(|it| it.owner())
-            {
-                self.owned.remove(&entry(before));
+        let outcome = match command {
+            None => Outcome::Committed(index),
+            Some(command) => self.run(index, request, command),
+        };
+        if outcome != Outcome::Conflict {
+            for write in change.writes {
+                self.write(index, request, write);
             }
-            self.owned.extend(owner.map(entry));
+        }
+        outcome
+    }
+
+    fn run(&mut self, index: u64, request: Request, command: Command<'_>) -> Outcome {
+        match command {
+            Command::Add { table, key, amount, form } => {
+                let Some((sum, value)) = added(self.rows.get(table, key), amount, form) else {
+                    return Outcome::Conflict;
+                };
+                let write = Write { table, key, value: Some(&value), form, is_owned: false };
+                self.write(index, request, write);
+                return Outcome::Committed(sum.cast_unsigned());
+            }
+            Command::Clear(tables) => {
+                for table in tables {
+                    self.journal.freed_bytes += self.rows.clear(index, table) as u64;
+                }
+            }
+            Command::Drop(tables) => {
+                for table in tables {
+                    self.journal.freed_bytes += self.rows.drop_table(index, table) as u64;
+                }
+            }
         }
         Outcome::Committed(index)
+    }
+
+    fn write(&mut self, index: u64, request: Request, write: Write<'_>) {
+        let owner = Owner { session: request.session, holder: request.number };
+        let owner = write.is_owned.then_some(owner);
+        let row = write.value.and_then(|it| Row::new(index, write.key, (write.form, it), owner));
+        let entry = |owner| (owner, write.table.to_owned(), write.key.to_vec());
+        let owner = row.as_ref().and(owner);
+        let bytes = row.as_ref().map_or(0, |row| row.bytes().len());
+        if let Some(before) = self.rows.set(index, write.table, write.key, row) {
+            self.journal.freed_bytes += before.bytes().len().saturating_sub(bytes) as u64;
+            if let Some(before) = before.owner() {
+                self.owned.remove(&entry(before));
+            }
+        }
+        self.owned.extend(owner.map(entry));
     }
 
     /// Removes the rows of the holders from `first` to `last` of a session.
@@ -180,4 +268,18 @@ impl Store {
             self.owned.remove(&row);
         }
     }
+}
+
+/// Adds to the `i64` in a row, and returns the sum with its encoding. Returns `None` if the row is not an `i64` of this form,
+/// or the sum overflows.
+fn added(row: Option<&Row>, amount: i64, form: Form) -> Option<(i64, Vec<u8>)> {
+    let before: i64 = match row {
+        None => 0,
+        Some(row) if row.form() != form => return None,
+        Some(row) if form == NAMED_FORM => decode_kept(row.value(), form).ok()?,
+        Some(row) => postcard::from_bytes(row.value()).ok()?,
+    };
+    let sum = before.checked_add(amount)?;
+    let value = if form == NAMED_FORM { encode_named(&sum).ok()? } else { batch::encode(&sum) };
+    Some((sum, value))
 }

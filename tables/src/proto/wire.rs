@@ -14,8 +14,17 @@ pub const HELLO: u32 = 3;
 /// The number of a [`Route`] with a [`Body`].
 pub const MEMBER: u32 = 4;
 
-/// The highest number of an [`Op`] that this build knows.
-pub const OP_MAX: u32 = 5;
+/// The number of a fragment of a long message.
+pub const FRAGMENT: u32 = 6;
+
+/// The number of a [`Route`] with a message from or to a guest, which is a node without a replica.
+pub const GUEST: u32 = 7;
+
+/// The number of an [`Op::Write`] whose [`Change`] is followed by a [`Command`].
+pub const COMMAND_OP: u32 = 6;
+
+/// The highest number of an [`Op`] that this build knows. A node that knows [`COMMAND_OP`] also reads fragments.
+pub const OP_MAX: u32 = COMMAND_OP;
 
 /// One memory of one node: the hash of the node's name, and 32 random bits.
 pub type MemberId = u64;
@@ -110,6 +119,37 @@ pub(super) struct HelloTail {
     /// Whether it is shutting down, and is connected to a voter's node that has restarted. The others may not have met that
     /// node yet, and must not take the situation for a shutdown of the whole cluster.
     pub(super) sees_restarted_voter: bool,
+    pub(super) leadership: Option<Leadership>,
+}
+
+/// What a leader tells all nodes about its group, including those that have no replica.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Leadership {
+    pub(super) term: u64,
+    pub(super) config: Config,
+    /// The members that are known to understand [`COMMAND_OP`].
+    pub(super) upgraded: Vec<MemberId>,
+    /// Whether the group has no room for another replica.
+    pub(super) is_full: bool,
+}
+
+/// A message between a guest and the leader.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) enum GuestMessage {
+    /// A `Submit` or a `Read` of the guest.
+    Request(Body),
+    Report(Report),
+}
+
+/// What a guest would see of its own sessions if it had applied the log.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Report {
+    /// The last entry that the leader has applied.
+    pub(super) index: u64,
+    /// Only those that the guest has begun.
+    pub(super) sessions: Sessions,
+    /// Whether the group may have dropped the outcomes of an ended session.
+    pub(super) may_have_forgotten: bool,
 }
 
 /// Where a node stands.
@@ -203,7 +243,7 @@ pub struct Echo {
 pub struct Appended {
     /// Its term.
     pub term: u64,
-    /// The end of its log, all of which is saved.
+    /// The last entry that it has saved.
     pub last: Position,
     /// The last entry that it knows to be committed.
     pub commit: u64,
@@ -268,7 +308,7 @@ pub struct Session {
 /// What became of a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Outcome {
-    /// The entry with this index applied it.
+    /// The entry with this index applied it. For a [`Command::Add`], the number is the bits of the sum instead.
     Committed(u64),
     /// Something that it had read has changed.
     Conflict,
@@ -356,10 +396,57 @@ pub struct Write<'a> {
     pub is_owned: bool,
 }
 
+/// A change that a list of writes cannot express. It is applied together with the [`Change`] before it.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+#[expect(missing_docs, reason = "the variants say it")]
+pub enum Command<'a> {
+    /// Adds to the `i64` in a row, or to 0 if there is none. A row of another form, or an overflow, is a conflict.
+    Add {
+        table: &'a str,
+        #[serde(with = "serde_bytes")]
+        key: &'a [u8],
+        amount: i64,
+        form: Form,
+    },
+    /// Removes all rows of these tables.
+    Clear(#[serde(borrow)] Vec<&'a str>),
+    /// Removes these tables.
+    Drop(#[serde(borrow)] Vec<&'a str>),
+}
+
+/// A decoded [`Op::Write`].
+pub(super) struct Transaction<'a> {
+    pub(super) change: Change<'a>,
+    pub(super) command: Option<Command<'a>>,
+}
+
+impl<'a> Transaction<'a> {
+    /// Decodes the bytes of a write that has this number as an operation.
+    pub(super) fn read(number: u32, bytes: &'a [u8]) -> Option<Self> {
+        let (change, rest) = postcard::take_from_bytes(bytes).ok()?;
+        let command = match number {
+            COMMAND_OP => Some(postcard::take_from_bytes(rest).ok()?.0),
+            _ => None,
+        };
+        Some(Self { change, command })
+    }
+}
+
 impl<'a> Op<'a> {
     /// Appends it to a batch.
     pub fn write(&self, to: &mut Batch) {
-        let (number, body) = match *self {
+        let (number, body) = self.encode();
+        to.push(number, Need::Required, &body);
+    }
+
+    /// Appends a write whose bytes end with a [`Command`].
+    pub(super) fn write_command(&self, to: &mut Batch) {
+        to.push(COMMAND_OP, Need::Required, &self.encode().1);
+    }
+
+    fn encode(&self) -> (u32, Vec<u8>) {
+        match *self {
             Self::Begin(token, member) => (1, batch::encode(&(token, member))),
             Self::Write(Request { session, number, floor }, change) => {
                 let mut body = Vec::with_capacity(30 + change.len());
@@ -372,8 +459,7 @@ impl<'a> Op<'a> {
             Self::Cancel(request) => (3, batch::encode(&request)),
             Self::End(session) => (4, batch::encode(&session)),
             Self::Release(request, holder) => (5, batch::encode(&(request, holder))),
-        };
-        to.push(number, Need::Required, &body);
+        }
     }
 
     /// The operation in a message; `None` if it is malformed, or of a later build.
@@ -381,7 +467,7 @@ impl<'a> Op<'a> {
     pub fn read(message: &Message<'a>) -> Option<Self> {
         match message.number {
             1 => message.read().map(|((token, member), _)| Self::Begin(token, member)),
-            2 => message.read().map(|(request, change)| Self::Write(request, change)),
+            2 | COMMAND_OP => message.read().map(|(request, change)| Self::Write(request, change)),
             3 => message.read().map(|(request, _)| Self::Cancel(request)),
             4 => message.read().map(|(session, _)| Self::End(session)),
             5 => message.read().map(|((request, holder), _)| Self::Release(request, holder)),

@@ -9,6 +9,7 @@ use tokio::time::{sleep, timeout};
 
 use super::instance::Instance;
 use super::ownership::{CHECK_WAIT_MAX, Decision, Role};
+use crate::catalog::LIVES;
 use crate::error::TableError;
 use crate::proto::HEARTBEAT;
 
@@ -97,21 +98,25 @@ impl Instance {
     /// read.
     async fn drive_check(self: Arc<Self>) {
         while !self.state.lock().has_exited {
-            let sent_at = self.now();
-            match self.tables.fresh_view().await.and_then(|_| self.finish_check(sent_at)) {
-                Ok(()) => return self.changed.notify_waiters(),
+            match self.check().await {
+                Ok(true) => return self.changed.notify_waiters(),
                 // The read has waited already.
-                Err(TableError::NoQuorum(_)) => {}
+                Ok(false) | Err(TableError::NoQuorum(_)) => {}
                 Err(_) => sleep(HEARTBEAT).await,
             }
         }
     }
 
-    /// Uses the latest view and not that of the read, which a takeover by this instance may have followed.
-    fn finish_check(&self, sent_at: Duration) -> Result<(), TableError> {
+    /// Returns `false` if the row that it has read may be older than a takeover by this instance.
+    async fn check(&self) -> Result<bool, TableError> {
+        let sent_at = self.now();
+        self.tables.catch_up().await?;
+        let takeovers = self.state.lock().takeovers;
+        let view = self.tables.view_of_key(LIVES, self.rows.key()).await?;
         let mut state = self.state.lock();
-        let view = self.tables.view()?;
-        state.ownership.on_checked(sent_at, self.rows.owner_in(&view));
-        Ok(())
+        if state.takeovers == takeovers {
+            state.ownership.on_checked(sent_at, self.rows.owner_in(&view));
+        }
+        Ok(state.takeovers == takeovers)
     }
 }

@@ -41,6 +41,10 @@ pub(super) struct State {
     pub(super) output: Output<HeldReply>,
     pub(super) writer: Writer,
     pub(super) has_exited: bool,
+    /// How often the instance has become the owner.
+    pub(super) takeovers: u64,
+    /// Whether it has loaded or saved a state.
+    pub(super) has_stored_state: bool,
     /// The types that were passed to `saved`. The next instance will ask for the same ones.
     loaded_types: Vec<LoadedType>,
 }

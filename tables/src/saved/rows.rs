@@ -70,12 +70,9 @@ impl ActorRows {
 
     /// Lets the transaction commit only while this instance is the owner, and not after a later write of the state.
     pub(super) fn fence(&self, tx: &mut Tx<'_>) -> Result<(), TableError> {
-        if self.owner(tx) != Owner::This {
-            return Err(TableError::Replaced);
-        }
         // Read, so that a transaction whose outcome stayed unknown cannot be applied after the next save.
         tx.row(&STATES.into(), self.key.clone());
-        Ok(())
+        if self.owner(tx) == Owner::This { Ok(()) } else { Err(TableError::Replaced) }
     }
 
     fn write_state(&self, tx: &mut Tx<'_>, state: Option<Encoded>) -> Result<(), TableError> {

@@ -91,7 +91,8 @@ impl<T: DeserializeOwned> SavedStates<T> {
     /// `BadValue` if the state is not a `T`, `BadName` if the name of the kind is empty, and `NoQuorum` after 5 s.
     pub async fn get(&self, key: &str) -> Result<Option<T>, TableError> {
         let key = row_key(self.stored_kind()?, key);
-        let view = self.tables.fresh_view().await?;
+        self.tables.catch_up().await?;
+        let view = self.tables.view_of_key(STATES, &key).await?;
         view.rows.get(STATES, &key).map(|row| self.tables.decode_state(row)).transpose()
     }
 
@@ -100,7 +101,7 @@ impl<T: DeserializeOwned> SavedStates<T> {
     /// The iterator decodes each state when it reaches it, so `take` bounds the work.
     ///
     /// # Errors
-    /// `BadName` if the name of the kind is empty, and `NoQuorum` after 5 s.
+    /// `BadName` if the name of the kind is empty, `NoReplica` on a node without a replica, and `NoQuorum` after 5 s.
     pub async fn range<'k>(
         &self,
         keys: impl RangeBounds<&'k str>,
@@ -127,11 +128,11 @@ impl<T: DeserializeOwned> SavedStates<T> {
     /// A removal that is dropped may still be committed.
     pub async fn remove(&self, key: &str) -> Result<bool, TableError> {
         let row = row_key(self.stored_kind()?, key);
-        self.tables.fresh_view().await?;
+        self.tables.catch_up().await?;
         let removal = self.tables.transaction(|tx| {
             // Depends only on the owner row, so that it conflicts with another removal but not with the saves of a busy actor.
             tx.row(&LIVES.into(), row.clone());
-            let was_there = tx.view.rows.get(STATES, &row).is_some();
+            let was_there = tx.peek(STATES, &row).is_some();
             // Even without a state, the owner may have its first save in flight.
             tx.write(&LIVES.into(), row.clone(), None);
             tx.write(&STATES.into(), row.clone(), None);

@@ -81,7 +81,10 @@ impl Instance {
             self.rows.take_over(tx).map(|row| self.tables.decode_state(&row)).transpose()
         });
         let state = loading.await?;
-        self.state.lock().ownership.on_taken_over(sent_at);
+        let mut own = self.state.lock();
+        own.ownership.on_taken_over(sent_at);
+        own.takeovers += 1;
+        own.has_stored_state = state.is_some();
         Ok(state)
     }
 
@@ -136,9 +139,13 @@ impl Instance {
     pub(super) async fn remove_unused_owner_row(self: Arc<Self>) {
         self.flushed().await;
         let _turn = self.turn.lock().await;
-        if self.tables.view().is_ok_and(|view| self.rows.is_unused_in(&view))
-            && let Ok(room) = Room::wait(&self.tables, &self.pid, 0).await
-        {
+        let may_be_unused = match self.tables.view() {
+            Ok(view) => self.rows.is_unused_in(&view),
+            Err(error) => {
+                matches!(error, TableError::NoReplica) && !self.state.lock().has_stored_state
+            }
+        };
+        if may_be_unused && let Ok(room) = Room::wait(&self.tables, &self.pid, 0).await {
             let removal = room.commit(|tx| {
                 self.rows.remove_if_unused(tx);
                 Ok(())
@@ -198,7 +205,11 @@ impl Instance {
     async fn write(&self, room: Room<'_>, change: &Change) -> Result<(), TableError> {
         self.as_owner(async {
             match change {
-                Change::Save(state) => room.commit(|tx| self.rows.save(tx, state)).await,
+                Change::Save(state) => {
+                    room.commit(|tx| self.rows.save(tx, state)).await?;
+                    self.state.lock().has_stored_state = true;
+                    Ok(())
+                }
                 Change::Remove => {
                     self.state.lock().ownership.on_removing();
                     let outcome = room.commit(|tx| self.rows.remove(tx)).await;

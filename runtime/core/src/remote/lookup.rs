@@ -6,6 +6,7 @@ use std::task::Waker;
 use tokio::sync::oneshot;
 use tokio::task::coop::consume_budget;
 
+use crate::remote::carrier::Urgency;
 use crate::actor::{Remote, Wire};
 use crate::error::{CallError, CastError};
 use crate::identity::NodeId;
@@ -61,7 +62,7 @@ impl ReplySlot for SerialSlot {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Purpose {
     Message,
-    Background,
+    Background(Urgency),
 }
 
 pub(super) fn cast_named<A: Remote>(
@@ -77,7 +78,7 @@ pub(super) fn cast_named<A: Remote>(
     }
     let peer = match purpose {
         Purpose::Message => node.last_peer(target),
-        Purpose::Background => node.connected_peer(target),
+        Purpose::Background(_) => node.connected_peer(target),
     };
     let peer = peer.ok_or_else(|| CastError::NoConnection(target.clone()))?;
     let method = Wire::<A>::of().identify(&message).ok_or_else(local_only::<A>)?;
@@ -90,8 +91,9 @@ pub(super) fn cast_named<A: Remote>(
             peer.send_method(lane, ReceiverKey::of_name(name), method, header, &mut payload)
         }
         // Use the service's own lane key, so that its messages stay in order whichever task sends them.
-        Purpose::Background => peer.send_background(
+        Purpose::Background(urgency) => peer.send_background(
             LaneKey::of_service(name).to::<A>(),
+            urgency,
             name,
             method,
             header,

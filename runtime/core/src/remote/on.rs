@@ -1,5 +1,6 @@
 //! Selecting a node, in order to spawn actors on it or find them by their local names.
 
+use crate::remote::carrier::Urgency;
 use crate::actor::{Remote, Spawnable};
 use crate::error::{CallError, CastError};
 use crate::identity::NodeId;
@@ -66,6 +67,22 @@ impl On {
         name: &str,
         message: A::Message,
     ) -> Result<(), CastError> {
-        lookup::cast_named::<A>(&self.node, &self.place, name, message, Purpose::Background)
+        let purpose = Purpose::Background(Urgency::Refusable);
+        lookup::cast_named::<A>(&self.node, &self.place, name, message, purpose)
+    }
+
+    /// Like [`On::cast_named_in_background`], but a full connection does not refuse the message. The caller must limit
+    /// what it has in flight, because the session ends if 64 MiB wait to be written.
+    ///
+    /// # Errors
+    /// The same as [`On::cast_named`].
+    #[doc(hidden)]
+    pub fn cast_named_with_own_flow_control<A: Remote>(
+        &self,
+        name: &str,
+        message: A::Message,
+    ) -> Result<(), CastError> {
+        let purpose = Purpose::Background(Urgency::Forced);
+        lookup::cast_named::<A>(&self.node, &self.place, name, message, purpose)
     }
 }

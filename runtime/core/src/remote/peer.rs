@@ -157,13 +157,13 @@ impl Peer {
     pub(crate) fn send_background(
         self: &Arc<Self>,
         lane: LaneKey,
+        urgency: Urgency,
         name: &str,
         method: MethodId,
         header: impl FnOnce(MethodRef) -> Header,
         payload: PutPayload<'_>,
     ) -> Result<(), CastError> {
-        let options =
-            SendOptions { lane, urgency: Urgency::Refusable, dials: false, outlives_session: true };
+        let options = SendOptions { lane, urgency, dials: false, outlives_session: true };
         self.send_method_by(options, ReceiverKey::of_name(name), method, header, payload)
     }
 

@@ -5,6 +5,7 @@ use starlings_replication::proto::batch;
 use starlings_runtime::{AnyPid, Incarnation};
 
 use super::*;
+use crate::proto::Save;
 use crate::proto::wire::{Append, Appended, Echo, Position};
 
 const GROUP: Group = Group { family: 1, began: 1, salt: 0 };
@@ -125,6 +126,13 @@ impl Restarted {
         answers.pop()
     }
 
+    fn last_save(&self) -> &Save {
+        let saves = self.outbox.iter().rev().find_map(|output| {
+            if let Output::Event(Event::Save(save)) = output { Some(save) } else { None }
+        });
+        saves.unwrap()
+    }
+
     fn has_shown_rows(&self) -> bool {
         self.outbox.iter().any(|output| matches!(output, Output::Event(Event::View(_))))
     }
@@ -141,7 +149,7 @@ fn a_vote_is_saved_before_it_is_sent() {
     voter.sent_after_saves(B);
     voter.tell(B, Body::Vote { term: 2, last: LAST });
     assert_eq!(voter.sent(B), []);
-    let Some(Output::Event(Event::Save(save))) = voter.outbox.last() else { panic!("no save") };
+    let save = voter.last_save();
     assert_eq!((save.identity.term, save.identity.vote), (2, Some(voter.voters[B].1)));
     assert_eq!(voter.sent_after_saves(B), [Body::Voted { term: 2, is_granted: true }]);
 }
@@ -153,7 +161,7 @@ fn a_term_is_saved_before_its_leader_is_answered() {
     voter.sent_after_saves(B);
     voter.tell(B, heartbeat(5, Some(Echo::default())));
     assert_eq!(voter.sent(B), []);
-    let Some(Output::Event(Event::Save(save))) = voter.outbox.last() else { panic!("no save") };
+    let save = voter.last_save();
     assert_eq!(save.identity.term, 5);
 }
 

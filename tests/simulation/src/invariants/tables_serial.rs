@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use starlings_tables::proto::View;
 use starlings_tables::proto::row::Row;
 use starlings_tables::proto::wire::{Group, MemberId};
+use starlings_tables::proto::{State, View};
 
 use crate::invariant::Invariant;
 use crate::machines::tables::{DONE, Event, LOCKS, Node};
@@ -55,7 +55,9 @@ impl TablesSerial {
             Event::Shown(group, index, hash, sum) => {
                 let first = *self.of(group).hashes.entry(*index).or_insert(*hash);
                 check(first == *hash, || format!("two copies differ after the entry {index}"))?;
-                check(*sum == 0, || format!("the balances add up to {sum}"))
+                check(*sum == 0, || {
+                    format!("the balances, or the counter and its additions, are off by {sum}")
+                })
             }
             Event::Leads(group, term, id) => {
                 check(self.of(group).leaders.entry(*term).or_insert(*id) == id, || {
@@ -103,6 +105,7 @@ impl TablesSerial {
             Event::RemovedItself => {
                 Err("a leader has appended a configuration without itself".to_owned())
             }
+            Event::BrokeRule(rule) => Err(format!("this does not hold: {rule}")),
             Event::DiscardedRows => {
                 Err("a node has discarded its rows before it had their replacement".to_owned())
             }
@@ -152,8 +155,11 @@ impl Invariant<Node> for TablesSerial {
         let held = nodes.iter().flat_map(|node| node.holds(world.now())).count();
         let mut seen = BTreeSet::new();
         for node in nodes {
-            let view = node.view().ok_or("a node shows no rows")?;
             check(!node.is_waiting(), || "a caller waits".to_owned())?;
+            if node.state().is_some_and(State::is_guest) {
+                continue;
+            }
+            let view = node.view().ok_or("a node shows no rows")?;
             let locks = view.rows.table(LOCKS).map_or(0, |table| table.rows.len());
             check(locks == held, || format!("{locks} locks are taken, and {held} held"))?;
             self.check_answers(view)?;

@@ -1,18 +1,21 @@
 //! A simulated node with tables: the real state machine, a slow disk, a drifting clock, and a program that transfers
 //! money, reads, and takes locks.
 
+mod wire_checks;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use bytes::Bytes;
 use starlings_replication::proto::{Input as KitInput, Machine as _, Output as KitOutput, batch};
+use starlings_runtime::service::decode_kept;
 use starlings_runtime::{AnyPid, NodeId, NodeInstance};
 use starlings_tables::proto::keys::Span;
 use starlings_tables::proto::row::Row;
 use starlings_tables::proto::rows::Rows;
 use starlings_tables::proto::store::Snapshot;
 use starlings_tables::proto::tree::Item as _;
-use starlings_tables::proto::wire::{Change, Config, Group, MemberId, Outcome, Read, Write};
+use starlings_tables::proto::wire::{self, Change, Config, Group, MemberId, Outcome, Read, Write};
 use starlings_tables::proto::{self, Answer, Save, Saved, Setup, Sizes, State, View};
 
 use crate::world::{Input, InputOf, Machine, Output, OutputOf, Random};
@@ -25,6 +28,10 @@ pub const DONE: &str = "done";
 
 /// The locks.
 pub const LOCKS: &str = "locks";
+
+/// A counter, and one row for each addition to it. They are cleared together.
+const COUNTER: &str = "counter";
+const ADDITIONS: &str = "additions";
 
 /// Small sizes, so that every run compacts its log and sends snapshots in many chunks.
 const SIZES: Sizes = Sizes { message_bytes: 200, log_bytes: 1500, snapshot_after_bytes: 600 };
@@ -49,6 +56,14 @@ pub enum Command {
     Boot(Vec<usize>, Disk),
     /// A numbered write that moves 1 between two accounts. If the accounts are the same, the write reads nothing.
     Transfer(u64, u8, u8),
+    /// Adds 1 to the counter, or else clears or drops it, depending on the number.
+    Count(u64),
+    /// Lowers the number of replicas.
+    LimitReplicas(usize),
+    /// Makes the node announce release 0.1.2, and fail if it gets a message that this release does not know.
+    ActAsEarlierRelease,
+    /// Makes every save take this much longer.
+    SlowSaves(Duration),
     /// A numbered linearizable (`fresh`) read.
     Read(u64),
     /// A numbered write that takes a lock, if the lock appears to be free.
@@ -72,7 +87,7 @@ pub enum Command {
 /// An event that a node reports to the invariants.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Event {
-    /// Readers see the rows as of this entry. The last two fields are their hash and the sum of the balances.
+    /// Readers see the rows as of this entry. The last two fields are their hash and their imbalance, which must be 0.
     Shown(Group, u64, u64, i64),
     /// This member leads this term.
     Leads(Group, u64, MemberId),
@@ -100,6 +115,8 @@ pub enum Event {
     RemovedItself,
     /// The node has discarded its rows, in memory or in its file, before it had their replacement.
     DiscardedRows,
+    /// The node has sent or received a message that breaks this rule.
+    BrokeRule(&'static str),
     /// The result of a reform.
     Reformed(Result<(), proto::ReformError>),
 }
@@ -117,6 +134,11 @@ pub struct Node {
     backup: Option<Saved>,
     saving: Option<(Duration, Save)>,
     slow_save: Duration,
+    slow_saves: Duration,
+    is_earlier_release: bool,
+    has_file: bool,
+    /// The pending commands, by the state machine's number.
+    commands: BTreeSet<u64>,
     paused: Option<(Duration, Vec<InputOf<Self>>)>,
     view: Option<View>,
     /// The last view of this incarnation, or of an earlier one with the same file.
@@ -147,7 +169,7 @@ impl Node {
     /// Whether any write or read is pending.
     #[must_use]
     pub fn is_waiting(&self) -> bool {
-        !self.writes.is_empty() || !self.reads.is_empty()
+        !self.writes.is_empty() || !self.reads.is_empty() || !self.commands.is_empty()
     }
 
     /// The locks that the program would be told it holds at the world's time `now`.
@@ -166,6 +188,7 @@ impl Node {
             Disk::Kept => self.disk.take(),
             Disk::Backup => self.backup.clone(),
         };
+        self.has_file = disk != Disk::None;
         self.seen = self.seen.take().filter(|_| disk == Disk::Kept);
         let (file, list) =
             ((disk != Disk::None).then(|| self.disk.clone()), list.iter().map(name).collect());
@@ -183,6 +206,11 @@ impl Node {
             Input::Command(command) => return self.on_command(now, command, outputs),
             Input::Received { from, message } => {
                 for message in batch::read(&message).expect("a batch") {
+                    if self.is_earlier_release && wire_checks::needs_this_release(&message) {
+                        outputs.push(Output::Event(Event::BrokeRule(
+                            "an earlier release gets only what it knows",
+                        )));
+                    }
                     self.tell(now, KitInput::Received { from: &from, message }, outputs);
                 }
                 return;
@@ -212,6 +240,13 @@ impl Node {
             Command::Transfer(number, from, to) => {
                 self.write(now, number, (from != to).then_some([from, to]), None, outputs);
             }
+            Command::Count(_) if self.is_earlier_release => {}
+            Command::Count(number) => self.count(now, number),
+            Command::LimitReplicas(count) => {
+                self.state.iter_mut().for_each(|it| it.limit_replicas(count))
+            }
+            Command::ActAsEarlierRelease => return self.is_earlier_release = true,
+            Command::SlowSaves(span) => self.slow_saves = span,
             Command::Lock(number, key) => self.write(now, number, None, Some(key), outputs),
             Command::Read(number) => {
                 let local = self.local(now);
@@ -253,10 +288,13 @@ impl Node {
         outputs: &mut Outputs,
     ) {
         let local = self.local(now);
-        let (Some(state), Some(View { rows, index, group })) = (&mut self.state, &self.view) else {
+        // A guest sees no rows. So it moves no money, and learns that a lock is taken from the conflict.
+        let accounts = accounts.filter(|_| self.view.is_some());
+        let view = self.view.clone().or_else(|| self.guest_view());
+        let (Some(state), Some(View { rows, index, group })) = (&mut self.state, &view) else {
             return;
         };
-        if state.group() != Some(*group)
+        if state.client_group() != Some(*group)
             || lock.is_some_and(|key| rows.get(LOCKS, &[key]).is_some())
         {
             return;
@@ -284,13 +322,44 @@ impl Node {
             .iter()
             .zip(&values)
             .map(|((table, key, _), value)| write(*table, &key[..], &value[..]));
+        // Some writes are long enough to be sent in fragments.
+        let padding = vec![0; if number.is_multiple_of(16) { 400 } else { 0 }];
         let writes =
-            writes.chain(lock.is_none().then(|| write(DONE, &done[..], &[][..]))).collect();
+            writes.chain(lock.is_none().then(|| write(DONE, &done[..], &padding[..]))).collect();
         let change = batch::encode(&Change { at: *index, reads: reads.collect(), writes });
         if let Some(own) = state.write(local, Bytes::from(change), lock.is_some()) {
             self.writes.insert(own, (number, lock));
             outputs.extend(lock.is_none().then_some(Output::Event(Event::Asked(number))));
         }
+    }
+
+    /// On a guest, the last entry that it has heard of, without rows.
+    fn guest_view(&self) -> Option<View> {
+        let guest = self.state.as_ref()?.guest_status()?;
+        Some(View { rows: Rows::default(), index: guest.index, group: guest.group })
+    }
+
+    fn count(&mut self, now: Duration, number: u64) {
+        let local = self.local(now);
+        // A node knows the members once it has caught up, and a guest once it sees the leader.
+        let is_informed = |state: &&mut State| {
+            self.view.is_some() || state.guest_status().is_some_and(|guest| guest.leader.is_some())
+        };
+        let state = self.state.as_mut().filter(is_informed);
+        let Some(state) = state.filter(|state| state.outdated_member().is_none()) else { return };
+        let key = number.to_be_bytes();
+        let addition =
+            Write { table: ADDITIONS, key: &key, value: Some(&[]), form: 0, is_owned: false };
+        let (writes, command) = match number % 16 {
+            0 => (Vec::new(), wire::Command::Clear(vec![COUNTER, ADDITIONS])),
+            1 => (Vec::new(), wire::Command::Drop(vec![COUNTER, ADDITIONS])),
+            _ => (
+                vec![addition],
+                wire::Command::Add { table: COUNTER, key: &[], amount: 1, form: 0 },
+            ),
+        };
+        let bytes = batch::encode(&(Change { writes, ..Change::default() }, command));
+        self.commands.extend(state.command(local, bytes.into()));
     }
 
     fn tell(&mut self, now: Duration, input: KitInput<'_>, outputs: &mut Outputs) {
@@ -306,9 +375,13 @@ impl Node {
         let (local, mut outbox) = (self.local(now), Vec::new());
         let state = self.state.as_mut()?;
         let before = state.status();
+        let group_before = state.group();
         let had_rows = has_rows(state);
         let outcome = act(state, local, &mut outbox);
         let status = state.status();
+        if state.is_guest() {
+            self.view = None;
+        }
         let Config { voters, new_voters, .. } = &status.config;
         let staying = if new_voters.is_empty() { voters } else { new_voters };
         if status.leader == Some(status.id)
@@ -317,7 +390,7 @@ impl Node {
         {
             outputs.push(Output::Event(Event::RemovedItself));
         }
-        if had_rows && status.group != before.group && !has_rows(state) {
+        if had_rows && state.group() != group_before && !has_rows(state) {
             outputs.push(Output::Event(Event::DiscardedRows));
         }
         let led = status
@@ -334,6 +407,14 @@ impl Node {
         for output in outbox {
             match output {
                 KitOutput::Send { to, bytes } => {
+                    let broken = wire_checks::unsaved_claim(&bytes, self.disk.as_ref())
+                        .filter(|_| self.has_file);
+                    outputs.extend(broken.map(|rule| Output::Event(Event::BrokeRule(rule))));
+                    let bytes = if self.is_earlier_release {
+                        wire_checks::as_earlier_release(bytes)
+                    } else {
+                        bytes
+                    };
                     outputs.extend(
                         to.into_iter().map(|to| Output::Send { to, message: bytes.clone() }),
                     );
@@ -350,8 +431,7 @@ impl Node {
     fn on_event(&mut self, now: Duration, event: proto::Event) -> Vec<Event> {
         match event {
             proto::Event::View(view) => {
-                let sum =
-                    view.rows.within(ACCOUNTS, Span::default()).map(|row| balance(&row)).sum();
+                let sum = imbalance(&view.rows);
                 let shown = Event::Shown(view.group, view.index, hash(&view.rows), sum);
                 let before = self.seen.replace(view.clone()).filter(|it| it.group != view.group);
                 let dropped = before.and_then(|before| dropped(&before.rows, &view.rows));
@@ -362,8 +442,8 @@ impl Node {
                 return self.on_answer(own, answer).into_iter().collect();
             }
             proto::Event::Read { ticket, is_fresh } => {
-                let seen =
-                    self.view.as_ref().filter(|_| is_fresh).map(|view| (view.group, view.index));
+                let view = self.view.clone().or_else(|| self.guest_view());
+                let seen = view.filter(|_| is_fresh).map(|view| (view.group, view.index));
                 return self
                     .reads
                     .extract_if(.., |it| it.0 <= ticket)
@@ -386,7 +466,10 @@ impl Node {
                 let is_used = |snapshot: &Snapshot| snapshot.head.sessions.begun > 0;
                 let empties_file = self.disk.as_ref().is_some_and(|disk| is_used(&disk.snapshot))
                     && save.snapshot.as_ref().is_some_and(|snapshot| !is_used(snapshot));
-                self.saving = Some((now + takes + std::mem::take(&mut self.slow_save), *save));
+                self.saving = Some((
+                    now + takes + self.slow_saves + std::mem::take(&mut self.slow_save),
+                    *save,
+                ));
                 return empties_file.then_some(Event::DiscardedRows).into_iter().collect();
             }
             proto::Event::Halted(_) => self.view = None,
@@ -399,12 +482,17 @@ impl Node {
     }
 
     fn on_answer(&mut self, own: u64, answer: Answer) -> Option<Event> {
+        if self.commands.contains(&own) {
+            self.commands.retain(|number| *number != own || answer == Answer::Unknown);
+            return None;
+        }
         let (number, lock) = *self.writes.get(&own).expect("one answer to each write");
         if answer != Answer::Unknown {
             self.writes.remove(&own);
         }
         let committed = |index| {
-            let view = self.view.as_ref().filter(|view| view.index >= index);
+            let view =
+                self.view.clone().or_else(|| self.guest_view()).filter(|view| view.index >= index);
             view.expect("a writer reads its own write").group
         };
         match (answer, lock) {
@@ -454,6 +542,15 @@ fn dropped(earlier: &Rows, later: &Rows) -> Option<u64> {
     Some(u64::from_be_bytes(row.key().try_into().expect("a number")))
 }
 
+/// The sum of the balances, plus the difference between the counter and the number of its additions.
+fn imbalance(rows: &Rows) -> i64 {
+    let balances: i64 = rows.within(ACCOUNTS, Span::default()).map(|row| balance(&row)).sum();
+    let counter =
+        rows.get(COUNTER, &[]).map(|row| decode_kept::<i64>(row.value(), 0).expect("a number"));
+    let additions = rows.within(ADDITIONS, Span::default()).map(|_| 1).sum::<i64>();
+    balances + counter.unwrap_or(0) - additions
+}
+
 fn balance(row: &Row) -> i64 {
     i64::from_le_bytes(row.value().try_into().expect("a balance"))
 }
@@ -491,6 +588,10 @@ impl Machine for Node {
             backup,
             saving,
             slow_save,
+            slow_saves: Duration::ZERO,
+            is_earlier_release: false,
+            has_file: false,
+            commands: BTreeSet::new(),
             paused,
             view,
             seen,

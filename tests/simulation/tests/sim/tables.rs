@@ -8,6 +8,7 @@ mod cluster;
 mod departures;
 mod reforms;
 mod sessions;
+mod write_path;
 
 use std::time::Duration;
 
@@ -49,12 +50,17 @@ fn run(seed: u64) -> Run {
         _ => NetworkConditions::sessions(&mut random),
     };
     let (len, voters) =
-        *random.pick(&[(3, 3), (3, 3), (4, 3), (5, 5), (5, 3), (3, 1), (2, 2)]).unwrap();
+        *random.pick(&[(3, 3), (3, 3), (4, 3), (5, 5), (5, 3), (6, 3), (3, 1), (2, 2)]).unwrap();
     let disk = if random.chance(600) { Disk::Kept } else { Disk::None };
     // A sole voter that has lost its state immediately founds a new Raft group, even if other replicas remain.
     let may_lose_quorum = random.chance(200) && voters > 1;
     let label = "tables_keep_their_promises_under_faults";
-    let mut cluster = Cluster::new(label, seed, (len, voters), conditions, disk, may_lose_quorum);
+    // A voter of 0.1.2 is there from the start, so no command is ever sent. Without files, it would lose rows at a shutdown.
+    let earlier = (disk == Disk::Kept && !may_lose_quorum && len == voters && random.chance(300))
+        .then_some(0);
+    let replicas_max = (len > voters && random.chance(700)).then(|| voters + random.index(2));
+    let cluster = Cluster::stopped(label, seed, (len, voters), conditions, disk, may_lose_quorum);
+    let mut cluster = cluster.started(replicas_max, earlier);
     // Each kind of fault is absent from half of the runs.
     let rates: [u32; 12] = [60, 40, 80, 60, 25, 30, 30, 30, 8, 30, 15, 600].map(|most| {
         if random.chance(500) { u32::try_from(random.below(most)).unwrap() } else { 0 }
@@ -85,10 +91,11 @@ fn run(seed: u64) -> Run {
 fn work(cluster: &mut Cluster, random: &mut Random) {
     let (node, number) = (random.index(cluster.world.len()), cluster.number());
     let mut small = |end| u8::try_from(random.below(end)).unwrap();
-    let command = match small(10) {
+    let command = match small(11) {
         0..5 => Command::Transfer(number, small(4), small(4)),
         5..7 => Command::Read(number),
         7..9 => Command::Lock(number, small(2)),
+        9 => Command::Count(number),
         _ => Command::Unlock,
     };
     cluster.world.command(node, command);

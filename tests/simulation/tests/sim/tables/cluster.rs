@@ -25,6 +25,10 @@ pub(super) struct Cluster {
     pub(super) may_lose_quorum: bool,
     /// The list of voters that each node last started with.
     lists: BTreeMap<usize, Vec<usize>>,
+    /// The limit on replicas that nodes start with, if it is lower than usual.
+    replicas_max: Option<usize>,
+    /// The node that acts as one of release 0.1.2, if any.
+    earlier: Option<usize>,
     numbers: u64,
     events: Rc<RefCell<Vec<Event>>>,
 }
@@ -55,13 +59,41 @@ impl Cluster {
         disk: Disk,
         may_lose_quorum: bool,
     ) -> Self {
+        Self::stopped(label, seed, (len, voters), conditions, disk, may_lose_quorum)
+            .started(None, None)
+    }
+
+    /// Like [`Cluster::new`], but no node runs until [`Cluster::started`].
+    pub(super) fn stopped(
+        label: &'static str,
+        seed: u64,
+        (len, voters): (usize, usize),
+        conditions: NetworkConditions,
+        disk: Disk,
+        may_lose_quorum: bool,
+    ) -> Self {
         let (mut world, events) = (World::new(label, seed, len, conditions), Rc::default());
         world.check(TablesSerial::new(may_lose_quorum));
         world.check(Record(Rc::clone(&events)));
         let (list, lists) = ((0..voters).collect(), BTreeMap::new());
-        let mut cluster = Self { world, disk, list, may_lose_quorum, lists, numbers: 0, events };
-        (0..len).for_each(|node| cluster.start(node, disk));
-        cluster
+        Self {
+            world,
+            disk,
+            list,
+            may_lose_quorum,
+            lists,
+            replicas_max: None,
+            earlier: None,
+            numbers: 0,
+            events,
+        }
+    }
+
+    pub(super) fn started(mut self, replicas_max: Option<usize>, earlier: Option<usize>) -> Self {
+        self.replicas_max = replicas_max;
+        self.earlier = earlier;
+        (0..self.world.len()).for_each(|node| self.start(node, self.disk));
+        self
     }
 
     pub(super) fn number(&mut self) -> u64 {
@@ -104,7 +136,13 @@ impl Cluster {
         if self.state(node).is_none() {
             self.world.restart(node);
             self.lists.insert(node, self.list.clone());
+            if self.earlier == Some(node) {
+                self.world.command(node, Command::ActAsEarlierRelease);
+            }
             self.world.command(node, Command::Boot(self.list.clone(), disk));
+            if let Some(count) = self.replicas_max {
+                self.world.command(node, Command::LimitReplicas(count));
+            }
         }
     }
 

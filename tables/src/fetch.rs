@@ -1,0 +1,170 @@
+//! Reads on a guest, which is a node without a replica: it fetches the rows that it needs from the leader.
+//!
+//! All rows of one fetch come from one snapshot, which includes every write that the guest knows to be committed. A
+//! transaction runs on such an excerpt as it would on a replica, and the group validates its reads in the same way.
+
+mod excerpt;
+mod serving;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+use starlings_replication::proto::batch::{self, Batch, Need};
+use tokio::time::{Instant, timeout_at};
+
+use crate::error::{TableError, counted};
+use crate::proto::wire::Group;
+use crate::proto::{State, View, WAIT_MAX};
+use crate::service::Tables;
+pub(crate) use excerpt::{Coverage, Direction, Wanted};
+pub(crate) use serving::{RemovalWaits, on_question};
+
+/// The message number of a guest's question, and of its answer.
+pub(crate) const FETCH: u32 = 8;
+
+/// Most bytes of rows in one fetch: twice the largest transaction.
+const FETCH_BYTES_MAX: usize = 8 << 20;
+
+/// How long a guest waits before it repeats a question, unless it learns of another leader.
+const RETRY_PAUSE: Duration = Duration::from_millis(100);
+
+#[derive(Debug, Serialize, Deserialize)]
+struct Question {
+    group: Group,
+    /// The answer must come from rows that include this entry.
+    index_min: u64,
+    subject: Subject,
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+enum Subject {
+    Rows(Wanted),
+    /// Answer when the lock or name no longer has the row of this version, or after a while.
+    Removal {
+        table: String,
+        key: Vec<u8>,
+        version: u64,
+    },
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+enum Answer {
+    Rows(Fetched),
+    /// The wait for a removal is over.
+    Waited,
+    /// The rows have at least this many bytes.
+    TooLarge(usize),
+    /// The node has no such rows at the moment, or no room for another wait.
+    Unavailable,
+}
+
+#[derive(Debug, Default, Serialize, Deserialize)]
+struct Fetched {
+    index: u64,
+    /// The number of the program's tables.
+    tables: usize,
+    /// The row of each wanted key, in order.
+    keys: Vec<Option<Bytes>>,
+    /// The rows of each wanted range, in order.
+    ranges: Vec<Vec<Bytes>>,
+}
+
+/// The rows that a read runs on.
+pub(crate) struct Source {
+    pub(crate) view: Arc<View>,
+    /// Which keys an excerpt covers; `None` for a snapshot of the replica, which covers all.
+    pub(crate) coverage: Option<Coverage>,
+}
+
+impl Tables {
+    /// Returns the replica's rows, or on a guest an excerpt with the wanted ones.
+    pub(crate) async fn source(&self, wanted: &Wanted) -> Result<Source, TableError> {
+        loop {
+            match self.first_view().await {
+                Err(TableError::NoReplica) => {
+                    // Boxed, to keep the future of every transaction small.
+                    if let Some(excerpt) = Box::pin(self.fetch(wanted)).await? {
+                        return Ok(excerpt);
+                    }
+                }
+                view => return Ok(Source { view: view?, coverage: None }),
+            }
+        }
+    }
+
+    /// Returns rows that cover one key. They include this node's own writes, but may lack the latest ones of other nodes.
+    pub(crate) async fn view_of_key(
+        &self,
+        table: &str,
+        key: &[u8],
+    ) -> Result<Arc<View>, TableError> {
+        if let Some(view) = self.shared().view.load_full() {
+            return Ok(view);
+        }
+        let mut wanted = Wanted::default();
+        wanted.add_key(table, key);
+        Ok(self.source(&wanted).await?.view)
+    }
+
+    /// Waits on a guest until a lock or a name may no longer have the row of this version.
+    pub(crate) async fn wait_for_removal(&self, table: &str, key: &[u8], version: u64) {
+        let subject = Subject::Removal { table: table.to_owned(), key: key.to_vec(), version };
+        // The caller reads the row again, and meets the same error there.
+        let _ = self.ask_leader(&subject).await;
+    }
+
+    /// Returns `None` if this node is no longer a guest.
+    async fn fetch(&self, wanted: &Wanted) -> Result<Option<Source>, TableError> {
+        if wanted.is_empty() {
+            let status = self.driver().read(State::guest_status);
+            return Ok(status.and_then(|guest| {
+                wanted.excerpt(guest.group, &Fetched { index: guest.index, ..Fetched::default() })
+            }));
+        }
+        match self.ask_leader(&Subject::Rows(wanted.clone())).await? {
+            None => Ok(None),
+            Some((group, Answer::Rows(fetched))) => {
+                let malformed =
+                    || TableError::BadValue("the leader has sent a malformed row".to_owned());
+                wanted.excerpt(group, &fetched).ok_or_else(malformed).map(Some)
+            }
+            Some((_, Answer::TooLarge(size))) => Err(TableError::TooLarge {
+                what: counted::FETCHED_BYTES,
+                size,
+                size_max: FETCH_BYTES_MAX,
+            }),
+            Some((_, Answer::Waited | Answer::Unavailable)) => Err(self.trouble()),
+        }
+    }
+
+    /// Asks whichever node leads, for up to 5 s. Returns `None` if this node is no longer a guest.
+    async fn ask_leader(&self, subject: &Subject) -> Result<Option<(Group, Answer)>, TableError> {
+        let deadline = Instant::now() + WAIT_MAX;
+        let status = || self.driver().read(State::guest_status);
+        while let Some(guest) = status() {
+            if let Some(leader) = &guest.leader {
+                let question = Question {
+                    group: guest.group,
+                    index_min: guest.index,
+                    subject: subject.clone(),
+                };
+                let asked = self.driver().ask(leader, Batch::of(FETCH, Need::Required, &question));
+                let answer = timeout_at(deadline, asked).await.ok().and_then(Result::ok);
+                match answer
+                    .and_then(|bytes| batch::read(&bytes).ok()?.first()?.read().map(|it| it.0))
+                {
+                    None | Some(Answer::Unavailable) => {}
+                    Some(answer) => return Ok(Some((guest.group, answer))),
+                }
+            }
+            let has_other_leader = || status().is_none_or(|now| now.leader != guest.leader);
+            self.node().state_waiters().within(RETRY_PAUSE, has_other_leader).await;
+            if deadline <= Instant::now() {
+                return Err(self.trouble());
+            }
+        }
+        Ok(None)
+    }
+}

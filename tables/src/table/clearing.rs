@@ -1,0 +1,83 @@
+//! Removes all rows of a table, or the table itself, in one operation of the log.
+
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use super::Table;
+use crate::catalog::{CATALOG, Description, check_name, index_table};
+use crate::error::TableError;
+use crate::proto::keys::TableKey;
+use crate::proto::wire::Command;
+use crate::proto::{State, is_of};
+use crate::service::Tables;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Removal {
+    Rows,
+    Table,
+}
+
+impl<K: TableKey, V: Serialize + DeserializeOwned> Table<K, V> {
+    /// Removes all rows atomically, however many there are. The table's indexes stay, and are empty.
+    ///
+    /// # Errors
+    /// The same as [`Tables::clear`].
+    ///
+    /// # Cancel safety
+    /// If the future is dropped, the table may still be cleared.
+    #[doc(alias("truncate", "delete_all_objects"))]
+    pub async fn clear(&self) -> Result<(), TableError> {
+        self.raw.tables.clear(self.name()).await.map(drop)
+    }
+}
+
+impl Tables {
+    /// Removes all rows of a table atomically, whatever its types are. Returns `false` if there is no such table.
+    ///
+    /// # Errors
+    /// `NotUpgraded` while a replica may run a release before 0.1.3, `BadName`, and those of [`Tables::transaction`].
+    pub async fn clear(&self, name: &str) -> Result<bool, TableError> {
+        self.remove(name, Removal::Rows).await
+    }
+
+    /// Removes a table atomically, with its rows, its indexes and its key type. Returns `false` if there is no such table.
+    ///
+    /// Handles of the table stay valid: they find no rows, and the next write creates the table again.
+    ///
+    /// # Errors
+    /// The same as [`Tables::clear`].
+    #[doc(alias("delete_table"))]
+    pub async fn drop_table(&self, name: &str) -> Result<bool, TableError> {
+        self.remove(name, Removal::Table).await
+    }
+
+    async fn remove(&self, name: &str, removal: Removal) -> Result<bool, TableError> {
+        check_name(name)?;
+        let removed = self.transaction(|tx| {
+            let catalog = CATALOG.into();
+            let Some(row) = tx.row(&catalog, name.as_bytes().to_vec()) else { return Ok(false) };
+            self.driver().read(check_upgraded)?;
+            let indexes = Description::decode(Some(&row))?.map(|it| it.indexes).unwrap_or_default();
+            let indexes: Vec<_> =
+                indexes.iter().map(|index| index_table(name, index.name)).collect();
+            let tables = indexes.iter().map(String::as_str).chain([name]).collect();
+            match removal {
+                Removal::Rows => tx.command(&Command::Clear(tables)),
+                Removal::Table => {
+                    tx.write(&catalog, name.as_bytes().to_vec(), None);
+                    tx.command(&Command::Drop(tables));
+                }
+            }
+            Ok(true)
+        });
+        removed.await
+    }
+}
+
+fn check_upgraded(state: &State) -> Result<(), TableError> {
+    let Some(id) = state.outdated_member() else { return Ok(()) };
+    let node = state.node_of(id).or_else(|| state.list().iter().find(|node| is_of(id, node)));
+    Err(TableError::NotUpgraded(
+        node.map_or_else(|| "a replica without a vote".to_owned(), ToString::to_string),
+    ))
+}

@@ -1,0 +1,265 @@
+//! Runs the closure of a transaction until one run commits, or has seen nothing stale.
+
+use bytes::Bytes;
+use tokio::time::Instant;
+
+use super::Tx;
+use super::turns::{Contested, Turn};
+use crate::error::TableError;
+use crate::fetch::{Source, Wanted};
+use crate::lock::{Holder, Token};
+use crate::proto::wire::Group;
+use crate::proto::{Content, View, WAIT_MAX};
+use crate::read_set::ReadSet;
+use crate::service::{Tables, Written};
+use crate::write_window::WriteKind;
+
+/// Most runs of one transaction. Usually its 5 s end first, but a paused clock does not advance while the closure runs.
+const RUNS_MAX: u32 = 4096;
+
+/// How a transaction competes with others.
+#[derive(Debug, Default)]
+pub(crate) struct Strategy {
+    /// A row at which it waits for its turn before the first run.
+    pub(crate) turn_at: Option<Contested>,
+    /// How often it may run, if less than usual.
+    pub(crate) runs_max: Option<u32>,
+}
+
+/// A transaction that has succeeded.
+pub(crate) struct Finished<T> {
+    pub(crate) value: T,
+    /// The number in its outcome; 0 if it has written nothing.
+    pub(crate) number: u64,
+    /// The rows that it owns, if any.
+    pub(crate) held: Option<(Token, Holder)>,
+}
+
+/// What follows from one run of the closure.
+enum Run<T> {
+    /// On a guest, it has read rows that were not fetched.
+    Missed(Wanted),
+    /// It would race with a line of this node's transactions.
+    Busy(Contested),
+    Writes(T, Submission),
+    /// It has written nothing. The result stands if what it has read is not stale.
+    Reads(Result<T, TableError>, Basis),
+}
+
+struct Submission {
+    bytes: Bytes,
+    content: Content,
+    kind: WriteKind,
+    basis: Basis,
+}
+
+/// What a run has read, and from which snapshot.
+struct Basis {
+    reads: ReadSet,
+    group: Group,
+    index: u64,
+}
+
+/// A transaction's place in a line, and the time that it has left.
+struct Contention<'a> {
+    tables: &'a Tables,
+    turn: Option<Turn<'a>>,
+    /// Set at the first conflict. Waiting for a turn postpones it.
+    deadline: Option<Instant>,
+}
+
+impl Tables {
+    /// Runs a serializable transaction. Either all its writes are applied atomically, at a moment when everything that it
+    /// read is still current, or none is.
+    ///
+    /// If another write conflicts with it, the closure runs again. It must therefore have no side effects other than its
+    /// writes, and must not block. Transactions that conflict on a row take turns, so each gets through. A transaction that
+    /// writes nothing, or aborts, has also seen every write that was acknowledged before the call.
+    ///
+    /// # Errors
+    /// Nothing is written after an error of the closure, such as `Aborted`, `TooLarge` or `BadValue`, or after `NoQuorum`,
+    /// `Contended`, `Overloaded`, `Storage`, `Halted` or `Closed`. After `Unknown` or `Forgotten`, the transaction may have
+    /// been committed.
+    ///
+    /// # Cancel safety
+    /// If the future is dropped, the transaction may still be committed, at most once and as a whole.
+    pub async fn transaction<T>(
+        &self,
+        body: impl FnMut(&mut Tx<'_>) -> Result<T, TableError>,
+    ) -> Result<T, TableError> {
+        Ok(self.run(Strategy::default(), body).await?.value)
+    }
+
+    /// Like [`Tables::transaction`], for a closure that fails with the program's own error type.
+    ///
+    /// ```
+    /// use starlings_tables::{Table, TableError, Tables};
+    ///
+    /// #[derive(Debug, thiserror::Error)]
+    /// enum PayError {
+    ///     #[error("the balance is only {0}")]
+    ///     TooPoor(u64),
+    ///     #[error(transparent)]
+    ///     Tables(#[from] TableError),
+    /// }
+    ///
+    /// async fn pay(tables: &Tables, balances: &Table<String, u64>, price: u64) -> Result<(), PayError> {
+    ///     let payment = tables.try_transaction(|tx| {
+    ///         let balance = tx.get(balances, "alice")?.unwrap_or(0);
+    ///         let rest = balance.checked_sub(price).ok_or(PayError::TooPoor(balance))?;
+    ///         Ok(tx.put(balances, "alice", &rest)?)
+    ///     });
+    ///     payment.await
+    /// }
+    /// ```
+    ///
+    /// # Errors
+    /// The closure's error, after which nothing is written, or an error of [`Tables::transaction`].
+    pub async fn try_transaction<T, E: From<TableError>>(
+        &self,
+        mut body: impl FnMut(&mut Tx<'_>) -> Result<T, E>,
+    ) -> Result<T, E> {
+        let outcome = self.transaction(|tx| Ok(body(tx).inspect_err(|_| tx.discard_writes())));
+        outcome.await?
+    }
+
+    pub(crate) async fn run<T>(
+        &self,
+        strategy: Strategy,
+        mut body: impl FnMut(&mut Tx<'_>) -> Result<T, TableError>,
+    ) -> Result<Finished<T>, TableError> {
+        let mut contention = Contention { tables: self, turn: None, deadline: None };
+        if let Some(subject) = strategy.turn_at {
+            contention.wait_for_turn(subject).await?;
+        }
+        let mut wanted = Wanted::default();
+        let mut refused: Option<Basis> = None;
+        // Whether reads now include all that was acknowledged before the call.
+        let mut is_fresh = false;
+        for _ in 0..strategy.runs_max.unwrap_or(RUNS_MAX) {
+            let mut source = self.source(&wanted).await?;
+            let lost_at = refused.take().and_then(|basis| basis.first_stale(&source.view));
+            if let Some(subject) = lost_at.filter(|subject| !contention.has_turn_at(subject)) {
+                drop(source);
+                contention.wait_for_turn(subject).await?;
+                source = self.source(&wanted).await?;
+            }
+            match self.run_once(source, contention.turn.is_some(), &mut body)? {
+                Run::Missed(missed) => wanted.extend(missed),
+                Run::Busy(subject) => contention.wait_for_turn(subject).await?,
+                Run::Writes(value, Submission { bytes, content, kind, basis }) => {
+                    match self.write(basis.group, bytes, content, kind).await? {
+                        Written::Committed(number, holder) => {
+                            contention.finish();
+                            let token = Token { epoch: basis.group.began, version: number };
+                            return Ok(Finished {
+                                value,
+                                number,
+                                held: holder.map(|it| (token, it)),
+                            });
+                        }
+                        Written::Conflict => contention.on_conflict()?,
+                    }
+                    refused = Some(basis);
+                }
+                Run::Reads(outcome, basis) => {
+                    if is_fresh
+                        || basis.reads.is_empty()
+                        || self.is_current(&basis, &wanted).await?
+                    {
+                        contention.finish();
+                        return outcome.map(|value| Finished { value, number: 0, held: None });
+                    }
+                    is_fresh = true;
+                }
+            }
+        }
+        Err(TableError::Contended)
+    }
+
+    #[expect(
+        clippy::needless_pass_by_value,
+        reason = "the snapshot must not be kept while the write waits"
+    )]
+    fn run_once<T>(
+        &self,
+        source: Source,
+        has_turn: bool,
+        body: &mut impl FnMut(&mut Tx<'_>) -> Result<T, TableError>,
+    ) -> Result<Run<T>, TableError> {
+        let mut tx = Tx::new(self, &source);
+        let outcome = body(&mut tx);
+        if !tx.missed.is_empty() {
+            return Ok(Run::Missed(tx.missed));
+        }
+        let View { group, index, .. } = *source.view;
+        match outcome {
+            Ok(value) if tx.has_writes() => {
+                if !has_turn && let Some(subject) = self.shared().turns.first_busy(tx.contested()) {
+                    return Ok(Run::Busy(subject));
+                }
+                let bytes = tx.encode()?;
+                let content = tx.content();
+                let basis = Basis { reads: tx.reads, group, index };
+                Ok(Run::Writes(value, Submission { bytes, content, kind: tx.kind, basis }))
+            }
+            Err(error @ TableError::TooLarge { .. }) => Err(error),
+            outcome => Ok(Run::Reads(outcome, Basis { reads: tx.reads, group, index })),
+        }
+    }
+
+    /// Whether a run would read the same from rows that include all acknowledged writes.
+    async fn is_current(&self, basis: &Basis, wanted: &Wanted) -> Result<bool, TableError> {
+        self.catch_up().await?;
+        // An excerpt at a later entry may cover other keys, and does not know when its tables were last written.
+        let Source { view, coverage } = self.source(&Wanted::default()).await?;
+        let is_comparable = coverage.is_none() && wanted.is_empty();
+        Ok(view.group == basis.group
+            && (view.index <= basis.index || (is_comparable && basis.first_stale(&view).is_none())))
+    }
+}
+
+impl Basis {
+    /// The first read that no longer holds in later rows.
+    fn first_stale(&self, later: &View) -> Option<Contested> {
+        self.reads
+            .iter()
+            .find(|read| !later.rows.holds(self.index, read))
+            .map(|read| Contested::of(&read))
+    }
+}
+
+impl Contention<'_> {
+    fn has_turn_at(&self, subject: &Contested) -> bool {
+        self.turn.as_ref().is_some_and(|turn| turn.subject == *subject)
+    }
+
+    /// Gives up its present turn first, so that two transactions never wait for each other.
+    async fn wait_for_turn(&mut self, subject: Contested) -> Result<(), TableError> {
+        self.finish();
+        let began = Instant::now();
+        // Boxed, to keep the future of every transaction small.
+        self.turn = Box::pin(self.tables.shared().turns.wait(subject)).await;
+        self.deadline = self.deadline.map(|deadline| deadline + began.elapsed());
+        match self.turn {
+            Some(_) => Ok(()),
+            None if self.tables.voters().leader.is_some() => Err(TableError::Contended),
+            None => Err(self.tables.trouble()),
+        }
+    }
+
+    fn on_conflict(&mut self) -> Result<(), TableError> {
+        let now = Instant::now();
+        if now < *self.deadline.get_or_insert(now + WAIT_MAX) {
+            Ok(())
+        } else {
+            Err(TableError::Contended)
+        }
+    }
+
+    fn finish(&mut self) {
+        if let Some(turn) = self.turn.take() {
+            turn.finish();
+        }
+    }
+}
