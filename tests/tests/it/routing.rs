@@ -4,6 +4,7 @@
 
 mod bad_input;
 mod cluster;
+mod crash_series;
 mod dead_letters;
 mod drains;
 mod evacuation;

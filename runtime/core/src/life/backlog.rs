@@ -7,6 +7,7 @@
 //!
 //! Invariant: a cast is in one mailbox, in one backlog, or reported as a dead letter.
 
+use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
@@ -172,10 +173,12 @@ impl ChunkWriter {
 #[cold]
 pub(super) fn on_exit(node: &Node, core: &Core, handoff: &Handoff, reason: &ExitReason) {
     let Some(parent) = core.parent() else { return };
-    match handoff.update_crash_history(reason) {
-        Some(history) if history.is_hopeless() => handoff.drop_barred_backlog(node),
-        Some(_) => crate::supervisor::report_inherited_crash(parent, core.pid().clone()),
-        None => {}
+    let supervisor = BuildHasherDefault::<DefaultHasher>::new().hash_one(parent) as u32;
+    let Some(verdict) = handoff.update_crash_history(supervisor, reason) else { return };
+    if verdict.is_exempt {
+        crate::supervisor::report_inherited_crash(parent, core.pid().clone());
+    } else if verdict.history.is_hopeless() {
+        handoff.drop_barred_backlog(node);
     }
 }
 

@@ -3,21 +3,37 @@
 //! In Erlang, an exit discards the mailbox, so a burst of bad messages counts as one failure. Here the casts survive, so the
 //! exits that they cause are exempt, for as long as the actor works the backlog off.
 //!
-//! Invariant: a series of exempt exits ends. Each one either follows a new minimum of the backlog's size, or is one of a
-//! bounded number of crashes since the last such minimum.
+//! A *setback* is an exit of an instance that has inherited at least as many casts as the instance before it. A broken node
+//! causes setbacks, but so does a burst of bad casts while other casts keep arriving. The first setbacks are therefore
+//! exempt, and the later ones count, so that the singleton fails over. If it completes no cast under the next supervisor
+//! either, the casts are the likely cause, and they are dropped before they exhaust that supervisor too.
+//!
+//! Invariant: a series of exempt exits ends. The backlog has shrunk before each of them, except for a bounded number of
+//! setbacks.
 
 use crate::reason::ExitReason;
 
-/// How many instances in a row may crash on inherited casts without making progress.
+#[cfg(test)]
+mod tests;
+
+/// How many futile crashes in a row turn the remaining casts into dead letters.
 const FUTILE_CRASHES_MAX: u8 = 16;
+
+/// How many setbacks of a series are exempt. As many are exempt again after a failover, so this must not be less than
+/// [`FUTILE_CRASHES_MAX`].
+const EXEMPT_SETBACKS_MAX: u8 = 16;
 
 /// Travels with a backlog, in the header of its first chunk. The default is that of a new backlog.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub(super) struct CrashHistory {
-    /// How many instances in a row have crashed without making progress.
+    /// How many instances in a row have crashed without completing a cast. A setback under the first supervisor resets this
+    /// number, because a failover may still save the casts.
     futile_crashes: u8,
-    /// The smallest number of casts that an instance of the series has inherited, or 0 before the first one.
-    casts_min: u32,
+    exempt_setbacks: u8,
+    /// The number of casts that the previous instance had inherited.
+    previous_casts: u32,
+    /// A hash of the pid of the supervisor under which the series began.
+    first_supervisor: u32,
 }
 
 /// What an instance did before it exited on an inherited cast.
@@ -28,26 +44,46 @@ pub(super) struct Attempt {
     pub(super) begun_casts: u64,
 }
 
-impl CrashHistory {
-    pub(super) const BYTES: usize = 5;
+/// The consequences of an exit on an inherited cast.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Verdict {
+    pub(super) history: CrashHistory,
+    /// Whether the exit is exempt from the restart limit.
+    pub(super) is_exempt: bool,
+}
 
-    /// Returns the history after an exit on an inherited cast, or `None` if the exit is not exempt.
-    pub(super) fn after(self, attempt: Attempt, reason: &ExitReason) -> Option<Self> {
-        let casts = u32::try_from(attempt.inherited_casts).unwrap_or(u32::MAX);
-        let has_shrunk = self.casts_min == 0 || casts < self.casts_min;
-        let casts_min = if has_shrunk { casts } else { self.casts_min };
-        let progress = Self { futile_crashes: 0, casts_min };
+impl CrashHistory {
+    pub(super) const BYTES: usize = 10;
+
+    /// Judges an exit under the supervisor with this hash. Returns `None` if the cast has not caused the exit.
+    pub(super) fn after(
+        self,
+        attempt: Attempt,
+        supervisor: u32,
+        reason: &ExitReason,
+    ) -> Option<Verdict> {
         let is_superseded =
             [ExitReason::REPLACED, ExitReason::NAME_CONFLICT].contains(&reason.kind());
         if is_superseded || *reason == ExitReason::Shutdown {
-            None
-        } else if *reason == ExitReason::Normal {
-            has_shrunk.then_some(progress)
-        } else if has_shrunk && attempt.begun_casts > 1 {
-            Some(progress)
-        } else {
-            Some(Self { futile_crashes: self.futile_crashes.saturating_add(1), casts_min })
+            return None;
         }
+        let casts = u32::try_from(attempt.inherited_casts).unwrap_or(u32::MAX);
+        let is_first = self == Self::default();
+        let first_supervisor = if is_first { supervisor } else { self.first_supervisor };
+        let has_failed_over = supervisor != first_supervisor;
+        let is_setback = !is_first && casts >= self.previous_casts;
+        let allowance = EXEMPT_SETBACKS_MAX * if has_failed_over { 2 } else { 1 };
+        let is_exempt_setback = is_setback && self.exempt_setbacks < allowance;
+        let has_completed_cast = attempt.begun_casts > 1 || *reason == ExitReason::Normal;
+        let is_futile = !has_completed_cast && (!is_setback || has_failed_over);
+        let history = Self {
+            futile_crashes: if is_futile { self.futile_crashes.saturating_add(1) } else { 0 },
+            exempt_setbacks: self.exempt_setbacks + u8::from(is_exempt_setback),
+            previous_casts: casts,
+            first_supervisor,
+        };
+        let is_exempt = (!is_setback || is_exempt_setback) && !history.is_hopeless();
+        Some(Verdict { history, is_exempt })
     }
 
     /// Whether the remaining casts become dead letters. Each further crash would lose one of them without a report.
@@ -60,12 +96,19 @@ impl CrashHistory {
         if self == Self::default() { other } else { self }
     }
 
-    pub(super) const fn from_bytes([futile_crashes, casts @ ..]: [u8; Self::BYTES]) -> Self {
-        Self { futile_crashes, casts_min: u32::from_le_bytes(casts) }
+    pub(super) const fn from_bytes(bytes: [u8; Self::BYTES]) -> Self {
+        let [futile_crashes, exempt_setbacks, c0, c1, c2, c3, supervisor @ ..] = bytes;
+        Self {
+            futile_crashes,
+            exempt_setbacks,
+            previous_casts: u32::from_le_bytes([c0, c1, c2, c3]),
+            first_supervisor: u32::from_le_bytes(supervisor),
+        }
     }
 
     pub(super) const fn to_bytes(self) -> [u8; Self::BYTES] {
-        let [a, b, c, d] = self.casts_min.to_le_bytes();
-        [self.futile_crashes, a, b, c, d]
+        let [c0, c1, c2, c3] = self.previous_casts.to_le_bytes();
+        let [s0, s1, s2, s3] = self.first_supervisor.to_le_bytes();
+        [self.futile_crashes, self.exempt_setbacks, c0, c1, c2, c3, s0, s1, s2, s3]
     }
 }

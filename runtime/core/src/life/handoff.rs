@@ -21,7 +21,7 @@ use crate::error::SpawnError;
 use crate::escaped::Escaped;
 use crate::life::backlog::{FROM_STARTED, Inherit, Part, SessionLost};
 use crate::life::cell::AnyCell;
-use crate::life::crash_history::{Attempt, CrashHistory};
+use crate::life::crash_history::{Attempt, CrashHistory, Verdict};
 use crate::node::Node;
 use crate::reason::ExitReason;
 use crate::remote::carrier::BoxFuture;
@@ -153,7 +153,7 @@ struct Values {
     inherited_history: CrashHistory,
     /// Set if the message loop has ended on an inherited cast.
     attempt: Option<Attempt>,
-    /// Set if the instance has exited on an inherited cast that is exempt from the restart limit.
+    /// Set if the instance has exited because of an inherited cast.
     next_history: Option<CrashHistory>,
 }
 
@@ -464,11 +464,16 @@ impl Handoff {
         values.attempt = Some(Attempt { inherited_casts: values.inherited_casts, begun_casts });
     }
 
-    /// Adds the exit to the backlog's history. Returns `None` if it was not on an inherited cast, or is not exempt.
-    pub(super) fn update_crash_history(&self, reason: &ExitReason) -> Option<CrashHistory> {
+    /// Adds the exit to the backlog's history. Returns `None` if no inherited cast has caused it.
+    pub(super) fn update_crash_history(
+        &self,
+        supervisor: u32,
+        reason: &ExitReason,
+    ) -> Option<Verdict> {
         let mut values = self.0.lock();
-        values.next_history = values.inherited_history.after(values.attempt?, reason);
-        values.next_history
+        let verdict = values.inherited_history.after(values.attempt?, supervisor, reason)?;
+        values.next_history = Some(verdict.history);
+        Some(verdict)
     }
 
     fn drop_chunks(&self, node: &Node, chunks: impl IntoIterator<Item = Encoded>, why: &str) {

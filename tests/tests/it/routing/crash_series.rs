@@ -1,0 +1,96 @@
+//! A singleton that crashes on inherited casts while more casts arrive.
+
+use std::sync::Arc;
+use std::sync::atomic::AtomicU32;
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::Duration;
+
+use starlings::NodeBuilder;
+use starlings::prelude::*;
+use starlings_testing::World;
+use tokio::time::sleep;
+
+/// Takes 300 ms to fail, and counts the jobs that it completes on its node.
+struct Jobs {
+    is_broken: bool,
+}
+
+#[actor(name = "test.slow_jobs")]
+impl Jobs {
+    fn init(is_broken: bool) -> Self {
+        Self { is_broken }
+    }
+    #[cast]
+    async fn run(&self, is_good: bool, cx: &mut Cx<Self>) -> Result<()> {
+        if self.is_broken || !is_good {
+            sleep(Duration::from_millis(300)).await;
+            return Err(ExitReason::error("the job has failed"));
+        }
+        completed(cx.node()).fetch_add(1, Relaxed);
+        Ok(())
+    }
+    #[call]
+    fn ping(&self) {}
+}
+
+#[derive(Default)]
+struct Completed(Arc<AtomicU32>);
+
+fn completed(node: &Node) -> Arc<AtomicU32> {
+    Arc::clone(&node.extension(Completed::default).0)
+}
+
+/// The number of completed jobs, and of the supervisors that still run.
+#[derive(Debug, PartialEq)]
+struct Outcome {
+    jobs: u32,
+    supervisors: usize,
+}
+
+/// Runs the singleton on the first of three nodes, and sends it a burst, and then a good job every 100 ms for 30 s.
+async fn run(world: &World, is_first_broken: bool, burst: &[bool]) -> Outcome {
+    let start = async |builder: NodeBuilder| builder.start().await;
+    let nodes = world.start(["a", "b", "c"], start).await.unwrap();
+    let jobs = nodes[1].names().get::<Jobs>("jobs");
+    let mut supervisors = Vec::new();
+    for node in &nodes {
+        let child = spec::<Jobs>(is_first_broken && supervisors.is_empty()).cluster_name("jobs");
+        supervisors.push(Supervisor::one_for_one().child(child).start(node).await.unwrap());
+        jobs.ping().await.unwrap();
+    }
+    for is_good in burst {
+        jobs.run(*is_good).unwrap();
+    }
+    for _ in 0..300 {
+        jobs.run(true).unwrap();
+        sleep(Duration::from_millis(100)).await;
+    }
+    let alive = nodes.iter().zip(&supervisors).filter(|(node, it)| node.is_alive(it.any()));
+    let jobs = nodes.iter().map(|node| completed(node).load(Relaxed)).sum();
+    Outcome { jobs, supervisors: alive.count() }
+}
+
+#[test]
+fn a_broken_node_fails_over_with_its_growing_backlog() {
+    World::seeds(1).allow_nondeterminism().run(async |world| {
+        let outcome = run(&world, true, &[]).await;
+        assert!(outcome.supervisors == 2 && outcome.jobs >= 275, "{outcome:?}");
+        Ok(())
+    });
+}
+
+#[test]
+fn a_short_burst_of_bad_casts_exhausts_no_supervisor_although_the_backlog_grows() {
+    World::seeds(1).allow_nondeterminism().run(async |world| {
+        assert_eq!(run(&world, false, &[false; 16]).await, Outcome { jobs: 300, supervisors: 3 });
+        Ok(())
+    });
+}
+
+#[test]
+fn a_long_burst_of_bad_casts_exhausts_only_one_supervisor() {
+    World::seeds(1).allow_nondeterminism().run(async |world| {
+        assert_eq!(run(&world, false, &[false; 200]).await.supervisors, 2);
+        Ok(())
+    });
+}
