@@ -19,6 +19,7 @@ mod replay;
 mod rules;
 mod samples;
 mod stored;
+mod type_names;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;

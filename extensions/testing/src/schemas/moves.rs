@@ -63,9 +63,16 @@ impl<'a> ChangedFields<'a> {
         read: &[Place<'_>],
     ) -> Option<&str> {
         let has_data_of = |it: &Place<'_>, other: &Place<'_>| it.part.data() == other.part.data();
-        if field.part.is_empty() || read.iter().any(|it| has_data_of(it, field)) {
+        let is_empty = field.part.is_empty();
+        // Many fields are empty by default, so only its namesake shows that an empty field is read, if it has one.
+        let is_namesake = |it: &Place<'_>| it.part.label == field.part.label;
+        let needs_namesake = is_empty && read.iter().any(is_namesake);
+        if read.iter().any(|it| has_data_of(it, field) && (!needs_namesake || is_namesake(it))) {
             return None;
         }
+        // An empty value is lost only if the new field has another default.
+        let differs =
+            |path: &str| !is_empty || read.iter().any(|it| it.path == path && !it.part.is_empty());
         // Such as the fields of a struct that was renamed with an alias.
         let is_filled = |path: &str| {
             let mut values = read.iter().filter(|it| it.path == path && !it.part.is_empty());
@@ -75,7 +82,8 @@ impl<'a> ChangedFields<'a> {
             it.part.label == field.part.label
                 || it.part.kind == field.part.kind && it.variant == field.variant
         };
-        self.added.iter().filter(is_alike).map(|it| it.path.as_str()).find(|it| !is_filled(it))
+        let mut targets = self.added.iter().filter(is_alike).map(|it| it.path.as_str());
+        targets.find(|it| differs(it) && !is_filled(it))
     }
 }
 
@@ -88,8 +96,8 @@ fn target_at_other_offset<'a>(field: &Place<'_>, read: &'a [Place<'_>]) -> Optio
     namesakes.next().map(|it| it.path.as_str())
 }
 
-/// Lists the newtypes in the elements of tuples, and in the keys and values of maps. No encoding has their names, and no field
-/// name tells them apart.
+/// Lists the newtypes in the elements of tuples, and in the keys and values of maps. An entry without an outline of its type
+/// has this list instead.
 pub(super) fn unnamed_newtypes(outline: &Part) -> Vec<Part> {
     let places = places(outline, &["tuple", "map"]);
     places.iter().filter_map(|it| Some(Part::line(&it.path, newtype_in(it.part)?))).collect()

@@ -7,12 +7,15 @@ use super::part::{ITEM, MAP_KEY, MAP_VALUE, Part, SOME, escaped, joined};
 /// The kind of a part that the fingerprints do not cover.
 const HIDDEN: &str = "?";
 
+/// The kind of a part that the type does not have, such as the field for an alias.
+pub(super) const ABSENT: &str = "nothing";
+
 /// Separates a type from the newtypes around it, in the kind of a part.
 pub(super) const IN_NEWTYPE: &str = " in ";
 
 pub(super) fn describe(outline: &Outline) -> Part {
     let (word, parts) = match outline {
-        Outline::Absent => return Part::new("nothing", Vec::new()),
+        Outline::Absent => return Part::new(ABSENT, Vec::new()),
         Outline::Hidden => return Part::new(HIDDEN, Vec::new()),
         Outline::Known { word, parts } => (word.as_str(), parts),
     };

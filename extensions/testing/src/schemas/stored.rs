@@ -14,14 +14,16 @@ use super::part::{Part, escaped, from_hex, hex};
 use super::reading::{Finding, Reading};
 use super::rules::{self, Comparison};
 use super::samples::{Encoded, Sample, StoredType, Stores, Writer};
-use super::{SchemaChange, SchemaError, Verdict, outline};
+use super::{SchemaChange, SchemaError, Verdict, outline, type_names};
 
 const KEY: &str = "key";
 const GIVEN: &str = "samples from the test";
 const CACHED: &str = "may be cached or handed on";
+/// Only in entries without a `TYPE`.
 const NEWTYPES: &str = "newtypes";
 const RULES: &str = "accepts";
 const SAMPLE: &str = "sample";
+const TYPE: &str = "type";
 const VALUE: &str = "value";
 
 const UNPROVEN: &str =
@@ -81,10 +83,7 @@ impl Store {
         if !given.is_empty() {
             entry.parts.push(Part::line(GIVEN, given.len().to_string()));
         }
-        let newtypes = unnamed_newtypes(&outline::describe(&self.values.shape.outline()));
-        if !newtypes.is_empty() {
-            entry.parts.push(Part::new(newtypes.len().to_string(), newtypes).labelled(NEWTYPES));
-        }
+        entry.parts.push(outline::describe(&self.values.shape.outline()).labelled(TYPE));
         let refused = |reason| SchemaError::BadSample { type_name, reason };
         let values = self.values.samples(&self.label, writer, &given)?;
         let mut edges = Edges::new(&self.values, writer);
@@ -130,11 +129,11 @@ impl Store {
             let text = "the type accepts or writes its values in another way";
             found.push(Finding::new(Verdict::Compatible, "", text));
         }
-        found.extend(newtype_changes(&old, &new));
+        compare_type_names(&old, &new, &locked, &mut found);
         found.extend(setting_changes(&old, &new));
         if found.is_empty() {
             // Samples from the test may differ from run to run, as a time does.
-            return old;
+            return with_type_of(old, &new);
         }
         changes.extend(found.iter().map(|it| self.change(it.verdict, &it.path, &it.text)));
         new.parts.retain(|part| part.label != SAMPLE);
@@ -164,12 +163,7 @@ impl Store {
                     findings.extend(changed.misread_in(encoding, &sample.value, &read.value));
                     // The samples of one type mostly show the same harm, each with its own data.
                     for finding in findings {
-                        if !found
-                            .iter()
-                            .any(|it| it.verdict == finding.verdict && it.path == finding.path)
-                        {
-                            found.push(finding);
-                        }
+                        add_finding(found, finding);
                     }
                     readable.push(read);
                 }
@@ -220,12 +214,14 @@ impl Recorded {
 
 /// What is wrong with an entry that was read from the file.
 pub(super) fn problem(entry: &Part) -> Option<&'static str> {
+    let has_parts = |label: &&str| entry.part(label).is_some_and(|it| !it.parts.is_empty());
     match entry.parts.iter().filter(|part| part.label == SAMPLE).count() {
         0 => Some("has no sample"),
         count if count != samples_of(entry).len() => {
             Some("has a sample without a hexadecimal form, hexadecimal bytes or a value")
         }
         _ if entry.label.starts_with("table ") && entry.part(KEY).is_none() => Some("has no key"),
+        _ if [KEY, CACHED, GIVEN].iter().any(has_parts) => Some("has a misplaced line"),
         _ if entry.part(RULES).is_none() => Some("has no line `accepts`"),
         _ => None,
     }
@@ -298,15 +294,41 @@ fn other_differences(locked: &Build, current: &Build, kept: &[Recorded]) -> Vec<
     found.map(|it| Finding::new(verdict, &it.path, &format!("{}{consequence}", it.text))).collect()
 }
 
-fn newtype_changes(old: &Part, new: &Part) -> Vec<Finding> {
-    let locked = old.part(NEWTYPES);
-    let current = new.part(NEWTYPES);
-    let mut found =
-        locked.zip(current).map(|(old, new)| moved_newtypes(old, new)).unwrap_or_default();
-    if found.is_empty() && locked != current {
-        found.push(Finding::new(Verdict::Compatible, "", "its tuples or maps have other newtypes"));
+/// Adds the named types that have moved, or else any other change of the outline. The name of the whole type is ignored.
+fn compare_type_names(old: &Part, new: &Part, locked: &Build, found: &mut Vec<Finding>) {
+    let Some(current_type) = new.part(TYPE) else { return };
+    let (moved, has_changed) = if let Some(locked_type) = old.part(TYPE) {
+        let encodings = [Encoding::Named, Encoding::Positional].into_iter();
+        let moved = encodings
+            .filter(|encoding| locked.uses(*encoding))
+            .flat_map(|encoding| type_names::moved(locked_type, current_type, encoding));
+        (moved.collect(), locked_type.parts != current_type.parts)
+    } else {
+        let before = old.part(NEWTYPES).cloned().unwrap_or_default();
+        let after = Part::new("", unnamed_newtypes(current_type));
+        (moved_newtypes(&before, &after), before.parts != after.parts)
+    };
+    for finding in moved {
+        add_finding(found, finding);
     }
-    found
+    if found.is_empty() && has_changed {
+        found.push(Finding::new(Verdict::Compatible, "", "its parts were renamed or rearranged"));
+    }
+}
+
+/// Gives an unchanged entry the current outline, so that `accept` adds one to an entry that has none.
+fn with_type_of(mut old: Part, new: &Part) -> Part {
+    old.parts.retain(|part| part.label != TYPE && part.label != NEWTYPES);
+    let index = old.parts.iter().position(|part| part.label == RULES).unwrap_or_default();
+    old.parts.splice(index..index, new.part(TYPE).cloned());
+    old
+}
+
+/// Keeps one finding for each verdict and path.
+fn add_finding(found: &mut Vec<Finding>, finding: Finding) {
+    if !found.iter().any(|it| it.verdict == finding.verdict && it.path == finding.path) {
+        found.push(finding);
+    }
 }
 
 fn setting_changes(old: &Part, new: &Part) -> Vec<Finding> {

@@ -38,7 +38,7 @@ impl Till {
     }
 }
 
-/// Users have such files, so a change of this text needs a new format number.
+/// Users have such files, so a change that makes them unreadable needs a new format number.
 const GOLDEN: &str = include_str!("schemas_file/golden.lock");
 
 /// Tells `check_in_a_child_process` which file to check.
@@ -70,6 +70,11 @@ fn the_file_has_golden_text() {
         assert_eq!(fs::read_to_string(&path).unwrap(), GOLDEN);
     }
     assert_eq!(fs::read_dir(folder.path()).unwrap().count(), 1);
+}
+
+#[test]
+fn a_file_without_the_outlines_of_stored_types_shows_no_change() {
+    assert_eq!(schemas().compare("tests/it/schemas_file/without_outline.lock").unwrap(), []);
 }
 
 #[test]

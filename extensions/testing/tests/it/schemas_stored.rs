@@ -21,6 +21,7 @@ macro_rules! stored {
 }
 
 mod edges;
+mod moves;
 
 stored! {
     struct Order<Cents = u32> { count: u32, cents: Cents }
@@ -138,11 +139,11 @@ async fn newtypes_that_change_places_in_a_tuple_or_map_are_misread() {
         assert_worst(&found, Misread, "table orders, (key): the User has moved to `(value)`");
         let found =
             setting.verdicts::<(Option<User>, Vec<Product>), (Option<Product>, Vec<User>)>();
-        assert_worst(&found, Misread, "table orders, 0: the User has moved to `1`");
+        assert_worst(&found, Misread, "table orders, 0: the User has moved to `1.item`");
         let found = setting.verdicts::<BTreeMap<User, u32>, Vec<(User, u32)>>();
         assert!(found.iter().all(|it| !it.to_string().contains("has moved")));
         let found = setting.verdicts::<(User, Product), (Customer, Product)>();
-        assert_worst(&found, Compatible, "table orders: its tuples or maps have other newtypes");
+        assert_worst(&found, Compatible, "table orders: its parts were renamed or rearranged");
     }
 }
 
