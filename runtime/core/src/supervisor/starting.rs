@@ -24,6 +24,7 @@ use crate::identity::NodeId;
 use crate::node::Node;
 use crate::node::alarm::Alarm;
 use crate::node::timers::saturating_add;
+use crate::panics::catch_panic;
 use crate::pid::AnyPid;
 use crate::proto::supervision::{ChildKey, Input, Shutdown};
 use crate::reason::ExitReason;
@@ -148,7 +149,7 @@ impl Supervisor {
             let outcome = start_unless_cancelled(&node, start, cancelled).await;
             // The start logs its own success, because the supervisor may read the report much later.
             if let (Ok(pid), Some(child)) = (&outcome, &restarted_id) {
-                log_restart(reporter.supervisor(), child, pid);
+                log_restart(&node, reporter.supervisor(), child, pid);
             }
             reporter.report(outcome);
         };
@@ -192,16 +193,22 @@ impl Supervisor {
     }
 }
 
-/// Reports a panic of a start that has no task of its own any more.
+/// Reports a panic that was caught during a start.
 fn report_panic(node: &Node, supervisor: &AnyPid, reason: &ExitReason) {
     node.platform().note_exit(std::any::type_name::<Supervisor>(), reason);
     tracing::warn!(node = %node.name(), %supervisor, %reason, "caught a panic while starting a child");
 }
 
-fn log_restart(supervisor: &AnyPid, child: &str, pid: &AnyPid) {
-    let node = supervisor.node();
-    tracing::info!(%node, %supervisor, child, %pid, "child restarted");
-    record_in_journal(supervisor, "Restarted", child, &"");
+/// Logging runs the program's subscriber. Its panic must not unwind, because the start would then be reported as failed
+/// although the child runs.
+fn log_restart(node: &Node, supervisor: &AnyPid, child: &str, pid: &AnyPid) {
+    let logged = catch_panic(|| {
+        record_in_journal(supervisor, "Restarted", child, &"");
+        tracing::info!(node = %supervisor.node(), %supervisor, child, %pid, "child restarted");
+    });
+    if let Err(reason) = logged {
+        let _ = catch_panic(|| report_panic(node, supervisor, &reason));
+    }
 }
 
 /// Runs a child's start. Abandons the start if the supervisor is gone, or if the start is cancelled and then takes

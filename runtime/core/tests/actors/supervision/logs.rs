@@ -2,7 +2,10 @@
 
 use std::time::Duration;
 
-use starlings_runtime::{ExitReason, Placement, Shutdown, Supervisor, spec_on};
+use starlings_runtime::{
+    ExitReason, Placement, Shutdown, Supervisor, SupervisorMethods as _, spec_on,
+};
+use tracing_subscriber::layer::{Context, Layer, SubscriberExt as _};
 
 use super::worker::{self, Plan, Start, WorkerMethods as _, up};
 use crate::bridge::Bridge;
@@ -90,4 +93,26 @@ async fn a_drop_that_panics_is_logged() {
         "caught a panic while dropping a child's arguments or the state kept for its restart",
         &fields,
     );
+}
+
+/// Panics when a restart is logged.
+struct Panicking;
+
+impl<S: tracing::Subscriber> Layer<S> for Panicking {
+    fn on_event(&self, event: &tracing::Event<'_>, _: Context<'_, S>) {
+        assert!(!format!("{event:?}").contains("child restarted"), "a bug in the subscriber");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_subscriber_that_panics_at_a_restart_does_not_start_the_child_again() {
+    let (node, log) = (node("a@h"), worker::Log::default());
+    let _listening =
+        tracing::subscriber::set_default(tracing_subscriber::registry().with(Panicking));
+    let child = Plan::new("job", &log).child();
+    let supervisor = Supervisor::one_for_one().child(child).start(&node).await.unwrap();
+    let first = up(&node, &supervisor, "job", None).await;
+    first.end(ExitReason::error("bad")).unwrap();
+    up(&node, &supervisor, "job", Some(&first)).await;
+    assert_eq!(supervisor.which_children().await.unwrap()[0].restarts, 1);
 }
