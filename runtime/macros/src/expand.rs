@@ -13,7 +13,7 @@ use quote::{format_ident, quote};
 pub(crate) use remote::{checks_function, wire_call};
 use syn::Ident;
 
-use crate::parse::{Actor, Function, Kind, Method};
+use crate::parse::{Actor, Argument, Function, Kind, Method};
 
 pub(crate) fn actor(actor: &Actor) -> TokenStream {
     let block = crate::shadowed::with_warnings(actor);
@@ -49,6 +49,14 @@ fn variant(function: &Function) -> Ident {
     Ident::new(&variant, function.span())
 }
 
+/// Generates the fields of a message with their variables, for an expression or a pattern. `mode` is the `ref` of a pattern.
+fn bound_fields(function: &Function, mode: Option<&TokenStream>) -> Vec<TokenStream> {
+    let field = |Argument { name, binding, .. }: &Argument| {
+        if name == binding { quote!(#mode #binding) } else { quote!(#name: #mode #binding) }
+    };
+    function.fields().map(field).collect()
+}
+
 /// Generates the message enum, such as `enum CounterMessage { Add { k: i64 }, Get { reply: Reply<i64> } }`.
 fn message(actor: &Actor) -> TokenStream {
     let ident = message_ident(actor);
@@ -57,7 +65,7 @@ fn message(actor: &Actor) -> TokenStream {
     let variants = actor.methods.iter().map(|method| {
         let docs = &method.function.docs;
         let name = variant(&method.function);
-        let fields = method.function.arguments().map(|(arg, ty)| quote!(#arg: #ty));
+        let fields = method.function.fields().map(|Argument { name, ty, .. }| quote!(#name: #ty));
         let reply = match &method.kind {
             Kind::Cast => quote!(),
             Kind::Call(ty) => quote!(reply: #rt::Reply<#ty>),
@@ -93,7 +101,7 @@ fn methods(actor: &Actor) -> TokenStream {
     let bodies = actor.methods.iter().map(|method| {
         let message = message_ident(actor);
         let variant = variant(&method.function);
-        let args: Vec<_> = method.function.arguments().map(|(arg, _)| arg).collect();
+        let args = bound_fields(&method.function, None);
         match &method.kind {
             Kind::Cast => quote!(self.cast(#message::#variant { #(#args),* })),
             Kind::Call(reply) => {
@@ -320,7 +328,7 @@ fn arm(actor: &Actor, method: &Method) -> TokenStream {
     let rt = &actor.options.runtime;
     let function = &method.function;
     let variant = variant(function);
-    let args: Vec<_> = function.arguments().map(|(arg, _)| arg).collect();
+    let args = bound_fields(function, None);
     match &method.kind {
         Kind::Cast => {
             let outcome = outcome(&quote!(#rt::Outcome::outcome), rt, function);

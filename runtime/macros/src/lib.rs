@@ -32,7 +32,8 @@ use proc_macro::TokenStream;
 /// | `fn terminate(&mut self, reason: &ExitReason)` | runs last, unless the actor is killed |
 ///
 /// Each method may be `async`, and may take `cx: &mut Cx<Self>`. If two `#[info]` methods take the same type, only the
-/// first runs, and the second gets a `deprecated` warning.
+/// first runs, and the second gets a `deprecated` warning. An argument of a `#[call]` method must not be named `reply`,
+/// unless it is the `Reply`.
 ///
 /// # Options
 ///

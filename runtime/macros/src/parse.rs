@@ -17,6 +17,8 @@ use syn::{
     PathArguments, Result, ReturnType, Type, parse_quote, parse2,
 };
 
+use crate::function::hygienic_ident;
+
 /// An actor as written by the user.
 pub(crate) struct Actor {
     pub(crate) options: Options,
@@ -46,7 +48,17 @@ pub(crate) enum Param {
     /// `reply: Reply<R>`
     Reply(Type),
     /// Anything else: part of the message.
-    Argument(Ident, Type),
+    Argument(Argument),
+}
+
+/// An argument of a message.
+pub(crate) struct Argument {
+    /// The name without leading underscores, which the field of the message and the schema use.
+    pub(crate) name: Ident,
+    /// The variable that holds the value. A variable cannot shadow a constant or a unit struct, such as a remote function,
+    /// so this is the name as written, which the user's own function binds too.
+    pub(crate) binding: Ident,
+    pub(crate) ty: Type,
 }
 
 /// A `#[cast]` or `#[call]` method.
@@ -140,7 +152,7 @@ fn method(
     needs_self(&function, "a #[cast] or #[call] method")?;
     let reply = function.params.iter().find_map(|param| match param {
         Param::Reply(ty) => Some(ty.clone()),
-        Param::Context | Param::Argument(..) => None,
+        Param::Context | Param::Argument(_) => None,
     });
     let kind = match (mark, reply) {
         (Mark::Cast, None) => Kind::Cast,
@@ -150,6 +162,12 @@ fn method(
         (_, Some(ty)) => Kind::Call(ty),
         (_, None) => Kind::Call(function.output.clone()),
     };
+    let is_call = matches!(kind, Kind::Call(_));
+    if let Some(argument) = function.fields().find(|it| is_call && it.name == "reply") {
+        let help = "an argument of a #[call] method must not be named `reply` or `_reply`, \
+                    because the message keeps its Reply in a field of that name: rename the argument";
+        return Err(Error::new(argument.name.span(), help));
+    }
     Ok(Method { function, kind, guard, evolves })
 }
 
@@ -260,14 +278,22 @@ fn param(pat: &Pat, ty: &Type, at: usize) -> Result<Param> {
     }
     match pat {
         Pat::Ident(ident) => {
-            let name = ident.ident.to_string();
-            let bare = name.trim_start_matches('_');
-            let bare = if bare.is_empty() { &name } else { bare };
-            Ok(Param::Argument(Ident::new(bare, ident.ident.span()), ty.clone()))
+            let mut binding = ident.ident.clone();
+            let written = binding.to_string();
+            let bare = written.trim_start_matches('_');
+            let mut name = binding.clone();
+            if !bare.is_empty() && bare != written {
+                name = Ident::new(bare, binding.span());
+                // With the user's span, lints would report the use of a variable that is marked as unused.
+                binding.set_span(Span::mixed_site().located_at(binding.span()));
+            }
+            Ok(Param::Argument(Argument { name, binding, ty: ty.clone() }))
         }
         Pat::Wild(wild) => {
             let name = format!("unused_{at}");
-            Ok(Param::Argument(Ident::new(&name, wild.underscore_token.span), ty.clone()))
+            let binding = hygienic_ident(&name);
+            let name = Ident::new(&name, wild.underscore_token.span);
+            Ok(Param::Argument(Argument { name, binding, ty: ty.clone() }))
         }
         other => Err(Error::new(
             other.span(),
@@ -285,11 +311,16 @@ fn last_segment(ty: &Type) -> Option<&syn::PathSegment> {
 
 impl Function {
     /// The arguments that are part of the message.
-    pub(crate) fn arguments(&self) -> impl Iterator<Item = (&Ident, &Type)> {
+    pub(crate) fn fields(&self) -> impl Iterator<Item = &Argument> {
         self.params.iter().filter_map(|param| match param {
-            Param::Argument(ident, ty) => Some((ident, ty)),
+            Param::Argument(argument) => Some(argument),
             Param::Context | Param::Reply(_) => None,
         })
+    }
+
+    /// The variables and types of these arguments.
+    pub(crate) fn arguments(&self) -> impl Iterator<Item = (&Ident, &Type)> {
+        self.fields().map(|argument| (&argument.binding, &argument.ty))
     }
 
     pub(crate) fn defers_reply(&self) -> bool {

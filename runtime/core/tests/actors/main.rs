@@ -4,6 +4,7 @@
 
 mod aliases;
 mod allowed;
+mod argument_names;
 mod asymmetric_serde;
 mod backpressure;
 mod bonds;

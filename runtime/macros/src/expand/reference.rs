@@ -3,7 +3,7 @@
 use proc_macro2::TokenStream;
 use quote::{format_ident, quote};
 
-use super::{message_ident, variant, wire_call};
+use super::{bound_fields, message_ident, variant, wire_call};
 use crate::parse::{Actor, Kind, Method};
 
 /// Generates the impl of `Addressable`, and the type to which a `Ref` dereferences. That type's methods are inherent,
@@ -65,7 +65,7 @@ fn method(actor: &Actor, method: &Method) -> TokenStream {
     let docs = &function.docs;
     let variant = variant(function);
     let parameters = function.arguments().map(|(arg, ty)| quote!(#arg: #ty));
-    let args = function.arguments().map(|(arg, _)| arg);
+    let args = bound_fields(function, None);
     let (output, body) = match &method.kind {
         Kind::Cast => (
             quote!(::core::result::Result<(), #rt::CastError>),

@@ -5,9 +5,9 @@ use quote::{quote, quote_spanned};
 use syn::spanned::Spanned;
 use syn::{Ident, Path, Type, parse_quote};
 
-use super::{message_ident, variant};
+use super::{bound_fields, message_ident, variant};
 use crate::function::hygienic_ident;
-use crate::parse::{Actor, Function, Kind, Method};
+use crate::parse::{Actor, Argument, Function, Kind, Method};
 
 /// Generates the impl of `Remote`, if the actor has a wire name.
 pub(super) fn remote(actor: &Actor) -> TokenStream {
@@ -109,7 +109,7 @@ fn checks(actor: &Actor) -> TokenStream {
 
 /// Generates the call that adds the names of a function's arguments to the checks.
 fn with_names(kind: &str, function: &Function) -> TokenStream {
-    let names = function.arguments().map(|(name, _)| name.to_string());
+    let names = function.fields().map(|argument| argument.name.to_string());
     quote!(.with_names(#kind, &[#(#names),*]))
 }
 
@@ -160,11 +160,11 @@ fn invoke(actor: &Actor) -> TokenStream {
     let invoker = hygienic_ident("invoker");
     let arms = actor.methods.iter().enumerate().map(|(index, method)| {
         let variant = variant(&method.function);
-        let args: Vec<_> = method.function.arguments().map(|(arg, _)| arg).collect();
-        let taken = method.function.arguments().map(|(arg, ty)| {
-            let name = arg.to_string();
+        let args = bound_fields(&method.function, None);
+        let taken = method.function.fields().map(|Argument { name, binding, ty }| {
+            let name = name.to_string();
             let take = wire_call(rt, ty, &quote!(argument::<Self>(#invoker, #name)?));
-            quote!(let #arg = #take;)
+            quote!(let #binding = #take;)
         });
         let send = match &method.kind {
             Kind::Cast => quote!(#rt::Invoker::cast(#invoker, #message::#variant { #(#args),* })),
@@ -210,7 +210,7 @@ fn encodes(actor: &Actor) -> TokenStream {
         .iter()
         .map(|method| {
             let variant = variant(&method.function);
-            let args: Vec<_> = method.function.arguments().map(|(arg, _)| arg).collect();
+            let args = bound_fields(&method.function, Some(&quote!(ref)));
             let fixed = fixed(method).into_iter().map(|(arg, ty)| {
                 let trip = trip(rt);
                 let append = wire_call(rt, ty, &quote!(append(#arg, &__STARLINGS_TRIP, #out)?));
@@ -225,7 +225,7 @@ fn encodes(actor: &Actor) -> TokenStream {
                 quote!({ #trip #append; })
             });
             quote! {
-                #message::#variant { #(ref #args,)* .. } => {
+                #message::#variant { #(#args,)* .. } => {
                     #(#fixed)*
                     #keys
                     #(#tails)*
@@ -249,7 +249,7 @@ fn decodes(actor: &Actor) -> TokenStream {
         .enumerate()
         .map(|(index, method)| {
             let variant = variant(&method.function);
-            let args: Vec<_> = method.function.arguments().map(|(arg, _)| arg).collect();
+            let args = bound_fields(&method.function, None);
             let reply = match &method.kind {
                 Kind::Cast => quote!(),
                 Kind::Call(ty) => {
