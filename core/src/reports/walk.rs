@@ -5,7 +5,7 @@ use std::time::Duration;
 use starlings_runtime::{AnyPid, BoxFuture, ChildInfo, Node, Supervisor, SupervisorMethods as _};
 use tokio::time::Instant;
 
-/// Supervisors deeper than this are listed without their children.
+/// Supervisors at this depth are marked as silent, and listed without their children.
 const DEPTH_MAX: u32 = 16;
 
 /// One actor in the listing of a supervision tree.
@@ -21,7 +21,7 @@ pub(crate) struct Line {
     pub(crate) restarts: u64,
     /// `None` if the actor is not running on this node.
     pub(crate) mailbox_len: Option<u64>,
-    /// Whether the supervisor failed to answer, or `None` if the actor was not queried.
+    /// Whether the supervisor's children are missing, because it did not answer or is too deep. `None` for other actors.
     pub(crate) is_silent: Option<bool>,
 }
 
@@ -65,7 +65,7 @@ fn siblings(node: Node, lines: Vec<(Line, bool)>, wait: Wait) -> BoxFuture<'stat
     let ask = |(line, is_supervisor): (Line, bool)| {
         let node = node.clone();
         let depth = line.depth + 1;
-        let supervisor = line.pid.clone().filter(|_| is_supervisor && depth <= DEPTH_MAX);
+        let supervisor = line.pid.clone().filter(|_| is_supervisor);
         (
             line,
             supervisor.map(|pid| {
@@ -88,8 +88,11 @@ fn siblings(node: Node, lines: Vec<(Line, bool)>, wait: Wait) -> BoxFuture<'stat
     })
 }
 
-/// Returns `None` if the supervisor does not answer.
+/// Returns `None` if the supervisor does not answer, or if its children are too deep.
 async fn descendants(node: Node, pid: AnyPid, depth: u32, wait: Wait) -> Option<Vec<Line>> {
+    if depth > DEPTH_MAX {
+        return None;
+    }
     // A call's own timeout would run on the program's threads, which may be blocked.
     let asked = tokio::time::timeout_at(
         wait.next_deadline(),

@@ -378,3 +378,16 @@ async fn nodes_of_two_builds_read_the_reports_of_each_other() {
     let held = b.ok("holdings a@localhost");
     assert!(held.as_array().unwrap().iter().any(|it| it["service"] == "starlings.reports"));
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_supervisor_whose_children_are_too_deep_to_list_is_marked() {
+    let node = Node::builder("a@test").start().await.unwrap();
+    let nest = |inner: starlings::SupervisorSpec, _| {
+        Supervisor::one_for_one().child(inner.into_child("next"))
+    };
+    (1..20).fold(Supervisor::one_for_one(), nest).start(&node).await.unwrap();
+    let tree = node.report(node.name(), Query::new("full_tree").limit(1000)).await.unwrap();
+    let rows = tree.column("depth").zip(tree.column("is_silent"));
+    let marked = rows.filter(|(_, is_silent)| **is_silent == Cell::Flag(true));
+    assert_eq!(marked.map(|(depth, _)| depth).collect::<Vec<_>>(), [&Cell::from(16_u32)]);
+}
