@@ -36,6 +36,8 @@ mod service;
 mod strong;
 mod suspension;
 mod table;
+#[cfg(test)]
+mod testing;
 mod transaction;
 mod value;
 mod voters;
@@ -56,6 +58,7 @@ pub use service::{Tables, children};
 pub use table::{Table, TableRows, TableSnapshot, TableStats};
 pub use transaction::{KEY_BYTES_MAX, TRANSACTION_BYTES_MAX, Tx, VALUE_BYTES_MAX, WRITES_MAX};
 pub use voters::{Member, Voters};
+pub use watch::{TableChange, TableChanges, TableChangesError};
 pub use watch::{TableChanged, TableLagged, TableWatch};
 
 // Aliases for backward compatibility.

@@ -1,10 +1,12 @@
 //! Watches: actors that get the changes of a range of a table, as the differences between this node's snapshots.
 
+mod changes;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::ops::RangeBounds;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, Weak};
 
 use arc_swap::ArcSwapOption;
 use parking_lot::Mutex;
@@ -18,6 +20,8 @@ use crate::proto::keys::{Span, TableKey};
 use crate::proto::row::Row;
 use crate::proto::tree::Item as _;
 use crate::table::{Table, TableSnapshot, Untyped};
+use changes::Streams;
+pub use changes::{TableChange, TableChanges, TableChangesError};
 
 /// Most watches of one table on one node; further ones are refused. Each watch searches the changes of every entry.
 const WATCHES_MAX: usize = 10_000;
@@ -82,13 +86,15 @@ struct Watching {
     by_table: BTreeMap<Arc<str>, BTreeMap<TableWatch, Watch>>,
     /// The live actors that have ever watched. The end of each is asked for once, since that cannot be taken back.
     actors: BTreeSet<AnyPid>,
+    streams: Weak<Streams>,
 }
 
 impl<K: TableKey, V: Serialize + DeserializeOwned + 'static> Table<K, V> {
     /// Subscribes a local actor to changes within a range, and returns a snapshot. The actor receives a [`TableChanged`]
     /// for each change after that snapshot.
     ///
-    /// The watch ends when the actor exits, with [`Table::unwatch`], or with a [`TableLagged`] event.
+    /// The watch ends when the actor exits, with [`Table::unwatch`], or with a [`TableLagged`] event. Outside of an actor,
+    /// use [`Table::changes`].
     ///
     /// # Errors
     /// `NoProc`; `TooLarge` beyond 10,000 watches; and those of [`Table::snapshot`].
@@ -110,7 +116,7 @@ impl<K: TableKey, V: Serialize + DeserializeOwned + 'static> Table<K, V> {
             return Err(tables.trouble());
         };
         let snapshot = self.at(view)?;
-        let Watching { count, by_table, actors } = &mut *guard;
+        let Watching { count, by_table, actors, .. } = &mut *guard;
         let watches = by_table.entry(Arc::clone(&self.raw.name)).or_default();
         TableError::check_size(counted::WATCHES, watches.len() + 1, WATCHES_MAX)?;
         *count += 1;
@@ -170,6 +176,9 @@ impl Watches {
     pub(crate) fn withdraw(&self, node: &Node, shown: &ArcSwapOption<View>) {
         let mut watches = self.0.lock();
         shown.store(None);
+        if let Some(streams) = watches.streams.upgrade() {
+            streams.wake(|_| true);
+        }
         watches.end_all(node);
     }
 
@@ -183,6 +192,9 @@ impl Watches {
         // Under the lock, so that a new watch begins either before this or after it.
         let mut watches = self.0.lock();
         let before = shown.swap(Some(Arc::clone(view)))?;
+        if let Some(streams) = watches.streams.upgrade() {
+            streams.on_view(&before, view);
+        }
         // The versions of two groups do not compare.
         if before.group != view.group {
             watches.end_all(node);
