@@ -6,14 +6,20 @@
 //! log     index -> the `Entry`, for those after that snapshot
 //! ```
 //!
-//! The format is little-endian; the others are postcard. Each save is one transaction.
+//! The format is little-endian; the others are postcard. Each save is one transaction. `about` may also have a note of
+//! [`space`], which readers can ignore.
 
-use std::path::PathBuf;
+mod space;
+
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use redb::{Database, ReadableDatabase as _, ReadableTable as _, TableDefinition};
+use redb::{
+    Database, ReadableDatabase as _, ReadableTable as _, StorageBackend as _, TableDefinition,
+    WriteTransaction,
+};
 use serde::de::DeserializeOwned;
 use starlings_replication::disc::{self, Failure, Kept};
 use starlings_runtime::{
@@ -25,7 +31,7 @@ use crate::proto::row::Row;
 use crate::proto::rows::Rows;
 use crate::proto::store::Snapshot;
 use crate::proto::tree::Item as _;
-use crate::proto::wire::Entry;
+use crate::proto::wire::{Entry, Head};
 use crate::proto::{Identity, Save, Saved, State};
 use crate::service::Tables;
 
@@ -68,6 +74,7 @@ struct Open {
     database: Option<Database>,
     /// The rows that the file has.
     rows: Rows,
+    compactions: space::Schedule,
 }
 
 impl File {
@@ -95,8 +102,9 @@ impl File {
         let (saved, file) = loaded
             .map_err(|why| TableError::Storage { path: path.clone(), why: why.to_string() })?;
         let rows = saved.as_ref().map(|saved| saved.snapshot.rows.clone()).unwrap_or_default();
-        let (open, (due, failure)) =
-            (Mutex::new(Some(Open { file, database: None, rows })), Default::default());
+        let compactions = space::Schedule::default();
+        let open = Mutex::new(Some(Open { file, database: None, rows, compactions }));
+        let (due, failure) = Default::default();
         Ok((Arc::new(Self { path, node: node.name().clone(), due, failure, open }), saved))
     }
 
@@ -123,7 +131,9 @@ impl File {
 
     fn save(&self, save: &Save) -> Result<(), Failure> {
         let mut open = self.open.lock();
-        let Open { file, database, rows } = open.as_mut().ok_or("the file is closed")?;
+        let open = open.as_mut().ok_or("the file is closed")?;
+        let is_first = open.database.is_none();
+        let Open { file, database, rows, .. } = open;
         if file.is_in_place()? != Some(true) {
             return Err("the file was moved or removed: put it back".into());
         }
@@ -136,8 +146,63 @@ impl File {
         if let Some(snapshot) = &save.snapshot {
             *rows = snapshot.rows.clone();
         }
+        if is_first || save.snapshot.is_some() {
+            open.compact_if_due(&self.node);
+        }
         Ok(())
     }
+}
+
+impl Open {
+    /// The save before it is already durable, so a failure is only logged. The next save then opens the database again.
+    fn compact_if_due(&mut self, node: &NodeId) {
+        let row_bytes = space::row_bytes(&self.rows);
+        let Some(mut database) = self.database.take_if(|_| self.compactions.take_due(row_bytes))
+        else {
+            return;
+        };
+        let path = self.file.path().display();
+        let bytes_before = self.file.len().ok();
+        match disc::caught(|| space::compact(&mut database, &self.file, row_bytes)) {
+            Ok(has_compacted) => {
+                self.database = Some(database);
+                if has_compacted {
+                    let bytes = self.file.len().ok();
+                    tracing::info!(%node, %path, bytes_before, bytes, "the tables file was compacted");
+                }
+            }
+            Err(why) => {
+                disc::close(database);
+                tracing::warn!(%node, %path, %why, "the tables file cannot be compacted; no data was lost, and the next start tries again");
+            }
+        }
+    }
+}
+
+/// Adds a row of the named table to a new file.
+pub(crate) type Insert<'a> = dyn FnMut(&str, &Row) -> Result<(), Failure> + 'a;
+
+/// Turns an empty file into a tables file with one snapshot, whose rows `fill` inserts, and checks the result.
+pub(crate) fn create(
+    path: &Path,
+    node: &NodeId,
+    identity: Identity,
+    head: Head,
+    fill: impl FnOnce(&mut Insert<'_>) -> Result<(), Failure>,
+) -> Result<(), Failure> {
+    let file = Kept::open(path)?;
+    let database = disc::open(&file)?;
+    let written = disc::caught::<_, Failure>(|| {
+        let writing = begin(&database, node, &identity)?;
+        write_head(&writing, &head)?;
+        let mut stored = writing.open_table(ROWS)?;
+        fill(&mut |table, row| Ok(stored.insert((table, row.key()), row.bytes()).map(drop)?))?;
+        drop(stored);
+        Ok(writing.commit()?)
+    });
+    disc::close(database);
+    written?;
+    Ok(disc::read(&file, |_| Ok(()))?)
 }
 
 fn read(
@@ -199,35 +264,63 @@ fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, postcard::Error> {
 
 /// Makes a save in a file that has these rows. Making it twice changes nothing.
 fn write(database: &Database, node: &NodeId, has: &Rows, save: &Save) -> Result<(), Failure> {
+    let writing = begin(database, node, &save.identity)?;
+    let mut log = writing.open_table(LOG)?;
+    log.retain_in(save.kept + 1.., |_, _| false)?;
+    for (index, entry) in (save.kept + 1..).zip(&save.entries) {
+        log.insert(index, &postcard::to_allocvec(entry)?[..])?;
+    }
+    drop(log);
+    if let Some(Snapshot { head, rows }) = &save.snapshot {
+        write_head(&writing, head)?;
+        write_rows(&writing, has, rows)?;
+    }
+    Ok(writing.commit()?)
+}
+
+/// Begins the transaction of a save.
+fn begin(
+    database: &Database,
+    node: &NodeId,
+    identity: &Identity,
+) -> Result<WriteTransaction, Failure> {
     let mut writing = database.begin_write()?;
     // With one phase, a last commit that is damaged after a kill counts as one that never was.
     writing.set_two_phase_commit(true);
-    {
-        let mut about = writing.open_table(ABOUT)?;
-        let mut log = writing.open_table(LOG)?;
-        about.insert("node", node.as_str().as_bytes())?;
-        about.insert("identity", &postcard::to_allocvec(&save.identity)?[..])?;
-        log.retain_in(save.kept + 1.., |_, _| false)?;
-        for (index, entry) in (save.kept + 1..).zip(&save.entries) {
-            log.insert(index, &postcard::to_allocvec(entry)?[..])?;
+    let mut about = writing.open_table(ABOUT)?;
+    about.insert("node", node.as_str().as_bytes())?;
+    about.insert("identity", &postcard::to_allocvec(identity)?[..])?;
+    drop(about);
+    Ok(writing)
+}
+
+/// Writes the head of a snapshot, and removes the entries that the snapshot covers.
+fn write_head(writing: &WriteTransaction, head: &Head) -> Result<(), Failure> {
+    let mut about = writing.open_table(ABOUT)?;
+    about.insert("format", &FORMAT.to_le_bytes()[..])?;
+    about.insert("head", &postcard::to_allocvec(head)?[..])?;
+    Ok(writing.open_table(LOG)?.retain_in(..=head.last.index, |_, _| false)?)
+}
+
+/// Replaces the rows that the file has by those of a snapshot.
+fn write_rows(writing: &WriteTransaction, has: &Rows, rows: &Rows) -> Result<(), Failure> {
+    let none = Rows::default();
+    let has = if space::is_rewrite_cheaper(has, rows) {
+        writing.delete_table(ROWS)?;
+        &none
+    } else {
+        has
+    };
+    let mut stored = writing.open_table(ROWS)?;
+    let mut outcome = Ok(());
+    rows.changes_since(has, |table, old, new| match (&outcome, old, new) {
+        (Ok(()), _, Some(row)) => {
+            outcome = stored.insert((table, row.key()), row.bytes()).map(drop);
         }
-        if let Some(Snapshot { head, rows }) = &save.snapshot {
-            about.insert("format", &FORMAT.to_le_bytes()[..])?;
-            about.insert("head", &postcard::to_allocvec(head)?[..])?;
-            log.retain_in(..=head.last.index, |_, _| false)?;
-            let mut stored = writing.open_table(ROWS)?;
-            let mut outcome = Ok(());
-            rows.changes_since(has, |table, old, new| match (&outcome, old, new) {
-                (Ok(()), _, Some(row)) => {
-                    outcome = stored.insert((table, row.key()), row.bytes()).map(drop);
-                }
-                (Ok(()), Some(row), None) => outcome = stored.remove((table, row.key())).map(drop),
-                _ => {}
-            });
-            outcome?;
-        }
-    }
-    Ok(writing.commit()?)
+        (Ok(()), Some(row), None) => outcome = stored.remove((table, row.key())).map(drop),
+        _ => {}
+    });
+    Ok(outcome?)
 }
 
 /// The actor, to stand before the server of the tables.
@@ -297,3 +390,6 @@ impl Writer {
         }
     }
 }
+
+#[cfg(test)]
+mod tests;
