@@ -473,6 +473,7 @@ pub mod tables {
         TableWatch, Tables, TablesConfig, TextKey, ToKey, Token, Tx, VALUE_BYTES_MAX, Voters,
         WRITES_MAX,
     };
+    pub use starlings_tables::{BackupSummary, verify_backup};
     pub use starlings_tables::{TableChange, TableChanges, TableChangesError};
 
     #[cfg(feature = "keyed")]

@@ -137,6 +137,7 @@ impl Effects<State> for Shared {
         question: &[u8],
         reply: starlings_runtime::Reply<Bytes>,
     ) {
+        let Some(reply) = crate::backup::on_question(driver, from, question, reply) else { return };
         crate::reform::on_question(driver, from, question, reply);
     }
 }

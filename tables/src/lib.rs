@@ -13,11 +13,13 @@
 //! |---|---|
 //! | read and write | `table`, `transaction`, `read_set`, `catalog`, `index`, `watch` |
 //! | exclude others | `lock`, `waiters`, `suspension`, `strong`, `saved` |
+//! | back up and restore | `backup` |
 //! | encode values | `value`, `rewrite` |
 //! | run the machine | `config`, `service`, `effects`, `write_window`, `fair_queue`, `voters`, `reform`, `file` |
 
 pub mod proto;
 
+mod backup;
 mod catalog;
 mod config;
 mod effects;
@@ -45,6 +47,9 @@ mod waiters;
 mod watch;
 mod write_window;
 
+#[doc(hidden)]
+pub use backup::RemoteBackupError;
+pub use backup::{BackupSummary, verify_backup};
 pub use config::TablesConfig;
 pub use error::{Abort, PendingWrite, TableError};
 pub use index::Index;

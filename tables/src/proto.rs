@@ -47,6 +47,8 @@ mod state;
 
 use std::time::Duration;
 
+#[cfg(feature = "durable")]
+pub(crate) use membership::member_id;
 pub use membership::{COPIES_MAX, VOTERS_MAX, is_of};
 pub use persistence::{Identity, Save, Saved};
 pub use requests::Answer;

@@ -18,7 +18,11 @@ pub const COPIES_MAX: usize = 16;
 
 /// A new id for a memory of this node.
 pub(super) fn new_id(node: &NodeId, random: &mut Random) -> MemberId {
-    name_part(node) | random.next() >> 32
+    member_id(node, random.next())
+}
+
+pub(crate) fn member_id(node: &NodeId, random: u64) -> MemberId {
+    name_part(node) | random >> 32
 }
 
 fn name_part(node: &NodeId) -> u64 {

@@ -23,6 +23,7 @@ macro_rules! programs {
 }
 
 programs! {
+    backups
     cache
     caches
     functions

@@ -1,0 +1,199 @@
+//! Makes the tables file of a new Raft group from a backup.
+
+use std::io::ErrorKind;
+use std::path::{Path, PathBuf};
+
+use starlings_replication::disc::{self, Failure};
+use starlings_runtime::NodeId;
+use starlings_runtime::service::Platform;
+
+use super::format::{self, Contents, Decoder, Header};
+use super::temporary::Temporary;
+use super::{BackupSummary, Fault, backup_error};
+use crate::config::TablesConfig;
+use crate::effects::micros;
+use crate::error::TableError;
+use crate::file;
+use crate::proto::wire::{Config, Group, Head, Position, Sessions};
+use crate::proto::{Identity, member_id};
+
+/// Why an existing tables file is refused.
+const EXISTS: &str = "the file already exists, and a restore never replaces a tables file: stop the node and move the file away";
+
+/// Whose backups a restore accepts.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Accept {
+    SameCluster,
+    AnyCluster,
+}
+
+/// A restore whose arguments agree with each other.
+#[derive(Debug)]
+struct Restore {
+    backup: PathBuf,
+    tables_file: PathBuf,
+    node: NodeId,
+    list: Vec<NodeId>,
+    accept: Accept,
+    platform: Platform,
+}
+
+impl TablesConfig {
+    /// Creates the tables file of this configuration from a [backup](crate::Tables::backup). Call it before the node named
+    /// `node` starts, and while no other node of the cluster runs. Needs the feature `durable`.
+    ///
+    /// The node starts as the only voter of a new Raft group. Start the other nodes without tables files; they copy the rows
+    /// and get their votes. Fencing tokens have a later epoch than those from before the backup.
+    ///
+    /// Only the voter whose name sorts first can restore, because a restore on several voters would create several Raft
+    /// groups. A node without a list of voters can have any name.
+    ///
+    /// ```
+    /// # async fn f() -> Result<(), starlings_tables::TableError> {
+    /// use starlings_tables::TablesConfig;
+    ///
+    /// let config = TablesConfig::voters(["shop@h1", "shop@h2", "shop@h3"]).stored_in("shop.tables");
+    /// config.restore("shop@h1", "shop.backup").await?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
+    /// # Errors
+    /// - `Backup` if the backup fails [verification](crate::verify_backup), if it is of another cluster, if `node` is not the
+    ///   first voter, or if this configuration has no file.
+    /// - `Storage` if the tables file exists already, or cannot be written.
+    /// - `BadList`.
+    ///
+    /// No partial tables file is left, and an existing one is unchanged.
+    ///
+    /// # Panics
+    /// Outside of a tokio runtime.
+    ///
+    /// # Cancel safety
+    /// The restore continues when the future is dropped.
+    pub async fn restore(
+        &self,
+        node: impl AsRef<str>,
+        backup: impl AsRef<Path>,
+    ) -> Result<BackupSummary, TableError> {
+        self.plan_restore(node.as_ref(), backup.as_ref(), Accept::SameCluster)?.start().await
+    }
+
+    /// Like [`restore`](Self::restore), but also accepts a backup of another cluster: one whose list of voters has no name
+    /// in common with this list. Use it to rename all nodes, or to fill a test cluster.
+    ///
+    /// # Errors
+    /// The other errors of [`restore`](Self::restore).
+    ///
+    /// # Panics
+    /// Outside of a tokio runtime.
+    pub async fn restore_from_other_cluster(
+        &self,
+        node: impl AsRef<str>,
+        backup: impl AsRef<Path>,
+    ) -> Result<BackupSummary, TableError> {
+        self.plan_restore(node.as_ref(), backup.as_ref(), Accept::AnyCluster)?.start().await
+    }
+
+    fn plan_restore(
+        &self,
+        node: &str,
+        backup: &Path,
+        accept: Accept,
+    ) -> Result<Restore, TableError> {
+        let list = self.list()?;
+        let node: NodeId = node
+            .parse()
+            .map_err(|why| backup_error(backup, format!("invalid node name {node:?}: {why}")))?;
+        if let Some(first) = list.first().filter(|first| **first != node) {
+            let why = format!(
+                "only {first}, the first voter in sorted order, can restore, because a restore on several voters would create several Raft groups: restore on {first}, and start {node} without a tables file"
+            );
+            return Err(backup_error(backup, why));
+        }
+        let no_file = "a restore needs a tables file: call `stored_in` on the configuration";
+        let tables_file = self.path.clone().ok_or_else(|| backup_error(backup, no_file))?;
+        let platform = Platform::current();
+        Ok(Restore { backup: backup.to_owned(), tables_file, node, list, accept, platform })
+    }
+}
+
+impl Restore {
+    async fn start(self) -> Result<BackupSummary, TableError> {
+        let backup = self.backup.clone();
+        let restored = self.platform.clone().spawn_blocking(move || self.run()).await;
+        restored.map_err(|error| backup_error(&backup, error))?
+    }
+
+    fn run(&self) -> Result<BackupSummary, TableError> {
+        let verified =
+            format::verify(&self.backup).map_err(|why| backup_error(&self.backup, why))?;
+        if self.accept == Accept::SameCluster {
+            self.check_cluster(&verified.header.voters)?;
+        }
+        self.write(&verified).map_err(|why| match why.downcast::<Fault>() {
+            Ok(fault) => backup_error(&self.backup, fault),
+            Err(why) => {
+                TableError::Storage { path: self.tables_file.clone(), why: why.to_string() }
+            }
+        })?;
+        Ok(verified.summary)
+    }
+
+    /// Nothing tells two nodes without a list of voters apart, so they count as the same cluster.
+    fn check_cluster(&self, theirs: &[String]) -> Result<(), TableError> {
+        let ours: Vec<_> = self.list.iter().map(ToString::to_string).collect();
+        if ours == theirs || ours.iter().any(|name| theirs.contains(name)) {
+            return Ok(());
+        }
+        let why = format!(
+            "the backup is of another cluster, because its voters [{}] have no name in common with [{}]: to restore it anyway, call `restore_from_other_cluster` or pass --other-cluster",
+            theirs.join(", "),
+            ours.join(", ")
+        );
+        Err(backup_error(&self.backup, why))
+    }
+
+    /// Fails with a [`Fault`] if the backup is to blame.
+    fn write(&self, verified: &Contents) -> Result<(), Failure> {
+        let target = disc::place_of(&self.tables_file)?;
+        if target.try_exists()? {
+            return Err(EXISTS.into());
+        }
+        let (temporary, _) = Temporary::create(target, self.platform.random())?;
+        let (identity, head) = self.new_group(&verified.header);
+        let mut decoder = Decoder::new(format::open(&self.backup)?)?;
+        file::create(temporary.path(), &self.node, identity, head, |insert| {
+            while let Some((table, row)) = decoder.next_row()? {
+                insert(table, &row)?;
+            }
+            if decoder.finish()? != *verified {
+                return Err(Fault::Damaged("it has changed during the restore").into());
+            }
+            Ok(())
+        })?;
+        match temporary.create_target() {
+            Err(error) if error.kind() == ErrorKind::AlreadyExists => Err(EXISTS.into()),
+            created => Ok(created?),
+        }
+    }
+
+    /// Returns the state of the only member of a new group.
+    fn new_group(&self, header: &Header) -> (Identity, Head) {
+        let random = || self.platform.random();
+        let id = member_id(&self.node, random());
+        // With another family, no survivor of the old group takes the new one for a reform, and gives up its later rows.
+        let began = micros(self.platform.wall_clock()).max(header.group.began).saturating_add(1);
+        let group = Group { family: random(), began, salt: random() };
+        // The log begins after a snapshot, so that nodes that join get the snapshot.
+        let last = Position { term: 1, index: header.index + 1 };
+        let head = Head {
+            last,
+            config: Config { voters: vec![id], ..Config::default() },
+            // A group in which no session has begun counts as blank, and would be given up for an empty one.
+            sessions: Sessions { begun: 1, ..Sessions::default() },
+            tables: header.tables.clone(),
+        };
+        (Identity { id, group, term: last.term, vote: None, saves: 1 }, head)
+    }
+}
