@@ -5,6 +5,8 @@ use std::path::PathBuf;
 
 use starlings::tables::TablesConfig;
 
+use crate::backups::{self, BackupArgs};
+
 /// What `starlings --help` prints.
 pub(crate) const HELP: &str = "\
 An interactive shell and tools for Starlings clusters.
@@ -16,6 +18,11 @@ usage: starlings shell --name NAME@HOST [options]
        starlings observe --connect NODE[=ADDRESS] [options]
                                          serves a web page that shows a cluster
        starlings names [HOST[:PORT]]     lists the nodes on a machine
+       starlings verify BACKUP [--json]  checks a backup of tables
+       starlings restore BACKUP --name NAME@HOST --tables-file FILE
+                 [--tables NODE,NODE,NODE] [--other-cluster] [--json]
+                                         creates a node's tables file from a backup;
+                                         --other-cluster accepts one with other voters
 
 options, with their defaults in brackets:
   --name NAME@HOST          the name of this node; required for shell
@@ -43,7 +50,7 @@ options, with their defaults in brackets:
 For the shell's commands, run `starlings shell --help`, or type `help` at the prompt.
 RUST_LOG sets the level of the log on standard error [error].
 The exit status is 2 for invalid options, and 1 if the node does not start. With --eval
-and no prompt, it is also 1 if a command fails.
+and no prompt, it is also 1 if a command fails. It is 1 if verify or restore fails.
 ";
 
 /// What the command line asks for.
@@ -58,6 +65,8 @@ pub(crate) enum Action {
     Shell(Args),
     /// Runs a hidden node that only serves the dashboard.
     Observe(Args),
+    /// Verifies or restores a backup.
+    Backup(BackupArgs),
 }
 
 /// The options of `starlings shell`.
@@ -92,26 +101,31 @@ pub(crate) fn parse(args: impl IntoIterator<Item = String>) -> Result<Action, St
     let mut args = args.into_iter();
     match args.next().as_deref() {
         Some(mode @ ("shell" | "attach" | "observe")) => shell(mode, args),
+        Some(mode @ ("verify" | "restore")) => Ok(backups::parse(mode, args)?.map_or(Action::Help, Action::Backup)),
         Some("names") => Ok(Action::Names(args.next().unwrap_or_else(|| "localhost".to_owned()))),
         Some("-h" | "--help" | "help") => Ok(Action::Help),
         Some("-V" | "--version" | "version") => Ok(Action::Version),
         Some(other) => Err(format!(
-            "unknown subcommand {other:?}: use `shell`, `attach`, `observe` or `names`"
+            "unknown subcommand {other:?}: use `shell`, `attach`, `observe`, `names`, `verify` or `restore`"
         )),
         None => {
-            Err("a subcommand is missing: use `shell`, `attach`, `observe` or `names`".to_owned())
+            Err("a subcommand is missing: use `shell`, `attach`, `observe`, `names`, `verify` or `restore`".to_owned())
         }
     }
 }
 
-fn shell(mode: &str, args: impl Iterator<Item = String>) -> Result<Action, String> {
-    let mut words = args.flat_map(|arg| match arg.split_once('=') {
-        // `--option=value` is the same as `--option value`.
+/// Turns each `--option=value` into `--option value`.
+pub(crate) fn split_options(args: impl Iterator<Item = String>) -> impl Iterator<Item = String> {
+    args.flat_map(|arg| match arg.split_once('=') {
         Some((option, value)) if option.starts_with("--") => {
             vec![option.to_owned(), value.to_owned()]
         }
         _ => vec![arg],
-    });
+    })
+}
+
+fn shell(mode: &str, args: impl Iterator<Item = String>) -> Result<Action, String> {
+    let mut words = split_options(args);
     let mut parsed = Args { hidden: mode != "shell", ..Args::default() };
     while let Some(word) = words.next() {
         let mut value = || words.next().ok_or_else(|| format!("{word} needs a value"));
@@ -192,6 +206,9 @@ mod tests {
         assert!(parsed("shell").unwrap_err().contains("--name"));
         assert!(parsed("sing").unwrap_err().contains("sing"));
         assert!(parsed("").is_err());
+        assert!(parsed("verify").unwrap_err().contains("path"));
+        assert!(parsed("verify b --name a@h").unwrap_err().contains("--name"));
+        assert!(parsed("restore b --name=a@h").unwrap_err().contains("--tables-file"));
         assert_eq!(parsed("--help"), Ok(Action::Help));
         assert_eq!(parsed("shell --help"), Ok(Action::ShellHelp));
         assert_eq!(parsed("-V"), Ok(Action::Version));

@@ -8,6 +8,7 @@
 //! ```
 
 mod args;
+mod backups;
 mod commands;
 mod cookie;
 mod events;
@@ -51,6 +52,7 @@ fn main() -> ExitCode {
     let printed = match args::parse(std::env::args().skip(1)) {
         Ok(Action::Shell(args)) => return on_runtime(run(args)),
         Ok(Action::Observe(args)) => return on_runtime(observe(args)),
+        Ok(Action::Backup(args)) => return on_runtime(backups::run(args)),
         Ok(Action::Help) => print(args::HELP),
         Ok(Action::ShellHelp) => {
             let commands = commands::help_text("").unwrap_or_default();

@@ -1,6 +1,7 @@
 //! `starlings attach`: runs commands against the attached node, including the custom commands and actors of its
 //! program.
 
+use std::path::Path;
 use std::time::Duration;
 
 use serde_json::Value;
@@ -13,6 +14,7 @@ use starlings::{AnyPid, CallError, DEFAULT_SCOPE, NodeExt as _, NodeId, Pid};
 
 use super::control::{two_columns, usage};
 use super::find;
+use crate::backups;
 use crate::failure::Failure;
 use crate::session::{Answer, Outcome, Session};
 use crate::words::Words;
@@ -38,6 +40,7 @@ const BUILT_IN: &[&str] = &[
     "exit",
     "kill",
     "whereis",
+    "backup",
     "reform",
     "sleep",
     "await",
@@ -80,6 +83,8 @@ pub(crate) async fn run(session: &mut Session, there: &NodeId, line: &str) -> Ou
             let reformed = session.node.tables().reform_on(there).await;
             reformed.map(|()| true.into()).map_err(|error| Failure::new(&error.kind, error.message))
         }
+        "backup" if offers(session, there, "backup").await? => run_custom(session, there, line).await,
+        "backup" => backup(session, there, words).await,
         "kill" | "exit" => {
             let line = with_exact_pid(session, words).await?;
             command.call(session, Words::new(&line)).await
@@ -96,6 +101,21 @@ pub(crate) async fn run(session: &mut Session, there: &NodeId, line: &str) -> Ou
             _ => failure,
         }),
     }
+}
+
+/// Fetches a backup of the attached node's tables.
+async fn backup(session: &Session, there: &NodeId, mut words: Words<'_>) -> Outcome {
+    let path = words.need("PATH")?;
+    words.end()?;
+    let summary = session.node.tables().backup_from(there, Path::new(&*path)).await;
+    summary.map(backups::answer).map_err(|error| Failure::new(&error.kind, error.message))
+}
+
+/// Whether the attached program has a custom command that begins with this word.
+async fn offers(session: &Session, there: &NodeId, word: &str) -> Result<bool, Failure> {
+    let Some(server) = server(session, there).await? else { return Ok(false) };
+    let Listed { commands, .. } = server.list().await?;
+    Ok(commands.iter().any(|(name, ..)| name.split(' ').next() == Some(word)))
 }
 
 /// Rewrites the arguments to begin with a pid that includes its node's incarnation. A pid copied from the dashboard or

@@ -116,6 +116,7 @@ pub(crate) const COMMANDS: &[Command] = commands! {
     later tables::lock: "lock" "KEY… [timeout MS]" "locks all of the keys atomically; the lock is held until `unlock`, or until this shell exits";
     later tables::unlock: "unlock" "KEY…" "releases each lock that includes one of the keys; returns false if this shell holds no such lock";
     now tables::voters: "voters" "" "lists the nodes that replicate the tables, and shows whether each is a voter, is up, and is the leader";
+    later tables::backup: "backup" "PATH" "writes a consistent backup of all tables to a file on the shell's machine; see `starlings verify` and `starlings restore`";
     later tables::reform: "reform" "" "forms a new Raft group from this node's rows, after the quorum is permanently lost; can lose writes";
 
     ["Shell"]

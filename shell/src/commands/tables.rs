@@ -9,6 +9,7 @@ use starlings::inspection::ReportError;
 use starlings::tables::{Abort, Lock, Table, TableError, TableRows, Voters};
 use starlings::{CallError, NodeExt as _};
 
+use crate::backups;
 use crate::failure::Failure;
 use crate::session::{Outcome, Session};
 use crate::words::Words;
@@ -206,6 +207,13 @@ pub(super) async fn reform(session: &mut Session, words: Words<'_>) -> Outcome {
     check_shared(session).await?;
     session.node.tables().reform().await?;
     Ok(true.into())
+}
+
+pub(super) async fn backup(session: &mut Session, mut words: Words<'_>) -> Outcome {
+    let path = words.need("PATH")?;
+    words.end()?;
+    check_shared(session).await?;
+    Ok(backups::answer(session.node.tables().backup(&*path).await?))
 }
 
 /// Parses a value as JSON, or else returns it as a string, since other programs may store any text.

@@ -10,6 +10,7 @@
 
 mod actor_transactions;
 mod alone;
+mod backups;
 mod bad_input;
 #[path = "../it/binary.rs"]
 mod binary;

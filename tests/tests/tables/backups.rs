@@ -1,0 +1,92 @@
+//! Backups of a running cluster and their restore, in the library and in the shell.
+
+use std::process::Command;
+
+use serde_json::Value;
+use starlings::commands::Commands;
+use starlings::pipe::MemoryNetwork;
+use starlings::prelude::*;
+
+use crate::binary::starlings;
+use crate::common::{LIST, add, committed_rows, leader_first, numbers, put};
+use crate::in_process::{stored, three_voters};
+use crate::shell::{COOKIE, Shell};
+
+/// Runs the program with `--json`, and returns its last answer.
+fn run(args: &[&str]) -> Value {
+    let mut command = Command::new(starlings());
+    let output = command.args(args).arg("--json").env("STARLINGS_COOKIE", COOKIE).output().unwrap();
+    let last = str::from_utf8(&output.stdout).unwrap().lines().last().unwrap_or_default();
+    let answer: Value = serde_json::from_str(last).unwrap_or_else(|_| panic!("{output:?}"));
+    assert_eq!(answer["ok"], output.status.success(), "{output:?}");
+    answer
+}
+
+/// Goal: a follower's backup has every write that the leader has acknowledged, and a cluster that is restored from it has
+/// those rows on all voters, no locks, and higher fencing tokens.
+// promise: table.backup
+// promise: table.restore
+#[tokio::test(flavor = "multi_thread")]
+async fn a_cluster_is_restored_from_the_backup_of_a_follower() {
+    let folder = tempfile::tempdir().unwrap();
+    let backup = folder.path().join("backup");
+    let nodes = three_voters(&MemoryNetwork::default(), |_| TablesConfig::voters(LIST)).await;
+    let [leader, follower, other] = leader_first(nodes.into());
+    let lock = leader.lock(["door"]).await.unwrap();
+    let token = lock.token();
+    put(&leader, 1, 1).await;
+    assert_eq!(follower.tables().backup(&backup).await.unwrap().rows, 1);
+    put(&leader, 2, 2).await;
+    drop(lock);
+    tokio::join!(leader.shutdown(), follower.shutdown(), other.shutdown());
+
+    let config = |name: &str| stored(folder.path(), name).bootstrap(false);
+    config("a").restore("a@h", &backup).await.unwrap();
+    let [a, b, c] = three_voters(&MemoryNetwork::default(), config).await;
+    for node in [&a, &b, &c] {
+        assert_eq!(committed_rows(node).await, [(1, 1)]);
+    }
+    assert!(c.lock(["door"]).await.unwrap().token() > token);
+    assert_eq!(add(&b, &numbers(&b).await, 1).await.unwrap(), 2);
+}
+
+#[test]
+fn the_shell_backs_up_verifies_and_restores() {
+    let folder = tempfile::tempdir().unwrap();
+    let path = |name| folder.path().join(name).into_os_string().into_string().unwrap();
+    let [local, fetched, file] = ["local", "fetched", "tables"].map(path);
+    let mut shell = Shell::start_with("a@localhost", &["--tables", "a@localhost"], COOKIE);
+    // Several chunks in all.
+    for key in 0..20 {
+        shell.until(&format!("table put t {key} \"{}\"", "x".repeat(40_000)), &true.into());
+    }
+    assert_eq!(shell.ok(&format!("backup {local}"))["rows"], 20);
+    let there = format!("{}={}", shell.name, shell.address);
+    let attach = |path: &str| run(&["attach", &there, "--eval", &format!("backup {path}")]);
+    let summary = attach(&fetched)["value"].take();
+    assert_eq!(summary["rows"], 20);
+    assert_eq!(attach(folder.path().to_str().unwrap())["error"]["kind"], "Backup");
+    shell.quit();
+
+    assert_eq!(run(&["verify", &fetched])["value"], summary);
+    assert_eq!(run(&["verify", &file])["error"]["kind"], "Backup");
+    let options = ["--tables", "b@localhost", "--tables-file", &file];
+    let restore = [&["restore", &fetched, "--name", "b@localhost"], &options[..]].concat();
+    assert_eq!(run(&restore)["error"]["kind"], "Backup");
+    let restore = [&restore[..], &["--other-cluster"]].concat();
+    assert_eq!(run(&restore)["value"], summary);
+    assert_eq!(run(&restore)["error"]["kind"], "Storage");
+    let mut shell = Shell::start_with("b@localhost", &options, COOKIE);
+    assert_eq!(shell.ok("table stats t")["rows"], 20);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_program_keeps_its_own_backup_command() {
+    let node =
+        Node::builder("a@localhost").listen("127.0.0.1:0").cookie(COOKIE).start().await.unwrap();
+    let own = async |_node, _words: Vec<String>| Ok::<_, &str>("own");
+    Commands::new().add("backup", "PATH", "its own", own).serve(&node).await.unwrap();
+    let there = format!("a@localhost={}", node.address().unwrap());
+    let attach = move || run(&["attach", &there, "--eval", "backup nightly"]);
+    assert_eq!(tokio::task::spawn_blocking(attach).await.unwrap()["value"], "own");
+}
