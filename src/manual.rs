@@ -21,6 +21,7 @@ pages! {
     Refs "../docs/refs.md"
     Caches "../docs/caches.md"
     Tables "../docs/tables.md"
+    #[cfg(feature = "durable")] OperatingTables "../docs/operating-tables.md"
     Locks "../docs/locks.md"
     ActorState "../docs/actor-state.md"
     StoredValues "../docs/stored-values.md"
