@@ -154,6 +154,7 @@ impl Effects<State> for Shared {
         {
             return crate::fetch::on_question(driver, message, reply);
         }
+        let Some(reply) = crate::backup::on_question(driver, from, question, reply) else { return };
         crate::reform::on_question(driver, from, question, reply);
     }
 }

@@ -13,11 +13,13 @@
 //! |---|---|
 //! | read and write | `table`, `transaction`, `read_set`, `fetch`, `catalog`, `index`, `watch` |
 //! | exclude others | `lock`, `waiters`, `suspension`, `strong`, `saved` |
+//! | back up and restore | `backup` |
 //! | encode values | `value`, `rewrite` |
 //! | run the machine | `config`, `service`, `effects`, `write_window`, `fair_queue`, `voters`, `reform`, `file` |
 
 pub mod proto;
 
+mod backup;
 mod catalog;
 mod config;
 mod effects;
@@ -37,6 +39,8 @@ mod service;
 mod strong;
 mod suspension;
 mod table;
+#[cfg(test)]
+mod testing;
 mod transaction;
 mod value;
 mod voters;
@@ -44,6 +48,9 @@ mod waiters;
 mod watch;
 mod write_window;
 
+#[doc(hidden)]
+pub use backup::RemoteBackupError;
+pub use backup::{BackupSummary, verify_backup};
 pub use config::TablesConfig;
 pub use error::{Abort, PendingWrite, TableError};
 pub use index::Index;
@@ -57,6 +64,7 @@ pub use service::{Tables, children};
 pub use table::{Table, TableRows, TableSnapshot, TableStats, Versioned};
 pub use transaction::{KEY_BYTES_MAX, TRANSACTION_BYTES_MAX, Tx, VALUE_BYTES_MAX, WRITES_MAX};
 pub use voters::{Member, Voters};
+pub use watch::{TableChange, TableChanges, TableChangesError};
 pub use watch::{TableChanged, TableLagged, TableWatch};
 
 // Aliases for backward compatibility.

@@ -51,6 +51,8 @@ mod window;
 
 use std::time::Duration;
 
+#[cfg(feature = "durable")]
+pub(crate) use membership::member_id;
 pub use membership::{COPIES_MAX, VOTERS_MAX, is_of};
 pub use persistence::{Identity, Save, Saved};
 pub use requests::Answer;
