@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use starlings_runtime::NodeId;
 
 use crate::error::TableError;
-use crate::proto::VOTERS_MAX;
+use crate::proto::{COPIES_MAX, VOTERS_MAX};
 
 /// Configures the tables: which nodes vote, and where this node stores its replica. A list of node names converts into it.
 #[derive(Debug, Clone, Default)]
@@ -17,6 +17,7 @@ pub struct TablesConfig {
     #[cfg(feature = "durable")]
     pub(crate) path: Option<PathBuf>,
     pub(crate) forbids_bootstrap: bool,
+    pub(crate) replicas_max: Option<usize>,
 }
 
 impl TablesConfig {
@@ -65,6 +66,13 @@ impl TablesConfig {
     #[doc(alias = "initial-cluster-state")]
     pub const fn bootstrap(mut self, is_allowed: bool) -> Self {
         self.forbids_bootstrap = !is_allowed;
+        self
+    }
+
+    /// Lowers the number of replicas from 16, so that a small test has nodes without one. Give all voters the same number.
+    #[doc(hidden)]
+    pub fn replicas_max(mut self, count: usize) -> Self {
+        self.replicas_max = Some(count.min(COPIES_MAX));
         self
     }
 

@@ -83,6 +83,9 @@ pub async fn children(node: &Node, config: TablesConfig) -> Result<Vec<ChildSpec
         if config.forbids_bootstrap {
             tables.driver().apply(|state, _, _| state.forbid_bootstrap());
         }
+        if let Some(count) = config.replicas_max {
+            tables.driver().apply(|state, _, _| state.limit_replicas(count));
+        }
         tables
     };
     #[cfg(feature = "durable")]

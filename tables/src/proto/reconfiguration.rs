@@ -81,14 +81,14 @@ impl Reconfiguration<'_> {
         let mut learners = config.learners.clone();
         learners.retain(|id| membership.is_present(*id) || !is_gone(*id));
         let is_new = |id| !config.members().any(|member| member == id);
-        for (id, _) in membership.present().filter(|(id, _)| is_new(*id)) {
+        for (id, node) in membership.present().filter(|(id, _)| is_new(*id)) {
+            let will_vote =
+                membership.is_listed(id) || config.voters.iter().any(|voter| is_of(*voter, node));
             // Otherwise a rolling restart under new names would run out of places.
             if config.voters.len() + learners.len() >= membership.copies_max() {
                 learners.retain(|id| membership.is_present(*id));
             }
-            if membership.is_listed(id)
-                || config.voters.len() + learners.len() < membership.copies_max()
-            {
+            if will_vote || config.voters.len() + learners.len() < membership.copies_max() {
                 learners.push(id);
             }
         }

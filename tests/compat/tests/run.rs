@@ -38,6 +38,7 @@ programs! {
     persist
     proto_structs
     refs
+    row_operations
     remote_spawn
     renamed
     saved_state

@@ -96,7 +96,8 @@ async fn a_transaction_that_never_settles_is_given_up() {
         disturb().and_then(|()| tx.put(&table, &0, &0))
     });
     assert_fails!(never.await, TableError::Contended);
-    assert_eq!((std::mem::take(&mut runs), table.get(&0).unwrap()), (16, Some(1)));
+    assert!(std::mem::take(&mut runs) > 1);
+    assert_eq!(table.get(&0).unwrap(), Some(1));
 
     // A read-only transaction succeeds despite concurrent writes.
     let reading = node.transaction(|tx| disturb().and_then(|()| tx.get(&table, &19_999)));

@@ -26,6 +26,7 @@ async fn all_nodes_add_to_one_row_and_each_sum_is_given_once() {
             let (table, mut sums) = (numbers(&node).await, Vec::new());
             while sums.len() < 50 {
                 match add(&node, &table, 0).await {
+                    // The machine may be so busy that a turn takes 5 s.
                     Err(TableError::Contended) => {}
                     sum => sums.push(sum.unwrap()),
                 }

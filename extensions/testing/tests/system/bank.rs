@@ -64,17 +64,24 @@ pub(crate) async fn audit(node: &Node, history: &History) -> Answer {
     let (Ok(balances), Ok(receipts)) = (balances(node).await, receipts(node).await) else {
         return Answer::NotDone;
     };
-    let (Ok(receipts), Ok(balances)) = (receipts.fresh().await, balances.snapshot()) else {
-        return Answer::NotDone;
+    let id = last.unwrap_or_default() as u64;
+    let read = if node.tables().has_replica() {
+        receipts.fresh().await.and_then(|receipts| {
+            let total: i64 = balances.range(..)?.map(|row| row.unwrap().1).sum();
+            Ok((receipts.get(&id)?, total))
+        })
+    } else {
+        let reading = node.transaction(|tx| {
+            Ok((tx.get(&receipts, &id)?, tx.range(&balances, ..)?.iter().map(|row| row.1).sum()))
+        });
+        reading.await
     };
-    if let Some(id) = last {
-        assert!(
-            receipts.get(&(id as u64)).unwrap().is_some(),
-            "a fresh read on {} lacks request {id}",
-            node.name()
-        );
-    }
-    let total: i64 = balances.range(..).map(|row| row.unwrap().1).sum();
+    let Ok((receipt, total)) = read else { return Answer::NotDone };
+    assert!(
+        last.is_none() || receipt.is_some(),
+        "a fresh read on {} lacks request {id}",
+        node.name()
+    );
     assert_eq!(total, i64::from(ACCOUNTS) * OPENING_BALANCE, "the total on {}", node.name());
     Answer::Done
 }
@@ -82,9 +89,9 @@ pub(crate) async fn audit(node: &Node, history: &History) -> Answer {
 pub(crate) async fn check(nodes: &[Node], history: &History) -> Fallible<()> {
     for node in nodes {
         let unreadable = |error| format!("{} cannot read the tables: {error}", node.name());
-        let receipts = receipts(node).await?.fresh().await.map_err(unreadable)?;
-        let committed: BTreeSet<_> =
-            receipts.range(..).map(|row| row.unwrap().0 as RequestId).collect();
+        let receipts = receipts(node).await?;
+        let receipts = node.transaction(|tx| tx.range(&receipts, ..)).await.map_err(unreadable)?;
+        let committed: BTreeSet<_> = receipts.iter().map(|row| row.0 as RequestId).collect();
         history.check_effects(|action| matches!(action, Action::Transfer { .. }), &committed)?;
 
         let mut expected: Balances =
@@ -107,7 +114,8 @@ pub(crate) async fn check(nodes: &[Node], history: &History) -> Fallible<()> {
 }
 
 async fn rows(node: &Node) -> Fallible<Balances> {
-    Ok(balances(node).await?.range(..)?.collect::<Result<_, _>>()?)
+    let balances = balances(node).await?;
+    Ok(node.transaction(|tx| tx.range(&balances, ..)).await?.into_iter().collect())
 }
 
 /// Keeps a copy of the balances up to date.
@@ -156,7 +164,7 @@ pub(crate) fn watcher() -> ChildSpec {
 }
 
 pub(crate) async fn check_watchers(nodes: &[Node]) -> Fallible<()> {
-    for node in nodes {
+    for node in nodes.iter().filter(|node| node.tables().has_replica()) {
         let copy = node.named::<Watcher>(WATCHER).ok_or("a watcher is gone")?.copy().await?;
         assert_eq!(
             copy,

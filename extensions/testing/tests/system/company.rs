@@ -34,7 +34,8 @@ impl Company {
     }
 
     async fn start_node(&self, mut builder: NodeBuilder) -> Fallible<Node> {
-        let mut tables = TablesConfig::voters((0..self.plan.voters).map(name));
+        let mut tables =
+            TablesConfig::voters((0..self.plan.voters).map(name)).replicas_max(self.plan.replicas);
         if self.plan.has_files {
             tables = tables.stored_in("company.tables");
         }

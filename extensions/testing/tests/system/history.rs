@@ -6,7 +6,7 @@ use std::sync::Arc;
 use parking_lot::{Mutex, MutexGuard};
 use starlings::{Node, NodeInstance};
 
-use crate::{Fallible, accounts, cached, locks};
+use crate::{Fallible, accounts, cached, counters, locks};
 
 /// Requests are numbered from 0.
 pub(crate) type RequestId = usize;
@@ -26,6 +26,7 @@ pub(crate) enum Action {
     Deposit(accounts::Book),
     Read(accounts::Book),
     Transfer { from: u32, to: u32 },
+    Count(counters::Counter),
     Audit,
     Lock,
     CachePut,
@@ -44,6 +45,7 @@ pub(crate) struct Records {
     pub(crate) requests: Vec<Request>,
     pub(crate) accounts: accounts::Records,
     pub(crate) locks: locks::Records,
+    pub(crate) counters: counters::Records,
     pub(crate) cached: cached::Records,
     /// Whether a fault may have cost a node or a session.
     pub(crate) has_losses: bool,

@@ -8,8 +8,9 @@ use tokio::time::sleep;
 
 use crate::accounts::{self, Book};
 use crate::company::Company;
+use crate::counters::Counter;
 use crate::history::Action;
-use crate::{bank, cached, locks, services};
+use crate::{bank, cached, counters, locks, services};
 
 /// Sends requests to random running nodes, without waiting for the answers, until it is aborted.
 pub(crate) async fn generate(world: World, company: Company) {
@@ -39,7 +40,9 @@ fn draw(world: &World, keys: u32) -> Action {
     match world.random(0..100) {
         0..40 => Action::Deposit(book),
         40..55 => Action::Read(book),
-        55..80 => Action::Transfer {
+        55..60 => Action::Count(Counter::Added),
+        60..65 => Action::Count(Counter::Updated),
+        65..80 => Action::Transfer {
             from: world.random(0..bank::ACCOUNTS),
             to: world.random(0..bank::ACCOUNTS),
         },
@@ -60,6 +63,7 @@ fn send(node: &Node, company: &Company, action: Action) {
             Action::Deposit(book) => accounts::deposit(&client, history, id, book).await,
             Action::Read(book) => accounts::read(&client, &company, book).await,
             Action::Transfer { from, to } => bank::transfer(&client, id, from, to).await,
+            Action::Count(counter) => counters::count(&client, history, counter).await,
             Action::Audit => bank::audit(&client, history).await,
             Action::Lock => locks::hold(&client, history).await,
             Action::CachePut => cached::put(&client, id).await,

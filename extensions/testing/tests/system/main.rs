@@ -10,6 +10,7 @@ mod accounts;
 mod bank;
 mod cached;
 mod company;
+mod counters;
 mod faults;
 mod history;
 mod load;
@@ -34,8 +35,8 @@ type Fallible<T> = Result<T, Box<dyn Error>>;
 /// The number of seeds in a long run. The first runs twice, to check that it repeats.
 const SEEDS: u64 = 2;
 
-/// The number of seeds in a short run. They take up to a minute in a debug build.
-const SMALL_SEEDS: usize = 2;
+/// The number of seeds in a short run: as many small ones as fit into a minute in a debug build.
+const SMALL_SEEDS: usize = 6;
 
 /// How long the cluster may take to recover once the faults have stopped.
 const RECOVERY: Duration = Duration::from_secs(60);
@@ -104,6 +105,7 @@ async fn check(nodes: &[Node], company: &Company) -> Fallible<()> {
     accounts::check(nodes, history).await?;
     bank::check(nodes, history).await?;
     bank::check_watchers(nodes).await?;
+    counters::check(nodes, history).await?;
     locks::check(nodes, history).await?;
     cached::check(nodes, history).await?;
     services::check(nodes).await

@@ -26,13 +26,15 @@ pub(crate) struct Plan {
     pub(crate) burst: u32,
     /// How long load and faults last.
     pub(crate) duration: Duration,
+    /// The nodes beyond this number have no replica of the tables.
+    pub(crate) replicas: usize,
 }
 
 impl Plan {
     /// Whether the plan has a real cluster, and yet runs quickly without optimization.
     pub(crate) fn is_small(&self) -> bool {
         let requests = self.requests_per_second * self.duration.as_secs() + u64::from(self.burst);
-        self.nodes == 3 && requests <= 600
+        (3..=4).contains(&self.nodes) && requests <= 600
     }
 
     pub(crate) fn draw(world: &World) -> Self {
@@ -52,6 +54,7 @@ impl Plan {
             requests_per_second: world.random(5..=40),
             burst: if one_in(4) { world.random(1000..=3000) } else { 0 },
             duration: Duration::from_secs(world.random(30..=90)),
+            replicas: if one_in(2) { voters + world.random(0..2) } else { NODES_MAX },
         }
     }
 }

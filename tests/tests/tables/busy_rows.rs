@@ -1,0 +1,137 @@
+//! Many writers of one row, on several nodes.
+
+use std::time::Duration;
+
+use starlings::prelude::*;
+use tokio::time::Instant;
+
+use crate::common::{add, assert_fails, numbers};
+use crate::simulated::{cut_off, fix_delay, simulate, spawn_all, three_voters};
+
+const DELAY: Duration = Duration::from_millis(5);
+
+/// Goal: no transaction fails, and the leader, which sees each commit first, does not starve the followers.
+// promise: table.turns
+#[test]
+fn transactions_on_one_row_take_turns_between_tasks_and_nodes() {
+    simulate(async |world| {
+        let nodes = three_voters(&world).await;
+        fix_delay(&world, DELAY);
+        let end = Instant::now() + Duration::from_secs(7);
+        let tasks = nodes.iter().cycle().take(9).cloned().map(async move |node| {
+            let table = numbers(&node).await;
+            let mut count = 0;
+            while Instant::now() < end {
+                add(&node, &table, 0).await.unwrap();
+                count += 1;
+            }
+            count
+        });
+        let counts: Vec<i64> = spawn_all(&world, tasks).await;
+        let sum: i64 = counts.iter().sum();
+        assert_eq!(numbers(&nodes[0]).await.fetch(&0).await.unwrap(), Some(sum));
+        assert!(counts.iter().all(|count| *count > sum / 30), "{counts:?}");
+    });
+}
+
+/// Goal: a transaction that reads a busy row, and writes another one, gets through as well.
+#[test]
+fn a_reader_of_a_busy_row_is_not_starved() {
+    simulate(async |world| {
+        let nodes = three_voters(&world).await;
+        fix_delay(&world, DELAY);
+        let writers = nodes.clone().map(|node| {
+            world.spawn(async move {
+                let table = numbers(&node).await;
+                while add(&node, &table, 0).await.is_ok() {}
+            })
+        });
+        for node in &nodes {
+            let table = numbers(node).await;
+            let copy = node.transaction(|tx| {
+                let sum = tx.range(&table, ..1)?.iter().map(|row| row.1).sum();
+                tx.put(&table, &1, &sum)
+            });
+            copy.await.unwrap();
+        }
+        assert!(writers.iter().all(|writer| !writer.is_finished()));
+    });
+}
+
+#[test]
+fn updates_of_one_node_commit_in_the_order_of_their_calls() {
+    simulate(async |world| {
+        let [_, node, _] = three_voters(&world).await;
+        let table = numbers(&node).await;
+        let updates = (1..=20)
+            .map(|number| table.update(&0, move |old| Some(old.unwrap_or(0) * 2 + number % 2)));
+        let mut updates: Vec<_> = updates.map(Box::pin).map(Some).collect();
+        std::future::poll_fn(|context| {
+            for update in &mut updates {
+                update.take_if(|it| it.as_mut().poll(context).map(Result::unwrap).is_ready());
+            }
+            if updates.iter().all(Option::is_none) {
+                std::task::Poll::Ready(())
+            } else {
+                std::task::Poll::Pending
+            }
+        })
+        .await;
+        assert_eq!(table.get(&0).unwrap(), Some(0b1010_1010_1010_1010_1010));
+    });
+}
+
+/// Goal: those who wait for their turn do not each wait 5 s for a quorum, one after the other.
+#[test]
+fn a_line_of_updates_fails_together_in_an_outage() {
+    simulate(async |world| {
+        let [_, node, _] = three_voters(&world).await;
+        let table = numbers(&node).await;
+        cut_off(&world, &node).await;
+        let began = Instant::now();
+        let updates =
+            std::iter::repeat_n(table, 20).map(async |table| table.update(&0, |_| Some(1)).await);
+        for outcome in spawn_all(&world, updates).await {
+            assert_fails!(outcome, TableError::NoQuorum(_));
+        }
+        assert!(began.elapsed() < Duration::from_secs(11));
+    });
+}
+
+// promise: table.add
+#[test]
+fn additions_share_round_trips_and_each_gets_its_own_sum() {
+    simulate(async |world| {
+        let nodes = three_voters(&world).await;
+        numbers(&nodes[0]).await.add(&1, 0).await.unwrap();
+        fix_delay(&world, DELAY);
+        let began = Instant::now();
+        let additions = nodes.iter().cycle().take(300).cloned();
+        let additions = additions.map(async |node| numbers(&node).await.add(&0, -1).await.unwrap());
+        let mut sums = spawn_all(&world, additions).await;
+        sums.sort_unstable();
+        assert_eq!(sums, (-300..0).collect::<Vec<_>>());
+        assert!(began.elapsed() < 60 * DELAY, "{:?}", began.elapsed());
+    });
+}
+
+/// Sequence: each node sees room for its addition, but only one fits.
+// promise: table.add
+#[test]
+fn an_addition_that_overflows_is_refused() {
+    simulate(async |world| {
+        let nodes = three_voters(&world).await;
+        numbers(&nodes[0]).await.put(&0, &(i64::MAX - 1)).await.unwrap();
+        for node in &nodes {
+            numbers(node).await.fresh().await.unwrap();
+        }
+        let additions = nodes.clone().map(async |node| numbers(&node).await.add(&0, 1).await);
+        let (fitting, refused): (Vec<_>, Vec<_>) =
+            spawn_all(&world, additions).await.into_iter().partition(Result::is_ok);
+        assert_eq!(fitting.len(), 1);
+        for outcome in refused {
+            assert_fails!(outcome, TableError::Overflow(row) if row == "row 0 of table `numbers`");
+        }
+        assert_eq!(numbers(&nodes[0]).await.fetch(&0).await.unwrap(), Some(i64::MAX));
+    });
+}

@@ -1,0 +1,76 @@
+//! `clear` and `drop_table`.
+
+use starlings::prelude::*;
+use starlings::tables::WRITES_MAX;
+
+use crate::common::{LIST, alone, assert_fails, committed_rows, numbers};
+use crate::simulated::{simulate, three_voters_with};
+
+// promise: table.clear
+#[test]
+fn a_cleared_table_and_its_index_stay_empty_after_a_restart_and_without_one_voter() {
+    simulate(async |world| {
+        let [a, b, c] =
+            three_voters_with(&world, TablesConfig::voters(LIST).stored_in("tables")).await;
+        let table = numbers(&b).await;
+        let by_value = table.index("by_value", |value| *value).unwrap();
+        by_value.build().await.unwrap();
+        b.transaction(|tx| (0..50).try_for_each(|key| tx.put(&table, &key, &1))).await.unwrap();
+        world.power_off(&c);
+        table.clear().await.unwrap();
+        table.put(&7, &1).await.unwrap();
+        assert_eq!(by_value.get(&1).unwrap(), [(7, 1)]);
+        world.power_off(&a);
+        world.power_off(&b);
+        for node in [a, c] {
+            world.restart(&node).await.unwrap();
+        }
+        for node in world.nodes() {
+            assert_eq!(committed_rows(&node).await, [(7, 1)]);
+        }
+    });
+}
+
+#[tokio::test]
+async fn a_dropped_table_loses_its_key_type_and_its_indexes() {
+    let node = alone().await;
+    let table = numbers(&node).await;
+    table.index("by_value", |value| *value).unwrap().build().await.unwrap();
+    table.put(&1, &1).await.unwrap();
+    assert!(node.tables().drop_table("numbers").await.unwrap());
+    assert!(!node.tables().drop_table("numbers").await.unwrap());
+    assert_eq!(table.get(&1).unwrap(), None);
+    let texts: Table<String, bool> = node.open_table("numbers").await.unwrap();
+    texts.put("a", &true).await.unwrap();
+    assert_fails!(node.tables().clear("starlings.locks").await, TableError::BadName);
+}
+
+/// Sequence: a transaction reads more rows than are compared one by one, and the table is then removed.
+// promise: table.clear
+#[tokio::test(flavor = "multi_thread")]
+async fn a_transaction_that_has_read_a_whole_table_conflicts_with_its_removal() {
+    let node = alone().await;
+    let table = numbers(&node).await;
+    let sums: Table<u64, usize> = node.open_table("sums").await.unwrap();
+    let runtime = tokio::runtime::Handle::current();
+    for drops in [false, true] {
+        let keys = 0..WRITES_MAX as u64;
+        node.transaction(|tx| keys.clone().try_for_each(|key| tx.put(&table, &key, &1)))
+            .await
+            .unwrap();
+        table.put(&u64::MAX, &1).await.unwrap();
+        let tables = node.tables();
+        let remove = async || {
+            if drops { tables.drop_table("numbers").await } else { tables.clear("numbers").await }
+        };
+        let counting = node.transaction(|tx| {
+            let count = tx.range(&table, ..)?.len();
+            if count > 0 {
+                tokio::task::block_in_place(|| runtime.block_on(remove()))?;
+            }
+            tx.put(&sums, &0, &count)
+        });
+        counting.await.unwrap();
+        assert_eq!(sums.get(&0).unwrap(), Some(0));
+    }
+}

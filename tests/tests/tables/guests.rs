@@ -1,0 +1,145 @@
+//! Nodes without a replica.
+
+use std::time::Duration;
+
+use starlings::prelude::*;
+use starlings::until;
+use starlings_testing::World;
+use tokio::time::{Instant, sleep};
+
+use crate::common::{DEADLINE, LIST, add, assert_fails, numbers};
+use crate::simulated::{simulate, spawn_all, start, three_voters_with};
+
+#[derive(Debug)]
+struct Counter(u64);
+
+#[actor(name = "test.guest-counter", spawnable = false)]
+impl Counter {
+    async fn init(cx: &mut Cx<Self>) -> Result<Self, TableError> {
+        Ok(Self(cx.saved().await?.unwrap_or(0)))
+    }
+    #[call]
+    async fn next(&mut self, cx: &mut Cx<Self>) -> Result<u64, TableError> {
+        self.0 += 1;
+        cx.save(&self.0).await.map(|()| self.0)
+    }
+    #[call]
+    fn get(&self) -> u64 {
+        self.0
+    }
+}
+
+/// Starts three voters that hold all replicas, and two guests. Returns the leader and the guests.
+async fn with_guests(world: &World) -> [Node; 3] {
+    let config = TablesConfig::voters(LIST).replicas_max(3);
+    let [leader, ..] = three_voters_with(world, config.clone()).await;
+    let guests = [start(world, "g", config.clone()).await, start(world, "h", config).await];
+    for guest in &guests {
+        guest.tables().ready().await.unwrap();
+        assert!(!guest.tables().has_replica());
+    }
+    let [g, h] = guests;
+    [leader, g, h]
+}
+
+// promise: table.guest
+#[test]
+fn a_guest_runs_transactions_and_refuses_local_reads() {
+    simulate(async |world| {
+        let [leader, guest, _] = with_guests(&world).await;
+        let table = numbers(&guest).await;
+        numbers(&leader).await.put(&1, &10).await.unwrap();
+        assert_eq!(table.fetch(&1).await.unwrap(), Some(10));
+        assert_eq!(table.add(&2, 20).await.unwrap(), 20);
+        table.put(&3, &30).await.unwrap();
+        let moving = guest.transaction(|tx| {
+            // The closure never sees a row as absent that is merely not fetched yet.
+            assert_eq!(tx.get(&table, &1)?, Some(10));
+            tx.remove(&table, &1)?;
+            assert_eq!(tx.first(&table, .., 1)?, [(2, 20)]);
+            assert_eq!(tx.last(&table, .., 1)?, [(3, 30)]);
+            tx.range(&table, ..)
+        });
+        assert_eq!(moving.await.unwrap(), [(2, 20), (3, 30)]);
+        assert_fails!(table.get(&2), TableError::NoReplica);
+        assert_fails!(table.range(..), TableError::NoReplica);
+        assert_fails!(table.fresh().await, TableError::NoReplica);
+        let wrong: Table<String, i64> = guest.open_table("numbers").await.unwrap();
+        assert_fails!(wrong.fetch("a").await, TableError::WrongKey { .. });
+        assert_fails!(wrong.put("a", &1).await, TableError::WrongKey { .. });
+        table.clear().await.unwrap();
+        assert_eq!(table.fetch(&2).await.unwrap(), None);
+    });
+}
+
+#[test]
+fn a_guest_cannot_fetch_a_large_table_at_once() {
+    simulate(async |world| {
+        let [leader, guest, _] = with_guests(&world).await;
+        let texts = async |node: &Node| node.open_table::<u8, String>("texts").await.unwrap();
+        for key in 0..9 {
+            texts(&leader).await.put(&key, &"x".repeat(1_000_000)).await.unwrap();
+        }
+        let table = texts(&guest).await;
+        assert_fails!(
+            guest.transaction(|tx| tx.range(&table, ..)).await,
+            TableError::TooLarge { .. }
+        );
+        assert_eq!(guest.transaction(|tx| tx.first(&table, .., 1)).await.unwrap().len(), 1);
+    });
+}
+
+// promise: table.guest
+#[test]
+fn guests_hand_a_lock_over_at_once_and_keep_it_when_the_leader_dies() {
+    simulate(async |world| {
+        let [leader, g, h] = with_guests(&world).await;
+        drop(g.lock(["job"]).await.unwrap());
+        let lock = g.lock(["job"]).timeout(Duration::ZERO).await.unwrap();
+        assert_fails!(h.lock(["job"]).timeout(Duration::ZERO).await, TableError::Busy { .. });
+        let waiting = world.spawn(h.lock(["job"]).into_future());
+        world.power_off(&leader);
+        sleep(Duration::from_secs(15)).await;
+        assert!(lock.is_held() && !waiting.is_finished());
+        let first = lock.token();
+        let released = Instant::now();
+        lock.unlock().await.unwrap();
+        assert!(waiting.await.unwrap().unwrap().token() > first);
+        assert!(released.elapsed() < Duration::from_millis(200));
+    });
+}
+
+#[test]
+fn an_actor_on_a_guest_exits_when_its_state_is_removed_from_outside() {
+    simulate(async |world| {
+        let [_, g, h] = with_guests(&world).await;
+        let counter = g.spawn::<Counter>(()).cluster_name("counter").await.unwrap();
+        assert_eq!(counter.next().await.unwrap().unwrap(), 1);
+        let states = h.tables().singleton_states::<u64>();
+        assert_eq!(states.get("counter").await.unwrap(), Some(1));
+        assert!(states.remove("counter").await.unwrap());
+        until(DEADLINE, async || counter.get().await.is_err()).await.unwrap();
+    });
+}
+
+// promise: table.guest
+#[test]
+fn every_node_of_a_large_cluster_saves_state_and_takes_locks() {
+    let count = if cfg!(starlings_long) { 100 } else { 18 };
+    simulate(async |world| {
+        let names = (3..count).map(|number| format!("n{number}@h")).chain(LIST.map(str::to_owned));
+        let nodes = world.start_all(names, async |it| it.tables(LIST).start().await).await.unwrap();
+        let tasks = nodes.iter().cloned().map(async |node| {
+            node.tables().ready().await.unwrap();
+            let counter =
+                node.spawn::<Counter>(()).cluster_name(node.name().as_str()).await.unwrap();
+            assert_eq!(counter.next().await.unwrap().unwrap(), 1);
+            let lock = node.lock(["job"]).await.unwrap();
+            add(&node, &numbers(&node).await, 0).await.unwrap();
+            lock.unlock().await.unwrap();
+        });
+        spawn_all(&world, tasks).await;
+        assert_eq!(nodes.iter().filter(|node| node.tables().has_replica()).count(), 16);
+        assert_eq!(numbers(&nodes[0]).await.fetch(&0).await.unwrap(), Some(count));
+    });
+}
