@@ -18,7 +18,7 @@ fn transactions_on_one_row_take_turns_between_tasks_and_nodes() {
         let nodes = three_voters(&world).await;
         fix_delay(&world, DELAY);
         let end = Instant::now() + Duration::from_secs(7);
-        let tasks = nodes.iter().cycle().take(9).cloned().map(async move |node| {
+        let tasks = nodes.iter().cycle().take(9).cloned().map(|node| async move {
             let table = numbers(&node).await;
             let mut count = 0;
             while Instant::now() < end {
