@@ -209,6 +209,13 @@ impl State {
         self.kinds.get(kind).and_then(|kind| kind.shards.as_ref()).is_some_and(Shards::is_active)
     }
 
+    /// Whether this node has lost a shard in a conflict, and has not [drained](State::drained) it yet.
+    #[must_use]
+    pub fn has_lost(&self, kind: &Key, shard: Shard) -> bool {
+        let shards = self.kinds.get(kind).and_then(|kind| kind.shards.as_ref());
+        shards.is_some_and(|shards| shards.has_lost(&self.names, shard))
+    }
+
     /// Whether all shards of a kind are open on other nodes. While the hosts do not all see each other, a shard without a
     /// known owner may be open on a host that is out of reach, and counts as such unless this node still has values for it.
     #[must_use]

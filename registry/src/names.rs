@@ -133,11 +133,12 @@ impl Effects<State> for NamesEffects {
             }
             Event::Conflict { name, loser, winner } => {
                 let policy = self.policies.lock().remove(&name).unwrap_or_default();
-                self.successors.note_superseded(&name, &loser);
+                self.successors.note_superseded(node, &name, &loser);
                 policy.apply(node, name, loser, node.bind(&winner));
             }
             Event::Moved { name, from, to } => {
                 self.policies.lock().remove(&name);
+                self.successors.note_superseded(node, &name, &from);
                 tracing::info!(name = %Escaped(&name), ?from, ?to, "a cluster name moved to another actor");
                 let why = format_args!("{to} has taken over the name");
                 node.journal().note((Topic::Names, "Moved"), &name, Some(&from), &why);

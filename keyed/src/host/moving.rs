@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 use starlings_registry::proto::names::Value;
 use starlings_replication::proto::batch::encode;
 use starlings_runtime::service::Encoded;
-use starlings_runtime::{Cx, NodeInstance};
+use starlings_runtime::{Cx, ExitReason, NodeInstance};
 use tokio::time::Instant;
 
 use super::Host;
@@ -65,6 +65,7 @@ impl Host {
         for (key, current) in self.table.take_all_current(shard) {
             self.stop(shard, key, current, cx);
         }
+        self.supersede_if_lost(shard);
         if self.table.all_stopping(shard).all(|(_, stopping)| stopping.is_late) {
             self.release(shard);
         } else {
@@ -76,10 +77,25 @@ impl Host {
         }
     }
 
+    /// Stops the actors of a shard that was lost in a conflict after their current messages. The winner's actors are already
+    /// handling later messages, which the remaining casts must not undo.
+    fn supersede_if_lost(&mut self, shard: Shard) {
+        if self.service.read(|state| state.has_lost(&self.kind, shard)) {
+            let node = self.service.node();
+            for (_, Stopping { instance, .. }) in self.table.all_stopping(shard) {
+                instance.handoff.note_superseded(node);
+                if let Some(pid) = &instance.pid {
+                    node.stop(pid, ExitReason::Shutdown);
+                }
+            }
+        }
+    }
+
     /// Gives up a shard that is drained.
     pub(super) fn release(&mut self, shard: Shard) {
         if self.table.stage(shard) == Stage::Draining {
             self.moves += 1;
+            self.supersede_if_lost(shard);
             let values = self.pack(shard);
             let shard = (&self.kind, shard);
             self.service.apply(|state, now, outbox| state.drained(now, shard, values, outbox));

@@ -19,7 +19,7 @@ use starlings_registry::Key;
 use starlings_registry::proto::names::{self, NameError, Value};
 use starlings_replication::proto::Output;
 use starlings_runtime::service::{Sight, Standing, Turns};
-use starlings_runtime::{AnyPid, NodeId, NodeInstance};
+use starlings_runtime::{AnyPid, DeadLetterReason, NodeId, NodeInstance};
 
 use super::candidates::{Candidates, Shape};
 use super::wire::{Mark, Name, Offer, Shard, Stage, metadata};
@@ -339,6 +339,14 @@ impl Shards {
         (!matches!(entry.phase, Phase::Standby | Phase::Opening { .. })).then_some(&entry.name)
     }
 
+    /// Whether the host still has a shard whose name it has lost in a conflict.
+    pub(super) fn has_lost(&self, names: &names::State, shard: Shard) -> bool {
+        self.all.get(usize::from(shard)).is_some_and(|entry| {
+            entry.phase != Phase::Standby
+                && names.whereis(&entry.name).is_none_or(|owner| owner.pid != self.host)
+        })
+    }
+
     /// Something has happened to the claim to a shard, or only to its values.
     pub(super) fn on_changed(&mut self, cx: &mut Context<'_>, shard: Shard, is_claim: bool) {
         if is_claim {
@@ -348,8 +356,17 @@ impl Shards {
         self.reconcile(cx, shard);
     }
 
-    /// Gives up a shard whose actors have ended.
-    pub(super) fn release(&mut self, cx: &mut Context<'_>, shard: Shard, values: Vec<Value>) {
+    /// Gives up a shard whose actors have ended. The winner of a conflict gets their state, but not their casts.
+    pub(super) fn release(&mut self, cx: &mut Context<'_>, shard: Shard, mut values: Vec<Value>) {
+        let is_lost = self.has_lost(cx.names, shard);
+        let backlog: Vec<_> =
+            values.extract_if(.., |value| is_lost && value.encoded.is_backlog()).collect();
+        if !backlog.is_empty() {
+            let why = "another node has taken over the shard, and may have handled later messages";
+            let reason = DeadLetterReason::CannotHandOff(why.to_owned());
+            let kind = self.kind.as_str().to_owned();
+            cx.outbox.push(Output::Event(Event::DeadLetters { kind, backlog, reason }));
+        }
         let Some(entry) = self.all.get_mut(usize::from(shard)) else { return };
         if std::mem::replace(&mut entry.phase, Phase::Standby) == Phase::Standby {
             return;

@@ -44,10 +44,11 @@ impl Successors {
         }
     }
 
-    /// Records that an actor has lost its name in a conflict.
-    pub(super) fn note_superseded(&self, name: &Key, loser: &AnyPid) {
-        if let Some(handoff) = self.0.lock().get(&(name.clone(), loser.serial())) {
-            handoff.note_superseded();
+    /// Records that an actor has lost its name to another one.
+    pub(super) fn note_superseded(&self, node: &Node, name: &Key, loser: &AnyPid) {
+        let handoff = self.0.lock().get(&(name.clone(), loser.serial())).cloned();
+        if let Some(handoff) = handoff {
+            handoff.note_superseded(node);
         }
     }
 

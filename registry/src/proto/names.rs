@@ -157,6 +157,8 @@ pub struct State {
     /// The seniority marks that other nodes have published.
     marks: BTreeMap<NodeInstance, Marks>,
     exited: Exited,
+    /// The claims of remote actors that have exited, until their nodes withdraw them. Their values may not be announced yet.
+    unwithdrawn: BTreeMap<Key, AnyPid>,
     /// The names that several nodes claim, with the time at which each conflict began.
     contested: BTreeMap<Key, Duration>,
     /// The names whose claims this node relays.
@@ -183,6 +185,7 @@ impl State {
             seniority,
             marks,
             exited,
+            unwithdrawn: BTreeMap::new(),
             contested,
             relayed,
             relayed_by_others,
@@ -372,6 +375,7 @@ impl State {
             let facts = self.facts.keys_of(pid.instance(), keys_of_actor(pid.serial()));
             let names: Vec<_> = facts.map(|(_, name)| name.clone()).collect();
             for name in names {
+                self.unwithdrawn.insert(name.clone(), pid.clone());
                 self.change(now, &name, outbox, |claims| claims.remove(pid));
             }
         }
@@ -412,6 +416,9 @@ impl State {
             }
             (serial, _) => {
                 let pid = home.pid(serial);
+                if self.unwithdrawn.get(&name) == Some(&pid) {
+                    self.unwithdrawn.remove(&name);
+                }
                 self.change(now, &name, outbox, |claims| claims.remove_from(&home, &pid));
             }
         }

@@ -4,6 +4,7 @@
 
 mod bad_input;
 mod cluster;
+mod conflicts;
 mod dead_letters;
 mod drains;
 mod evacuation;

@@ -110,10 +110,12 @@ impl State {
     }
 
     /// If values for a name are on other nodes or in flight to them, returns when a batch last arrived from one of
-    /// those nodes, or zero if none has.
+    /// those nodes, or zero if none has. Values are also expected while the news of an owner's exit is ahead of its node's
+    /// facts.
     #[must_use]
     pub fn expected(&self, name: &Key) -> Option<Duration> {
-        self.handoffs.expected(name)
+        let is_unannounced = self.unwithdrawn.contains_key(name);
+        self.handoffs.expected(name).or(is_unannounced.then_some(Duration::ZERO))
     }
 
     /// Whether the last owner of an apparently free name may still hold it. That is so if its node is lost but another

@@ -284,7 +284,7 @@ impl<A: Actor> Drop for TakenMessages<'_, A> {
         let Some(handoff) = cell.core().handoff() else { return };
         handoff.note_terminating();
         if self.cx.any_gate().is_some_and(|gate| gate.is_replaced()) {
-            handoff.note_superseded();
+            handoff.note_replaced();
         }
         let handled = cell.mailbox.handled();
         let postponed = self.postponed.as_deref();

@@ -5,7 +5,10 @@
 //! instance decodes one chunk at a time, and handles the casts before those in its own mailbox. Unhandled calls are
 //! answered with `NoProc` instead, because their callers send them again.
 //!
-//! Invariant: a cast is in one mailbox, in one backlog, or reported as a dead letter.
+//! Invariants:
+//! - A cast is in one mailbox, in one backlog, or reported as a dead letter.
+//! - An instance handles no inherited cast after a message from its own mailbox, which may be a later one of the same sender.
+//! - An instance that has lost its name or its shard leaves no casts.
 
 use std::sync::Arc;
 
@@ -50,7 +53,7 @@ pub(crate) struct Inherit;
 /// Marks the position among an actor's messages at which its node lost a session.
 ///
 /// The senders on the lost node may have switched to another instance, which has then handled their later messages. So
-/// if this instance turns out to be superseded, the casts before the marker become dead letters. Handling them after
+/// if this instance turns out to have lost its saved state, the casts before the marker become dead letters. Handling them after
 /// the later messages could undo an acknowledged write.
 #[derive(Debug)]
 pub(crate) struct SessionLost {
@@ -238,7 +241,16 @@ pub(super) fn inherit<A: Actor>(
     handoff: &Handoff,
     batch: &mut Queue<Item<A::Message>>,
 ) {
-    let Some(chunk) = handoff.take_chunk() else { return };
+    let chunk = match handoff.take_chunk(cell.mailbox.handled()) {
+        Some(Ok(chunk)) => chunk,
+        Some(Err(late)) => {
+            for _ in 0..late.count_casts() {
+                cell.mailbox.note_handled();
+            }
+            return handoff.drop_late_chunk(node, late);
+        }
+        None => return,
+    };
     // The node that sent the cast is unknown here, so an `Origin` argument decodes without a node.
     let unknown = Arc::new(Peer::unbound(node.instance().clone()));
     let mut items = Vec::new();

@@ -38,6 +38,9 @@ pub const HAND_ON_BYTES_MAX: usize = 8 << 20;
 /// The largest backlog, in encoded bytes. An actor that keeps crashing could otherwise accept casts without limit.
 const BACKLOG_BYTES_MAX: usize = 256 << 20;
 
+/// Why the casts of an instance are not passed to one that has run at the same time.
+const OVERTAKEN: &str = "another instance has taken over, and may have handled later messages";
+
 /// Why a state handoff failed, either in sending the value or in taking it. Nothing has changed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
@@ -146,8 +149,12 @@ struct Values {
     phase: Phase,
     /// The [`SessionLost`] markers that are still among the actor's messages.
     lost_sessions: BusyCount,
-    /// Whether another instance has run at the same time, and has prevailed.
+    /// Whether the instance has lost its saved state.
+    is_replaced: bool,
+    /// Whether the instance has lost its name or its shard.
     is_superseded: bool,
+    /// How many inherited casts the instance has taken from `backlog`.
+    taken_casts: u64,
     /// How many casts the instance has inherited, and the history that came with them.
     inherited_casts: u64,
     inherited_history: CrashHistory,
@@ -155,6 +162,13 @@ struct Values {
     attempt: Option<Attempt>,
     /// Set if the instance has exited on an inherited cast that is exempt from the restart limit.
     next_history: Option<CrashHistory>,
+}
+
+impl Values {
+    /// Whether an actor that has begun this many messages is past its backlog, and has begun one from its own mailbox.
+    const fn is_past(&self, handled: u64) -> bool {
+        handled > self.taken_casts
+    }
 }
 
 /// The lifecycle phase of the instance.
@@ -231,11 +245,20 @@ impl Handoff {
         self.0.lock().name = Some((kind, name));
     }
 
-    /// Gives the actor a value, or a chunk of casts, from another instance.
+    /// Gives the actor a value, or a chunk of casts, from another instance. The casts become dead letters if the actor has
+    /// already begun a message of its own.
     pub fn give(&self, value: Encoded) {
         let mut values = self.0.lock();
+        let actor = values.actor.as_ref().and_then(Weak::upgrade);
         let casts = value.is_backlog().then(|| value.count_casts());
         if let Some(casts) = casts {
+            if let Some(actor) = actor.as_ref().filter(|it| values.is_past(it.fill().handled)) {
+                drop(values);
+                if let Some(node) = actor.core().pid().home().owner() {
+                    self.drop_chunks(&node, [value], OVERTAKEN);
+                }
+                return;
+            }
             values.inherited_casts += casts;
             values.inherited_history = values.inherited_history.or(value.crash_history());
             let place = values.backlog.iter().rposition(|chunk| chunk.form <= value.form);
@@ -243,7 +266,7 @@ impl Handoff {
         } else {
             values.received.push_back(value);
         }
-        let Some(actor) = values.actor.as_ref().and_then(Weak::upgrade) else { return };
+        let Some(actor) = actor else { return };
         // This runs under the lock, so that the casts are counted before the actor can take them.
         if let Some(count) = casts {
             actor.note_inherited(count);
@@ -294,9 +317,13 @@ impl Handoff {
         actor?.core().ended()
     }
 
-    /// Records that another instance has run at the same time as this one, and has prevailed.
-    pub fn note_superseded(&self) {
+    /// Records that the instance has lost its name or its shard, so that the casts which it leaves become dead letters.
+    pub fn note_superseded(&self, node: &Node) {
         self.0.lock().is_superseded = true;
+        // An exiting instance has put its casts here already. A running one drops those that it has inherited at its exit.
+        if self.0.lock().phase != Phase::Started {
+            self.drop_barred_backlog(node);
+        }
     }
 
     /// Makes the actor exit with the reason `Idle` when it is drained.
@@ -429,8 +456,21 @@ impl Handoff {
         !self.0.lock().backlog.is_empty()
     }
 
-    pub(super) fn take_chunk(&self) -> Option<Encoded> {
-        self.0.lock().backlog.pop_front()
+    /// Takes the next chunk for an actor that has begun `handled` messages. The error holds a chunk that has come too late.
+    pub(super) fn take_chunk(&self, handled: u64) -> Option<Result<Encoded, Encoded>> {
+        let mut values = self.0.lock();
+        let chunk = values.backlog.pop_front()?;
+        let is_late = values.is_past(handled);
+        values.taken_casts += chunk.count_casts();
+        Some(if is_late { Err(chunk) } else { Ok(chunk) })
+    }
+
+    pub(super) fn drop_late_chunk(&self, node: &Node, chunk: Encoded) {
+        self.drop_chunks(node, [chunk], OVERTAKEN);
+    }
+
+    pub(super) fn note_replaced(&self) {
+        self.0.lock().is_replaced = true;
     }
 
     pub(super) fn mark_lost_session(&self) -> SessionLost {
@@ -440,10 +480,8 @@ impl Handoff {
     /// Returns why the oldest remaining cast must not be passed to another instance, or `None` if it may be.
     pub(super) fn why_barred(&self) -> Option<&'static str> {
         let values = self.0.lock();
-        if values.is_superseded && !values.lost_sessions.is_zero() {
-            return Some(
-                "another instance took over while a connection was lost, and may have handled later messages",
-            );
+        if values.is_superseded || values.is_replaced && !values.lost_sessions.is_zero() {
+            return Some(OVERTAKEN);
         }
         values
             .next_history

@@ -118,10 +118,15 @@ impl Node {
         self.signal(&self.bound(pid.as_ref()), Signal::Kill);
     }
 
-    /// Kills a local actor at its next await point, with this reason.
+    /// Kills a local actor at its next await point, with this reason. After a name conflict, its casts become dead letters.
     #[doc(hidden)]
     pub fn kill_for(&self, pid: &AnyPid, reason: ExitReason) {
         if let Some(cell) = self.cell_of(pid) {
+            if reason.kind() == ExitReason::NAME_CONFLICT
+                && let Some(handoff) = cell.core().handoff()
+            {
+                handoff.note_superseded(self);
+            }
             cell.core().kill(reason);
         }
     }
