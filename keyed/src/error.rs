@@ -47,6 +47,11 @@ pub enum KeyedError {
     /// The cast was not sent.
     #[error(transparent)]
     Cast(#[from] CastError),
+    /// The keyed actors have left this node, but casts to keys or names are still queued on it.
+    #[error(
+        "the keyed actors have left this node, but casts are still queued on it, and would be lost with it: stop its senders, and call `evacuate_keys` again"
+    )]
+    Undelivered,
 }
 
 impl KeyedError {
@@ -54,7 +59,11 @@ impl KeyedError {
     #[must_use]
     pub fn is_retry_safe(&self) -> bool {
         match self {
-            Self::Unavailable(_) | Self::Full(_) | Self::Start(_) | Self::Unconfirmed => true,
+            Self::Unavailable(_)
+            | Self::Full(_)
+            | Self::Start(_)
+            | Self::Unconfirmed
+            | Self::Undelivered => true,
             Self::BadKind | Self::BadKey(_) | Self::Mismatch(_) => false,
             Self::Call(error) => error.is_retry_safe(),
             Self::Cast(error) => {
@@ -74,6 +83,7 @@ impl KeyedError {
             Self::Full(_) => "Full",
             Self::Start(_) => "Start",
             Self::Unconfirmed => "Unconfirmed",
+            Self::Undelivered => "Undelivered",
             Self::Call(error) => error.kind(),
             Self::Cast(error) => error.kind(),
         }

@@ -1,6 +1,8 @@
 //! Moving all keyed actors off a node that keeps running.
 
+use starlings_runtime::service::CAST_WAIT_MAX;
 use starlings_runtime::{CALL_TIMEOUT_MAX, Node, Pid};
+use tokio::time::Instant;
 
 use crate::error::KeyedError;
 use crate::host::{Host, HostMethods as _};
@@ -10,14 +12,15 @@ use crate::service;
 #[doc(alias("cordon", "decommission"))]
 pub trait Evacuate {
     /// Moves all keyed actors of this node to other nodes, and waits until the last one has exited and other nodes serve all
-    /// shards. No message is lost, as in any other move.
+    /// shards. By then, their handoff state and the casts that they have sent or left are on other nodes too.
     ///
     /// The node takes shards again when [`Evacuate::resume_keys`] is called, when its `Keyed` child restarts, or when the
     /// last other host withdraws too. An evacuated node can still send to keys, and its singletons stay where they are.
     ///
     /// # Errors
     /// `Unavailable` if no other node hosts one of the keyed actor types. The actors of that type stay here, and those of
-    /// the other types move. Also `Unavailable` if `resume_keys` is called before the evacuation is complete.
+    /// the other types move. Also `Unavailable` if `resume_keys` is called before the evacuation is complete. `Undelivered` if
+    /// the actors have moved, but casts to keys or names are still queued on this node 30 s later.
     ///
     /// # Cancel safety
     /// Once polled, the evacuation continues even if the future is dropped.
@@ -39,7 +42,14 @@ impl Evacuate for Node {
                 outcome = Err(KeyedError::Unavailable(kind));
             }
         }
-        outcome
+        outcome?;
+        let deadline = Instant::now() + CAST_WAIT_MAX;
+        while !self.flush_routers().await {
+            if deadline <= Instant::now() {
+                return Err(KeyedError::Undelivered);
+            }
+        }
+        Ok(())
     }
 
     fn resume_keys(&self) {

@@ -216,8 +216,8 @@ impl State {
         shards.is_some_and(|shards| shards.has_lost(&self.names, shard))
     }
 
-    /// Whether all shards of a kind are open on other nodes. While the hosts do not all see each other, a shard without a
-    /// known owner may be open on a host that is out of reach, and counts as such unless this node still has values for it.
+    /// Whether all shards of a kind are open on other nodes, and this node has no values left for them. While the hosts do not
+    /// all see each other, a shard without a known owner may be open on a host that is out of reach, and counts as such.
     #[must_use]
     pub fn is_open_elsewhere(&self, kind: &Key, shards: u16) -> bool {
         let me = self.names.facts().me().instance();
@@ -227,11 +227,13 @@ impl State {
         let is_parted = self.kinds.get(kind).is_some_and(|Kind { candidates, .. }| {
             !candidates.see_each_other() && candidates.staying().all(has_heard)
         });
-        (0..shards).map(|shard| Name::of_shard(kind, shard)).all(|name| match self.route(&name) {
+        let is_elsewhere = |name: &Key| match self.route(name) {
             Route::Open(host) => host.instance() != me,
-            Route::Free => is_parted && !self.names.has_values(&name),
+            Route::Free => is_parted,
             Route::Moving => false,
-        })
+        };
+        let mut names = (0..shards).map(|shard| Name::of_shard(kind, shard));
+        names.all(|name| is_elsewhere(&name) && !self.names.has_values(&name))
     }
 
     /// Reports all casts that wait on this node as dead letters, and drops the notes about late actors. What remains is the

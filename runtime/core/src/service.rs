@@ -95,6 +95,7 @@
 //! | `Node::address_space` | the [`AddressSpace`] of an actor type in a [`Namespace`] |
 //! | `RegistryPort::locator` | the [`Locator`] of a namespace |
 //! | `Ref::from_address` | wraps an [`Address`] in a reference with the actor's methods |
+//! | `Node::flush_routers` | waits until the casts that this node has queued are in mailboxes |
 //! | `Node::deliver_checked` | delivers an encoded cast to a local actor |
 //! | `Call::time_limit` | the timeout of a call |
 //! | `AnyPid::is_on_node_that_returns_casts` | whether an actor's node sends back casts that reach a closed mailbox (earlier releases drop them) |

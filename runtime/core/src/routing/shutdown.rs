@@ -29,9 +29,10 @@ impl Node {
         }
     }
 
-    /// Waits until the queued casts are in mailboxes, or until their delivery stops making progress.
-    pub(crate) async fn flush_routers(&self) {
-        let Some(routing) = self.find_extension::<Routing>() else { return };
+    /// Waits until the queued casts are in mailboxes. Returns `false` if their delivery has stopped making progress.
+    #[doc(hidden)]
+    pub async fn flush_routers(&self) -> bool {
+        let Some(routing) = self.find_extension::<Routing>() else { return true };
         let queued = || routing.casting_routers().iter().map(|it| it.deliverable()).sum::<usize>();
         let mut fewest = usize::MAX;
         let mut progress_at = Instant::now();
@@ -39,7 +40,7 @@ impl Node {
             let before = queued();
             self.flush_peers().await;
             match queued() {
-                0 if before == 0 && self.are_peers_flushed() => return,
+                0 if before == 0 && self.are_peers_flushed() => return true,
                 left if left < fewest => {
                     fewest = left;
                     progress_at = Instant::now();
@@ -51,6 +52,8 @@ impl Node {
                 }
             }
         }
+        // Senders that keep casting keep the peers from being flushed, but the earlier casts have left.
+        fewest == 0
     }
 
     /// Asks the peers to stop sending casts, and waits until this node has returned those that are in flight.

@@ -228,3 +228,41 @@ fn an_evacuation_completes_while_one_other_host_is_out_of_reach() {
         }
     });
 }
+
+/// The actor outlasts its shard, so its state leaves after the shard has opened elsewhere.
+// promise: keyed.evacuate
+#[test]
+fn the_state_of_a_late_actor_has_left_when_the_evacuation_returns() {
+    simulate(async |world| {
+        let ([a, b], setup) = (start(&world, ["a", "b"]).await, Setup::default());
+        host_all(&world, &[&a, &b], setup.keyed()).await;
+        let worker = workers(&b).get("x");
+        worker.count().await.unwrap();
+        world.delay(&a, &b, ms(200)..=ms(200));
+        worker.note_slowly(0, secs(3)).unwrap();
+        sleep(ms(300)).await;
+        a.evacuate_keys().await.unwrap();
+        world.power_off(&a);
+        assert_eq!(worker.count().timeout(DEADLINE).await, Ok(1));
+    });
+}
+
+/// The casts wait in the router of the evacuated node while their shard moves.
+#[test]
+fn queued_casts_have_left_when_the_evacuation_returns() {
+    simulate(async |world| {
+        let ([a, b], setup) = (start(&world, ["a", "b"]).await, Setup::default());
+        let slow = Setup { terminate_time: ms(200), ..setup.clone() };
+        host_all(&world, &[&a, &b], slow.keyed()).await;
+        let worker = workers(&a).get("x");
+        worker.count().await.unwrap();
+        world.delay(&a, &b, ms(200)..=ms(200));
+        let (evacuated, ()) = tokio::join!(a.evacuate_keys(), async {
+            sleep(ms(50)).await;
+            (0..10).for_each(|number| worker.note(number).unwrap());
+        });
+        evacuated.unwrap();
+        world.power_off(&a);
+        setup.journal.expect_notes("x", 10).await;
+    });
+}
