@@ -92,6 +92,7 @@ impl Failure {
 }
 
 pub(crate) struct Host {
+    pid: AnyPid,
     kind: Key,
     rules: Rules,
     service: Keying,
@@ -141,6 +142,7 @@ impl Host {
         Sweep::begin(rules.idle, cx);
         cx.monitor_nodes();
         let mut host = Self {
+            pid: me.clone(),
             table: Table::new(rules.shape.slots),
             starts: Starts::new(rules.concurrency),
             checks: Checks::new(),

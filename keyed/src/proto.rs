@@ -10,6 +10,7 @@
 //! | `wire` | the names, and their metadata |
 //! | `candidates` | which nodes run a kind, and whether they agree on it |
 //! | `shards` | when this node takes, opens, closes and gives up a shard |
+//! | `late` | which owners of a shard are told of the actors that still run on this node |
 //! | `balance` | which shards move, so that all nodes have the same number |
 //! | `window` | how many actors a host starts or stops at a time |
 //! | `report` | the state of a kind, for people |
@@ -19,6 +20,7 @@
 
 mod balance;
 mod candidates;
+mod late;
 mod report;
 mod shards;
 pub(crate) mod window;
@@ -35,6 +37,7 @@ use starlings_runtime::{AnyPid, DeadLetterReason, NodeInstance};
 
 use candidates::Candidates;
 pub use candidates::{Mismatch, Shape};
+use late::LateActors;
 pub use report::{KindInfo, Move, MoveCause, RebalanceStatus};
 
 // An alias for backward compatibility.
@@ -123,6 +126,7 @@ pub type Outbox = Vec<Output<Event>>;
 pub struct State {
     names: names::State,
     kinds: BTreeMap<Key, Kind>,
+    late: LateActors,
     /// How many nodes are connected.
     peers: usize,
 }
@@ -139,7 +143,8 @@ impl State {
     /// A node without kinds. `me` is any pid of it.
     #[must_use]
     pub fn new(me: AnyPid) -> Self {
-        Self { names: names::State::new(me), kinds: BTreeMap::new(), peers: 0 }
+        let late = LateActors::default();
+        Self { names: names::State::new(me), kinds: BTreeMap::new(), late, peers: 0 }
     }
 
     /// Makes this node a candidate for the shards of a kind.
@@ -310,6 +315,36 @@ impl State {
         self.settle(now, Vec::new(), outbox);
     }
 
+    /// An actor of `host` outlasts its shard. Each owner of the shard gets the latest note about it before it opens.
+    pub fn note_late(
+        &mut self,
+        now: Duration,
+        (kind, shard): (&Key, Shard),
+        host: &AnyPid,
+        key: &str,
+        note: Value,
+        outbox: &mut Outbox,
+    ) {
+        let mut changes = Vec::new();
+        let mut cx = late::Context { now, names: &mut self.names, changes: &mut changes };
+        self.late.insert(&mut cx, host, &Name::of_shard(kind, shard), key, note);
+        self.settle(now, changes, outbox);
+    }
+
+    /// A late actor has exited, and what it has left was [handed on](State::hand_on).
+    pub fn forget_late(
+        &mut self,
+        now: Duration,
+        (kind, shard): (&Key, Shard),
+        key: &str,
+        outbox: &mut Outbox,
+    ) {
+        let mut changes = Vec::new();
+        let mut cx = late::Context { now, names: &mut self.names, changes: &mut changes };
+        self.late.remove(&mut cx, &Name::of_shard(kind, shard), key);
+        self.settle(now, changes, outbox);
+    }
+
     /// Takes the values that have come for a shard of this node.
     pub fn take_values(&mut self, kind: &Key, shard: Shard) -> Vec<Value> {
         let shards = self.kinds.get(kind).and_then(|kind| kind.shards.as_ref());
@@ -432,7 +467,12 @@ impl State {
         let Some((kind, what)) = Name::parse(name) else { return };
         let Ok(key) = Key::new(kind) else { return };
         match what {
+            Name::Late(shard) => self.act(now, kind, (changes, outbox), |shards, cx| {
+                shards.on_changed(cx, shard, false);
+            }),
             Name::Shard(shard) => {
+                let mut cx = late::Context { now, names: &mut self.names, changes };
+                self.late.tell_owner(&mut cx, name);
                 self.act(now, kind, (changes, outbox), |shards, cx| {
                     shards.on_changed(cx, shard, is_claim);
                 });

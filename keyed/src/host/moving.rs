@@ -1,8 +1,8 @@
 //! Shards that leave a host, or come to it, with the values and backlogs of their keys.
 //!
 //! A shard does not wait long for its actors, because one of them may be waiting for another key of the same shard, which
-//! answers only when the shard has moved. An actor that is still running then is *late*. A note goes with the shard, and
-//! keeps the next host from starting that key. The note is renewed while the actor runs, and a last note follows what the
+//! answers only when the shard has moved. An actor that is still running then is *late*. A note goes to each later host of the
+//! shard, and keeps it from starting that key. The note is renewed while the actor runs, and a last note follows what the
 //! actor has left.
 
 use std::collections::BTreeSet;
@@ -106,11 +106,16 @@ impl Host {
     pub(super) fn send_after_shard(&self, shard: Shard, key: &str, left: Vec<Encoded>) {
         let last_note = Note::of(key, self.service.node().instance(), None);
         self.hand_on(shard, with_key(key, left).chain([last_note]).collect());
+        let shard = (&self.kind, shard);
+        self.service.apply(|state, now, outbox| state.forget_late(now, shard, key, outbox));
     }
 
-    pub(super) fn renew_note(&self, shard: Shard, key: &str) {
-        let note = Note::of(key, self.service.node().instance(), Some(self.note_time()));
-        self.hand_on(shard, vec![note]);
+    /// Sends or renews the note about a late instance.
+    pub(super) fn send_note(&self, shard: Shard, key: &str) {
+        let note = Note::of(key, self.pid.instance(), Some(self.note_time()));
+        let shard = (&self.kind, shard);
+        self.service
+            .apply(|state, now, out| state.note_late(now, shard, &self.pid, key, note, out));
     }
 
     /// Kills all actors, and gives up all shards at once.
@@ -137,18 +142,17 @@ impl Host {
         }
     }
 
-    /// Shuts a shard, and takes all that goes with it: the notes first.
+    /// Shuts a shard, sends the notes about its late instances, and takes all else that goes with it.
     fn pack(&mut self, shard: Shard) -> Vec<Value> {
         self.table.set_stage(shard, Stage::Closed);
-        let me = self.service.node().instance();
-        let within = self.note_time();
+        let make_late = |(key, stopping): (&Arc<str>, &mut Stopping)| {
+            (!std::mem::replace(&mut stopping.is_late, true)).then(|| Arc::clone(key))
+        };
+        for key in self.table.all_stopping(shard).filter_map(make_late).collect::<Vec<_>>() {
+            self.send_note(shard, &key);
+        }
         let now = Instant::now();
         let mut values = Vec::new();
-        for (key, stopping) in self.table.all_stopping(shard) {
-            if !std::mem::replace(&mut stopping.is_late, true) {
-                values.push(Note::of(key, me, Some(within)));
-            }
-        }
         for (key, Awaited { on, until, .. }) in self.table.take_awaited(shard) {
             values.push(Note::of(&key, &on, Some(until.saturating_duration_since(now))));
         }

@@ -171,7 +171,7 @@ impl Host {
         stopping.check_at = now + patience.max(TICK);
         self.checks.insert((stopping.check_at, *id), Arc::clone(&key));
         if stopping.is_late {
-            self.renew_note(shard, &key);
+            self.send_note(shard, &key);
         }
     }
 

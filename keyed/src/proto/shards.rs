@@ -22,6 +22,7 @@ use starlings_runtime::service::{Sight, Standing, Turns};
 use starlings_runtime::{AnyPid, DeadLetterReason, NodeId, NodeInstance};
 
 use super::candidates::{Candidates, Shape};
+use super::late::are_notes_due;
 use super::wire::{Mark, Name, Offer, Shard, Stage, metadata};
 use super::{Event, Order, Outbox};
 use rebalancing::ShardOffer;
@@ -413,7 +414,8 @@ impl Shards {
             }
             Phase::Opening { .. } | Phase::Open if !is_own => self.close(cx, shard, None),
             Phase::Opening { since } => {
-                let heard_at = cx.names.expected(&entry.name);
+                let notes_due = || are_notes_due(cx.names, &entry.name).then_some(Duration::ZERO);
+                let heard_at = cx.names.expected(&entry.name).or_else(notes_due);
                 let until = heard_at.map(|at| at.max(since) + OPENING_MAX);
                 if let Some(until) = until.filter(|until| now < *until) {
                     self.timers.insert((until, shard));

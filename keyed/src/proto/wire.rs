@@ -4,6 +4,7 @@
 //! |---|---|---|
 //! | `KIND/17` | the host that has the shard | [`Mark`] |
 //! | `KIND/@NODE#INCARNATION` | the host of that node | [`Offer`] |
+//! | `KIND/17@NODE#INCARNATION` | the host of that node, while it runs late actors of the shard | [`Told`] |
 
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -41,6 +42,8 @@ pub fn shard_of(key: &str, shards: u16) -> Shard {
 pub(super) enum Name {
     Shard(Shard),
     Candidate,
+    /// Earlier releases cannot parse this name, and ignore it.
+    Late(Shard),
 }
 
 impl Name {
@@ -50,7 +53,9 @@ impl Name {
         if rest.starts_with('@') {
             return Some((kind, Self::Candidate));
         }
-        Some((kind, Self::Shard(rest.parse().ok().filter(|shard| *shard < SHARDS_MAX)?)))
+        let (shard, node) = rest.split_once('@').map_or((rest, None), |it| (it.0, Some(it.1)));
+        let shard = shard.parse().ok().filter(|shard| *shard < SHARDS_MAX)?;
+        Some((kind, if node.is_some() { Self::Late(shard) } else { Self::Shard(shard) }))
     }
 
     pub(super) fn of_shard(kind: &Key, shard: Shard) -> Key {
@@ -59,6 +64,12 @@ impl Name {
 
     pub(super) fn of_candidate(kind: &Key, node: &NodeInstance) -> Key {
         name(kind, format_args!("@{}#{}", node.node, node.incarnation.0))
+    }
+
+    /// Takes the name of the shard.
+    pub(super) fn of_late(shard: &Key, node: &NodeInstance) -> Key {
+        Key::new(&format!("{shard}@{}#{}", node.node, node.incarnation.0))
+            .unwrap_or_else(|_| shard.clone())
     }
 }
 
@@ -94,6 +105,24 @@ pub(super) struct Offer {
     pub(super) stays: bool,
     /// A hash of the staying candidates that it sees.
     pub(super) view: u64,
+}
+
+/// The claim to a shard for which a node has queued the notes about its late actors.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Told {
+    node: NodeInstance,
+    order: u64,
+}
+
+impl Told {
+    /// Identifies the claim of a shard's owner.
+    pub(super) fn to(owner: &Owner) -> Self {
+        Self { node: owner.pid.instance().clone(), order: owner.claim.order }
+    }
+
+    pub(super) fn of(late: &Owner) -> Option<Self> {
+        read(late)
+    }
 }
 
 impl Mark {

@@ -24,6 +24,7 @@ mod succession;
 mod wire;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Bound;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -279,6 +280,13 @@ impl State {
     /// All names with their owners, in order.
     pub fn names(&self) -> impl Iterator<Item = (&Key, &Owner)> {
         self.names.iter().filter_map(|(name, claims)| Some((name, claims.owner()?)))
+    }
+
+    /// The owners of the names that begin with `prefix`.
+    pub fn owners_with_prefix<'a>(&'a self, prefix: &'a str) -> impl Iterator<Item = &'a Owner> {
+        let from = self.names.range::<str, _>((Bound::Included(prefix), Bound::Unbounded));
+        let matching = from.take_while(move |(name, _)| name.as_str().starts_with(prefix));
+        matching.filter_map(|(_, claims)| claims.owner())
     }
 
     /// The names that an actor of this node has claimed.

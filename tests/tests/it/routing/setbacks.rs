@@ -296,3 +296,31 @@ fn reset_during_a_move(pauses: &[Duration]) {
         assert_eq!(worker.count().await, Ok(110));
     });
 }
+
+/// The shard goes on to `c`, or back to the node of the old instance, whose handler outlasts its `shutdown` time.
+// promise: keyed.one
+#[test]
+fn the_death_of_the_new_host_during_a_move_does_not_start_a_second_instance() {
+    for is_resumed in [false, true] {
+        simulate(async |world| {
+            let [a, b, c] = start(&world, ["a", "b", "c"]).await;
+            let setup = Setup::default();
+            host_all(&world, &[&a, &b], setup.keyed()).await;
+            let worker = workers(&c).get("x");
+            worker.note_slowly(0, secs(14)).and_then(|()| worker.note(1)).unwrap();
+            sleep(ms(50)).await;
+            let old = a.clone();
+            world.on(&a, async move { old.evacuate_keys().await });
+            sleep(secs(1)).await;
+            if is_resumed {
+                a.resume_keys();
+            } else {
+                host(&world, &c, setup.keyed()).await;
+            }
+            world.kill(&b);
+            sleep(ms(300)).await;
+            assert_eq!(worker.work(2, ms(0)).timeout(secs(30)).await, Ok(3));
+            setup.journal.expect_notes("x", 3).await;
+        });
+    }
+}
