@@ -28,9 +28,10 @@ use serde::{Deserialize, Serialize};
 use starlings_cache::{CacheChanged, CacheLagged, OpenCaches};
 use starlings_registry::Key;
 use starlings_replication::proto::batch::encode;
-use starlings_runtime::service::{Need, RelayedCall};
+use starlings_runtime::service::{Need, Notice, RelayedCall};
 use starlings_runtime::{
-    AnyPid, CallError, Cx, Escaped, ExitReason, Node, NodeEvent, Reply, Result, SpawnError, actor,
+    AnyPid, CallError, Cx, Escaped, ExitReason, Node, NodeEvent, NodeInstance, Reply, Result,
+    SpawnError, actor,
 };
 use tokio::time::Instant;
 
@@ -44,10 +45,10 @@ use keeping::{Keeping, RecordsChanged, RecordsWritten};
 pub(crate) use leaving::Leave;
 use leaving::{Leaving, Stop};
 use moving::{NotesExpired, Overdue};
-use starting::{Blocked, Exited, PauseOver, Started, Starts};
+use starting::{Blocked, Exited, PauseOver, Started, Starts, found};
 use stopping::Checks;
 use sweeping::Sweep;
-use table::{Counts, Stage, Table};
+use table::{Asker, Counts, Stage, Table};
 use troubles::{Trouble, Troubles};
 
 /// A shard is reported as skewed when it has this many actors or more, and nine tenths of those of a host that has at least
@@ -61,6 +62,14 @@ pub(crate) struct Found {
     pub(crate) serial: u64,
     /// For how long after the question the pid may be used.
     pub(crate) lease_ms: u32,
+}
+
+/// The answer to `open`. Its fields are sent.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Opened {
+    pub(crate) found: Found,
+    /// The node of the instance, if that is an earlier host of the shard.
+    pub(crate) on: Option<NodeInstance>,
 }
 
 /// Why a host does not do what it is asked for. Its variants are sent.
@@ -169,7 +178,7 @@ impl Host {
     /// Returns the pid of a key once its actor has started.
     #[call]
     fn find(&mut self, key: String, reply: Reply<Result<Found, Refusal>>, cx: &mut Cx<Self>) {
-        self.answer(&key, Need::Started, reply, cx);
+        self.answer(&key, Need::Started, Asker::Find(reply), cx);
     }
 
     /// Keeps the actor of a key running, or releases it.
@@ -199,15 +208,32 @@ impl Host {
         self.stats().encode()
     }
 
-    /// Returns the pid of a key at once. The instance has a mailbox, and may still be waiting to start.
+    /// Returns the pid of the instance that receives the messages of a key. Unless `is_started` is set, it answers at once,
+    /// and the instance may still be waiting to start.
     #[call]
-    fn open(&mut self, key: String, reply: Reply<Result<Found, Refusal>>, cx: &mut Cx<Self>) {
-        self.answer(&key, Need::Mailbox, reply, cx);
+    fn open(
+        &mut self,
+        key: String,
+        is_started: bool,
+        reply: Reply<Result<Opened, Refusal>>,
+        cx: &mut Cx<Self>,
+    ) {
+        let need = if is_started { Need::Started } else { Need::Mailbox };
+        match self.settling_instance(&key, cx) {
+            Some(pid) => {
+                let on = Some(pid.instance().clone());
+                reply.send(Ok(Opened { found: found(&pid, self.rules.idle), on }));
+            }
+            None => self.answer(&key, need, Asker::Open(reply), cx),
+        }
     }
 
     /// Passes a call to the instance of a key, which answers it in the host's place.
     #[call]
     fn relay(&mut self, key: String, call: RelayedCall, reply: Reply<()>, cx: &mut Cx<Self>) {
+        if self.settling_instance(&key, cx).is_some() {
+            return reply.fail(CallError::NoProc);
+        }
         // The caller asks again after a refusal, which is counted then.
         let current =
             self.has_room_for(self.shard_of(&key), &key).then(|| self.instance_for(&key, cx).ok());
@@ -247,6 +273,13 @@ impl Host {
     #[info]
     fn exited(&mut self, exited: Exited, cx: &mut Cx<Self>) {
         self.on_exited(exited, cx);
+    }
+
+    #[info]
+    fn noticed(&mut self, notice: Notice) {
+        match notice {
+            Notice::Settled(key) => self.send_note(self.shard_of(&key), &key),
+        }
     }
 
     #[info]

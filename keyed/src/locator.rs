@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use starlings_registry::Key;
 use starlings_runtime::service::{HostRequest, Location, Locator, Need, RelayedCall, Retry};
-use starlings_runtime::{BoxFuture, CallError, Node, Pid, RefError};
+use starlings_runtime::{AnyPid, BoxFuture, CallError, Node, Pid, RefError};
 use tokio::time::{Instant, timeout};
 
 use crate::error::KeyedError;
-use crate::host::{Found, Host, HostMessage, HostMethods as _, Refusal};
+use crate::host::{Found, Host, HostMessage, HostMethods as _, Opened, Refusal};
 use crate::proto::kind_of;
 use crate::routes::{OpenShard, Owner, Routes, Version};
 use crate::service;
@@ -104,19 +104,30 @@ impl KeyLocator {
         let routes = self.routes()?;
         let mut retry = Retry::default();
         let request = |host: &Pid<Host>| {
-            if need == Need::Mailbox && host.any().is_on_node_that_returns_casts() {
-                host.open(key.to_owned())
-            } else {
-                host.find(key.to_owned())
+            let host = host.clone();
+            async move {
+                if host.any().is_on_node_that_returns_casts() {
+                    return host.open(key.to_owned(), need == Need::Started).await;
+                }
+                let found = host.find(key.to_owned()).await?;
+                Ok(found.map(|found| Opened { found, on: None }))
             }
         };
         loop {
-            let Answered { value: Found { serial, lease_ms }, shard, asked_at } =
-                self.ask(key, request).await?;
-            let pid = shard.host.sibling(serial);
+            let Answered { value, shard, asked_at } = self.ask(key, request).await?;
+            let Opened { found: Found { serial, lease_ms }, on } = value;
+            let pid = AnyPid::unbound(on.unwrap_or_else(|| shard.host.instance().clone()), serial);
             let lease = Duration::from_millis(lease_ms.into());
             let pid = self.node.bind(&pid);
             let version = shard.version.0;
+            // An earlier host may be out of this node's reach, and its instance exits soon.
+            if !pid.is_local()
+                && pid.instance() != shard.host.instance()
+                && self.node.connected_instance(pid.node()).as_ref() != Some(pid.instance())
+            {
+                retry.wait(routes.next_change(key)).await;
+                continue;
+            }
             if pid.is_on_node_that_returns_casts() {
                 let has_started = need == Need::Started;
                 let until = Some(Instant::now() + lease);

@@ -7,7 +7,7 @@ use std::task::Poll;
 use std::time::Duration;
 
 use starlings_runtime::service::{Address, Need, Retry};
-use starlings_runtime::{Call, CallError, CastError, Pid, RefError, Remote};
+use starlings_runtime::{Call, CallError, CastError, Node, Pid, RefError, Remote};
 use tokio::task::coop::consume_budget;
 use tokio::time::{Instant, timeout_at};
 
@@ -37,8 +37,9 @@ pub struct ViaKey<A> {
 struct Deadline(Option<Instant>);
 
 impl Deadline {
-    fn get(&mut self) -> Instant {
-        *self.0.get_or_insert_with(|| Instant::now() + MOVE_WAIT_MAX)
+    fn get(&mut self, node: &Node) -> Instant {
+        let time = || node.start_wait_max().map_or(MOVE_WAIT_MAX, |max| max.min(MOVE_WAIT_MAX));
+        *self.0.get_or_insert_with(|| Instant::now() + time())
     }
 }
 
@@ -151,7 +152,7 @@ impl<A: Remote> ViaKey<A> {
         retry: &mut Retry,
         deadline: &mut Deadline,
     ) -> Result<(), KeyedError> {
-        if deadline.get() <= Instant::now() {
+        if deadline.get(self.kind.node()) <= Instant::now() {
             return Err(self.unavailable());
         }
         Box::pin(self.address.on_refused::<A>(by.any(), retry)).await;
@@ -174,7 +175,7 @@ impl<A: Remote> ViaKey<A> {
             Poll::Ready(outcome) => Poll::Ready(Some(outcome)),
             Poll::Pending => unowned.as_mut().poll(task).map(|()| None),
         });
-        match timeout_at(deadline.get(), first).await {
+        match timeout_at(deadline.get(self.kind.node()), first).await {
             Ok(Some(Ok(value))) => Ok(value),
             Ok(Some(Err(RefError::Mismatch(why)))) => Err(KeyedError::Mismatch(why)),
             Ok(Some(Err(RefError::Full(node)))) => Err(KeyedError::Full(node)),

@@ -13,11 +13,11 @@ use serde::{Deserialize, Serialize};
 use starlings_registry::proto::names::Value;
 use starlings_replication::proto::batch::encode;
 use starlings_runtime::service::Encoded;
-use starlings_runtime::{Cx, ExitReason, NodeInstance};
+use starlings_runtime::{AnyPid, Cx, ExitReason, NodeInstance};
 use tokio::time::Instant;
 
 use super::Host;
-use super::table::{Awaited, Stage, Stopping, with_key};
+use super::table::{Awaited, Instance, Stage, Stopping, with_key};
 use crate::proto::Shard;
 
 /// How long a shard waits for the ends of its actors. 250 ms: most end within it, and all its keys wait meanwhile.
@@ -41,18 +41,31 @@ struct Note {
     on: NodeInstance,
     /// For how long the next host waits unless the note is renewed; `None` if the actor has exited.
     ends_within_ms: Option<u32>,
+    /// The serial of the actor, while it still receives the messages of its key. Notes of 0.1.2 end before this field.
+    settling: Option<u64>,
 }
 
 impl Note {
-    fn of(key: &str, on: &NodeInstance, ends_within: Option<Duration>) -> Value {
+    fn of(
+        key: &str,
+        on: &NodeInstance,
+        ends_within: Option<Duration>,
+        settling: Option<u64>,
+    ) -> Value {
         let ms = |time: Duration| u32::try_from(time.as_millis()).unwrap_or(u32::MAX);
-        let note =
-            Self { key: key.to_owned(), on: on.clone(), ends_within_ms: ends_within.map(ms) };
+        let note = Self {
+            key: key.to_owned(),
+            on: on.clone(),
+            ends_within_ms: ends_within.map(ms),
+            settling,
+        };
         Value { key: String::new(), encoded: Encoded { form: 0, bytes: encode(&note).into() } }
     }
 
     fn read(value: &Value) -> Option<Self> {
-        postcard::take_from_bytes(&value.encoded.bytes).ok().map(|(note, _later)| note)
+        // A zero byte stands for the `None` that an earlier release omits.
+        let bytes = [&value.encoded.bytes[..], &[0]].concat();
+        postcard::take_from_bytes(&bytes).ok().map(|(note, _later)| note)
     }
 }
 
@@ -104,15 +117,18 @@ impl Host {
 
     /// Sends what a late instance has left to the next host of its shard.
     pub(super) fn send_after_shard(&self, shard: Shard, key: &str, left: Vec<Encoded>) {
-        let last_note = Note::of(key, self.service.node().instance(), None);
+        let last_note = Note::of(key, self.service.node().instance(), None, None);
         self.hand_on(shard, with_key(key, left).chain([last_note]).collect());
         let shard = (&self.kind, shard);
         self.service.apply(|state, now, outbox| state.forget_late(now, shard, key, outbox));
     }
 
-    /// Sends or renews the note about a late instance.
-    pub(super) fn send_note(&self, shard: Shard, key: &str) {
-        let note = Note::of(key, self.pid.instance(), Some(self.note_time()));
+    /// Sends or renews the note about the late instance of a key, if it has one.
+    pub(super) fn send_note(&mut self, shard: Shard, key: &str) {
+        let Some(late) = self.table.stopping(shard, key).filter(|it| it.is_late) else { return };
+        let Instance { pid, handoff, .. } = &late.instance;
+        let settling = pid.as_ref().filter(|_| handoff.is_settling()).map(AnyPid::serial);
+        let note = Note::of(key, self.pid.instance(), Some(self.note_time()), settling);
         let shard = (&self.kind, shard);
         self.service
             .apply(|state, now, out| state.note_late(now, shard, &self.pid, key, note, out));
@@ -153,8 +169,8 @@ impl Host {
         }
         let now = Instant::now();
         let mut values = Vec::new();
-        for (key, Awaited { on, until, .. }) in self.table.take_awaited(shard) {
-            values.push(Note::of(&key, &on, Some(until.saturating_duration_since(now))));
+        for (key, Awaited { on, until, settling, .. }) in self.table.take_awaited(shard) {
+            values.push(Note::of(&key, &on, Some(until.saturating_duration_since(now)), settling));
         }
         values.extend(self.table.take_all_values(shard));
         values
@@ -196,10 +212,14 @@ impl Host {
         // The notes about an actor may have come by different ways.
         notes.sort_by_key(|note| note.ends_within_ms.is_none());
         let longest = notes.iter().filter_map(|note| note.ends_within_ms).max();
-        for Note { key, on, ends_within_ms } in notes {
+        for Note { key, on, ends_within_ms, settling } in notes {
             if let Some(ms) = ends_within_ms {
                 let until = Instant::now() + Duration::from_millis(ms.into());
-                self.table.await_exit(shard, &key, Awaited { on, until, disconnected_at: None });
+                let has_settled =
+                    self.table.awaited(shard, &key).is_some_and(|it| it.settling.is_none());
+                let settling = settling.filter(|_| !has_settled);
+                let awaited = Awaited { on, until, disconnected_at: None, settling };
+                self.table.await_exit(shard, &key, awaited);
             } else if self.table.awaited(shard, &key).is_some_and(|awaited| awaited.on == on) {
                 self.table.stop_awaiting(shard, &key);
                 affected.insert(key);
@@ -235,6 +255,7 @@ impl Awaited {
             self.disconnected_at = None;
         } else if self.disconnected_at.is_none() {
             self.disconnected_at = Some(now);
+            self.settling = None;
             cx.send_after(RECONNECT_WAIT, NotesExpired(shard));
         }
         now < self.until && self.disconnected_at.is_none_or(|at| now < at + RECONNECT_WAIT)

@@ -134,6 +134,25 @@ impl Host {
         Ok(current)
     }
 
+    /// Returns the stopping instance of a key, here or on an earlier host, if it still receives the key's messages.
+    pub(super) fn settling_instance(&mut self, key: &str, cx: &Cx<Self>) -> Option<AnyPid> {
+        let shard = self.open_shard_of(key)?;
+        if self
+            .table
+            .current(shard, key)
+            .is_some_and(|it| !matches!(it.phase, Phase::Waiting { .. }))
+        {
+            return None;
+        }
+        if let Some(stopping) = self.table.stopping(shard, key).filter(|it| !it.is_late) {
+            let Instance { pid, handoff, .. } = &stopping.instance;
+            return pid.clone().filter(|_| handoff.is_settling());
+        }
+        let awaited = self.table.awaited_mut(shard, key)?;
+        let serial = awaited.may_be_running(shard, cx).then_some(awaited.settling)??;
+        Some(AnyPid::unbound(awaited.on.clone(), serial))
+    }
+
     /// Answers a sender's request for the pid of a key.
     pub(super) fn answer(&mut self, key: &str, need: Need, asker: Asker, cx: &Cx<Self>) {
         let idle = self.rules.idle;
@@ -204,7 +223,8 @@ impl Host {
             handoff.give(value);
         }
         let node = cx.node().clone();
-        let host = AnyPid::from(cx.pid());
+        let host = self.pid.clone();
+        handoff.set_host(host.clone());
         handoff.on_wait(Box::new(move || _ = node.notify(&host, Blocked(id))));
 
         let is_free = self.starts.has_room() && !self.starts.has_queue();
@@ -373,7 +393,7 @@ fn report_start(
     })
 }
 
-fn found(pid: &AnyPid, idle: Duration) -> Found {
+pub(super) fn found(pid: &AnyPid, idle: Duration) -> Found {
     let lease_ms = u32::try_from(LEASE_MAX.min(idle / 2).as_millis()).unwrap_or(u32::MAX);
     Found { serial: pid.serial(), lease_ms }
 }

@@ -1,6 +1,6 @@
 //! Stopping instances, and what follows from their exits.
 //!
-//! An instance that the host stops first works off its mailbox. After the kind's `shutdown` time, it is told to stop after
+//! An instance that the host stops first works off its mailbox, and sends the replies that it owes. After the kind's `shutdown` time, it is told to stop after
 //! its current message, and leaves the rest to its successor. Only a stuck `terminate`, or the stop of the host, leads to a
 //! kill.
 
@@ -34,7 +34,7 @@ impl Host {
             return self.kill(shard, &key, &instance);
         }
         if let Some(pid) = &instance.pid {
-            node.drain_hosted(pid);
+            node.drain_hosted(pid, self.patience(node));
         }
         let since = Instant::now();
         let check_at = since + self.patience(node);
@@ -170,9 +170,7 @@ impl Host {
         }
         stopping.check_at = now + patience.max(TICK);
         self.checks.insert((stopping.check_at, *id), Arc::clone(&key));
-        if stopping.is_late {
-            self.send_note(shard, &key);
-        }
+        self.send_note(shard, &key);
     }
 
     /// How long an instance may go on with its mailbox. Under a deadline, half of the time is left for `terminate` and for

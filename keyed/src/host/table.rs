@@ -15,7 +15,7 @@ use starlings_runtime::{AnyPid, NodeInstance, Reply};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
-use super::{Failure, Found, Refusal};
+use super::{Failure, Found, Opened, Refusal};
 use crate::proto::Shard;
 
 /// How many values are dropped at a time. That takes about 0.1 s.
@@ -80,7 +80,27 @@ pub(super) struct Current {
     pub(super) failures: u32,
 }
 
-pub(super) type Asker = Reply<Result<Found, Refusal>>;
+/// A sender that waits for a pid, by the call that it has made.
+pub(super) enum Asker {
+    Find(Reply<Result<Found, Refusal>>),
+    Open(Reply<Result<Opened, Refusal>>),
+}
+
+impl Asker {
+    pub(super) fn send(self, answer: Result<Found, Refusal>) {
+        match self {
+            Self::Find(reply) => reply.send(answer),
+            Self::Open(reply) => reply.send(answer.map(|found| Opened { found, on: None })),
+        }
+    }
+
+    pub(super) fn is_given_up(&self) -> bool {
+        match self {
+            Self::Find(reply) => reply.is_given_up(),
+            Self::Open(reply) => reply.is_given_up(),
+        }
+    }
+}
 
 pub(super) enum Phase {
     /// It has a mailbox, but may not run `init` yet.
@@ -128,6 +148,8 @@ pub(super) struct Awaited {
     pub(super) until: Instant,
     /// Since when that node has been seen disconnected.
     pub(super) disconnected_at: Option<Instant>,
+    /// Its serial, while it settles. Once this is `None`, the next instance may have accepted messages, so it stays `None`.
+    pub(super) settling: Option<u64>,
 }
 
 struct Resting {

@@ -84,6 +84,10 @@ pub trait Actor: Sized + Send + 'static {
     #[doc(hidden)]
     const EXPOSES_REPLIES: bool = false;
 
+    /// Whether [`Actor::defers_reply`] holds for any message. The macro sets this.
+    #[doc(hidden)]
+    const DEFERS_REPLIES: bool = false;
+
     /// Creates the state. The spawn completes when `init` returns; if `init` fails, the spawn fails and no actor remains.
     ///
     /// A kill or an exit signal interrupts `init`, whereas a stop takes effect after it.
@@ -146,6 +150,14 @@ pub trait Actor: Sized + Send + 'static {
     /// function.
     #[must_use]
     fn is_call(message: &Self::Message) -> bool {
+        let _ = message;
+        false
+    }
+
+    /// Whether the message is a call that may be answered after its handler has returned. The macro generates this function.
+    #[doc(hidden)]
+    #[must_use]
+    fn defers_reply(message: &Self::Message) -> bool {
         let _ = message;
         false
     }

@@ -80,6 +80,8 @@
 //! |---|---|
 //! | `Node::start_hosted` | starts an instance with the settings in [`Hosted`] |
 //! | `Node::drain_hosted` | lets an instance handle its mailbox and exit |
+//! | `Actor::DEFERS_REPLIES`, `Actor::defers_reply` | which calls an instance that is being drained leaves to its successor |
+//! | `Node::start_wait_max` | how long a call from `terminate` may wait for its callee to start |
 //! | `Node::kill_hosted` | kills an instance, and moves the casts in its mailbox to its [`Handoff`] |
 //! | `Node::queue_start` | suspends the start timeout of an actor that waits in a queue |
 //! | `Node::drop_backlog` | turns the casts that were waiting for a successor into dead letters |
@@ -156,7 +158,7 @@
 pub use crate::life::ending::QueuedStart;
 pub use crate::life::gate::{Admission, AskGate, Gate, HeldReply};
 pub use crate::life::handoff::{Encoded, Handoff};
-pub use crate::life::hosted::{Hosted, OnStart};
+pub use crate::life::hosted::{Hosted, Notice, OnStart};
 pub use crate::life::hosting::spawn_boxed;
 pub use crate::node::followers::Follower;
 pub use crate::node::inspect::Seen;

@@ -256,8 +256,20 @@ fn guards(actor: &Actor) -> Option<TokenStream> {
 fn refuse(actor: &Actor) -> TokenStream {
     let message = message_ident(actor);
     let rt = &actor.options.runtime;
+    let deferring: Vec<_> = calls(actor).filter(|call| call.defers_reply()).map(variant).collect();
+    let defers = (!deferring.is_empty()).then(|| {
+        quote! {
+            const DEFERS_REPLIES: bool = true;
+
+            fn defers_reply(__starlings_message: &#message) -> bool {
+                ::core::matches!(__starlings_message, #(#message::#deferring { .. })|*)
+            }
+        }
+    });
     let calls: Vec<_> = calls(actor).map(variant).collect();
     quote! {
+        #defers
+
         #[inline]
         fn is_given_up(__starlings_message: &#message) -> bool {
             #[allow(unreachable_patterns, reason = "an actor may have calls only")]

@@ -12,6 +12,7 @@ mod exits;
 mod first_calls;
 mod kept;
 mod moves;
+mod mutual;
 mod passivation;
 mod persisted;
 mod refs;

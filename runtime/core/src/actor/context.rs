@@ -68,6 +68,8 @@ struct Extras {
     handoff: Option<Arc<Handoff>>,
     /// Set if such an actor uses persistent state.
     gate: OnceLock<Arc<dyn Gate>>,
+    /// Whether such an actor is about to exit, and leaves calls with deferred replies to its successor.
+    is_exiting: bool,
 }
 
 impl<A: Actor> Cx<A> {
@@ -439,6 +441,16 @@ impl<A: Actor> Cx<A> {
         self.extras.as_ref().is_some_and(|extras| extras.gate.get().is_some())
     }
 
+    /// Whether each message must be checked before it is handled.
+    #[inline]
+    pub(crate) fn checks_messages(&self) -> bool {
+        self.extras.as_ref().is_some_and(|extras| extras.gate.get().is_some() || extras.is_exiting)
+    }
+
+    pub(crate) fn is_exiting(&self) -> bool {
+        self.extras.as_ref().is_some_and(|extras| extras.is_exiting)
+    }
+
     pub(crate) fn handoff(&self) -> Option<&Handoff> {
         self.extras.as_ref()?.handoff.as_deref()
     }
@@ -512,6 +524,13 @@ impl<A: Actor> Cx<A> {
         }
     }
 
+    /// Whether the actor owes replies that a task or a timer may send. An exit does not wait for those that only a new
+    /// message could complete.
+    fn awaits_replies(&self) -> bool {
+        self.extras.as_ref().is_some_and(|extras| extras.deferred.has_any())
+            && (self.tasks.has_any() || self.timers.get().is_some())
+    }
+
     /// Consumes the events of [`draining`](crate::life::draining), and returns any other event.
     fn consume_drain_event(&mut self, info: Info) -> Option<Info> {
         if !info.is::<CheckDrained>() {
@@ -523,10 +542,15 @@ impl<A: Actor> Cx<A> {
                 Err(other) => Some(other),
             };
         }
-        // Without tasks or timers, only a new message could complete a pending reply, and none is accepted.
-        if !self.deferred().has_any() || (!self.tasks.has_any() && self.timers.get().is_none()) {
+        if let Some(extras) = &mut self.extras {
+            extras.is_exiting |= extras.handoff.as_ref().is_some_and(|it| it.is_settling());
+        }
+        if !self.awaits_replies() {
             let reason = self.handoff().and_then(Handoff::drain_reason);
             self.cell.mailbox.drain(reason.unwrap_or(ExitReason::Shutdown));
+            if let Some(handoff) = self.handoff() {
+                handoff.end_settling(&self.node);
+            }
         } else if !std::mem::replace(&mut self.deferred().is_awaited, true) {
             let cell = Arc::downgrade(&self.cell);
             self.deferred().keep(DrainMarker::Drain(cell));

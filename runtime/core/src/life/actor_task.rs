@@ -283,6 +283,10 @@ impl<A: Actor> Drop for TakenMessages<'_, A> {
         let cell = self.cx.cell();
         let Some(handoff) = cell.core().handoff() else { return };
         handoff.note_terminating();
+        if handoff.is_settling() {
+            cell.mailbox.shut();
+            handoff.end_settling(self.cx.node());
+        }
         if self.cx.any_gate().is_some_and(|gate| gate.is_replaced()) {
             handoff.note_replaced();
         }
@@ -348,7 +352,7 @@ fn next<A: Actor>(
     batch: &mut Queue<Item<A::Message>>,
     postponed: &mut AnyPostponed<A>,
 ) -> Next<A::Message> {
-    if cell.mailbox.needs_attention() || cx.has_gate() {
+    if cell.mailbox.needs_attention() || cx.checks_messages() {
         return next_slow_path(actor, cx, cell, batch, postponed);
     }
     if (cx.has_next() || postponed.as_ref().is_some_and(|it| !it.is_empty()))
@@ -367,7 +371,7 @@ fn next<A: Actor>(
     next_from_batch(actor, cx, cell, batch, postponed)
 }
 
-/// The slow path of [`next`]. It is used if the actor has a gate, or if the mailbox needs attention because the actor
+/// The slow path of [`next`]. It is used if the actor has a gate or is exiting, or if the mailbox needs attention because the actor
 /// must stop or must wake senders that wait for room.
 #[cold]
 fn next_slow_path<A: Actor>(
@@ -388,6 +392,13 @@ fn next_slow_path<A: Actor>(
             Next::Wait
         }
     };
+    if matches!(&next, Next::Item(item) if item.message().is_some_and(A::defers_reply))
+        && cx.is_exiting()
+        && let Next::Item(item) = std::mem::replace(&mut next, Next::Nothing)
+        && let Some(call) = item.into_message()
+    {
+        cell.refuse(call, CallError::NoProc);
+    }
     if let Next::Item(item) = &mut next
         && let Some(reply) = item.message_mut().and_then(A::reply_of)
         && let Some(gate) = cx.any_gate()

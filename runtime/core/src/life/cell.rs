@@ -6,6 +6,7 @@
 use std::any::Any;
 use std::fmt;
 use std::sync::Arc;
+use std::time::Duration;
 
 use crate::actor::Actor;
 use crate::actor::info::Info;
@@ -86,6 +87,11 @@ pub(crate) trait AnyCell: Send + Sync + fmt::Debug {
 
     /// Stops accepting messages, and asks the actor to stop when it has finished the work that it has already accepted.
     fn drain(&self, reason: ExitReason);
+
+    /// Drains a keyed or named actor for a successor. It [settles](super::draining) if it may owe replies.
+    fn hand_over(&self, _terminate_time: Duration) {
+        self.drain(ExitReason::Shutdown);
+    }
 
     /// Whether this is an actor rather than another kind of endpoint.
     fn is_actor(&self) -> bool {
@@ -432,6 +438,18 @@ impl<A: Actor> AnyCell for ActorCell<A> {
             if !self.core.intercept_stop(&reason) && self.mailbox.shut() {
                 self.mailbox.push_info(Info::new(CheckDrained));
             }
+        }
+    }
+
+    fn hand_over(&self, terminate_time: Duration) {
+        let Some(handoff) = self.core.handoff() else { return self.drain(ExitReason::Shutdown) };
+        let settles = A::DEFERS_REPLIES && (!self.fill().is_waiting || handoff.owes_replies());
+        handoff.note_asked_to_exit(settles, terminate_time);
+        if handoff.is_settling() {
+            draining::notify_parent(&self.core);
+            self.mailbox.push_info(Info::new(CheckDrained));
+        } else {
+            self.drain(ExitReason::Shutdown);
         }
     }
 

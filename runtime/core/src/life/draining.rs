@@ -3,6 +3,10 @@
 //! A [`DrainMarker`] is queued in the mailbox, behind the messages. When the actor reaches the mark, it attaches the mark to
 //! its pending replies, and the last of those replies drops it. The drain therefore does not wait for work that arrives
 //! later.
+//!
+//! A drain usually shuts the mailbox first. A keyed or named actor that may owe replies *settles* instead: its tasks may be
+//! waiting for another stopping actor whose tasks wait for it, so its mailbox stays open until it owes none. From the mark
+//! on, it leaves calls with deferred replies to its successor, so it comes to owe no more.
 
 use std::convert::Infallible;
 use std::sync::{Arc, OnceLock, Weak};

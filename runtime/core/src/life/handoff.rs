@@ -10,11 +10,13 @@
 use std::collections::VecDeque;
 use std::fmt;
 use std::sync::{Arc, Weak};
+use std::time::Duration;
 
 use bytes::Bytes;
 use parking_lot::Mutex;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
+use tokio::time::Instant;
 
 use crate::actor::info::Info;
 use crate::error::SpawnError;
@@ -22,7 +24,10 @@ use crate::escaped::Escaped;
 use crate::life::backlog::{FROM_STARTED, Inherit, Part, SessionLost};
 use crate::life::cell::AnyCell;
 use crate::life::crash_history::{Attempt, CrashHistory};
+use crate::life::hosted::Notice;
 use crate::node::Node;
+use crate::node::timers::saturating_add;
+use crate::pid::AnyPid;
 use crate::reason::ExitReason;
 use crate::remote::carrier::BoxFuture;
 use crate::remote::wire::Form;
@@ -138,6 +143,14 @@ struct Values {
     /// Set once the actor has started.
     actor: Option<Weak<dyn AnyCell>>,
     is_idle: bool,
+    /// The host of a keyed actor, which receives its [`Notice`]s.
+    host: Option<AnyPid>,
+    /// Whether the instance was asked to exit, and [settles](super::draining) with its mailbox open.
+    is_settling: bool,
+    /// How long `terminate` may take, if the instance was asked to exit.
+    terminate_time: Option<Duration>,
+    /// When that time is up.
+    terminate_by: Option<Instant>,
     /// The actor's pending replies.
     pending_replies: BusyCount,
     /// The actor's tasks and one-shot timers.
@@ -243,6 +256,17 @@ impl Handoff {
     /// Sets the name that all instances of the actor share: see [`Cx::lasting_name`](crate::Cx::lasting_name).
     pub fn set_name(&self, kind: Arc<str>, name: Arc<str>) {
         self.0.lock().name = Some((kind, name));
+    }
+
+    /// Sets the actor that receives the [`Notice`]s of a keyed instance.
+    pub fn set_host(&self, host: AnyPid) {
+        self.0.lock().host = Some(host);
+    }
+
+    /// Whether the instance was asked to exit, but must still receive the messages of its key, because it may owe replies.
+    #[must_use]
+    pub fn is_settling(&self) -> bool {
+        self.0.lock().is_settling
     }
 
     /// Gives the actor a value, or a chunk of casts, from another instance. The casts become dead letters if the actor has
@@ -371,8 +395,43 @@ impl Handoff {
         }
     }
 
+    pub(crate) fn note_asked_to_exit(&self, is_settling: bool, terminate_time: Duration) {
+        let mut values = self.0.lock();
+        values.is_settling = is_settling && matches!(values.phase, Phase::Waiting | Phase::Started);
+        values.terminate_time = Some(terminate_time);
+    }
+
+    /// Records that the mailbox has been shut. The host must not send the key's messages to the next instance before that.
+    pub(crate) fn end_settling(&self, node: &Node) {
+        let was_settling = std::mem::take(&mut self.0.lock().is_settling);
+        if was_settling {
+            self.notify_host(node, Notice::Settled);
+        }
+    }
+
+    /// Returns `false` if the instance has no host.
+    pub(crate) fn notify_host(&self, node: &Node, notice: fn(Arc<str>) -> Notice) -> bool {
+        let values = self.0.lock();
+        let Some((host, (_, key))) = values.host.clone().zip(values.name.clone()) else {
+            return false;
+        };
+        drop(values);
+        node.notify(&host, notice(key));
+        true
+    }
+
     pub(crate) fn note_terminating(&self) {
         self.advance(Phase::Started, Phase::Terminating);
+        let mut values = self.0.lock();
+        values.terminate_by = values.terminate_time.map(|it| saturating_add(Instant::now(), it));
+    }
+
+    /// How long a call from `terminate` may wait for its callee to start: half of the time that `terminate` has left, and at
+    /// least a tenth of its whole time.
+    pub(crate) fn start_wait_max(&self) -> Option<Duration> {
+        let values = self.0.lock();
+        let left = values.terminate_by?.saturating_duration_since(Instant::now());
+        Some((left / 2).max(values.terminate_time? / 10))
     }
 
     pub(crate) fn note_flushing(&self) {

@@ -13,10 +13,18 @@ use crate::node::Node;
 use crate::panics::catch_panic;
 use crate::pid::AnyPid;
 use crate::reason::ExitReason;
+use crate::remote::sender::current_actor;
 
 /// Receives the outcome of `init`. On success it is called before the instance handles a message, and on failure after
 /// the instance has exited.
 pub type OnStart = Box<dyn FnOnce(Result<&AnyPid, SpawnError>) + Send>;
+
+/// The event with which an instance informs its host. Each variant holds its key.
+#[derive(Debug)]
+pub enum Notice {
+    /// The instance has stopped [settling](Handoff::is_settling), and accepts no more messages.
+    Settled(Arc<str>),
+}
 
 /// The settings of a hosted instance.
 pub struct Hosted {
@@ -60,12 +68,21 @@ impl Node {
         }
     }
 
-    /// Stops a local instance from accepting messages. The instance exits when it has handled those in its mailbox.
+    /// Makes a local instance exit when it has handled its mailbox and sent the replies that it owes. It stops accepting
+    /// messages, unless it [settles](Handoff::is_settling). `terminate_time` is how long its `terminate` may take.
     #[doc(hidden)]
-    pub fn drain_hosted(&self, pid: &AnyPid) {
+    pub fn drain_hosted(&self, pid: &AnyPid, terminate_time: Duration) {
         if let Some(cell) = self.cell_of(pid) {
-            cell.drain(ExitReason::Shutdown);
+            cell.hand_over(terminate_time);
         }
+    }
+
+    /// If the calling actor is in `terminate` and has a time limit, returns how long it may wait for another actor to start.
+    /// That actor may be waiting for its own predecessor, whose `terminate` waits for the caller's successor.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn start_wait_max(&self) -> Option<Duration> {
+        self.cell(current_actor()?)?.core().handoff()?.start_wait_max()
     }
 }
 

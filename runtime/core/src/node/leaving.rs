@@ -29,7 +29,6 @@ use crate::life::cell::AnyCell;
 use crate::life::draining::DrainMarker;
 use crate::message::call::CALL_TIMEOUT_DEFAULT;
 use crate::pid::AnyPid;
-use crate::reason::ExitReason;
 use crate::remote::carrier::LaneKey;
 use crate::remote::peer::Peer;
 use crate::remote::wire::Header;
@@ -200,7 +199,7 @@ impl Node {
         self.advance(Stage::Refusing);
         let last = async {
             self.wait_until_idle().await;
-            self.hand_over_singletons().await;
+            self.hand_over_singletons(time.saturating_sub(began.elapsed())).await;
         };
         if self.timeout(time.saturating_sub(began.elapsed()), last).await.is_none() {
             tracing::warn!(node = %self.name(), ?time, "stopping actors that have not finished their work, because the drain timeout has expired: raise `drain_within` to give them more time");
@@ -208,12 +207,12 @@ impl Node {
     }
 
     /// Lets the singletons that have a standby answer the calls that they have accepted, and exit.
-    async fn hand_over_singletons(&self) {
+    async fn hand_over_singletons(&self, time_left: Duration) {
         let mut singletons = self.program_actors();
         singletons.retain(|cell| self.has_standby(&**cell));
         let ended = all_exited(&singletons);
         for cell in &singletons {
-            cell.drain(ExitReason::Shutdown);
+            cell.hand_over(time_left);
         }
         ended.await;
     }

@@ -65,8 +65,13 @@ impl<A: Actor, R: Send + 'static> RefCall<A, R> {
         let unavailable = |_| RefError::Unavailable(target.to_string());
         let mut retry = Retry::default();
         let mut left = timeout;
-        let mut bound = router.pid_now(Need::Mailbox);
+        // A call from `terminate` enters no mailbox whose instance is still waiting to start, so that it can give up safely.
+        let start_wait_max = router.context.node.start_wait_max();
+        let need = if start_wait_max.is_some() { Need::Started } else { Need::Mailbox };
+        let found_by = start_wait_max.map_or(until, |max| until - timeout.saturating_sub(max));
+        let mut bound = router.pid_now(need);
         if bound.is_none()
+            && need == Need::Mailbox
             && let Some(pending) = router.relay(&message).and_then(|it| it.send(decode, timeout))
         {
             match pending.await {
@@ -79,7 +84,7 @@ impl<A: Actor, R: Send + 'static> RefCall<A, R> {
                 pid
             } else {
                 // Boxed, so that the future of a call to a known instance stays small.
-                let found = Box::pin(timeout_at(until, router.pid(Need::Mailbox))).await;
+                let found = Box::pin(timeout_at(found_by, router.pid(need))).await;
                 left = until.saturating_duration_since(Instant::now());
                 found.map_err(unavailable)??
             };
@@ -87,7 +92,7 @@ impl<A: Actor, R: Send + 'static> RefCall<A, R> {
                 Attempt::Finished(answer) => return Ok(answer?),
                 Attempt::Refused(message) => message,
             };
-            if !Box::pin(wait_to_retry(&router, &pid, &mut retry, until)).await {
+            if !Box::pin(wait_to_retry(&router, &pid, &mut retry, found_by)).await {
                 return Err(RefError::Unavailable(target.to_string()));
             }
         }

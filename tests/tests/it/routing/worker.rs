@@ -155,6 +155,7 @@ pub(super) struct Worker {
     /// The number of notes of this instance and of those that have handed their state to it.
     count: u64,
     is_open: bool,
+    friend: Option<Ref<Self>>,
 }
 
 #[actor(name = "test.routing.worker", spawnable = false, capacity = 512)]
@@ -168,7 +169,7 @@ impl Worker {
             return Err(ExitReason::error("no such customer"));
         }
         greet(cx.node(), &key, setup.greeting).await?;
-        Ok(Self { key, setup, count: cx.handed_on_or_default()?, is_open: false })
+        Ok(Self { key, setup, count: cx.handed_on_or_default()?, is_open: false, friend: None })
     }
 
     #[cast]
@@ -208,6 +209,26 @@ impl Worker {
             sleep(time).await;
             reply.send(());
         });
+    }
+
+    /// Waits for 20 ms in a task, calls the other worker, and replies from that task.
+    #[call]
+    fn ask_in_task(
+        &self,
+        other: Ref<Worker>,
+        reply: Reply<Result<u64, RefError>>,
+        cx: &mut Cx<Self>,
+    ) {
+        cx.task(async move {
+            sleep(ms(20)).await;
+            reply.send(other.count().await);
+        });
+    }
+
+    /// Makes `terminate` call the other worker.
+    #[call]
+    fn befriend(&mut self, other: Ref<Worker>) {
+        self.friend = Some(other);
     }
 
     #[call]
@@ -304,6 +325,10 @@ impl Worker {
 
     async fn terminate(&mut self, reason: &ExitReason, cx: &mut Cx<Self>) {
         spend(self.setup.terminate_time).await;
+        if let Some(friend) = &self.friend {
+            let answer = friend.count().await;
+            assert!(matches!(answer, Ok(_) | Err(RefError::Unavailable(_))), "{answer:?}");
+        }
         cx.hand_on(&self.count).unwrap();
         self.setup.journal.write(&self.key, Entry::Exit(reason.kind().to_owned()));
     }
