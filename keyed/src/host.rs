@@ -247,11 +247,7 @@ impl Host {
     #[call]
     fn passivate(&mut self, key: String, cx: &mut Cx<Self>) -> Result<bool, Refusal> {
         let shard = self.open_shard_of(&key).ok_or(Refusal::Later)?;
-        let was_running = self.passivate_key(shard, &key, cx);
-        if was_running {
-            self.invalidate_pids(shard);
-        }
-        Ok(was_running)
+        Ok(self.passivate_on_request(shard, &key, cx))
     }
 
     /// Gives up all shards, and returns whether that has emptied the host.
@@ -276,9 +272,12 @@ impl Host {
     }
 
     #[info]
-    fn noticed(&mut self, notice: Notice) {
+    fn noticed(&mut self, notice: Notice, cx: &mut Cx<Self>) {
         match notice {
             Notice::Settled(key) => self.send_note(self.shard_of(&key), &key),
+            Notice::Passivating(key) => {
+                _ = self.passivate_on_request(self.shard_of(&key), &key, cx)
+            }
         }
     }
 

@@ -64,6 +64,15 @@ impl Host {
         false
     }
 
+    /// Like [`Host::passivate_key`], for an actor whose pid senders may still be using.
+    pub(super) fn passivate_on_request(&mut self, shard: Shard, key: &str, cx: &Cx<Self>) -> bool {
+        let was_running = self.passivate_key(shard, key, cx);
+        if was_running {
+            self.invalidate_pids(shard);
+        }
+        was_running
+    }
+
     pub(super) fn kill(&mut self, shard: Shard, key: &str, instance: &Instance) {
         if let Some(pid) = &instance.pid {
             self.service.node().kill_hosted(pid);
@@ -157,7 +166,7 @@ impl Host {
         if !stopping.is_overdue && !is_awaited {
             stopping.is_overdue = true;
             if let Some(pid) = &pid {
-                node.stop(pid, ExitReason::Shutdown);
+                node.stop(pid, handoff.drain_reason().unwrap_or(ExitReason::Shutdown));
             }
             let why = "the actor stops after its current message, and its remaining messages go to its next instance";
             self.troubles.note(Trouble::Overrun, 1, (Some(&key), &why), node);

@@ -4,6 +4,7 @@ use std::any::Any;
 use std::collections::VecDeque;
 use std::fmt;
 use std::future::Future;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -20,6 +21,7 @@ use crate::life::cell::{ActorCell, AnyCell};
 use crate::life::draining::{CheckDrained, DeferredReplies, DrainMarker};
 use crate::life::gate::{AskGate, Gate};
 use crate::life::handoff::{self, HandOnError, Handoff, ValueReceived};
+use crate::life::hosted::Notice;
 use crate::life::spawn::{Spawn, Spawning};
 use crate::message::reply::Reply;
 use crate::node::Node;
@@ -70,6 +72,8 @@ struct Extras {
     gate: OnceLock<Arc<dyn Gate>>,
     /// Whether such an actor is about to exit, and leaves calls with deferred replies to its successor.
     is_exiting: bool,
+    /// Whether it has passivated itself, and exits as soon as it owes no replies.
+    is_passivating: AtomicBool,
 }
 
 impl<A: Actor> Cx<A> {
@@ -116,9 +120,21 @@ impl<A: Actor> Cx<A> {
     /// `terminate` runs.
     ///
     /// Messages that it has not begun go to the key's next instance, which starts at once if there are any.
+    ///
+    /// If its tasks or timers still owe replies, the actor keeps running until they have sent them, for at most the `shutdown`
+    /// time of its keyed actor type.
     #[doc(alias("deactivate", "DeactivateOnIdle"))]
     pub fn passivate(&self) {
-        self.stop(handoff::passivated());
+        // The host limits the wait.
+        if let Some(Extras { handoff: Some(handoff), is_passivating, .. }) = self.extras.as_deref()
+            && handoff.owes_replies()
+            && (is_passivating.load(Ordering::Relaxed)
+                || handoff.notify_host(&self.node, Notice::Passivating))
+        {
+            is_passivating.store(true, Ordering::Relaxed);
+        } else {
+            self.stop(handoff::passivated());
+        }
     }
 
     /// Links this actor to another: when one of them exits abnormally, the other exits too.
@@ -444,11 +460,24 @@ impl<A: Actor> Cx<A> {
     /// Whether each message must be checked before it is handled.
     #[inline]
     pub(crate) fn checks_messages(&self) -> bool {
-        self.extras.as_ref().is_some_and(|extras| extras.gate.get().is_some() || extras.is_exiting)
+        self.extras.as_ref().is_some_and(|extras| extras.gate.get().is_some()) || self.is_exiting()
     }
 
+    #[inline]
     pub(crate) fn is_exiting(&self) -> bool {
-        self.extras.as_ref().is_some_and(|extras| extras.is_exiting)
+        self.extras.as_ref().is_some_and(|extras| extras.is_exiting) || self.is_passivating()
+    }
+
+    #[inline]
+    fn is_passivating(&self) -> bool {
+        self.extras.as_ref().is_some_and(|extras| extras.is_passivating.load(Ordering::Relaxed))
+    }
+
+    /// Stops an actor that has passivated itself, once it has sent the replies that it owed.
+    pub(crate) fn finish_passivation(&self) {
+        if self.is_passivating() && !self.awaits_replies() {
+            self.stop(handoff::passivated());
+        }
     }
 
     pub(crate) fn handoff(&self) -> Option<&Handoff> {

@@ -381,6 +381,7 @@ fn next_slow_path<A: Actor>(
     batch: &mut Queue<Item<A::Message>>,
     postponed: &mut AnyPostponed<A>,
 ) -> Next<A::Message> {
+    cx.finish_passivation();
     if cell.mailbox.is_stopping() {
         return Next::Wait;
     }

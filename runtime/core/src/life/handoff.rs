@@ -504,7 +504,8 @@ impl Handoff {
     }
 
     /// Returns the reason with which a drain stops the actor, if that differs from the usual one.
-    pub(crate) fn drain_reason(&self) -> Option<ExitReason> {
+    #[must_use]
+    pub fn drain_reason(&self) -> Option<ExitReason> {
         self.0.lock().is_idle.then(passivated)
     }
 }

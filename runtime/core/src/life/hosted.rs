@@ -24,6 +24,8 @@ pub type OnStart = Box<dyn FnOnce(Result<&AnyPid, SpawnError>) + Send>;
 pub enum Notice {
     /// The instance has stopped [settling](Handoff::is_settling), and accepts no more messages.
     Settled(Arc<str>),
+    /// The instance has passivated itself, but still owes replies.
+    Passivating(Arc<str>),
 }
 
 /// The settings of a hosted instance.

@@ -123,3 +123,23 @@ fn a_periodic_timer_does_not_prevent_passivation() {
         assert_eq!(setup.journal.entries("x").last(), Some(&idle()));
     });
 }
+
+/// The second reply would take longer than the `shutdown` time.
+// promise: keyed.idle
+#[test]
+fn an_actor_that_passivates_itself_waits_for_the_replies_of_its_tasks_for_a_limited_time() {
+    for (time, is_answered) in [(secs(1), true), (secs(9), false)] {
+        simulate(async |world| {
+            let ([a], setup) = (start(&world, ["a"]).await, Setup::default());
+            host(&world, &a, setup.keyed()).await;
+            let worker = workers(&a).get("x");
+            let (answer, ()) = tokio::join!(worker.work_in_task(time).into_future(), async {
+                sleep(ms(10)).await;
+                worker.end_in_call(End::Passivate).await.unwrap();
+            });
+            assert_eq!(answer.is_ok(), is_answered, "{answer:?}");
+            sleep(ms(100)).await;
+            assert_eq!(setup.journal.count("x", &Entry::Exit("Idle".to_owned())), 1);
+        });
+    }
+}
