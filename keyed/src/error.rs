@@ -52,6 +52,11 @@ pub enum KeyedError {
         "the keyed actors have left this node, but casts are still queued on it, and would be lost with it: stop its senders, and call `evacuate_keys` again"
     )]
     Undelivered,
+    /// The node that hosts the key runs a release that cannot passivate an actor on request. The actor keeps running.
+    #[error(
+        "{0} hosts this key, but runs Starlings 0.1.2 or earlier, which cannot passivate an actor on request: upgrade that node"
+    )]
+    Unsupported(NodeId),
 }
 
 impl KeyedError {
@@ -64,7 +69,7 @@ impl KeyedError {
             | Self::Start(_)
             | Self::Unconfirmed
             | Self::Undelivered => true,
-            Self::BadKind | Self::BadKey(_) | Self::Mismatch(_) => false,
+            Self::BadKind | Self::BadKey(_) | Self::Mismatch(_) | Self::Unsupported(_) => false,
             Self::Call(error) => error.is_retry_safe(),
             Self::Cast(error) => {
                 !matches!(error, CastError::BadMessage(_) | CastError::TooLarge { .. })
@@ -84,6 +89,7 @@ impl KeyedError {
             Self::Start(_) => "Start",
             Self::Unconfirmed => "Unconfirmed",
             Self::Undelivered => "Undelivered",
+            Self::Unsupported(_) => "Unsupported",
             Self::Call(error) => error.kind(),
             Self::Cast(error) => error.kind(),
         }

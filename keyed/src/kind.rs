@@ -108,7 +108,7 @@ impl<A: Remote> Kind<A> {
     /// with [`Cx::passivate`](starlings_runtime::Cx::passivate).
     ///
     /// # Errors
-    /// `BadKind`, `BadKey`, `Unavailable` or `Mismatch`.
+    /// `BadKind`, `BadKey`, `Unavailable` or `Mismatch`. `Unsupported` if the key's host runs Starlings 0.1.2 or earlier.
     #[doc(alias("deactivate", "DeactivateOnIdle"))]
     pub async fn passivate(&self, key: &str) -> Result<bool, KeyedError> {
         self.via(key).passivate().await
