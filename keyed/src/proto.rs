@@ -214,7 +214,7 @@ impl State {
         self.kinds.get(kind).and_then(|kind| kind.shards.as_ref()).is_some_and(Shards::is_active)
     }
 
-    /// Whether this node has lost a shard in a conflict, and has not [drained](State::drained) it yet.
+    /// Whether this node has lost a shard after a partition, and has not [drained](State::drained) it yet.
     #[must_use]
     pub fn has_lost(&self, kind: &Key, shard: Shard) -> bool {
         let shards = self.kinds.get(kind).and_then(|kind| kind.shards.as_ref());

@@ -90,7 +90,7 @@ impl Host {
         }
     }
 
-    /// Stops the actors of a shard that was lost in a conflict after their current messages. The winner's actors are already
+    /// Stops the actors of a shard that was lost in a partition after their current messages. The winner's actors are already
     /// handling later messages, which the remaining casts must not undo.
     fn supersede_if_lost(&mut self, shard: Shard) {
         if self.service.read(|state| state.has_lost(&self.kind, shard)) {

@@ -97,6 +97,8 @@ struct Entry {
     /// The node of the last owner that was seen, and the node to which it said that the shard moves.
     last: Option<NodeInstance>,
     next: Option<NodeId>,
+    /// How many sessions had begun when this node last claimed it.
+    sessions: u64,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -119,6 +121,7 @@ impl Shards {
                 phase: Phase::Standby,
                 last: None,
                 next: None,
+                sessions: 0,
             }
         };
         let all = (0..shape.slots).map(entry).collect();
@@ -340,10 +343,12 @@ impl Shards {
         (!matches!(entry.phase, Phase::Standby | Phase::Opening { .. })).then_some(&entry.name)
     }
 
-    /// Whether the host still has a shard whose name it has lost in a conflict.
+    /// Whether the host still has a shard whose name it has lost after a partition. The loser of a race between connected
+    /// nodes may hold the backlogs of a planned move, and gives the shard up as in such a move.
     pub(super) fn has_lost(&self, names: &names::State, shard: Shard) -> bool {
         self.all.get(usize::from(shard)).is_some_and(|entry| {
             entry.phase != Phase::Standby
+                && entry.sessions != names.count_sessions()
                 && names.whereis(&entry.name).is_none_or(|owner| owner.pid != self.host)
         })
     }
@@ -357,7 +362,7 @@ impl Shards {
         self.reconcile(cx, shard);
     }
 
-    /// Gives up a shard whose actors have ended. The winner of a conflict gets their state, but not their casts.
+    /// Gives up a shard whose actors have ended. After a partition, the winner gets their state, but not their casts.
     pub(super) fn release(&mut self, cx: &mut Context<'_>, shard: Shard, mut values: Vec<Value>) {
         let is_lost = self.has_lost(cx.names, shard);
         let backlog: Vec<_> =
@@ -466,6 +471,7 @@ impl Shards {
         let mark = Mark { stage: Stage::Opening, edition: 0, next: None };
         if cx.names.register(cx.now, name, &self.host, metadata(&mark), cx.changes).is_ok() {
             entry.phase = Phase::Opening { since: cx.now };
+            entry.sessions = cx.names.count_sessions();
             self.held += 1;
             self.turns.look(cx.now, shard, Sight::Own);
         }

@@ -8,7 +8,7 @@
 //! Invariants:
 //! - A cast is in one mailbox, in one backlog, or reported as a dead letter.
 //! - An instance handles no inherited cast after a message from its own mailbox, which may be a later one of the same sender.
-//! - An instance that has lost its name or its shard leaves no casts.
+//! - An instance that has lost its strong name, or its name or shard in a partition, leaves no casts.
 
 use std::sync::Arc;
 

@@ -87,6 +87,7 @@ fn a_backlog_that_arrives_after_a_later_call_becomes_dead_letters() {
         let supervisor = supervisor.start(&a).await.unwrap();
         let (worker, letters) = (sender.names().get::<Worker>("x"), b.dead_letters());
         worker.count().await.unwrap();
+        sleep(secs(1)).await;
         host_singleton(&world, &[&b], &setup, "x").await;
         cast_slowly(&worker);
         sleep(ms(50)).await;
@@ -109,6 +110,7 @@ fn a_successor_whose_node_monitors_the_old_instance_waits_for_its_backlog() {
         let supervisor = supervisor.start(&a).await.unwrap();
         let worker = b.names().get::<Worker>("x");
         let monitor = b.monitor(&worker.pid().await.unwrap());
+        sleep(secs(1)).await;
         host_singleton(&world, &[&b], &setup, "x").await;
         world.delay(&a, &b, ms(1)..=ms(50));
         cast_slowly(&worker);
