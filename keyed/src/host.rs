@@ -45,7 +45,7 @@ use keeping::{Keeping, RecordsChanged, RecordsWritten};
 pub(crate) use leaving::Leave;
 use leaving::{Leaving, Stop};
 use moving::{NotesExpired, Overdue};
-use starting::{Blocked, Exited, PauseOver, Started, Starts, found};
+use starting::{Blocked, Exited, PauseOver, Started, Starts};
 use stopping::Checks;
 use sweeping::Sweep;
 use table::{Asker, Counts, Stage, Table};
@@ -55,6 +55,9 @@ use troubles::{Trouble, Troubles};
 /// [`SKEW_SHARDS_MIN`] shards.
 const SKEW_ACTORS_MIN: usize = 64;
 const SKEW_SHARDS_MIN: usize = 4;
+
+/// The lease on the pid of a settling instance. It is short, because the loss of that instance's node changes no route.
+const SETTLING_LEASE_MS: u32 = 250;
 
 /// The answer to a question for a pid. Its fields are sent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -221,8 +224,9 @@ impl Host {
         let need = if is_started { Need::Started } else { Need::Mailbox };
         match self.settling_instance(&key, cx) {
             Some(pid) => {
+                let found = Found { serial: pid.serial(), lease_ms: SETTLING_LEASE_MS };
                 let on = Some(pid.instance().clone());
-                reply.send(Ok(Opened { found: found(&pid, self.rules.idle), on }));
+                reply.send(Ok(Opened { found, on }));
             }
             None => self.answer(&key, need, Asker::Open(reply), cx),
         }

@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 use starlings_registry::proto::names::Value;
 use starlings_replication::proto::batch::encode;
 use starlings_runtime::service::Encoded;
-use starlings_runtime::{AnyPid, Cx, ExitReason, NodeInstance};
+use starlings_runtime::{AnyPid, Cx, NodeInstance};
 use tokio::time::Instant;
 
 use super::Host;
@@ -98,7 +98,7 @@ impl Host {
             for (_, Stopping { instance, .. }) in self.table.all_stopping(shard) {
                 instance.handoff.note_superseded(node);
                 if let Some(pid) = &instance.pid {
-                    node.stop(pid, ExitReason::Shutdown);
+                    node.stop_hosted(pid);
                 }
             }
         }
@@ -212,18 +212,23 @@ impl Host {
         // The notes about an actor may have come by different ways.
         notes.sort_by_key(|note| note.ends_within_ms.is_none());
         let longest = notes.iter().filter_map(|note| note.ends_within_ms).max();
+        let mut has_any_settled = false;
         for Note { key, on, ends_within_ms, settling } in notes {
+            let was_settling = self.table.awaited(shard, &key).map(|it| it.settling.is_some());
+            has_any_settled |= was_settling == Some(true) && settling.is_none();
             if let Some(ms) = ends_within_ms {
                 let until = Instant::now() + Duration::from_millis(ms.into());
-                let has_settled =
-                    self.table.awaited(shard, &key).is_some_and(|it| it.settling.is_none());
-                let settling = settling.filter(|_| !has_settled);
+                let settling = settling.filter(|_| was_settling != Some(false));
                 let awaited = Awaited { on, until, disconnected_at: None, settling };
                 self.table.await_exit(shard, &key, awaited);
             } else if self.table.awaited(shard, &key).is_some_and(|awaited| awaited.on == on) {
                 self.table.stop_awaiting(shard, &key);
                 affected.insert(key);
             }
+        }
+        // The node of such an instance may be about to close its sessions.
+        if has_any_settled {
+            self.invalidate_pids(shard);
         }
         if let Some(ms) = longest {
             cx.send_after(Duration::from_millis(ms.into()), NotesExpired(shard));

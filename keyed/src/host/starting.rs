@@ -393,7 +393,7 @@ fn report_start(
     })
 }
 
-pub(super) fn found(pid: &AnyPid, idle: Duration) -> Found {
+fn found(pid: &AnyPid, idle: Duration) -> Found {
     let lease_ms = u32::try_from(LEASE_MAX.min(idle / 2).as_millis()).unwrap_or(u32::MAX);
     Found { serial: pid.serial(), lease_ms }
 }

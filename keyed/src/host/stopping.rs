@@ -166,7 +166,7 @@ impl Host {
         if !stopping.is_overdue && !is_awaited {
             stopping.is_overdue = true;
             if let Some(pid) = &pid {
-                node.stop(pid, handoff.drain_reason().unwrap_or(ExitReason::Shutdown));
+                node.stop_hosted(pid);
             }
             let why = "the actor stops after its current message, and its remaining messages go to its next instance";
             self.troubles.note(Trouble::Overrun, 1, (Some(&key), &why), node);

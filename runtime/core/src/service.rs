@@ -82,6 +82,7 @@
 //! | `Node::drain_hosted` | lets an instance handle its mailbox and exit |
 //! | `Actor::DEFERS_REPLIES`, `Actor::defers_reply` | which calls an instance that is being drained leaves to its successor |
 //! | `Node::start_wait_max` | how long a call from `terminate` may wait for its callee to start |
+//! | `Node::stop_hosted` | makes an instance that is being drained exit after its current message |
 //! | `Node::kill_hosted` | kills an instance, and moves the casts in its mailbox to its [`Handoff`] |
 //! | `Node::queue_start` | suspends the start timeout of an actor that waits in a queue |
 //! | `Node::drop_backlog` | turns the casts that were waiting for a successor into dead letters |

@@ -504,8 +504,7 @@ impl Handoff {
     }
 
     /// Returns the reason with which a drain stops the actor, if that differs from the usual one.
-    #[must_use]
-    pub fn drain_reason(&self) -> Option<ExitReason> {
+    pub(crate) fn drain_reason(&self) -> Option<ExitReason> {
         self.0.lock().is_idle.then(passivated)
     }
 }

@@ -79,6 +79,18 @@ impl Node {
         }
     }
 
+    /// Makes an instance that is being drained accept no more messages, and exit after its current one.
+    #[doc(hidden)]
+    pub fn stop_hosted(&self, pid: &AnyPid) {
+        if let Some(cell) = self.cell_of(pid)
+            && let Some(handoff) = cell.core().handoff()
+        {
+            cell.stop(handoff.drain_reason().unwrap_or(ExitReason::Shutdown));
+            cell.drain(ExitReason::Shutdown);
+            handoff.end_settling(self);
+        }
+    }
+
     /// If the calling actor is in `terminate` and has a time limit, returns how long it may wait for another actor to start.
     /// That actor may be waiting for its own predecessor, whose `terminate` waits for the caller's successor.
     #[doc(hidden)]

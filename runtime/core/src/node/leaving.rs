@@ -23,7 +23,7 @@ use tokio::sync::mpsc;
 use tokio::time::Instant;
 
 use super::Node;
-use super::shutdown::all_exited;
+use super::shutdown::{SHUTDOWN_GRACE, all_exited};
 use crate::actor::info::Info;
 use crate::life::cell::AnyCell;
 use crate::life::draining::DrainMarker;
@@ -212,7 +212,7 @@ impl Node {
         singletons.retain(|cell| self.has_standby(&**cell));
         let ended = all_exited(&singletons);
         for cell in &singletons {
-            cell.hand_over(time_left);
+            cell.hand_over(time_left.max(SHUTDOWN_GRACE));
         }
         ended.await;
     }

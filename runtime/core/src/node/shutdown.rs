@@ -16,7 +16,7 @@ use crate::remote::carrier::BoxFuture;
 use crate::supervisor::is_supervisor;
 
 /// How long actors without a supervisor may take to stop when the node shuts down.
-const SHUTDOWN_GRACE: Duration = Duration::from_secs(5);
+pub(super) const SHUTDOWN_GRACE: Duration = Duration::from_secs(5);
 
 /// How long to wait for killed actors to exit. An actor that never awaits cannot be killed.
 const KILL_GRACE: Duration = Duration::from_secs(1);
