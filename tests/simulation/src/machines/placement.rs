@@ -60,6 +60,8 @@ pub struct Setup {
     pub earlier: Vec<NodeId>,
     /// Whether the other nodes return casts that reach a closed mailbox, so that shards close without a delay.
     pub returns_casts: bool,
+    /// For how long the actor of a drained shard outlasts that shard. With zero, the shard waits for its actor.
+    pub late: Duration,
 }
 
 /// A command from the test to a node.

@@ -10,12 +10,17 @@ use starlings_keyed::proto::{self, Order, Outbox, Route, Shape, Slot, State};
 use starlings_registry::Key;
 use starlings_registry::proto::names::{self, Value};
 use starlings_replication::proto::{Input, Machine as _};
+use starlings_runtime::service::Encoded;
 use starlings_runtime::{AnyPid, NodeInstance};
 
 use super::{ChildInstance, Command, Cx, Event, Message, Placer, Service, child_of};
 
 /// How long a caller waits for a pid before it asks again.
 const ASK_PAUSE: Duration = Duration::from_millis(400);
+
+/// The keys of the notes about a late actor.
+const RUNS: &str = "runs";
+const HAS_EXITED: &str = "has exited";
 
 /// A message between callers, hosts and actors.
 #[derive(Debug, Clone)]
@@ -38,6 +43,10 @@ pub struct Shards {
     mailbox: VecDeque<(Duration, Mail)>,
     /// For each shard, the last order that changed its stage, and its actor.
     slots: BTreeMap<Slot, (Order, ChildInstance)>,
+    /// The actors that outlast their shards, with the time at which each exits.
+    late: BTreeMap<Slot, (Duration, ChildInstance)>,
+    /// The values of the open shards that wait for a late actor.
+    awaiting: BTreeMap<Slot, Vec<Value>>,
     routes: BTreeMap<Slot, Known>,
 }
 
@@ -86,10 +95,18 @@ impl Shards {
     fn on_order(&mut self, cx: &mut Cx, order: Order) {
         match order {
             Order::Open(slot) => {
-                let values = self.state.take_values(&self.kind, slot);
                 assert!(!self.slots.contains_key(&slot), "shard {slot} is opened twice");
-                self.start(cx, slot, values);
+                self.start_unless_awaiting(cx, slot);
             }
+            Order::Take(slot) if self.awaiting.contains_key(&slot) => {
+                self.start_unless_awaiting(cx, slot);
+            }
+            Order::Shut(slot) if self.awaiting.contains_key(&slot) => {}
+            Order::Drain(slot) if self.awaiting.contains_key(&slot) => {
+                let values = self.awaiting.remove(&slot).unwrap_or_default();
+                self.apply(cx, |state, now, kind, it| state.drained(now, (kind, slot), values, it));
+            }
+            Order::Drain(slot) if !cx.setup.late.is_zero() => self.leave_behind(cx, slot),
             Order::Take(slot) => {
                 if let Some((Order::Open(_), instance)) = self.slots.get_mut(&slot) {
                     instance.give(cx, self.state.take_values(&self.kind, slot));
@@ -107,6 +124,40 @@ impl Shards {
                 self.host = None;
                 self.mailbox.clear();
             }
+        }
+    }
+
+    fn start_unless_awaiting(&mut self, cx: &mut Cx, slot: Slot) {
+        let mut values = self.awaiting.remove(&slot).unwrap_or_default();
+        values.extend(self.state.take_values(&self.kind, slot));
+        let has = |key| values.iter().any(|value| value.key == key);
+        if has(RUNS) && !has(HAS_EXITED) {
+            self.awaiting.insert(slot, values);
+        } else {
+            values.retain(|value| value.key.is_empty());
+            self.start(cx, slot, values);
+        }
+    }
+
+    /// Gives up a shard whose actor keeps running.
+    fn leave_behind(&mut self, cx: &mut Cx, slot: Slot) {
+        let (_, instance) = self.slots.remove(&slot).expect("a slot that was opened");
+        self.late.insert(slot, (cx.now + cx.setup.late, instance));
+        let host = self.host.clone().expect("a host");
+        self.apply(cx, |state, now, kind, outbox| {
+            state.note_late(now, (kind, slot), &host, "", note(RUNS), outbox);
+            state.drained(now, (kind, slot), Vec::new(), outbox);
+        });
+    }
+
+    fn end_late(&mut self, cx: &mut Cx) {
+        let due: Vec<_> = self.late.extract_if(.., |_, (at, _)| *at <= cx.now).collect();
+        for (slot, (_, mut instance)) in due {
+            let values = [instance.end(cx), vec![note(HAS_EXITED)]].concat();
+            self.apply(cx, |state, now, kind, outbox| {
+                state.hand_on(now, (kind, slot), values, outbox);
+                state.forget_late(now, (kind, slot), "", outbox);
+            });
         }
     }
 
@@ -138,6 +189,10 @@ impl Shards {
             self.apply(cx, |state, now, kind, outbox| state.abandon(now, kind, left, outbox));
         }
     }
+}
+
+fn note(key: &str) -> Value {
+    Value { key: key.to_owned(), encoded: Encoded { form: 0, bytes: Vec::new().into() } }
 }
 
 /// The callers.
@@ -173,9 +228,9 @@ impl Placer for Shards {
     const REBALANCES: bool = true;
 
     fn new(me: &AnyPid) -> Self {
-        let (host, mailbox, slots, routes) = Default::default();
+        let (host, mailbox, slots, late, awaiting, routes) = Default::default();
         let kind = Key::new("c").expect("a key");
-        Self { kind, state: State::new(me.clone()), host, mailbox, slots, routes }
+        Self { kind, state: State::new(me.clone()), host, mailbox, slots, late, awaiting, routes }
     }
 
     fn command(&mut self, cx: &mut Cx, command: &Command) {
@@ -249,6 +304,7 @@ impl Placer for Shards {
                 }
             }
         }
+        self.end_late(cx);
         let busy =
             self.slots.iter().filter(|(_, (_, instance))| !instance.runs()).map(|(slot, _)| *slot);
         busy.collect::<Vec<_>>().into_iter().for_each(|slot| self.advance_instance(cx, slot));
@@ -260,7 +316,8 @@ impl Placer for Shards {
         let asks = |it: &&Known| it.casts > 0 && matches!(it.route, Route::Open(_));
         let asks = self.routes.values().filter(asks).map(|known| known.ask_at);
         let instances = self.slots.values().filter_map(|(_, instance)| instance.deadline());
-        asks.chain(instances).chain(self.mailbox.front().map(|(at, _)| *at)).min()
+        let late = self.late.values().map(|(at, _)| *at);
+        asks.chain(instances).chain(late).chain(self.mailbox.front().map(|(at, _)| *at)).min()
     }
 
     fn service_deadline(&self) -> Option<Duration> {

@@ -418,3 +418,25 @@ fn an_earlier_build_is_the_successor() {
         cluster.rest();
     });
 }
+
+/// Goal: the next owner learns of the late actors from their own node, because the notes die with the first taker.
+// promise: keyed.one
+#[test]
+fn the_taker_dies_while_actors_outlast_their_shards() {
+    each_seed(6, |seed| {
+        let mut cluster =
+            settled(Cluster::<Shards>::new("taker_dies", seed, (3, 6), Faults::Kills), 1);
+        let late = Setup { late: Duration::from_secs(20), ..cluster.setup.clone() };
+        cluster.world.command(0, Command::Set(late));
+        cluster.join(1, Identity::Next);
+        cluster.until("the actors are late", |it| (0..6).any(|child| it.places(child).is_empty()));
+        cluster.run_secs(2);
+        cluster.world.command(0, Command::Set(cluster.setup.clone()));
+        cluster.join(2, Identity::Next);
+        cluster.run_secs(1);
+        cluster.kill(1);
+        cluster.run_secs(30);
+        cluster.expect(cluster.tally().beside == 0, "no child starts beside another copy");
+        cluster.rest();
+    });
+}
