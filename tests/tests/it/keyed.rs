@@ -282,6 +282,8 @@ fn a_slow_actor_delays_only_its_own_key() {
             assert_eq!(items(&nodes[2], "busy").await, [7]);
         };
         tokio::join!(nodes[0].shutdown(), meanwhile);
+        // A cart has deferred replies, so the old instance may have answered the first call.
+        assert_eq!(items(&nodes[2], "busy").await, [7]);
         assert_eq!((log.count("busy", "init"), log.count("", "merge")), (2, 0));
     });
 }
