@@ -280,7 +280,7 @@ impl Host {
         match notice {
             Notice::Settled(key) => self.send_note(self.shard_of(&key), &key),
             Notice::Passivating(key) => {
-                _ = self.passivate_on_request(self.shard_of(&key), &key, cx)
+                _ = self.passivate_on_request(self.shard_of(&key), &key, cx);
             }
         }
     }

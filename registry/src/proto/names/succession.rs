@@ -115,7 +115,7 @@ impl State {
     #[must_use]
     pub fn expected(&self, name: &Key) -> Option<Duration> {
         let is_unannounced = self.unwithdrawn.contains_key(name);
-        self.handoffs.expected(name).or(is_unannounced.then_some(Duration::ZERO))
+        self.handoffs.expected(name).or_else(|| is_unannounced.then_some(Duration::ZERO))
     }
 
     /// Whether the last owner of an apparently free name may still hold it. That is so if its node is lost but another

@@ -310,7 +310,7 @@ fn the_death_of_the_new_host_during_a_move_does_not_start_a_second_instance() {
             worker.note_slowly(0, secs(14)).and_then(|()| worker.note(1)).unwrap();
             sleep(ms(50)).await;
             let old = a.clone();
-            world.on(&a, async move { old.evacuate_keys().await });
+            drop(world.on(&a, async move { old.evacuate_keys().await }));
             sleep(secs(1)).await;
             if is_resumed {
                 a.resume_keys();

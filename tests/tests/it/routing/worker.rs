@@ -145,6 +145,9 @@ pub(super) enum End {
 #[derive(Debug)]
 struct Alarm(u64);
 
+/// Another worker.
+type Peer = Ref<Worker>;
+
 /// The workers that a call passes through.
 type Path = Vec<Ref<Worker>>;
 
@@ -155,7 +158,7 @@ pub(super) struct Worker {
     /// The number of notes of this instance and of those that have handed their state to it.
     count: u64,
     is_open: bool,
-    friend: Option<Ref<Self>>,
+    friend: Option<Peer>,
 }
 
 #[actor(name = "test.routing.worker", spawnable = false, capacity = 512)]
@@ -213,12 +216,7 @@ impl Worker {
 
     /// Waits for 20 ms in a task, calls the other worker, and replies from that task.
     #[call]
-    fn ask_in_task(
-        &self,
-        other: Ref<Worker>,
-        reply: Reply<Result<u64, RefError>>,
-        cx: &mut Cx<Self>,
-    ) {
+    fn ask_in_task(&self, other: Peer, reply: Reply<Result<u64, RefError>>, cx: &mut Cx<Self>) {
         cx.task(async move {
             sleep(ms(20)).await;
             reply.send(other.count().await);
@@ -227,7 +225,7 @@ impl Worker {
 
     /// Makes `terminate` call the other worker.
     #[call]
-    fn befriend(&mut self, other: Ref<Worker>) {
+    fn befriend(&mut self, other: Peer) {
         self.friend = Some(other);
     }
 
