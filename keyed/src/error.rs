@@ -47,6 +47,16 @@ pub enum KeyedError {
     /// The cast was not sent.
     #[error(transparent)]
     Cast(#[from] CastError),
+    /// The keyed actors have left this node, but casts to keys or names are still queued on it.
+    #[error(
+        "the keyed actors have left this node, but casts are still queued on it, and would be lost with it: stop its senders, and call `evacuate_keys` again"
+    )]
+    Undelivered,
+    /// The node that hosts the key runs a release that cannot passivate an actor on request. The actor keeps running.
+    #[error(
+        "{0} hosts this key, but runs Starlings 0.1.2 or earlier, which cannot passivate an actor on request: upgrade that node"
+    )]
+    Unsupported(NodeId),
 }
 
 impl KeyedError {
@@ -54,8 +64,12 @@ impl KeyedError {
     #[must_use]
     pub fn is_retry_safe(&self) -> bool {
         match self {
-            Self::Unavailable(_) | Self::Full(_) | Self::Start(_) | Self::Unconfirmed => true,
-            Self::BadKind | Self::BadKey(_) | Self::Mismatch(_) => false,
+            Self::Unavailable(_)
+            | Self::Full(_)
+            | Self::Start(_)
+            | Self::Unconfirmed
+            | Self::Undelivered => true,
+            Self::BadKind | Self::BadKey(_) | Self::Mismatch(_) | Self::Unsupported(_) => false,
             Self::Call(error) => error.is_retry_safe(),
             Self::Cast(error) => {
                 !matches!(error, CastError::BadMessage(_) | CastError::TooLarge { .. })
@@ -74,6 +88,8 @@ impl KeyedError {
             Self::Full(_) => "Full",
             Self::Start(_) => "Start",
             Self::Unconfirmed => "Unconfirmed",
+            Self::Undelivered => "Undelivered",
+            Self::Unsupported(_) => "Unsupported",
             Self::Call(error) => error.kind(),
             Self::Cast(error) => error.kind(),
         }

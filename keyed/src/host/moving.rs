@@ -1,8 +1,8 @@
 //! Shards that leave a host, or come to it, with the values and backlogs of their keys.
 //!
 //! A shard does not wait long for its actors, because one of them may be waiting for another key of the same shard, which
-//! answers only when the shard has moved. An actor that is still running then is *late*. A note goes with the shard, and
-//! keeps the next host from starting that key. The note is renewed while the actor runs, and a last note follows what the
+//! answers only when the shard has moved. An actor that is still running then is *late*. A note goes to each later host of the
+//! shard, and keeps it from starting that key. The note is renewed while the actor runs, and a last note follows what the
 //! actor has left.
 
 use std::collections::BTreeSet;
@@ -13,11 +13,11 @@ use serde::{Deserialize, Serialize};
 use starlings_registry::proto::names::Value;
 use starlings_replication::proto::batch::encode;
 use starlings_runtime::service::Encoded;
-use starlings_runtime::{Cx, NodeInstance};
+use starlings_runtime::{AnyPid, Cx, NodeInstance};
 use tokio::time::Instant;
 
 use super::Host;
-use super::table::{Awaited, Stage, Stopping, with_key};
+use super::table::{Awaited, Instance, Stage, Stopping, with_key};
 use crate::proto::Shard;
 
 /// How long a shard waits for the ends of its actors. 250 ms: most end within it, and all its keys wait meanwhile.
@@ -41,18 +41,31 @@ struct Note {
     on: NodeInstance,
     /// For how long the next host waits unless the note is renewed; `None` if the actor has exited.
     ends_within_ms: Option<u32>,
+    /// The serial of the actor, while it still receives the messages of its key. Notes of 0.1.2 end before this field.
+    settling: Option<u64>,
 }
 
 impl Note {
-    fn of(key: &str, on: &NodeInstance, ends_within: Option<Duration>) -> Value {
+    fn of(
+        key: &str,
+        on: &NodeInstance,
+        ends_within: Option<Duration>,
+        settling: Option<u64>,
+    ) -> Value {
         let ms = |time: Duration| u32::try_from(time.as_millis()).unwrap_or(u32::MAX);
-        let note =
-            Self { key: key.to_owned(), on: on.clone(), ends_within_ms: ends_within.map(ms) };
+        let note = Self {
+            key: key.to_owned(),
+            on: on.clone(),
+            ends_within_ms: ends_within.map(ms),
+            settling,
+        };
         Value { key: String::new(), encoded: Encoded { form: 0, bytes: encode(&note).into() } }
     }
 
     fn read(value: &Value) -> Option<Self> {
-        postcard::take_from_bytes(&value.encoded.bytes).ok().map(|(note, _later)| note)
+        // A zero byte stands for the `None` that an earlier release omits.
+        let bytes = [&value.encoded.bytes[..], &[0]].concat();
+        postcard::take_from_bytes(&bytes).ok().map(|(note, _later)| note)
     }
 }
 
@@ -65,6 +78,7 @@ impl Host {
         for (key, current) in self.table.take_all_current(shard) {
             self.stop(shard, key, current, cx);
         }
+        self.supersede_if_lost(shard);
         if self.table.all_stopping(shard).all(|(_, stopping)| stopping.is_late) {
             self.release(shard);
         } else {
@@ -76,10 +90,25 @@ impl Host {
         }
     }
 
+    /// Stops the actors of a shard that was lost in a partition after their current messages. The winner's actors are already
+    /// handling later messages, which the remaining casts must not undo.
+    fn supersede_if_lost(&mut self, shard: Shard) {
+        if self.service.read(|state| state.has_lost(&self.kind, shard)) {
+            let node = self.service.node();
+            for (_, Stopping { instance, .. }) in self.table.all_stopping(shard) {
+                instance.handoff.note_superseded(node);
+                if let Some(pid) = &instance.pid {
+                    node.stop_hosted(pid);
+                }
+            }
+        }
+    }
+
     /// Gives up a shard that is drained.
     pub(super) fn release(&mut self, shard: Shard) {
         if self.table.stage(shard) == Stage::Draining {
             self.moves += 1;
+            self.supersede_if_lost(shard);
             let values = self.pack(shard);
             let shard = (&self.kind, shard);
             self.service.apply(|state, now, outbox| state.drained(now, shard, values, outbox));
@@ -88,13 +117,21 @@ impl Host {
 
     /// Sends what a late instance has left to the next host of its shard.
     pub(super) fn send_after_shard(&self, shard: Shard, key: &str, left: Vec<Encoded>) {
-        let last_note = Note::of(key, self.service.node().instance(), None);
+        let last_note = Note::of(key, self.service.node().instance(), None, None);
         self.hand_on(shard, with_key(key, left).chain([last_note]).collect());
+        let shard = (&self.kind, shard);
+        self.service.apply(|state, now, outbox| state.forget_late(now, shard, key, outbox));
     }
 
-    pub(super) fn renew_note(&self, shard: Shard, key: &str) {
-        let note = Note::of(key, self.service.node().instance(), Some(self.note_time()));
-        self.hand_on(shard, vec![note]);
+    /// Sends or renews the note about the late instance of a key, if it has one.
+    pub(super) fn send_note(&mut self, shard: Shard, key: &str) {
+        let Some(late) = self.table.stopping(shard, key).filter(|it| it.is_late) else { return };
+        let Instance { pid, handoff, .. } = &late.instance;
+        let settling = pid.as_ref().filter(|_| handoff.is_settling()).map(AnyPid::serial);
+        let note = Note::of(key, self.pid.instance(), Some(self.note_time()), settling);
+        let shard = (&self.kind, shard);
+        self.service
+            .apply(|state, now, out| state.note_late(now, shard, &self.pid, key, note, out));
     }
 
     /// Kills all actors, and gives up all shards at once.
@@ -121,20 +158,19 @@ impl Host {
         }
     }
 
-    /// Shuts a shard, and takes all that goes with it: the notes first.
+    /// Shuts a shard, sends the notes about its late instances, and takes all else that goes with it.
     fn pack(&mut self, shard: Shard) -> Vec<Value> {
         self.table.set_stage(shard, Stage::Closed);
-        let me = self.service.node().instance();
-        let within = self.note_time();
+        let make_late = |(key, stopping): (&Arc<str>, &mut Stopping)| {
+            (!std::mem::replace(&mut stopping.is_late, true)).then(|| Arc::clone(key))
+        };
+        for key in self.table.all_stopping(shard).filter_map(make_late).collect::<Vec<_>>() {
+            self.send_note(shard, &key);
+        }
         let now = Instant::now();
         let mut values = Vec::new();
-        for (key, stopping) in self.table.all_stopping(shard) {
-            if !std::mem::replace(&mut stopping.is_late, true) {
-                values.push(Note::of(key, me, Some(within)));
-            }
-        }
-        for (key, Awaited { on, until, .. }) in self.table.take_awaited(shard) {
-            values.push(Note::of(&key, &on, Some(until.saturating_duration_since(now))));
+        for (key, Awaited { on, until, settling, .. }) in self.table.take_awaited(shard) {
+            values.push(Note::of(&key, &on, Some(until.saturating_duration_since(now)), settling));
         }
         values.extend(self.table.take_all_values(shard));
         values
@@ -176,14 +212,23 @@ impl Host {
         // The notes about an actor may have come by different ways.
         notes.sort_by_key(|note| note.ends_within_ms.is_none());
         let longest = notes.iter().filter_map(|note| note.ends_within_ms).max();
-        for Note { key, on, ends_within_ms } in notes {
+        let mut has_any_settled = false;
+        for Note { key, on, ends_within_ms, settling } in notes {
+            let was_settling = self.table.awaited(shard, &key).map(|it| it.settling.is_some());
+            has_any_settled |= was_settling == Some(true) && settling.is_none();
             if let Some(ms) = ends_within_ms {
                 let until = Instant::now() + Duration::from_millis(ms.into());
-                self.table.await_exit(shard, &key, Awaited { on, until, disconnected_at: None });
+                let settling = settling.filter(|_| was_settling != Some(false));
+                let awaited = Awaited { on, until, disconnected_at: None, settling };
+                self.table.await_exit(shard, &key, awaited);
             } else if self.table.awaited(shard, &key).is_some_and(|awaited| awaited.on == on) {
                 self.table.stop_awaiting(shard, &key);
                 affected.insert(key);
             }
+        }
+        // The node of such an instance may be about to close its sessions.
+        if has_any_settled {
+            self.invalidate_pids(shard);
         }
         if let Some(ms) = longest {
             cx.send_after(Duration::from_millis(ms.into()), NotesExpired(shard));
@@ -215,6 +260,7 @@ impl Awaited {
             self.disconnected_at = None;
         } else if self.disconnected_at.is_none() {
             self.disconnected_at = Some(now);
+            self.settling = None;
             cx.send_after(RECONNECT_WAIT, NotesExpired(shard));
         }
         now < self.until && self.disconnected_at.is_none_or(|at| now < at + RECONNECT_WAIT)

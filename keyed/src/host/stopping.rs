@@ -1,6 +1,6 @@
 //! Stopping instances, and what follows from their exits.
 //!
-//! An instance that the host stops first works off its mailbox. After the kind's `shutdown` time, it is told to stop after
+//! An instance that the host stops first works off its mailbox, and sends the replies that it owes. After the kind's `shutdown` time, it is told to stop after
 //! its current message, and leaves the rest to its successor. Only a stuck `terminate`, or the stop of the host, leads to a
 //! kill.
 
@@ -34,7 +34,7 @@ impl Host {
             return self.kill(shard, &key, &instance);
         }
         if let Some(pid) = &instance.pid {
-            node.drain_hosted(pid);
+            node.drain_hosted(pid, self.patience(node));
         }
         let since = Instant::now();
         let check_at = since + self.patience(node);
@@ -62,6 +62,15 @@ impl Host {
             return true;
         }
         false
+    }
+
+    /// Like [`Host::passivate_key`], for an actor whose pid senders may still be using.
+    pub(super) fn passivate_on_request(&mut self, shard: Shard, key: &str, cx: &Cx<Self>) -> bool {
+        let was_running = self.passivate_key(shard, key, cx);
+        if was_running {
+            self.invalidate_pids(shard);
+        }
+        was_running
     }
 
     pub(super) fn kill(&mut self, shard: Shard, key: &str, instance: &Instance) {
@@ -157,7 +166,7 @@ impl Host {
         if !stopping.is_overdue && !is_awaited {
             stopping.is_overdue = true;
             if let Some(pid) = &pid {
-                node.stop(pid, ExitReason::Shutdown);
+                node.stop_hosted(pid);
             }
             let why = "the actor stops after its current message, and its remaining messages go to its next instance";
             self.troubles.note(Trouble::Overrun, 1, (Some(&key), &why), node);
@@ -170,9 +179,7 @@ impl Host {
         }
         stopping.check_at = now + patience.max(TICK);
         self.checks.insert((stopping.check_at, *id), Arc::clone(&key));
-        if stopping.is_late {
-            self.renew_note(shard, &key);
-        }
+        self.send_note(shard, &key);
     }
 
     /// How long an instance may go on with its mailbox. Under a deadline, half of the time is left for `terminate` and for

@@ -19,9 +19,10 @@ use starlings_registry::Key;
 use starlings_registry::proto::names::{self, NameError, Value};
 use starlings_replication::proto::Output;
 use starlings_runtime::service::{Sight, Standing, Turns};
-use starlings_runtime::{AnyPid, NodeId, NodeInstance};
+use starlings_runtime::{AnyPid, DeadLetterReason, NodeId, NodeInstance};
 
 use super::candidates::{Candidates, Shape};
+use super::late::are_notes_due;
 use super::wire::{Mark, Name, Offer, Shard, Stage, metadata};
 use super::{Event, Order, Outbox};
 use rebalancing::ShardOffer;
@@ -96,6 +97,8 @@ struct Entry {
     /// The node of the last owner that was seen, and the node to which it said that the shard moves.
     last: Option<NodeInstance>,
     next: Option<NodeId>,
+    /// How many sessions had begun when this node last claimed it.
+    sessions: u64,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -118,6 +121,7 @@ impl Shards {
                 phase: Phase::Standby,
                 last: None,
                 next: None,
+                sessions: 0,
             }
         };
         let all = (0..shape.slots).map(entry).collect();
@@ -339,6 +343,16 @@ impl Shards {
         (!matches!(entry.phase, Phase::Standby | Phase::Opening { .. })).then_some(&entry.name)
     }
 
+    /// Whether the host still has a shard whose name it has lost after a partition. The loser of a race between connected
+    /// nodes may hold the backlogs of a planned move, and gives the shard up as in such a move.
+    pub(super) fn has_lost(&self, names: &names::State, shard: Shard) -> bool {
+        self.all.get(usize::from(shard)).is_some_and(|entry| {
+            entry.phase != Phase::Standby
+                && entry.sessions != names.count_sessions()
+                && names.whereis(&entry.name).is_none_or(|owner| owner.pid != self.host)
+        })
+    }
+
     /// Something has happened to the claim to a shard, or only to its values.
     pub(super) fn on_changed(&mut self, cx: &mut Context<'_>, shard: Shard, is_claim: bool) {
         if is_claim {
@@ -348,8 +362,17 @@ impl Shards {
         self.reconcile(cx, shard);
     }
 
-    /// Gives up a shard whose actors have ended.
-    pub(super) fn release(&mut self, cx: &mut Context<'_>, shard: Shard, values: Vec<Value>) {
+    /// Gives up a shard whose actors have ended. After a partition, the winner gets their state, but not their casts.
+    pub(super) fn release(&mut self, cx: &mut Context<'_>, shard: Shard, mut values: Vec<Value>) {
+        let is_lost = self.has_lost(cx.names, shard);
+        let backlog: Vec<_> =
+            values.extract_if(.., |value| is_lost && value.encoded.is_backlog()).collect();
+        if !backlog.is_empty() {
+            let why = "another node has taken over the shard, and may have handled later messages";
+            let reason = DeadLetterReason::CannotHandOff(why.to_owned());
+            let kind = self.kind.as_str().to_owned();
+            cx.outbox.push(Output::Event(Event::DeadLetters { kind, backlog, reason }));
+        }
         let Some(entry) = self.all.get_mut(usize::from(shard)) else { return };
         if std::mem::replace(&mut entry.phase, Phase::Standby) == Phase::Standby {
             return;
@@ -396,7 +419,8 @@ impl Shards {
             }
             Phase::Opening { .. } | Phase::Open if !is_own => self.close(cx, shard, None),
             Phase::Opening { since } => {
-                let heard_at = cx.names.expected(&entry.name);
+                let notes_due = || are_notes_due(cx.names, &entry.name).then_some(Duration::ZERO);
+                let heard_at = cx.names.expected(&entry.name).or_else(notes_due);
                 let until = heard_at.map(|at| at.max(since) + OPENING_MAX);
                 if let Some(until) = until.filter(|until| now < *until) {
                     self.timers.insert((until, shard));
@@ -447,6 +471,7 @@ impl Shards {
         let mark = Mark { stage: Stage::Opening, edition: 0, next: None };
         if cx.names.register(cx.now, name, &self.host, metadata(&mark), cx.changes).is_ok() {
             entry.phase = Phase::Opening { since: cx.now };
+            entry.sessions = cx.names.count_sessions();
             self.held += 1;
             self.turns.look(cx.now, shard, Sight::Own);
         }

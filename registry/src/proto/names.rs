@@ -24,6 +24,7 @@ mod succession;
 mod wire;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Bound;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -157,6 +158,8 @@ pub struct State {
     /// The seniority marks that other nodes have published.
     marks: BTreeMap<NodeInstance, Marks>,
     exited: Exited,
+    /// The claims of remote actors that have exited, until their nodes withdraw them. Their values may not be announced yet.
+    unwithdrawn: BTreeMap<Key, AnyPid>,
     /// The names that several nodes claim, with the time at which each conflict began.
     contested: BTreeMap<Key, Duration>,
     /// The names whose claims this node relays.
@@ -166,6 +169,7 @@ pub struct State {
     handoffs: Handoffs,
     reachability: Reachability,
     news: Vec<News>,
+    sessions: u64,
 }
 
 impl State {
@@ -183,12 +187,14 @@ impl State {
             seniority,
             marks,
             exited,
+            unwithdrawn: BTreeMap::new(),
             contested,
             relayed,
             relayed_by_others,
             handoffs,
             reachability,
             news,
+            sessions: 0,
         }
     }
 
@@ -278,9 +284,23 @@ impl State {
         self.names.iter().filter_map(|(name, claims)| Some((name, claims.owner()?)))
     }
 
+    /// The owners of the names that begin with `prefix`.
+    pub fn owners_with_prefix<'a>(&'a self, prefix: &'a str) -> impl Iterator<Item = &'a Owner> {
+        let from = self.names.range::<str, _>((Bound::Included(prefix), Bound::Unbounded));
+        let matching = from.take_while(move |(name, _)| name.as_str().starts_with(prefix));
+        matching.filter_map(|(_, claims)| claims.owner())
+    }
+
     /// The names that an actor of this node has claimed.
     pub fn names_of(&self, pid: &AnyPid) -> impl Iterator<Item = &Key> {
         self.facts.own().range(keys_of_actor(pid.serial())).map(|((_, name), _)| name)
+    }
+
+    /// How many sessions have begun. If none has begun since a claim was made, a conflict over it is a race between
+    /// connected nodes, and not the end of a partition.
+    #[must_use]
+    pub const fn count_sessions(&self) -> u64 {
+        self.sessions
     }
 
     /// The underlying facts, for tests and inspection.
@@ -372,6 +392,7 @@ impl State {
             let facts = self.facts.keys_of(pid.instance(), keys_of_actor(pid.serial()));
             let names: Vec<_> = facts.map(|(_, name)| name.clone()).collect();
             for name in names {
+                self.unwithdrawn.insert(name.clone(), pid.clone());
                 self.change(now, &name, outbox, |claims| claims.remove(pid));
             }
         }
@@ -412,6 +433,9 @@ impl State {
             }
             (serial, _) => {
                 let pid = home.pid(serial);
+                if self.unwithdrawn.get(&name) == Some(&pid) {
+                    self.unwithdrawn.remove(&name);
+                }
                 self.change(now, &name, outbox, |claims| claims.remove_from(&home, &pid));
             }
         }
@@ -575,7 +599,10 @@ impl Machine for State {
         match &input {
             Input::Ended(pid) => self.on_exit(now, pid, outbox),
             Input::Elapsed => self.on_elapsed(now, outbox),
-            Input::Up { .. } => self.rerank_conflicts(now, outbox),
+            Input::Up { .. } => {
+                self.sessions += 1;
+                self.rerank_conflicts(now, outbox);
+            }
             Input::Down(peer) => {
                 self.marks.remove(peer);
                 self.rerank_conflicts(now, outbox);

@@ -80,6 +80,9 @@
 //! |---|---|
 //! | `Node::start_hosted` | starts an instance with the settings in [`Hosted`] |
 //! | `Node::drain_hosted` | lets an instance handle its mailbox and exit |
+//! | `Actor::DEFERS_REPLIES`, `Actor::defers_reply` | which calls an instance that is being drained leaves to its successor |
+//! | `Node::start_wait_max` | how long a call from `terminate` may wait for its callee to start |
+//! | `Node::stop_hosted` | makes an instance that is being drained exit after its current message |
 //! | `Node::kill_hosted` | kills an instance, and moves the casts in its mailbox to its [`Handoff`] |
 //! | `Node::queue_start` | suspends the start timeout of an actor that waits in a queue |
 //! | `Node::drop_backlog` | turns the casts that were waiting for a successor into dead letters |
@@ -95,6 +98,7 @@
 //! | `Node::address_space` | the [`AddressSpace`] of an actor type in a [`Namespace`] |
 //! | `RegistryPort::locator` | the [`Locator`] of a namespace |
 //! | `Ref::from_address` | wraps an [`Address`] in a reference with the actor's methods |
+//! | `Node::flush_routers` | waits until the casts that this node has queued are in mailboxes |
 //! | `Node::deliver_checked` | delivers an encoded cast to a local actor |
 //! | `Call::time_limit` | the timeout of a call |
 //! | `AnyPid::is_on_node_that_returns_casts` | whether an actor's node sends back casts that reach a closed mailbox (earlier releases drop them) |
@@ -155,7 +159,7 @@
 pub use crate::life::ending::QueuedStart;
 pub use crate::life::gate::{Admission, AskGate, Gate, HeldReply};
 pub use crate::life::handoff::{Encoded, Handoff};
-pub use crate::life::hosted::{Hosted, OnStart};
+pub use crate::life::hosted::{Hosted, Notice, OnStart};
 pub use crate::life::hosting::spawn_boxed;
 pub use crate::node::followers::Follower;
 pub use crate::node::inspect::Seen;

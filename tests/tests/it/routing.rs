@@ -4,6 +4,7 @@
 
 mod bad_input;
 mod cluster;
+mod conflicts;
 mod crash_series;
 mod dead_letters;
 mod drains;
@@ -12,6 +13,7 @@ mod exits;
 mod first_calls;
 mod kept;
 mod moves;
+mod mutual;
 mod passivation;
 mod persisted;
 mod refs;
