@@ -92,8 +92,15 @@ async fn shut_down_with(node: Node, system: Monitor) {
 
 /// Waits until all known nodes have been tried, and the data that the connected ones share has arrived.
 pub(crate) async fn ready(node: &Node) {
-    let services = Services::of(node);
     #[cfg(feature = "net")]
     net::meet_gossip_members(node).await;
-    node.state_waiters().until(|| services.have_met() && services.are_ready()).await;
+    node.state_waiters().until(|| has_peer_data(node)).await;
+}
+
+/// Whether the peers that this node dials by itself have been tried, and the data of the connected ones has arrived. Unlike
+/// `ready`, this connects to no gossip member.
+#[must_use]
+pub fn has_peer_data(node: &Node) -> bool {
+    let services = Services::of(node);
+    services.have_met() && services.are_ready()
 }

@@ -204,6 +204,8 @@ pub mod supervision {
 /// ```
 #[doc(alias("cluster", "membership"))]
 pub mod nodes {
+    #[doc(hidden)]
+    pub use crate::system::has_peer_data;
     pub use starlings_runtime::{
         ConnectError, DownReason, DuplicateType, Hold, Incarnation, NodeEvent, NodeId, NodeIdError,
         NodeInstance, PeerLimits,

@@ -156,7 +156,7 @@ impl Health {
         if !self.has_peer_data.load(Ordering::Relaxed) {
             let has_timed_out =
                 self.started.lock().is_some_and(|at| at.elapsed() >= SHARED_WAIT_MAX);
-            if !has_timed_out && timeout(Duration::ZERO, self.node.ready()).await.is_err() {
+            if !has_timed_out && !starlings::nodes::has_peer_data(&self.node) {
                 return Err(
                     "this node has not yet received the names, groups or cache entries of its peers".to_owned()
                 );

@@ -13,7 +13,7 @@ use starlings_runtime::service::Topic;
 use starlings_runtime::{Node, NodeInstance};
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
 
-use crate::fetch::{FETCH, RemovalWaits};
+use crate::fetch::{FETCH, Serving};
 use crate::index::Declared;
 use crate::kept::KeptSubscribers;
 use crate::lock::Holders;
@@ -52,7 +52,7 @@ pub(crate) struct Shared {
     pub(crate) kept: KeptSubscribers,
     pub(crate) holders: Holders,
     pub(crate) waiters: Waiters,
-    pub(crate) removal_waits: RemovalWaits,
+    pub(crate) serving: Serving,
     pub(crate) turns: Turns,
     pub(crate) indexes: Declared,
     #[cfg(feature = "durable")]

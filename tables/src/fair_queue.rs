@@ -66,6 +66,10 @@ impl FairQueue {
         *self.progress_at.lock() = Instant::now();
     }
 
+    pub(crate) fn since_progress(&self) -> Duration {
+        self.progress_at.lock().elapsed()
+    }
+
     /// Each write counts as at least its share of the bytes, so that one semaphore enforces both limits.
     pub(crate) fn permits_for(&self, bytes: usize) -> u32 {
         let Limits { writes, bytes: bytes_max, .. } = self.limits;

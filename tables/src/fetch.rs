@@ -1,7 +1,8 @@
 //! Reads on a guest, which is a node without a replica: it fetches the rows that it needs from the leader.
 //!
 //! All rows of one fetch come from one snapshot, which includes every write that the guest knows to be committed. A
-//! transaction runs on such an excerpt as it would on a replica, and the group validates its reads in the same way.
+//! transaction runs on such an excerpt as it would on a replica, and the group validates its reads in the same way. The leader keeps
+//! the snapshot for a short time, so that a transaction whose next key depends on a row can fetch more from the same one.
 
 mod excerpt;
 mod serving;
@@ -12,22 +13,23 @@ use std::time::Duration;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use starlings_replication::proto::batch::{self, Batch, Need};
-use tokio::time::{Instant, timeout_at};
+use starlings_runtime::NodeId;
+use tokio::time::{Instant, sleep, sleep_until};
 
 use crate::error::{TableError, counted};
 use crate::proto::wire::Group;
-use crate::proto::{State, View, WAIT_MAX};
+use crate::proto::{GuestStatus, State, View, WAIT_MAX};
 use crate::service::Tables;
 pub(crate) use excerpt::{Coverage, Direction, Wanted};
-pub(crate) use serving::{RemovalWaits, on_question};
+pub(crate) use serving::{Serving, on_question};
 
 /// The message number of a guest's question, and of its answer.
 pub(crate) const FETCH: u32 = 8;
 
-/// Most bytes of rows in one fetch: twice the largest transaction.
+/// Most bytes of rows in one excerpt: twice the largest transaction.
 const FETCH_BYTES_MAX: usize = 8 << 20;
 
-/// How long a guest waits before it repeats a question, unless it learns of another leader.
+/// How long a guest waits before it repeats a question to the same leader.
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -41,6 +43,8 @@ struct Question {
 #[derive(Debug, Clone, Serialize, Deserialize)]
 enum Subject {
     Rows(Wanted),
+    /// Rows of the snapshot at exactly `index_min`.
+    MoreRows(Wanted),
     /// Answer when the lock or name no longer has the row of this version, or after a while.
     Removal {
         table: String,
@@ -52,6 +56,8 @@ enum Subject {
 #[derive(Debug, Serialize, Deserialize)]
 enum Answer {
     Rows(Fetched),
+    /// The node no longer has the snapshot.
+    Expired,
     /// The wait for a removal is over.
     Waited,
     /// The rows have at least this many bytes.
@@ -112,59 +118,81 @@ impl Tables {
     pub(crate) async fn wait_for_removal(&self, table: &str, key: &[u8], version: u64) {
         let subject = Subject::Removal { table: table.to_owned(), key: key.to_vec(), version };
         // The caller reads the row again, and meets the same error there.
-        let _ = self.ask_leader(&subject).await;
+        let _ = self.ask_leader(&subject, None).await;
     }
 
     /// Returns `None` if this node is no longer a guest.
     async fn fetch(&self, wanted: &Wanted) -> Result<Option<Source>, TableError> {
         if wanted.is_empty() {
             let status = self.driver().read(State::guest_status);
-            return Ok(status.and_then(|guest| {
-                wanted.excerpt(guest.group, &Fetched { index: guest.index, ..Fetched::default() })
-            }));
+            return Ok(status.map(|guest| Source::empty_excerpt(guest.group, guest.index)));
         }
-        match self.ask_leader(&Subject::Rows(wanted.clone())).await? {
-            None => Ok(None),
-            Some((group, Answer::Rows(fetched))) => {
-                let malformed =
-                    || TableError::BadValue("the leader has sent a malformed row".to_owned());
-                wanted.excerpt(group, &fetched).ok_or_else(malformed).map(Some)
-            }
-            Some((_, Answer::TooLarge(size))) => Err(TableError::TooLarge {
-                what: counted::FETCHED_BYTES,
-                size,
-                size_max: FETCH_BYTES_MAX,
-            }),
-            Some((_, Answer::Waited | Answer::Unavailable)) => Err(self.trouble()),
-        }
+        let Some((group, answer)) = self.ask_leader(&Subject::Rows(wanted.clone()), None).await?
+        else {
+            return Ok(None);
+        };
+        let Some(fetched) = answer.into_rows()? else { return Ok(None) };
+        Source::empty_excerpt(group, fetched.index).with(wanted, &fetched).map(Some)
+    }
+
+    /// Adds rows of the same snapshot to an excerpt that has some. Returns `None` if that snapshot is no longer available.
+    pub(crate) async fn fetch_more(
+        &self,
+        excerpt: Source,
+        wanted: &Wanted,
+    ) -> Result<Option<Source>, TableError> {
+        let subject = Subject::MoreRows(wanted.clone());
+        let answer = self.ask_leader(&subject, Some(excerpt.view.index)).await?;
+        let Some((_, answer)) = answer.filter(|(group, _)| *group == excerpt.view.group) else {
+            return Ok(None);
+        };
+        answer.into_rows()?.map(|fetched| excerpt.with(wanted, &fetched)).transpose()
     }
 
     /// Asks whichever node leads, for up to 5 s. Returns `None` if this node is no longer a guest.
-    async fn ask_leader(&self, subject: &Subject) -> Result<Option<(Group, Answer)>, TableError> {
+    async fn ask_leader(
+        &self,
+        subject: &Subject,
+        index: Option<u64>,
+    ) -> Result<Option<(Group, Answer)>, TableError> {
         let deadline = Instant::now() + WAIT_MAX;
         let status = || self.driver().read(State::guest_status);
-        while let Some(guest) = status() {
-            if let Some(leader) = &guest.leader {
-                let question = Question {
-                    group: guest.group,
-                    index_min: guest.index,
-                    subject: subject.clone(),
-                };
-                let asked = self.driver().ask(leader, Batch::of(FETCH, Need::Required, &question));
-                let answer = timeout_at(deadline, asked).await.ok().and_then(Result::ok);
-                match answer
-                    .and_then(|bytes| batch::read(&bytes).ok()?.first()?.read().map(|it| it.0))
-                {
-                    None | Some(Answer::Unavailable) => {}
-                    Some(answer) => return Ok(Some((guest.group, answer))),
-                }
-            }
-            let has_other_leader = || status().is_none_or(|now| now.leader != guest.leader);
-            self.node().state_waiters().within(RETRY_PAUSE, has_other_leader).await;
-            if deadline <= Instant::now() {
-                return Err(self.trouble());
+        while let Some(GuestStatus { group, index: latest, leader }) = status() {
+            let question =
+                Question { group, index_min: index.unwrap_or(latest), subject: subject.clone() };
+            let has_other_leader = || status().is_none_or(|guest| guest.leader != leader);
+            tokio::select! {
+                biased;
+                () = sleep_until(deadline) => return Err(self.trouble()),
+                answer = self.keep_asking(leader.as_ref(), &question) => return Ok(Some((group, answer))),
+                () = self.node().state_waiters().until(has_other_leader) => {}
             }
         }
         Ok(None)
+    }
+
+    /// Never returns without a leader.
+    async fn keep_asking(&self, leader: Option<&NodeId>, question: &Question) -> Answer {
+        let Some(leader) = leader else { return std::future::pending().await };
+        loop {
+            let bytes =
+                self.driver().ask(leader, Batch::of(FETCH, Need::Required, question)).await.ok();
+            match bytes.and_then(|bytes| batch::read(&bytes).ok()?.first()?.read().map(|it| it.0)) {
+                None | Some(Answer::Unavailable) => sleep(RETRY_PAUSE).await,
+                Some(answer) => return answer,
+            }
+        }
+    }
+}
+
+impl Answer {
+    fn into_rows(self) -> Result<Option<Fetched>, TableError> {
+        match self {
+            Self::Rows(fetched) => Ok(Some(fetched)),
+            Self::TooLarge(size) => {
+                TableError::check_size(counted::FETCHED_BYTES, size, FETCH_BYTES_MAX).map(|()| None)
+            }
+            Self::Expired | Self::Waited | Self::Unavailable => Ok(None),
+        }
     }
 }

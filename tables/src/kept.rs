@@ -98,7 +98,8 @@ impl KeptStore for KeptKeys {
         let members = self.0.voters().members;
         let is_member =
             |pid: &AnyPid| members.iter().any(|it| it.node.as_ref() == Some(pid.node()));
-        nodes.iter().all(|pid| pid.node() == self.0.node().name() || is_member(pid))
+        !self.0.is_guest()
+            && nodes.iter().all(|pid| pid.node() == self.0.node().name() || is_member(pid))
     }
 
     fn is_writable(&self) -> bool {

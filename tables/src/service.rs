@@ -281,7 +281,13 @@ impl Tables {
         let answer = match reply.try_recv() {
             // A node on its own has answered already.
             Ok(answer) => Ok(Ok(answer)),
-            Err(_) => timeout(PATIENCE, &mut reply).await,
+            Err(_) => loop {
+                let answer = timeout(PATIENCE, &mut reply).await;
+                // The write may still be waiting behind others that get their outcomes.
+                if answer.is_ok() || self.shared().write_window.since_outcome() >= PATIENCE {
+                    break answer;
+                }
+            },
         };
         match answer {
             Ok(Ok(Reply::Now(Answer::Done(Outcome::Committed(index))))) => {

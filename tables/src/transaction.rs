@@ -19,7 +19,7 @@ use crate::fetch::{Coverage, Direction, Source, Wanted};
 use crate::proto::keys::{Span, TableKey, TextKey, ToKey, bytes_of, mismatched_prefix};
 use crate::proto::row::Row;
 use crate::proto::rows::Rows;
-use crate::proto::wire::{Change, Command, Read, Write};
+use crate::proto::wire::{Change, Command, RETRY, Read, Write};
 use crate::proto::{Content, View};
 use crate::read_set::ReadSet;
 use crate::service::Tables;
@@ -79,6 +79,8 @@ pub struct Tx<'a> {
     writes: BTreeMap<(Arc<str>, Vec<u8>), Option<Encoded>>,
     /// An encoded [`Command`].
     command: Option<Vec<u8>>,
+    /// The row that the command adds to.
+    added_to: Option<Contested>,
     /// The snapshot with these writes, once a range was read that has one of them.
     overlay: Option<Rows>,
     /// The number of tables that this transaction is the first to write to.
@@ -100,6 +102,7 @@ impl<'a> Tx<'a> {
             reads: ReadSet::default(),
             writes: BTreeMap::new(),
             command: None,
+            added_to: None,
             overlay: None,
             new_tables: 0,
             written: 0,
@@ -377,6 +380,9 @@ impl Tx<'_> {
     /// Adds a command. The caller has checked that all members understand it.
     pub(crate) fn command(&mut self, command: &Command<'_>) {
         self.command = postcard::to_allocvec(command).ok();
+        if let Command::Add { table, key, .. } = *command {
+            self.added_to = Some(Contested::row(&table.into(), key.to_vec()));
+        }
     }
 
     fn has_writes(&self) -> bool {
@@ -400,6 +406,12 @@ impl Tx<'_> {
         self.reads.iter().filter(is_written).map(|read| Contested::of(&read))
     }
 
+    /// Everything at which it would make a transaction in a line run again.
+    fn disturbed(&self) -> impl Iterator<Item = Contested> {
+        let written = self.writes.keys().map(|(table, key)| Contested::row(table, key.clone()));
+        self.contested().chain(written).chain(self.added_to.clone())
+    }
+
     const fn content(&self) -> Content {
         match (&self.command, self.is_owned) {
             (Some(_), _) => Content::Command,
@@ -408,7 +420,7 @@ impl Tx<'_> {
         }
     }
 
-    fn encode(&self) -> Result<bytes::Bytes, TableError> {
+    fn encode(&self, is_retry: bool) -> Result<bytes::Bytes, TableError> {
         let writes = self.writes.iter().map(|((table, key), value)| {
             let form = value.as_ref().map_or(0, |(_, form)| *form);
             Write {
@@ -426,6 +438,7 @@ impl Tx<'_> {
         };
         let mut bytes = postcard::to_extend(&change, Vec::with_capacity(256)).unwrap_or_default();
         bytes.extend(self.command.iter().flatten());
+        bytes.extend(is_retry.then_some(RETRY));
         TableError::check_size(counted::TRANSACTION_BYTES, bytes.len(), TRANSACTION_BYTES_MAX)?;
         Ok(bytes.into())
     }

@@ -3,6 +3,8 @@
 //! Writers that find no room wait in a queue. Only a limited number of ordinary writers are in that queue at once, and the rest
 //! wait for a place in it. Saved state has a limit of its own and needs no place, so it never waits for a whole burst.
 
+use std::time::Duration;
+
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use crate::error::TableError;
@@ -57,6 +59,11 @@ impl WriteWindow {
         });
         // Boxed, to keep the future of every write small.
         Box::pin(waiting).await.flatten().ok_or(TableError::Overloaded)
+    }
+
+    /// The time since the last outcome of a write.
+    pub(crate) fn since_outcome(&self) -> Duration {
+        self.room.since_progress()
     }
 
     /// A write was committed or refused by the group.

@@ -64,7 +64,10 @@ pub(super) async fn global_whereis(session: &mut Session, mut words: Words<'_>) 
     let mut pid = session.node.names().whereis(&name);
     if pid.is_none() && session.tables.has_strong_names {
         // Do not wait: a node that has never had a quorum knows no strong names, and would block until it has one.
-        let strong = timeout(Duration::ZERO, session.node.tables().whereis_strong(&name)).await;
+        // A node without a replica has to ask the leader.
+        let tables = session.node.tables();
+        let wait = if tables.has_replica() { Duration::ZERO } else { Duration::from_secs(5) };
+        let strong = timeout(wait, tables.whereis_strong(&name)).await;
         pid = strong.ok().and_then(Result::ok).flatten();
     }
     Ok(pid_or_null(session, pid).into())

@@ -8,12 +8,13 @@ pub(crate) const WRITES: &str = "writes of a transaction";
 pub(crate) const LOCK_KEYS: &str = "keys of a lock";
 pub(crate) const TABLES: &str = "tables";
 pub(crate) const FETCHED_BYTES: &str = "bytes of rows that a node without a replica reads at once";
+pub(crate) const FETCHES: &str = "separate reads of a transaction on a node without a replica";
 pub(crate) const WATCHES: &str = "watches of a table";
 
 /// The start of a text that also names the index and the row.
 pub(crate) const NAMED_INDEX_KEY_BYTES: &str = "bytes of the key in index";
 
-const ALL: [&str; 9] = [
+const ALL: [&str; 10] = [
     KEY_BYTES,
     INDEX_KEY_BYTES,
     VALUE_BYTES,
@@ -22,6 +23,7 @@ const ALL: [&str; 9] = [
     LOCK_KEYS,
     TABLES,
     WATCHES,
+    FETCHES,
     FETCHED_BYTES,
 ];
 

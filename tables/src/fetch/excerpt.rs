@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{FETCH_BYTES_MAX, Fetched, Source};
 use crate::catalog::CATALOG;
+use crate::error::{TableError, counted};
 use crate::proto::View;
 use crate::proto::keys::{Span, after};
 use crate::proto::row::Row;
@@ -39,6 +40,7 @@ struct WantedRange {
 }
 
 /// The keys for which an excerpt shows the row, or that there is none.
+#[derive(Default)]
 pub(crate) struct Coverage {
     keys: BTreeMap<String, BTreeSet<Vec<u8>>>,
     spans: Vec<(String, Span)>,
@@ -72,6 +74,13 @@ impl Direction {
 }
 
 impl WantedRange {
+    fn includes(&self, other: &Self) -> bool {
+        self.table == other.table
+            && self.span() == other.span()
+            && (self.count == u64::MAX
+                || (self.direction == other.direction && self.count >= other.count))
+    }
+
     fn span(&self) -> Span {
         Span { from: self.from.clone(), to: self.to.clone() }
     }
@@ -121,7 +130,11 @@ impl Wanted {
         for (table, keys) in more.keys {
             self.keys.entry(table).or_default().extend(keys);
         }
-        self.ranges.extend(more.ranges);
+        for range in more.ranges {
+            // Otherwise their rows would be sent twice.
+            self.ranges.retain(|earlier| !range.includes(earlier));
+            self.ranges.push(range);
+        }
     }
 
     fn each_key(&self) -> impl Iterator<Item = (&str, &[u8])> {
@@ -130,12 +143,17 @@ impl Wanted {
             .flat_map(|(table, keys)| keys.iter().map(|key| (table.as_str(), key.as_slice())))
     }
 
-    /// Looks the rows up in a replica. The error is their size so far, once that exceeds the limit.
+    /// Looks the rows up in a replica. The error is their size so far, once that is twice the limit of an excerpt:
+    /// a row can be wanted twice, by its key and in a range.
     pub(super) fn look_up(&self, view: &View) -> Result<Fetched, usize> {
         let mut size = 0;
         let mut copy = |row: &Row| {
             size += row.bytes().len();
-            if size > FETCH_BYTES_MAX { Err(size) } else { Ok(Bytes::copy_from_slice(row.bytes())) }
+            if size > 2 * FETCH_BYTES_MAX {
+                Err(size)
+            } else {
+                Ok(Bytes::copy_from_slice(row.bytes()))
+            }
         };
         let tables = view.rows.table(CATALOG).map_or(0, |catalog| catalog.rows.len());
         let mut fetched = Fetched { index: view.index, tables, ..Fetched::default() };
@@ -149,42 +167,63 @@ impl Wanted {
         }
         Ok(fetched)
     }
+}
 
-    /// Makes an excerpt of the leader's answer. Returns `None` if that is malformed.
-    pub(super) fn excerpt(&self, group: Group, fetched: &Fetched) -> Option<Source> {
-        if fetched.keys.len() != self.each_key().count()
-            || fetched.ranges.len() != self.ranges.len()
+impl Source {
+    pub(super) fn empty_excerpt(group: Group, index: u64) -> Self {
+        Self {
+            view: Arc::new(View { rows: Rows::default(), index, group }),
+            coverage: Some(Coverage::default()),
+        }
+    }
+
+    /// Whether this is an excerpt that the leader has sent rows for.
+    pub(crate) fn is_fetched(&self) -> bool {
+        self.coverage.as_ref().is_some_and(|it| !it.keys.is_empty() || !it.spans.is_empty())
+    }
+
+    /// Adds the leader's answer to an excerpt.
+    pub(super) fn with(mut self, wanted: &Wanted, fetched: &Fetched) -> Result<Self, TableError> {
+        let rows = &mut Arc::make_mut(&mut self.view).rows;
+        let is_added = self.coverage.get_or_insert_default().add(rows, wanted, fetched);
+        is_added.ok_or_else(|| {
+            TableError::BadValue("the leader has sent a malformed row".to_owned())
+        })?;
+        let bytes = rows.tables().map(|table| table.bytes).sum();
+        TableError::check_size(counted::FETCHED_BYTES, bytes, FETCH_BYTES_MAX).map(|()| self)
+    }
+}
+
+impl Coverage {
+    /// Puts fetched rows into `rows`. Returns `None` if they are malformed.
+    fn add(&mut self, rows: &mut Rows, wanted: &Wanted, fetched: &Fetched) -> Option<()> {
+        if fetched.keys.len() != wanted.each_key().count()
+            || fetched.ranges.len() != wanted.ranges.len()
         {
             return None;
         }
-        let mut rows = Rows::default();
         let mut add = |table: &str, bytes: &Bytes| {
             let row = Row::decode(bytes)?;
             rows.set(fetched.index, table, row.key(), Some(row.clone()));
             Some(row)
         };
-        for ((table, _), bytes) in self.each_key().zip(&fetched.keys) {
+        for ((table, key), bytes) in wanted.each_key().zip(&fetched.keys) {
             if let Some(bytes) = bytes {
                 add(table, bytes)?;
             }
+            self.keys.entry(table.to_owned()).or_default().insert(key.to_vec());
         }
-        let mut spans = Vec::new();
-        for (range, found) in self.ranges.iter().zip(&fetched.ranges) {
+        for (range, found) in wanted.ranges.iter().zip(&fetched.ranges) {
             let found: Vec<_> =
                 found.iter().map(|bytes| add(&range.table, bytes)).collect::<Option<_>>()?;
             let mut span = range.span();
             range.direction.shorten(&mut span, &found, range.count());
-            spans.push((range.table.clone(), span));
+            self.spans.push((range.table.clone(), span));
         }
-        let coverage = Coverage { keys: self.keys.clone(), spans, tables: fetched.tables };
-        Some(Source {
-            view: Arc::new(View { rows, index: fetched.index, group }),
-            coverage: Some(coverage),
-        })
+        self.tables = fetched.tables;
+        Some(())
     }
-}
 
-impl Coverage {
     pub(crate) fn has_key(&self, table: &str, key: &[u8]) -> bool {
         self.keys.get(table).is_some_and(|keys| keys.contains(key))
             || self.spans_of(table).any(|span| span.contains(key))

@@ -140,6 +140,7 @@ impl Client {
     pub(super) fn observe(&mut self, now: Duration, applied: Applied<'_>, events: &mut Vec<Event>) {
         let mut answers = Vec::new();
         self.requests.observe(
+            now,
             applied.sessions,
             applied.may_have_forgotten,
             &mut self.random,

@@ -52,13 +52,15 @@ pub(super) struct LeaderState {
     transfers: u64,
     /// The last entry that ends expired sessions.
     expiry_index: u64,
+    /// `false` while a connected member would halt at a command. The sender may have seen older members.
+    accepts_commands: bool,
 }
 
 /// How the leader's disk compares with those of its followers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Disk {
     KeepsUp,
-    /// A majority without the leader has saved this entry, and the leader has not.
+    /// A majority of fast followers has saved this entry, and the leader has not.
     Overtaken {
         index: u64,
         since: Duration,
@@ -101,6 +103,7 @@ impl LeaderState {
             is_review_due: true,
             transfers: 0,
             expiry_index: 0,
+            accepts_commands: true,
         }
     }
 
@@ -109,7 +112,7 @@ impl LeaderState {
             Disk::Overtaken { since, .. } => Some(since + OVERTAKEN_MAX),
             Disk::KeepsUp | Disk::Slow => None,
         };
-        [slow_at, self.reservations.deadline()]
+        [slow_at, self.reservations.deadline(), self.proposals.deadline()]
             .into_iter()
             .flatten()
             .fold(self.heartbeat_at, Duration::min)
@@ -147,8 +150,15 @@ impl LeaderState {
         self.guests.take(replica)
     }
 
-    pub(super) fn on_submit(&mut self, from: MemberId, ops: &Bytes, replica: &Replica) {
-        if !self.proposals.add(ops, replica.store().sessions(), &mut self.reservations) {
+    pub(super) fn on_submit(
+        &mut self,
+        now: Duration,
+        from: MemberId,
+        ops: &Bytes,
+        replica: &Replica,
+    ) {
+        let sessions = replica.store().sessions();
+        if !self.proposals.add(now, ops, sessions, self.accepts_commands, &mut self.reservations) {
             self.guests.schedule(from, replica.last_applied());
         }
     }
@@ -235,8 +245,9 @@ impl LeaderState {
             self.guests.schedule(*member, applied);
         }
         let conflicts = std::mem::take(&mut replica.journal().conflicts);
-        if self.reservations.update(now, &conflicts, replica.store().sessions()) {
-            self.proposals.unpark(&mut self.reservations);
+        let has_ended = self.reservations.update(now, &conflicts, replica.store().sessions());
+        if has_ended || self.proposals.deadline().is_some_and(|deadline| deadline <= now) {
+            self.proposals.unpark(now, &mut self.reservations);
         }
         self.compare_disks(now, replica);
     }
@@ -251,8 +262,12 @@ impl LeaderState {
                 }
             }
             Disk::KeepsUp | Disk::Overtaken { .. } => {
+                let is_ahead = |it: &Progress| it.match_index > stable && it.is_fast(now);
                 let is_overtaken = stable < replica.log.last().index
-                    && replica.log.config().is_quorum(|id| self.match_index(id) > stable);
+                    && replica
+                        .log
+                        .config()
+                        .is_quorum(|id| self.followers.get(&id).is_some_and(is_ahead));
                 let overtaken = Disk::Overtaken { index: stable + 1, since: now };
                 self.disk = if is_overtaken { overtaken } else { Disk::KeepsUp };
             }
@@ -412,10 +427,12 @@ impl LeaderState {
         let log = &replica.log;
         let me = replica.log.me();
         self.followers.retain(|id, _| log.config().members().any(|member| member == *id));
+        self.accepts_commands = true;
         for id in log.config().members().filter(|id| *id != me) {
             let follower =
                 self.followers.entry(id).or_insert_with(|| Progress::new(now, log.stable_index()));
             if members.is_present(id) {
+                self.accepts_commands &= members.is_upgraded(id);
                 follower.flush(now, replica, self.round, sizes, |body| outgoing.push((id, body)));
             }
         }

@@ -90,6 +90,10 @@ impl Membership {
         self.node_of(id).zip(self.list_of(id)).is_some_and(|(peer, list)| list.contains(&peer.node))
     }
 
+    pub(super) fn is_guest(&self, id: MemberId) -> bool {
+        self.tail_of(id).is_some_and(|tail| tail.is_guest)
+    }
+
     pub(super) fn is_upgraded(&self, id: MemberId) -> bool {
         self.upgraded.contains(&id)
     }

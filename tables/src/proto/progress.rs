@@ -11,6 +11,13 @@ use super::window::Window;
 use super::wire::{Append, Appended, Body, Echo};
 use super::{HEARTBEAT, SILENCE_MAX, Sizes};
 
+/// A follower that takes longer than this to acknowledge an entry counts as slow.
+const ACKNOWLEDGE_SLOW: Duration = Duration::from_millis(500);
+
+/// For how long it then counts as slow. An election on slow disks costs more than a slow leader, so where all disks are slow,
+/// one quick save must not start a handover.
+const SLOW_MEMORY: Duration = Duration::from_secs(30);
+
 #[derive(Debug)]
 pub(super) struct Progress {
     /// The last entry that the follower is known to have: Raft's `matchIndex`.
@@ -35,6 +42,9 @@ pub(super) struct Progress {
     is_probing: bool,
     snapshot: Option<SnapshotSender>,
     window: Window,
+    /// An entry that is not acknowledged yet, and when it was sent.
+    timed: Option<(u64, Duration)>,
+    slow_until: Duration,
     /// The bytes that the leader may append while it [waits](Progress::lags) for this follower: half of what the follower
     /// acknowledges, and one smallest window for each heartbeat.
     credit: u64,
@@ -55,6 +65,8 @@ impl Progress {
             is_probing: true,
             snapshot: None,
             window: Window::new(),
+            timed: None,
+            slow_until: Duration::ZERO,
             credit: 0,
         }
     }
@@ -77,6 +89,11 @@ impl Progress {
             && replica.log.weight(after, replica.last_applied()) > backlog_max
     }
 
+    /// Whether the follower has lately acknowledged all entries quickly.
+    pub(super) fn is_fast(&self, now: Duration) -> bool {
+        self.slow_until <= now
+    }
+
     pub(super) const fn has_credit(&self) -> bool {
         self.credit > 0
     }
@@ -97,6 +114,7 @@ impl Progress {
     pub(super) fn on_down(&mut self) {
         self.snapshot = None;
         self.needs_log_after = None;
+        self.timed = None;
         self.is_probing = true;
     }
 
@@ -125,6 +143,10 @@ impl Progress {
         if is_matched {
             self.add_credit(log.weight(self.match_index, last) / 2, sizes);
             self.window.on_acknowledged(now, last);
+            let timed = self.timed.take_if(|(index, _)| *index <= last);
+            if timed.is_some_and(|(_, sent_at)| sent_at + ACKNOWLEDGE_SLOW < now) {
+                self.slow_until = now + SLOW_MEMORY;
+            }
             self.match_index = self.match_index.max(last);
             self.known_commit = self.known_commit.max(answer.commit);
             self.sent_index = self.sent_index.max(last);
@@ -211,6 +233,7 @@ impl Progress {
                 self.sent_index += 1;
             }
             append(after, entries, echo);
+            self.timed.get_or_insert((self.sent_index, now));
             self.is_due = false;
             self.known_commit = self.known_commit.max(commit.min(self.sent_index));
         }

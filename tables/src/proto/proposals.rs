@@ -4,16 +4,20 @@
 //! slow for a while would fall behind for good.
 
 use std::collections::{BTreeSet, VecDeque};
+use std::time::Duration;
 
 use bytes::Bytes;
 use starlings_replication::proto::batch::{self, Batch, Message, Need};
 
 use super::reservations::Reservations;
-use super::wire::{Op, Sessions};
+use super::wire::{COMMAND_OP, Op, Sessions};
 
 /// Most bytes of queued operations: the largest windows of eight nodes. Further ones are dropped, and their nodes send them
 /// again.
 const QUEUED_BYTES_MAX: usize = 64 << 20;
+
+/// How long one write waits for reservations, which is well below the time after which its node gives it up.
+const PARKED_MAX: Duration = Duration::from_secs(2);
 
 /// Operations with the same key have the effect of one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -34,8 +38,8 @@ struct Queued {
 pub(super) struct ProposalQueue {
     ready: VecDeque<Queued>,
     ready_bytes: usize,
-    /// Single writes that wait for a reservation.
-    parked: Vec<Queued>,
+    /// Single writes that wait for a reservation, the oldest first, each with the end of its wait.
+    parked: Vec<(Duration, Queued)>,
     parked_bytes: usize,
     /// The keys of the queued operations, and of those in entries that are not applied yet.
     keys: BTreeSet<Key>,
@@ -52,8 +56,10 @@ impl ProposalQueue {
     /// it has taken all.
     pub(super) fn add(
         &mut self,
+        now: Duration,
         ops: &Bytes,
         sessions: &Sessions,
+        accepts_commands: bool,
         reservations: &mut Reservations,
     ) -> bool {
         if self.ready_bytes + self.parked_bytes >= QUEUED_BYTES_MAX {
@@ -63,6 +69,7 @@ impl ProposalQueue {
         let mut keys = Vec::new();
         let all = ready.len();
         let parked_before = self.parked.len();
+        ready.retain(|message| accepts_commands || message.number != COMMAND_OP);
         ready.retain(|message| {
             let Some(key) = key(message, sessions).filter(|key| self.keys.insert(*key)) else {
                 return false;
@@ -73,7 +80,7 @@ impl ProposalQueue {
             }
             let ops = batch_of(&[*message]);
             self.parked_bytes += ops.len();
-            self.parked.push(Queued { ops, keys: vec![key] });
+            self.parked.push((now + PARKED_MAX, Queued { ops, keys: vec![key] }));
             false
         });
         if !ready.is_empty() {
@@ -84,12 +91,21 @@ impl ProposalQueue {
         ready.len() + self.parked.len() - parked_before == all
     }
 
+    /// When the oldest parked write has waited long enough.
+    pub(super) fn deadline(&self) -> Option<Duration> {
+        self.parked.first().map(|(until, _)| *until)
+    }
+
     /// Queues the parked writes that no longer have to wait.
-    pub(super) fn unpark(&mut self, reservations: &mut Reservations) {
-        let is_admitted = |parked: &mut Queued| {
-            batch::read(&parked.ops).unwrap_or_default().iter().all(|op| reservations.admits(op))
+    pub(super) fn unpark(&mut self, now: Duration, reservations: &mut Reservations) {
+        let is_admitted = |(until, parked): &mut (Duration, Queued)| {
+            *until <= now
+                || batch::read(&parked.ops)
+                    .unwrap_or_default()
+                    .iter()
+                    .all(|op| reservations.admits(op))
         };
-        for queued in self.parked.extract_if(.., is_admitted) {
+        for (_, queued) in self.parked.extract_if(.., is_admitted) {
             self.parked_bytes -= queued.ops.len();
             self.ready_bytes += queued.ops.len();
             self.ready.push_back(queued);

@@ -181,7 +181,7 @@ impl RaftNode {
                 return Ok(());
             }
             Body::Appended(answer) if answer.term <= TERM_MAX => {
-                self.on_appended(now, from, &answer, sizes)
+                self.on_appended(now, from, &answer, sizes);
             }
             Body::Piece(piece)
                 if piece.term == term_before && self.election.leader() == Some(from) =>
@@ -197,7 +197,9 @@ impl RaftNode {
                 });
             }
             Body::Submit(ops) => {
-                self.as_leader(|leader_state, replica| leader_state.on_submit(from, &ops, replica));
+                self.as_leader(|leader_state, replica| {
+                    leader_state.on_submit(now, from, &ops, replica);
+                });
             }
             Body::Read { number, session } => {
                 self.as_leader(|leader_state, replica| {

@@ -77,15 +77,22 @@ impl Reconfiguration<'_> {
     /// The learners, with the nodes that have connected and without those that are gone.
     fn learners(&self) -> Vec<MemberId> {
         let Self { config, membership, .. } = self;
-        let is_gone = |id| (self.is_away)(id) || membership.replacement_of(id).is_some();
+        let is_gone = |id| {
+            (self.is_away)(id)
+                || membership.replacement_of(id).is_some()
+                || self.is_awaited_by_guest(id)
+        };
         let mut learners = config.learners.clone();
         learners.retain(|id| membership.is_present(*id) || !is_gone(*id));
         let is_new = |id| !config.members().any(|member| member == id);
         for (id, node) in membership.present().filter(|(id, _)| is_new(*id)) {
             let will_vote =
                 membership.is_listed(id) || config.voters.iter().any(|voter| is_of(*voter, node));
-            // Otherwise a rolling restart under new names would run out of places.
-            if config.voters.len() + learners.len() >= membership.copies_max() {
+            // Otherwise a rolling restart under new names would run out of places. A guest can wait, so a replica
+            // does not lose its place with each broken connection.
+            if config.voters.len() + learners.len() >= membership.copies_max()
+                && !membership.is_guest(id)
+            {
                 learners.retain(|id| membership.is_present(*id));
             }
             if will_vote || config.voters.len() + learners.len() < membership.copies_max() {
@@ -93,6 +100,12 @@ impl Reconfiguration<'_> {
             }
         }
         learners
+    }
+
+    /// Whether a member has shut down, and a guest can take its place.
+    fn is_awaited_by_guest(&self, id: MemberId) -> bool {
+        self.membership.has_announced_shutdown(id, self.config)
+            && self.membership.present().any(|(id, _)| self.membership.is_guest(id))
     }
 
     /// The members of a list that all nodes on it, and a quorum of the voters, were started with.

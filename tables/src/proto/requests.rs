@@ -28,6 +28,9 @@ const AHEAD_MAX: u64 = 1 << 14;
 /// such a link, because renewals would queue behind the duplicates.
 const SLOW_LINK_BYTES: usize = 128 << 10;
 
+/// How long a few small requests wait for more while an earlier one has no outcome.
+const GATHER_MAX: Duration = Duration::from_millis(20);
+
 /// What the caller of a write learns.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Answer {
@@ -70,8 +73,19 @@ impl Pending {
         if let Kind::Write { change, .. } = &self.kind { change.len() } else { 0 }
     }
 
-    const fn deadline(&self) -> Option<Duration> {
-        if let Kind::Write { deadline, .. } = self.kind { Some(deadline) } else { None }
+    /// A write that waits to be sent has time for as long as earlier ones get outcomes.
+    fn deadline(&self, progress_at: Duration) -> Option<Duration> {
+        let Kind::Write { deadline, .. } = self.kind else { return None };
+        Some(if self.sent.is_some() { deadline } else { deadline.max(progress_at + WAIT_MAX) })
+    }
+
+    fn mark_sent(&mut self, now: Duration, progress_at: Duration) {
+        if let (Some(extended), Kind::Write { deadline, .. }) =
+            (self.deadline(progress_at), &mut self.kind)
+        {
+            *deadline = extended;
+        }
+        self.sent = Some(now);
     }
 }
 
@@ -93,6 +107,11 @@ pub(super) struct Requests {
     /// The bytes of the others.
     sent_bytes: usize,
     window: Window,
+    /// When a request last got its outcome.
+    progress_at: Duration,
+    last_sent_at: Duration,
+    /// When the requests that are gathering must be sent.
+    gathering_until: Option<Duration>,
 }
 
 impl Requests {
@@ -109,6 +128,9 @@ impl Requests {
             unsent: 0,
             sent_bytes: 0,
             window: Window::new(),
+            progress_at: Duration::ZERO,
+            last_sent_at: Duration::ZERO,
+            gathering_until: None,
         }
     }
 
@@ -165,6 +187,7 @@ impl Requests {
     /// Collects the outcomes from the store. Returns whether the session has ended.
     pub(super) fn observe(
         &mut self,
+        now: Duration,
         sessions: &Sessions,
         may_have_forgotten: bool,
         random: &mut Random,
@@ -184,6 +207,7 @@ impl Requests {
         let oldest = self.pending.keys().next().copied().unwrap_or(u64::MAX);
         for (number, outcome) in known.into_iter().flat_map(|it| it.outcomes.range(oldest..)) {
             if self.take(*number).is_some_and(|it| !matches!(it.kind, Kind::Release(_))) {
+                self.progress_at = now;
                 answers.push((*number, Answer::Done(*outcome)));
             }
         }
@@ -217,8 +241,11 @@ impl Requests {
 
     /// Answers the writes whose time is over.
     pub(super) fn on_elapsed(&mut self, now: Duration, answers: &mut Vec<(u64, Answer)>) {
-        let deadlines =
-            self.pending.iter().filter_map(|(number, it)| Some((*number, it.deadline()?)));
+        self.gathering_until.take_if(|until| *until <= now);
+        let deadlines = self
+            .pending
+            .iter()
+            .filter_map(|(number, it)| Some((*number, it.deadline(self.progress_at)?)));
         let over: Vec<_> = deadlines.take_while(|(_, deadline)| *deadline <= now).collect();
         for (number, _) in over {
             let sent = self.take(number).and_then(|pending| pending.sent);
@@ -238,7 +265,8 @@ impl Requests {
     }
 
     pub(super) fn deadline(&self) -> Option<Duration> {
-        self.pending.values().find_map(Pending::deadline).into_iter().chain(self.resend_at()).min()
+        let oldest = self.pending.values().find_map(|pending| pending.deadline(self.progress_at));
+        [oldest, self.resend_at(), self.gathering_until].into_iter().flatten().min()
     }
 
     /// The next batch for the leader. Rows get an owner only while the session has its lease.
@@ -249,6 +277,7 @@ impl Requests {
         has_lease: bool,
         sizes: &Sizes,
     ) -> Option<Bytes> {
+        self.gathering_until = None;
         let floor = self.pending.keys().next().copied();
         self.window.on_acknowledged(now, floor.map_or(self.numbers, |floor| floor - 1));
         let floor = floor?;
@@ -257,8 +286,10 @@ impl Requests {
         };
         // The leader would hold them while its entry is under way, so a few requests wait for more. Many go ahead, so that
         // the leader can begin its next entry without a round trip.
-        if floor < self.unsent && ((self.bytes - self.sent_bytes) as u64) < sizes.message_bytes / 8
-        {
+        let is_small = ((self.bytes - self.sent_bytes) as u64) < sizes.message_bytes / 8;
+        let until = self.last_sent_at + GATHER_MAX;
+        if floor < self.unsent && is_small && now < until {
+            self.gathering_until = (self.unsent <= self.numbers).then_some(until);
             return None;
         }
         let mut batch = None;
@@ -285,7 +316,8 @@ impl Requests {
             }
             bytes = bytes + pending.bytes() + 32;
             self.sent_bytes += pending.bytes();
-            pending.sent = Some(now);
+            pending.mark_sent(now, self.progress_at);
+            self.last_sent_at = now;
             self.unsent = number + 1;
         }
         batch.map(Batch::into_bytes)

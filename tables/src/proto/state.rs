@@ -185,11 +185,14 @@ impl State {
         self.client.write(now, bytes, Content::Command)
     }
 
-    /// A member that is not known to understand commands, if there is one.
+    /// A member that is not known to understand commands, if there is one. A guest without a leader names itself.
     #[must_use]
     pub fn outdated_member(&self) -> Option<MemberId> {
         if let Some(guest) = &self.guest {
-            let (_, leadership) = self.announced_leader(guest.group)?;
+            // Only the leader tells a guest who the members are.
+            let Some((_, leadership)) = self.announced_leader(guest.group) else {
+                return Some(self.id);
+            };
             return leadership.config.members().find(|id| !leadership.upgraded.contains(id));
         }
         self.config()?.members().find(|id| *id != self.id && !self.membership.is_upgraded(*id))
@@ -348,11 +351,15 @@ impl State {
         if !self.may_bootstrap && self.raft.is_none() && self.membership.are_all_without_group() {
             return NoQuorumCause::NoGroup;
         }
-        let config = self.config().filter(|config| !config.is_quorum(|id| self.is_up(id)));
-        let voters = config.into_iter().flat_map(|it| it.members().filter(|id| it.is_voter(*id)));
+        let config = self.guest.as_ref().map(|guest| &guest.config).or_else(|| self.config());
+        let without_quorum = config.filter(|config| !config.is_quorum(|id| self.is_up(id)));
+        let voters =
+            without_quorum.into_iter().flat_map(|it| it.members().filter(|id| it.is_voter(*id)));
         match voters.filter(|id| !self.is_up(*id)).find_map(|id| self.node_of(id)) {
             Some(stuck) => NoQuorumCause::Stuck(stuck.clone()),
-            None => self.membership.cause(self.id, self.config(), self.leader().is_some()),
+            None => {
+                self.membership.cause(self.id, config, self.leader().is_some() || self.is_guest())
+            }
         }
     }
 
@@ -756,6 +763,7 @@ impl State {
                     self.membership.sees_restarted_voter(raft.replica.log.config())
                 }),
             leadership: self.leadership(),
+            is_guest: self.is_guest(),
         };
         if standing == self.last_hello.standing
             && tail == self.last_hello.tail

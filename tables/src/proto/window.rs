@@ -1,7 +1,7 @@
 //! Flow control: how many bytes may be in flight to one node. Entries, snapshots and submitted writes all use it.
 //!
 //! Whenever the window is full, the time until all of it is acknowledged is measured. A short time doubles the window. A long
-//! time or a loss halves it, so that heartbeats and lease renewals never queue behind much more than a second of data.
+//! time or a loss halves it, so that heartbeats and lease renewals never queue behind more than a second or two of data.
 
 use std::time::Duration;
 
@@ -16,15 +16,15 @@ const DOUBLINGS_MAX: u32 = 5;
 /// The most messages of full size that are ever in flight.
 pub(super) const MESSAGES_MAX: u64 = MESSAGES_MIN << DOUBLINGS_MAX;
 
-/// A full window that is acknowledged within this time grows. 400 ms: more than a round trip between continents.
-const DRAIN_SHORT: Duration = Duration::from_millis(400);
+/// A full window grows if it is acknowledged within one and a half times the shortest such time, which is limited to this
+/// range. It shrinks if it takes twice as long. The shortest time includes the round trip and the disks.
+const DRAIN_SHORT_MIN: Duration = Duration::from_millis(400);
+const DRAIN_SHORT_MAX: Duration = Duration::from_secs(1);
 
-/// A full window that takes longer than this shrinks.
-const DRAIN_LONG: Duration = Duration::from_millis(800);
-
-#[derive(Debug, Default, Clone, Copy)]
+#[derive(Debug, Clone, Copy)]
 pub(super) struct Window {
     doublings: u32,
+    drain_min: Duration,
     sample: Option<Sample>,
 }
 
@@ -37,7 +37,7 @@ struct Sample {
 
 impl Window {
     pub(super) const fn new() -> Self {
-        Self { doublings: 0, sample: None }
+        Self { doublings: 0, drain_min: DRAIN_SHORT_MAX, sample: None }
     }
 
     /// The size in messages of full size.
@@ -58,9 +58,11 @@ impl Window {
     pub(super) fn on_acknowledged(&mut self, now: Duration, number: u64) {
         let Some(sample) = self.sample.take_if(|sample| sample.last <= number) else { return };
         let drain = now.saturating_sub(sample.full_at);
-        if drain <= DRAIN_SHORT {
+        self.drain_min = self.drain_min.min(drain);
+        let short = (self.drain_min * 3 / 2).clamp(DRAIN_SHORT_MIN, DRAIN_SHORT_MAX);
+        if drain <= short {
             self.doublings = DOUBLINGS_MAX.min(self.doublings + 1);
-        } else if drain > DRAIN_LONG {
+        } else if drain > 2 * short {
             self.on_loss();
         }
     }
@@ -91,16 +93,17 @@ mod tests {
     #[test]
     fn the_window_grows_on_a_distant_link_and_stays_small_on_a_slow_one() {
         assert_eq!(settled(Duration::from_millis(80), 100_000), MESSAGES_MAX);
-        assert_eq!(settled(Duration::from_millis(1), 100), 64);
+        assert_eq!(settled(Duration::from_millis(600), 100_000), MESSAGES_MAX);
+        assert!(settled(Duration::from_millis(1), 100) <= 128);
         assert_eq!(settled(Duration::from_millis(1), 4), MESSAGES_MIN);
     }
 
     #[test]
     fn a_long_delay_and_a_loss_each_halve_the_window() {
-        let mut window = Window { doublings: 2, sample: None };
+        let mut window = Window { doublings: 2, ..Window::new() };
         window.on_full(Duration::ZERO, 7);
-        window.on_acknowledged(DRAIN_SHORT, 6);
-        window.on_acknowledged(2 * DRAIN_LONG, 7);
+        window.on_acknowledged(DRAIN_SHORT_MIN, 6);
+        window.on_acknowledged(3 * DRAIN_SHORT_MAX, 7);
         assert_eq!(window.messages(), 2 * MESSAGES_MIN);
         window.on_loss();
         assert_eq!(window.messages(), MESSAGES_MIN);

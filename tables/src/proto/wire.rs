@@ -120,6 +120,7 @@ pub(super) struct HelloTail {
     /// node yet, and must not take the situation for a shutdown of the whole cluster.
     pub(super) sees_restarted_voter: bool,
     pub(super) leadership: Option<Leadership>,
+    pub(super) is_guest: bool,
 }
 
 /// What a leader tells all nodes about its group, including those that have no replica.
@@ -419,17 +420,25 @@ pub enum Command<'a> {
 pub(super) struct Transaction<'a> {
     pub(super) change: Change<'a>,
     pub(super) command: Option<Command<'a>>,
+    /// Whether its bytes end with [`RETRY`].
+    pub(super) is_retry: bool,
 }
+
+/// The byte after a write whose transaction has conflicted before. It does not change what the write does, and release 0.1.2
+/// ignores it.
+pub const RETRY: u8 = 1;
 
 impl<'a> Transaction<'a> {
     /// Decodes the bytes of a write that has this number as an operation.
     pub(super) fn read(number: u32, bytes: &'a [u8]) -> Option<Self> {
         let (change, rest) = postcard::take_from_bytes(bytes).ok()?;
-        let command = match number {
-            COMMAND_OP => Some(postcard::take_from_bytes(rest).ok()?.0),
-            _ => None,
+        let (command, rest) = match number {
+            COMMAND_OP => {
+                postcard::take_from_bytes(rest).map(|(it, rest)| (Some(it), rest)).ok()?
+            }
+            _ => (None, rest),
         };
-        Some(Self { change, command })
+        Some(Self { change, command, is_retry: rest.first() == Some(&RETRY) })
     }
 }
 

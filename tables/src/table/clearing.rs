@@ -1,5 +1,7 @@
 //! Removes all rows of a table, or the table itself, in one operation of the log.
 
+use std::collections::BTreeSet;
+
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -58,8 +60,11 @@ impl Tables {
             let Some(row) = tx.row(&catalog, name.as_bytes().to_vec()) else { return Ok(false) };
             self.driver().read(check_upgraded)?;
             let indexes = Description::decode(Some(&row))?.map(|it| it.indexes).unwrap_or_default();
-            let indexes: Vec<_> =
+            let mut indexes: BTreeSet<_> =
                 indexes.iter().map(|index| index_table(name, index.name)).collect();
+            // Indexes that were removed earlier have left their tables behind.
+            let all = tx.view.rows.tables().map(|table| table.name.to_string());
+            indexes.extend(all.filter(|table| table.starts_with(&index_table(name, ""))));
             let tables = indexes.iter().map(String::as_str).chain([name]).collect();
             match removal {
                 Removal::Rows => tx.command(&Command::Clear(tables)),
@@ -76,6 +81,9 @@ impl Tables {
 
 fn check_upgraded(state: &State) -> Result<(), TableError> {
     let Some(id) = state.outdated_member() else { return Ok(()) };
+    if state.status().leader.is_none() {
+        return Err(TableError::NoQuorum(state.cause()));
+    }
     let node = state.node_of(id).or_else(|| state.list().iter().find(|node| is_of(id, node)));
     Err(TableError::NotUpgraded(
         node.map_or_else(|| "a replica without a vote".to_owned(), ToString::to_string),

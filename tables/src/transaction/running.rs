@@ -5,7 +5,7 @@ use tokio::time::Instant;
 
 use super::Tx;
 use super::turns::{Contested, Turn};
-use crate::error::TableError;
+use crate::error::{TableError, counted};
 use crate::fetch::{Source, Wanted};
 use crate::lock::{Holder, Token};
 use crate::proto::wire::Group;
@@ -16,6 +16,9 @@ use crate::write_window::WriteKind;
 
 /// Most runs of one transaction. Usually its 5 s end first, but a paused clock does not advance while the closure runs.
 const RUNS_MAX: u32 = 4096;
+
+/// Most reads of one transaction on a guest that each need a fetch.
+const FETCHES_MAX: usize = 10_000;
 
 /// How a transaction competes with others.
 #[derive(Debug, Default)]
@@ -37,8 +40,8 @@ pub(crate) struct Finished<T> {
 
 /// What follows from one run of the closure.
 enum Run<T> {
-    /// On a guest, it has read rows that were not fetched.
-    Missed(Wanted),
+    /// On a guest, it needs more rows of a snapshot that the leader no longer has.
+    Expired,
     /// It would race with a line of this node's transactions.
     Busy(Contested),
     Writes(T, Submission),
@@ -64,6 +67,10 @@ struct Basis {
 struct Contention<'a> {
     tables: &'a Tables,
     turn: Option<Turn<'a>>,
+    /// The read at which its last run was refused.
+    last_loss: Option<Contested>,
+    /// Whether it has lost more than once. It then keeps its turn even at a row that it only reads.
+    is_starving: bool,
     /// Set at the first conflict. Waiting for a turn postpones it.
     deadline: Option<Instant>,
 }
@@ -128,7 +135,13 @@ impl Tables {
         strategy: Strategy,
         mut body: impl FnMut(&mut Tx<'_>) -> Result<T, TableError>,
     ) -> Result<Finished<T>, TableError> {
-        let mut contention = Contention { tables: self, turn: None, deadline: None };
+        let mut contention = Contention {
+            tables: self,
+            turn: None,
+            last_loss: None,
+            is_starving: false,
+            deadline: None,
+        };
         if let Some(subject) = strategy.turn_at {
             contention.wait_for_turn(subject).await?;
         }
@@ -138,14 +151,15 @@ impl Tables {
         let mut is_fresh = false;
         for _ in 0..strategy.runs_max.unwrap_or(RUNS_MAX) {
             let mut source = self.source(&wanted).await?;
-            let lost_at = refused.take().and_then(|basis| basis.first_stale(&source.view));
-            if let Some(subject) = lost_at.filter(|subject| !contention.has_turn_at(subject)) {
+            if let Some(subject) = refused.take().and_then(|basis| basis.first_stale(&source.view))
+                && let Some(subject) = contention.on_loss(subject)
+            {
                 drop(source);
                 contention.wait_for_turn(subject).await?;
                 source = self.source(&wanted).await?;
             }
-            match self.run_once(source, contention.turn.is_some(), &mut body)? {
-                Run::Missed(missed) => wanted.extend(missed),
+            match self.run_on(source, &mut wanted, &mut contention, &mut body).await? {
+                Run::Expired => contention.on_conflict()?,
                 Run::Busy(subject) => contention.wait_for_turn(subject).await?,
                 Run::Writes(value, Submission { bytes, content, kind, basis }) => {
                     match self.write(basis.group, bytes, content, kind).await? {
@@ -177,35 +191,38 @@ impl Tables {
         Err(TableError::Contended)
     }
 
-    #[expect(
-        clippy::needless_pass_by_value,
-        reason = "the snapshot must not be kept while the write waits"
-    )]
-    fn run_once<T>(
+    /// Runs the closure on one snapshot. On a guest, it runs again until all rows that it reads are fetched.
+    async fn run_on<T>(
         &self,
-        source: Source,
-        has_turn: bool,
+        mut source: Source,
+        wanted: &mut Wanted,
+        contention: &mut Contention<'_>,
         body: &mut impl FnMut(&mut Tx<'_>) -> Result<T, TableError>,
     ) -> Result<Run<T>, TableError> {
-        let mut tx = Tx::new(self, &source);
-        let outcome = body(&mut tx);
-        if !tx.missed.is_empty() {
-            return Ok(Run::Missed(tx.missed));
-        }
-        let View { group, index, .. } = *source.view;
-        match outcome {
-            Ok(value) if tx.has_writes() => {
-                if !has_turn && let Some(subject) = self.shared().turns.first_busy(tx.contested()) {
-                    return Ok(Run::Busy(subject));
+        for _ in 0..FETCHES_MAX {
+            let missed = {
+                let mut tx = Tx::new(self, &source);
+                let outcome = body(&mut tx);
+                if tx.missed.is_empty() {
+                    return tx.conclude(outcome, contention);
                 }
-                let bytes = tx.encode()?;
-                let content = tx.content();
-                let basis = Basis { reads: tx.reads, group, index };
-                Ok(Run::Writes(value, Submission { bytes, content, kind: tx.kind, basis }))
-            }
-            Err(error @ TableError::TooLarge { .. }) => Err(error),
-            outcome => Ok(Run::Reads(outcome, Basis { reads: tx.reads, group, index })),
+                tx.missed
+            };
+            wanted.extend(missed.clone());
+            // Boxed, to keep the future of every transaction small.
+            source = if !source.is_fetched() {
+                Box::pin(self.source(wanted)).await?
+            } else if let Some(source) = Box::pin(self.fetch_more(source, &missed)).await? {
+                source
+            } else {
+                return Ok(Run::Expired);
+            };
         }
+        Err(TableError::TooLarge {
+            what: counted::FETCHES,
+            size: FETCHES_MAX + 1,
+            size_max: FETCHES_MAX,
+        })
     }
 
     /// Whether a run would read the same from rows that include all acknowledged writes.
@@ -216,6 +233,29 @@ impl Tables {
         let is_comparable = coverage.is_none() && wanted.is_empty();
         Ok(view.group == basis.group
             && (view.index <= basis.index || (is_comparable && basis.first_stale(&view).is_none())))
+    }
+}
+
+impl Tx<'_> {
+    fn conclude<T>(
+        self,
+        outcome: Result<T, TableError>,
+        contention: &mut Contention<'_>,
+    ) -> Result<Run<T>, TableError> {
+        let View { group, index, .. } = *self.view;
+        match outcome {
+            Ok(value) if self.has_writes() => {
+                if let Some(subject) = contention.line_to_join(&self) {
+                    return Ok(Run::Busy(subject));
+                }
+                let bytes = self.encode(contention.deadline.is_some())?;
+                let content = self.content();
+                let basis = Basis { reads: self.reads, group, index };
+                Ok(Run::Writes(value, Submission { bytes, content, kind: self.kind, basis }))
+            }
+            Err(error @ TableError::TooLarge { .. }) => Err(error),
+            outcome => Ok(Run::Reads(outcome, Basis { reads: self.reads, group, index })),
+        }
     }
 }
 
@@ -230,8 +270,29 @@ impl Basis {
 }
 
 impl Contention<'_> {
-    fn has_turn_at(&self, subject: &Contested) -> bool {
-        self.turn.as_ref().is_some_and(|turn| turn.subject == *subject)
+    /// Notes a conflict, and returns the line to join before the next run, if any.
+    ///
+    /// One conflict is no reason to line up. When a row changes once, as a table's description does, a whole burst of writes
+    /// is refused, and all of them can run again at the same time.
+    fn on_loss(&mut self, subject: Contested) -> Option<Contested> {
+        self.is_starving =
+            self.last_loss.replace(subject.clone()).is_some() && !subject.is_description();
+        let has_turn = self.turn.as_ref().is_some_and(|turn| turn.subject == subject);
+        (self.is_starving && !has_turn).then_some(subject)
+    }
+
+    /// The line to join instead of submitting this run. Gives up a turn that the run does not need, so writes that read nothing
+    /// only wait for those ahead of them, and not for each other.
+    fn line_to_join(&mut self, tx: &Tx<'_>) -> Option<Contested> {
+        if let Some(turn) = &self.turn {
+            if !self.is_starving && tx.contested().all(|subject| subject != turn.subject) {
+                self.finish();
+            }
+            return None;
+        }
+        let lost_again =
+            self.last_loss.as_ref().filter(|lost| tx.contested().any(|it| it == **lost));
+        lost_again.cloned().or_else(|| self.tables.shared().turns.first_busy(tx.disturbed()))
     }
 
     /// Gives up its present turn first, so that two transactions never wait for each other.

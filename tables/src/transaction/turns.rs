@@ -8,6 +8,7 @@ use std::sync::Arc;
 use parking_lot::RwLock;
 use tokio::sync::OwnedSemaphorePermit;
 
+use crate::catalog::CATALOG;
 use crate::fair_queue::{FairQueue, Limits};
 use crate::proto::WAIT_MAX;
 use crate::proto::wire::Read;
@@ -35,6 +36,10 @@ pub(super) struct Turn<'a> {
 impl Contested {
     pub(crate) fn row(table: &Arc<str>, key: Vec<u8>) -> Self {
         Self { table: Arc::clone(table), key, is_range: false }
+    }
+
+    pub(super) fn is_description(&self) -> bool {
+        *self.table == *CATALOG
     }
 
     pub(super) fn of(read: &Read<'_>) -> Self {

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use starlings::prelude::*;
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep};
 
 use crate::common::{add, assert_fails, numbers};
 use crate::simulated::{cut_off, fix_delay, simulate, spawn_all, three_voters};
@@ -133,5 +133,62 @@ fn an_addition_that_overflows_is_refused() {
             assert_fails!(outcome, TableError::Overflow(row) if row == "row 0 of table `numbers`");
         }
         assert_eq!(numbers(&nodes[0]).await.fetch(&0).await.unwrap(), Some(i64::MAX));
+    });
+}
+
+/// Goal: the first writes to a table, which all conflict on its description once, do not then take turns.
+#[test]
+fn a_burst_of_writes_to_a_new_table_shares_round_trips() {
+    simulate(async |world| {
+        let [_, node, _] = three_voters(&world).await;
+        let table = numbers(&node).await;
+        fix_delay(&world, DELAY);
+        let began = Instant::now();
+        let puts = (0..300).zip(std::iter::repeat(table));
+        spawn_all(&world, puts.map(async |(key, table)| table.put(&key, &1).await.unwrap())).await;
+        assert!(began.elapsed() < 60 * DELAY, "{:?}", began.elapsed());
+    });
+}
+
+/// Goal: a transaction that loses once, and then writes nothing, reserves no row.
+#[test]
+fn the_losers_of_put_if_absent_do_not_delay_the_next_write() {
+    simulate(async |world| {
+        let nodes = three_voters(&world).await;
+        let table = numbers(&nodes[0]).await;
+        table.put(&1, &0).await.unwrap();
+        fix_delay(&world, DELAY);
+        for _ in 0..3 {
+            sleep(10 * DELAY).await;
+            let claims = nodes
+                .clone()
+                .map(async |node| numbers(&node).await.put_if_absent(&0, &1).await.unwrap());
+            assert_eq!(
+                spawn_all(&world, claims).await.iter().filter(|has_won| **has_won).count(),
+                1
+            );
+            let began = Instant::now();
+            table.remove(&0).await.unwrap();
+            assert!(began.elapsed() < 10 * DELAY);
+        }
+    });
+}
+
+// promise: table.turns
+#[test]
+fn a_distant_node_and_a_taker_beside_additions_get_their_turns() {
+    simulate(async |world| {
+        let [leader, near, far] = three_voters(&world).await;
+        for node in [&leader, &near] {
+            world.delay(node, &far, 15 * DELAY..=15 * DELAY);
+        }
+        world.delay(&leader, &near, DELAY..=DELAY);
+        for node in [leader, near.clone(), near.clone()] {
+            world.spawn(async move { while numbers(&node).await.add(&0, 1).await.is_ok() {} });
+        }
+        for node in [&far, &near] {
+            sleep(20 * DELAY).await;
+            assert!(numbers(node).await.take(&0).await.unwrap().is_some());
+        }
     });
 }

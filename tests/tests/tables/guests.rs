@@ -143,3 +143,68 @@ fn every_node_of_a_large_cluster_saves_state_and_takes_locks() {
         assert_eq!(numbers(&nodes[0]).await.fetch(&0).await.unwrap(), Some(count));
     });
 }
+
+/// Goal: a transaction whose second key depends on a row that changes faster than the guest's round trip gets through.
+#[test]
+fn dependent_reads_of_a_guest_come_from_one_snapshot() {
+    simulate(async |world| {
+        let [leader, guest, _] = with_guests(&world).await;
+        let append = async |node: Node| {
+            let table = numbers(&node).await;
+            let appending = node.transaction(|tx| {
+                let next = tx.get(&table, &0)?.unwrap_or(0) + 1;
+                assert_eq!(tx.get(&table, &next.cast_unsigned())?, None);
+                tx.put(&table, &next.cast_unsigned(), &0)?;
+                tx.put(&table, &0, &next)
+            });
+            appending.await
+        };
+        let delay = Duration::from_millis(20);
+        world.delay(&leader, &guest, delay..=delay);
+        world.spawn(async move {
+            while append(leader.clone()).await.is_ok() {
+                sleep(delay / 2).await;
+            }
+        });
+        sleep(5 * delay).await;
+        append(guest).await.unwrap();
+    });
+}
+
+/// Goal: a save on a guest waits for slow voters as long as one on a replica does.
+#[test]
+fn a_save_on_a_guest_outlasts_stalled_disks() {
+    simulate(async |world| {
+        let config = TablesConfig::voters(LIST).replicas_max(3).stored_in("tables");
+        let voters = three_voters_with(&world, config.clone()).await;
+        let guest = start(&world, "g", config).await;
+        guest.tables().ready().await.unwrap();
+        let counter = guest.spawn::<Counter>(()).cluster_name("counter").await.unwrap();
+        let set_latency =
+            |time| voters.iter().for_each(|voter| world.slow_disk(voter, time..=time));
+        set_latency(Duration::from_secs(13));
+        let table = numbers(&voters[0]).await;
+        world.spawn(async move { table.put(&0, &0).await.is_ok() });
+        sleep(Duration::from_millis(6500)).await;
+        set_latency(Duration::ZERO);
+        assert_eq!(counter.next().timeout(DEADLINE).await.unwrap().unwrap(), 1);
+    });
+}
+
+#[test]
+fn a_guest_that_hosts_kept_keys_writes_nothing_while_it_is_idle() {
+    simulate(async |world| {
+        let [leader, guest, _] = with_guests(&world).await;
+        for node in [&guest, &leader] {
+            let kind = Keyed::<Counter>::by(drop).into_child("counters");
+            Supervisor::one_for_one().child(kind).start(node).await.unwrap();
+        }
+        for key in 0..8 {
+            guest.keyed::<Counter>("counters").keep(&key.to_string()).await.unwrap();
+        }
+        sleep(DEADLINE).await;
+        let version = leader.tables().voters().version;
+        sleep(Duration::from_secs(5)).await;
+        assert_eq!(leader.tables().voters().version, version);
+    });
+}

@@ -41,6 +41,7 @@ mod saved_states;
 #[path = "../it/shell.rs"]
 mod shell;
 mod simulated;
+mod slow_disks;
 mod strong;
 mod takeover;
 mod three;

@@ -14,7 +14,9 @@ use starlings_runtime::{NodeId, NodeInstance};
 use super::{Outbox, State};
 use crate::proto::client::Applied;
 use crate::proto::log::Outgoing;
-use crate::proto::wire::{Body, GUEST, Group, GuestMessage, Leadership, MemberId, Report, Route};
+use crate::proto::wire::{
+    Body, Config, GUEST, Group, GuestMessage, Leadership, MemberId, Report, Route,
+};
 
 #[derive(Debug)]
 pub(super) struct Guest {
@@ -22,6 +24,8 @@ pub(super) struct Guest {
     /// The last entry that the client has observed.
     index: u64,
     report: Option<Report>,
+    /// The members, as a leader has last announced them.
+    pub(super) config: Config,
 }
 
 /// Where a guest fetches rows.
@@ -69,7 +73,7 @@ impl State {
             let group = self.group().or_else(|| Some(self.membership.leaders().next()?.1));
             if let Some(group) = group.filter(|group| self.is_excluded_from(*group)) {
                 let index = self.raft.as_ref().map_or(0, |raft| raft.replica.last_applied());
-                self.guest = Some(Guest { group, index, report: None });
+                self.guest = Some(Guest { group, index, report: None, config: Config::default() });
                 self.shown = None;
             }
             return;
@@ -88,8 +92,13 @@ impl State {
         }
         let has_caught_up =
             self.raft.as_ref().is_some_and(|it| it.replica.last_applied() >= guest.index);
+        let announced =
+            self.announced_leader(guest.group).map(|(_, leadership)| &leadership.config);
+        let config = announced.filter(|config| **config != guest.config).cloned();
         if has_caught_up && !self.is_excluded_from(guest.group) {
             self.guest = None;
+        } else if let Some((guest, config)) = self.guest.as_mut().zip(config) {
+            guest.config = config;
         }
     }
 

@@ -326,7 +326,8 @@ impl Node {
         let padding = vec![0; if number.is_multiple_of(16) { 400 } else { 0 }];
         let writes =
             writes.chain(lock.is_none().then(|| write(DONE, &done[..], &padding[..]))).collect();
-        let change = batch::encode(&Change { at: *index, reads: reads.collect(), writes });
+        let mut change = batch::encode(&Change { at: *index, reads: reads.collect(), writes });
+        change.extend(number.is_multiple_of(2).then_some(wire::RETRY));
         if let Some(own) = state.write(local, Bytes::from(change), lock.is_some()) {
             self.writes.insert(own, (number, lock));
             outputs.extend(lock.is_none().then_some(Output::Event(Event::Asked(number))));

@@ -71,7 +71,9 @@ fn a_guest_keeps_its_lock_while_it_becomes_a_replica() {
         assert!(is_guest(cluster, guest) && !is_guest(cluster, replica));
         lock(cluster, guest);
         cluster.world.partition(&[replica]);
-        cluster.expect("the guest gets a replica", secs(60), |it| !is_guest(it, guest));
+        cluster.world.run_for(secs(30));
+        assert!(is_guest(cluster, guest), "a short outage costs no node its replica");
+        cluster.expect("the guest gets a replica", secs(90), |it| !is_guest(it, guest));
         cluster.world.heal();
         cluster.expect("the other node is a guest", secs(60), |it| is_guest(it, replica));
         cluster.write(replica);
