@@ -3,14 +3,15 @@
 
 use std::io::Read;
 use std::num::NonZeroUsize;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::thread;
 use std::time::{Duration, Instant};
 
+use crate::NO_SUCH_WORKLOAD;
 use crate::child::Result;
 use crate::figure::Figure;
-use crate::subjects::{Subject, erlang, program};
+use crate::subjects::{Subject, program};
 use crate::workload::{Bench, Workload};
 
 const ROUNDS: usize = 5;
@@ -86,6 +87,8 @@ pub struct Harness {
     left_out: Vec<Subject>,
     /// The executables of the subjects that have their own.
     programs: Vec<(Subject, PathBuf)>,
+    /// The workloads that the build of `--before` has, if it lists them.
+    workloads_before: Option<Vec<String>>,
     failures: usize,
 }
 
@@ -105,10 +108,15 @@ impl Harness {
                 .iter()
                 .map(|it| (Subject::Before, it.clone()))
                 .collect(),
+            workloads_before: plan.before.as_deref().and_then(workloads_of),
             failures: 0,
         };
-        if wanted(&Subject::Erlang) && !erlang::is_installed() {
+        if wanted(&Subject::Erlang) && !is_installed("erl") {
             harness.leave_out(Subject::Erlang, "there is no `erl` on the PATH");
+        }
+        if wanted(&Subject::Etcd) && !is_installed("etcd") {
+            let why = "there is no `etcd` on the PATH; Debian's package is `etcd-server`";
+            harness.leave_out(Subject::Etcd, why);
         }
         for subject in program::SUBJECTS.into_iter().filter(wanted) {
             match program::build(subject) {
@@ -131,7 +139,13 @@ impl Harness {
 
     /// Runs all rounds of one workload. A subject that fails is skipped in later rounds.
     pub fn run(&mut self, workload: &Workload) -> Vec<Row> {
-        let subjects = self.plan.subjects_of(workload);
+        let mut subjects = self.plan.subjects_of(workload);
+        if let Some(known) = &self.workloads_before
+            && !known.iter().any(|name| name == workload.name)
+        {
+            eprintln!("the build of --before has no workload {}", workload.name);
+            subjects.retain(|subject| *subject != Subject::Before);
+        }
         let subjects = subjects
             .iter()
             .filter(|subject| !self.left_out.contains(subject));
@@ -198,6 +212,19 @@ impl Harness {
             .read_to_string(&mut printed)?;
         Figure::parse(&printed)
     }
+}
+
+fn is_installed(program: &str) -> bool {
+    let path = std::env::var_os("PATH").unwrap_or_default();
+    std::env::split_paths(&path).any(|folder| folder.join(program).is_file())
+}
+
+/// Returns the workloads of another build of this program, which lists them when it is asked for an unknown one.
+fn workloads_of(program: &Path) -> Option<Vec<String>> {
+    let output = Command::new(program).args(["--only", "?"]).output().ok()?;
+    let printed = String::from_utf8(output.stderr).ok()?;
+    let (_, names) = printed.trim_end().split_once(NO_SUCH_WORKLOAD)?;
+    Some(names.split(", ").map(str::to_owned).collect())
 }
 
 /// Each round steps through the subjects with a different stride, so that each subject gets a different predecessor. The

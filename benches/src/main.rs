@@ -1,10 +1,12 @@
 //! Benchmarks that compare Starlings with other actor systems and with a bare tokio baseline, interleaved in one run.
 //!
-//! Without a command, the program runs all benchmarks. `measure` and `serve` are for the processes that it starts.
+//! Without a command, the program runs all workloads. `large-tables` measures the maintenance of a large table.
+//! `measure` and `serve` are for the processes that the program starts.
 
 mod child;
 mod cost;
 mod figure;
+mod folder;
 mod harness;
 mod report;
 mod subjects;
@@ -14,10 +16,14 @@ mod workload;
 use std::process::ExitCode;
 
 use harness::{Harness, Plan};
-use subjects::Subject;
+use subjects::{Subject, large_tables};
 use workload::{WORKLOADS, Workload};
 
-const USAGE: &str = "usage: starlings-benches [--only NAME,..] [--subjects NAME,..] [--before PROGRAM] [--rounds COUNT] [--json] [--quick]";
+const USAGE: &str = "usage: starlings-benches [--only NAME,..] [--subjects NAME,..] [--before PROGRAM] [--rounds COUNT] [--json] [--quick]
+       starlings-benches large-tables [--rows COUNT]";
+
+/// Precedes the names of all workloads in an error. `--before` finds the workloads of other builds by this text.
+const NO_SUCH_WORKLOAD: &str = "no such workload; there are: ";
 
 fn main() -> ExitCode {
     let args: Vec<String> = std::env::args().skip(1).collect();
@@ -26,6 +32,8 @@ fn main() -> ExitCode {
         ["measure", bench, subject, count] => measure(bench, subject, count).map(|()| true),
         ["serve", subject] => serve(subject, "").map(|()| true),
         ["serve", subject, name] => serve(subject, name).map(|()| true),
+        ["large-tables"] => large_tables::run(large_tables::ROWS_DEFAULT).map(|()| true),
+        ["large-tables", "--rows", count] => run_large_tables(count).map(|()| true),
         _ => Options::parse(&args).and_then(|options| run(&options)),
     };
     match done {
@@ -84,7 +92,7 @@ fn run(options: &Options) -> child::Result<bool> {
     let selected = options.selected();
     if selected.is_empty() {
         let names: Vec<_> = WORKLOADS.iter().map(|workload| workload.name).collect();
-        return Err(format!("no such workload; there are: {}", names.join(", ")).into());
+        return Err(format!("{NO_SUCH_WORKLOAD}{}", names.join(", ")).into());
     }
     let mut harness = Harness::prepare(options.plan.clone(), &selected)?;
     for workload in selected {
@@ -96,6 +104,10 @@ fn run(options: &Options) -> child::Result<bool> {
         }
     }
     Ok(harness.failures() == 0)
+}
+
+fn run_large_tables(count: &str) -> child::Result<()> {
+    large_tables::run(count.parse().map_err(|_| USAGE)?)
 }
 
 fn measure(bench: &str, subject: &str, count: &str) -> child::Result<()> {

@@ -128,6 +128,7 @@ fn figure(unit: Unit, value: f64) -> String {
         Unit::Cores => format!("{value:.3} cores"),
         Unit::BytesPerSecond => format!("{:.1} MB/s", value / 1e6),
         Unit::PerSecond if value >= 1e6 => format!("{:.2} M/s", value / 1e6),
+        Unit::PerSecond if value < 1e3 => format!("{value:.0} /s"),
         Unit::PerSecond => format!("{:.1} k/s", value / 1e3),
     }
 }

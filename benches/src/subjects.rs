@@ -1,12 +1,15 @@
 //! The systems that are measured. Each subject does the same work through its own API.
 
-pub mod erlang;
+mod durable;
+mod erlang;
+mod etcd;
 mod kameo;
 pub mod program;
 mod ractor;
 mod starlings;
 mod tokio;
 
+pub use self::starlings::large_tables;
 use crate::child::Result;
 use crate::cost::cpu_nanos;
 use crate::figure::Figure;
@@ -48,10 +51,11 @@ pub enum Subject {
     RactorCluster,
     KameoRemote,
     Erlang,
+    Etcd,
 }
 
 impl Subject {
-    const ALL: [Self; 9] = [
+    const ALL: [Self; 10] = [
         Self::Starlings,
         Self::Before,
         Self::Tokio,
@@ -61,6 +65,7 @@ impl Subject {
         Self::RactorCluster,
         Self::KameoRemote,
         Self::Erlang,
+        Self::Etcd,
     ];
 
     pub fn name(self) -> &'static str {
@@ -74,6 +79,7 @@ impl Subject {
             Self::RactorCluster => "ractor_cluster",
             Self::KameoRemote => "kameo_remote",
             Self::Erlang => "erlang",
+            Self::Etcd => "etcd",
         }
     }
 
@@ -94,6 +100,7 @@ impl Subject {
             Self::Starlings if bench.is_of_tables() => {
                 starlings::tables::measure(bench, count).map(Figure::from)
             }
+            Self::Starlings if bench.is_durable() => starlings::durable::measure(bench, count),
             Self::Starlings if is_remote => starlings::remote::measure(bench, count),
             Self::Starlings => starlings::measure(bench, count).map(Figure::from),
             Self::Tokio if is_remote => tokio::tcp::measure(bench, count),
@@ -102,6 +109,7 @@ impl Subject {
             Self::Ractor => ractor::measure(bench, count).map(Figure::from),
             Self::Kameo => kameo::measure(bench, count).map(Figure::from),
             Self::Erlang => erlang::measure(bench, count),
+            Self::Etcd => etcd::measure(bench, count),
             Self::Before | Self::RactorCluster | Self::KameoRemote => {
                 Err(format!("{} is measured by its own program", self.name()).into())
             }
@@ -119,7 +127,8 @@ impl Subject {
             | Self::Kameo
             | Self::RactorCluster
             | Self::KameoRemote
-            | Self::Erlang => Err(format!("{} has no server here", self.name()).into()),
+            | Self::Erlang
+            | Self::Etcd => Err(format!("{} has no server here", self.name()).into()),
         }
     }
 }

@@ -2,7 +2,7 @@
 
 use crate::child::CALLERS;
 use crate::subjects::Subject::{
-    self, Erlang, Kameo, KameoRemote, Ractor, RactorCluster, Starlings, Tokio, TokioTasks,
+    self, Erlang, Etcd, Kameo, KameoRemote, Ractor, RactorCluster, Starlings, Tokio, TokioTasks,
 };
 
 /// The kind of work that a workload measures. `count` is the workload's size.
@@ -68,6 +68,8 @@ pub enum Bench {
     KeyedHandoff,
     /// Rows put into a table on one node, each in a separate write.
     TablePut,
+    /// The same rows in transactions of 1,000.
+    TableLoad,
     /// Rows read from a table with `count` rows.
     TableGet,
     /// The same in ranges of 100.
@@ -76,6 +78,14 @@ pub enum Bench {
     TableCommit,
     /// The same with 16 callers.
     TableCommit16,
+    /// Puts of new keys through a follower of three voters with files, for `count` milliseconds.
+    DurablePut { callers: u64, value_bytes: usize },
+    /// Three voters with files compete for one lock, for `count` milliseconds.
+    LockHandover,
+    /// 16 callers on three voters with files read and increment one row, for `count` milliseconds.
+    HotRowUpdate,
+    /// The same with atomic additions.
+    HotRowAdd,
     /// Calls from 256 callers to one key that persists its state, on three voters with files.
     Persist,
     /// The same with 1,000 keys.
@@ -130,12 +140,21 @@ impl Bench {
         matches!(
             self,
             Self::TablePut
+                | Self::TableLoad
                 | Self::TableGet
                 | Self::TableRange
                 | Self::TableCommit
                 | Self::TableCommit16
                 | Self::Persist
                 | Self::Persist1000
+        )
+    }
+
+    /// Whether this is a workload that is compared with etcd.
+    pub fn is_durable(self) -> bool {
+        matches!(
+            self,
+            Self::DurablePut { .. } | Self::LockHandover | Self::HotRowUpdate | Self::HotRowAdd
         )
     }
 
@@ -256,10 +275,14 @@ const KAMEO_REMOTE_DIVISOR: u64 = 100;
 /// Erlang's `global` registers only about 1,000 names a second.
 const GLOBAL_DIVISOR: u64 = 10;
 
+/// How long a workload of the family `durable` runs. A fixed number of operations would not suit all disks.
+const DURABLE_MS: u64 = 2000;
+
+const DURABLE: &[Subject] = &[Starlings, Etcd];
 const LOCAL: &[Subject] = &[Starlings, Tokio, Ractor, Kameo, Erlang];
 const REMOTE: &[Subject] = &[Starlings, Tokio, RactorCluster, KameoRemote, Erlang];
 
-pub static WORKLOADS: [Workload; 57] = [
+pub static WORKLOADS: [Workload; 65] = [
     Workload {
         bench: Bench::LocalCast,
         name: "local_cast",
@@ -593,6 +616,15 @@ pub static WORKLOADS: [Workload; 57] = [
         targets: &[Target::Times(Tokio, 0.5)],
     },
     Workload {
+        bench: Bench::TableLoad,
+        name: "table_load",
+        row: "tables",
+        unit: Unit::PerSecond,
+        count: 1_000_000,
+        subjects: &[Starlings, Tokio],
+        targets: &[],
+    },
+    Workload {
         bench: Bench::TableGet,
         name: "table_get",
         row: "tables",
@@ -627,6 +659,81 @@ pub static WORKLOADS: [Workload; 57] = [
         count: 32_000,
         subjects: &[Starlings, Erlang],
         targets: &[Target::Times(Erlang, 10.0)],
+    },
+    Workload {
+        bench: Bench::DurablePut {
+            callers: 1,
+            value_bytes: 64,
+        },
+        name: "durable_put",
+        row: "durable",
+        unit: Unit::PerSecond,
+        count: DURABLE_MS,
+        subjects: DURABLE,
+        targets: &[Target::Times(Etcd, 1.5)],
+    },
+    Workload {
+        bench: Bench::DurablePut {
+            callers: 16,
+            value_bytes: 64,
+        },
+        name: "durable_put_16",
+        row: "durable",
+        unit: Unit::PerSecond,
+        count: DURABLE_MS,
+        subjects: DURABLE,
+        targets: &[Target::Times(Etcd, 3.0)],
+    },
+    Workload {
+        bench: Bench::DurablePut {
+            callers: 256,
+            value_bytes: 64,
+        },
+        name: "durable_put_256",
+        row: "durable",
+        unit: Unit::PerSecond,
+        count: DURABLE_MS,
+        subjects: DURABLE,
+        targets: &[Target::Times(Etcd, 3.0)],
+    },
+    Workload {
+        bench: Bench::DurablePut {
+            callers: 256,
+            value_bytes: 4096,
+        },
+        name: "durable_put_256_4k",
+        row: "durable",
+        unit: Unit::PerSecond,
+        count: DURABLE_MS,
+        subjects: DURABLE,
+        targets: &[Target::Times(Etcd, 2.0)],
+    },
+    Workload {
+        bench: Bench::LockHandover,
+        name: "lock_handover",
+        row: "durable",
+        unit: Unit::PerSecond,
+        count: DURABLE_MS,
+        subjects: DURABLE,
+        targets: &[],
+    },
+    Workload {
+        bench: Bench::HotRowUpdate,
+        name: "hot_row_update",
+        row: "durable",
+        unit: Unit::PerSecond,
+        count: DURABLE_MS,
+        subjects: DURABLE,
+        targets: &[],
+    },
+    Workload {
+        bench: Bench::HotRowAdd,
+        name: "hot_row_add",
+        row: "durable",
+        unit: Unit::PerSecond,
+        count: DURABLE_MS,
+        subjects: DURABLE,
+        targets: &[],
     },
     Workload {
         bench: Bench::Persist,

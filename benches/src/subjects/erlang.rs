@@ -23,11 +23,6 @@ const SOURCES: [&str; 8] = [
 ];
 const COOKIE: &str = "benches";
 
-pub fn is_installed() -> bool {
-    let path = std::env::var_os("PATH").unwrap_or_default();
-    std::env::split_paths(&path).any(|folder| folder.join("erl").is_file())
-}
-
 pub fn measure(bench: Bench, count: u64) -> Result<Figure> {
     let workload = WORKLOADS.iter().find(|workload| workload.bench == bench);
     let name = workload.ok_or("not a workload")?.name;

@@ -1,8 +1,11 @@
 //! Starlings, through its facade.
 
 pub mod cache;
+pub mod durable;
+mod files;
 mod handoff;
 mod keyed;
+pub mod large_tables;
 mod mesh;
 mod monitors;
 mod observer;

@@ -53,7 +53,9 @@ pub fn measure(bench: Bench, count: u64) -> child::Result<f64> {
         Bench::TimersFire => child::run(timers::fire(count)),
         Bench::GroupMembers => reads::clones(),
         Bench::NameWhereis => reads::lookups(count),
-        Bench::TableGet | Bench::TablePut | Bench::TableRange => sorted::measure(bench, count),
+        Bench::TableGet | Bench::TablePut | Bench::TableLoad | Bench::TableRange => {
+            sorted::measure(bench, count)
+        }
         Bench::CachePut => entries::put(count),
         Bench::CacheGet => entries::get(count),
         Bench::CacheBootstrap => child::run(entries::copy(count)),

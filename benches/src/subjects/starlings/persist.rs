@@ -1,26 +1,20 @@
 //! Persisted calls to keyed actors, on three voters with files in three processes.
 
-use std::path::{Path, PathBuf};
-use std::process::Command;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Instant;
 
 use bytes::Bytes;
 use starlings::prelude::*;
-use starlings::{Kind, NodeBuilder, NodeId};
+use starlings::{Kind, NodeId};
 
-use super::PATIENCE;
+use super::files::with_voters;
 use super::keyed::until_even;
-use super::remote::builder;
 use super::tables::VOTERS;
-use crate::child::{self, Server, by_all, check, rate};
+use crate::child::{self, by_all, check, rate};
 use crate::workload::VALUE_BYTES;
 
 const CALLERS: u64 = 256;
-
-/// Tells a voter's process the folder of its file.
-const FOLDER_VARIABLE: &str = "STARLINGS_BENCH_TABLES_FOLDER";
 
 /// A count, and a payload.
 type Balance = (u64, Bytes);
@@ -48,55 +42,10 @@ pub async fn declare(node: &Node) -> bool {
     supervisor.start(node).await.is_ok()
 }
 
-/// A folder that is removed when this value is dropped. It is next to the program, because the system's temporary folder
-/// may be in memory.
-struct Folder(PathBuf);
-
-impl Folder {
-    fn create() -> child::Result<Self> {
-        let name = format!("tables-{}", std::process::id());
-        let path = std::env::current_exe()?.with_file_name(name);
-        std::fs::create_dir(&path)?;
-        Ok(Self(path))
-    }
-}
-
-impl Drop for Folder {
-    fn drop(&mut self) {
-        let _ = std::fs::remove_dir_all(&self.0);
-    }
-}
-
-/// Gives a voter its file, if this process was started for a measurement with files.
-pub fn configure(name: &str, builder: NodeBuilder) -> NodeBuilder {
-    match std::env::var_os(FOLDER_VARIABLE) {
-        Some(folder) => with_file(name, folder.as_ref(), builder),
-        None => builder,
-    }
-}
-
-fn with_file(name: &str, folder: &Path, builder: NodeBuilder) -> NodeBuilder {
-    builder.tables(TablesConfig::voters(VOTERS).stored_in(folder.join(name)))
-}
-
 /// The first voter leads, the second one runs the actors, and the callers are on the third.
 pub fn measure(keys: u64, count: u64) -> child::Result<f64> {
-    let [first, second, own] = VOTERS;
-    let folder = Folder::create()?;
-    let start = |name| {
-        let mut command = Command::new(std::env::current_exe()?);
-        command.args(["serve", "starlings", name]);
-        Server::start(command.env(FOLDER_VARIABLE, &folder.0))
-    };
-    let servers = [start(first)?, start(second)?];
-    let builder = with_file(own, &folder.0, builder(own));
-    child::run(async move {
-        let node = builder.start().await?;
-        for (name, server) in VOTERS.iter().zip(&servers) {
-            node.connect_to(name).at(server.address()).await?;
-        }
-        tokio::time::timeout(PATIENCE, node.tables().all_voters_ready()).await??;
-        let place: NodeId = second.parse()?;
+    with_voters(move |node| async move {
+        let place: NodeId = VOTERS[1].parse()?;
         let is_declared = node.on(&place).run(declare, ()).await?;
         check("whether the kind is declared", is_declared, true)?;
         until_even(&node).await?;

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use starlings::prelude::*;
 use starlings::{CallError, CastError, NodeId};
 
-use super::{PATIENCE, cache, handoff, keyed, monitors, persist, registry};
+use super::{PATIENCE, cache, durable, handoff, keyed, large_tables, monitors, persist, registry};
 use crate::child::{
     self, CALLERS, LARGE_BYTES, PAGE_BYTES, SMALL_BYTES, Server, by_all, check, payload, rate,
     serve_at, weight,
@@ -48,11 +48,13 @@ pub fn builder(name: &str) -> starlings::NodeBuilder {
 
 pub async fn node(name: &str) -> child::Result<Node> {
     super::observer::if_wanted(
-        builder(name)
+        large_tables::register(builder(name))
             .spawnable::<Sink>()
             .spawnable::<monitors::Host>()
             .spawnable::<registry::Observer>()
             .spawnable::<cache::Filler>()
+            .function(durable::increment_row)
+            .function(durable::take_turns)
             .function(handoff::declare)
             .function(keyed::declare)
             .function(persist::declare)

@@ -8,7 +8,7 @@ use starlings::NodeBuilder;
 use starlings::prelude::*;
 
 use super::remote::builder;
-use super::{PATIENCE, persist};
+use super::{PATIENCE, files, persist};
 use crate::child::{self, Server, check, rate};
 use crate::subjects::{READS, Subject, TABLE_RANGE, not_measured, scattered};
 use crate::workload::{Bench, VALUE_BYTES};
@@ -16,13 +16,16 @@ use crate::workload::{Bench, VALUE_BYTES};
 /// The callers run on the last voter, which does not found the Raft group and so is not its leader.
 pub const VOTERS: [&str; 3] = ["voter1@localhost", "voter2@localhost", "voter3@localhost"];
 
+/// The number of rows in one transaction of `table_load`.
+const LOAD_BATCH_LEN: usize = 1000;
+
 /// A count, and a payload.
 type Account = (u64, Bytes);
 
 /// Configures the tables of a node, if it is one of the voters.
 pub fn configure(name: &str, builder: NodeBuilder) -> NodeBuilder {
     match VOTERS.contains(&name) {
-        true => persist::configure(name, with_encoding(builder).tables(VOTERS)),
+        true => files::configure(name, with_encoding(builder).tables(VOTERS)),
         false => builder,
     }
 }
@@ -37,7 +40,9 @@ fn with_encoding(builder: NodeBuilder) -> NodeBuilder {
 
 pub fn measure(bench: Bench, count: u64) -> child::Result<f64> {
     match bench {
-        Bench::TableGet | Bench::TablePut | Bench::TableRange => child::run(alone(bench, count)),
+        Bench::TableGet | Bench::TablePut | Bench::TableLoad | Bench::TableRange => {
+            child::run(alone(bench, count))
+        }
         Bench::TableCommit => commit(1, count),
         Bench::TableCommit16 => commit(16, count),
         Bench::Persist => persist::measure(1, count),
@@ -52,8 +57,12 @@ async fn alone(bench: Bench, count: u64) -> child::Result<f64> {
         .await?;
     let table = node.open_table::<u64, Bytes>("rows").await?;
     let (value, start) = (Bytes::from(vec![1; VALUE_BYTES]), Instant::now());
-    for key in scattered(count, count) {
-        table.put(&key, &value).await?;
+    if bench == Bench::TableLoad {
+        load(&node, &table, &value, count).await?;
+    } else {
+        for key in scattered(count, count) {
+            table.put(&key, &value).await?;
+        }
     }
     let puts = rate(count, start);
     check("the rows", table.snapshot()?.stats().rows as u64, count)?;
@@ -76,6 +85,22 @@ async fn alone(bench: Bench, count: u64) -> child::Result<f64> {
     let rate = rate(READS, start);
     check("the rows that were read", found, READS)?;
     Ok(rate)
+}
+
+/// Writes the rows of `table_put` in the same order, but in transactions.
+async fn load(
+    node: &Node,
+    table: &Table<u64, Bytes>,
+    value: &Bytes,
+    count: u64,
+) -> child::Result<()> {
+    let keys: Vec<u64> = scattered(count, count).collect();
+    for batch in keys.chunks(LOAD_BATCH_LEN) {
+        let written =
+            node.transaction(|tx| batch.iter().try_for_each(|key| tx.put(table, key, value)));
+        written.await?;
+    }
+    Ok(())
 }
 
 /// Each caller reads and writes a row of its own.
