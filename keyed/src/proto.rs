@@ -214,7 +214,7 @@ impl State {
         self.kinds.get(kind).and_then(|kind| kind.shards.as_ref()).is_some_and(Shards::is_active)
     }
 
-    /// Whether this node has lost a shard after a partition, and has not [drained](State::drained) it yet.
+    /// Whether this node has lost a shard in a conflict, and has not [drained](State::drained) it yet.
     #[must_use]
     pub fn has_lost(&self, kind: &Key, shard: Shard) -> bool {
         let shards = self.kinds.get(kind).and_then(|kind| kind.shards.as_ref());
@@ -537,6 +537,10 @@ impl Machine for State {
 
     fn on_open(&mut self) {
         self.names.on_open();
+    }
+
+    fn on_session_lost(&mut self) {
+        self.names.on_session_lost();
     }
 
     fn handle(&mut self, now: Duration, input: Input<'_>, outbox: &mut Outbox) {

@@ -118,7 +118,7 @@ impl Scoped<State> for NamesEffects {
 }
 
 impl Effects<State> for NamesEffects {
-    fn on_event(&self, node: &Node, state: &mut State, event: Event) {
+    fn on_event(&self, node: &Node, _: &mut State, event: Event) {
         match event {
             Event::Changed { name, owner: Some((pid, home)) } => {
                 self.owners.insert(name.clone(), (node.bind(&pid), home));
@@ -133,7 +133,7 @@ impl Effects<State> for NamesEffects {
             }
             Event::Conflict { name, loser, winner } => {
                 let policy = self.policies.lock().remove(&name).unwrap_or_default();
-                self.successors.on_conflict(node, state, &name, &loser);
+                self.successors.note_superseded(node, &name, &loser);
                 policy.apply(node, name, loser, node.bind(&winner));
             }
             Event::Moved { name, from, to } => {

@@ -174,6 +174,9 @@ pub trait Service: Send + Sync + fmt::Debug + 'static {
     /// Marks the service as running or stopped.
     fn set_open(&self, is_open: bool);
 
+    /// Calls [`Machine::on_session_lost`].
+    fn on_session_lost(&self) {}
+
     /// Starts leaving gracefully, after which the program's commands are refused. Returns whether the service is leaving,
     /// even if it started to earlier.
     fn leave(&self) -> bool {
@@ -552,6 +555,10 @@ impl<M: Machine, S: Effects<M>> Service for Driver<M, S> {
         // Closing does not wait for the machine's lock, because it also happens when a shutdown has run out of time.
         self.phase.set(if is_open { Phase::Open } else { Phase::Closed });
         self.node.state_waiters().wake();
+    }
+
+    fn on_session_lost(&self) {
+        self.change(|machine, _| machine.on_session_lost());
     }
 
     fn leave(&self) -> bool {

@@ -35,6 +35,9 @@ pub trait Machine: Send + fmt::Debug + 'static {
     /// Called when the service is opened, for the first time or again after [`Input::Leaving`].
     fn on_open(&mut self) {}
 
+    /// Called when a session of this node has failed. [`Input::Down`] also reports nodes that leave gracefully.
+    fn on_session_lost(&mut self) {}
+
     /// Handles one input, and appends the resulting outputs.
     fn handle(&mut self, now: Duration, input: Input<'_>, outbox: &mut Vec<Output<Self::Event>>);
 

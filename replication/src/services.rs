@@ -404,8 +404,13 @@ impl Listener {
 impl Follower for Listener {
     fn on_node(&self, event: &NodeEvent) {
         let Some(services) = self.services.upgrade() else { return };
-        if let NodeEvent::Down { peer, .. } = event {
+        if let NodeEvent::Down { peer, reason, .. } = event {
             services.servers.lock().remove(&peer.node);
+            if reason.is_failure() {
+                for service in services.directory.effects().each() {
+                    service.on_session_lost();
+                }
+            }
         }
         match event {
             NodeEvent::Up { peer, hidden: false } => {

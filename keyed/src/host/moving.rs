@@ -90,14 +90,15 @@ impl Host {
         }
     }
 
-    /// Stops the actors of a shard that was lost in a partition after their current messages. The winner's actors are already
-    /// handling later messages, which the remaining casts must not undo.
+    /// Stops the actors of a shard that was lost in a conflict after their current messages, because the winner's actors are
+    /// already running. If the winner may run an earlier release, which takes no backlog, they work off their mailboxes.
     fn supersede_if_lost(&mut self, shard: Shard) {
         if self.service.read(|state| state.has_lost(&self.kind, shard)) {
             let node = self.service.node();
+            let is_backlog_taken = !self.service.read(|state| state.names().has_earlier_peers());
             for (_, Stopping { instance, .. }) in self.table.all_stopping(shard) {
                 instance.handoff.note_superseded(node);
-                if let Some(pid) = &instance.pid {
+                if let Some(pid) = instance.pid.as_ref().filter(|_| is_backlog_taken) {
                     node.stop_hosted(pid);
                 }
             }

@@ -97,8 +97,6 @@ struct Entry {
     /// The node of the last owner that was seen, and the node to which it said that the shard moves.
     last: Option<NodeInstance>,
     next: Option<NodeId>,
-    /// How many sessions had begun when this node last claimed it.
-    sessions: u64,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -121,7 +119,6 @@ impl Shards {
                 phase: Phase::Standby,
                 last: None,
                 next: None,
-                sessions: 0,
             }
         };
         let all = (0..shape.slots).map(entry).collect();
@@ -343,12 +340,10 @@ impl Shards {
         (!matches!(entry.phase, Phase::Standby | Phase::Opening { .. })).then_some(&entry.name)
     }
 
-    /// Whether the host still has a shard whose name it has lost after a partition. The loser of a race between connected
-    /// nodes may hold the backlogs of a planned move, and gives the shard up as in such a move.
+    /// Whether the host still has a shard whose name it has lost in a conflict.
     pub(super) fn has_lost(&self, names: &names::State, shard: Shard) -> bool {
         self.all.get(usize::from(shard)).is_some_and(|entry| {
             entry.phase != Phase::Standby
-                && entry.sessions != names.count_sessions()
                 && names.whereis(&entry.name).is_none_or(|owner| owner.pid != self.host)
         })
     }
@@ -362,13 +357,13 @@ impl Shards {
         self.reconcile(cx, shard);
     }
 
-    /// Gives up a shard whose actors have ended. After a partition, the winner gets their state, but not their casts.
+    /// Gives up a shard whose actors have ended. The winner of a conflict gets no stale casts.
     pub(super) fn release(&mut self, cx: &mut Context<'_>, shard: Shard, mut values: Vec<Value>) {
         let is_lost = self.has_lost(cx.names, shard);
         let backlog: Vec<_> =
-            values.extract_if(.., |value| is_lost && value.encoded.is_backlog()).collect();
+            values.extract_if(.., |value| is_lost && value.encoded.is_stale()).collect();
         if !backlog.is_empty() {
-            let why = "another node has taken over the shard, and may have handled later messages";
+            let why = "another node took over the shard while a connection was lost, and may have handled later messages";
             let reason = DeadLetterReason::CannotHandOff(why.to_owned());
             let kind = self.kind.as_str().to_owned();
             cx.outbox.push(Output::Event(Event::DeadLetters { kind, backlog, reason }));
@@ -471,7 +466,6 @@ impl Shards {
         let mark = Mark { stage: Stage::Opening, edition: 0, next: None };
         if cx.names.register(cx.now, name, &self.host, metadata(&mark), cx.changes).is_ok() {
             entry.phase = Phase::Opening { since: cx.now };
-            entry.sessions = cx.names.count_sessions();
             self.held += 1;
             self.turns.look(cx.now, shard, Sight::Own);
         }

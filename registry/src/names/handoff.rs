@@ -20,14 +20,7 @@ const VALUES_WAIT_MAX: Duration = Duration::from_secs(3);
 
 /// The handoffs of the running actors that were started with a name, keyed by name and serial.
 #[derive(Debug, Default)]
-pub(super) struct Successors(Mutex<BTreeMap<(Key, u64), Successor>>);
-
-#[derive(Debug, Clone)]
-struct Successor {
-    handoff: Arc<Handoff>,
-    /// The value of [`State::count_sessions`] when it claimed the name.
-    sessions: u64,
-}
+pub(super) struct Successors(Mutex<BTreeMap<(Key, u64), Arc<Handoff>>>);
 
 impl Successors {
     /// Handles the state machine's pending [`News`] about handoff values.
@@ -51,12 +44,11 @@ impl Successors {
         }
     }
 
-    /// Records that an actor has lost its name in a conflict. The loser of a race may hold the backlog of a planned move, so
-    /// it still hands off its casts, and the winner takes them unless it has begun other messages.
-    pub(super) fn on_conflict(&self, node: &Node, state: &State, name: &Key, loser: &AnyPid) {
-        let loser = self.0.lock().get(&(name.clone(), loser.serial())).cloned();
-        if let Some(loser) = loser.filter(|it| it.sessions != state.count_sessions()) {
-            loser.handoff.note_superseded(node);
+    /// Records that an actor has lost its name to another one.
+    pub(super) fn note_superseded(&self, node: &Node, name: &Key, loser: &AnyPid) {
+        let handoff = self.0.lock().get(&(name.clone(), loser.serial())).cloned();
+        if let Some(handoff) = handoff {
+            handoff.note_superseded(node);
         }
     }
 
@@ -64,7 +56,7 @@ impl Successors {
     fn deliver_values(&self, node: &Node, state: &mut State, name: Key) {
         let Some(owner) = state.whereis(&name).filter(|owner| owner.pid.is_local()) else { return };
         let actor = (name, owner.pid.serial());
-        let Some(Successor { handoff, .. }) = self.0.lock().get(&actor).cloned() else {
+        let Some(handoff) = self.0.lock().get(&actor).cloned() else {
             // An owner that has just exited has no handoff either, but then the backlog waits for the next owner.
             if node.is_alive(&owner.pid) {
                 let why = "that actor has registered the name after it started";
@@ -100,9 +92,7 @@ impl Names {
         let name = Key::new(name)?;
         let handoff = Arc::<Handoff>::default();
         let actor = (name.clone(), pid.serial());
-        let sessions = self.0.read(State::count_sessions);
-        let successor = Successor { handoff: Arc::clone(&handoff), sessions };
-        self.0.effects().successors.0.lock().insert(actor.clone(), successor);
+        self.0.effects().successors.0.lock().insert(actor.clone(), Arc::clone(&handoff));
         // Add this hook before registering, so that on exit the actor's values are stored before its name is freed.
         let names = self.clone();
         self.0.node().at_end(pid, move || names.on_exit(&actor));
@@ -139,8 +129,8 @@ impl Names {
 
     fn on_exit(&self, actor: &(Key, u64)) {
         let has_backlog = self.0.apply(|state, _, _| {
-            let exited = self.0.effects().successors.0.lock().remove(actor);
-            let left = exited.into_iter().flat_map(|exited| exited.handoff.take_left());
+            let handoff = self.0.effects().successors.0.lock().remove(actor);
+            let left = handoff.into_iter().flat_map(|handoff| handoff.take_left());
             let values: Vec<_> =
                 left.map(|encoded| Value { key: String::new(), encoded }).collect();
             let has_backlog = values.iter().any(|value| value.encoded.is_backlog());

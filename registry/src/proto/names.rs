@@ -169,7 +169,6 @@ pub struct State {
     handoffs: Handoffs,
     reachability: Reachability,
     news: Vec<News>,
-    sessions: u64,
 }
 
 impl State {
@@ -194,7 +193,6 @@ impl State {
             handoffs,
             reachability,
             news,
-            sessions: 0,
         }
     }
 
@@ -294,13 +292,6 @@ impl State {
     /// The names that an actor of this node has claimed.
     pub fn names_of(&self, pid: &AnyPid) -> impl Iterator<Item = &Key> {
         self.facts.own().range(keys_of_actor(pid.serial())).map(|((_, name), _)| name)
-    }
-
-    /// How many sessions have begun. If none has begun since a claim was made, a conflict over it is a race between
-    /// connected nodes, and not the end of a partition.
-    #[must_use]
-    pub const fn count_sessions(&self) -> u64 {
-        self.sessions
     }
 
     /// The underlying facts, for tests and inspection.
@@ -599,10 +590,7 @@ impl Machine for State {
         match &input {
             Input::Ended(pid) => self.on_exit(now, pid, outbox),
             Input::Elapsed => self.on_elapsed(now, outbox),
-            Input::Up { .. } => {
-                self.sessions += 1;
-                self.rerank_conflicts(now, outbox);
-            }
+            Input::Up { .. } => self.rerank_conflicts(now, outbox),
             Input::Down(peer) => {
                 self.marks.remove(peer);
                 self.rerank_conflicts(now, outbox);
@@ -627,6 +615,10 @@ impl Machine for State {
 
     fn on_open(&mut self) {
         self.handoffs.set_leaving(false);
+    }
+
+    fn on_session_lost(&mut self) {
+        self.handoffs.mark_backlogs_stale();
     }
 
     fn has_left(&self) -> bool {

@@ -169,6 +169,13 @@ pub enum DownReason {
 const REPLACED: &str = "a later process has the name of this node";
 
 impl DownReason {
+    /// Whether the session closed although both nodes wanted to keep it.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn is_failure(&self) -> bool {
+        !matches!(self, Self::Idle | Self::Shutdown)
+    }
+
     /// Creates the reason for which [`DownReason::is_replaced`] returns `true`.
     #[must_use]
     pub fn replaced() -> Self {

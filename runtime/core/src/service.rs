@@ -85,6 +85,7 @@
 //! | `Node::stop_hosted` | makes an instance that is being drained exit after its current message |
 //! | `Node::kill_hosted` | kills an instance, and moves the casts in its mailbox to its [`Handoff`] |
 //! | `Node::queue_start` | suspends the start timeout of an actor that waits in a queue |
+//! | `DownReason::is_failure` | whether the end of a session makes the waiting casts [stale](Encoded::is_stale) |
 //! | `Node::drop_backlog` | turns the casts that were waiting for a successor into dead letters |
 //! | `RegistryPort::register_successor` | gives a cluster name to an actor, and returns its [`Handoff`] |
 //! | `Cx::lasting_name` | the key or cluster name that all instances of an actor share |

@@ -217,6 +217,14 @@ impl Handoffs {
         }
     }
 
+    pub(super) fn mark_backlogs_stale(&mut self) {
+        let queued = self.queues.values_mut().flat_map(|queue| &mut queue.values);
+        let sent = self.in_flight.values_mut().flat_map(|batch| batch.values.by_name.values_mut());
+        for value in queued.chain(sent.flatten()) {
+            value.encoded.mark_stale();
+        }
+    }
+
     /// Returns the names whose values were in flight to the lost node.
     pub(super) fn on_down(&mut self, peer: &NodeInstance) -> Vec<Key> {
         for name in self.peers.remove(peer).into_iter().flatten() {

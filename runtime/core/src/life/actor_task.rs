@@ -288,7 +288,7 @@ impl<A: Actor> Drop for TakenMessages<'_, A> {
             handoff.end_settling(self.cx.node());
         }
         if self.cx.any_gate().is_some_and(|gate| gate.is_replaced()) {
-            handoff.note_replaced();
+            handoff.note_superseded(self.cx.node());
         }
         let handled = cell.mailbox.handled();
         let postponed = self.postponed.as_deref();

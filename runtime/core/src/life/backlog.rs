@@ -5,10 +5,13 @@
 //! instance decodes one chunk at a time, and handles the casts before those in its own mailbox. Unhandled calls are
 //! answered with `NoProc` instead, because their callers send them again.
 //!
+//! A cast is *stale* if it was waiting on a node when that node lost a session, since its sender may have switched to
+//! another instance. Handling it after that sender's later messages could undo an acknowledged write.
+//!
 //! Invariants:
 //! - A cast is in one mailbox, in one backlog, or reported as a dead letter.
-//! - An instance handles no inherited cast after a message from its own mailbox, which may be a later one of the same sender.
-//! - An instance that has lost its strong name, or its name or shard in a partition, leaves no casts.
+//! - An instance that has lost its name, its shard or its saved state leaves no stale casts.
+//! - An instance inherits no stale cast after it has begun a message from its own mailbox.
 
 use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 use std::sync::Arc;
@@ -34,11 +37,15 @@ use crate::remote::wire::{self, Check, Form, MethodKey};
 use crate::routing::dead_letters::{DeadLetterReason, Recipient};
 
 /// The type tag of a chunk from an instance that was allowed to start.
-pub(super) const FROM_STARTED: Form = 2;
+const FROM_STARTED: Form = 2;
 
 /// The type tag of a chunk from an instance that was still waiting for its predecessor. Such a chunk may reach the next
 /// instance before the predecessor's chunks do, but is handled after them.
 const FROM_WAITING: Form = 3;
+
+/// The same two tags, for chunks of stale casts.
+const STALE_FROM_STARTED: Form = 4;
+const STALE_FROM_WAITING: Form = 5;
 
 /// A chunk is complete at this size. This bounds the casts that a crashed instance has to encode again.
 const CHUNK_CASTS: usize = 256;
@@ -51,11 +58,7 @@ const HEADER_BYTES: usize = COUNT_BYTES + CrashHistory::BYTES;
 #[derive(Debug)]
 pub(crate) struct Inherit;
 
-/// Marks the position among an actor's messages at which its node lost a session.
-///
-/// The senders on the lost node may have switched to another instance, which has then handled their later messages. So
-/// if this instance turns out to have lost its saved state, the casts before the marker become dead letters. Handling them after
-/// the later messages could undo an acknowledged write.
+/// Marks the position among an actor's messages at which its node lost a session. The casts before it are stale.
 #[derive(Debug)]
 pub(crate) struct SessionLost {
     pub(super) _count: Busy,
@@ -84,7 +87,30 @@ impl Encoded {
     /// Whether this is a chunk of casts rather than an application value.
     #[must_use]
     pub const fn is_backlog(&self) -> bool {
-        matches!(self.form, FROM_STARTED | FROM_WAITING)
+        matches!(self.form, FROM_STARTED | FROM_WAITING) || self.is_stale()
+    }
+
+    /// Whether this is a chunk of casts that were waiting on a node when it lost a session.
+    #[must_use]
+    pub const fn is_stale(&self) -> bool {
+        matches!(self.form, STALE_FROM_STARTED | STALE_FROM_WAITING)
+    }
+
+    /// Records that this node has lost a session. An application value does not change.
+    pub const fn mark_stale(&mut self) {
+        self.form = match self.form {
+            FROM_STARTED => STALE_FROM_STARTED,
+            FROM_WAITING => STALE_FROM_WAITING,
+            other => other,
+        };
+    }
+
+    pub(super) const fn is_from_waiting(&self) -> bool {
+        matches!(self.form, FROM_WAITING | STALE_FROM_WAITING)
+    }
+
+    pub(super) const fn mark_from_started(&mut self) {
+        self.form = if self.is_stale() { STALE_FROM_STARTED } else { FROM_STARTED };
     }
 
     pub(super) fn count_casts(&self) -> u64 {
@@ -119,11 +145,13 @@ impl Encoded {
 }
 
 impl Node {
-    /// Appends a [`SessionLost`] marker to the mailbox of every keyed or named actor that has unhandled messages.
+    /// Marks the unhandled casts of every keyed or named actor as stale.
     pub(crate) fn mark_lost_session(&self) {
         for cell in self.cells(|cell| cell.is_actor()) {
-            let has_messages = |fill: Fill| !fill.is_waiting || fill.postponed > 0;
-            if let Some(handoff) = cell.core().handoff().filter(|_| has_messages(cell.fill())) {
+            let Some(handoff) = cell.core().handoff() else { continue };
+            handoff.mark_backlog_stale();
+            let Fill { is_waiting, postponed, .. } = cell.fill();
+            if !is_waiting || postponed > 0 {
                 cell.push_info(Info::new(handoff.mark_lost_session()));
             }
         }
@@ -143,13 +171,18 @@ struct ChunkWriter {
     complete: Vec<Encoded>,
     bytes: Vec<u8>,
     count: u16,
+    is_stale: bool,
 }
 
 impl ChunkWriter {
-    fn push(&mut self, entry: &Entry<'_>) -> Result<(), String> {
+    fn push(&mut self, entry: &Entry<'_>, is_stale: bool) -> Result<(), String> {
         if entry.payload.len() > HAND_ON_BYTES_MAX {
             let bytes = entry.payload.len();
             return Err(format!("it has {bytes} bytes, but the limit is {HAND_ON_BYTES_MAX}"));
+        }
+        if self.is_stale != is_stale {
+            self.complete_chunk();
+            self.is_stale = is_stale;
         }
         if self.count == 0 {
             self.bytes.extend([0; HEADER_BYTES]);
@@ -167,7 +200,8 @@ impl ChunkWriter {
         let count = std::mem::take(&mut self.count);
         if let Some(first) = bytes.first_chunk_mut().filter(|_| count > 0) {
             *first = count.to_le_bytes();
-            self.complete.push(Encoded { form: FROM_WAITING, bytes: bytes.into() });
+            let form = if self.is_stale { STALE_FROM_WAITING } else { FROM_WAITING };
+            self.complete.push(Encoded { form, bytes: bytes.into() });
         }
     }
 }
@@ -224,7 +258,8 @@ fn append<A: Actor>(
     writer: &mut ChunkWriter,
     message: &A::Message,
 ) -> Result<(), String> {
-    if let Some(why) = handoff.why_barred() {
+    let is_stale = handoff.has_session_marker();
+    if let Some(why) = handoff.why_barred(is_stale) {
         return Err(why.to_owned());
     }
     if !A::HANDS_OFF_CASTS {
@@ -233,7 +268,7 @@ fn append<A: Actor>(
     let (wire, id) = method::<A>(message).map_err(|error| error.to_string())?;
     let payload = Vec::from(wire.encode_alone(message).map_err(|error| error.to_string())?);
     let method = wire.method_name(message).unwrap_or_default();
-    writer.push(&Entry { method, key: id.key, check: id.check.0, payload: &payload })
+    writer.push(&Entry { method, key: id.key, check: id.check.0, payload: &payload }, is_stale)
 }
 
 /// Decodes the next chunk of the inherited backlog into the front of `batch`.
@@ -273,6 +308,9 @@ pub(super) fn inherit<A: Actor>(
         }
     }
     batch.push_front(Item::Info(Info::new(Inherit)));
+    if chunk.is_stale() {
+        batch.push_front(Item::Info(Info::new(handoff.mark_lost_session())));
+    }
     for item in items.into_iter().rev() {
         batch.push_front(item);
     }

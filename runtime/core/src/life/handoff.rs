@@ -21,7 +21,7 @@ use tokio::time::Instant;
 use crate::actor::info::Info;
 use crate::error::SpawnError;
 use crate::escaped::Escaped;
-use crate::life::backlog::{FROM_STARTED, Inherit, Part, SessionLost};
+use crate::life::backlog::{Inherit, Part, SessionLost};
 use crate::life::cell::AnyCell;
 use crate::life::crash_history::{Attempt, CrashHistory, Verdict};
 use crate::life::hosted::Notice;
@@ -43,8 +43,9 @@ pub const HAND_ON_BYTES_MAX: usize = 8 << 20;
 /// The largest backlog, in encoded bytes. An actor that keeps crashing could otherwise accept casts without limit.
 const BACKLOG_BYTES_MAX: usize = 256 << 20;
 
-/// Why the casts of an instance are not passed to one that has run at the same time.
-const OVERTAKEN: &str = "another instance has taken over, and may have handled later messages";
+/// Why [stale](super::backlog) casts are dropped.
+const OVERTAKEN: &str =
+    "another instance took over while a connection was lost, and may have handled later messages";
 
 /// Why a state handoff failed, either in sending the value or in taking it. Nothing has changed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -162,9 +163,7 @@ struct Values {
     phase: Phase,
     /// The [`SessionLost`] markers that are still among the actor's messages.
     lost_sessions: BusyCount,
-    /// Whether the instance has lost its saved state.
-    is_replaced: bool,
-    /// Whether the instance has lost its name or its shard.
+    /// Whether the instance has lost its name, its shard or its saved state.
     is_superseded: bool,
     /// How many inherited casts the instance has taken from `backlog`.
     taken_casts: u64,
@@ -178,9 +177,18 @@ struct Values {
 }
 
 impl Values {
-    /// Whether an actor that has begun this many messages is past its backlog, and has begun one from its own mailbox.
-    const fn is_past(&self, handled: u64) -> bool {
-        handled > self.taken_casts
+    /// Whether a chunk is stale, and an actor that has begun `handled` messages has begun one from its own mailbox.
+    const fn is_overtaken(&self, chunk: &Encoded, handled: u64) -> bool {
+        chunk.is_stale() && handled > self.taken_casts
+    }
+
+    fn why_barred(&self, is_stale: bool) -> Option<&'static str> {
+        if is_stale && self.is_superseded {
+            return Some(OVERTAKEN);
+        }
+        self.next_history
+            .is_some_and(CrashHistory::is_hopeless)
+            .then_some("the actor keeps crashing on the casts that it inherits")
     }
 }
 
@@ -269,14 +277,16 @@ impl Handoff {
         self.0.lock().is_settling
     }
 
-    /// Gives the actor a value, or a chunk of casts, from another instance. The casts become dead letters if the actor has
+    /// Gives the actor a value, or a chunk of casts, from another instance. Stale casts become dead letters if the actor has
     /// already begun a message of its own.
     pub fn give(&self, value: Encoded) {
         let mut values = self.0.lock();
         let actor = values.actor.as_ref().and_then(Weak::upgrade);
         let casts = value.is_backlog().then(|| value.count_casts());
         if let Some(casts) = casts {
-            if let Some(actor) = actor.as_ref().filter(|it| values.is_past(it.fill().handled)) {
+            if let Some(actor) =
+                actor.as_ref().filter(|it| values.is_overtaken(&value, it.fill().handled))
+            {
                 drop(values);
                 if let Some(node) = actor.core().pid().home().owner() {
                     self.drop_chunks(&node, [value], OVERTAKEN);
@@ -285,7 +295,8 @@ impl Handoff {
             }
             values.inherited_casts += casts;
             values.inherited_history = values.inherited_history.or(value.crash_history());
-            let place = values.backlog.iter().rposition(|chunk| chunk.form <= value.form);
+            let precedes = |chunk: &Encoded| value.is_from_waiting() || !chunk.is_from_waiting();
+            let place = values.backlog.iter().rposition(precedes);
             values.backlog.insert(place.map_or(0, |before| before + 1), value);
         } else {
             values.received.push_back(value);
@@ -341,7 +352,8 @@ impl Handoff {
         actor?.core().ended()
     }
 
-    /// Records that the instance has lost its name or its shard, so that the casts which it leaves become dead letters.
+    /// Records that the instance has lost its name, its shard or its saved state, so that the stale casts which it leaves
+    /// become dead letters.
     pub fn note_superseded(&self, node: &Node) {
         self.0.lock().is_superseded = true;
         // An exiting instance has put its casts here already. A running one drops those that it has inherited at its exit.
@@ -365,9 +377,7 @@ impl Handoff {
             std::mem::replace(&mut *values, Values { name, phase, ..Values::default() });
         drop(values);
         if phase != Phase::Waiting {
-            for chunk in &mut backlog {
-                chunk.form = FROM_STARTED;
-            }
+            backlog.iter_mut().for_each(Encoded::mark_from_started);
         }
         if let Some(first) = backlog.front_mut() {
             first.set_crash_history(next_history.unwrap_or_default());
@@ -519,7 +529,7 @@ impl Handoff {
     pub(super) fn take_chunk(&self, handled: u64) -> Option<Result<Encoded, Encoded>> {
         let mut values = self.0.lock();
         let chunk = values.backlog.pop_front()?;
-        let is_late = values.is_past(handled);
+        let is_late = values.is_overtaken(&chunk, handled);
         values.taken_casts += chunk.count_casts();
         Some(if is_late { Err(chunk) } else { Ok(chunk) })
     }
@@ -528,30 +538,36 @@ impl Handoff {
         self.drop_chunks(node, [chunk], OVERTAKEN);
     }
 
-    pub(super) fn note_replaced(&self) {
-        self.0.lock().is_replaced = true;
+    pub(super) fn mark_backlog_stale(&self) {
+        self.0.lock().backlog.iter_mut().for_each(Encoded::mark_stale);
+    }
+
+    /// Whether a [`SessionLost`] marker follows the oldest cast that the actor has not begun.
+    pub(super) fn has_session_marker(&self) -> bool {
+        !self.0.lock().lost_sessions.is_zero()
     }
 
     pub(super) fn mark_lost_session(&self) -> SessionLost {
         SessionLost { _count: self.0.lock().lost_sessions.add() }
     }
 
-    /// Returns why the oldest remaining cast must not be passed to another instance, or `None` if it may be.
-    pub(super) fn why_barred(&self) -> Option<&'static str> {
-        let values = self.0.lock();
-        if values.is_superseded || values.is_replaced && !values.lost_sessions.is_zero() {
-            return Some(OVERTAKEN);
-        }
-        values
-            .next_history
-            .is_some_and(CrashHistory::is_hopeless)
-            .then_some("the actor keeps crashing on the casts that it inherits")
+    /// Returns why a cast must not be passed to another instance, or `None` if it may be.
+    pub(super) fn why_barred(&self, is_stale: bool) -> Option<&'static str> {
+        self.0.lock().why_barred(is_stale)
     }
 
     pub(super) fn drop_barred_backlog(&self, node: &Node) {
-        if let Some(why) = self.why_barred() {
-            let chunks = std::mem::take(&mut self.0.lock().backlog);
-            self.drop_chunks(node, chunks, why);
+        let mut values = self.0.lock();
+        let mut barred = Vec::new();
+        for chunk in std::mem::take(&mut values.backlog) {
+            match values.why_barred(chunk.is_stale()) {
+                Some(why) => barred.push((chunk, why)),
+                None => values.backlog.push_back(chunk),
+            }
+        }
+        drop(values);
+        for (chunk, why) in barred {
+            self.drop_chunks(node, [chunk], why);
         }
     }
 

@@ -118,7 +118,7 @@ impl Node {
         self.signal(&self.bound(pid.as_ref()), Signal::Kill);
     }
 
-    /// Kills a local actor at its next await point, with this reason. After a name conflict, its casts become dead letters.
+    /// Kills a local actor at its next await point, with this reason. After a name conflict, its stale casts become dead letters.
     #[doc(hidden)]
     pub fn kill_for(&self, pid: &AnyPid, reason: ExitReason) {
         if let Some(cell) = self.cell_of(pid) {

@@ -106,11 +106,6 @@ impl Membership {
     }
 }
 
-/// Whether a session closed although both nodes wanted to keep it.
-const fn is_failure(reason: &DownReason) -> bool {
-    !matches!(reason, DownReason::Idle | DownReason::Shutdown)
-}
-
 impl Node {
     /// Returns the sorted names of the connected nodes, except hidden ones.
     #[must_use]
@@ -256,7 +251,7 @@ impl Node {
         let sequence = self.membership().lock().remove(peer, &reason);
         let is_routine = reason == DownReason::Idle;
         let why = reason.clone();
-        if is_failure(&reason) && self.0.has_routed_actors.load(Ordering::Relaxed) {
+        if reason.is_failure() && self.0.has_routed_actors.load(Ordering::Relaxed) {
             self.mark_lost_session();
         }
         let event = NodeEvent::Down { peer: peer.instance().clone(), hidden, reason };

@@ -6,7 +6,6 @@ use std::task::Waker;
 use tokio::sync::oneshot;
 use tokio::task::coop::consume_budget;
 
-use crate::remote::carrier::Urgency;
 use crate::actor::{Remote, Wire};
 use crate::error::{CallError, CastError};
 use crate::identity::NodeId;
@@ -16,6 +15,7 @@ use crate::node::Node;
 use crate::panics::send_answer;
 use crate::pid::AnyPid;
 use crate::remote::carrier::LaneKey;
+use crate::remote::carrier::Urgency;
 use crate::remote::decoding::Source;
 use crate::remote::envelope::Envelope;
 use crate::remote::pause::ReceiverKey;

@@ -1,6 +1,5 @@
 //! Selecting a node, in order to spawn actors on it or find them by their local names.
 
-use crate::remote::carrier::Urgency;
 use crate::actor::{Remote, Spawnable};
 use crate::error::{CallError, CastError};
 use crate::identity::NodeId;
@@ -9,6 +8,7 @@ use crate::message::call::CALL_TIMEOUT_DEFAULT;
 use crate::node::Node;
 use crate::pid::AnyPid;
 use crate::remote::carrier::LaneKey;
+use crate::remote::carrier::Urgency;
 use crate::remote::lookup::{self, Purpose};
 
 /// A selected node, on which you can spawn actors, find them and call functions. [`Node::on`] returns it.

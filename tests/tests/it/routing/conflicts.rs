@@ -1,4 +1,4 @@
-//! Casts that wait for one instance never undo what another instance has handled meanwhile.
+//! Casts that were waiting when a session was lost never undo what another instance has handled. All others are handed off.
 
 use starlings::prelude::*;
 use starlings::until;
@@ -28,9 +28,9 @@ async fn expect_call_to_stand(setup: &Setup, name: &str, count_letters: impl Fn(
 }
 
 /// The losing instance starts during the partition, so it has seen no session fail.
-// promise: ref.order
+// promise: ref.backlog
 #[test]
-fn the_casts_of_the_loser_of_a_conflict_do_not_follow_a_call_to_the_winner() {
+fn the_casts_of_the_loser_of_a_conflict_reach_a_winner_that_has_handled_a_later_call() {
     for name in ["key", "singleton"] {
         simulate(async |world| {
             let [a, b, sender] = start(&world, ["a", "b", "sender"]).await;
@@ -53,11 +53,16 @@ fn the_casts_of_the_loser_of_a_conflict_do_not_follow_a_call_to_the_winner() {
             until(DEADLINE, async || is_healed()).await.unwrap();
             sleep(ms(50)).await;
             worker.work(CALL, ms(0)).await.unwrap();
-            expect_call_to_stand(&setup, name, || letters.len()).await;
+            sleep(secs(30)).await;
+            let mut notes = setup.journal.notes(name);
+            notes.retain(|number| *number != CALL);
+            assert_eq!(notes, Vec::from_iter(0..CASTS));
+            assert!(letters.is_empty());
         });
     }
 }
 
+// promise: ref.order
 #[test]
 fn the_casts_of_an_instance_that_has_lost_its_strong_name_are_not_handed_off() {
     simulate(async |world| {
@@ -94,6 +99,30 @@ fn a_backlog_that_arrives_after_a_later_call_becomes_dead_letters() {
         world.partition(&[&a], &[&b, &sender]);
         a.stop(&supervisor, ExitReason::Shutdown);
         setup.journal.until_has("x", Entry::Exit("Shutdown".to_owned())).await;
+        sleep(secs(12)).await;
+        worker.work(CALL, ms(0)).await.unwrap();
+        world.heal();
+        expect_call_to_stand(&setup, "x", || letters.len()).await;
+    });
+}
+
+/// The old instance is still running when its node loses the session, and exits before the partition heals.
+#[test]
+fn casts_that_were_in_a_mailbox_when_a_session_was_lost_do_not_follow_a_later_call() {
+    simulate(async |world| {
+        let ([a, b, sender], setup) = (start(&world, ["a", "b", "sender"]).await, Setup::default());
+        let supervisor = Supervisor::one_for_one().child(setup.singleton("x"));
+        let supervisor = supervisor.start(&a).await.unwrap();
+        let (worker, letters) = (sender.names().get::<Worker>("x"), b.dead_letters());
+        worker.count().await.unwrap();
+        sleep(secs(1)).await;
+        host_singleton(&world, &[&b], &setup, "x").await;
+        (0..CASTS).for_each(|number| worker.note_slowly(number, ms(500)).unwrap());
+        sleep(ms(50)).await;
+        world.partition(&[&a], &[&b, &sender]);
+        until(DEADLINE, async || a.nodes().is_empty()).await.unwrap();
+        sleep(secs(1)).await;
+        a.stop(&supervisor, ExitReason::Shutdown);
         sleep(secs(12)).await;
         worker.work(CALL, ms(0)).await.unwrap();
         world.heal();
