@@ -158,7 +158,7 @@ async fn connect(node: &Node, args: &Args) -> Result<(), Box<dyn Error>> {
 async fn run(args: Args) -> Result<ExitCode, Box<dyn Error>> {
     let node = start(&args).await?;
     let mut session = Session::start(node.clone(), args.hidden).await?;
-    session.tables.has_strong_names = args.tables().is_some();
+    session.tables.is_configured = args.tables().is_some();
     session.tables.has_voters = args.tables.is_some();
     if let Some((there, _)) = args.connect.first().filter(|_| args.is_attached) {
         node.connect_to(there).await?;

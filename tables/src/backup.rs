@@ -68,6 +68,10 @@ enum Fault {
         "the path already exists and is not a Starlings backup, so it was not replaced: choose another path"
     )]
     Occupied,
+    #[error(
+        "the path already has a backup of another Raft group, so it was not replaced: check that this node has the cluster's rows, and use a new path"
+    )]
+    OtherFamily,
 }
 
 impl Tables {
@@ -78,7 +82,8 @@ impl Tables {
     /// only in memory; `TablesConfig::restore` restores it.
     ///
     /// The file is written under a temporary name, synced and verified, and only then replaces an earlier backup at `path`.
-    /// On Unix, only its owner can read it.
+    /// That backup must be of the same Raft group, or of one from which it was reformed, so that a cluster that has lost
+    /// its rows cannot overwrite their last copy. On Unix, only its owner can read the file.
     ///
     /// ```
     /// # async fn f(tables: &starlings_tables::Tables) -> Result<(), starlings_tables::TableError> {
@@ -89,8 +94,8 @@ impl Tables {
     /// ```
     ///
     /// # Errors
-    /// `Backup` if the file cannot be written, or if `path` is a file other than a backup. `NoQuorum` after 5 s, `NoReplica`,
-    /// `Halted`, `Storage` or `Closed`. No partial file is left, and an earlier backup is kept.
+    /// `Backup` if the file cannot be written, or if `path` is a file other than a backup of this Raft group. `NoQuorum`
+    /// after 5 s, `NoReplica`, `Halted`, `Storage` or `Closed`. No partial file is left, and an earlier backup is kept.
     ///
     /// # Cancel safety
     /// Dropping the future removes the temporary file. Once all rows are written, the backup may still be completed.

@@ -46,7 +46,7 @@ pub(super) async fn global_register(session: &mut Session, mut words: Words<'_>)
     if words.take_if("strong") {
         words.end()?;
         super::tables::check_shared(session).await?;
-        session.tables.has_strong_names = true;
+        session.tables.is_configured = true;
         return match session.node.register_strong(&name, &pid).await {
             Err(busy @ TableError::Busy { .. }) => Err(Failure::new("Taken", busy)),
             registered => Ok(registered.map(|_kept_by_the_actor| true)?.into()),
@@ -62,7 +62,7 @@ pub(super) async fn global_whereis(session: &mut Session, mut words: Words<'_>) 
     let name = words.need("NAME")?;
     words.end()?;
     let mut pid = session.node.names().whereis(&name);
-    if pid.is_none() && session.tables.has_strong_names {
+    if pid.is_none() && session.tables.is_configured {
         // Do not wait: a node that has never had a quorum knows no strong names, and would block until it has one.
         let strong = timeout(Duration::ZERO, session.node.tables().whereis_strong(&name)).await;
         pid = strong.ok().and_then(Result::ok).flatten();
@@ -73,7 +73,7 @@ pub(super) async fn global_whereis(session: &mut Session, mut words: Words<'_>) 
 pub(super) async fn global_unregister(session: &mut Session, mut words: Words<'_>) -> Outcome {
     let name = words.need("NAME")?;
     words.end()?;
-    let strong = session.tables.has_strong_names.then(|| session.node.tables().strong_lock(&name));
+    let strong = session.tables.is_configured.then(|| session.node.tables().strong_lock(&name));
     match strong.flatten() {
         Some(strong) => strong.unlock().await?,
         None => session.node.names().unregister(&name).await?,

@@ -22,8 +22,9 @@ type Texts = Table<String, String>;
 /// The state of tables and locks that the shell keeps between commands.
 #[derive(Debug, Default)]
 pub(crate) struct TablesState {
-    /// Whether to look up strong names. A lookup would start the tables on a node that has none.
-    pub(crate) has_strong_names: bool,
+    /// Whether the shell has `--tables` or `--tables-file`. Otherwise it looks up no strong names, because a lookup would
+    /// start the tables.
+    pub(crate) is_configured: bool,
     /// Whether the shell has a list of voters.
     pub(crate) has_voters: bool,
     /// Open tables are cached, because each open waits for 5 s on a node that has never had a quorum.
@@ -213,6 +214,13 @@ pub(super) async fn backup(session: &mut Session, mut words: Words<'_>) -> Outco
     let path = words.need("PATH")?;
     words.end()?;
     check_shared(session).await?;
+    // `check_shared` passes while the cluster is unreachable.
+    if !session.tables.is_configured {
+        return Err(Failure::new(
+            "NotShared",
+            "this shell has only its own temporary tables, so no backup was written: run `backup` in `starlings attach NODE`, or start this shell with --tables or --tables-file",
+        ));
+    }
     Ok(backups::answer(session.node.tables().backup(&*path).await?))
 }
 

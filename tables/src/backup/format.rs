@@ -149,6 +149,10 @@ impl<R: Read> Decoder<R> {
         Ok(Self { input, header, summary, table: 0, row_count: 0 })
     }
 
+    pub(super) const fn header(&self) -> &Header {
+        &self.header
+    }
+
     /// Returns the next row with the name of its table.
     pub(super) fn next_row(&mut self) -> Result<Option<(&str, Row)>, Fault> {
         while let Some((table, _)) = self.header.tables.get(self.table) {

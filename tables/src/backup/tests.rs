@@ -159,5 +159,28 @@ async fn a_failed_backup_leaves_nothing_and_keeps_the_earlier_one() {
     assert_eq!(names_in(folder.path()), ["backup"]);
 }
 
+/// Sequence: a node loses its rows, starts an empty Raft group, and is backed up to the usual path.
+// promise: table.backup
+#[tokio::test]
+async fn a_backup_of_another_family_is_not_replaced() {
+    let folder = tempfile::tempdir().unwrap();
+    let path = folder.path().join("backup");
+    let tables = start("a@h", TablesConfig::voters(["a@h"])).await;
+    let mut later_format = small();
+    later_format[16] = 2;
+    for (earlier, cause) in [(small(), "use a new path"), (later_format, "has format 2")] {
+        fs::write(&path, &earlier).unwrap();
+        assert_refused(tables.backup(&path).await, "Backup", cause);
+        let fetched = tables.backup_from(tables.node().name(), &path).await;
+        assert!(fetched.unwrap_err().message.contains(cause));
+        assert_eq!(fs::read(&path).unwrap(), earlier);
+        assert_eq!(names_in(folder.path()), ["backup"]);
+    }
+    fs::write(&path, &small()[..25]).unwrap();
+    tables.backup(&path).await.unwrap();
+    tables.reform().await.unwrap();
+    tables.backup(&path).await.unwrap();
+}
+
 #[cfg(feature = "durable")]
 mod restore;

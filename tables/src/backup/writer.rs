@@ -6,6 +6,7 @@ use std::path::Path;
 
 use starlings_runtime::service::Platform;
 
+use super::format::{Contents, Decoder};
 use super::temporary::Temporary;
 use super::{BackupSummary, Fault, blocking, format};
 use crate::error::TableError;
@@ -49,9 +50,10 @@ impl BackupWriter {
         let Self { file, temporary, .. } = self;
         file.sync_all()?;
         drop(file);
-        let summary = format::verify(temporary.path())?.summary;
+        let Contents { header, summary } = format::verify(temporary.path())?;
         // Another file may have taken the name while the backup was written.
         check_replaceable(temporary.target())?;
+        check_family(temporary.target(), header.group.family)?;
         temporary.replace_target()?;
         Ok(summary)
     }
@@ -65,5 +67,16 @@ fn check_replaceable(path: &Path) -> Result<(), Fault> {
     match format::open(path).and_then(|mut file| format::read_magic(&mut file)) {
         Err(Fault::Empty | Fault::Foreign | Fault::Truncated) => Err(Fault::Occupied),
         checked => checked,
+    }
+}
+
+/// Fails if the path has a backup that may hold rows which the Raft groups of this family never had.
+fn check_family(path: &Path, family: u64) -> Result<(), Fault> {
+    match format::open(path).and_then(Decoder::new) {
+        Ok(earlier) if earlier.header().group.family != family => Err(Fault::OtherFamily),
+        Err(Fault::Io(error)) if error.kind() == ErrorKind::NotFound => Ok(()),
+        // A backup with a damaged header cannot be restored.
+        Ok(_) | Err(Fault::Truncated | Fault::Damaged(_)) => Ok(()),
+        Err(fault) => Err(fault),
     }
 }

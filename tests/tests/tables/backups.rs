@@ -90,3 +90,14 @@ async fn a_program_keeps_its_own_backup_command() {
     let attach = move || run(&["attach", &there, "--eval", "backup nightly"]);
     assert_eq!(tokio::task::spawn_blocking(attach).await.unwrap()["value"], "own");
 }
+
+/// Such a shell cannot tell a cluster that is down from no cluster.
+#[test]
+fn a_shell_without_tables_writes_no_backup() {
+    let folder = tempfile::tempdir().unwrap();
+    let path = folder.path().join("backup");
+    let eval = format!("backup {}", path.display());
+    let answer = run(&["shell", "--name", "job@localhost", "--eval", &eval]);
+    assert_eq!(answer["error"]["kind"], "NotShared");
+    assert!(!path.exists());
+}

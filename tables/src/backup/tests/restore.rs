@@ -86,6 +86,8 @@ async fn a_refused_restore_changes_nothing() {
     assert_refused(tables.backup(&file).await, "Backup", "not replaced");
     tables.open::<u64, u64>("new").await.unwrap().put(&1, &1).await.unwrap();
 
+    assert_refused(tables.backup(&backup).await, "Backup", "use a new path");
+    let backup = folder.path().join("later");
     tables.backup(&backup).await.unwrap();
     let again = alone.stored_in(folder.path().join("again"));
     assert_eq!(again.restore("y@h", &backup).await.unwrap().rows, 3);
