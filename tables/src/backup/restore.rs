@@ -46,7 +46,7 @@ impl TablesConfig {
     /// and get their votes. Fencing tokens have a later epoch than those from before the backup.
     ///
     /// Only the voter whose name sorts first can restore, because a restore on several voters would create several Raft
-    /// groups. A node without a list of voters can have any name.
+    /// groups. Without a list of voters, that rule applies to the backup's list if `node` is on it.
     ///
     /// ```
     /// # async fn f() -> Result<(), starlings_tables::TableError> {
@@ -60,7 +60,7 @@ impl TablesConfig {
     ///
     /// # Errors
     /// - `Backup` if the backup fails [verification](crate::verify_backup), if it is of another cluster, if `node` is not the
-    ///   first voter, or if this configuration has no file.
+    ///   first voter, if the backup has voters and this configuration has none, or if this configuration has no file.
     /// - `Storage` if the tables file exists already, or cannot be written.
     /// - `BadList`.
     ///
@@ -80,7 +80,7 @@ impl TablesConfig {
     }
 
     /// Like [`restore`](Self::restore), but also accepts a backup of another cluster: one whose list of voters has no name
-    /// in common with this list. Use it to rename all nodes, or to fill a test cluster.
+    /// in common with this list. Use it to rename all nodes, or to fill a test cluster or a node without a list.
     ///
     /// # Errors
     /// The other errors of [`restore`](Self::restore).
@@ -106,10 +106,7 @@ impl TablesConfig {
             .parse()
             .map_err(|why| backup_error(backup, format!("invalid node name {node:?}: {why}")))?;
         if let Some(first) = list.first().filter(|first| **first != node) {
-            let why = format!(
-                "only {first}, the first voter in sorted order, can restore, because a restore on several voters would create several Raft groups: restore on {first}, and start {node} without a tables file"
-            );
-            return Err(backup_error(backup, why));
+            return Err(not_first_voter(backup, first.as_ref(), &node));
         }
         let no_file = "a restore needs a tables file: call `stored_in` on the configuration";
         let tables_file = self.path.clone().ok_or_else(|| backup_error(backup, no_file))?;
@@ -128,8 +125,9 @@ impl Restore {
     fn run(&self) -> Result<BackupSummary, TableError> {
         let verified =
             format::verify(&self.backup).map_err(|why| backup_error(&self.backup, why))?;
-        if self.accept == Accept::SameCluster {
-            self.check_cluster(&verified.header.voters)?;
+        match self.accept {
+            Accept::SameCluster => self.check_cluster(&verified.header.voters)?,
+            Accept::AnyCluster => self.check_former_voter(&verified.header.voters)?,
         }
         self.write(&verified).map_err(|why| match why.downcast::<Fault>() {
             Ok(fault) => backup_error(&self.backup, fault),
@@ -146,12 +144,31 @@ impl Restore {
         if ours == theirs || ours.iter().any(|name| theirs.contains(name)) {
             return Ok(());
         }
+        if ours.is_empty() {
+            let why = format!(
+                "the backup is of a cluster with voters, but the restore has no list of voters: pass --tables {}, or use `TablesConfig::voters`",
+                theirs.join(",")
+            );
+            return Err(backup_error(&self.backup, why));
+        }
         let why = format!(
             "the backup is of another cluster, because its voters [{}] have no name in common with [{}]: to restore it anyway, call `restore_from_other_cluster` or pass --other-cluster",
             theirs.join(", "),
             ours.join(", ")
         );
         Err(backup_error(&self.backup, why))
+    }
+
+    /// A voter of the backup that restores without a list may still be started with the backup's list, which is sorted.
+    fn check_former_voter(&self, theirs: &[String]) -> Result<(), TableError> {
+        match theirs.split_first() {
+            Some((first, others))
+                if self.list.is_empty() && others.contains(&self.node.to_string()) =>
+            {
+                Err(not_first_voter(&self.backup, first, &self.node))
+            }
+            Some(_) | None => Ok(()),
+        }
     }
 
     /// Fails with a [`Fault`] if the backup is to blame.
@@ -196,4 +213,11 @@ impl Restore {
         };
         (Identity { id, group, term: last.term, vote: None, saves: 1 }, head)
     }
+}
+
+fn not_first_voter(backup: &Path, first: &str, node: &NodeId) -> TableError {
+    let why = format!(
+        "only {first}, the first voter in sorted order, can restore, because a restore on several voters would create several Raft groups: restore on {first}, and start {node} without a tables file"
+    );
+    backup_error(backup, why)
 }

@@ -73,7 +73,7 @@ async fn a_refused_restore_changes_nothing() {
     assert_refused(ours.restore("", &backup).await, "Backup", "invalid node name");
     assert_refused(config(&[]).restore("a@h", &backup).await, "BadList", "0 nodes");
     assert_refused(config(&["x@h"]).restore("x@h", &backup).await, "Backup", "another cluster");
-    assert_refused(alone.restore("a@h", &backup).await, "Backup", "another cluster");
+    assert_refused(alone.restore("a@h", &backup).await, "Backup", "pass --tables a@h,");
     let in_memory = TablesConfig::voters(["a@h"]);
     assert_refused(in_memory.restore("a@h", &backup).await, "Backup", "stored_in");
     let lost = in_memory.stored_in(folder.path().join("no/such"));
@@ -91,4 +91,25 @@ async fn a_refused_restore_changes_nothing() {
     tables.backup(&backup).await.unwrap();
     let again = alone.stored_in(folder.path().join("again"));
     assert_eq!(again.restore("y@h", &backup).await.unwrap().rows, 3);
+}
+
+/// Sequence: the operator forgets the list of voters, and tries to restore on every voter.
+// promise: table.restore
+#[tokio::test]
+async fn without_a_list_only_the_first_voter_of_the_backup_restores() {
+    let folder = tempfile::tempdir().unwrap();
+    let backup = folder.path().join("backup");
+    let view = View { rows: Rows::default(), index: 5, group: GROUP };
+    let encoder = Encoder::new(&view, ["a@h", "b@h", "c@h"].map(String::from).into());
+    fs::write(&backup, encoder.flatten().collect::<Vec<_>>()).unwrap();
+    let alone = |name| TablesConfig::alone().stored_in(folder.path().join(name));
+    for name in ["b@h", "c@h"] {
+        assert_refused(alone(name).restore(name, &backup).await, "Backup", "--tables a@h,b@h,c@h");
+        let forced = alone(name).restore_from_other_cluster(name, &backup).await;
+        assert_refused(forced, "Backup", "only a@h");
+    }
+    alone("a@h").restore_from_other_cluster("a@h", &backup).await.unwrap();
+
+    let without_a = TablesConfig::voters(["b@h", "c@h"]).stored_in(folder.path().join("b"));
+    without_a.restore_from_other_cluster("b@h", &backup).await.unwrap();
 }
