@@ -9,7 +9,8 @@
 //! either, the casts are the likely cause, and they are dropped before they exhaust that supervisor too.
 //!
 //! Invariant: a series of exempt exits ends. The backlog has shrunk before each of them, except for a bounded number of
-//! setbacks.
+//! setbacks. Only a completed cast resets the number of futile crashes, so casts that arrive too rarely to cause a failover
+//! cannot prolong a series either.
 
 use crate::reason::ExitReason;
 
@@ -26,8 +27,8 @@ const EXEMPT_SETBACKS_MAX: u8 = 16;
 /// Travels with a backlog, in the header of its first chunk. The default is that of a new backlog.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub(super) struct CrashHistory {
-    /// How many instances in a row have crashed without completing a cast. A setback under the first supervisor resets this
-    /// number, because a failover may still save the casts.
+    /// How many instances in a row have crashed without completing a cast. A setback under the first supervisor leaves this
+    /// number unchanged, because setbacks lead to a failover, which may still save the casts.
     futile_crashes: u8,
     exempt_setbacks: u8,
     /// The number of casts that the previous instance had inherited.
@@ -75,9 +76,13 @@ impl CrashHistory {
         let allowance = EXEMPT_SETBACKS_MAX * if has_failed_over { 2 } else { 1 };
         let is_exempt_setback = is_setback && self.exempt_setbacks < allowance;
         let has_completed_cast = attempt.begun_casts > 1 || *reason == ExitReason::Normal;
-        let is_futile = !has_completed_cast && (!is_setback || has_failed_over);
+        let futile_crashes = if has_completed_cast {
+            0
+        } else {
+            self.futile_crashes.saturating_add(u8::from(!is_setback || has_failed_over))
+        };
         let history = Self {
-            futile_crashes: if is_futile { self.futile_crashes.saturating_add(1) } else { 0 },
+            futile_crashes,
             exempt_setbacks: self.exempt_setbacks + u8::from(is_exempt_setback),
             previous_casts: casts,
             first_supervisor,
