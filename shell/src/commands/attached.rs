@@ -83,7 +83,7 @@ pub(crate) async fn run(session: &mut Session, there: &NodeId, line: &str) -> Ou
             let reformed = session.node.tables().reform_on(there).await;
             reformed.map(|()| true.into()).map_err(|error| Failure::new(&error.kind, error.message))
         }
-        "backup" if offers(session, there, "backup").await? => run_custom(session, there, line).await,
+        "backup" if offers(session, there, line).await? => run_custom(session, there, line).await,
         "backup" => backup(session, there, words).await,
         "kill" | "exit" => {
             let line = with_exact_pid(session, words).await?;
@@ -111,11 +111,14 @@ async fn backup(session: &Session, there: &NodeId, mut words: Words<'_>) -> Outc
     summary.map(backups::answer).map_err(|error| Failure::new(&error.kind, error.message))
 }
 
-/// Whether the attached program has a custom command that begins with this word.
-async fn offers(session: &Session, there: &NodeId, word: &str) -> Result<bool, Failure> {
+/// Whether the attached program has a custom command whose whole name begins the line.
+async fn offers(session: &Session, there: &NodeId, line: &str) -> Result<bool, Failure> {
     let Some(server) = server(session, there).await? else { return Ok(false) };
     let Listed { commands, .. } = server.list().await?;
-    Ok(commands.iter().any(|(name, ..)| name.split(' ').next() == Some(word)))
+    Ok(commands.iter().any(|(name, ..)| {
+        let mut words = Words::new(line);
+        name.split(' ').all(|word| words.take_if(word))
+    }))
 }
 
 /// Rewrites the arguments to begin with a pid that includes its node's incarnation. A pid copied from the dashboard or

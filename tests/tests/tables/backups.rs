@@ -101,3 +101,19 @@ fn a_shell_without_tables_writes_no_backup() {
     assert_eq!(answer["error"]["kind"], "NotShared");
     assert!(!path.exists());
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_longer_command_of_the_program_does_not_hide_the_built_in_backup() {
+    let folder = tempfile::tempdir().unwrap();
+    let builder = Node::builder("a@localhost").listen("127.0.0.1:0").cookie(COOKIE);
+    let node = builder.tables(["a@localhost"]).start().await.unwrap();
+    let own = async |_node, _words: Vec<String>| Ok::<_, &str>("own");
+    Commands::new().add("backup status", "", "its own", own).serve(&node).await.unwrap();
+    let there = format!("a@localhost={}", node.address().unwrap());
+    let path = folder.path().join("backup");
+    let lines = ["backup status".to_owned(), format!("backup {}", path.display())];
+    let attach = move || lines.map(|line| run(&["attach", &there, "--eval", &line]));
+    let [status, backup] = tokio::task::spawn_blocking(attach).await.unwrap();
+    assert_eq!(status["value"], "own");
+    assert!(path.exists(), "{backup}");
+}
