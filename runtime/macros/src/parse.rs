@@ -53,7 +53,8 @@ pub(crate) enum Param {
 
 /// An argument of a message.
 pub(crate) struct Argument {
-    /// The name without leading underscores, which the field of the message and the schema use.
+    /// The name without leading underscores, which the field of the message and the schema use. It keeps them if it
+    /// would otherwise be no identifier.
     pub(crate) name: Ident,
     /// The variable that holds the value. A variable cannot shadow a constant or a unit struct, such as a remote function,
     /// so this is the name as written, which the user's own function binds too.
@@ -279,11 +280,9 @@ fn param(pat: &Pat, ty: &Type, at: usize) -> Result<Param> {
     match pat {
         Pat::Ident(ident) => {
             let mut binding = ident.ident.clone();
-            let written = binding.to_string();
-            let bare = written.trim_start_matches('_');
             let mut name = binding.clone();
-            if !bare.is_empty() && bare != written {
-                name = Ident::new(bare, binding.span());
+            if binding.to_string().starts_with('_') {
+                name = without_underscores(&binding).unwrap_or(name);
                 // With the user's span, lints would report the use of a variable that is marked as unused.
                 binding.set_span(Span::mixed_site().located_at(binding.span()));
             }
@@ -300,6 +299,19 @@ fn param(pat: &Pat, ty: &Type, at: usize) -> Result<Param> {
             "an argument of a message must be a plain name, not a pattern",
         )),
     }
+}
+
+/// Returns `None` if the rest is no identifier, as in `_type` or `_1`.
+fn without_underscores(written: &Ident) -> Option<Ident> {
+    let text = written.to_string();
+    let bare = text.trim_start_matches('_');
+    // syn accepts `gen`, which is a keyword only from edition 2024 on.
+    if bare == "gen" {
+        return Some(Ident::new_raw(bare, written.span()));
+    }
+    // The compiler would report a malformed number, such as `0x`, instead of returning an error.
+    let is_legal = bare.starts_with(char::is_alphabetic) && syn::parse_str::<Ident>(bare).is_ok();
+    is_legal.then(|| Ident::new(bare, written.span()))
 }
 
 fn last_segment(ty: &Type) -> Option<&syn::PathSegment> {

@@ -55,3 +55,24 @@ async fn an_unused_argument_may_be_named_like_a_remote_function() {
     assert_eq!(forum.get(2).await, Ok(1));
     assert_eq!(Forum::methods()[0].key, Plain::methods()[0].key);
 }
+
+struct Keywords;
+
+#[actor(crate = starlings_runtime, name = "keywords")]
+impl Keywords {
+    fn init(_fn: u8) -> Self {
+        Self
+    }
+    #[cast]
+    fn set(&self, _type: u8, _0x: u8, _gen: u8) {}
+    #[call]
+    fn get(&self, _1st: u8) {}
+}
+
+#[tokio::test]
+async fn an_argument_keeps_its_underscore_if_the_rest_is_no_identifier() {
+    let node = node("a@h");
+    let actor = node.spawn::<Keywords>(0).await.unwrap();
+    actor.cast(KeywordsMessage::Set { _type: 1, _0x: 2, r#gen: 3 }).unwrap();
+    assert_eq!(actor.get(1).await, Ok(()));
+}
