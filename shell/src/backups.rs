@@ -7,8 +7,10 @@ use serde_json::json;
 use starlings::tables::{BackupSummary, TablesConfig, verify_backup};
 
 use crate::args::split_options;
+use crate::failure::Failure;
 use crate::output::Output;
 use crate::session::{Answer, Outcome};
+use crate::signals;
 
 /// The command line of `verify` or `restore`.
 #[derive(Debug, PartialEq, Eq)]
@@ -62,7 +64,14 @@ pub(crate) fn parse(
 
 /// Runs the subcommand, and prints its answer as the shell prints that of its first command.
 pub(crate) async fn run(args: BackupArgs) -> Result<ExitCode, Box<dyn std::error::Error>> {
-    let outcome = verify_or_restore(&args).await;
+    let (mut terminate, mut interrupt) = (signals::terminate()?, signals::interrupt()?);
+    // Dropping a restore removes its temporary file.
+    let outcome = tokio::select! {
+        biased;
+        outcome = verify_or_restore(&args) => outcome,
+        _ = terminate.recv() => Err(Failure::interrupted()),
+        _ = interrupt.recv() => Err(Failure::interrupted()),
+    };
     Output { json: args.json }.answer(1, &outcome, None)?;
     Ok(if outcome.is_ok() { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }

@@ -23,6 +23,10 @@ pub(crate) struct Failure {
 }
 
 impl Failure {
+    pub(crate) fn interrupted() -> Self {
+        Self::new("Interrupted", "the command was interrupted")
+    }
+
     pub(crate) fn new(kind: &str, message: impl ToString) -> Self {
         Self { kind: kind.to_owned(), message: message.to_string(), last: None }
     }

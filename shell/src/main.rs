@@ -292,7 +292,7 @@ impl Shell {
                 if !is_terminal {
                     return Ok(ControlFlow::Break(()));
                 }
-                Err(Failure::new("Interrupted", "the command was interrupted"))
+                Err(Failure::interrupted())
             }
             outcome = running => outcome,
         };

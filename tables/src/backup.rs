@@ -98,13 +98,13 @@ impl Tables {
     /// after 5 s, `NoReplica`, `Halted`, `Storage` or `Closed`. No partial file is left, and an earlier backup is kept.
     ///
     /// # Cancel safety
-    /// Dropping the future removes the temporary file. Once all rows are written, the backup may still be completed.
+    /// Dropping the future removes the temporary file. A backup that has been read back may still get its name.
     #[doc(alias("snapshot", "dump", "export"))]
     pub async fn backup(&self, path: impl AsRef<Path>) -> Result<BackupSummary, TableError> {
         let mut encoder = self.encoder(&*self.fresh_view().await?);
         let platform = self.node().platform();
         let path = path.as_ref();
-        let mut writer = BackupWriter::create(platform, path).await?;
+        let (mut writer, _guard) = BackupWriter::create(platform, path).await?;
         loop {
             let step = move || {
                 let Some(chunk) = encoder.next() else { return Ok((writer, None)) };

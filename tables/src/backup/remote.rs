@@ -93,7 +93,7 @@ impl Tables {
         path: &Path,
     ) -> Result<BackupSummary, RemoteBackupError> {
         let platform = self.node().platform();
-        let mut writer = BackupWriter::create(platform, path).await?;
+        let (mut writer, _guard) = BackupWriter::create(platform, path).await?;
         let mut question = Question { export: platform.random(), is_first: true };
         loop {
             let chunk = self.ask_for_chunk(node, question).await?;

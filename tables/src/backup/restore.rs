@@ -2,6 +2,7 @@
 
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use starlings_replication::disc::{self, Failure};
 use starlings_runtime::NodeId;
@@ -70,13 +71,13 @@ impl TablesConfig {
     /// Outside of a tokio runtime.
     ///
     /// # Cancel safety
-    /// The restore continues when the future is dropped.
+    /// Dropping the future removes the temporary file. The tables file is then either complete or absent.
     pub async fn restore(
         &self,
         node: impl AsRef<str>,
         backup: impl AsRef<Path>,
     ) -> Result<BackupSummary, TableError> {
-        self.plan_restore(node.as_ref(), backup.as_ref(), Accept::SameCluster)?.start().await
+        self.plan_restore(node.as_ref(), backup.as_ref(), Accept::SameCluster)?.run().await
     }
 
     /// Like [`restore`](Self::restore), but also accepts a backup of another cluster: one whose list of voters has no name
@@ -92,7 +93,7 @@ impl TablesConfig {
         node: impl AsRef<str>,
         backup: impl AsRef<Path>,
     ) -> Result<BackupSummary, TableError> {
-        self.plan_restore(node.as_ref(), backup.as_ref(), Accept::AnyCluster)?.start().await
+        self.plan_restore(node.as_ref(), backup.as_ref(), Accept::AnyCluster)?.run().await
     }
 
     fn plan_restore(
@@ -116,26 +117,33 @@ impl TablesConfig {
 }
 
 impl Restore {
-    async fn start(self) -> Result<BackupSummary, TableError> {
-        let backup = self.backup.clone();
-        let restored = self.platform.clone().spawn_blocking(move || self.run()).await;
-        restored.map_err(|error| backup_error(&backup, error))?
+    async fn run(self) -> Result<BackupSummary, TableError> {
+        let restore = Arc::new(self);
+        let verified = restore.blocking(|it| Ok(format::verify(&it.backup)?)).await?;
+        match restore.accept {
+            Accept::SameCluster => restore.check_cluster(&verified.header.voters)?,
+            Accept::AnyCluster => restore.check_former_voter(&verified.header.voters)?,
+        }
+        let temporary = restore.blocking(Self::create_temporary).await?;
+        let _guard = temporary.cancel_guard();
+        restore.blocking(move |it| it.write(temporary, &verified).map(|()| verified.summary)).await
     }
 
-    fn run(&self) -> Result<BackupSummary, TableError> {
-        let verified =
-            format::verify(&self.backup).map_err(|why| backup_error(&self.backup, why))?;
-        match self.accept {
-            Accept::SameCluster => self.check_cluster(&verified.header.voters)?,
-            Accept::AnyCluster => self.check_former_voter(&verified.header.voters)?,
-        }
-        self.write(&verified).map_err(|why| match why.downcast::<Fault>() {
-            Ok(fault) => backup_error(&self.backup, fault),
-            Err(why) => {
-                TableError::Storage { path: self.tables_file.clone(), why: why.to_string() }
+    /// Runs a step on a blocking thread. The step fails with a [`Fault`] if the backup is to blame.
+    async fn blocking<T: Send + 'static>(
+        self: &Arc<Self>,
+        step: impl FnOnce(&Self) -> Result<T, Failure> + Send + 'static,
+    ) -> Result<T, TableError> {
+        let restore = Arc::clone(self);
+        let done = self.platform.spawn_blocking(move || step(&restore)).await;
+        done.map_err(|error| backup_error(&self.backup, error))?.map_err(|why| {
+            match why.downcast::<Fault>() {
+                Ok(fault) => backup_error(&self.backup, fault),
+                Err(why) => {
+                    TableError::Storage { path: self.tables_file.clone(), why: why.to_string() }
+                }
             }
-        })?;
-        Ok(verified.summary)
+        })
     }
 
     /// Nothing tells two nodes without a list of voters apart, so they count as the same cluster.
@@ -171,13 +179,16 @@ impl Restore {
         }
     }
 
-    /// Fails with a [`Fault`] if the backup is to blame.
-    fn write(&self, verified: &Contents) -> Result<(), Failure> {
+    fn create_temporary(&self) -> Result<Temporary, Failure> {
         let target = disc::place_of(&self.tables_file)?;
         if target.try_exists()? {
             return Err(EXISTS.into());
         }
         let (temporary, _) = Temporary::create(target, self.platform.random())?;
+        Ok(temporary)
+    }
+
+    fn write(&self, temporary: Temporary, verified: &Contents) -> Result<(), Failure> {
         let (identity, head) = self.new_group(&verified.header);
         let mut decoder = Decoder::new(format::open(&self.backup)?)?;
         file::create(temporary.path(), &self.node, identity, head, |insert| {

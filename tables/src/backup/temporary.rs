@@ -11,6 +11,13 @@ pub(super) struct Temporary {
     target: PathBuf,
 }
 
+/// Removes a temporary name when it is dropped.
+///
+/// A future holds it while a blocking thread has the [`Temporary`], because a process that drops the future and exits does
+/// not wait for that thread.
+#[derive(Debug)]
+pub(super) struct CancelGuard(PathBuf);
+
 impl Temporary {
     /// Creates an empty file in the folder of `target`, which must be an absolute path. Only its owner can read it.
     pub(super) fn create(target: PathBuf, random: u64) -> io::Result<(Self, File)> {
@@ -30,6 +37,10 @@ impl Temporary {
 
     pub(super) fn target(&self) -> &Path {
         &self.target
+    }
+
+    pub(super) fn cancel_guard(&self) -> CancelGuard {
+        CancelGuard(self.path.clone())
     }
 
     /// Gives the file its final name, in place of any file that has that name.
@@ -69,5 +80,11 @@ impl Temporary {
 impl Drop for Temporary {
     fn drop(&mut self) {
         let _ = fs::remove_file(&self.path);
+    }
+}
+
+impl Drop for CancelGuard {
+    fn drop(&mut self) {
+        let _ = fs::remove_file(&self.0);
     }
 }

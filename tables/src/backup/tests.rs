@@ -143,20 +143,32 @@ async fn a_failed_backup_leaves_nothing_and_keeps_the_earlier_one() {
     fs::write(&path, small()).unwrap();
     let create = async || BackupWriter::create(&Platform::current(), &path).await.unwrap();
 
-    let mut unwritable = create().await;
+    let (mut unwritable, _guard) = create().await;
     unwritable.file = fs::File::open(&path).unwrap();
     assert!(matches!(unwritable.append(&small()), Err(Fault::Io(_))));
     drop(unwritable);
-    let mut incomplete = create().await;
+    let (mut incomplete, _guard) = create().await;
     incomplete.append(&small()[..50]).unwrap();
     assert!(matches!(incomplete.finish(), Err(Fault::Truncated)));
     assert_eq!(fs::read(&path).unwrap(), small());
 
-    let mut overtaken = create().await;
+    let (mut overtaken, _guard) = create().await;
     overtaken.append(&small()).unwrap();
     fs::write(&path, "notes").unwrap();
     assert!(matches!(overtaken.finish(), Err(Fault::Occupied)));
     assert_eq!(names_in(folder.path()), ["backup"]);
+}
+
+/// Sequence: the future is dropped while a blocking thread has the writer, and the process exits before that thread ends.
+#[tokio::test]
+async fn a_cancelled_backup_leaves_nothing_even_before_its_thread_ends() {
+    let folder = tempfile::tempdir().unwrap();
+    let path = folder.path().join("backup");
+    let (mut writer, guard) = BackupWriter::create(&Platform::current(), &path).await.unwrap();
+    writer.append(&small()).unwrap();
+    drop(guard);
+    assert!(names_in(folder.path()).is_empty());
+    assert!(writer.finish().is_err() && !path.exists());
 }
 
 /// Sequence: a node loses its rows, starts an empty Raft group, and is backed up to the usual path.

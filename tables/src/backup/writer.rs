@@ -7,7 +7,7 @@ use std::path::Path;
 use starlings_runtime::service::Platform;
 
 use super::format::{Contents, Decoder};
-use super::temporary::Temporary;
+use super::temporary::{CancelGuard, Temporary};
 use super::{BackupSummary, Fault, blocking, format};
 use crate::error::TableError;
 
@@ -24,14 +24,19 @@ pub(super) struct BackupWriter {
 }
 
 impl BackupWriter {
-    pub(super) async fn create(platform: &Platform, path: &Path) -> Result<Self, TableError> {
+    /// The caller keeps the guard in its future until the backup is finished.
+    pub(super) async fn create(
+        platform: &Platform,
+        path: &Path,
+    ) -> Result<(Self, CancelGuard), TableError> {
         let (target, random) = (path.to_owned(), platform.random());
         let create = move || {
             // A symbolic link stays in place, and the backup that it refers to is replaced.
             let target = fs::canonicalize(&target).or_else(|_| std::path::absolute(&target))?;
             check_replaceable(&target)?;
             let (temporary, file) = Temporary::create(target, random)?;
-            Ok(Self { file, temporary, unsynced_bytes: 0 })
+            let guard = temporary.cancel_guard();
+            Ok((Self { file, temporary, unsynced_bytes: 0 }, guard))
         };
         blocking(platform, path, create).await
     }

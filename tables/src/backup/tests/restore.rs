@@ -113,3 +113,31 @@ async fn without_a_list_only_the_first_voter_of_the_backup_restores() {
     let without_a = TablesConfig::voters(["b@h", "c@h"]).stored_in(folder.path().join("b"));
     without_a.restore_from_other_cluster("b@h", &backup).await.unwrap();
 }
+
+/// The only blocking thread is kept busy from the creation of the temporary file on, so it cannot remove that file.
+#[test]
+fn a_cancelled_restore_leaves_nothing_even_before_its_thread_ends() {
+    let folder = tempfile::tempdir().unwrap();
+    let backup = folder.path().join("backup");
+    fs::write(&backup, small()).unwrap();
+    let config = TablesConfig::voters(["a@h"]).stored_in(folder.path().join("tables"));
+    let runtime = tokio::runtime::Builder::new_current_thread().max_blocking_threads(1).build();
+    runtime.unwrap().block_on(async {
+        let mut restore = Box::pin(config.restore("a@h", &backup));
+        let mut context = std::task::Context::from_waker(std::task::Waker::noop());
+        loop {
+            // This runs after the step that the last poll has queued, and holds back the next step.
+            let (release, released) = std::sync::mpsc::channel::<()>();
+            let (report, has_begun) = tokio::sync::oneshot::channel();
+            tokio::task::spawn_blocking(move || (report.send(()), released.recv()));
+            has_begun.await.unwrap();
+            assert!(restore.as_mut().poll(&mut context).is_pending());
+            if names_in(folder.path()).len() > 1 {
+                drop(restore);
+                assert_eq!(names_in(folder.path()), ["backup"]);
+                return;
+            }
+            drop(release);
+        }
+    });
+}
