@@ -1,5 +1,6 @@
 //! The command line.
 
+use std::ffi::OsString;
 use std::hash::{BuildHasher as _, RandomState};
 use std::path::PathBuf;
 
@@ -97,8 +98,12 @@ impl Args {
 }
 
 /// Parses the command line, without the name of the program.
-pub(crate) fn parse(args: impl IntoIterator<Item = String>) -> Result<Action, String> {
-    let mut args = args.into_iter();
+pub(crate) fn parse(args: impl IntoIterator<Item = OsString>) -> Result<Action, String> {
+    let args: Result<Vec<_>, _> = args.into_iter().map(OsString::into_string).collect();
+    let not_utf8 = |arg: OsString| {
+        format!("an argument must be UTF-8, but {:?} is not", arg.to_string_lossy())
+    };
+    let mut args = args.map_err(not_utf8)?.into_iter();
     match args.next().as_deref() {
         Some(mode @ ("shell" | "attach" | "observe")) => shell(mode, args),
         Some(mode @ ("verify" | "restore")) => Ok(backups::parse(mode, args)?.map_or(Action::Help, Action::Backup)),
@@ -147,7 +152,8 @@ fn shell(mode: &str, args: impl Iterator<Item = String>) -> Result<Action, Strin
                 parsed.connect.insert(0, peer(node));
                 parsed.is_attached = true;
             }
-            _ => return Err(format!("unknown option {word:?}")),
+            _ if word.starts_with('-') => return Err(format!("unknown option {word:?}")),
+            _ => return Err(format!("unexpected argument {word:?}")),
         }
     }
     if mode == "attach" && !parsed.is_attached {
@@ -183,7 +189,14 @@ mod tests {
     use super::*;
 
     fn parsed(line: &str) -> Result<Action, String> {
-        parse(line.split_whitespace().map(ToOwned::to_owned))
+        parse(line.split_whitespace().map(OsString::from))
+    }
+
+    #[cfg(unix)]
+    #[test]
+    fn an_argument_that_is_not_utf8_is_refused() {
+        let path = std::os::unix::ffi::OsStringExt::from_vec(vec![0xff]);
+        assert!(parse(["verify".into(), path]).unwrap_err().contains("UTF-8"));
     }
 
     #[test]
@@ -209,6 +222,10 @@ mod tests {
         assert!(parsed("verify").unwrap_err().contains("path"));
         assert!(parsed("verify b --name a@h").unwrap_err().contains("--name"));
         assert!(parsed("restore b --name=a@h").unwrap_err().contains("--tables-file"));
+        assert!(parsed("verify a b").unwrap_err().contains("unexpected argument \"b\""));
+        assert!(parsed("shell b").unwrap_err().contains("unexpected argument \"b\""));
+        let no_file = parsed("restore b --name a@h --tables-file --json");
+        assert_eq!(no_file.unwrap_err(), "--tables-file needs a value");
         assert_eq!(parsed("--help"), Ok(Action::Help));
         assert_eq!(parsed("shell --help"), Ok(Action::ShellHelp));
         assert_eq!(parsed("-V"), Ok(Action::Version));

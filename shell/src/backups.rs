@@ -39,7 +39,12 @@ pub(crate) fn parse(
     let (mut json, mut allows_other_cluster) = (false, false);
     let mut words = split_options(args);
     while let Some(word) = words.next() {
-        let mut value = || words.next().ok_or_else(|| format!("{word} needs a value"));
+        let mut value = || {
+            words
+                .next()
+                .filter(|next| !next.starts_with('-'))
+                .ok_or_else(|| format!("{word} needs a value"))
+        };
         match word.as_str() {
             "--name" if is_restore => name = Some(value()?),
             "--tables" if is_restore => tables = Some(value()?),
@@ -47,8 +52,11 @@ pub(crate) fn parse(
             "--other-cluster" if is_restore => allows_other_cluster = true,
             "--json" => json = true,
             "-h" | "--help" => return Ok(None),
-            path if backup.is_none() && !path.starts_with('-') => backup = Some(word),
-            _ => return Err(format!("unknown option {word:?} for `{mode}`")),
+            _ if word.starts_with('-') => {
+                return Err(format!("unknown option {word:?} for `{mode}`"));
+            }
+            _ if backup.is_none() => backup = Some(word),
+            _ => return Err(format!("unexpected argument {word:?}: `{mode}` takes one backup")),
         }
     }
     let need = |value: Option<String>, what| value.ok_or_else(|| format!("`{mode}` needs {what}"));

@@ -49,7 +49,7 @@ const LISTEN: &str = "127.0.0.1:0";
 const OBSERVER: &str = "127.0.0.1:9911";
 
 fn main() -> ExitCode {
-    let printed = match args::parse(std::env::args().skip(1)) {
+    let printed = match args::parse(std::env::args_os().skip(1)) {
         Ok(Action::Shell(args)) => return on_runtime(run(args)),
         Ok(Action::Observe(args)) => return on_runtime(observe(args)),
         Ok(Action::Backup(args)) => return on_runtime(backups::run(args)),

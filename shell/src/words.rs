@@ -38,6 +38,15 @@ impl<'a> Words<'a> {
         self.take()?.ok_or_else(|| Failure::bad_command(format!("{what} is missing")))
     }
 
+    /// The next word as a path, which may also be in single quotes, as in a Unix shell.
+    pub(crate) fn path(&mut self) -> Result<Cow<'a, str>, Failure> {
+        let Some(quoted) = self.0.strip_prefix('\'') else { return self.need("PATH") };
+        let unclosed = || Failure::bad_command("PATH lacks its closing quote");
+        let (path, rest) = quoted.split_once('\'').ok_or_else(unclosed)?;
+        self.0 = rest.trim_start();
+        Ok(path.into())
+    }
+
     /// Parses the next word as a number or a name.
     pub(crate) fn parse<T: FromStr<Err: ToString>>(&mut self, what: &str) -> Result<T, Failure> {
         let word = self.need(what)?;
@@ -174,6 +183,14 @@ mod tests {
         assert_eq!(words.parse::<u64>("MS").unwrap(), 5);
         assert!(words.end().is_ok());
         assert!(words.take().unwrap().is_none());
+    }
+
+    #[test]
+    fn a_path_loses_its_quotes() {
+        for (typed, path) in [("it's", "it's"), ("'a b'", "a b"), ("\"a b\"", "a b")] {
+            assert_eq!(Words::new(typed).path().unwrap(), path);
+        }
+        assert!(Words::new("'open").path().is_err());
     }
 
     #[test]

@@ -51,6 +51,8 @@ pub struct BackupSummary {
 enum Fault {
     #[error("{0}")]
     Io(#[from] io::Error),
+    #[error("the path is not a regular file")]
+    NotRegular,
     #[error("the file is empty")]
     Empty,
     #[error("the file is not a Starlings backup")]

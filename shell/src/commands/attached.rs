@@ -105,7 +105,7 @@ pub(crate) async fn run(session: &mut Session, there: &NodeId, line: &str) -> Ou
 
 /// Fetches a backup of the attached node's tables.
 async fn backup(session: &Session, there: &NodeId, mut words: Words<'_>) -> Outcome {
-    let path = words.need("PATH")?;
+    let path = words.path()?;
     words.end()?;
     let summary = session.node.tables().backup_from(there, Path::new(&*path)).await;
     summary.map(backups::answer).map_err(|error| Failure::new(&error.kind, error.message))

@@ -211,7 +211,7 @@ pub(super) async fn reform(session: &mut Session, words: Words<'_>) -> Outcome {
 }
 
 pub(super) async fn backup(session: &mut Session, mut words: Words<'_>) -> Outcome {
-    let path = words.need("PATH")?;
+    let path = words.path()?;
     words.end()?;
     check_shared(session).await?;
     // `check_shared` passes while the cluster is unreachable.

@@ -237,7 +237,7 @@ impl<R: Read> Input<R> {
 pub(super) fn open(path: &Path) -> Result<BufReader<File>, Fault> {
     // Opening a named pipe would block.
     if !fs::metadata(path)?.is_file() {
-        return Err(Fault::Foreign);
+        return Err(Fault::NotRegular);
     }
     Ok(BufReader::with_capacity(CHUNK_BYTES, File::open(path)?))
 }

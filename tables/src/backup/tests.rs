@@ -106,7 +106,7 @@ async fn verification_names_the_cause() {
         fs::write(&path, bytes).unwrap();
         assert_refused(verify_backup(&path).await, "Backup", cause);
     }
-    assert_refused(verify_backup(folder.path()).await, "Backup", "not a Starlings backup");
+    assert_refused(verify_backup(folder.path()).await, "Backup", "not a regular file");
     assert_refused(verify_backup(folder.path().join("missing")).await, "Backup", "missing");
 }
 

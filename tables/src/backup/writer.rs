@@ -70,7 +70,9 @@ fn check_replaceable(path: &Path) -> Result<(), Fault> {
         return Ok(());
     }
     match format::open(path).and_then(|mut file| format::read_magic(&mut file)) {
-        Err(Fault::Empty | Fault::Foreign | Fault::Truncated) => Err(Fault::Occupied),
+        Err(Fault::NotRegular | Fault::Empty | Fault::Foreign | Fault::Truncated) => {
+            Err(Fault::Occupied)
+        }
         checked => checked,
     }
 }
