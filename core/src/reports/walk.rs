@@ -5,7 +5,8 @@ use std::time::Duration;
 use starlings_runtime::{AnyPid, BoxFuture, ChildInfo, Node, Supervisor, SupervisorMethods as _};
 use tokio::time::Instant;
 
-/// Supervisors at this depth are marked as silent, and listed without their children.
+/// Supervisors at this depth are marked as silent, and listed without their children. They are not asked, so the shell and
+/// the observer's page, which both know this number, do not describe them as unresponsive.
 const DEPTH_MAX: u32 = 16;
 
 /// One actor in the listing of a supervision tree.

@@ -105,8 +105,10 @@ const supervision = {
       if (!row.pid && !row.failure) row.restarts = null;
       row.isService = above[0]?.id === 'starlings.node';
     }
+    // The report marks every supervisor at its depth limit as silent, without asking it.
+    const unlisted = row => row.depth === 16 ? el('span', { class: 'soft' }, ' at the depth limit: its children are not shown') : el('b', { class: 'bad' }, ' does not answer');
     const branch = row => el('span', { style: { paddingLeft: `${20 * Math.min(row.depth, 16)}px` } }, row.depth > 0 && el('span', { class: 'soft' }, '└ '),
-      row.count > 1 ? [el('b', null, `${count(row.count)} ×`), ' worst: '] : '', row.id, !row.pid && el('span', { class: 'soft' }, ' not running here'), row.is_silent && el('b', { class: 'bad' }, ' does not answer'));
+      row.count > 1 ? [el('b', null, `${count(row.count)} ×`), ' worst: '] : '', row.id, !row.pid && el('span', { class: 'soft' }, ' not running here'), row.is_silent && unlisted(row));
     const columns = [{ key: 'id', title: 'Child', show: branch }, { key: 'type', title: 'Type', long: true }, PID, { key: 'restarts', title: 'Restarts', as: 'count', warn: 1 }, MAILBOX[0],
       { key: 'failure', title: 'Last failure', long: true, show: ({ failure }) => failure ? `${clock(failure.at, now())} ${failure.why}` : '' }];
     const rows = outline.rows.filter(row => node || !row.isService || row.restarts).sort((one, other) => one.isService - other.isService);

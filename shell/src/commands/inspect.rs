@@ -24,6 +24,9 @@ const DELIVERY_WAIT_MAX: Duration = Duration::from_secs(1);
 /// Deeper lines are shown at this depth, because the depth comes from another node and cannot be trusted.
 const DEPTH_MAX: u64 = 64;
 
+/// The depth at which the report marks every supervisor as silent without asking it for its children.
+const REPORT_DEPTH_MAX: u64 = 16;
+
 /// One row of the report `full_tree`.
 struct TreeLine {
     depth: u64,
@@ -32,7 +35,7 @@ struct TreeLine {
     type_name: String,
     restarts: u64,
     mailbox_len: Option<u64>,
-    /// Whether this is a supervisor that did not answer, so that its children are missing.
+    /// Whether this is a supervisor whose children are missing, because it did not answer or is too deep.
     is_silent: bool,
 }
 
@@ -216,7 +219,9 @@ fn render_tree(lines: &[TreeLine], pids: &mut Pids) -> String {
         if let Some(waiting) = line.mailbox_len.filter(|len| *len > 0) {
             text += &format!("  waiting: {waiting}");
         }
-        if line.is_silent {
+        if line.is_silent && line.depth == REPORT_DEPTH_MAX {
+            text += "  at the depth limit: its children are not shown";
+        } else if line.is_silent {
             text += "  does not answer: its children are not shown";
         }
         text.push('\n');
@@ -243,6 +248,18 @@ mod tests {
         assert_eq!(value.pointer("/1/omitted"), Some(&json!(3)));
         let ending = "does not answer: its children are not shown\nactors omitted: 3\n";
         assert!(text.is_some_and(|text| text.ends_with(ending)));
+    }
+
+    #[tokio::test]
+    async fn a_supervisor_at_the_depth_limit_is_not_called_unresponsive() {
+        let node = Node::builder("a@localhost").start().await.unwrap();
+        let nest = |inner: starlings::SupervisorSpec, _| {
+            starlings::Supervisor::one_for_one().child(inner.into_child("next"))
+        };
+        (1..20).fold(starlings::Supervisor::one_for_one(), nest).start(&node).await.unwrap();
+        let tree = node.report(node.name(), Query::new("full_tree").limit(1000)).await.unwrap();
+        let text = tree_answer(&tree, &mut Pids::new(node)).text.unwrap();
+        assert!(text.contains("at the depth limit") && !text.contains("does not answer"), "{text}");
     }
 
     #[test]
