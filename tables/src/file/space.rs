@@ -4,7 +4,7 @@
 //! with few rows, and any other file at the first save after a start. Finding out how much is free reads the whole file, so
 //! that too is done only then, or after the rows have shrunk to half their size.
 
-use redb::{Database, ReadableTable as _, StorageBackend as _};
+use redb::{Database, ReadableTable as _, StorageBackend as _, WriteTransaction};
 use starlings_replication::disc::{Failure, Kept};
 
 use super::ABOUT;
@@ -23,8 +23,33 @@ const ROW_OVERHEAD_BYTES: usize = 16;
 /// Inserting this many bytes costs about as much as removing one row.
 const BYTES_PER_REMOVAL: usize = 1024;
 
-/// The key in `about` of the bytes that were in use when a compaction left the file mostly free, as a `u64`.
+/// The key in `about` of a [`Futile`].
 const FUTILE: &str = "futile_compaction";
+
+/// The sizes with which the last compaction left the file mostly free.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct Futile {
+    pub(super) used_bytes: u64,
+    pub(super) file_bytes: u64,
+}
+
+impl Futile {
+    /// Whether another compaction would fare no better: the file has not grown, and about as much of it is in use.
+    fn applies_to(self, used_bytes: u64, file_bytes: u64) -> bool {
+        file_bytes <= self.file_bytes
+            && (self.used_bytes / 2..=self.used_bytes.saturating_mul(2)).contains(&used_bytes)
+    }
+
+    fn from_bytes(bytes: &[u8]) -> Option<Self> {
+        let (used, file) = bytes.split_first_chunk()?;
+        let file_bytes = u64::from_le_bytes(file.try_into().ok()?);
+        Some(Self { used_bytes: u64::from_le_bytes(*used), file_bytes })
+    }
+
+    fn to_bytes(self) -> Vec<u8> {
+        [self.used_bytes.to_le_bytes(), self.file_bytes.to_le_bytes()].concat()
+    }
+}
 
 /// Decides after which saves the file is checked for free space.
 #[derive(Debug, Default)]
@@ -78,16 +103,18 @@ pub(super) fn compact(
         return Ok(false);
     }
     // The pages that a transaction has freed count as used until the next commit.
-    commit(database, None)?;
-    let Usage { used_bytes, futile_at } = usage(database)?;
-    let was_futile =
-        futile_at.is_some_and(|at| (at / 2..=at.saturating_mul(2)).contains(&used_bytes));
+    begin(database)?.commit()?;
+    let Usage { used_bytes, futile } = usage(database)?;
+    let was_futile = futile.is_some_and(|it| it.applies_to(used_bytes, file_bytes));
     if was_futile || !is_mostly_free(file_bytes, used_bytes) {
         return Ok(false);
     }
+    // A write after the compaction could make the file grow again.
+    set_futile(database, None)?;
     database.compact()?;
-    if is_mostly_free(file.len()?, used_bytes) {
-        commit(database, Some(used_bytes))?;
+    let file_bytes = file.len()?;
+    if is_mostly_free(file_bytes, used_bytes) {
+        set_futile(database, Some(Futile { used_bytes, file_bytes }))?;
     }
     Ok(true)
 }
@@ -100,25 +127,32 @@ const fn is_mostly_free(file_bytes: u64, used_bytes: u64) -> bool {
 #[derive(Debug)]
 pub(super) struct Usage {
     pub(super) used_bytes: u64,
-    /// See [`FUTILE`].
-    futile_at: Option<u64>,
+    pub(super) futile: Option<Futile>,
 }
 
 pub(super) fn usage(database: &Database) -> Result<Usage, Failure> {
     let writing = database.begin_write()?;
     let stats = writing.stats()?;
-    let noted = writing.open_table(ABOUT)?.get(FUTILE)?.map(|it| it.value().try_into());
+    let futile =
+        writing.open_table(ABOUT)?.get(FUTILE)?.and_then(|it| Futile::from_bytes(it.value()));
     writing.abort()?;
     let used_bytes = stats.allocated_pages() * stats.page_size() as u64;
-    Ok(Usage { used_bytes, futile_at: noted.and_then(Result::ok).map(u64::from_le_bytes) })
+    Ok(Usage { used_bytes, futile })
 }
 
-/// Commits a transaction that notes a futile compaction, or else changes nothing.
-pub(super) fn commit(database: &Database, futile_at: Option<u64>) -> Result<(), Failure> {
+pub(super) fn set_futile(database: &Database, futile: Option<Futile>) -> Result<(), Failure> {
+    let writing = begin(database)?;
+    let mut about = writing.open_table(ABOUT)?;
+    match futile {
+        Some(futile) => about.insert(FUTILE, &futile.to_bytes()[..])?,
+        None => about.remove(FUTILE)?,
+    };
+    drop(about);
+    Ok(writing.commit()?)
+}
+
+fn begin(database: &Database) -> Result<WriteTransaction, Failure> {
     let mut writing = database.begin_write()?;
     writing.set_two_phase_commit(true);
-    if let Some(used_bytes) = futile_at {
-        writing.open_table(ABOUT)?.insert(FUTILE, &used_bytes.to_le_bytes()[..])?;
-    }
-    Ok(writing.commit()?)
+    Ok(writing)
 }

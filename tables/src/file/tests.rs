@@ -27,6 +27,19 @@ fn size(file: &File) -> u64 {
     file.path.metadata().unwrap().len()
 }
 
+fn with_database<T>(file: &File, work: impl FnOnce(&Database) -> T) -> T {
+    work(file.open.lock().as_ref().unwrap().database.as_ref().unwrap())
+}
+
+/// Records that a compaction has left the file as it is.
+fn note_futile_compaction(file: &File) {
+    with_database(file, |database| {
+        let used_bytes = space::usage(database).unwrap().used_bytes;
+        let futile = space::Futile { used_bytes, file_bytes: size(file) };
+        space::set_futile(database, Some(futile)).unwrap();
+    });
+}
+
 /// Closes the file, opens it again, and checks that it has these rows.
 async fn reopen(file: Arc<File>, rows: &Rows) -> Arc<File> {
     file.close();
@@ -133,12 +146,21 @@ async fn a_futile_compaction_is_not_repeated_after_a_start() {
     save(&file, Some(&many));
     save(&file, Some(&few));
     save(&file, None);
-    {
-        let open = file.open.lock();
-        let database = open.as_ref().unwrap().database.as_ref().unwrap();
-        space::commit(database, Some(space::usage(database).unwrap().used_bytes)).unwrap();
-    }
+    note_futile_compaction(&file);
     let file = reopen(file, &few).await;
     save(&file, None);
     assert!(size(&file) > 40 * MIB, "{}", size(&file));
+}
+
+#[tokio::test]
+async fn a_file_that_has_grown_since_a_futile_compaction_is_compacted() {
+    let folder = tempfile::tempdir().unwrap();
+    let (file, _) = load(folder.path()).await;
+    let (few, many) = few_and_many(20, 300);
+    save(&file, Some(&few));
+    note_futile_compaction(&file);
+    save(&file, Some(&many));
+    save(&file, Some(&few));
+    assert!(size(&file) < 4 * MIB, "{}", size(&file));
+    assert_eq!(with_database(&file, |database| space::usage(database).unwrap().futile), None);
 }
