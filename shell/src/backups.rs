@@ -7,8 +7,10 @@ use serde_json::json;
 use starlings::tables::{BackupSummary, TablesConfig, verify_backup};
 
 use crate::args::split_options;
+use crate::failure::Failure;
 use crate::output::Output;
 use crate::session::{Answer, Outcome};
+use crate::signals;
 
 /// The command line of `verify` or `restore`.
 #[derive(Debug, PartialEq, Eq)]
@@ -37,7 +39,12 @@ pub(crate) fn parse(
     let (mut json, mut allows_other_cluster) = (false, false);
     let mut words = split_options(args);
     while let Some(word) = words.next() {
-        let mut value = || words.next().ok_or_else(|| format!("{word} needs a value"));
+        let mut value = || {
+            words
+                .next()
+                .filter(|next| !next.starts_with('-'))
+                .ok_or_else(|| format!("{word} needs a value"))
+        };
         match word.as_str() {
             "--name" if is_restore => name = Some(value()?),
             "--tables" if is_restore => tables = Some(value()?),
@@ -45,8 +52,11 @@ pub(crate) fn parse(
             "--other-cluster" if is_restore => allows_other_cluster = true,
             "--json" => json = true,
             "-h" | "--help" => return Ok(None),
-            path if backup.is_none() && !path.starts_with('-') => backup = Some(word),
-            _ => return Err(format!("unknown option {word:?} for `{mode}`")),
+            _ if word.starts_with('-') => {
+                return Err(format!("unknown option {word:?} for `{mode}`"));
+            }
+            _ if backup.is_none() => backup = Some(word),
+            _ => return Err(format!("unexpected argument {word:?}: `{mode}` takes one backup")),
         }
     }
     let need = |value: Option<String>, what| value.ok_or_else(|| format!("`{mode}` needs {what}"));
@@ -62,7 +72,14 @@ pub(crate) fn parse(
 
 /// Runs the subcommand, and prints its answer as the shell prints that of its first command.
 pub(crate) async fn run(args: BackupArgs) -> Result<ExitCode, Box<dyn std::error::Error>> {
-    let outcome = verify_or_restore(&args).await;
+    let (mut terminate, mut interrupt) = (signals::terminate()?, signals::interrupt()?);
+    // Dropping a restore removes its temporary file.
+    let outcome = tokio::select! {
+        biased;
+        outcome = verify_or_restore(&args) => outcome,
+        _ = terminate.recv() => Err(Failure::interrupted()),
+        _ = interrupt.recv() => Err(Failure::interrupted()),
+    };
     Output { json: args.json }.answer(1, &outcome, None)?;
     Ok(if outcome.is_ok() { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }

@@ -49,7 +49,7 @@ const LISTEN: &str = "127.0.0.1:0";
 const OBSERVER: &str = "127.0.0.1:9911";
 
 fn main() -> ExitCode {
-    let printed = match args::parse(std::env::args().skip(1)) {
+    let printed = match args::parse(std::env::args_os().skip(1)) {
         Ok(Action::Shell(args)) => return on_runtime(run(args)),
         Ok(Action::Observe(args)) => return on_runtime(observe(args)),
         Ok(Action::Backup(args)) => return on_runtime(backups::run(args)),
@@ -158,7 +158,7 @@ async fn connect(node: &Node, args: &Args) -> Result<(), Box<dyn Error>> {
 async fn run(args: Args) -> Result<ExitCode, Box<dyn Error>> {
     let node = start(&args).await?;
     let mut session = Session::start(node.clone(), args.hidden).await?;
-    session.tables.has_strong_names = args.tables().is_some();
+    session.tables.is_configured = args.tables().is_some();
     session.tables.has_voters = args.tables.is_some();
     if let Some((there, _)) = args.connect.first().filter(|_| args.is_attached) {
         node.connect_to(there).await?;
@@ -292,7 +292,7 @@ impl Shell {
                 if !is_terminal {
                     return Ok(ControlFlow::Break(()));
                 }
-                Err(Failure::new("Interrupted", "the command was interrupted"))
+                Err(Failure::interrupted())
             }
             outcome = running => outcome,
         };

@@ -51,6 +51,8 @@ pub struct BackupSummary {
 enum Fault {
     #[error("{0}")]
     Io(#[from] io::Error),
+    #[error("the path is not a regular file")]
+    NotRegular,
     #[error("the file is empty")]
     Empty,
     #[error("the file is not a Starlings backup")]
@@ -68,6 +70,10 @@ enum Fault {
         "the path already exists and is not a Starlings backup, so it was not replaced: choose another path"
     )]
     Occupied,
+    #[error(
+        "the path already has a backup of another Raft group, so it was not replaced: check that this node has the cluster's rows, and use a new path"
+    )]
+    OtherFamily,
 }
 
 impl Tables {
@@ -78,7 +84,8 @@ impl Tables {
     /// only in memory; `TablesConfig::restore` restores it.
     ///
     /// The file is written under a temporary name, synced and verified, and only then replaces an earlier backup at `path`.
-    /// On Unix, only its owner can read it.
+    /// That backup must be of the same Raft group, or of one from which it was reformed, so that a cluster that has lost
+    /// its rows cannot overwrite their last copy. On Unix, only its owner can read the file.
     ///
     /// ```
     /// # async fn f(tables: &starlings_tables::Tables) -> Result<(), starlings_tables::TableError> {
@@ -89,17 +96,17 @@ impl Tables {
     /// ```
     ///
     /// # Errors
-    /// `Backup` if the file cannot be written, or if `path` is a file other than a backup. `NoQuorum` after 5 s, `NoReplica`,
-    /// `Halted`, `Storage` or `Closed`. No partial file is left, and an earlier backup is kept.
+    /// `Backup` if the file cannot be written, or if `path` is a file other than a backup of this Raft group. `NoQuorum`
+    /// after 5 s, `NoReplica`, `Halted`, `Storage` or `Closed`. No partial file is left, and an earlier backup is kept.
     ///
     /// # Cancel safety
-    /// Dropping the future removes the temporary file. Once all rows are written, the backup may still be completed.
+    /// Dropping the future removes the temporary file. A backup that has been read back may still get its name.
     #[doc(alias("snapshot", "dump", "export"))]
     pub async fn backup(&self, path: impl AsRef<Path>) -> Result<BackupSummary, TableError> {
         let mut encoder = self.encoder(&*self.fresh_view().await?);
         let platform = self.node().platform();
         let path = path.as_ref();
-        let mut writer = BackupWriter::create(platform, path).await?;
+        let (mut writer, _guard) = BackupWriter::create(platform, path).await?;
         loop {
             let step = move || {
                 let Some(chunk) = encoder.next() else { return Ok((writer, None)) };

@@ -2,6 +2,7 @@
 
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use starlings_replication::disc::{self, Failure};
 use starlings_runtime::NodeId;
@@ -46,7 +47,7 @@ impl TablesConfig {
     /// and get their votes. Fencing tokens have a later epoch than those from before the backup.
     ///
     /// Only the voter whose name sorts first can restore, because a restore on several voters would create several Raft
-    /// groups. A node without a list of voters can have any name.
+    /// groups. Without a list of voters, that rule applies to the backup's list if `node` is on it.
     ///
     /// ```
     /// # async fn f() -> Result<(), starlings_tables::TableError> {
@@ -60,7 +61,7 @@ impl TablesConfig {
     ///
     /// # Errors
     /// - `Backup` if the backup fails [verification](crate::verify_backup), if it is of another cluster, if `node` is not the
-    ///   first voter, or if this configuration has no file.
+    ///   first voter, if the backup has voters and this configuration has none, or if this configuration has no file.
     /// - `Storage` if the tables file exists already, or cannot be written.
     /// - `BadList`.
     ///
@@ -70,17 +71,17 @@ impl TablesConfig {
     /// Outside of a tokio runtime.
     ///
     /// # Cancel safety
-    /// The restore continues when the future is dropped.
+    /// Dropping the future removes the temporary file. The tables file is then either complete or absent.
     pub async fn restore(
         &self,
         node: impl AsRef<str>,
         backup: impl AsRef<Path>,
     ) -> Result<BackupSummary, TableError> {
-        self.plan_restore(node.as_ref(), backup.as_ref(), Accept::SameCluster)?.start().await
+        self.plan_restore(node.as_ref(), backup.as_ref(), Accept::SameCluster)?.run().await
     }
 
     /// Like [`restore`](Self::restore), but also accepts a backup of another cluster: one whose list of voters has no name
-    /// in common with this list. Use it to rename all nodes, or to fill a test cluster.
+    /// in common with this list. Use it to rename all nodes, or to fill a test cluster or a node without a list.
     ///
     /// # Errors
     /// The other errors of [`restore`](Self::restore).
@@ -92,7 +93,7 @@ impl TablesConfig {
         node: impl AsRef<str>,
         backup: impl AsRef<Path>,
     ) -> Result<BackupSummary, TableError> {
-        self.plan_restore(node.as_ref(), backup.as_ref(), Accept::AnyCluster)?.start().await
+        self.plan_restore(node.as_ref(), backup.as_ref(), Accept::AnyCluster)?.run().await
     }
 
     fn plan_restore(
@@ -106,10 +107,7 @@ impl TablesConfig {
             .parse()
             .map_err(|why| backup_error(backup, format!("invalid node name {node:?}: {why}")))?;
         if let Some(first) = list.first().filter(|first| **first != node) {
-            let why = format!(
-                "only {first}, the first voter in sorted order, can restore, because a restore on several voters would create several Raft groups: restore on {first}, and start {node} without a tables file"
-            );
-            return Err(backup_error(backup, why));
+            return Err(not_first_voter(backup, first.as_ref(), &node));
         }
         let no_file = "a restore needs a tables file: call `stored_in` on the configuration";
         let tables_file = self.path.clone().ok_or_else(|| backup_error(backup, no_file))?;
@@ -119,25 +117,33 @@ impl TablesConfig {
 }
 
 impl Restore {
-    async fn start(self) -> Result<BackupSummary, TableError> {
-        let backup = self.backup.clone();
-        let restored = self.platform.clone().spawn_blocking(move || self.run()).await;
-        restored.map_err(|error| backup_error(&backup, error))?
+    async fn run(self) -> Result<BackupSummary, TableError> {
+        let restore = Arc::new(self);
+        let verified = restore.blocking(|it| Ok(format::verify(&it.backup)?)).await?;
+        match restore.accept {
+            Accept::SameCluster => restore.check_cluster(&verified.header.voters)?,
+            Accept::AnyCluster => restore.check_former_voter(&verified.header.voters)?,
+        }
+        let temporary = restore.blocking(Self::create_temporary).await?;
+        let _guard = temporary.cancel_guard();
+        restore.blocking(move |it| it.write(temporary, &verified).map(|()| verified.summary)).await
     }
 
-    fn run(&self) -> Result<BackupSummary, TableError> {
-        let verified =
-            format::verify(&self.backup).map_err(|why| backup_error(&self.backup, why))?;
-        if self.accept == Accept::SameCluster {
-            self.check_cluster(&verified.header.voters)?;
-        }
-        self.write(&verified).map_err(|why| match why.downcast::<Fault>() {
-            Ok(fault) => backup_error(&self.backup, fault),
-            Err(why) => {
-                TableError::Storage { path: self.tables_file.clone(), why: why.to_string() }
+    /// Runs a step on a blocking thread. The step fails with a [`Fault`] if the backup is to blame.
+    async fn blocking<T: Send + 'static>(
+        self: &Arc<Self>,
+        step: impl FnOnce(&Self) -> Result<T, Failure> + Send + 'static,
+    ) -> Result<T, TableError> {
+        let restore = Arc::clone(self);
+        let done = self.platform.spawn_blocking(move || step(&restore)).await;
+        done.map_err(|error| backup_error(&self.backup, error))?.map_err(|why| {
+            match why.downcast::<Fault>() {
+                Ok(fault) => backup_error(&self.backup, fault),
+                Err(why) => {
+                    TableError::Storage { path: self.tables_file.clone(), why: why.to_string() }
+                }
             }
-        })?;
-        Ok(verified.summary)
+        })
     }
 
     /// Nothing tells two nodes without a list of voters apart, so they count as the same cluster.
@@ -145,6 +151,13 @@ impl Restore {
         let ours: Vec<_> = self.list.iter().map(ToString::to_string).collect();
         if ours == theirs || ours.iter().any(|name| theirs.contains(name)) {
             return Ok(());
+        }
+        if ours.is_empty() {
+            let why = format!(
+                "the backup is of a cluster with voters, but the restore has no list of voters: pass --tables {}, or use `TablesConfig::voters`",
+                theirs.join(",")
+            );
+            return Err(backup_error(&self.backup, why));
         }
         let why = format!(
             "the backup is of another cluster, because its voters [{}] have no name in common with [{}]: to restore it anyway, call `restore_from_other_cluster` or pass --other-cluster",
@@ -154,13 +167,28 @@ impl Restore {
         Err(backup_error(&self.backup, why))
     }
 
-    /// Fails with a [`Fault`] if the backup is to blame.
-    fn write(&self, verified: &Contents) -> Result<(), Failure> {
+    /// A voter of the backup that restores without a list may still be started with the backup's list, which is sorted.
+    fn check_former_voter(&self, theirs: &[String]) -> Result<(), TableError> {
+        match theirs.split_first() {
+            Some((first, others))
+                if self.list.is_empty() && others.contains(&self.node.to_string()) =>
+            {
+                Err(not_first_voter(&self.backup, first, &self.node))
+            }
+            Some(_) | None => Ok(()),
+        }
+    }
+
+    fn create_temporary(&self) -> Result<Temporary, Failure> {
         let target = disc::place_of(&self.tables_file)?;
         if target.try_exists()? {
             return Err(EXISTS.into());
         }
         let (temporary, _) = Temporary::create(target, self.platform.random())?;
+        Ok(temporary)
+    }
+
+    fn write(&self, temporary: Temporary, verified: &Contents) -> Result<(), Failure> {
         let (identity, head) = self.new_group(&verified.header);
         let mut decoder = Decoder::new(format::open(&self.backup)?)?;
         file::create(temporary.path(), &self.node, identity, head, |insert| {
@@ -196,4 +224,11 @@ impl Restore {
         };
         (Identity { id, group, term: last.term, vote: None, saves: 1 }, head)
     }
+}
+
+fn not_first_voter(backup: &Path, first: &str, node: &NodeId) -> TableError {
+    let why = format!(
+        "only {first}, the first voter in sorted order, can restore, because a restore on several voters would create several Raft groups: restore on {first}, and start {node} without a tables file"
+    );
+    backup_error(backup, why)
 }

@@ -106,7 +106,7 @@ async fn verification_names_the_cause() {
         fs::write(&path, bytes).unwrap();
         assert_refused(verify_backup(&path).await, "Backup", cause);
     }
-    assert_refused(verify_backup(folder.path()).await, "Backup", "not a Starlings backup");
+    assert_refused(verify_backup(folder.path()).await, "Backup", "not a regular file");
     assert_refused(verify_backup(folder.path().join("missing")).await, "Backup", "missing");
 }
 
@@ -143,20 +143,55 @@ async fn a_failed_backup_leaves_nothing_and_keeps_the_earlier_one() {
     fs::write(&path, small()).unwrap();
     let create = async || BackupWriter::create(&Platform::current(), &path).await.unwrap();
 
-    let mut unwritable = create().await;
+    let (mut unwritable, _guard) = create().await;
     unwritable.file = fs::File::open(&path).unwrap();
     assert!(matches!(unwritable.append(&small()), Err(Fault::Io(_))));
     drop(unwritable);
-    let mut incomplete = create().await;
+    let (mut incomplete, _guard) = create().await;
     incomplete.append(&small()[..50]).unwrap();
     assert!(matches!(incomplete.finish(), Err(Fault::Truncated)));
     assert_eq!(fs::read(&path).unwrap(), small());
 
-    let mut overtaken = create().await;
+    let (mut overtaken, _guard) = create().await;
     overtaken.append(&small()).unwrap();
     fs::write(&path, "notes").unwrap();
     assert!(matches!(overtaken.finish(), Err(Fault::Occupied)));
     assert_eq!(names_in(folder.path()), ["backup"]);
+}
+
+/// Sequence: the future is dropped while a blocking thread has the writer, and the process exits before that thread ends.
+#[tokio::test]
+async fn a_cancelled_backup_leaves_nothing_even_before_its_thread_ends() {
+    let folder = tempfile::tempdir().unwrap();
+    let path = folder.path().join("backup");
+    let (mut writer, guard) = BackupWriter::create(&Platform::current(), &path).await.unwrap();
+    writer.append(&small()).unwrap();
+    drop(guard);
+    assert!(names_in(folder.path()).is_empty());
+    assert!(writer.finish().is_err() && !path.exists());
+}
+
+/// Sequence: a node loses its rows, starts an empty Raft group, and is backed up to the usual path.
+// promise: table.backup
+#[tokio::test]
+async fn a_backup_of_another_family_is_not_replaced() {
+    let folder = tempfile::tempdir().unwrap();
+    let path = folder.path().join("backup");
+    let tables = start("a@h", TablesConfig::voters(["a@h"])).await;
+    let mut later_format = small();
+    later_format[16] = 2;
+    for (earlier, cause) in [(small(), "use a new path"), (later_format, "has format 2")] {
+        fs::write(&path, &earlier).unwrap();
+        assert_refused(tables.backup(&path).await, "Backup", cause);
+        let fetched = tables.backup_from(tables.node().name(), &path).await;
+        assert!(fetched.unwrap_err().message.contains(cause));
+        assert_eq!(fs::read(&path).unwrap(), earlier);
+        assert_eq!(names_in(folder.path()), ["backup"]);
+    }
+    fs::write(&path, &small()[..25]).unwrap();
+    tables.backup(&path).await.unwrap();
+    tables.reform().await.unwrap();
+    tables.backup(&path).await.unwrap();
 }
 
 #[cfg(feature = "durable")]

@@ -6,7 +6,8 @@ use std::path::Path;
 
 use starlings_runtime::service::Platform;
 
-use super::temporary::Temporary;
+use super::format::{Contents, Decoder};
+use super::temporary::{CancelGuard, Temporary};
 use super::{BackupSummary, Fault, blocking, format};
 use crate::error::TableError;
 
@@ -23,14 +24,19 @@ pub(super) struct BackupWriter {
 }
 
 impl BackupWriter {
-    pub(super) async fn create(platform: &Platform, path: &Path) -> Result<Self, TableError> {
+    /// The caller keeps the guard in its future until the backup is finished.
+    pub(super) async fn create(
+        platform: &Platform,
+        path: &Path,
+    ) -> Result<(Self, CancelGuard), TableError> {
         let (target, random) = (path.to_owned(), platform.random());
         let create = move || {
             // A symbolic link stays in place, and the backup that it refers to is replaced.
             let target = fs::canonicalize(&target).or_else(|_| std::path::absolute(&target))?;
             check_replaceable(&target)?;
             let (temporary, file) = Temporary::create(target, random)?;
-            Ok(Self { file, temporary, unsynced_bytes: 0 })
+            let guard = temporary.cancel_guard();
+            Ok((Self { file, temporary, unsynced_bytes: 0 }, guard))
         };
         blocking(platform, path, create).await
     }
@@ -49,9 +55,10 @@ impl BackupWriter {
         let Self { file, temporary, .. } = self;
         file.sync_all()?;
         drop(file);
-        let summary = format::verify(temporary.path())?.summary;
+        let Contents { header, summary } = format::verify(temporary.path())?;
         // Another file may have taken the name while the backup was written.
         check_replaceable(temporary.target())?;
+        check_family(temporary.target(), header.group.family)?;
         temporary.replace_target()?;
         Ok(summary)
     }
@@ -63,7 +70,20 @@ fn check_replaceable(path: &Path) -> Result<(), Fault> {
         return Ok(());
     }
     match format::open(path).and_then(|mut file| format::read_magic(&mut file)) {
-        Err(Fault::Empty | Fault::Foreign | Fault::Truncated) => Err(Fault::Occupied),
+        Err(Fault::NotRegular | Fault::Empty | Fault::Foreign | Fault::Truncated) => {
+            Err(Fault::Occupied)
+        }
         checked => checked,
+    }
+}
+
+/// Fails if the path has a backup that may hold rows which the Raft groups of this family never had.
+fn check_family(path: &Path, family: u64) -> Result<(), Fault> {
+    match format::open(path).and_then(Decoder::new) {
+        Ok(earlier) if earlier.header().group.family != family => Err(Fault::OtherFamily),
+        Err(Fault::Io(error)) if error.kind() == ErrorKind::NotFound => Ok(()),
+        // A backup with a damaged header cannot be restored.
+        Ok(_) | Err(Fault::Truncated | Fault::Damaged(_)) => Ok(()),
+        Err(fault) => Err(fault),
     }
 }

@@ -73,7 +73,7 @@ async fn a_refused_restore_changes_nothing() {
     assert_refused(ours.restore("", &backup).await, "Backup", "invalid node name");
     assert_refused(config(&[]).restore("a@h", &backup).await, "BadList", "0 nodes");
     assert_refused(config(&["x@h"]).restore("x@h", &backup).await, "Backup", "another cluster");
-    assert_refused(alone.restore("a@h", &backup).await, "Backup", "another cluster");
+    assert_refused(alone.restore("a@h", &backup).await, "Backup", "pass --tables a@h,");
     let in_memory = TablesConfig::voters(["a@h"]);
     assert_refused(in_memory.restore("a@h", &backup).await, "Backup", "stored_in");
     let lost = in_memory.stored_in(folder.path().join("no/such"));
@@ -86,7 +86,58 @@ async fn a_refused_restore_changes_nothing() {
     assert_refused(tables.backup(&file).await, "Backup", "not replaced");
     tables.open::<u64, u64>("new").await.unwrap().put(&1, &1).await.unwrap();
 
+    assert_refused(tables.backup(&backup).await, "Backup", "use a new path");
+    let backup = folder.path().join("later");
     tables.backup(&backup).await.unwrap();
     let again = alone.stored_in(folder.path().join("again"));
     assert_eq!(again.restore("y@h", &backup).await.unwrap().rows, 3);
+}
+
+/// Sequence: the operator forgets the list of voters, and tries to restore on every voter.
+// promise: table.restore
+#[tokio::test]
+async fn without_a_list_only_the_first_voter_of_the_backup_restores() {
+    let folder = tempfile::tempdir().unwrap();
+    let backup = folder.path().join("backup");
+    let view = View { rows: Rows::default(), index: 5, group: GROUP };
+    let encoder = Encoder::new(&view, ["a@h", "b@h", "c@h"].map(String::from).into());
+    fs::write(&backup, encoder.flatten().collect::<Vec<_>>()).unwrap();
+    let alone = |name| TablesConfig::alone().stored_in(folder.path().join(name));
+    for name in ["b@h", "c@h"] {
+        assert_refused(alone(name).restore(name, &backup).await, "Backup", "--tables a@h,b@h,c@h");
+        let forced = alone(name).restore_from_other_cluster(name, &backup).await;
+        assert_refused(forced, "Backup", "only a@h");
+    }
+    alone("a@h").restore_from_other_cluster("a@h", &backup).await.unwrap();
+
+    let without_a = TablesConfig::voters(["b@h", "c@h"]).stored_in(folder.path().join("b"));
+    without_a.restore_from_other_cluster("b@h", &backup).await.unwrap();
+}
+
+/// The only blocking thread is kept busy from the creation of the temporary file on, so it cannot remove that file.
+#[test]
+fn a_cancelled_restore_leaves_nothing_even_before_its_thread_ends() {
+    let folder = tempfile::tempdir().unwrap();
+    let backup = folder.path().join("backup");
+    fs::write(&backup, small()).unwrap();
+    let config = TablesConfig::voters(["a@h"]).stored_in(folder.path().join("tables"));
+    let runtime = tokio::runtime::Builder::new_current_thread().max_blocking_threads(1).build();
+    runtime.unwrap().block_on(async {
+        let mut restore = Box::pin(config.restore("a@h", &backup));
+        let mut context = std::task::Context::from_waker(std::task::Waker::noop());
+        loop {
+            // This runs after the step that the last poll has queued, and holds back the next step.
+            let (release, released) = std::sync::mpsc::channel::<()>();
+            let (report, has_begun) = tokio::sync::oneshot::channel();
+            tokio::task::spawn_blocking(move || (report.send(()), released.recv()));
+            has_begun.await.unwrap();
+            assert!(restore.as_mut().poll(&mut context).is_pending());
+            if names_in(folder.path()).len() > 1 {
+                drop(restore);
+                assert_eq!(names_in(folder.path()), ["backup"]);
+                return;
+            }
+            drop(release);
+        }
+    });
 }
