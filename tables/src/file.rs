@@ -7,8 +7,9 @@
 //! ```
 //!
 //! The format is little-endian; the others are postcard. Each save is one transaction. `about` may also have a note of
-//! [`space`], which readers can ignore.
+//! [`space`], which readers can ignore, as they can the tables of [`discarded`].
 
+mod discarded;
 mod space;
 
 use std::path::{Path, PathBuf};
@@ -35,8 +36,10 @@ use crate::proto::wire::{Entry, Head};
 use crate::proto::{Identity, Save, Saved, State};
 use crate::service::Tables;
 
+type RowsDefinition<'a> = TableDefinition<'a, (&'static str, &'static [u8]), &'static [u8]>;
+
 const ABOUT: TableDefinition<'_, &str, &[u8]> = TableDefinition::new("about");
-const ROWS: TableDefinition<'_, (&str, &[u8]), &[u8]> = TableDefinition::new("rows");
+const ROWS: RowsDefinition<'_> = TableDefinition::new("rows");
 const LOG: TableDefinition<'_, u64, &[u8]> = TableDefinition::new("log");
 
 /// The format of the file. A file of a later one is refused.
@@ -50,6 +53,9 @@ const WRITER: &str = "starlings.tables.file";
 
 /// Time between two tries of a save.
 const RETRY: Duration = Duration::from_secs(1);
+
+/// Time between two steps of a deletion. 10 ms: several saves fit in between on a fast disk.
+const STEP_INTERVAL: Duration = Duration::from_millis(10);
 
 /// How long a node that ends without a graceful shutdown waits for a save in progress. 1 s: a healthy disk takes
 /// milliseconds. After that, the file is closed with the last handle of the tables.
@@ -75,6 +81,17 @@ struct Open {
     /// The rows that the file has.
     rows: Rows,
     compactions: space::Schedule,
+    deletion: Deletion,
+}
+
+/// The state of the deletion of [`discarded`] tables.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Deletion {
+    /// The last transaction left no discarded table, or there was none yet: a node that never saves changes nothing.
+    Idle,
+    Running,
+    /// A step has failed. The next one waits for a snapshot, since each failure makes a save open the database again.
+    Failed,
 }
 
 impl File {
@@ -103,7 +120,8 @@ impl File {
             .map_err(|why| TableError::Storage { path: path.clone(), why: why.to_string() })?;
         let rows = saved.as_ref().map(|saved| saved.snapshot.rows.clone()).unwrap_or_default();
         let compactions = space::Schedule::default();
-        let open = Mutex::new(Some(Open { file, database: None, rows, compactions }));
+        let open = Open { file, database: None, rows, compactions, deletion: Deletion::Idle };
+        let open = Mutex::new(Some(open));
         let (due, failure) = Default::default();
         Ok((Arc::new(Self { path, node: node.name().clone(), due, failure, open }), saved))
     }
@@ -129,33 +147,70 @@ impl File {
         }
     }
 
-    fn save(&self, save: &Save) -> Result<(), Failure> {
+    /// Makes a save. During a deletion, returns the rows that a snapshot has replaced, because freeing them may take long.
+    fn save(&self, save: &Save) -> Result<Option<Rows>, Failure> {
         let mut open = self.open.lock();
         let open = open.as_mut().ok_or("the file is closed")?;
         let is_first = open.database.is_none();
-        let Open { file, database, rows, .. } = open;
-        if file.is_in_place()? != Some(true) {
-            return Err("the file was moved or removed: put it back".into());
-        }
+        let Open { file, database, rows, deletion, .. } = open;
+        check_in_place(file)?;
         let opened = database.take().map_or_else(|| disc::open(file), Ok)?;
-        if let Err(why) = disc::caught(|| write(&opened, &self.node, rows, save)) {
-            disc::close(opened);
-            return Err(why);
-        }
+        let has_discarded = match disc::caught(|| write(&opened, &self.node, rows, save)) {
+            Ok(has_discarded) => has_discarded,
+            Err(why) => {
+                disc::close(opened);
+                return Err(why);
+            }
+        };
         *database = Some(opened);
-        if let Some(snapshot) = &save.snapshot {
-            *rows = snapshot.rows.clone();
+        if !has_discarded {
+            *deletion = Deletion::Idle;
+        } else if *deletion == Deletion::Idle || save.snapshot.is_some() {
+            *deletion = Deletion::Running;
         }
+        let replaced = save.snapshot.as_ref().map(|it| std::mem::replace(rows, it.rows.clone()));
         if is_first || save.snapshot.is_some() {
             open.compact_if_due(&self.node);
         }
-        Ok(())
+        Ok(replaced.filter(|_| has_discarded))
+    }
+
+    /// Whether a deletion can make a step. After a failed save, it cannot until a save succeeds.
+    fn is_deleting(&self) -> bool {
+        let is_running = |it: &Open| it.deletion == Deletion::Running && it.database.is_some();
+        self.failure.lock().is_none() && self.open.lock().as_ref().is_some_and(is_running)
+    }
+
+    /// Makes one step of a deletion. A failure loses nothing, so it is only logged.
+    fn delete_step(&self) {
+        let mut open = self.open.lock();
+        let Some(open) = open.as_mut() else { return };
+        let Some(database) = open.database.take() else { return };
+        match disc::caught(|| check_in_place(&open.file).and_then(|()| discarded::step(&database)))
+        {
+            Ok(is_left) => {
+                open.database = Some(database);
+                if !is_left {
+                    open.deletion = Deletion::Idle;
+                    open.compact_if_due(&self.node);
+                }
+            }
+            Err(why) => {
+                disc::close(database);
+                open.deletion = Deletion::Failed;
+                let (node, path) = (&self.node, self.path.display());
+                tracing::warn!(%node, %path, %why, "removed rows cannot be deleted from the tables file; no data was lost, and the node tries again after its next snapshot");
+            }
+        }
     }
 }
 
 impl Open {
     /// The save before it is already durable, so a failure is only logged. The next save then opens the database again.
     fn compact_if_due(&mut self, node: &NodeId) {
+        if self.deletion != Deletion::Idle {
+            return self.compactions.postpone();
+        }
         let row_bytes = space::row_bytes(&self.rows);
         let Some(mut database) = self.database.take_if(|_| self.compactions.take_due(row_bytes))
         else {
@@ -177,6 +232,13 @@ impl Open {
             }
         }
     }
+}
+
+fn check_in_place(file: &Kept) -> Result<(), Failure> {
+    if file.is_in_place()? != Some(true) {
+        return Err("the file was moved or removed: put it back".into());
+    }
+    Ok(())
 }
 
 /// Adds a row of the named table to a new file.
@@ -262,8 +324,9 @@ fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, postcard::Error> {
     postcard::take_from_bytes(bytes).map(|(value, _)| value)
 }
 
-/// Makes a save in a file that has these rows. Making it twice changes nothing.
-fn write(database: &Database, node: &NodeId, has: &Rows, save: &Save) -> Result<(), Failure> {
+/// Makes a save in a file that has these rows, and returns whether the file has a discarded table. Making a save twice
+/// changes nothing that is read.
+fn write(database: &Database, node: &NodeId, has: &Rows, save: &Save) -> Result<bool, Failure> {
     let writing = begin(database, node, &save.identity)?;
     let mut log = writing.open_table(LOG)?;
     log.retain_in(save.kept + 1.., |_, _| false)?;
@@ -275,7 +338,9 @@ fn write(database: &Database, node: &NodeId, has: &Rows, save: &Save) -> Result<
         write_head(&writing, head)?;
         write_rows(&writing, has, rows)?;
     }
-    Ok(writing.commit()?)
+    let has_discarded = !discarded::names(&writing)?.is_empty();
+    writing.commit()?;
+    Ok(has_discarded)
 }
 
 /// Begins the transaction of a save.
@@ -303,24 +368,31 @@ fn write_head(writing: &WriteTransaction, head: &Head) -> Result<(), Failure> {
 }
 
 /// Replaces the rows that the file has by those of a snapshot.
+///
+/// Saves that follow each other without a gap leave no time for the steps of a deletion. So a snapshot deletes as much of
+/// the tables that were discarded before it as it inserts, and discarded rows cannot pile up.
 fn write_rows(writing: &WriteTransaction, has: &Rows, rows: &Rows) -> Result<(), Failure> {
+    let discarded_before = discarded::names(writing)?;
     let none = Rows::default();
     let has = if space::is_rewrite_cheaper(has, rows) {
-        writing.delete_table(ROWS)?;
+        discarded::discard(writing, has)?;
         &none
     } else {
         has
     };
     let mut stored = writing.open_table(ROWS)?;
     let mut outcome = Ok(());
+    let mut inserted_cost = 0;
     rows.changes_since(has, |table, old, new| match (&outcome, old, new) {
         (Ok(()), _, Some(row)) => {
+            inserted_cost += space::cost(1, row.bytes().len());
             outcome = stored.insert((table, row.key()), row.bytes()).map(drop);
         }
         (Ok(()), Some(row), None) => outcome = stored.remove((table, row.key())).map(drop),
         _ => {}
     });
-    Ok(outcome?)
+    outcome?;
+    discarded::delete(writing, &discarded_before, inserted_cost)
 }
 
 /// The actor, to stand before the server of the tables.
@@ -344,11 +416,16 @@ impl Drop for CloseWithNode {
 #[derive(Debug)]
 struct Due;
 
+/// The next step of a deletion is due.
+#[derive(Debug)]
+struct StepDue;
+
 #[derive(Debug)]
 struct Writer {
     tables: Tables,
     file: Arc<File>,
     retry: Option<Timeout>,
+    next_step: Option<Timeout>,
 }
 
 // With both options, it has a thread of its own unless the clock is paused.
@@ -357,14 +434,42 @@ impl Writer {
     fn init(args: (Tables, Arc<File>), cx: &mut Cx<Self>) -> Result<Self, RegisterError> {
         cx.node().register(WRITER, &cx.pid())?;
         cx.node().notify(cx.pid().any(), Due);
-        Ok(Self { tables: args.0, file: args.1, retry: None })
+        Ok(Self { tables: args.0, file: args.1, retry: None, next_step: None })
     }
 
     #[info]
     async fn due(&mut self, _due: Due, cx: &mut Cx<Self>) {
-        let Some(save) = self.file.due.lock().clone() else { return };
+        let save = self.file.due.lock().clone();
+        if let Some(save) = save {
+            cx.node().platform().disk_latency().await;
+            self.save(&save, cx);
+        }
+        self.schedule_step(cx);
+    }
+
+    #[info]
+    async fn step_due(&mut self, _due: StepDue, cx: &mut Cx<Self>) {
+        self.next_step = None;
+        // The handler of a save that is due schedules the step again.
+        if self.file.due.lock().is_some() {
+            return;
+        }
         cx.node().platform().disk_latency().await;
-        let failure = self.file.save(&save).err().map(|why| why.to_string());
+        self.file.delete_step();
+        self.schedule_step(cx);
+    }
+
+    fn terminate(&mut self, reason: &ExitReason, cx: &mut Cx<Self>) {
+        if *reason == ExitReason::Shutdown && cx.node().is_leaving() {
+            self.file.close();
+        }
+    }
+}
+
+impl Writer {
+    fn save(&mut self, save: &Save, cx: &mut Cx<Self>) {
+        let saved = self.file.save(save);
+        let failure = saved.as_ref().err().map(ToString::to_string);
         let node = cx.node().name();
         let path = self.file.path.display();
         match (std::mem::replace(&mut *self.file.failure.lock(), failure.clone()), &failure) {
@@ -382,11 +487,14 @@ impl Writer {
             *self.file.due.lock() = None;
             self.tables.driver().apply(State::saved);
         }
+        if let Ok(Some(replaced)) = saved {
+            drop(cx.node().platform().spawn_blocking(move || drop(replaced)));
+        }
     }
 
-    fn terminate(&mut self, reason: &ExitReason, cx: &mut Cx<Self>) {
-        if *reason == ExitReason::Shutdown && cx.node().is_leaving() {
-            self.file.close();
+    fn schedule_step(&mut self, cx: &mut Cx<Self>) {
+        if self.next_step.is_none() && self.file.is_deleting() {
+            self.next_step = Some(cx.timeout(STEP_INTERVAL, StepDue));
         }
     }
 }

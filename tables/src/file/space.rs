@@ -67,6 +67,12 @@ impl Schedule {
         self.peak_bytes = self.peak_bytes.filter(|_| !is_due).max(Some(row_bytes));
         is_due
     }
+
+    /// Skips a check, and makes the next one due as soon as few rows are left. A node that has been running meanwhile
+    /// must not pause for many rows, even if it has made no check since its start.
+    pub(super) const fn postpone(&mut self) {
+        self.peak_bytes = Some(u64::MAX);
+    }
 }
 
 /// Returns about how many bytes the rows need in the file.
@@ -76,19 +82,24 @@ pub(super) fn row_bytes(rows: &Rows) -> u64 {
     sizes.map(|bytes| bytes as u64).sum()
 }
 
+/// Returns about how much work it is to insert or delete `len` rows with `bytes` in all, in bytes.
+pub(super) const fn cost(len: usize, bytes: usize) -> usize {
+    bytes.saturating_add(len.saturating_mul(BYTES_PER_REMOVAL))
+}
+
 /// Whether writing all rows of `after` to an empty table is cheaper than changing those of `before` one by one.
 pub(super) fn is_rewrite_cheaper(before: &Rows, after: &Rows) -> bool {
     let mut unchanged_len: usize = after.tables().map(|table| table.rows.len()).sum();
     let mut unchanged_bytes: usize = after.tables().map(|table| table.bytes).sum();
-    let mut removed_len = 0;
-    after.changes_since(before, |_, _, new| match new {
+    let mut removed_cost = 0;
+    after.changes_since(before, |_, old, new| match new {
         Some(row) => {
             unchanged_len -= 1;
             unchanged_bytes -= row.bytes().len();
         }
-        None => removed_len += 1,
+        None => removed_cost += old.map_or(0, |row| cost(1, row.bytes().len())),
     });
-    removed_len > unchanged_len + unchanged_bytes / BYTES_PER_REMOVAL
+    removed_cost > cost(unchanged_len, unchanged_bytes)
 }
 
 /// Compacts the file if most of it is free, and returns whether it did. Each step of a compaction is a transaction, so a
@@ -151,7 +162,8 @@ pub(super) fn set_futile(database: &Database, futile: Option<Futile>) -> Result<
     Ok(writing.commit()?)
 }
 
-fn begin(database: &Database) -> Result<WriteTransaction, Failure> {
+/// Begins a transaction that is not a save.
+pub(super) fn begin(database: &Database) -> Result<WriteTransaction, Failure> {
     let mut writing = database.begin_write()?;
     writing.set_two_phase_commit(true);
     Ok(writing)

@@ -1,7 +1,9 @@
+use redb::ReadableTableMetadata as _;
+
 use super::*;
 use crate::TablesConfig;
 use crate::proto::wire::Group;
-use crate::testing::{fill, start};
+use crate::testing::{DEADLINE, fill, start};
 
 const MIB: u64 = 1 << 20;
 
@@ -18,9 +20,31 @@ async fn load(folder: &Path) -> (Arc<File>, Option<Saved>) {
     File::load(folder.join("tables"), tables.node(), true).await.unwrap()
 }
 
-fn save(file: &File, rows: Option<&Rows>) {
+fn save_of(rows: Option<&Rows>) -> Save {
     let snapshot = rows.map(|rows| Snapshot { head: Head::default(), rows: rows.clone() });
-    file.save(&Save { identity: IDENTITY, kept: 0, entries: Vec::new(), snapshot }).unwrap();
+    Save { identity: IDENTITY, kept: 0, entries: Vec::new(), snapshot }
+}
+
+/// Makes a save, and no step of a deletion.
+fn save_only(file: &File, rows: Option<&Rows>) {
+    file.save(&save_of(rows)).unwrap();
+}
+
+/// Makes a save, and all steps of a deletion.
+fn save(file: &File, rows: Option<&Rows>) {
+    save_only(file, rows);
+    while file.is_deleting() {
+        file.delete_step();
+    }
+}
+
+/// Returns the number of rows in each discarded table.
+fn discarded_lens(file: &File) -> Vec<u64> {
+    with_database(file, |database| {
+        let writing = database.begin_write().unwrap();
+        let len = |name: &String| writing.open_table(RowsDefinition::new(name)).unwrap().len();
+        discarded::names(&writing).unwrap().iter().map(|name| len(name).unwrap()).collect()
+    })
 }
 
 fn size(file: &File) -> u64 {
@@ -69,6 +93,8 @@ fn rows_are_rewritten_only_if_that_is_cheaper() {
     };
     assert!(is_cheaper(0, 1, 1) && is_cheaper(100, 1, 200));
     assert!(!is_cheaper(0, 1, 0) && !is_cheaper(200, 1, 100) && !is_cheaper(10, 100_000, 200));
+    let (few, many) = few_and_many(2, 3);
+    assert!(space::is_rewrite_cheaper(&many, &few), "the size of removed rows counts too");
 }
 
 #[test]
@@ -119,8 +145,8 @@ async fn a_failed_compaction_loses_nothing_and_waits_for_the_next_start() {
     save(&file, Some(&many));
     let schedule = std::mem::take(&mut file.open.lock().as_mut().unwrap().compactions);
     // Without a due check, the rows are removed and the space stays.
-    file.open.lock().as_mut().unwrap().compactions.take_due(0);
-    save(&file, Some(&few));
+    save_only(&file, Some(&few));
+    while with_database(&file, |database| discarded::step(database).unwrap()) {}
     save(&file, None);
     {
         let mut open = file.open.lock();
@@ -163,4 +189,103 @@ async fn a_file_that_has_grown_since_a_futile_compaction_is_compacted() {
     save(&file, Some(&few));
     assert!(size(&file) < 4 * MIB, "{}", size(&file));
     assert_eq!(with_database(&file, |database| space::usage(database).unwrap().futile), None);
+}
+
+#[tokio::test]
+async fn a_small_table_is_deleted_by_the_save_itself() {
+    let folder = tempfile::tempdir().unwrap();
+    let (file, _) = load(folder.path()).await;
+    let (few, many) = few_and_many(0, 20);
+    save(&file, Some(&many));
+    assert!(file.save(&save_of(Some(&few))).unwrap().is_none());
+    assert!(!file.is_deleting() && discarded_lens(&file).is_empty());
+}
+
+#[tokio::test]
+async fn a_deletion_continues_after_a_restart_and_ends_with_a_compaction() {
+    let folder = tempfile::tempdir().unwrap();
+    let (file, _) = load(folder.path()).await;
+    let (few, many) = few_and_many(2, 200);
+    save(&file, Some(&many));
+    assert!(file.save(&save_of(Some(&few))).unwrap().is_some(), "the caller frees the old rows");
+    assert_eq!(discarded_lens(&file), [202]);
+    file.delete_step();
+    assert_eq!(discarded_lens(&file), [133]);
+    let file = reopen(file, &few).await;
+    assert!(!file.is_deleting(), "the file stays untouched until the first save");
+    save_only(&file, None);
+    assert_eq!(discarded_lens(&file), [133]);
+    assert!(size(&file) > 8 * MIB, "{}", size(&file));
+    save(&file, None);
+    assert!(discarded_lens(&file).is_empty());
+    assert!(size(&file) < 4 * MIB, "{}", size(&file));
+    reopen(file, &few).await;
+}
+
+#[test]
+fn a_postponed_check_is_due_only_with_few_rows() {
+    let mut schedule = space::Schedule::default();
+    schedule.postpone();
+    assert_eq!([100, 8, 8].map(|mib| schedule.take_due(mib * MIB)), [false, true, false]);
+}
+
+#[tokio::test]
+async fn discarded_rows_do_not_pile_up_without_steps() {
+    let folder = tempfile::tempdir().unwrap();
+    let (file, _) = load(folder.path()).await;
+    let (none, many) = few_and_many(0, 200);
+    let (_, half) = few_and_many(0, 100);
+    save(&file, Some(&many));
+    save_only(&file, Some(&none));
+    for (rows, lens) in [(&half, &[100][..]), (&none, &[100, 100]), (&many, &[]), (&none, &[200])] {
+        save_only(&file, Some(rows));
+        assert_eq!(discarded_lens(&file), lens);
+    }
+    reopen(file, &none).await;
+}
+
+#[tokio::test]
+async fn a_failed_step_loses_nothing_and_waits_for_a_snapshot() {
+    let folder = tempfile::tempdir().unwrap();
+    let (file, _) = load(folder.path()).await;
+    let (few, many) = few_and_many(2, 100);
+    save(&file, Some(&many));
+    save_only(&file, Some(&few));
+    let moved = folder.path().join("moved");
+    std::fs::rename(&file.path, &moved).unwrap();
+    file.delete_step();
+    std::fs::rename(&moved, &file.path).unwrap();
+    save(&file, None);
+    assert_eq!(discarded_lens(&file), [102]);
+    save(&file, Some(&few));
+    assert!(discarded_lens(&file).is_empty());
+    reopen(file, &few).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_writer_saves_during_a_deletion_and_finishes_it_unasked() {
+    let folder = tempfile::tempdir().unwrap();
+    let tables = start("a@h", TablesConfig::alone()).await;
+    let node = tables.node().clone();
+    let (file, _) = File::load(folder.path().join("tables"), &node, true).await.unwrap();
+    let (few, many) = few_and_many(2, 200);
+    save(&file, Some(&many));
+    let supervisor = starlings_runtime::Supervisor::one_for_one();
+    let _supervisor =
+        supervisor.child(child(tables, Arc::clone(&file))).start(&node).await.unwrap();
+    let until = async |is_reached: &dyn Fn() -> bool| {
+        let began = tokio::time::Instant::now();
+        while !is_reached() {
+            assert!(began.elapsed() < DEADLINE);
+            tokio::time::sleep(Duration::from_millis(1)).await;
+        }
+    };
+    file.begin(&node, save_of(Some(&few)));
+    until(&|| discarded_lens(&file) == [133]).await;
+    file.begin(&node, save_of(None));
+    until(&|| file.due.lock().is_none()).await;
+    assert_eq!(discarded_lens(&file), [133]);
+    until(&|| !file.is_deleting()).await;
+    assert!(discarded_lens(&file).is_empty());
+    assert!(size(&file) < 4 * MIB, "{}", size(&file));
 }
