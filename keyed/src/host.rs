@@ -279,6 +279,7 @@ impl Host {
     fn noticed(&mut self, notice: Notice, cx: &mut Cx<Self>) {
         match notice {
             Notice::Settled(key) => self.send_note(self.shard_of(&key), &key),
+            Notice::Passivated(key) => _ = self.passivate_key(self.shard_of(&key), &key, cx),
             Notice::Passivating(key) => {
                 _ = self.passivate_on_request(self.shard_of(&key), &key, cx);
             }

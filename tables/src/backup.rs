@@ -74,6 +74,10 @@ enum Fault {
         "the path already has a backup of another Raft group, so it was not replaced: check that this node has the cluster's rows, and use a new path"
     )]
     OtherFamily,
+    #[error(
+        "the path already has a backup of a later version, so it was not replaced: check that this node has not started from an old file, and use a new path"
+    )]
+    LaterVersion,
 }
 
 impl Tables {

@@ -14,6 +14,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use starlings_replication::proto::batch::{self, Batch, Need};
 use starlings_runtime::NodeId;
+use tokio::task::coop::consume_budget;
 use tokio::time::{Instant, sleep, sleep_until};
 
 use crate::error::{TableError, counted};
@@ -106,6 +107,7 @@ impl Tables {
         table: &str,
         key: &[u8],
     ) -> Result<Arc<View>, TableError> {
+        consume_budget().await;
         if let Some(view) = self.shared().view.load_full() {
             return Ok(view);
         }

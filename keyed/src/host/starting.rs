@@ -224,7 +224,7 @@ impl Host {
         }
         let node = cx.node().clone();
         let host = self.pid.clone();
-        handoff.set_host(host.clone());
+        handoff.set_host(host.clone(), self.rules.shutdown);
         handoff.on_wait(Box::new(move || _ = node.notify(&host, Blocked(id))));
 
         let is_free = self.starts.has_room() && !self.starts.has_queue();

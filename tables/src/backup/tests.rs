@@ -194,5 +194,19 @@ async fn a_backup_of_another_family_is_not_replaced() {
     tables.backup(&path).await.unwrap();
 }
 
+/// Sequence: a voter has started from an old copy of its file, and is backed up to the usual path.
+// promise: table.backup
+#[tokio::test]
+async fn a_backup_of_a_later_version_is_not_replaced() {
+    let folder = tempfile::tempdir().unwrap();
+    let path = folder.path().join("backup");
+    let tables = start("a@h", TablesConfig::voters(["a@h"])).await;
+    let view = View { rows: Rows::default(), index: 1000, group: tables.view().unwrap().group };
+    let later: Vec<u8> = Encoder::new(&view, vec!["a@h".to_owned()]).flatten().collect();
+    fs::write(&path, &later).unwrap();
+    assert_refused(tables.backup(&path).await, "Backup", "a later version");
+    assert_eq!(fs::read(&path).unwrap(), later);
+}
+
 #[cfg(feature = "durable")]
 mod restore;

@@ -58,7 +58,7 @@ impl BackupWriter {
         let Contents { header, summary } = format::verify(temporary.path())?;
         // Another file may have taken the name while the backup was written.
         check_replaceable(temporary.target())?;
-        check_family(temporary.target(), header.group.family)?;
+        check_superseded(temporary.target(), &header)?;
         temporary.replace_target()?;
         Ok(summary)
     }
@@ -77,10 +77,13 @@ fn check_replaceable(path: &Path) -> Result<(), Fault> {
     }
 }
 
-/// Fails if the path has a backup that may hold rows which the Raft groups of this family never had.
-fn check_family(path: &Path, family: u64) -> Result<(), Fault> {
+/// Fails if the path has a backup that may hold writes which the new backup has never seen.
+fn check_superseded(path: &Path, new: &format::Header) -> Result<(), Fault> {
     match format::open(path).and_then(Decoder::new) {
-        Ok(earlier) if earlier.header().group.family != family => Err(Fault::OtherFamily),
+        Ok(old) if old.header().group.family != new.group.family => Err(Fault::OtherFamily),
+        Ok(old) if old.header().group == new.group && old.header().index > new.index => {
+            Err(Fault::LaterVersion)
+        }
         Err(Fault::Io(error)) if error.kind() == ErrorKind::NotFound => Ok(()),
         // A backup with a damaged header cannot be restored.
         Ok(_) | Err(Fault::Truncated | Fault::Damaged(_)) => Ok(()),

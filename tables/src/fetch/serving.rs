@@ -57,7 +57,7 @@ fn keep(driver: &Arc<Driver<State, Shared>>, view: Arc<View>) {
     let mut snapshots = driver.effects().serving.snapshots.lock();
     if snapshots.is_empty() {
         driver.spawn(drop_unused(Arc::clone(driver)));
-    } else if snapshots.len() >= SNAPSHOTS_MAX {
+    } else if snapshots.len() >= SNAPSHOTS_MAX && !snapshots.contains_key(&view.index) {
         snapshots.pop_first();
     }
     snapshots.insert(view.index, Kept { view, is_used: true });

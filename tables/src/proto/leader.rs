@@ -32,6 +32,10 @@ const LEARNER_AWAY_MAX: Duration = Duration::from_secs(60);
 /// leader's disk.
 const OVERTAKEN_MAX: Duration = Duration::from_secs(1);
 
+/// How many times slower than their slowest recent save the leader must be, too. An election on slow disks costs more than a
+/// slow leader, so where all disks are slow, one quick save must not start a handover.
+const SLOWER_FACTOR: u32 = 4;
+
 #[derive(Debug)]
 pub(super) struct LeaderState {
     pub(super) term: u64,
@@ -60,10 +64,10 @@ pub(super) struct LeaderState {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Disk {
     KeepsUp,
-    /// A majority of fast followers has saved this entry, and the leader has not.
+    /// A majority without the leader has saved this entry, and the leader has not.
     Overtaken {
         index: u64,
-        since: Duration,
+        slow_at: Duration,
     },
     /// The leader hands over if another voter can lead.
     Slow,
@@ -109,7 +113,7 @@ impl LeaderState {
 
     pub(super) fn deadline(&self) -> Duration {
         let slow_at = match self.disk {
-            Disk::Overtaken { since, .. } => Some(since + OVERTAKEN_MAX),
+            Disk::Overtaken { slow_at, .. } => Some(slow_at),
             Disk::KeepsUp | Disk::Slow => None,
         };
         [slow_at, self.reservations.deadline(), self.proposals.deadline()]
@@ -255,21 +259,24 @@ impl LeaderState {
     fn compare_disks(&mut self, now: Duration, replica: &Replica) {
         let stable = replica.log.stable_index();
         match self.disk {
-            Disk::Overtaken { index, since } if stable < index => {
-                if since + OVERTAKEN_MAX <= now {
+            Disk::Overtaken { index, slow_at } if stable < index => {
+                if slow_at <= now {
                     self.disk = Disk::Slow;
                     self.is_review_due = true;
                 }
             }
             Disk::KeepsUp | Disk::Overtaken { .. } => {
-                let is_ahead = |it: &Progress| it.match_index > stable && it.is_fast(now);
-                let is_overtaken = stable < replica.log.last().index
-                    && replica
-                        .log
-                        .config()
-                        .is_quorum(|id| self.followers.get(&id).is_some_and(is_ahead));
-                let overtaken = Disk::Overtaken { index: stable + 1, since: now };
-                self.disk = if is_overtaken { overtaken } else { Disk::KeepsUp };
+                let ahead = || self.followers.iter().filter(|(_, it)| it.match_index > stable);
+                let is_enough = |time: &Duration| {
+                    let is_as_fast =
+                        |id| ahead().any(|(other, it)| *other == id && it.slowest(now) <= *time);
+                    stable < replica.log.last().index && replica.log.config().is_quorum(is_as_fast)
+                };
+                let quorum_time = ahead().map(|(_, it)| it.slowest(now)).filter(is_enough).min();
+                self.disk = quorum_time.map_or(Disk::KeepsUp, |time| Disk::Overtaken {
+                    index: stable + 1,
+                    slow_at: now + OVERTAKEN_MAX.max(SLOWER_FACTOR * time),
+                });
             }
             Disk::Slow => {}
         }

@@ -11,11 +11,7 @@ use super::window::Window;
 use super::wire::{Append, Appended, Body, Echo};
 use super::{HEARTBEAT, SILENCE_MAX, Sizes};
 
-/// A follower that takes longer than this to acknowledge an entry counts as slow.
-const ACKNOWLEDGE_SLOW: Duration = Duration::from_millis(500);
-
-/// For how long it then counts as slow. An election on slow disks costs more than a slow leader, so where all disks are slow,
-/// one quick save must not start a handover.
+/// How long the leader remembers the slowest acknowledgement of a follower.
 const SLOW_MEMORY: Duration = Duration::from_secs(30);
 
 #[derive(Debug)]
@@ -44,7 +40,9 @@ pub(super) struct Progress {
     window: Window,
     /// An entry that is not acknowledged yet, and when it was sent.
     timed: Option<(u64, Duration)>,
-    slow_until: Duration,
+    /// The longest recent wait for an acknowledgement, and when it is forgotten.
+    slowest: Duration,
+    slowest_until: Duration,
     /// The bytes that the leader may append while it [waits](Progress::lags) for this follower: half of what the follower
     /// acknowledges, and one smallest window for each heartbeat.
     credit: u64,
@@ -66,7 +64,8 @@ impl Progress {
             snapshot: None,
             window: Window::new(),
             timed: None,
-            slow_until: Duration::ZERO,
+            slowest: Duration::ZERO,
+            slowest_until: Duration::ZERO,
             credit: 0,
         }
     }
@@ -89,9 +88,9 @@ impl Progress {
             && replica.log.weight(after, replica.last_applied()) > backlog_max
     }
 
-    /// Whether the follower has lately acknowledged all entries quickly.
-    pub(super) fn is_fast(&self, now: Duration) -> bool {
-        self.slow_until <= now
+    /// The longest time that the follower has lately taken to acknowledge an entry.
+    pub(super) fn slowest(&self, now: Duration) -> Duration {
+        if now < self.slowest_until { self.slowest } else { Duration::ZERO }
     }
 
     pub(super) const fn has_credit(&self) -> bool {
@@ -143,9 +142,11 @@ impl Progress {
         if is_matched {
             self.add_credit(log.weight(self.match_index, last) / 2, sizes);
             self.window.on_acknowledged(now, last);
-            let timed = self.timed.take_if(|(index, _)| *index <= last);
-            if timed.is_some_and(|(_, sent_at)| sent_at + ACKNOWLEDGE_SLOW < now) {
-                self.slow_until = now + SLOW_MEMORY;
+            if let Some((_, sent_at)) = self.timed.take_if(|(index, _)| *index <= last)
+                && now.saturating_sub(sent_at) >= self.slowest(now)
+            {
+                self.slowest = now.saturating_sub(sent_at);
+                self.slowest_until = now + SLOW_MEMORY;
             }
             self.match_index = self.match_index.max(last);
             self.known_commit = self.known_commit.max(answer.commit);

@@ -17,8 +17,8 @@ use super::wire::{Command, Op, Request, Sessions, Transaction};
 /// How long a reservation waits for a retry, which may never come. 500 ms: a round trip between continents, and a save.
 const RETRY_WAIT_MAX: Duration = Duration::from_millis(500);
 
-/// How often a session may lose again before it gives up its place. Its first retries can lose to writes that were proposed
-/// before its turn.
+/// How often a session may lose again at rows that it has reserved, before it gives up its place. Its first retries can lose
+/// to writes that were proposed before its turn.
 const LOSSES_MAX: u8 = 4;
 
 /// Most reservations of a leader. Each write is compared with all of them.
@@ -82,33 +82,37 @@ impl Reservations {
         conflicts: &[Conflict],
         sessions: &Sessions,
     ) -> bool {
-        for conflict in conflicts.iter().filter(|_| sessions.open.len() > 1) {
-            self.on_conflict(now, conflict);
+        if sessions.open.len() > 1 {
+            for loss in conflicts.chunk_by(|one, next| one.request == next.request) {
+                self.on_loss(now, loss);
+            }
         }
         let count = self.queue.len();
         self.queue.retain(|reservation| !reservation.is_over(now, sessions));
         self.queue.len() < count
     }
 
-    fn on_conflict(&mut self, now: Duration, Conflict { request, table, span }: &Conflict) {
-        let Request { session, number, .. } = *request;
+    /// Takes the conflicts of one request.
+    fn on_loss(&mut self, now: Duration, conflicts: &[Conflict]) {
+        let Some(Request { session, number, .. }) = conflicts.first().map(|it| it.request) else {
+            return;
+        };
         let retry = Retry::Expected { until: now + RETRY_WAIT_MAX };
-        let mut is_reserved = false;
-        for own in self.queue.iter_mut().filter(|it| it.session == session) {
-            is_reserved |= own.overlaps(table, span);
-            if own.retry == Retry::Arrived(number) {
-                own.retry = retry;
-                own.losses += 1;
+        let count = self.queue.len();
+        for Conflict { table, span, .. } in conflicts {
+            let is_own = |it: &Reservation| it.session == session && it.overlaps(table, span);
+            if self.queue.len() < RESERVATIONS_MAX && !self.queue.iter().any(is_own) {
+                let table = table.clone();
+                let span = span.clone();
+                self.queue.push(Reservation { session, table, span, losses: 0, retry });
             }
         }
-        if !is_reserved && self.queue.len() < RESERVATIONS_MAX {
-            self.queue.push(Reservation {
-                session,
-                table: table.clone(),
-                span: span.clone(),
-                losses: 0,
-                retry,
-            });
+        let has_reserved_more = self.queue.len() > count;
+        for own in &mut self.queue {
+            if own.session == session && own.retry == Retry::Arrived(number) {
+                own.retry = retry;
+                own.losses += u8::from(!has_reserved_more);
+            }
         }
     }
 

@@ -42,7 +42,7 @@ pub(super) struct Journal {
     pub(super) freed_bytes: u64,
 }
 
-/// A transaction that was refused for at least the second time, and the first of its reads that no longer held.
+/// A transaction that was refused for at least the second time, and one of its reads that no longer held.
 #[derive(Debug)]
 pub(super) struct Conflict {
     pub(super) request: Request,
@@ -197,12 +197,16 @@ impl Store {
 
     fn commit(&mut self, index: u64, request: Request, transaction: Transaction<'_>) -> Outcome {
         let Transaction { change, command, is_retry } = transaction;
-        if let Some(read) = change.reads.iter().find(|read| !self.rows.holds(change.at, read)) {
+        let mut stale = change.reads.iter().filter(|it| !self.rows.holds(change.at, it)).peekable();
+        if stale.peek().is_some() {
             // The loser of a lock waits for its release, and does not retry at once.
             let takes_lock = change.writes.iter().any(|write| write.is_owned);
-            if is_retry && !takes_lock && self.journal.conflicts.len() < CONFLICTS_MAX {
-                let table = read.table().to_owned();
-                self.journal.conflicts.push(Conflict { request, table, span: read.span() });
+            if is_retry && !takes_lock {
+                let conflicts = &mut self.journal.conflicts;
+                for read in stale.take(CONFLICTS_MAX.saturating_sub(conflicts.len())) {
+                    let table = read.table().to_owned();
+                    conflicts.push(Conflict { request, table, span: read.span() });
+                }
             }
             return Outcome::Conflict;
         }

@@ -44,6 +44,8 @@ enum Run<T> {
     Expired,
     /// It would race with a line of this node's transactions.
     Busy(Contested),
+    /// It would make such a line run again, although it cannot conflict itself.
+    Disturbs(Contested),
     Writes(T, Submission),
     /// It has written nothing. The result stands if what it has read is not stale.
     Reads(Result<T, TableError>, Basis),
@@ -71,6 +73,8 @@ struct Contention<'a> {
     last_loss: Option<Contested>,
     /// Whether it has lost more than once. It then keeps its turn even at a row that it only reads.
     is_starving: bool,
+    /// Whether it has waited out of fairness alone, in a line that has stalled. It then waits in no other.
+    has_yielded: bool,
     /// Set at the first conflict. Waiting for a turn postpones it.
     deadline: Option<Instant>,
 }
@@ -140,6 +144,7 @@ impl Tables {
             turn: None,
             last_loss: None,
             is_starving: false,
+            has_yielded: false,
             deadline: None,
         };
         if let Some(subject) = strategy.turn_at {
@@ -161,6 +166,9 @@ impl Tables {
             match self.run_on(source, &mut wanted, &mut contention, &mut body).await? {
                 Run::Expired => contention.on_conflict()?,
                 Run::Busy(subject) => contention.wait_for_turn(subject).await?,
+                Run::Disturbs(subject) => {
+                    contention.has_yielded = contention.wait_for_turn(subject).await.is_err();
+                }
                 Run::Writes(value, Submission { bytes, content, kind, basis }) => {
                     match self.write(basis.group, bytes, content, kind).await? {
                         Written::Committed(number, holder) => {
@@ -246,7 +254,11 @@ impl Tx<'_> {
         match outcome {
             Ok(value) if self.has_writes() => {
                 if let Some(subject) = contention.line_to_join(&self) {
-                    return Ok(Run::Busy(subject));
+                    if self.contested().any(|it| it == subject) {
+                        return Ok(Run::Busy(subject));
+                    } else if !contention.has_yielded {
+                        return Ok(Run::Disturbs(subject));
+                    }
                 }
                 let bytes = self.encode(contention.deadline.is_some())?;
                 let content = self.content();
@@ -292,7 +304,10 @@ impl Contention<'_> {
         }
         let lost_again =
             self.last_loss.as_ref().filter(|lost| tx.contested().any(|it| it == **lost));
-        lost_again.cloned().or_else(|| self.tables.shared().turns.first_busy(tx.disturbed()))
+        let turns = &self.tables.shared().turns;
+        let Some(subject) = lost_again.cloned() else { return turns.first_busy(tx.disturbed()) };
+        self.turn = turns.try_take(subject.clone());
+        self.turn.is_none().then_some(subject)
     }
 
     /// Gives up its present turn first, so that two transactions never wait for each other.

@@ -58,17 +58,24 @@ impl Turns {
         if lines.is_empty() { None } else { subjects.find(|subject| lines.contains_key(subject)) }
     }
 
+    /// Takes the turn if nobody has it or waits for it.
+    pub(super) fn try_take(&self, subject: Contested) -> Option<Turn<'_>> {
+        Some(self.join(subject)).filter(|turn| turn.permit.is_some())
+    }
+
     /// Waits for the turn. Returns `None` if no earlier transaction of the line has finished for 5 s.
     pub(super) async fn wait(&self, subject: Contested) -> Option<Turn<'_>> {
+        let mut turn = self.join(subject);
+        if turn.permit.is_none() {
+            turn.permit = Some(turn.line.as_ref()?.reserve(1).await?);
+        }
+        Some(turn)
+    }
+
+    fn join(&self, subject: Contested) -> Turn<'_> {
         let new_line = || Arc::new(FairQueue::new(Limits { writes: 1, bytes: 1, stall: WAIT_MAX }));
         let line = Arc::clone(self.0.write().entry(subject.clone()).or_insert_with(new_line));
-        let mut turn = Turn { turns: self, subject, line: Some(line), permit: None };
-        let line = turn.line.as_ref()?;
-        turn.permit = Some(match line.try_reserve(1) {
-            Some(permit) => permit,
-            None => line.reserve(1).await?,
-        });
-        Some(turn)
+        Turn { turns: self, subject, permit: line.try_reserve(1), line: Some(line) }
     }
 }
 

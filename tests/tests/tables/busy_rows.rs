@@ -192,3 +192,45 @@ fn a_distant_node_and_a_taker_beside_additions_get_their_turns() {
         }
     });
 }
+
+// promise: table.turns
+#[test]
+fn a_reader_of_many_busy_rows_is_not_starved() {
+    for rows in [4, 6, 30] {
+        simulate(async |world| {
+            let [leader, follower, _] = three_voters(&world).await;
+            let table = numbers(&follower).await;
+            fix_delay(&world, 2 * DELAY);
+            for row in 0..rows {
+                let table = numbers(&leader).await;
+                let increment = |old: Option<i64>| Some(old.unwrap_or(0) + 1);
+                world.spawn(async move { while table.update(&row, increment).await.is_ok() {} });
+            }
+            sleep(40 * DELAY).await;
+            let copy = follower.transaction(|tx| {
+                let mut sum = 0;
+                for row in 0..rows {
+                    sum += tx.get(&table, &row)?.unwrap_or(0);
+                }
+                tx.put(&table, &rows, &sum)
+            });
+            copy.await.unwrap();
+        });
+    }
+}
+
+/// Sequence: an `update` has its turn and is not polled, as in the body of a `select!`.
+#[test]
+fn a_put_behind_a_stalled_update_does_not_fail() {
+    simulate(async |world| {
+        let [_, node, _] = three_voters(&world).await;
+        let table = numbers(&node).await;
+        table.put(&0, &0).await.unwrap();
+        fix_delay(&world, DELAY);
+        let mut update = Box::pin(table.update(&0, |_| Some(1)));
+        assert!(tokio::time::timeout(DELAY, &mut update).await.is_err());
+        table.put(&0, &2).await.unwrap();
+        update.await.unwrap();
+        assert_eq!(table.fetch(&0).await.unwrap(), Some(2));
+    });
+}

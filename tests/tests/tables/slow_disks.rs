@@ -52,3 +52,23 @@ fn a_burst_that_takes_long_to_save_fails_no_write() {
         assert!(began.elapsed() > Duration::from_secs(6));
     });
 }
+
+#[test]
+fn one_slow_save_of_a_follower_does_not_keep_a_much_slower_leader() {
+    simulate(async |world| {
+        let config = TablesConfig::voters(LIST).stored_in("tables");
+        let [leader, writer, other] = three_voters_with(&world, config).await;
+        let table = numbers(&writer).await;
+        for (save_time, key) in [(ms(600), 0), (ms(1), 1)] {
+            world.slow_disk(&other, save_time..=save_time);
+            table.put(&key, &0).await.unwrap();
+            tokio::time::sleep(ms(2000)).await;
+        }
+        world.slow_disk(&leader, ms(6000)..=ms(6000));
+        let began = Instant::now();
+        while writer.tables().voters().leader.is_none_or(|it| it == *leader.name()) {
+            let _ = table.put(&0, &0).await;
+            assert!(began.elapsed() < Duration::from_secs(15));
+        }
+    });
+}

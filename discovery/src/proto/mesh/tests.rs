@@ -170,7 +170,8 @@ fn who_asks_is_told_all_and_asked_where_it_is() {
     let mut state = met(&[(1, true), (2, true)]);
     let follow = Output::Follow { node: instance(2, 1).node, address: None };
     let told = know(instance(2, 1), vec![known(1)]);
-    assert_eq!(run(&mut state, says(2, None, true)), [meet(2, false), follow, told]);
+    let listed = Output::Send { to: instance(2, 1), message: Message::Listed };
+    assert_eq!(run(&mut state, says(2, None, true)), [meet(2, false), follow, told, listed]);
 }
 
 /// Sequence: a session is up, and breaks before the peer has sent its address.

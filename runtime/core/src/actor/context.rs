@@ -133,6 +133,9 @@ impl<A: Actor> Cx<A> {
         {
             is_passivating.store(true, Ordering::Relaxed);
         } else {
+            if let Some(handoff) = self.handoff() {
+                handoff.note_passivated(&self.node);
+            }
             self.stop(handoff::passivated());
         }
     }
@@ -474,8 +477,8 @@ impl<A: Actor> Cx<A> {
     }
 
     /// Stops an actor that has passivated itself, once it has sent the replies that it owed.
-    pub(crate) fn finish_passivation(&self) {
-        if self.is_passivating() && !self.awaits_replies() {
+    pub(crate) fn finish_passivation(&mut self) {
+        if self.is_passivating() && !self.has_next() && !self.awaits_replies() {
             self.stop(handoff::passivated());
         }
     }
@@ -557,7 +560,7 @@ impl<A: Actor> Cx<A> {
     /// message could complete.
     fn awaits_replies(&self) -> bool {
         self.extras.as_ref().is_some_and(|extras| extras.deferred.has_any())
-            && (self.tasks.has_any() || self.timers.get().is_some())
+            && (self.tasks.has_any() || self.timers.get().is_some_and(|it| it.has_any()))
     }
 
     /// Consumes the events of [`draining`](crate::life::draining), and returns any other event.

@@ -101,6 +101,10 @@ impl ActorTimers {
         Some(self.cancel_entry(timer).saturating_duration_since(Instant::now()))
     }
 
+    pub(crate) fn has_any(&self) -> bool {
+        !self.set.lock().is_empty()
+    }
+
     pub(crate) fn left(&self, timer: TimerRef) -> Option<Duration> {
         let due = self.set.lock().get(&timer)?.due;
         Some(due.saturating_duration_since(Instant::now()))

@@ -146,6 +146,8 @@ struct Values {
     is_idle: bool,
     /// The host of a keyed actor, which receives its [`Notice`]s.
     host: Option<AnyPid>,
+    /// The `shutdown` time of a keyed actor's type.
+    shutdown_time: Option<Duration>,
     /// Whether the instance was asked to exit, and [settles](super::draining) with its mailbox open.
     is_settling: bool,
     /// How long `terminate` may take, if the instance was asked to exit.
@@ -266,9 +268,11 @@ impl Handoff {
         self.0.lock().name = Some((kind, name));
     }
 
-    /// Sets the actor that receives the [`Notice`]s of a keyed instance.
-    pub fn set_host(&self, host: AnyPid) {
-        self.0.lock().host = Some(host);
+    /// Sets the actor that receives the [`Notice`]s of a keyed instance, and the `shutdown` time of its type.
+    pub fn set_host(&self, host: AnyPid, shutdown_time: Duration) {
+        let mut values = self.0.lock();
+        values.host = Some(host);
+        values.shutdown_time = Some(shutdown_time);
     }
 
     /// Whether the instance was asked to exit, but must still receive the messages of its key, because it may owe replies.
@@ -409,6 +413,16 @@ impl Handoff {
         let mut values = self.0.lock();
         values.is_settling = is_settling && matches!(values.phase, Phase::Waiting | Phase::Started);
         values.terminate_time = Some(terminate_time);
+    }
+
+    /// Limits the time of `terminate` for an instance that passivates itself at once.
+    pub(crate) fn note_passivated(&self, node: &Node) {
+        let mut values = self.0.lock();
+        if values.terminate_time.is_none() {
+            values.terminate_time = values.shutdown_time;
+            drop(values);
+            self.notify_host(node, Notice::Passivated);
+        }
     }
 
     /// Records that the mailbox has been shut. The host must not send the key's messages to the next instance before that.

@@ -26,6 +26,8 @@ pub enum Notice {
     Settled(Arc<str>),
     /// The instance has passivated itself, but still owes replies.
     Passivating(Arc<str>),
+    /// The instance has passivated itself, and exits after its current message.
+    Passivated(Arc<str>),
 }
 
 /// The settings of a hosted instance.

@@ -155,7 +155,7 @@ impl Node {
         self.stop_all(|cell| !cell.core().is_supervised() && !is_system(cell)).await;
         self.advance(Stage::Stopped);
         self.announce_stopping();
-        self.flush_routers().await;
+        self.flush_deliverable().await;
         if self.is_draining() {
             // A call that is cut off when its session closes is not safe to retry, so wait until peers have stopped
             // calling.

@@ -105,6 +105,9 @@ pub(super) trait AnyRouter: Any + Send + Sync {
     /// Whether the router can be dropped without losing a cast.
     fn is_settled(&self) -> bool;
 
+    /// How many casts are queued.
+    fn queued(&self) -> usize;
+
     /// How many casts are queued for an address that some node can host.
     fn deliverable(&self) -> usize;
 
@@ -455,6 +458,10 @@ impl<A: Actor> AnyRouter for Router<A> {
 
     fn is_settled(&self) -> bool {
         self.route.lock().is_settled(Receipt::is_confirmed)
+    }
+
+    fn queued(&self) -> usize {
+        self.route.lock().queued()
     }
 
     fn deliverable(&self) -> usize {

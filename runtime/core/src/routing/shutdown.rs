@@ -7,6 +7,7 @@ use tokio::time::{Instant, timeout};
 
 use super::address::Routing;
 use super::returns::Receipt;
+use super::router::AnyRouter;
 use crate::node::Node;
 use crate::remote::carrier::LaneKey;
 use crate::remote::peer::Peer;
@@ -32,8 +33,17 @@ impl Node {
     /// Waits until the queued casts are in mailboxes. Returns `false` if their delivery has stopped making progress.
     #[doc(hidden)]
     pub async fn flush_routers(&self) -> bool {
+        self.flush_counted(|router| router.queued()).await
+    }
+
+    /// Like [`Node::flush_routers`], but does not wait for casts to an address that no node can host.
+    pub(crate) async fn flush_deliverable(&self) {
+        self.flush_counted(|router| router.deliverable()).await;
+    }
+
+    async fn flush_counted(&self, count: fn(&dyn AnyRouter) -> usize) -> bool {
         let Some(routing) = self.find_extension::<Routing>() else { return true };
-        let queued = || routing.casting_routers().iter().map(|it| it.deliverable()).sum::<usize>();
+        let queued = || routing.casting_routers().iter().map(|it| count(&**it)).sum::<usize>();
         let mut fewest = usize::MAX;
         let mut progress_at = Instant::now();
         while progress_at.elapsed() < STALL_TIMEOUT {

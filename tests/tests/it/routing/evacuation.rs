@@ -8,7 +8,7 @@ use tokio::time::{sleep, timeout};
 
 use super::cluster::{
     DEADLINE, KIND, Load, SHARDS, host, host_all, host_singleton, keys, keys_on, ms, rebalance,
-    secs, simulate_races, start, start_with, stats, workers,
+    secs, simulate_races, start, start_with, stats, supervise, workers,
 };
 use super::worker::{Setup, Worker};
 
@@ -264,5 +264,25 @@ fn queued_casts_have_left_when_the_evacuation_returns() {
         evacuated.unwrap();
         world.power_off(&a);
         setup.journal.expect_notes("x", 10).await;
+    });
+}
+
+/// The singleton that the casts are for is down when the evacuation begins.
+// promise: keyed.evacuate
+#[test]
+fn an_evacuation_waits_for_casts_to_a_name_that_nobody_hosts_yet() {
+    simulate(async |world| {
+        let ([a, b], setup) = (start(&world, ["a", "b"]).await, Setup::default());
+        host_all(&world, &[&a, &b], setup.keyed()).await;
+        (0..10).for_each(|number| a.names().get::<Worker>("billing").note(number).unwrap());
+        let evacuate = async {
+            a.evacuate_keys().await.unwrap();
+            world.power_off(&a);
+        };
+        tokio::join!(evacuate, async {
+            sleep(secs(2)).await;
+            supervise(&b, setup.singleton("billing")).await;
+        });
+        setup.journal.expect_notes("billing", 10).await;
     });
 }

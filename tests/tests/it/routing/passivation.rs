@@ -1,11 +1,14 @@
 //! Passivation of keyed actors: on request, and when they are idle.
 
 use starlings::keyed::KeyedError;
-use starlings::until;
+use starlings::prelude::*;
+use starlings::{TaskDone, until};
 use starlings_tests::simulate;
 use tokio::time::sleep;
 
-use super::cluster::{DEADLINE, Load, host, ms, secs, simulate_races, start, stats, workers};
+use super::cluster::{
+    DEADLINE, Load, host, ms, secs, simulate_races, start, stats, supervise, workers,
+};
 use super::worker::{End, Entry, Setup};
 
 fn idle() -> Entry {
@@ -142,4 +145,63 @@ fn an_actor_that_passivates_itself_waits_for_the_replies_of_its_tasks_for_a_limi
             assert_eq!(setup.journal.count("x", &Entry::Exit("Idle".to_owned())), 1);
         });
     }
+}
+
+#[test]
+fn the_terminate_of_an_actor_that_passivates_itself_has_a_time_limit() {
+    simulate(async |world| {
+        let [a] = start(&world, ["a"]).await;
+        host(&world, &a, Setup { terminate_time: secs(600), ..Setup::default() }.keyed()).await;
+        let worker = workers(&a).get("x");
+        worker.end_in_call(End::Passivate).await.unwrap();
+        assert_eq!(worker.count().timeout(secs(20)).await, Ok(0));
+    });
+}
+
+#[derive(Debug)]
+struct Finish;
+
+/// Replies one event after its task has ended.
+struct Exporter(Option<Reply<()>>);
+
+#[actor(name = "it.exporter")]
+impl Exporter {
+    fn init() -> Self {
+        Self(None)
+    }
+
+    #[call]
+    fn export(&mut self, reply: Reply<()>, cx: &mut Cx<Self>) {
+        self.0 = Some(reply);
+        cx.task(sleep(ms(100)));
+    }
+
+    #[cast]
+    fn leave(&self, cx: &mut Cx<Self>) {
+        cx.passivate();
+    }
+
+    #[info]
+    fn exported(&self, _done: TaskDone<()>, cx: &mut Cx<Self>) {
+        cx.continue_with(Finish);
+    }
+
+    #[info]
+    fn finish(&mut self, _finish: Finish) {
+        self.0.take().unwrap().send(());
+    }
+}
+
+#[test]
+fn an_actor_that_passivates_itself_sends_a_reply_from_a_continuation() {
+    simulate(async |world| {
+        let [a] = start(&world, ["a"]).await;
+        supervise(&a, Keyed::<Exporter>::by(|_| ()).into_child("exporters")).await;
+        let exporter = a.keyed::<Exporter>("exporters").get("x");
+        let (exported, ()) = tokio::join!(async { exporter.export().await }, async {
+            sleep(ms(50)).await;
+            exporter.leave().unwrap();
+        });
+        assert_eq!(exported, Ok(()));
+    });
 }

@@ -339,9 +339,16 @@ fn a_new_copy_takes_the_place_of_one_that_has_left() {
         cluster.world.crash(last);
         let is_full = |it: &Cluster| it.status(0).unwrap().config.members().count() == COPIES_MAX;
         cluster.expect("the group is full", secs(30), is_full);
-        cluster.world.crash(last - 1);
+        // A crashed replica keeps its place for a minute, because it may return.
+        let wait_max = if seed % 2 == 0 {
+            cluster.shut_down(last - 1);
+            secs(20)
+        } else {
+            cluster.world.crash(last - 1);
+            secs(80)
+        };
         cluster.start(last, Disk::Kept);
-        cluster.expect("the node has a replica", secs(20), |it| {
+        cluster.expect("the node has a replica", wait_max, |it| {
             it.world.machine(last).unwrap().view().is_some()
         });
     });
