@@ -129,7 +129,7 @@ fn every_node_of_a_large_cluster_saves_state_and_takes_locks() {
     simulate(async |world| {
         let names = (3..count).map(|number| format!("n{number}@h")).chain(LIST.map(str::to_owned));
         let nodes = world.start_all(names, async |it| it.tables(LIST).start().await).await.unwrap();
-        let tasks = nodes.iter().cloned().map(async |node| {
+        let tasks = nodes.clone().into_iter().map(async |node| {
             node.tables().ready().await.unwrap();
             let counter =
                 node.spawn::<Counter>(()).cluster_name(node.name().as_str()).await.unwrap();

@@ -36,7 +36,7 @@ type Fallible<T> = Result<T, Box<dyn Error>>;
 const SEEDS: u64 = 2;
 
 /// The number of seeds in a short run: as many small ones as fit into a minute in a debug build.
-const SMALL_SEEDS: usize = 6;
+const SMALL_SEEDS: usize = 5;
 
 /// How long the cluster may take to recover once the faults have stopped.
 const RECOVERY: Duration = Duration::from_secs(60);

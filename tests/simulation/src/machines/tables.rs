@@ -243,7 +243,7 @@ impl Node {
             Command::Count(_) if self.is_earlier_release => {}
             Command::Count(number) => self.count(now, number),
             Command::LimitReplicas(count) => {
-                self.state.iter_mut().for_each(|it| it.limit_replicas(count))
+                self.state.iter_mut().for_each(|it| it.limit_replicas(count));
             }
             Command::ActAsEarlierRelease => return self.is_earlier_release = true,
             Command::SlowSaves(span) => self.slow_saves = span,
