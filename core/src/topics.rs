@@ -204,6 +204,7 @@ pub mod supervision {
 /// ```
 #[doc(alias("cluster", "membership"))]
 pub mod nodes {
+    #[cfg(feature = "reports")]
     #[doc(hidden)]
     pub use crate::system::has_peer_data;
     pub use starlings_runtime::{
