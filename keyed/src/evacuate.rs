@@ -20,7 +20,7 @@ pub trait Evacuate {
     /// # Errors
     /// `Unavailable` if no other node hosts one of the keyed actor types. The actors of that type stay here, and those of
     /// the other types move. Also `Unavailable` if `resume_keys` is called before the evacuation is complete. `Undelivered` if
-    /// the actors have moved, but casts to keys or names are still queued on this node 30 s later.
+    /// the actors have moved, but casts to keys or names are still queued on this node 15 s later.
     ///
     /// # Cancel safety
     /// Once polled, the evacuation continues even if the future is dropped.
@@ -43,7 +43,8 @@ impl Evacuate for Node {
             }
         }
         outcome?;
-        let deadline = Instant::now() + CAST_WAIT_MAX;
+        // A cast that expires leaves its queue too, which must not count as a delivery.
+        let deadline = Instant::now() + CAST_WAIT_MAX / 2;
         while !self.flush_routers().await {
             if deadline <= Instant::now() {
                 return Err(KeyedError::Undelivered);

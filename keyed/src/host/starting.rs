@@ -251,7 +251,7 @@ impl Host {
         };
         let failures = self.table.pause(shard, &key).map_or(0, |pause| pause.failures);
         let instance = Instance { id, pid, handoff };
-        let current = Current { instance, phase, askers: Vec::new(), failures };
+        let current = Current { instance, phase, askers: Vec::new(), failures, exit_limit: None };
         self.table.add_current(shard, Arc::clone(&key), current);
         if must_wait {
             self.queue_start(shard, &key, cx);

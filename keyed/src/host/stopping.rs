@@ -22,6 +22,10 @@ use crate::proto::window::TICK;
 /// The keys of all stopping instances, ordered by when the host next checks them.
 pub(super) type Checks = BTreeMap<(Instant, InstanceId), Arc<str>>;
 
+/// The actor of this key has passivated itself, and has not exited within its `shutdown` time.
+#[derive(Debug)]
+pub(super) struct ExitOverdue(pub(super) Arc<str>);
+
 impl Host {
     /// Makes a current instance exit. Casts in the mailbox of one that was still waiting are collected at once.
     pub(super) fn stop(&mut self, shard: Shard, key: Arc<str>, current: Current, cx: &Cx<Self>) {
@@ -71,6 +75,14 @@ impl Host {
             self.invalidate_pids(shard);
         }
         was_running
+    }
+
+    /// The instance stays the current one, so that its exit is handled like any other that it has chosen itself.
+    pub(super) fn limit_exit(&mut self, key: &Arc<str>, cx: &mut Cx<Self>) {
+        let patience = self.patience(cx.node());
+        if let Some(current) = self.table.current(self.shard_of(key), key) {
+            current.exit_limit = Some(cx.timeout(patience, ExitOverdue(Arc::clone(key))));
+        }
     }
 
     pub(super) fn kill(&mut self, shard: Shard, key: &str, instance: &Instance) {

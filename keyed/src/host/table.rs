@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use starlings_registry::proto::names::Value;
 use starlings_runtime::service::{Encoded, Handoff, QueuedStart};
-use starlings_runtime::{AnyPid, NodeInstance, Reply};
+use starlings_runtime::{AnyPid, NodeInstance, Reply, Timeout};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
@@ -78,6 +78,8 @@ pub(super) struct Current {
     pub(super) askers: Vec<Asker>,
     /// How many instances in a row have failed to start before this one.
     pub(super) failures: u32,
+    /// Set when it has passivated itself. If it has not exited by then, the host stops it.
+    pub(super) exit_limit: Option<Timeout>,
 }
 
 /// A sender that waits for a pid, by the call that it has made.

@@ -201,11 +201,14 @@ async fn a_backup_of_a_later_version_is_not_replaced() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("backup");
     let tables = start("a@h", TablesConfig::voters(["a@h"])).await;
-    let view = View { rows: Rows::default(), index: 1000, group: tables.view().unwrap().group };
-    let later: Vec<u8> = Encoder::new(&view, vec!["a@h".to_owned()]).flatten().collect();
-    fs::write(&path, &later).unwrap();
-    assert_refused(tables.backup(&path).await, "Backup", "a later version");
-    assert_eq!(fs::read(&path).unwrap(), later);
+    let own = tables.view().unwrap().group;
+    for (began, index) in [(own.began, 1000), (own.began - 1, 1000), (own.began + 1, 1)] {
+        let view = View { rows: Rows::default(), index, group: Group { began, ..own } };
+        let later: Vec<u8> = Encoder::new(&view, vec!["a@h".to_owned()]).flatten().collect();
+        fs::write(&path, &later).unwrap();
+        assert_refused(tables.backup(&path).await, "Backup", "a later version");
+        assert_eq!(fs::read(&path).unwrap(), later);
+    }
 }
 
 #[cfg(feature = "durable")]

@@ -81,7 +81,7 @@ fn check_replaceable(path: &Path) -> Result<(), Fault> {
 fn check_superseded(path: &Path, new: &format::Header) -> Result<(), Fault> {
     match format::open(path).and_then(Decoder::new) {
         Ok(old) if old.header().group.family != new.group.family => Err(Fault::OtherFamily),
-        Ok(old) if old.header().group == new.group && old.header().index > new.index => {
+        Ok(old) if old.header().group.began > new.group.began || old.header().index > new.index => {
             Err(Fault::LaterVersion)
         }
         Err(Fault::Io(error)) if error.kind() == ErrorKind::NotFound => Ok(()),

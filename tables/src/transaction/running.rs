@@ -166,9 +166,10 @@ impl Tables {
             match self.run_on(source, &mut wanted, &mut contention, &mut body).await? {
                 Run::Expired => contention.on_conflict()?,
                 Run::Busy(subject) => contention.wait_for_turn(subject).await?,
-                Run::Disturbs(subject) => {
-                    contention.has_yielded = contention.wait_for_turn(subject).await.is_err();
-                }
+                Run::Disturbs(subject) => match contention.wait_for_turn(subject).await {
+                    Err(TableError::Contended) => contention.has_yielded = true,
+                    waited => waited?,
+                },
                 Run::Writes(value, Submission { bytes, content, kind, basis }) => {
                     match self.write(basis.group, bytes, content, kind).await? {
                         Written::Committed(number, holder) => {

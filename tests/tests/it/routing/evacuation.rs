@@ -286,3 +286,13 @@ fn an_evacuation_waits_for_casts_to_a_name_that_nobody_hosts_yet() {
         setup.journal.expect_notes("billing", 10).await;
     });
 }
+
+#[test]
+fn an_evacuation_fails_before_a_cast_to_an_absent_name_expires() {
+    simulate(async |world| {
+        let ([a, b], setup) = (start(&world, ["a", "b"]).await, Setup::default());
+        host_all(&world, &[&a, &b], setup.keyed()).await;
+        a.names().get::<Worker>("billing").note(0).unwrap();
+        assert_eq!(a.evacuate_keys().await, Err(KeyedError::Undelivered));
+    });
+}

@@ -1,5 +1,8 @@
 //! Passivation of keyed actors: on request, and when they are idle.
 
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering};
+
 use starlings::keyed::KeyedError;
 use starlings::prelude::*;
 use starlings::{TaskDone, until};
@@ -203,5 +206,38 @@ fn an_actor_that_passivates_itself_sends_a_reply_from_a_continuation() {
             exporter.leave().unwrap();
         });
         assert_eq!(exported, Ok(()));
+    });
+}
+
+#[derive(Debug)]
+struct Leave;
+
+/// Passivates itself just after its start.
+struct Restless;
+
+#[actor(name = "it.restless", spawnable = false)]
+impl Restless {
+    fn init(starts: Arc<AtomicU32>, cx: &mut Cx<Self>) -> Self {
+        starts.fetch_add(1, Ordering::Relaxed);
+        cx.send_after(ms(1), Leave);
+        Self
+    }
+
+    #[info]
+    fn leave(&self, _leave: Leave, cx: &mut Cx<Self>) {
+        cx.passivate();
+    }
+}
+
+#[test]
+fn a_kept_actor_that_passivates_itself_at_once_restarts_after_pauses() {
+    simulate(async |world| {
+        let ([a], starts) = (start(&world, ["a"]).await, Arc::new(AtomicU32::new(0)));
+        let counter = Arc::clone(&starts);
+        let keyed = Keyed::<Restless>::by(move |_| Arc::clone(&counter));
+        supervise(&a, keyed.into_child("restless")).await;
+        a.keyed::<Restless>("restless").keep("x").await.unwrap();
+        sleep(secs(5)).await;
+        assert!((2..10).contains(&starts.load(Ordering::Relaxed)), "{starts:?}");
     });
 }
