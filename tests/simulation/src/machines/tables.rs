@@ -492,9 +492,14 @@ impl Node {
             self.writes.remove(&own);
         }
         let committed = |index| {
-            let view =
-                self.view.clone().or_else(|| self.guest_view()).filter(|view| view.index >= index);
-            view.expect("a writer reads its own write").group
+            let Some(view) = self.view.clone().or_else(|| self.guest_view()) else {
+                // A guest that has just become a replica shows no rows until it is up to date.
+                let status =
+                    self.state.as_ref().map(State::status).filter(|it| it.applied >= index);
+                return status.and_then(|it| it.group).expect("the replica has the write");
+            };
+            assert!(view.index >= index, "a writer reads its own write");
+            view.group
         };
         match (answer, lock) {
             (Answer::Done(Outcome::Committed(index)), Some(key)) => {

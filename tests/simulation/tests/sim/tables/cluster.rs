@@ -291,6 +291,12 @@ impl Cluster {
         self.expect("the group is complete", secs(30), Self::is_whole);
         (0..len).for_each(|node| self.write(node));
         self.world.run_for(secs(15));
+        // Slow saves that were injected earlier may have delayed these writes.
+        self.until(secs(15), |it| {
+            let nodes = || (0..len).filter_map(|node| it.world.machine(node));
+            let indexes = || nodes().filter_map(|node| Some(node.view()?.index));
+            nodes().all(|node| !node.is_waiting()) && indexes().min() == indexes().max()
+        });
         self.world.rest();
     }
 }
