@@ -18,7 +18,8 @@ pub struct TablesSerial {
     /// Whether a quorum of voters may lose their state, so that a new Raft group replaces the old one.
     may_lose_quorum: bool,
     groups: BTreeMap<(u64, u64, u64), History>,
-    refused: BTreeSet<u64>,
+    /// The refused writes, each with the time at which the latest Raft group had begun then.
+    refused: BTreeMap<u64, u64>,
     /// For each fresh read, the last entry of each group that any node had seen when the read began.
     reads: BTreeMap<u64, BTreeMap<(u64, u64, u64), u64>>,
 }
@@ -72,7 +73,10 @@ impl TablesSerial {
                 })
             }
             Event::Refused(number) => {
-                check(self.refused.insert(*number), || format!("{number} is answered twice"))
+                let latest = self.groups.keys().map(|(_, began, _)| *began).max().unwrap_or(0);
+                check(self.refused.insert(*number, latest).is_none(), || {
+                    format!("{number} is answered twice")
+                })
             }
             Event::Reads(number) => {
                 let seen = self
@@ -119,7 +123,10 @@ impl TablesSerial {
 
     fn check_answers(&mut self, View { rows, group, .. }: &View) -> Result<(), String> {
         let version = |number: &u64| rows.get(DONE, &number.to_be_bytes()).map(Row::version);
-        if let Some(number) = self.refused.iter().find(|number| version(number).is_some()) {
+        // A reform commits the survivor's whole log, which may have a write that the lost voters replaced and then refused.
+        let binding = |(_, began): &(&u64, &u64)| !self.may_lose_quorum || group.began <= **began;
+        let mut refused = self.refused.iter().filter(binding).map(|(number, _)| number);
+        if let Some(number) = refused.find(|number| version(number).is_some()) {
             return Err(format!("{number} was refused, and is applied"));
         }
         let may_lose_quorum = self.may_lose_quorum;
