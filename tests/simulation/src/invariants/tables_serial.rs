@@ -18,8 +18,9 @@ pub struct TablesSerial {
     /// Whether a quorum of voters may lose their state, so that a new Raft group replaces the old one.
     may_lose_quorum: bool,
     groups: BTreeMap<(u64, u64, u64), History>,
-    /// The refused writes, each with the time at which the latest Raft group had begun then.
-    refused: BTreeMap<u64, u64>,
+    refused: BTreeSet<u64>,
+    /// For each write, when the latest Raft group had begun at the time of its request.
+    asked: BTreeMap<u64, u64>,
     /// For each fresh read, the last entry of each group that any node had seen when the read began.
     reads: BTreeMap<u64, BTreeMap<(u64, u64, u64), u64>>,
 }
@@ -72,11 +73,13 @@ impl TablesSerial {
                     "two groups have acknowledged writes".to_owned()
                 })
             }
+            Event::Asked(number) => {
+                let latest = self.groups.keys().map(|(_, began, _)| *began).max();
+                self.asked.extend(latest.map(|began| (*number, began)));
+                Ok(())
+            }
             Event::Refused(number) => {
-                let latest = self.groups.keys().map(|(_, began, _)| *began).max().unwrap_or(0);
-                check(self.refused.insert(*number, latest).is_none(), || {
-                    format!("{number} is answered twice")
-                })
+                check(self.refused.insert(*number), || format!("{number} is answered twice"))
             }
             Event::Reads(number) => {
                 let seen = self
@@ -113,19 +116,17 @@ impl TablesSerial {
             Event::DiscardedRows => {
                 Err("a node has discarded its rows before it had their replacement".to_owned())
             }
-            Event::Asked(_)
-            | Event::Unknown(_)
-            | Event::Fresh(..)
-            | Event::Lost(_)
-            | Event::Reformed(_) => Ok(()),
+            Event::Unknown(_) | Event::Fresh(..) | Event::Lost(_) | Event::Reformed(_) => Ok(()),
         }
     }
 
     fn check_answers(&mut self, View { rows, group, .. }: &View) -> Result<(), String> {
         let version = |number: &u64| rows.get(DONE, &number.to_be_bytes()).map(Row::version);
         // A reform commits the survivor's whole log, which may have a write that the lost voters replaced and then refused.
-        let binding = |(_, began): &(&u64, &u64)| !self.may_lose_quorum || group.began <= **began;
-        let mut refused = self.refused.iter().filter(binding).map(|(number, _)| number);
+        let is_reformed_since = |number| {
+            self.may_lose_quorum && self.asked.get(number).is_some_and(|began| *began < group.began)
+        };
+        let mut refused = self.refused.iter().filter(|number| !is_reformed_since(*number));
         if let Some(number) = refused.find(|number| version(number).is_some()) {
             return Err(format!("{number} was refused, and is applied"));
         }
