@@ -2,6 +2,7 @@
 
 use starlings::prelude::*;
 use starlings::until;
+use starlings_testing::World;
 use starlings_tests::simulate;
 use tokio::time::sleep;
 
@@ -83,17 +84,29 @@ fn the_casts_of_an_instance_that_has_lost_its_strong_name_are_not_handed_off() {
     });
 }
 
+/// Starts the singleton `x` on `host`, calls it once, and adds a standby. Returns the supervisor on `host`.
+async fn start_with_standby(
+    world: &World,
+    setup: &Setup,
+    host: &Node,
+    standby: &Node,
+    worker: &Ref<Worker>,
+) -> Pid<Supervisor> {
+    let supervisor = Supervisor::one_for_one().child(setup.singleton("x"));
+    let supervisor = supervisor.start(host).await.unwrap();
+    worker.count().await.unwrap();
+    sleep(secs(1)).await;
+    host_singleton(world, &[standby], setup, "x").await;
+    supervisor
+}
+
 /// The old instance loses no conflict: it exits during the partition, and its backlog waits for an owner.
 #[test]
 fn a_backlog_that_arrives_after_a_later_call_becomes_dead_letters() {
     simulate(async |world| {
         let ([a, b, sender], setup) = (start(&world, ["a", "b", "sender"]).await, Setup::default());
-        let supervisor = Supervisor::one_for_one().child(setup.singleton("x"));
-        let supervisor = supervisor.start(&a).await.unwrap();
         let (worker, letters) = (sender.names().get::<Worker>("x"), b.dead_letters());
-        worker.count().await.unwrap();
-        sleep(secs(1)).await;
-        host_singleton(&world, &[&b], &setup, "x").await;
+        let supervisor = start_with_standby(&world, &setup, &a, &b, &worker).await;
         cast_slowly(&worker);
         sleep(ms(50)).await;
         world.partition(&[&a], &[&b, &sender]);
@@ -111,12 +124,8 @@ fn a_backlog_that_arrives_after_a_later_call_becomes_dead_letters() {
 fn casts_that_were_in_a_mailbox_when_a_session_was_lost_do_not_follow_a_later_call() {
     simulate(async |world| {
         let ([a, b, sender], setup) = (start(&world, ["a", "b", "sender"]).await, Setup::default());
-        let supervisor = Supervisor::one_for_one().child(setup.singleton("x"));
-        let supervisor = supervisor.start(&a).await.unwrap();
         let (worker, letters) = (sender.names().get::<Worker>("x"), b.dead_letters());
-        worker.count().await.unwrap();
-        sleep(secs(1)).await;
-        host_singleton(&world, &[&b], &setup, "x").await;
+        let supervisor = start_with_standby(&world, &setup, &a, &b, &worker).await;
         (0..CASTS).for_each(|number| worker.note_slowly(number, ms(500)).unwrap());
         sleep(ms(50)).await;
         world.partition(&[&a], &[&b, &sender]);
