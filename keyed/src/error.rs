@@ -47,9 +47,9 @@ pub enum KeyedError {
     /// The cast was not sent.
     #[error(transparent)]
     Cast(#[from] CastError),
-    /// The keyed actors have left this node, but casts to keys or names are still queued on it.
+    /// The keyed actors have left this node, but casts to keys or names are still queued on it, or have become dead letters.
     #[error(
-        "the keyed actors have left this node, but casts are still queued on it, and would be lost with it: stop its senders, and call `evacuate_keys` again"
+        "the keyed actors have left this node, but not all of its casts were delivered: `Node::dead_letters` reports those that were dropped, and another call of `evacuate_keys` waits for those that are still queued"
     )]
     Undelivered,
     /// The node that hosts the key runs a release that cannot passivate an actor on request. The actor keeps running.

@@ -1,12 +1,16 @@
 //! Moving all keyed actors off a node that keeps running.
 
-use starlings_runtime::service::CAST_WAIT_MAX;
+use std::time::Duration;
+
 use starlings_runtime::{CALL_TIMEOUT_MAX, Node, Pid};
 use tokio::time::Instant;
 
 use crate::error::KeyedError;
 use crate::host::{Host, HostMethods as _};
 use crate::service;
+
+/// How long an evacuation waits for the casts that are queued on its node, once the actors have left.
+const FLUSH_WAIT_MAX: Duration = Duration::from_secs(15);
 
 /// Adds methods to `Node` that empty it of keyed actors without stopping it, for example before maintenance.
 #[doc(alias("cordon", "decommission"))]
@@ -20,7 +24,7 @@ pub trait Evacuate {
     /// # Errors
     /// `Unavailable` if no other node hosts one of the keyed actor types. The actors of that type stay here, and those of
     /// the other types move. Also `Unavailable` if `resume_keys` is called before the evacuation is complete. `Undelivered` if
-    /// the actors have moved, but casts to keys or names are still queued on this node 15 s later.
+    /// the actors have moved, but a cast has become a dead letter on this node meanwhile, or is still queued on it 15 s later.
     ///
     /// # Cancel safety
     /// Once polled, the evacuation continues even if the future is dropped.
@@ -35,6 +39,7 @@ impl Evacuate for Node {
         let ask = |(kind, host): (String, Pid<Host>)| {
             (kind, host.evacuate().timeout(CALL_TIMEOUT_MAX).send())
         };
+        let dead_letters = self.dead_letters();
         let mut outcome = Ok(());
         for (kind, answer) in own_hosts(self).into_iter().map(ask).collect::<Vec<_>>() {
             // A host that has exited has no actors either.
@@ -43,14 +48,13 @@ impl Evacuate for Node {
             }
         }
         outcome?;
-        // A cast that expires leaves its queue too, which must not count as a delivery.
-        let deadline = Instant::now() + CAST_WAIT_MAX / 2;
+        let deadline = Instant::now() + FLUSH_WAIT_MAX;
         while !self.flush_routers().await {
             if deadline <= Instant::now() {
                 return Err(KeyedError::Undelivered);
             }
         }
-        Ok(())
+        if dead_letters.is_empty() { Ok(()) } else { Err(KeyedError::Undelivered) }
     }
 
     fn resume_keys(&self) {

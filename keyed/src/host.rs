@@ -46,7 +46,7 @@ pub(crate) use leaving::Leave;
 use leaving::{Leaving, Stop};
 use moving::{NotesExpired, Overdue};
 use starting::{Blocked, Exited, PauseOver, Started, Starts};
-use stopping::{Checks, ExitOverdue};
+use stopping::Checks;
 use sweeping::Sweep;
 use table::{Asker, Counts, Stage, Table};
 use troubles::{Trouble, Troubles};
@@ -279,7 +279,6 @@ impl Host {
     fn noticed(&mut self, notice: Notice, cx: &mut Cx<Self>) {
         match notice {
             Notice::Settled(key) => self.send_note(self.shard_of(&key), &key),
-            Notice::Passivated(key) => self.limit_exit(&key, cx),
             Notice::Passivating(key) => {
                 _ = self.passivate_on_request(self.shard_of(&key), &key, cx);
             }
@@ -312,11 +311,6 @@ impl Host {
     #[info]
     fn overdue(&mut self, overdue: Overdue) {
         self.release(overdue.0);
-    }
-
-    #[info]
-    fn exit_overdue(&mut self, overdue: ExitOverdue, cx: &mut Cx<Self>) {
-        self.passivate_on_request(self.shard_of(&overdue.0), &overdue.0, cx);
     }
 
     #[info]

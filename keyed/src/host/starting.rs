@@ -17,8 +17,8 @@ use super::{Failure, Found, Host, Refusal};
 use crate::proto::Shard;
 use crate::proto::window::Window;
 
-/// The delay before the next start, after a failed start or after a kept actor has exited within this time. Callers
-/// get the error at once meanwhile, and a broken key costs one `init` per second.
+/// The delay before the next start, after a failed start or an exit that could repeat at once. A broken key therefore costs
+/// one `init` per second.
 pub(super) const PAUSE: Duration = Duration::from_secs(1);
 
 /// After this many failed starts in a row, the casts that wait for a key become dead letters.
@@ -75,6 +75,8 @@ pub(super) struct Exited {
     pub(super) id: InstanceId,
     pub(super) reason: Option<ExitReason>,
     pub(super) has_taken_messages: bool,
+    /// Whether it has run for less than [`PAUSE`].
+    pub(super) is_young: bool,
 }
 
 /// `init` waits for another actor, which may be queued behind it.
@@ -250,8 +252,8 @@ impl Host {
             Phase::Starting
         };
         let failures = self.table.pause(shard, &key).map_or(0, |pause| pause.failures);
-        let instance = Instance { id, pid, handoff };
-        let current = Current { instance, phase, askers: Vec::new(), failures, exit_limit: None };
+        let instance = Instance { id, pid, handoff, failures };
+        let current = Current { instance, phase, askers: Vec::new() };
         self.table.add_current(shard, Arc::clone(&key), current);
         if must_wait {
             self.queue_start(shard, &key, cx);
@@ -312,7 +314,7 @@ impl Host {
         let current = self.table.current(shard, &key).filter(|it| it.instance.id == id);
         match (current, outcome) {
             (Some(current), Ok(at)) => {
-                current.phase = Phase::Running(Usage { started_at: at, used_at: at, handled: 0 });
+                current.phase = Phase::Running(Usage { used_at: at, handled: 0 });
                 let pid = current.instance.pid.as_ref().filter(|_| is_open);
                 for asker in std::mem::take(&mut current.askers) {
                     asker.send(pid.map(|pid| found(pid, idle)).ok_or(Refusal::Later));
@@ -327,17 +329,25 @@ impl Host {
                 for asker in current.askers {
                     asker.send(Err(refusal.clone()));
                 }
-                let pause =
-                    Pause { after: id, failure: Some(failure), failures: current.failures + 1 };
-                self.pause(shard, key, pause, cx);
+                let failures = current.instance.failures + 1;
+                self.pause(shard, key, Pause { after: id, failure: Some(failure), failures }, cx);
             }
             (None, Ok(_)) => {}
-            (None, Err(_)) => self.on_stopped(shard, &key, id, cx),
+            (None, Err(_)) => {
+                if self.remove_exited(shard, &key, id).is_some() {
+                    self.continue_key(shard, &key, cx);
+                    self.on_stop_finished(cx);
+                }
+            }
         }
     }
 
     /// Starts no instance of a key for a while.
     pub(super) fn pause(&mut self, shard: Shard, key: Arc<str>, mut pause: Pause, cx: &Cx<Self>) {
+        // A successor that is already waiting gives its casts back, so that they wait with the key.
+        if let Some(waiting) = self.table.take_current(shard, &key) {
+            self.stop(shard, Arc::clone(&key), waiting, cx);
+        }
         if pause.failures >= FAILURES_MAX {
             let exits = "the actor exits before it handles a message";
             self.drop_backlog(shard, &key, pause.failure.as_ref().map_or(exits, |it| &it.text));
@@ -380,14 +390,16 @@ fn report_start(
     let host = AnyPid::from(cx.pid());
     Box::new(move |outcome| {
         let pid = outcome.as_ref().ok().copied();
-        let outcome = outcome.map(|_| Instant::now());
+        let started_at = Instant::now();
+        let outcome = outcome.map(|_| started_at);
         let started = Started { key: Arc::clone(&key), id, outcome };
         node.notify_lazily(&host, started, &|| pid.is_none() || !unawaited.is(id));
         if let Some(pid) = pid {
             node.clone().at_end(pid, move || {
                 let reason = handoff.exit_reason();
                 let has_taken_messages = handoff.has_taken_messages();
-                node.notify(&host, Exited { key, id, reason, has_taken_messages });
+                let is_young = started_at.elapsed() < PAUSE;
+                node.notify(&host, Exited { key, id, reason, has_taken_messages, is_young });
             });
         }
     })

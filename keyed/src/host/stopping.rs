@@ -12,8 +12,8 @@ use starlings_runtime::{Cx, ExitReason, Node};
 use tokio::time::Instant;
 
 use super::Host;
-use super::starting::{Exited, PAUSE};
-use super::table::{Current, Instance, InstanceId, Pause, Phase, Stopping};
+use super::starting::Exited;
+use super::table::{Current, Instance, InstanceId, Pause, Phase, Stage, Stopping};
 use super::troubles::Trouble;
 use crate::host::Refusal;
 use crate::proto::Shard;
@@ -21,10 +21,6 @@ use crate::proto::window::TICK;
 
 /// The keys of all stopping instances, ordered by when the host next checks them.
 pub(super) type Checks = BTreeMap<(Instant, InstanceId), Arc<str>>;
-
-/// The actor of this key has passivated itself, and has not exited within its `shutdown` time.
-#[derive(Debug)]
-pub(super) struct ExitOverdue(pub(super) Arc<str>);
 
 impl Host {
     /// Makes a current instance exit. Casts in the mailbox of one that was still waiting are collected at once.
@@ -77,14 +73,6 @@ impl Host {
         was_running
     }
 
-    /// The instance stays the current one, so that its exit is handled like any other that it has chosen itself.
-    pub(super) fn limit_exit(&mut self, key: &Arc<str>, cx: &mut Cx<Self>) {
-        let patience = self.patience(cx.node());
-        if let Some(current) = self.table.current(self.shard_of(key), key) {
-            current.exit_limit = Some(cx.timeout(patience, ExitOverdue(Arc::clone(key))));
-        }
-    }
-
     pub(super) fn kill(&mut self, shard: Shard, key: &str, instance: &Instance) {
         if let Some(pid) = &instance.pid {
             self.service.node().kill_hosted(pid);
@@ -100,7 +88,7 @@ impl Host {
     }
 
     pub(super) fn on_exited(&mut self, exited: Exited, cx: &Cx<Self>) {
-        let Exited { key, id, reason, has_taken_messages } = exited;
+        let Exited { key, id, reason, has_taken_messages, is_young } = exited;
         if reason.as_ref().is_some_and(|reason| reason.kind() == "Idle") {
             self.passivations += 1;
         }
@@ -108,35 +96,37 @@ impl Host {
             self.troubles.note(Trouble::Crash, 1, (Some(&key), &reason), cx.node());
         }
         let shard = self.shard_of(&key);
-        if self.table.current(shard, &key).is_none_or(|current| current.instance.id != id) {
-            return self.on_stopped(shard, &key, id, cx);
+        let Some(failures) = self.remove_exited(shard, &key, id) else { return };
+        // A sender, the backlog or `keep` would start the next instance at once, and it could exit in the same way.
+        let is_futile = !has_taken_messages && (is_young || self.table.has_backlog(shard, &key));
+        let may_repeat = is_futile || is_young && self.table.is_kept(shard, &key);
+        if may_repeat && self.table.stage(shard) == Stage::Open {
+            let failures = if is_futile { failures + 1 } else { 0 };
+            self.pause(shard, key, Pause { after: id, failure: None, failures }, cx);
+        } else {
+            self.continue_key(shard, &key, cx);
         }
-        let Some(current) = self.table.take_current(shard, &key) else { return };
-        self.collect(shard, &key, &current.instance);
+        self.on_stop_finished(cx);
+    }
+
+    /// Removes an instance that has exited, and returns its [`Instance::failures`]. Returns `None` if it was killed and
+    /// removed earlier.
+    pub(super) fn remove_exited(&mut self, shard: Shard, key: &str, id: InstanceId) -> Option<u32> {
+        if let Some(stopping) = self.table.stopping(shard, key).filter(|it| it.instance.id == id) {
+            let failures = stopping.instance.failures;
+            self.remove_stopping(shard, key);
+            return Some(failures);
+        }
+        self.table.current(shard, key).filter(|it| it.instance.id == id)?;
+        let Current { instance, .. } = self.table.take_current(shard, key)?;
+        self.collect(shard, key, &instance);
         self.invalidate_pids(shard);
-        // Both would be restarted at once, and could exit again at once.
-        let is_young =
-            matches!(&current.phase, Phase::Running(it) if it.started_at.elapsed() < PAUSE);
-        let is_futile = !has_taken_messages && self.table.has_backlog(shard, &key);
-        if is_futile || is_young && self.table.is_kept(shard, &key) {
-            let failures = if is_futile { current.failures + 1 } else { 0 };
-            return self.pause(shard, key, Pause { after: id, failure: None, failures }, cx);
-        }
-        self.continue_key(shard, &key, cx);
+        Some(instance.failures)
     }
 
     /// Makes senders ask again for the pids of a shard.
     pub(super) fn invalidate_pids(&self, shard: Shard) {
         self.service.apply(|state, now, outbox| state.void_pids(now, (&self.kind, shard), outbox));
-    }
-
-    /// An instance that is not the current one has exited.
-    pub(super) fn on_stopped(&mut self, shard: Shard, key: &str, id: InstanceId, cx: &Cx<Self>) {
-        if self.table.stopping(shard, key).is_some_and(|stopping| stopping.instance.id == id) {
-            self.remove_stopping(shard, key);
-            self.continue_key(shard, key, cx);
-            self.on_stop_finished(cx);
-        }
     }
 
     /// Removes a stopping instance. What it has left stays here, or follows its shard.
@@ -165,7 +155,7 @@ impl Host {
         let patience = self.patience(node);
         let host_stopped_at = self.stop.as_ref().map(|stop| stop.asked_at);
         let Some(stopping) = self.table.stopping(shard, &key) else { return };
-        let Instance { id, pid, handoff } = &stopping.instance;
+        let Instance { id, pid, handoff, .. } = &stopping.instance;
         if handoff.is_terminating() {
             stopping.terminating_since.get_or_insert(now);
         } else {

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use starlings_registry::proto::names::Value;
 use starlings_runtime::service::{Encoded, Handoff, QueuedStart};
-use starlings_runtime::{AnyPid, NodeInstance, Reply, Timeout};
+use starlings_runtime::{AnyPid, NodeInstance, Reply};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
@@ -68,6 +68,8 @@ pub(super) struct Instance {
     /// `None` if the start failed before the actor had a mailbox.
     pub(super) pid: Option<AnyPid>,
     pub(super) handoff: Arc<Handoff>,
+    /// How many instances in a row before this one have failed to start, or have exited without taking a message.
+    pub(super) failures: u32,
 }
 
 /// The instance that receives the new messages of a key.
@@ -76,10 +78,6 @@ pub(super) struct Current {
     pub(super) phase: Phase,
     /// The senders that want its pid once it has started.
     pub(super) askers: Vec<Asker>,
-    /// How many instances in a row have failed to start before this one.
-    pub(super) failures: u32,
-    /// Set when it has passivated itself. If it has not exited by then, the host stops it.
-    pub(super) exit_limit: Option<Timeout>,
 }
 
 /// A sender that waits for a pid, by the call that it has made.
@@ -115,7 +113,6 @@ pub(super) enum Phase {
 }
 
 pub(super) struct Usage {
-    pub(super) started_at: Instant,
     /// When the actor was last known to be in use, and how many messages it had taken then.
     pub(super) used_at: Instant,
     pub(super) handled: u64,

@@ -38,8 +38,8 @@ use crate::message::reply::Reply;
 use crate::node::alarm::Alarm;
 use crate::pid::{AnyPid, Pid};
 use crate::proto::supervision::{
-    ChildError, ChildKey, ChildSelector, Input, Request, RequestId, Rules, Shutdown, State, Stops,
-    Turns,
+    ChildError, ChildKey, ChildSelector, Input, Recovery, Request, RequestId, Rules, Shutdown,
+    State, Stops, Turns,
 };
 use crate::reason::ExitReason;
 use crate::remote::decoding::Origin;
@@ -85,7 +85,7 @@ pub struct Supervisor {
     /// may not have been reported yet.
     drained: BTreeSet<AnyPid>,
     /// The same for the linked actors whose exit does not count towards the restart limit.
-    inherited_crashes: BTreeSet<AnyPid>,
+    inherited_crashes: BTreeMap<AnyPid, Recovery>,
     /// Receives the `Down` of each child that is being stopped. It is created by the first stop.
     listener: Option<DownListener>,
     /// The callers that are waiting for an answer.
@@ -123,7 +123,7 @@ impl Supervisor {
             turns: Turns::default(),
             watched_names: BTreeMap::new(),
             drained: BTreeSet::new(),
-            inherited_crashes: BTreeSet::new(),
+            inherited_crashes: BTreeMap::new(),
             listener: None,
             pending_replies: BTreeMap::new(),
             last_request_id: 0,
@@ -241,8 +241,11 @@ impl Supervisor {
                 record_in_journal(supervisor.any(), "Failed", child, &reason);
             }
         }
-        if self.inherited_crashes.remove(&pid) {
-            self.handle_input(Input::InheritedCrash { pid: pid.clone() }, cx);
+        if let Some(recovery) = self.inherited_crashes.remove(&pid) {
+            if recovery == Recovery::FailOver {
+                self.give_way_to_standbys(&pid, cx);
+            }
+            self.handle_input(Input::InheritedCrash { pid: pid.clone(), recovery }, cx);
         }
         if self.drained.remove(&pid) {
             self.handle_input(Input::Drained { pid: pid.clone() }, cx);
@@ -257,7 +260,7 @@ impl Supervisor {
 
     #[info]
     fn child_crashed_on_inherited_cast(&mut self, crash: InheritedCrash) {
-        self.inherited_crashes.insert(crash.0);
+        self.inherited_crashes.insert(crash.child, crash.recovery);
     }
 
     #[info]
@@ -328,11 +331,14 @@ struct Drained(AnyPid);
 
 /// The event that a linked actor is exiting while it handles casts inherited from its previous instance.
 #[derive(Debug)]
-struct InheritedCrash(AnyPid);
+struct InheritedCrash {
+    child: AnyPid,
+    recovery: Recovery,
+}
 
 /// Tells a supervisor of this node not to count the next restart of its child.
-pub(crate) fn report_inherited_crash(parent: &AnyPid, child: AnyPid) {
-    tell_before_exit(parent, &child.clone(), Info::new(InheritedCrash(child)));
+pub(crate) fn report_inherited_crash(parent: &AnyPid, child: AnyPid, recovery: Recovery) {
+    tell_before_exit(parent, &child.clone(), Info::new(InheritedCrash { child, recovery }));
 }
 
 /// Tells the parent, if it is a supervisor on this node, not to restart its drained child.

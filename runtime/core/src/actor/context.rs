@@ -21,7 +21,6 @@ use crate::life::cell::{ActorCell, AnyCell};
 use crate::life::draining::{CheckDrained, DeferredReplies, DrainMarker};
 use crate::life::gate::{AskGate, Gate};
 use crate::life::handoff::{self, HandOnError, Handoff, ValueReceived};
-use crate::life::hosted::Notice;
 use crate::life::spawn::{Spawn, Spawning};
 use crate::message::reply::Reply;
 use crate::node::Node;
@@ -127,15 +126,11 @@ impl<A: Actor> Cx<A> {
     pub fn passivate(&self) {
         // The host limits the wait.
         if let Some(Extras { handoff: Some(handoff), is_passivating, .. }) = self.extras.as_deref()
+            && handoff.note_passivating(&self.node)
             && handoff.owes_replies()
-            && (is_passivating.load(Ordering::Relaxed)
-                || handoff.notify_host(&self.node, Notice::Passivating))
         {
             is_passivating.store(true, Ordering::Relaxed);
         } else {
-            if let Some(handoff) = self.handoff() {
-                handoff.note_passivated(&self.node);
-            }
             self.stop(handoff::passivated());
         }
     }

@@ -212,8 +212,8 @@ pub(super) fn on_exit(node: &Node, core: &Core, handoff: &Handoff, reason: &Exit
     let Some(parent) = core.parent() else { return };
     let supervisor = BuildHasherDefault::<DefaultHasher>::new().hash_one(parent) as u32;
     let Some(verdict) = handoff.update_crash_history(supervisor, reason) else { return };
-    if verdict.is_exempt {
-        crate::supervisor::report_inherited_crash(parent, core.pid().clone());
+    if let Some(recovery) = verdict.recovery {
+        crate::supervisor::report_inherited_crash(parent, core.pid().clone(), recovery);
     } else if verdict.history.is_hopeless() {
         handoff.drop_barred_backlog(node);
     }

@@ -1,40 +1,35 @@
-//! Which exits of a supervised singleton on inherited casts count towards the restart limit. Pure.
+//! What follows when a supervised singleton exits on an inherited cast. Pure.
 //!
 //! In Erlang, an exit discards the mailbox, so a burst of bad messages counts as one failure. Here the casts survive, so the
-//! exits that they cause are exempt, for as long as the actor works the backlog off.
+//! exits that they cause are exempt from the restart limit. Two rules end a series of such exits:
 //!
-//! A *setback* is an exit of an instance that has inherited at least as many casts as the instance before it. A broken node
-//! causes setbacks, but so does a burst of bad casts while other casts keep arriving. The first setbacks are therefore
-//! exempt, and the later ones count, so that the singleton fails over. If it completes no cast under the next supervisor
-//! either, the casts are the likely cause, and they are dropped before they exhaust that supervisor too.
-//!
-//! Invariant: a series of exempt exits ends. The backlog has shrunk before each of them, except for a bounded number of
-//! setbacks. Only a completed cast resets the number of futile crashes, so casts that arrive too rarely to cause a failover
-//! cannot prolong a series either.
+//! - If instances keep crashing without completing any cast, either the node or the casts are at fault. The singleton first
+//!   moves to a standby. If the crashes continue there, the casts are dropped.
+//! - If instances complete casts, but the backlog does not shrink, the exits count after a while.
 
+use crate::proto::supervision::Recovery;
 use crate::reason::ExitReason;
 
 #[cfg(test)]
 mod tests;
 
-/// How many futile crashes in a row turn the remaining casts into dead letters.
+/// After this many futile crashes in a row, a standby takes over. After as many again, the casts become dead letters.
 const FUTILE_CRASHES_MAX: u8 = 16;
 
-/// How many setbacks of a series are exempt. As many are exempt again after a failover, so this must not be less than
-/// [`FUTILE_CRASHES_MAX`].
+/// How many setbacks are exempt under one supervisor.
 const EXEMPT_SETBACKS_MAX: u8 = 16;
 
 /// Travels with a backlog, in the header of its first chunk. The default is that of a new backlog.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub(super) struct CrashHistory {
-    /// How many instances in a row have crashed without completing a cast. A setback under the first supervisor leaves this
-    /// number unchanged, because setbacks lead to a failover, which may still save the casts.
+    /// How many instances in a row have crashed without completing a cast.
     futile_crashes: u8,
-    exempt_setbacks: u8,
-    /// The number of casts that the previous instance had inherited.
+    /// How many instances under `supervisor` have completed a cast, but had inherited at least `previous_casts`.
+    setbacks: u8,
+    /// The number of casts that the last instance to complete a cast had inherited, or 0.
     previous_casts: u32,
-    /// A hash of the pid of the supervisor under which the series began.
-    first_supervisor: u32,
+    /// A hash of the pid of that instance's supervisor.
+    supervisor: u32,
 }
 
 /// What an instance did before it exited on an inherited cast.
@@ -49,8 +44,8 @@ pub(super) struct Attempt {
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Verdict {
     pub(super) history: CrashHistory,
-    /// Whether the exit is exempt from the restart limit.
-    pub(super) is_exempt: bool,
+    /// `None` if the exit counts towards the restart limit.
+    pub(super) recovery: Option<Recovery>,
 }
 
 impl CrashHistory {
@@ -66,34 +61,40 @@ impl CrashHistory {
         let is_superseded =
             [ExitReason::REPLACED, ExitReason::NAME_CONFLICT].contains(&reason.kind());
         if is_superseded || *reason == ExitReason::Shutdown {
-            return None;
-        }
-        let casts = u32::try_from(attempt.inherited_casts).unwrap_or(u32::MAX);
-        let is_first = self == Self::default();
-        let first_supervisor = if is_first { supervisor } else { self.first_supervisor };
-        let has_failed_over = supervisor != first_supervisor;
-        let is_setback = !is_first && casts >= self.previous_casts;
-        let allowance = EXEMPT_SETBACKS_MAX * if has_failed_over { 2 } else { 1 };
-        let is_exempt_setback = is_setback && self.exempt_setbacks < allowance;
-        let has_completed_cast = attempt.begun_casts > 1 || *reason == ExitReason::Normal;
-        let futile_crashes = if has_completed_cast {
-            0
+            None
+        } else if attempt.begun_casts > 1 || *reason == ExitReason::Normal {
+            Some(self.after_progress(attempt, supervisor))
         } else {
-            self.futile_crashes.saturating_add(u8::from(!is_setback || has_failed_over))
+            Some(self.after_futile_crash())
+        }
+    }
+
+    fn after_progress(self, attempt: Attempt, supervisor: u32) -> Verdict {
+        let casts = u32::try_from(attempt.inherited_casts).unwrap_or(u32::MAX);
+        let is_comparable = self.previous_casts > 0 && self.supervisor == supervisor;
+        let is_setback = is_comparable && casts >= self.previous_casts;
+        let earlier_setbacks = if is_comparable { self.setbacks } else { 0 };
+        let setbacks = earlier_setbacks.saturating_add(is_setback.into());
+        let is_exempt = !is_setback || setbacks <= EXEMPT_SETBACKS_MAX;
+        Verdict {
+            history: Self { futile_crashes: 0, setbacks, previous_casts: casts, supervisor },
+            recovery: is_exempt.then_some(Recovery::Restart),
+        }
+    }
+
+    fn after_futile_crash(self) -> Verdict {
+        let history = Self { futile_crashes: self.futile_crashes.saturating_add(1), ..self };
+        let recovery = match history.futile_crashes {
+            FUTILE_CRASHES_MAX => Some(Recovery::FailOver),
+            _ if history.is_hopeless() => None,
+            _ => Some(Recovery::Restart),
         };
-        let history = Self {
-            futile_crashes,
-            exempt_setbacks: self.exempt_setbacks + u8::from(is_exempt_setback),
-            previous_casts: casts,
-            first_supervisor,
-        };
-        let is_exempt = (!is_setback || is_exempt_setback) && !history.is_hopeless();
-        Some(Verdict { history, is_exempt })
+        Verdict { history, recovery }
     }
 
     /// Whether the remaining casts become dead letters. Each further crash would lose one of them without a report.
     pub(super) const fn is_hopeless(self) -> bool {
-        self.futile_crashes >= FUTILE_CRASHES_MAX
+        self.futile_crashes >= 2 * FUTILE_CRASHES_MAX
     }
 
     /// Combines the histories of two chunks. All but the first chunk of a backlog have the default.
@@ -102,18 +103,18 @@ impl CrashHistory {
     }
 
     pub(super) const fn from_bytes(bytes: [u8; Self::BYTES]) -> Self {
-        let [futile_crashes, exempt_setbacks, c0, c1, c2, c3, supervisor @ ..] = bytes;
+        let [futile_crashes, setbacks, c0, c1, c2, c3, supervisor @ ..] = bytes;
         Self {
             futile_crashes,
-            exempt_setbacks,
+            setbacks,
             previous_casts: u32::from_le_bytes([c0, c1, c2, c3]),
-            first_supervisor: u32::from_le_bytes(supervisor),
+            supervisor: u32::from_le_bytes(supervisor),
         }
     }
 
     pub(super) const fn to_bytes(self) -> [u8; Self::BYTES] {
         let [c0, c1, c2, c3] = self.previous_casts.to_le_bytes();
-        let [s0, s1, s2, s3] = self.first_supervisor.to_le_bytes();
-        [self.futile_crashes, self.exempt_setbacks, c0, c1, c2, c3, s0, s1, s2, s3]
+        let [s0, s1, s2, s3] = self.supervisor.to_le_bytes();
+        [self.futile_crashes, self.setbacks, c0, c1, c2, c3, s0, s1, s2, s3]
     }
 }

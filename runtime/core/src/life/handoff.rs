@@ -415,14 +415,17 @@ impl Handoff {
         values.terminate_time = Some(terminate_time);
     }
 
-    /// Limits the time of `terminate` for an instance that passivates itself at once.
-    pub(crate) fn note_passivated(&self, node: &Node) {
+    /// Tells the host that the instance passivates itself, unless it is already stopping. Returns `false` if it has no host.
+    pub(crate) fn note_passivating(&self, node: &Node) -> bool {
         let mut values = self.0.lock();
+        let Some(shutdown_time) = values.shutdown_time else { return false };
         if values.terminate_time.is_none() {
-            values.terminate_time = values.shutdown_time;
+            // `terminate` may begin before the host has reacted.
+            values.terminate_time = Some(shutdown_time);
             drop(values);
-            self.notify_host(node, Notice::Passivated);
+            self.notify_host(node, Notice::Passivating);
         }
+        true
     }
 
     /// Records that the mailbox has been shut. The host must not send the key's messages to the next instance before that.
@@ -433,15 +436,11 @@ impl Handoff {
         }
     }
 
-    /// Returns `false` if the instance has no host.
-    pub(crate) fn notify_host(&self, node: &Node, notice: fn(Arc<str>) -> Notice) -> bool {
+    fn notify_host(&self, node: &Node, notice: fn(Arc<str>) -> Notice) {
         let values = self.0.lock();
-        let Some((host, (_, key))) = values.host.clone().zip(values.name.clone()) else {
-            return false;
-        };
+        let Some((host, (_, key))) = values.host.clone().zip(values.name.clone()) else { return };
         drop(values);
         node.notify(&host, notice(key));
-        true
     }
 
     pub(crate) fn note_terminating(&self) {

@@ -24,10 +24,8 @@ pub type OnStart = Box<dyn FnOnce(Result<&AnyPid, SpawnError>) + Send>;
 pub enum Notice {
     /// The instance has stopped [settling](Handoff::is_settling), and accepts no more messages.
     Settled(Arc<str>),
-    /// The instance has passivated itself, but still owes replies.
+    /// The instance passivates itself, and exits as soon as it owes no replies.
     Passivating(Arc<str>),
-    /// The instance has passivated itself, and exits after its current message.
-    Passivated(Arc<str>),
 }
 
 /// The settings of a hosted instance.

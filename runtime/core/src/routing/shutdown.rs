@@ -17,17 +17,20 @@ use crate::remote::wire::Header;
 const STALL_TIMEOUT: Duration = Duration::from_secs(3);
 
 impl Node {
-    /// Waits until every cast that the routers have sent so far has been accepted or returned.
-    pub(super) async fn flush_peers(&self) {
+    /// Waits until every cast that the routers have sent so far has been accepted or returned. Returns `false` if a peer
+    /// has not answered.
+    pub(super) async fn flush_peers(&self) -> bool {
+        let mut have_all_answered = true;
         for peer in self.routing_peers() {
             // One peer that does not answer must not keep the others from being flushed.
             let receipt = Receipt::for_all(peer);
             let node = self.clone();
             if !receipt.is_confirmed() {
                 let flush = self.run(async move { receipt.confirm(&node).await });
-                let _ = timeout(STALL_TIMEOUT, flush).await;
+                have_all_answered &= timeout(STALL_TIMEOUT, flush).await.is_ok();
             }
         }
+        have_all_answered
     }
 
     /// Waits until the queued casts are in mailboxes. Returns `false` if their delivery has stopped making progress.
@@ -46,11 +49,12 @@ impl Node {
         let queued = || routing.casting_routers().iter().map(|it| count(&**it)).sum::<usize>();
         let mut fewest = usize::MAX;
         let mut progress_at = Instant::now();
+        let mut has_flushed = false;
         while progress_at.elapsed() < STALL_TIMEOUT {
-            let before = queued();
-            self.flush_peers().await;
+            let was_empty = queued() == 0;
+            has_flushed |= self.flush_peers().await && was_empty && queued() == 0;
             match queued() {
-                0 if before == 0 && self.are_peers_flushed() => return true,
+                0 if was_empty && self.are_peers_flushed() => return true,
                 left if left < fewest => {
                     fewest = left;
                     progress_at = Instant::now();
@@ -63,7 +67,7 @@ impl Node {
             }
         }
         // Senders that keep casting keep the peers from being flushed, but the earlier casts have left.
-        fewest == 0
+        has_flushed
     }
 
     /// Asks the peers to stop sending casts, and waits until this node has returned those that are in flight.

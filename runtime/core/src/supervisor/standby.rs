@@ -61,6 +61,16 @@ impl Supervisor {
         }
     }
 
+    /// Moves this supervisor behind the other candidates for the cluster name of a child that has exited.
+    pub(super) fn give_way_to_standbys(&mut self, pid: &AnyPid, cx: &Cx<Self>) {
+        let Some(key) = self.state.children().by_pid(pid) else { return };
+        let node = cx.node().name();
+        let child = self.id_of(key);
+        tracing::warn!(%node, supervisor = %cx.pid(), child, "a singleton keeps crashing on its queued casts: a standby takes over if there is one");
+        self.turns.note_failed(self.started.elapsed(), key);
+        self.check_name(key, cx);
+    }
+
     /// Starts a standby if its turn has come.
     pub(super) fn start_standby_if_due(&mut self, key: ChildKey, cx: &Cx<Self>) {
         if self.check_name(key, cx) {

@@ -47,8 +47,8 @@ struct Outcome {
     supervisors: usize,
 }
 
-/// Runs the singleton on the first of three nodes, and sends it a burst, and then a good job every 100 ms for 30 s.
-async fn run(world: &World, is_first_broken: bool, burst: &[bool]) -> Outcome {
+/// Runs the singleton on the first of three nodes, and sends it a burst, and then 300 good jobs, `gap_ms` apart.
+async fn run(world: &World, is_first_broken: bool, burst: &[bool], gap_ms: u64) -> Outcome {
     let start = async |builder: NodeBuilder| builder.start().await;
     let nodes = world.start(["a", "b", "c"], start).await.unwrap();
     let jobs = nodes[1].names().get::<Jobs>("jobs");
@@ -63,34 +63,40 @@ async fn run(world: &World, is_first_broken: bool, burst: &[bool]) -> Outcome {
     }
     for _ in 0..300 {
         jobs.run(true).unwrap();
-        sleep(Duration::from_millis(100)).await;
+        sleep(Duration::from_millis(gap_ms)).await;
     }
     let alive = nodes.iter().zip(&supervisors).filter(|(node, it)| node.is_alive(it.any()));
     let jobs = nodes.iter().map(|node| completed(node).load(Relaxed)).sum();
     Outcome { jobs, supervisors: alive.count() }
 }
 
+/// Seventeen jobs crash an instance. No other is lost, whether the backlog grows or shrinks meanwhile.
 #[test]
-fn a_broken_node_fails_over_with_its_growing_backlog() {
-    World::seeds(1).allow_nondeterminism().run(async |world| {
-        let outcome = run(&world, true, &[]).await;
-        assert!(outcome.supervisors == 2 && outcome.jobs >= 275, "{outcome:?}");
-        Ok(())
-    });
+fn a_broken_node_fails_over_with_its_backlog() {
+    for gap_ms in [100, 500, 2000] {
+        World::seeds(1).allow_nondeterminism().run(async |world| {
+            let outcome = run(&world, true, &[true; 100], gap_ms).await;
+            assert_eq!(outcome, Outcome { jobs: 400 - 17, supervisors: 3 });
+            Ok(())
+        });
+    }
 }
 
 #[test]
 fn a_short_burst_of_bad_casts_exhausts_no_supervisor_although_the_backlog_grows() {
     World::seeds(1).allow_nondeterminism().run(async |world| {
-        assert_eq!(run(&world, false, &[false; 16]).await, Outcome { jobs: 300, supervisors: 3 });
+        assert_eq!(
+            run(&world, false, &[false; 16], 100).await,
+            Outcome { jobs: 300, supervisors: 3 }
+        );
         Ok(())
     });
 }
 
 #[test]
-fn a_long_burst_of_bad_casts_exhausts_only_one_supervisor() {
+fn a_long_burst_of_bad_casts_exhausts_no_supervisor() {
     World::seeds(1).allow_nondeterminism().run(async |world| {
-        assert_eq!(run(&world, false, &[false; 200]).await.supervisors, 2);
+        assert_eq!(run(&world, false, &[false; 200], 100).await.supervisors, 3);
         Ok(())
     });
 }

@@ -296,3 +296,16 @@ fn an_evacuation_fails_before_a_cast_to_an_absent_name_expires() {
         assert_eq!(a.evacuate_keys().await, Err(KeyedError::Undelivered));
     });
 }
+
+// promise: keyed.evacuate
+#[test]
+fn an_evacuation_fails_if_a_cast_expires_while_it_waits() {
+    simulate(async |world| {
+        let ([a, b], setup) = (start(&world, ["a", "b"]).await, Setup::default());
+        host_all(&world, &[&a, &b], setup.keyed()).await;
+        a.names().get::<Worker>("billing").note(0).unwrap();
+        sleep(secs(25)).await;
+        assert_eq!(a.evacuate_keys().await, Err(KeyedError::Undelivered));
+        assert_eq!(a.evacuate_keys().await, Ok(()));
+    });
+}

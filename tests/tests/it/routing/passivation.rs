@@ -70,7 +70,7 @@ fn a_kept_key_restarts_after_a_passivation() {
         let ([a], setup) = (start(&world, ["a"]).await, Setup::default());
         host(&world, &a, setup.keyed()).await;
         workers(&a).keep("x").await.unwrap();
-        workers(&a).get("x").pid().await.unwrap();
+        sleep(secs(2)).await;
         assert_eq!(workers(&a).passivate("x").await, Ok(true));
         sleep(ms(100)).await;
         assert_eq!(setup.journal.entries("x"), [Entry::Init, idle(), Entry::Init]);
@@ -239,5 +239,86 @@ fn a_kept_actor_that_passivates_itself_at_once_restarts_after_pauses() {
         a.keyed::<Restless>("restless").keep("x").await.unwrap();
         sleep(secs(5)).await;
         assert!((2..10).contains(&starts.load(Ordering::Relaxed)), "{starts:?}");
+    });
+}
+
+/// Exits before it has handled a message.
+struct Quitter;
+
+#[actor(name = "it.quitter", spawnable = false)]
+impl Quitter {
+    fn init(starts: Arc<AtomicU32>, passivates: bool, cx: &mut Cx<Self>) -> Self {
+        starts.fetch_add(1, Ordering::Relaxed);
+        if passivates {
+            cx.passivate()
+        } else {
+            cx.stop(ExitReason::Normal)
+        }
+        Self
+    }
+
+    #[cast]
+    fn note(&self) {}
+}
+
+#[test]
+fn an_actor_that_exits_in_init_starts_once_a_second_until_its_cast_is_a_dead_letter() {
+    for passivates in [false, true] {
+        simulate(async |world| {
+            let [a] = start(&world, ["a"]).await;
+            let starts = Arc::new(AtomicU32::new(0));
+            let counter = Arc::clone(&starts);
+            let keyed = Keyed::<Quitter>::by(move |_| (Arc::clone(&counter), passivates));
+            supervise(&a, keyed.into_child("quitters")).await;
+            let letters = a.dead_letters();
+            a.keyed::<Quitter>("quitters").get("x").note().unwrap();
+            sleep(secs(60)).await;
+            assert_eq!((starts.load(Ordering::Relaxed), letters.len()), (30, 1));
+        });
+    }
+}
+
+/// Calls another key from `terminate`, or never returns from it.
+struct Partner {
+    other: Option<Ref<Self>>,
+    is_stuck: bool,
+}
+
+#[actor(name = "it.partner")]
+impl Partner {
+    fn init() -> Self {
+        Self { other: None, is_stuck: false }
+    }
+
+    #[cast]
+    fn leave(&mut self, other: Option<Ref<Self>>, cx: &mut Cx<Self>) {
+        self.is_stuck = other.is_none();
+        self.other = other;
+        cx.passivate();
+    }
+
+    #[call]
+    fn ping(&self) {}
+
+    async fn terminate(&mut self, _: &ExitReason) {
+        sleep(if self.is_stuck { secs(600) } else { ms(5) }).await;
+        if let Some(other) = &self.other {
+            let _ = other.ping().await;
+        }
+    }
+}
+
+#[test]
+fn terminate_has_the_usual_time_limits_after_an_actor_has_passivated_itself() {
+    simulate(async |world| {
+        let [a] = start(&world, ["a"]).await;
+        supervise(&a, Keyed::<Partner>::by(|_| ()).into_child("partners")).await;
+        let [x, y] = ["x", "y"].map(|key| a.keyed::<Partner>("partners").get(key));
+        x.leave(Some(y.clone())).unwrap();
+        y.leave(Some(x.clone())).unwrap();
+        assert_eq!(x.ping().timeout(secs(3)).await, Ok(()));
+
+        x.leave(None).unwrap();
+        assert_eq!(x.ping().timeout(secs(11)).await, Ok(()));
     });
 }

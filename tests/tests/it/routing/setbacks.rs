@@ -80,7 +80,7 @@ fn a_singleton_that_crashes_on_every_cast_of_a_long_burst_drops_the_rest_and_con
         let (worker, mut letters) = (a.names().get::<Worker>("billing"), a.dead_letters());
         (0..100).try_for_each(|_| worker.end(End::Panic))?;
         sleep(secs(20)).await;
-        assert_eq!(setup.journal.count("billing", &Entry::Ending), 17);
+        assert_eq!(setup.journal.count("billing", &Entry::Ending), 33);
         assert!(letters.try_recv()?.reason.to_string().contains("keeps crashing"));
         worker.count().await?;
         Ok(())

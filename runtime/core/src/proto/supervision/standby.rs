@@ -1,7 +1,7 @@
 //! Standbys: children whose cluster name is held by another actor.
 //!
-//! A child becomes a standby when it loses the name in a conflict or finds the name taken, and remains one until a
-//! start succeeds. Its starts fail as long as the owner is alive. These attempts do not count towards the restart
+//! A child becomes a standby when it loses the name in a conflict, finds the name taken or keeps crashing on its queued
+//! casts, and remains one until a start succeeds. Its starts fail as long as the owner is alive. These attempts do not count towards the restart
 //! intensity. They back off exponentially, but a standby starts immediately when the name is free and its turn has come
 //! (see `turns`).
 //!
