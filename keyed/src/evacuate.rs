@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use starlings_runtime::{CALL_TIMEOUT_MAX, Node, Pid};
-use tokio::time::Instant;
+use tokio::time::timeout;
 
 use crate::error::KeyedError;
 use crate::host::{Host, HostMethods as _};
@@ -48,13 +48,8 @@ impl Evacuate for Node {
             }
         }
         outcome?;
-        let deadline = Instant::now() + FLUSH_WAIT_MAX;
-        while !self.flush_routers().await {
-            if deadline <= Instant::now() {
-                return Err(KeyedError::Undelivered);
-            }
-        }
-        if dead_letters.is_empty() { Ok(()) } else { Err(KeyedError::Undelivered) }
+        let is_flushed = timeout(FLUSH_WAIT_MAX, self.flush_routers()).await.is_ok();
+        if is_flushed && dead_letters.is_empty() { Ok(()) } else { Err(KeyedError::Undelivered) }
     }
 
     fn resume_keys(&self) {

@@ -320,24 +320,16 @@ impl Host {
                     asker.send(pid.map(|pid| found(pid, idle)).ok_or(Refusal::Later));
                 }
             }
-            (Some(_), Err(error)) => {
-                self.troubles.note(Trouble::FailedStart, 1, (Some(&key), &error), cx.node());
-                let failure = Failure::new(&error);
-                let Some(current) = self.table.take_current(shard, &key) else { return };
-                self.collect(shard, &key, &current.instance);
-                let refusal = Refusal::Start(failure.clone());
-                for asker in current.askers {
-                    asker.send(Err(refusal.clone()));
-                }
-                let failures = current.instance.failures + 1;
-                self.pause(shard, key, Pause { after: id, failure: Some(failure), failures }, cx);
-            }
             (None, Ok(_)) => {}
-            (None, Err(_)) => {
-                if self.remove_exited(shard, &key, id).is_some() {
-                    self.continue_key(shard, &key, cx);
-                    self.on_stop_finished(cx);
+            (current, Err(error)) => {
+                let failure = Failure::new(&error);
+                for asker in current.map(|it| std::mem::take(&mut it.askers)).unwrap_or_default() {
+                    asker.send(Err(Refusal::Start(failure.clone())));
                 }
+                let Some(failures) = self.remove_exited(shard, &key, id) else { return };
+                self.troubles.note(Trouble::FailedStart, 1, (Some(&key), &error), cx.node());
+                let pause = Pause { after: id, failure: Some(failure), failures: failures + 1 };
+                self.continue_after_exit(shard, key, Some(pause), cx);
             }
         }
     }

@@ -100,11 +100,22 @@ impl Host {
         // A sender, the backlog or `keep` would start the next instance at once, and it could exit in the same way.
         let is_futile = !has_taken_messages && (is_young || self.table.has_backlog(shard, &key));
         let may_repeat = is_futile || is_young && self.table.is_kept(shard, &key);
-        if may_repeat && self.table.stage(shard) == Stage::Open {
-            let failures = if is_futile { failures + 1 } else { 0 };
-            self.pause(shard, key, Pause { after: id, failure: None, failures }, cx);
-        } else {
-            self.continue_key(shard, &key, cx);
+        let failures = if is_futile { failures + 1 } else { 0 };
+        let pause = may_repeat.then_some(Pause { after: id, failure: None, failures });
+        self.continue_after_exit(shard, key, pause, cx);
+    }
+
+    /// Does what an exit or a failed start has made possible. A shard that is leaving needs no pause.
+    pub(super) fn continue_after_exit(
+        &mut self,
+        shard: Shard,
+        key: Arc<str>,
+        pause: Option<Pause>,
+        cx: &Cx<Self>,
+    ) {
+        match pause.filter(|_| self.table.stage(shard) == Stage::Open) {
+            Some(pause) => self.pause(shard, key, pause, cx),
+            None => self.continue_key(shard, &key, cx),
         }
         self.on_stop_finished(cx);
     }

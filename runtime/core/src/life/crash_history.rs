@@ -1,11 +1,19 @@
 //! What follows when a supervised singleton exits on an inherited cast. Pure.
 //!
 //! In Erlang, an exit discards the mailbox, so a burst of bad messages counts as one failure. Here the casts survive, so the
-//! exits that they cause are exempt from the restart limit. Two rules end a series of such exits:
+//! exits that they cause are exempt from the restart limit, for as long as the actor works the backlog off.
 //!
-//! - If instances keep crashing without completing any cast, either the node or the casts are at fault. The singleton first
-//!   moves to a standby. If the crashes continue there, the casts are dropped.
-//! - If instances complete casts, but the backlog does not shrink, the exits count after a while.
+//! A broken node and a burst of bad casts look alike, so the singleton fails over before any cast is dropped:
+//!
+//! - A *setback* is an exit of an instance that has inherited at least as many casts as the instance before it. The first
+//!   setbacks are exempt. Later ones count, and exhaust the supervisor.
+//! - A *futile crash* is one without a completed cast. If the backlog shrinks only by such crashes, the supervisor gives way
+//!   to a standby.
+//!
+//! If the futile crashes continue after either, the casts are the likely cause, and are dropped.
+//!
+//! Invariant: a series of exempt exits ends. The backlog has shrunk before each of them, except for a bounded number of
+//! setbacks.
 
 use crate::proto::supervision::Recovery;
 use crate::reason::ExitReason;
@@ -16,20 +24,22 @@ mod tests;
 /// After this many futile crashes in a row, a standby takes over. After as many again, the casts become dead letters.
 const FUTILE_CRASHES_MAX: u8 = 16;
 
-/// How many setbacks are exempt under one supervisor.
+/// How many setbacks of a series are exempt. As many are exempt again after a failover, so this must not be less than
+/// [`FUTILE_CRASHES_MAX`].
 const EXEMPT_SETBACKS_MAX: u8 = 16;
 
 /// Travels with a backlog, in the header of its first chunk. The default is that of a new backlog.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub(super) struct CrashHistory {
-    /// How many instances in a row have crashed without completing a cast.
+    /// How many instances in a row have crashed without completing a cast. A setback under the first supervisor leaves this
+    /// number unchanged, because setbacks lead to a failover, which may still save the casts. A failover raises it to
+    /// [`FUTILE_CRASHES_MAX`].
     futile_crashes: u8,
-    /// How many instances under `supervisor` have completed a cast, but had inherited at least `previous_casts`.
-    setbacks: u8,
-    /// The number of casts that the last instance to complete a cast had inherited, or 0.
+    exempt_setbacks: u8,
+    /// The number of casts that the previous instance had inherited.
     previous_casts: u32,
-    /// A hash of the pid of that instance's supervisor.
-    supervisor: u32,
+    /// A hash of the pid of the supervisor under which the series began.
+    first_supervisor: u32,
 }
 
 /// What an instance did before it exited on an inherited cast.
@@ -61,35 +71,33 @@ impl CrashHistory {
         let is_superseded =
             [ExitReason::REPLACED, ExitReason::NAME_CONFLICT].contains(&reason.kind());
         if is_superseded || *reason == ExitReason::Shutdown {
-            None
-        } else if attempt.begun_casts > 1 || *reason == ExitReason::Normal {
-            Some(self.after_progress(attempt, supervisor))
-        } else {
-            Some(self.after_futile_crash())
+            return None;
         }
-    }
-
-    fn after_progress(self, attempt: Attempt, supervisor: u32) -> Verdict {
         let casts = u32::try_from(attempt.inherited_casts).unwrap_or(u32::MAX);
-        let is_comparable = self.previous_casts > 0 && self.supervisor == supervisor;
-        let is_setback = is_comparable && casts >= self.previous_casts;
-        let earlier_setbacks = if is_comparable { self.setbacks } else { 0 };
-        let setbacks = earlier_setbacks.saturating_add(is_setback.into());
-        let is_exempt = !is_setback || setbacks <= EXEMPT_SETBACKS_MAX;
-        Verdict {
-            history: Self { futile_crashes: 0, setbacks, previous_casts: casts, supervisor },
-            recovery: is_exempt.then_some(Recovery::Restart),
-        }
-    }
-
-    fn after_futile_crash(self) -> Verdict {
-        let history = Self { futile_crashes: self.futile_crashes.saturating_add(1), ..self };
-        let recovery = match history.futile_crashes {
-            FUTILE_CRASHES_MAX => Some(Recovery::FailOver),
-            _ if history.is_hopeless() => None,
-            _ => Some(Recovery::Restart),
+        let is_first = self == Self::default();
+        let first_supervisor = if is_first { supervisor } else { self.first_supervisor };
+        let has_failed_over = supervisor != first_supervisor;
+        let is_setback = !is_first && casts >= self.previous_casts;
+        let allowance = EXEMPT_SETBACKS_MAX * if has_failed_over { 2 } else { 1 };
+        let is_exempt_setback = is_setback && self.exempt_setbacks < allowance;
+        let has_completed_cast = attempt.begun_casts > 1 || *reason == ExitReason::Normal;
+        let futile_crashes = if has_completed_cast {
+            0
+        } else if has_failed_over {
+            self.futile_crashes.max(FUTILE_CRASHES_MAX).saturating_add(1)
+        } else {
+            self.futile_crashes.saturating_add(u8::from(!is_setback))
         };
-        Verdict { history, recovery }
+        let history = Self {
+            futile_crashes,
+            exempt_setbacks: self.exempt_setbacks + u8::from(is_exempt_setback),
+            previous_casts: casts,
+            first_supervisor,
+        };
+        let is_exempt = (!is_setback || is_exempt_setback) && !history.is_hopeless();
+        let gives_way = !is_setback && futile_crashes == FUTILE_CRASHES_MAX;
+        let recovery = if gives_way { Recovery::FailOver } else { Recovery::Restart };
+        Some(Verdict { history, recovery: is_exempt.then_some(recovery) })
     }
 
     /// Whether the remaining casts become dead letters. Each further crash would lose one of them without a report.
@@ -103,18 +111,18 @@ impl CrashHistory {
     }
 
     pub(super) const fn from_bytes(bytes: [u8; Self::BYTES]) -> Self {
-        let [futile_crashes, setbacks, c0, c1, c2, c3, supervisor @ ..] = bytes;
+        let [futile_crashes, exempt_setbacks, c0, c1, c2, c3, supervisor @ ..] = bytes;
         Self {
             futile_crashes,
-            setbacks,
+            exempt_setbacks,
             previous_casts: u32::from_le_bytes([c0, c1, c2, c3]),
-            supervisor: u32::from_le_bytes(supervisor),
+            first_supervisor: u32::from_le_bytes(supervisor),
         }
     }
 
     pub(super) const fn to_bytes(self) -> [u8; Self::BYTES] {
         let [c0, c1, c2, c3] = self.previous_casts.to_le_bytes();
-        let [s0, s1, s2, s3] = self.supervisor.to_le_bytes();
-        [self.futile_crashes, self.setbacks, c0, c1, c2, c3, s0, s1, s2, s3]
+        let [s0, s1, s2, s3] = self.first_supervisor.to_le_bytes();
+        [self.futile_crashes, self.exempt_setbacks, c0, c1, c2, c3, s0, s1, s2, s3]
     }
 }

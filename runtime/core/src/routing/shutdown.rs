@@ -33,28 +33,33 @@ impl Node {
         have_all_answered
     }
 
-    /// Waits until the queued casts are in mailboxes. Returns `false` if their delivery has stopped making progress.
+    /// Waits, without a time limit, until the casts that this node has accepted so far are in mailboxes or are dead letters.
     #[doc(hidden)]
-    pub async fn flush_routers(&self) -> bool {
-        self.flush_counted(|router| router.queued()).await
+    pub async fn flush_routers(&self) {
+        let Some(routing) = self.find_extension::<Routing>() else { return };
+        let is_empty = |router: &Arc<dyn AnyRouter>| router.queued() == 0;
+        let mut waiting = routing.casting_routers();
+        while !waiting.is_empty() {
+            self.state_waiters().until(|| waiting.iter().any(is_empty)).await;
+            let sent: Vec<_> = waiting.extract_if(.., |router| is_empty(router)).collect();
+            let have_all_answered = self.flush_peers().await;
+            // A cast that was returned is queued again.
+            waiting.extend(sent.into_iter().filter(|it| !have_all_answered || !is_empty(it)));
+        }
     }
 
-    /// Like [`Node::flush_routers`], but does not wait for casts to an address that no node can host.
+    /// Waits until all casts are in mailboxes, or their delivery has stopped making progress. Does not wait for casts to an
+    /// address that no node can host.
     pub(crate) async fn flush_deliverable(&self) {
-        self.flush_counted(|router| router.deliverable()).await;
-    }
-
-    async fn flush_counted(&self, count: fn(&dyn AnyRouter) -> usize) -> bool {
-        let Some(routing) = self.find_extension::<Routing>() else { return true };
-        let queued = || routing.casting_routers().iter().map(|it| count(&**it)).sum::<usize>();
+        let Some(routing) = self.find_extension::<Routing>() else { return };
+        let queued = || routing.casting_routers().iter().map(|it| it.deliverable()).sum::<usize>();
         let mut fewest = usize::MAX;
         let mut progress_at = Instant::now();
-        let mut has_flushed = false;
         while progress_at.elapsed() < STALL_TIMEOUT {
             let was_empty = queued() == 0;
-            has_flushed |= self.flush_peers().await && was_empty && queued() == 0;
+            self.flush_peers().await;
             match queued() {
-                0 if was_empty && self.are_peers_flushed() => return true,
+                0 if was_empty && self.are_peers_flushed() => return,
                 left if left < fewest => {
                     fewest = left;
                     progress_at = Instant::now();
@@ -66,8 +71,6 @@ impl Node {
                 }
             }
         }
-        // Senders that keep casting keep the peers from being flushed, but the earlier casts have left.
-        has_flushed
     }
 
     /// Asks the peers to stop sending casts, and waits until this node has returned those that are in flight.

@@ -309,3 +309,19 @@ fn an_evacuation_fails_if_a_cast_expires_while_it_waits() {
         assert_eq!(a.evacuate_keys().await, Ok(()));
     });
 }
+
+#[test]
+fn an_evacuation_does_not_wait_for_later_casts() {
+    simulate(async |world| {
+        let ([a, b], setup) = (start(&world, ["a", "b"]).await, Setup::default());
+        host_all(&world, &[&a, &b], setup.keyed()).await;
+        world.delay(&a, &b, ms(50)..=ms(50));
+        let (mut load, kind) = (Load::default(), workers(&a));
+        load.add(&world, async move |round| {
+            kind.get(format!("key-{round}")).note(0).unwrap();
+            sleep(ms(15)).await;
+        });
+        assert_eq!(a.evacuate_keys().await, Ok(()));
+        load.stop().await;
+    });
+}

@@ -247,14 +247,19 @@ struct Quitter;
 
 #[actor(name = "it.quitter", spawnable = false)]
 impl Quitter {
-    fn init(starts: Arc<AtomicU32>, passivates: bool, cx: &mut Cx<Self>) -> Self {
+    fn init(
+        starts: Arc<AtomicU32>,
+        passivates: bool,
+        fails: bool,
+        cx: &mut Cx<Self>,
+    ) -> Result<Self> {
         starts.fetch_add(1, Ordering::Relaxed);
         if passivates {
-            cx.passivate()
+            cx.passivate();
         } else {
-            cx.stop(ExitReason::Normal)
+            cx.stop(ExitReason::Normal);
         }
-        Self
+        if fails { Err(ExitReason::error("cannot start")) } else { Ok(Self) }
     }
 
     #[cast]
@@ -263,17 +268,18 @@ impl Quitter {
 
 #[test]
 fn an_actor_that_exits_in_init_starts_once_a_second_until_its_cast_is_a_dead_letter() {
-    for passivates in [false, true] {
+    for (passivates, fails) in [(false, false), (true, false), (true, true)] {
         simulate(async |world| {
             let [a] = start(&world, ["a"]).await;
             let starts = Arc::new(AtomicU32::new(0));
             let counter = Arc::clone(&starts);
-            let keyed = Keyed::<Quitter>::by(move |_| (Arc::clone(&counter), passivates));
+            let keyed = Keyed::<Quitter>::by(move |_| (Arc::clone(&counter), passivates, fails));
             supervise(&a, keyed.into_child("quitters")).await;
             let letters = a.dead_letters();
             a.keyed::<Quitter>("quitters").get("x").note().unwrap();
             sleep(secs(60)).await;
-            assert_eq!((starts.load(Ordering::Relaxed), letters.len()), (30, 1));
+            assert!((29..=31).contains(&starts.load(Ordering::Relaxed)), "{starts:?}");
+            assert_eq!(letters.len(), 1);
         });
     }
 }

@@ -5,71 +5,109 @@ use super::*;
 struct Series {
     history: CrashHistory,
     supervisor: u32,
+    /// How often the supervisor has given way to a standby.
+    offers: u32,
 }
 
 impl Series {
-    fn crash(&mut self, inherited_casts: u64, completed_casts: u64) -> Option<Recovery> {
+    /// Returns whether the crash is exempt.
+    fn crash(&mut self, inherited_casts: u64, completed_casts: u64) -> bool {
         let attempt = Attempt { inherited_casts, begun_casts: completed_casts + 1 };
         let reason = ExitReason::error("a bad cast");
         let verdict = self.history.after(attempt, self.supervisor, &reason).unwrap();
         self.history = CrashHistory::from_bytes(verdict.history.to_bytes());
         assert_eq!(self.history, verdict.history);
-        verdict.recovery
-    }
-
-    fn is_exempt(&mut self, inherited_casts: u64, completed_casts: u64) -> bool {
-        self.crash(inherited_casts, completed_casts) == Some(Recovery::Restart)
+        self.offers += u32::from(verdict.recovery == Some(Recovery::FailOver));
+        verdict.recovery.is_some()
     }
 }
 
 #[test]
 fn a_burst_that_joins_a_short_backlog_is_worked_off() {
     let mut series = Series::default();
-    assert!(series.is_exempt(1, 0));
-    assert!((1..=50).rev().all(|hundreds| series.is_exempt(hundreds * 100, 99)));
+    assert!(series.crash(1, 0));
+    assert!((1..=50).rev().all(|hundreds| series.crash(hundreds * 100, 99)));
 }
 
 #[test]
-fn futile_crashes_lead_to_a_failover_before_dead_letters_at_any_arrival_rate() {
-    for arrivals in [0, 1, 2, 100] {
+fn a_growing_backlog_counts_after_the_exempt_setbacks_and_is_kept_for_the_failover() {
+    let mut series = Series::default();
+    for casts in 1..1000 {
+        assert_eq!(series.crash(casts, 0), casts <= 17);
+        assert!(!series.history.is_hopeless());
+    }
+}
+
+#[test]
+fn a_backlog_that_shrinks_and_grows_in_turn_counts_under_any_supervisor() {
+    for (supervisor, completed_casts) in [(0, 5), (1, 5)] {
         let mut series = Series::default();
-        for crashes in 1..=32 {
-            let expected = match crashes {
-                16 => Some(Recovery::FailOver),
-                32 => None,
-                _ => Some(Recovery::Restart),
-            };
-            assert_eq!(series.crash(500 + crashes * arrivals - crashes, 0), expected);
-            assert_eq!(series.history.is_hopeless(), crashes == 32);
-        }
-    }
-}
-
-#[test]
-fn a_backlog_that_shrinks_and_grows_in_turn_counts_after_16_setbacks_under_each_supervisor() {
-    let mut series = Series::default();
-    for supervisor in [1, 2] {
+        series.crash(100, completed_casts);
         series.supervisor = supervisor;
-        for round in 0..300 {
-            assert!(series.is_exempt(99, 5));
-            assert_eq!(series.is_exempt(100, 5), round < 16);
+        for round in 0..100 {
+            assert!(series.crash(99, completed_casts));
+            assert_eq!(series.crash(100, completed_casts), round < 16 * (supervisor + 1));
         }
     }
 }
 
 #[test]
-fn futile_crashes_do_not_hide_that_the_backlog_grows() {
+fn casts_that_also_fail_after_a_failover_are_dropped_at_the_first_crash_that_counts() {
     let mut series = Series::default();
-    for round in 0..100 {
-        assert!(series.is_exempt(200 + round, 0));
-        assert_eq!(series.is_exempt(100 + round, 1), round <= 16);
+    for casts in 1..=20 {
+        series.crash(casts, 0);
+    }
+    series.supervisor = 1;
+    assert!((21..36).all(|casts| series.crash(casts, 0)));
+    assert!(!series.crash(36, 0));
+    assert!(series.history.is_hopeless());
+}
+
+#[test]
+fn an_instance_that_completes_a_cast_never_drops_the_backlog() {
+    let mut series = Series::default();
+    for casts in 1..1000 {
+        series.supervisor = u32::from(casts > 500);
+        series.crash(casts, 1);
+        assert!(!series.history.is_hopeless());
+    }
+}
+
+/// Crashes 300 ms into each cast, under a limit of three restarts in 5 s.
+#[test]
+fn a_broken_node_fails_over_with_its_backlog_at_any_arrival_rate() {
+    for gap_ms in (10..=10_000).step_by(10) {
+        let mut series = Series::default();
+        let mut counted_ms = vec![0];
+        let has_failed_over = (0..36).any(|crashes| {
+            let now_ms = crashes * 300;
+            if !series.crash(500 + now_ms / gap_ms - crashes, 0) {
+                counted_ms.push(now_ms);
+            }
+            assert!(!series.history.is_hopeless(), "{gap_ms} ms");
+            series.offers > 0 || counted_ms.iter().filter(|at| now_ms - **at < 5000).count() > 3
+        });
+        assert!(has_failed_over, "{gap_ms} ms");
     }
 }
 
 #[test]
-fn a_completed_cast_starts_the_count_of_futile_crashes_again() {
+fn an_occasional_completed_cast_does_not_keep_a_growing_backlog_exempt() {
     let mut series = Series::default();
-    for casts in (1..1000).rev() {
-        assert!(series.is_exempt(casts, u64::from(casts % 16 == 0)));
+    for casts in 1..100 {
+        assert_eq!(series.crash(casts, u64::from(casts % 10 == 0)), casts <= 17);
     }
+}
+
+#[test]
+fn without_a_standby_the_casts_are_dropped_after_32_futile_crashes_that_are_no_setbacks() {
+    let mut series = Series::default();
+    for round in 1..32 {
+        assert!(series.crash(99, 0));
+        series.crash(100, 0);
+        assert_eq!(series.offers, u32::from(round >= 16));
+        assert!(!series.history.is_hopeless());
+    }
+    assert!(!series.crash(99, 0));
+    assert!(series.history.is_hopeless());
 }
