@@ -406,10 +406,9 @@ impl Tx<'_> {
         self.reads.iter().filter(is_written).map(|read| Contested::of(&read))
     }
 
-    /// Everything at which it would make a transaction in a line run again.
-    fn disturbed(&self) -> impl Iterator<Item = Contested> {
+    fn written_rows(&self) -> impl Iterator<Item = Contested> {
         let written = self.writes.keys().map(|(table, key)| Contested::row(table, key.clone()));
-        self.contested().chain(written).chain(self.added_to.clone())
+        written.chain(self.added_to.clone())
     }
 
     const fn content(&self) -> Content {

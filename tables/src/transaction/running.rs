@@ -4,7 +4,7 @@ use bytes::Bytes;
 use tokio::time::Instant;
 
 use super::Tx;
-use super::turns::{Contested, Turn};
+use super::turns::{Contested, Priority, Turn};
 use crate::error::{TableError, counted};
 use crate::fetch::{Source, Wanted};
 use crate::lock::{Holder, Token};
@@ -40,12 +40,12 @@ pub(crate) struct Finished<T> {
 
 /// What follows from one run of the closure.
 enum Run<T> {
-    /// On a guest, it needs more rows of a snapshot that the leader no longer has.
+    /// On a guest, it needs more rows than can be added to its excerpt.
     Expired,
     /// It would race with a line of this node's transactions.
     Busy(Contested),
-    /// It would make such a line run again, although it cannot conflict itself.
-    Disturbs(Contested),
+    /// It would make a starving transaction run again, although it cannot conflict itself.
+    Disturbs(Priority),
     Writes(T, Submission),
     /// It has written nothing. The result stands if what it has read is not stale.
     Reads(Result<T, TableError>, Basis),
@@ -73,7 +73,7 @@ struct Contention<'a> {
     last_loss: Option<Contested>,
     /// Whether it has lost more than once. It then keeps its turn even at a row that it only reads.
     is_starving: bool,
-    /// Whether it has waited out of fairness alone, in a line that has stalled. It then waits in no other.
+    /// Whether it has let a starving transaction go first, which it does only once.
     has_yielded: bool,
     /// Set at the first conflict. Waiting for a turn postpones it.
     deadline: Option<Instant>,
@@ -166,10 +166,10 @@ impl Tables {
             match self.run_on(source, &mut wanted, &mut contention, &mut body).await? {
                 Run::Expired => contention.on_conflict()?,
                 Run::Busy(subject) => contention.wait_for_turn(subject).await?,
-                Run::Disturbs(subject) => match contention.wait_for_turn(subject).await {
-                    Err(TableError::Contended) => contention.has_yielded = true,
-                    waited => waited?,
-                },
+                Run::Disturbs(priority) => {
+                    contention.has_yielded = true;
+                    Box::pin(priority.wait_until_over()).await;
+                }
                 Run::Writes(value, Submission { bytes, content, kind, basis }) => {
                     match self.write(basis.group, bytes, content, kind).await? {
                         Written::Committed(number, holder) => {
@@ -208,6 +208,7 @@ impl Tables {
         contention: &mut Contention<'_>,
         body: &mut impl FnMut(&mut Tx<'_>) -> Result<T, TableError>,
     ) -> Result<Run<T>, TableError> {
+        let has_earlier_reads = !wanted.is_empty();
         for _ in 0..FETCHES_MAX {
             let missed = {
                 let mut tx = Tx::new(self, &source);
@@ -219,12 +220,20 @@ impl Tables {
             };
             wanted.extend(missed.clone());
             // Boxed, to keep the future of every transaction small.
-            source = if !source.is_fetched() {
-                Box::pin(self.source(wanted)).await?
-            } else if let Some(source) = Box::pin(self.fetch_more(source, &missed)).await? {
-                source
+            let fetched = if source.is_fetched() {
+                Box::pin(self.fetch_more(source, &missed)).await
             } else {
-                return Ok(Run::Expired);
+                Box::pin(self.source(wanted)).await.map(Some)
+            };
+            source = match fetched {
+                // The excerpt also has rows that only earlier runs have read.
+                Err(TableError::TooLarge { .. }) if has_earlier_reads => {
+                    *wanted = Wanted::default();
+                    return Ok(Run::Expired);
+                }
+                Ok(None) => return Ok(Run::Expired),
+                Ok(Some(source)) => source,
+                Err(error) => return Err(error),
             };
         }
         Err(TableError::TooLarge {
@@ -255,11 +264,10 @@ impl Tx<'_> {
         match outcome {
             Ok(value) if self.has_writes() => {
                 if let Some(subject) = contention.line_to_join(&self) {
-                    if self.contested().any(|it| it == subject) {
-                        return Ok(Run::Busy(subject));
-                    } else if !contention.has_yielded {
-                        return Ok(Run::Disturbs(subject));
-                    }
+                    return Ok(Run::Busy(subject));
+                }
+                if let Some(priority) = contention.priority_to_respect(&self) {
+                    return Ok(Run::Disturbs(priority));
                 }
                 let bytes = self.encode(contention.deadline.is_some())?;
                 let content = self.content();
@@ -294,11 +302,12 @@ impl Contention<'_> {
         (self.is_starving && !has_turn).then_some(subject)
     }
 
-    /// The line to join instead of submitting this run. Gives up a turn that the run does not need, so writes that read nothing
-    /// only wait for those ahead of them, and not for each other.
+    /// The line to join instead of submitting this run. Gives up a turn that the run does not need.
     fn line_to_join(&mut self, tx: &Tx<'_>) -> Option<Contested> {
-        if let Some(turn) = &self.turn {
-            if !self.is_starving && tx.contested().all(|subject| subject != turn.subject) {
+        if let Some(turn) = &mut self.turn {
+            if self.is_starving {
+                turn.claim_priority();
+            } else if tx.contested().all(|subject| subject != turn.subject) {
                 self.finish();
             }
             return None;
@@ -306,9 +315,14 @@ impl Contention<'_> {
         let lost_again =
             self.last_loss.as_ref().filter(|lost| tx.contested().any(|it| it == **lost));
         let turns = &self.tables.shared().turns;
-        let Some(subject) = lost_again.cloned() else { return turns.first_busy(tx.disturbed()) };
+        let Some(subject) = lost_again.cloned() else { return turns.first_busy(tx.contested()) };
         self.turn = turns.try_take(subject.clone());
         self.turn.is_none().then_some(subject)
+    }
+
+    fn priority_to_respect(&self, tx: &Tx<'_>) -> Option<Priority> {
+        let may_yield = self.turn.is_none() && !self.has_yielded;
+        may_yield.then(|| self.tables.shared().turns.first_priority(tx.written_rows()))?
     }
 
     /// Gives up its present turn first, so that two transactions never wait for each other.

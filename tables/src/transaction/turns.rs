@@ -1,12 +1,14 @@
 //! The transactions of one node take turns at a busy row, instead of making each other run again.
 //!
-//! A row has a line only while a transaction that has lost a race for it, or an `update` of it, is running.
+//! A row has a line only while a transaction that has lost a race for it, or an `update` of it, is running. A write
+//! that has not read the row joins no line. It waits only while the transaction whose turn it is keeps losing.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use parking_lot::RwLock;
-use tokio::sync::OwnedSemaphorePermit;
+use tokio::sync::{Mutex, OwnedMutexGuard, OwnedSemaphorePermit};
+use tokio::time::timeout;
 
 use crate::catalog::CATALOG;
 use crate::fair_queue::{FairQueue, Limits};
@@ -22,14 +24,36 @@ pub(crate) struct Contested {
 }
 
 #[derive(Debug, Default)]
-pub(crate) struct Turns(RwLock<BTreeMap<Contested, Arc<FairQueue>>>);
+pub(crate) struct Turns(RwLock<BTreeMap<Contested, Arc<Line>>>);
+
+#[derive(Debug)]
+struct Line {
+    queue: FairQueue,
+    priority: Priority,
+}
+
+/// Held by a starving transaction until its turn ends.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Priority(Arc<Mutex<()>>);
+
+impl Priority {
+    /// The wait is limited, because the program may have stopped polling the transaction that has priority.
+    pub(super) async fn wait_until_over(self) {
+        let _ = timeout(WAIT_MAX, self.0.lock()).await;
+    }
+
+    fn is_held(&self) -> bool {
+        self.0.try_lock().is_err()
+    }
+}
 
 /// A place in a line, until it is dropped.
 pub(super) struct Turn<'a> {
     turns: &'a Turns,
     pub(super) subject: Contested,
     /// Taken in `drop`.
-    line: Option<Arc<FairQueue>>,
+    line: Option<Arc<Line>>,
+    priority: Option<OwnedMutexGuard<()>>,
     permit: Option<OwnedSemaphorePermit>,
 }
 
@@ -58,6 +82,18 @@ impl Turns {
         if lines.is_empty() { None } else { subjects.find(|subject| lines.contains_key(subject)) }
     }
 
+    /// The priority of the first of these rows at which a transaction is starving.
+    pub(super) fn first_priority(&self, rows: impl Iterator<Item = Contested>) -> Option<Priority> {
+        let lines = self.0.read();
+        if lines.is_empty() {
+            return None;
+        }
+        rows.filter_map(|row| lines.get(&row))
+            .map(|it| &it.priority)
+            .find(|it| it.is_held())
+            .cloned()
+    }
+
     /// Takes the turn if nobody has it or waits for it.
     pub(super) fn try_take(&self, subject: Contested) -> Option<Turn<'_>> {
         Some(self.join(subject)).filter(|turn| turn.permit.is_some())
@@ -67,23 +103,39 @@ impl Turns {
     pub(super) async fn wait(&self, subject: Contested) -> Option<Turn<'_>> {
         let mut turn = self.join(subject);
         if turn.permit.is_none() {
-            turn.permit = Some(turn.line.as_ref()?.reserve(1).await?);
+            turn.permit = Some(turn.line.as_ref()?.queue.reserve(1).await?);
         }
         Some(turn)
     }
 
     fn join(&self, subject: Contested) -> Turn<'_> {
-        let new_line = || Arc::new(FairQueue::new(Limits { writes: 1, bytes: 1, stall: WAIT_MAX }));
+        let new_line = || {
+            let queue = FairQueue::new(Limits { writes: 1, bytes: 1, stall: WAIT_MAX });
+            Arc::new(Line { queue, priority: Priority::default() })
+        };
         let line = Arc::clone(self.0.write().entry(subject.clone()).or_insert_with(new_line));
-        Turn { turns: self, subject, permit: line.try_reserve(1), line: Some(line) }
+        Turn {
+            turns: self,
+            subject,
+            priority: None,
+            permit: line.queue.try_reserve(1),
+            line: Some(line),
+        }
     }
 }
 
 impl Turn<'_> {
+    /// Makes the other writers of the row wait. If they are still passing after an earlier turn, the next run tries again.
+    pub(super) fn claim_priority(&mut self) {
+        if let (Some(line), None) = (&self.line, &self.priority) {
+            self.priority = Arc::clone(&line.priority.0).try_lock_owned().ok();
+        }
+    }
+
     /// Tells those behind that the line moves.
     pub(super) fn finish(self) {
         if let Some(line) = &self.line {
-            line.note_progress();
+            line.queue.note_progress();
         }
     }
 }

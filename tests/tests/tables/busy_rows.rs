@@ -234,3 +234,26 @@ fn a_put_behind_a_stalled_update_does_not_fail() {
         assert_eq!(table.fetch(&0).await.unwrap(), Some(2));
     });
 }
+
+#[test]
+fn a_put_does_not_queue_behind_updates_and_a_stream_of_puts_starves_none() {
+    simulate(async |world| {
+        let [_, node, _] = three_voters(&world).await;
+        let table = numbers(&node).await;
+        table.put(&0, &0).await.unwrap();
+        fix_delay(&world, DELAY);
+        let update = |table: Table<u64, i64>| async move { table.update(&0, |_| Some(1)).await };
+        let updates: Vec<_> = (0..50).map(|_| world.spawn(update(table.clone()))).collect();
+        while !updates.iter().all(|it| it.is_finished()) {
+            let began = Instant::now();
+            let (first, second) = tokio::join!(table.put(&0, &2), async {
+                sleep(DELAY).await;
+                table.put(&0, &3).await
+            });
+            assert!(first.and(second).is_ok() && began.elapsed() < 20 * DELAY);
+        }
+        for update in updates {
+            update.await.unwrap().unwrap();
+        }
+    });
+}
