@@ -54,6 +54,14 @@ impl<M: Machine> World<M> {
         self.paths.conditions.duplication_permille = 0;
     }
 
+    /// Gives all later messages the same latency, so that they arrive in order, as on the real transport.
+    pub fn stop_reordering(&mut self) {
+        let conditions = &mut self.paths.conditions;
+        if !conditions.ordered {
+            conditions.latency_min = conditions.latency_max;
+        }
+    }
+
     /// Ends the session between two nodes, which then reconnect.
     pub fn drop_session(&mut self, one: usize, other: usize) {
         self.trace.line(format_args!("{:?} drop session {one} {other}", self.now));
