@@ -14,8 +14,7 @@ use std::path::{Path, PathBuf};
 
 use copy_on_write::CopyOnWrite;
 pub use kept::{Kept, place_of, place_on};
-use redb::backends::FileBackend;
-use redb::{Builder, Database, DatabaseError, StorageBackend};
+use redb::{Builder, Database, DatabaseError, StorageBackend as _};
 
 /// The size of one file's page cache, in bytes. The file's contents are in memory anyway, so 16 MiB only has to hold the
 /// upper pages of the tree and the pages that one save changes.
@@ -120,12 +119,16 @@ pub fn caught<T, E: From<Panicked>>(act: impl FnOnce() -> Result<T, E>) -> Resul
 /// # Errors
 /// Any I/O error.
 pub fn make(path: &Path) -> Result<(), Failure> {
+    make_with_prefix(path, &[])
+}
+
+fn make_with_prefix(path: &Path, prefix: &[u8]) -> Result<(), Failure> {
     let mut new = path.as_os_str().to_owned();
     new.push(format!(".{}.new", std::process::id()));
     let new = PathBuf::from(new);
     // An earlier process with the same id may have left this file behind.
     let _ = fs::remove_file(&new);
-    let made = build(&new).and_then(|()| match fs::hard_link(&new, path) {
+    let made = build(&new, prefix).and_then(|()| match fs::hard_link(&new, path) {
         // Another node created the file first, so its file is kept.
         Err(error) if error.kind() == ErrorKind::AlreadyExists => Ok(()),
         // Not every file system has hard links.
@@ -140,17 +143,19 @@ pub fn make(path: &Path) -> Result<(), Failure> {
     made
 }
 
-fn build(path: &Path) -> Result<(), Failure> {
+fn build(path: &Path, prefix: &[u8]) -> Result<(), Failure> {
     let mut options = OpenOptions::new();
     options.read(true).write(true).create_new(true);
     #[cfg(unix)]
     std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
-    format(FileBackend::new(options.open(path)?)?)
+    options.open(path)?;
+    format(&Kept::open(path)?, prefix)
 }
 
-/// Writes a database without entries to an empty file.
-fn format(file: impl StorageBackend) -> Result<(), Failure> {
-    let database = builder().create_with_backend(file)?;
+/// Writes `prefix` and a database without entries to an empty file.
+fn format(file: &Kept, prefix: &[u8]) -> Result<(), Failure> {
+    file.write(0, prefix)?;
+    let database = builder().create_with_backend(file.skip(prefix.len() as u64))?;
     Ok(database.begin_write()?.commit()?)
 }
 

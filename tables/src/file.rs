@@ -1,61 +1,44 @@
-//! The file of a node's tables, a `redb` database, and the actor that writes it.
+//! The file of a node's tables: a write-ahead log and a `redb` database.
 //!
-//! ```text
-//! about   format: 1 as u32    node: its name    identity: an `Identity`    head: the `Head` of the last snapshot
-//! rows    (table, key) -> the bytes of the `Row`, as of that snapshot
-//! log     index -> the `Entry`, for those after that snapshot
-//! ```
+//! Most saves append one record to the log, with one sync. A *checkpoint* is a transaction of the database that takes over
+//! those records together with one more save, and so empties the log. It is made for a save that has a snapshot, that does not
+//! fit into the log, or that is the first since the start or since a failure.
 //!
-//! The format is little-endian; the others are postcard. Each save is one transaction. `about` may also have a note of
-//! [`space`], which readers can ignore, as they can the tables of [`discarded`].
+//! | file | holds |
+//! |---|---|
+//! | `layout` | the formats, and where the parts lie |
+//! | `wal`, `database` | reading and writing each part |
+//! | `space`, `discarded` | giving space back |
+//! | `writer` | the actor that makes the saves |
 
+mod database;
 mod discarded;
+mod layout;
 mod space;
+mod wal;
+mod writer;
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use redb::{
-    Database, ReadableDatabase as _, ReadableTable as _, StorageBackend as _, TableDefinition,
-    WriteTransaction,
-};
-use serde::de::DeserializeOwned;
-use starlings_replication::disc::{self, Failure, Kept};
-use starlings_runtime::{
-    ChildSpec, Cx, ExitReason, Node, NodeId, RegisterError, Shutdown, Timeout, actor, spec,
-};
+use redb::{Database, StorageBackend as _};
+use starlings_replication::disc::{self, Failure, Kept, Refusal};
+use starlings_runtime::{Node, NodeId};
 
 use crate::error::TableError;
 use crate::proto::row::Row;
 use crate::proto::rows::Rows;
-use crate::proto::store::Snapshot;
-use crate::proto::tree::Item as _;
-use crate::proto::wire::{Entry, Head};
-use crate::proto::{Identity, Save, Saved, State};
-use crate::service::Tables;
-
-type RowsDefinition<'a> = TableDefinition<'a, (&'static str, &'static [u8]), &'static [u8]>;
-
-const ABOUT: TableDefinition<'_, &str, &[u8]> = TableDefinition::new("about");
-const ROWS: RowsDefinition<'_> = TableDefinition::new("rows");
-const LOG: TableDefinition<'_, u64, &[u8]> = TableDefinition::new("log");
-
-/// The format of the file. A file of a later one is refused.
-const FORMAT: u32 = 1;
+use crate::proto::wire::Head;
+use crate::proto::{Identity, Save, Saved};
+use database::{About, Contents};
+use layout::Layout;
+use wal::{Appender, Changes, Seed};
+pub(crate) use writer::child;
 
 /// What to do about a damaged file. A backup lacks what the voter has promised, and the others may not notice.
 const DAMAGED: &str = "move the file away, and the node will copy the rows from the other nodes; restore a backup only if no other node has a tables file";
-
-/// The local name of the actor.
-const WRITER: &str = "starlings.tables.file";
-
-/// Time between two tries of a save.
-const RETRY: Duration = Duration::from_secs(1);
-
-/// Time between two steps of a deletion. 10 ms: several saves fit in between on a fast disk.
-const STEP_INTERVAL: Duration = Duration::from_millis(10);
 
 /// How long a node that ends without a graceful shutdown waits for a save in progress. 1 s: a healthy disk takes
 /// milliseconds. After that, the file is closed with the last handle of the tables.
@@ -75,10 +58,15 @@ pub(crate) struct File {
 
 #[derive(Debug)]
 struct Open {
-    file: Kept,
-    /// `None` before the first save, and after one has failed.
+    layout: Layout,
+    /// `None` before the first checkpoint, and after a transaction has failed.
     database: Option<Database>,
-    /// The rows that the file has.
+    /// `None` if the next save must be a checkpoint.
+    appender: Option<Appender>,
+    /// The seed that the database has, unless a checkpoint has failed.
+    wal_seed: Seed,
+    changes: Changes,
+    /// The rows that the database has.
     rows: Rows,
     compactions: space::Schedule,
     deletion: Deletion,
@@ -105,22 +93,16 @@ impl File {
         let name = node.name().clone();
         let platform = node.platform().clone();
         let load = move || -> Result<_, Failure> {
-            let file = Kept::open_on(&platform, &place)?;
-            match disc::read(&file, |database| read(database, &name, is_alone)) {
-                Ok(saved) => Ok((saved, file)),
-                Err(disc::Refusal::Unfit(why)) => Err(why),
-                Err(disc::Refusal::Damaged(why)) => {
-                    Err(format!("the file is damaged ({why}): {DAMAGED}").into())
-                }
-            }
+            let file = Kept::open_on(&platform, &place, &layout::prefix())?;
+            Open::load(file, &name, is_alone).map_err(|refusal| match refusal {
+                Refusal::Unfit(why) => why,
+                Refusal::Damaged(why) => format!("the file is damaged ({why}): {DAMAGED}").into(),
+            })
         };
         let loaded =
             node.platform().spawn_blocking(load).await.unwrap_or_else(|error| Err(error.into()));
-        let (saved, file) = loaded
+        let (open, saved) = loaded
             .map_err(|why| TableError::Storage { path: path.clone(), why: why.to_string() })?;
-        let rows = saved.as_ref().map(|saved| saved.snapshot.rows.clone()).unwrap_or_default();
-        let compactions = space::Schedule::default();
-        let open = Open { file, database: None, rows, compactions, deletion: Deletion::Idle };
         let open = Mutex::new(Some(open));
         let (due, failure) = Default::default();
         Ok((Arc::new(Self { path, node: node.name().clone(), due, failure, open }), saved))
@@ -129,9 +111,7 @@ impl File {
     /// Has the actor make a save. Without an actor, its successor does.
     pub(crate) fn begin(&self, node: &Node, save: Save) {
         *self.due.lock() = Some(Arc::new(save));
-        if let Some(writer) = node.whereis(WRITER) {
-            node.notify(&writer, Due);
-        }
+        writer::wake(node);
     }
 
     /// Why the file takes nothing, if so.
@@ -151,28 +131,18 @@ impl File {
     fn save(&self, save: &Save) -> Result<Option<Rows>, Failure> {
         let mut open = self.open.lock();
         let open = open.as_mut().ok_or("the file is closed")?;
-        let is_first = open.database.is_none();
-        let Open { file, database, rows, deletion, .. } = open;
-        check_in_place(file)?;
-        let opened = database.take().map_or_else(|| disc::open(file), Ok)?;
-        let has_discarded = match disc::caught(|| write(&opened, &self.node, rows, save)) {
-            Ok(has_discarded) => has_discarded,
-            Err(why) => {
-                disc::close(opened);
-                return Err(why);
-            }
-        };
-        *database = Some(opened);
-        if !has_discarded {
-            *deletion = Deletion::Idle;
-        } else if *deletion == Deletion::Idle || save.snapshot.is_some() {
-            *deletion = Deletion::Running;
+        check_in_place(&open.layout.database)?;
+        open.changes.add(save.kept, &save.entries);
+        // After a failed sync, the state of the log is unknown, so the appender is not put back.
+        if let Some(mut appender) = open.appender.take()
+            && save.snapshot.is_none()
+            && open.database.is_some()
+            && appender.append(save)?
+        {
+            open.appender = Some(appender);
+            return Ok(None);
         }
-        let replaced = save.snapshot.as_ref().map(|it| std::mem::replace(rows, it.rows.clone()));
-        if is_first || save.snapshot.is_some() {
-            open.compact_if_due(&self.node);
-        }
-        Ok(replaced.filter(|_| has_discarded))
+        open.checkpoint(&self.node, save)
     }
 
     /// Whether a deletion can make a step. After a failed save, it cannot until a save succeeds.
@@ -186,8 +156,8 @@ impl File {
         let mut open = self.open.lock();
         let Some(open) = open.as_mut() else { return };
         let Some(database) = open.database.take() else { return };
-        match disc::caught(|| check_in_place(&open.file).and_then(|()| discarded::step(&database)))
-        {
+        let file = &open.layout.database;
+        match disc::caught(|| check_in_place(file).and_then(|()| discarded::step(&database))) {
             Ok(is_left) => {
                 open.database = Some(database);
                 if !is_left {
@@ -206,6 +176,82 @@ impl File {
 }
 
 impl Open {
+    fn load(file: Kept, node: &NodeId, is_alone: bool) -> Result<(Self, Option<Saved>), Refusal> {
+        let layout = Layout::of(file)?;
+        let contents = disc::read(&layout.database, database::read)?;
+        let mut open = Self {
+            layout,
+            database: None,
+            appender: None,
+            wal_seed: Seed::default(),
+            changes: Changes::default(),
+            rows: Rows::default(),
+            compactions: space::Schedule::default(),
+            deletion: Deletion::Idle,
+        };
+        let Some(contents) = contents else { return Ok((open, None)) };
+        // Two nodes with copies of one file would vote as one member. A node on its own may have another name at each start.
+        if contents.node != node.as_str() && !is_alone {
+            let why = format!("the file belongs to the node {}", contents.node);
+            return Err(Refusal::Unfit(why.into()));
+        }
+        let saved = open.replay(contents)?;
+        // A killed process may have left its last save unsynced, and this one is going to rely on it.
+        open.layout.database.sync_data().map_err(|error| Refusal::Unfit(error.into()))?;
+        Ok((open, Some(saved)))
+    }
+
+    /// Adds the saves in the write-ahead log to the contents of the database.
+    fn replay(&mut self, contents: Contents) -> Result<Saved, Refusal> {
+        let Contents { mut identity, snapshot, mut entries, wal_seed, .. } = contents;
+        if let Some(seed) = wal_seed {
+            let missing = || Refusal::Damaged("the write-ahead log is missing".into());
+            self.wal_seed = seed;
+            for record in wal::read(self.layout.wal.as_ref().ok_or_else(missing)?, seed)? {
+                identity = record.identity;
+                self.changes.add(record.kept, &record.entries);
+            }
+        }
+        self.changes.apply_to(&mut entries);
+        if !entries.keys().zip(snapshot.head.last.index + 1..).all(|(it, wanted)| *it == wanted) {
+            return Err(Refusal::Damaged("the Raft log has a gap".into()));
+        }
+        self.rows = snapshot.rows.clone();
+        Ok(Saved { identity, snapshot, entries: entries.into_values().collect() })
+    }
+
+    /// Writes `changes` and the rest of a save to the database. Returns the same as [`File::save`].
+    fn checkpoint(&mut self, node: &NodeId, save: &Save) -> Result<Option<Rows>, Failure> {
+        let Layout { format, wal, database: file } = &self.layout;
+        let is_first = self.database.is_none();
+        let opened = self.database.take().map_or_else(|| disc::open(file), Ok)?;
+        self.wal_seed = self.wal_seed.next(&save.identity)?;
+        let wal_seed = wal.is_some().then_some(self.wal_seed);
+        let about = About { format: *format, node, identity: &save.identity, wal_seed };
+        let snapshot = save.snapshot.as_ref();
+        let write = || database::checkpoint(&opened, about, &self.changes, &self.rows, snapshot);
+        let has_discarded = match disc::caught(write) {
+            Ok(has_discarded) => has_discarded,
+            Err(why) => {
+                disc::close(opened);
+                return Err(why);
+            }
+        };
+        self.database = Some(opened);
+        self.appender = wal.clone().map(|wal| Appender::new(wal, self.wal_seed));
+        self.changes = Changes::default();
+        if !has_discarded {
+            self.deletion = Deletion::Idle;
+        } else if self.deletion == Deletion::Idle || snapshot.is_some() {
+            self.deletion = Deletion::Running;
+        }
+        let replaced = snapshot.map(|it| std::mem::replace(&mut self.rows, it.rows.clone()));
+        if is_first || snapshot.is_some() {
+            self.compact_if_due(node);
+        }
+        Ok(replaced.filter(|_| has_discarded))
+    }
+
     /// The save before it is already durable, so a failure is only logged. The next save then opens the database again.
     fn compact_if_due(&mut self, node: &NodeId) {
         if self.deletion != Deletion::Idle {
@@ -216,13 +262,14 @@ impl Open {
         else {
             return;
         };
-        let path = self.file.path().display();
-        let bytes_before = self.file.len().ok();
-        match disc::caught(|| space::compact(&mut database, &self.file, row_bytes)) {
+        let file = &self.layout.database;
+        let path = file.path().display();
+        let bytes_before = file.len().ok();
+        match disc::caught(|| space::compact(&mut database, file, row_bytes)) {
             Ok(has_compacted) => {
                 self.database = Some(database);
                 if has_compacted {
-                    let bytes = self.file.len().ok();
+                    let bytes = file.len().ok();
                     tracing::info!(%node, %path, bytes_before, bytes, "the tables file was compacted");
                 }
             }
@@ -253,250 +300,15 @@ pub(crate) fn create(
     fill: impl FnOnce(&mut Insert<'_>) -> Result<(), Failure>,
 ) -> Result<(), Failure> {
     let file = Kept::open(path)?;
+    file.write(0, &layout::prefix())?;
+    let Layout { format, database: file, .. } = Layout::of(file)?;
+    let wal_seed = Some(Seed::default().next(&identity)?);
+    let about = About { format, node, identity: &identity, wal_seed };
     let database = disc::open(&file)?;
-    let written = disc::caught::<_, Failure>(|| {
-        let writing = begin(&database, node, &identity)?;
-        write_head(&writing, &head)?;
-        let mut stored = writing.open_table(ROWS)?;
-        fill(&mut |table, row| Ok(stored.insert((table, row.key()), row.bytes()).map(drop)?))?;
-        drop(stored);
-        Ok(writing.commit()?)
-    });
+    let written = disc::caught(|| database::initialize(&database, about, &head, fill));
     disc::close(database);
     written?;
     Ok(disc::read(&file, |_| Ok(()))?)
-}
-
-fn read(
-    database: &Database,
-    node: &NodeId,
-    is_alone: bool,
-) -> Result<Option<Saved>, disc::Refusal> {
-    let reading = database.begin_read()?;
-    let unfit = |why: String| disc::Refusal::Unfit(why.into());
-    if reading.list_tables()?.next().is_none() {
-        return Ok(None);
-    }
-    let about = reading
-        .open_table(ABOUT)
-        .map_err(|_| unfit("the file is not a Starlings tables file".to_owned()))?;
-    let field = |key: &str| -> Result<Vec<u8>, disc::Refusal> {
-        Ok(about
-            .get(key)?
-            .ok_or_else(|| unfit("the file is not a Starlings tables file".to_owned()))?
-            .value()
-            .to_vec())
-    };
-    let name = String::from_utf8(field("node")?)?;
-    let format = u32::from_le_bytes(field("format")?[..].try_into()?);
-    if format > FORMAT {
-        return Err(unfit(format!(
-            "the file has format {format}, but this build reads only formats up to {FORMAT}: use a newer release"
-        )));
-    }
-    let (identity, mut snapshot): (Identity, _) =
-        (decode(&field("identity")?)?, Snapshot::of(decode(&field("head")?)?));
-    // Two nodes with copies of one file would vote as one member. A node on its own may have another name at each start.
-    if name != node.as_str() && !is_alone {
-        return Err(unfit(format!("the file belongs to the node {name}")));
-    }
-    let damaged = |why: &str| disc::Refusal::Damaged(why.into());
-    for row in reading.open_table(ROWS)?.iter()? {
-        let (key, row) = row?;
-        snapshot.add(
-            key.value().0,
-            &Row::decode(row.value()).ok_or_else(|| damaged("a row is malformed"))?,
-        );
-    }
-    let mut entries = Vec::new();
-    for (wanted, entry) in (snapshot.head.last.index + 1..).zip(reading.open_table(LOG)?.iter()?) {
-        let (index, entry) = entry?;
-        entries.push(
-            Some(decode::<Entry>(entry.value())?)
-                .filter(|_| index.value() == wanted)
-                .ok_or_else(|| damaged("the Raft log has a gap"))?,
-        );
-    }
-    Ok(Some(Saved { identity, snapshot, entries }))
-}
-
-fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, postcard::Error> {
-    postcard::take_from_bytes(bytes).map(|(value, _)| value)
-}
-
-/// Makes a save in a file that has these rows, and returns whether the file has a discarded table. Making a save twice
-/// changes nothing that is read.
-fn write(database: &Database, node: &NodeId, has: &Rows, save: &Save) -> Result<bool, Failure> {
-    let writing = begin(database, node, &save.identity)?;
-    let mut log = writing.open_table(LOG)?;
-    log.retain_in(save.kept + 1.., |_, _| false)?;
-    for (index, entry) in (save.kept + 1..).zip(&save.entries) {
-        log.insert(index, &postcard::to_allocvec(entry)?[..])?;
-    }
-    drop(log);
-    if let Some(Snapshot { head, rows }) = &save.snapshot {
-        write_head(&writing, head)?;
-        write_rows(&writing, has, rows)?;
-    }
-    let has_discarded = !discarded::names(&writing)?.is_empty();
-    writing.commit()?;
-    Ok(has_discarded)
-}
-
-/// Begins the transaction of a save.
-fn begin(
-    database: &Database,
-    node: &NodeId,
-    identity: &Identity,
-) -> Result<WriteTransaction, Failure> {
-    let mut writing = database.begin_write()?;
-    // With one phase, a last commit that is damaged after a kill counts as one that never was.
-    writing.set_two_phase_commit(true);
-    let mut about = writing.open_table(ABOUT)?;
-    about.insert("node", node.as_str().as_bytes())?;
-    about.insert("identity", &postcard::to_allocvec(identity)?[..])?;
-    drop(about);
-    Ok(writing)
-}
-
-/// Writes the head of a snapshot, and removes the entries that the snapshot covers.
-fn write_head(writing: &WriteTransaction, head: &Head) -> Result<(), Failure> {
-    let mut about = writing.open_table(ABOUT)?;
-    about.insert("format", &FORMAT.to_le_bytes()[..])?;
-    about.insert("head", &postcard::to_allocvec(head)?[..])?;
-    Ok(writing.open_table(LOG)?.retain_in(..=head.last.index, |_, _| false)?)
-}
-
-/// Replaces the rows that the file has by those of a snapshot.
-///
-/// Saves that follow each other without a gap leave no time for the steps of a deletion. So a snapshot deletes as much of
-/// the tables that were discarded before it as it inserts, and discarded rows cannot pile up.
-fn write_rows(writing: &WriteTransaction, has: &Rows, rows: &Rows) -> Result<(), Failure> {
-    let discarded_before = discarded::names(writing)?;
-    let none = Rows::default();
-    let has = if space::is_rewrite_cheaper(has, rows) {
-        discarded::discard(writing, has)?;
-        &none
-    } else {
-        has
-    };
-    let mut stored = writing.open_table(ROWS)?;
-    let mut outcome = Ok(());
-    let mut inserted_cost = 0;
-    rows.changes_since(has, |table, old, new| match (&outcome, old, new) {
-        (Ok(()), _, Some(row)) => {
-            inserted_cost += space::cost(1, row.bytes().len());
-            outcome = stored.insert((table, row.key()), row.bytes()).map(drop);
-        }
-        (Ok(()), Some(row), None) => outcome = stored.remove((table, row.key())).map(drop),
-        _ => {}
-    });
-    outcome?;
-    discarded::delete(writing, &discarded_before, inserted_cost)
-}
-
-/// The actor, to stand before the server of the tables.
-pub(crate) fn child(tables: Tables, file: Arc<File>) -> ChildSpec {
-    tables.node().extension(|| CloseWithNode(Arc::clone(&file)));
-    spec::<Writer>((tables, file))
-        .id("tables-file")
-        .shutdown(Shutdown::After(Duration::from_secs(60)))
-}
-
-/// Closes the file when the node drops its services, even if the writer was killed and the program still has a table.
-struct CloseWithNode(Arc<File>);
-
-impl Drop for CloseWithNode {
-    fn drop(&mut self) {
-        self.0.close();
-    }
-}
-
-/// A save may be due.
-#[derive(Debug)]
-struct Due;
-
-/// The next step of a deletion is due.
-#[derive(Debug)]
-struct StepDue;
-
-#[derive(Debug)]
-struct Writer {
-    tables: Tables,
-    file: Arc<File>,
-    retry: Option<Timeout>,
-    next_step: Option<Timeout>,
-}
-
-// With both options, it has a thread of its own unless the clock is paused.
-#[actor(thread = true, service_thread = true, crate = starlings_runtime)]
-impl Writer {
-    fn init(args: (Tables, Arc<File>), cx: &mut Cx<Self>) -> Result<Self, RegisterError> {
-        cx.node().register(WRITER, &cx.pid())?;
-        cx.node().notify(cx.pid().any(), Due);
-        Ok(Self { tables: args.0, file: args.1, retry: None, next_step: None })
-    }
-
-    #[info]
-    async fn due(&mut self, _due: Due, cx: &mut Cx<Self>) {
-        let save = self.file.due.lock().clone();
-        if let Some(save) = save {
-            cx.node().platform().disk_latency().await;
-            self.save(&save, cx);
-        }
-        self.schedule_step(cx);
-    }
-
-    #[info]
-    async fn step_due(&mut self, _due: StepDue, cx: &mut Cx<Self>) {
-        self.next_step = None;
-        // The handler of a save that is due schedules the step again.
-        if self.file.due.lock().is_some() {
-            return;
-        }
-        cx.node().platform().disk_latency().await;
-        self.file.delete_step();
-        self.schedule_step(cx);
-    }
-
-    fn terminate(&mut self, reason: &ExitReason, cx: &mut Cx<Self>) {
-        if *reason == ExitReason::Shutdown && cx.node().is_leaving() {
-            self.file.close();
-        }
-    }
-}
-
-impl Writer {
-    fn save(&mut self, save: &Save, cx: &mut Cx<Self>) {
-        let saved = self.file.save(save);
-        let failure = saved.as_ref().err().map(ToString::to_string);
-        let node = cx.node().name();
-        let path = self.file.path.display();
-        match (std::mem::replace(&mut *self.file.failure.lock(), failure.clone()), &failure) {
-            (None, Some(why)) => {
-                tracing::error!(%node, %path, why, "the tables cannot be saved to their file; this node retries every second");
-            }
-            (Some(_), None) => {
-                tracing::info!(%node, %path, "the tables can be saved to their file again");
-            }
-            (None, None) | (Some(_), Some(_)) => {}
-        }
-        cx.node().state_waiters().wake();
-        self.retry = failure.is_some().then(|| cx.timeout(RETRY, Due));
-        if failure.is_none() {
-            *self.file.due.lock() = None;
-            self.tables.driver().apply(State::saved);
-        }
-        if let Ok(Some(replaced)) = saved {
-            drop(cx.node().platform().spawn_blocking(move || drop(replaced)));
-        }
-    }
-
-    fn schedule_step(&mut self, cx: &mut Cx<Self>) {
-        if self.next_step.is_none() && self.file.is_deleting() {
-            self.next_step = Some(cx.timeout(STEP_INTERVAL, StepDue));
-        }
-    }
 }
 
 #[cfg(test)]

@@ -11,9 +11,9 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use redb::backends::FileBackend;
 use redb::{BackendError, DatabaseError, StorageBackend};
-use starlings_runtime::service::Platform;
+use starlings_runtime::service::{Platform, SimulatedFile};
 
-use super::simulated;
+use super::simulated::Backend;
 
 /// The maximum number of symbolic links that are followed to reach the file.
 const LINKS_MAX: usize = 40;
@@ -21,9 +21,12 @@ const LINKS_MAX: usize = 40;
 type Range = (Bound<u64>, Bound<u64>);
 type LockResult<T> = std::result::Result<T, BackendError>;
 
-/// An open file.
+/// An open file, or the part of it that begins at an offset.
 #[derive(Debug, Clone)]
-pub struct Kept(Arc<Inner>);
+pub struct Kept {
+    inner: Arc<Inner>,
+    offset: u64,
+}
 
 #[derive(Debug)]
 struct Inner {
@@ -65,23 +68,37 @@ impl Kept {
     /// # Errors
     /// Any I/O error.
     pub fn open_or_make(path: &Path) -> std::result::Result<Self, super::Failure> {
-        let path = place_of(path)?;
-        if !path.try_exists()? {
-            super::make(&path)?;
-        }
-        Ok(Self::open(&path)?)
+        Self::open_real(path, &[])
     }
 
-    /// Like [`Kept::open_or_make`], on the disk of a node that may be simulated.
+    /// Like [`Kept::open_or_make`], on the disk of a node that may be simulated. In a new file, the database follows `prefix`.
     ///
     /// # Errors
     /// Any I/O error.
     #[doc(hidden)]
-    pub fn open_on(platform: &Platform, path: &Path) -> std::result::Result<Self, super::Failure> {
-        let Some(simulator) = platform.simulator() else { return Self::open_or_make(path) };
+    pub fn open_on(
+        platform: &Platform,
+        path: &Path,
+        prefix: &[u8],
+    ) -> std::result::Result<Self, super::Failure> {
+        let Some(simulator) = platform.simulator() else { return Self::open_real(path, prefix) };
         let path = place_on(platform, path)?;
-        let backend = Box::new(simulated::open_or_make(simulator, &path)?);
-        Ok(Self(Arc::new(Inner { path, file: None, backend, locked: Mutex::default() })))
+        let simulated: Arc<dyn SimulatedFile> = simulator.open_file(&path)?.into();
+        let file = Self::new(path, None, Box::new(Backend(Arc::clone(&simulated))));
+        // A new file gets its name only when it is complete, as on a real disk.
+        if file.len()? == 0 {
+            super::format(&file, prefix)?;
+            simulated.link()?;
+        }
+        Ok(file)
+    }
+
+    fn open_real(path: &Path, prefix: &[u8]) -> std::result::Result<Self, super::Failure> {
+        let path = place_of(path)?;
+        if !path.try_exists()? {
+            super::make_with_prefix(&path, prefix)?;
+        }
+        Ok(Self::open(&path)?)
     }
 
     /// Opens a file.
@@ -91,14 +108,24 @@ impl Kept {
     pub fn open(path: &Path) -> std::result::Result<Self, DatabaseError> {
         let file = OpenOptions::new().read(true).write(true).open(path)?;
         let backend = Box::new(FileBackend::new(file.try_clone()?)?);
-        let locked = Mutex::default();
-        Ok(Self(Arc::new(Inner { path: path.to_owned(), file: Some(file), backend, locked })))
+        Ok(Self::new(path.to_owned(), Some(file), backend))
+    }
+
+    fn new(path: PathBuf, file: Option<File>, backend: Box<dyn StorageBackend>) -> Self {
+        Self { inner: Arc::new(Inner { path, file, backend, locked: Mutex::default() }), offset: 0 }
+    }
+
+    /// Returns the same file without its first `bytes`. Locks still apply to the whole file.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn skip(&self, bytes: u64) -> Self {
+        Self { inner: Arc::clone(&self.inner), offset: self.offset + bytes }
     }
 
     /// The path at which the file was opened.
     #[must_use]
     pub fn path(&self) -> &Path {
-        &self.0.path
+        &self.inner.path
     }
 
     /// Returns whether the path still refers to this file, or `None` if there is no file at the path.
@@ -106,8 +133,8 @@ impl Kept {
     /// # Errors
     /// Any I/O error.
     pub fn is_in_place(&self) -> Result<Option<bool>> {
-        let Some(file) = &self.0.file else { return Ok(Some(true)) };
-        match is_at(file, &self.0.path) {
+        let Some(file) = &self.inner.file else { return Ok(Some(true)) };
+        match is_at(file, &self.inner.path) {
             Ok(is_same) => Ok(Some(is_same)),
             Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
             Err(error) => Err(error),
@@ -115,7 +142,7 @@ impl Kept {
     }
 
     fn lock(&self, range: Range, lock: impl FnOnce() -> LockResult<bool>) -> LockResult<bool> {
-        let mut locked = self.0.locked.lock();
+        let mut locked = self.inner.locked.lock();
         let is_locked = locked.contains(&range) || lock()?;
         if is_locked {
             locked.insert(range);
@@ -156,39 +183,40 @@ fn is_at(_: &File, path: &Path) -> Result<bool> {
 
 impl StorageBackend for Kept {
     fn len(&self) -> Result<u64> {
-        self.0.backend.len()
+        Ok(self.inner.backend.len()?.saturating_sub(self.offset))
     }
 
     fn read(&self, offset: u64, out: &mut [u8]) -> Result<()> {
-        self.0.backend.read(offset, out)
+        self.inner.backend.read(self.offset.saturating_add(offset), out)
     }
 
     fn set_len(&self, len: u64) -> Result<()> {
-        self.0.backend.set_len(len)
+        self.inner.backend.set_len(self.offset.saturating_add(len))
     }
 
     fn sync_data(&self) -> Result<()> {
-        self.0.backend.sync_data()
+        self.inner.backend.sync_data()
     }
 
     fn write(&self, offset: u64, data: &[u8]) -> Result<()> {
-        self.0.backend.write(offset, data)
+        self.inner.backend.write(self.offset.saturating_add(offset), data)
     }
 
     fn try_lock_range(&self, start: Bound<u64>, end: Bound<u64>) -> LockResult<bool> {
-        self.lock((start, end), || self.0.backend.try_lock_range(start, end))
+        self.lock((start, end), || self.inner.backend.try_lock_range(start, end))
     }
 
     fn try_lock_shared_range(&self, start: Bound<u64>, end: Bound<u64>) -> LockResult<bool> {
-        self.lock((start, end), || self.0.backend.try_lock_shared_range(start, end))
+        self.lock((start, end), || self.inner.backend.try_lock_shared_range(start, end))
     }
 
     fn lock_range(&self, start: Bound<u64>, end: Bound<u64>) -> LockResult<()> {
-        self.lock((start, end), || self.0.backend.lock_range(start, end).map(|()| true)).map(|_| ())
+        self.lock((start, end), || self.inner.backend.lock_range(start, end).map(|()| true))
+            .map(|_| ())
     }
 
     fn lock_shared_range(&self, start: Bound<u64>, end: Bound<u64>) -> LockResult<()> {
-        let lock = || self.0.backend.lock_shared_range(start, end).map(|()| true);
+        let lock = || self.inner.backend.lock_shared_range(start, end).map(|()| true);
         self.lock((start, end), lock).map(|_| ())
     }
 
@@ -197,7 +225,7 @@ impl StorageBackend for Kept {
     }
 
     fn query_lock_range(&self, start: Bound<u64>, end: Bound<u64>) -> LockResult<bool> {
-        self.0.backend.query_lock_range(start, end)
+        self.inner.backend.query_lock_range(start, end)
     }
 }
 
@@ -212,7 +240,7 @@ mod tests {
         let opens = || disc::read(&Kept::open(&path).unwrap(), |_| Ok(())).is_ok();
         let file = Kept::open_or_make(&path).unwrap();
         disc::close(disc::open(&file).unwrap());
-        let _inherited = file.0.file.as_ref().unwrap().try_clone().unwrap();
+        let _inherited = file.inner.file.as_ref().unwrap().try_clone().unwrap();
         let opens_while_kept = opens();
         drop(file);
         let opens_afterwards = opens();

@@ -1,30 +1,14 @@
 //! A file of a simulated disk, as the backend of a database.
 
 use std::io::Result;
-use std::path::Path;
 use std::sync::Arc;
 
 use redb::StorageBackend;
-use starlings_runtime::service::{SimulatedFile, Simulator};
-
-use super::Failure;
+use starlings_runtime::service::SimulatedFile;
 
 /// This backend needs no range locks, since the simulator locks the whole file.
-#[derive(Debug, Clone)]
-pub(super) struct Backend(Arc<dyn SimulatedFile>);
-
-/// Opens a file. A new one gets its name only when it is complete, as on a real disk.
-pub(super) fn open_or_make(
-    simulator: &dyn Simulator,
-    path: &Path,
-) -> std::result::Result<Backend, Failure> {
-    let file = Backend(simulator.open_file(path)?.into());
-    if file.len()? == 0 {
-        super::format(file.clone())?;
-        file.0.link()?;
-    }
-    Ok(file)
-}
+#[derive(Debug)]
+pub(super) struct Backend(pub(super) Arc<dyn SimulatedFile>);
 
 impl StorageBackend for Backend {
     fn len(&self) -> Result<u64> {

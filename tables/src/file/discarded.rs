@@ -9,7 +9,8 @@
 use redb::{Database, ReadableTable as _, TableHandle as _, WriteTransaction};
 use starlings_replication::disc::Failure;
 
-use super::{ROWS, RowsDefinition, space};
+use super::database::{ROWS, RowsDefinition};
+use super::space;
 use crate::proto::rows::Rows;
 
 /// The cost at which a step ends. 4 MiB: about 2,000 rows of 1 KB, which a save that becomes due has to wait for.

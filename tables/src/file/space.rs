@@ -7,7 +7,7 @@
 use redb::{Database, ReadableTable as _, StorageBackend as _, WriteTransaction};
 use starlings_replication::disc::{Failure, Kept};
 
-use super::ABOUT;
+use super::database::ABOUT;
 use crate::proto::rows::Rows;
 
 /// Most bytes of rows with which a running node compacts its file. 8 MiB: with that much left, compacting a file of
@@ -162,9 +162,9 @@ pub(super) fn set_futile(database: &Database, futile: Option<Futile>) -> Result<
     Ok(writing.commit()?)
 }
 
-/// Begins a transaction that is not a save.
 pub(super) fn begin(database: &Database) -> Result<WriteTransaction, Failure> {
     let mut writing = database.begin_write()?;
+    // With one phase, a last commit that is damaged after a kill would be mistaken for one that never completed.
     writing.set_two_phase_commit(true);
     Ok(writing)
 }

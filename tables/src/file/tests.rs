@@ -1,7 +1,11 @@
-use redb::ReadableTableMetadata as _;
+mod wal;
 
+use redb::{ReadableDatabase as _, ReadableTableMetadata as _};
+
+use super::database::RowsDefinition;
 use super::*;
 use crate::TablesConfig;
+use crate::proto::store::Snapshot;
 use crate::proto::wire::Group;
 use crate::testing::{DEADLINE, fill, start};
 
@@ -47,8 +51,9 @@ fn discarded_lens(file: &File) -> Vec<u64> {
     })
 }
 
+/// The size of the database.
 fn size(file: &File) -> u64 {
-    file.path.metadata().unwrap().len()
+    file.open.lock().as_ref().unwrap().layout.database.len().unwrap()
 }
 
 fn with_database<T>(file: &File, work: impl FnOnce(&Database) -> T) -> T {

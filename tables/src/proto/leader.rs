@@ -161,6 +161,11 @@ impl LeaderState {
         ops: &Bytes,
         replica: &Replica,
     ) {
+        if let Some(follower) = self.followers.get_mut(&from)
+            && replica.log.config().is_quorum(|id| id == from || id == replica.log.me())
+        {
+            follower.announce_saves();
+        }
         let sessions = replica.store().sessions();
         if !self.proposals.add(now, ops, sessions, self.accepts_commands, &mut self.reservations) {
             self.guests.schedule(from, replica.last_applied());

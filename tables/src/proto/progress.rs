@@ -29,6 +29,11 @@ pub(super) struct Progress {
     sent_index: u64,
     /// The highest commit index that the follower has reported or has been sent.
     known_commit: u64,
+    /// The leader's last saved entry, as far as the follower has been told.
+    known_saved: u64,
+    /// Whether the follower has submitted writes since the last heartbeat, and forms a majority with the leader. It then
+    /// learns that they are committed a round trip earlier if it is told of the leader's saves.
+    wants_saves: bool,
     /// How often the leader has restarted replication to this follower. Answers echo this count, so that an answer to
     /// a message from before the latest rewind cannot cause another rewind.
     rewinds: u64,
@@ -58,6 +63,8 @@ impl Progress {
             needs_log_after: None,
             sent_index,
             known_commit: 0,
+            known_saved: 0,
+            wants_saves: false,
             rewinds: 0,
             is_due: true,
             is_probing: true,
@@ -109,6 +116,10 @@ impl Progress {
         self.is_due = true;
     }
 
+    pub(super) const fn announce_saves(&mut self) {
+        self.wants_saves = true;
+    }
+
     /// Handles the loss of the follower's connection. Drops any snapshot transfer, which would keep old rows in memory.
     pub(super) fn on_down(&mut self) {
         self.snapshot = None;
@@ -119,6 +130,7 @@ impl Progress {
 
     pub(super) fn on_heartbeat(&mut self, sizes: &Sizes, mut send: impl FnMut(Body)) {
         self.add_credit(Window::new().bytes(sizes), sizes);
+        self.wants_saves = false;
         self.is_due = true;
         for piece in self.snapshot.iter_mut().flat_map(SnapshotSender::overdue) {
             send(Body::Piece(piece));
@@ -211,9 +223,9 @@ impl Progress {
             self.is_due = true;
         }
         let echo = Some(Echo { round, rewinds: self.rewinds });
+        let saved = log.stable_index();
         let mut append = |after, entries, echo| {
             let term = log.term();
-            let saved = log.stable_index();
             let before = log.position(after).unwrap_or_default();
             send(Body::Append(Append { term, commit, saved, echo, before, entries }));
         };
@@ -236,12 +248,15 @@ impl Progress {
             append(after, entries, echo);
             self.timed.get_or_insert((self.sent_index, now));
             self.is_due = false;
+            self.known_saved = saved;
             self.known_commit = self.known_commit.max(commit.min(self.sent_index));
         }
         // Send a new commit index on its own only for entries that the follower has acknowledged, because that
         // acknowledgement may show that the follower already knows the index.
-        let has_news = !self.is_probing && self.known_commit < commit.min(self.match_index);
-        if self.is_due || has_news {
+        let has_commit = self.known_commit < commit.min(self.match_index);
+        let has_save = self.wants_saves && self.known_saved.max(self.known_commit) < saved;
+        if self.is_due || (!self.is_probing && (has_commit || has_save)) {
+            self.known_saved = saved;
             append(self.sent_index, Vec::new(), echo.filter(|_| self.is_due));
             self.is_due = false;
             self.known_commit = self.known_commit.max(commit.min(self.match_index));

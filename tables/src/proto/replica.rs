@@ -130,7 +130,12 @@ impl Replica {
             self.incoming_snapshot.abandon();
         }
         self.has_ops |= has_fitted && entries.iter().any(is_ops);
-        let Some(echo) = echo else { return Ok(None) };
+        let Some(echo) = echo else {
+            if let Some(last) = self.last_append.as_mut().filter(|last| last.term == term) {
+                last.leader_saved = last.leader_saved.max(saved);
+            }
+            return Ok(None);
+        };
         if !is_current {
             // The sender may lead a later term by the time that the answer comes, with other rounds.
             return Ok(Some(self.answer(false, Echo::default())));

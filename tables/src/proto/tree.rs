@@ -22,6 +22,11 @@ pub trait Item: Clone {
 
     /// Whether two items with one key are equal.
     fn is_same(&self, other: &Self) -> bool;
+
+    /// Whether two items are known to be clones of one.
+    fn is_shared(&self, _other: &Self) -> bool {
+        false
+    }
 }
 
 /// The map.
@@ -211,6 +216,10 @@ impl<T: Item> Tree<T> {
                 (_, Some(Part::Node(node))) => open(&mut new, node),
                 (Some(Part::Item(_, item)), None) => visit(old.pop().map(|_| item), None),
                 (None, Some(Part::Item(_, item))) => visit(None, new.pop().map(|_| item)),
+                // Most rows of a changed leaf are shared, and comparing their keys would miss the cache.
+                (Some(Part::Item(_, one)), Some(Part::Item(_, other))) if one.is_shared(other) => {
+                    let _ = (old.pop(), new.pop());
+                }
                 (Some(Part::Item(first, one)), Some(Part::Item(second, other))) => {
                     match first.cmp(&second).then_with(|| one.key().cmp(other.key())) {
                         Ordering::Less => visit(old.pop().map(|_| one), None),

@@ -81,7 +81,7 @@ pub(super) fn load(
     node: &Node,
     start: u64,
 ) -> Result<(State, Kept, u64), Failure> {
-    let file = Kept::open_on(node.platform(), path)?;
+    let file = Kept::open_on(node.platform(), path, &[])?;
     let (state, mark) = disc::read(&file, |database| read(database, name, node, start))?;
     Ok((state, file, mark))
 }

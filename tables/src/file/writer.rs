@@ -1,0 +1,132 @@
+//! The actor that writes the file: it makes the saves that are due, and the steps of a deletion between them.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use starlings_runtime::{
+    ChildSpec, Cx, ExitReason, Node, RegisterError, Shutdown, Timeout, actor, spec,
+};
+
+use super::File;
+use crate::proto::{Save, State};
+use crate::service::Tables;
+
+/// The local name of the actor.
+const WRITER: &str = "starlings.tables.file";
+
+/// Time between two tries of a save.
+const RETRY: Duration = Duration::from_secs(1);
+
+/// Time between two steps of a deletion. 10 ms: several saves fit in between on a fast disk.
+const STEP_INTERVAL: Duration = Duration::from_millis(10);
+
+/// Tells the actor that a save is due. If there is no actor, its successor makes the save.
+pub(super) fn wake(node: &Node) {
+    if let Some(writer) = node.whereis(WRITER) {
+        node.notify(&writer, Due);
+    }
+}
+
+/// Returns the child spec of the actor. It must start before the server of the tables.
+pub(crate) fn child(tables: Tables, file: Arc<File>) -> ChildSpec {
+    tables.node().extension(|| CloseWithNode(Arc::clone(&file)));
+    spec::<Writer>((tables, file))
+        .id("tables-file")
+        .shutdown(Shutdown::After(Duration::from_secs(60)))
+}
+
+/// Closes the file when the node drops its services, even if the writer was killed and the program still has a table.
+struct CloseWithNode(Arc<File>);
+
+impl Drop for CloseWithNode {
+    fn drop(&mut self) {
+        self.0.close();
+    }
+}
+
+/// A save may be due.
+#[derive(Debug)]
+struct Due;
+
+/// The next step of a deletion is due.
+#[derive(Debug)]
+struct StepDue;
+
+#[derive(Debug)]
+struct Writer {
+    tables: Tables,
+    file: Arc<File>,
+    retry: Option<Timeout>,
+    next_step: Option<Timeout>,
+}
+
+// With both options, it has a thread of its own unless the clock is paused.
+#[actor(thread = true, service_thread = true, crate = starlings_runtime)]
+impl Writer {
+    fn init(args: (Tables, Arc<File>), cx: &mut Cx<Self>) -> Result<Self, RegisterError> {
+        cx.node().register(WRITER, &cx.pid())?;
+        cx.node().notify(cx.pid().any(), Due);
+        Ok(Self { tables: args.0, file: args.1, retry: None, next_step: None })
+    }
+
+    #[info]
+    async fn due(&mut self, _due: Due, cx: &mut Cx<Self>) {
+        let save = self.file.due.lock().clone();
+        if let Some(save) = save {
+            cx.node().platform().disk_latency().await;
+            self.save(&save, cx);
+        }
+        self.schedule_step(cx);
+    }
+
+    #[info]
+    async fn step_due(&mut self, _due: StepDue, cx: &mut Cx<Self>) {
+        self.next_step = None;
+        // The handler of a save that is due schedules the step again.
+        if self.file.due.lock().is_some() {
+            return;
+        }
+        cx.node().platform().disk_latency().await;
+        self.file.delete_step();
+        self.schedule_step(cx);
+    }
+
+    fn terminate(&mut self, reason: &ExitReason, cx: &mut Cx<Self>) {
+        if *reason == ExitReason::Shutdown && cx.node().is_leaving() {
+            self.file.close();
+        }
+    }
+}
+
+impl Writer {
+    fn save(&mut self, save: &Save, cx: &mut Cx<Self>) {
+        let saved = self.file.save(save);
+        let failure = saved.as_ref().err().map(ToString::to_string);
+        let node = cx.node().name();
+        let path = self.file.path.display();
+        match (std::mem::replace(&mut *self.file.failure.lock(), failure.clone()), &failure) {
+            (None, Some(why)) => {
+                tracing::error!(%node, %path, why, "the tables cannot be saved to their file; this node retries every second");
+            }
+            (Some(_), None) => {
+                tracing::info!(%node, %path, "the tables can be saved to their file again");
+            }
+            (None, None) | (Some(_), Some(_)) => {}
+        }
+        cx.node().state_waiters().wake();
+        self.retry = failure.is_some().then(|| cx.timeout(RETRY, Due));
+        if failure.is_none() {
+            *self.file.due.lock() = None;
+            self.tables.driver().apply(State::saved);
+        }
+        if let Ok(Some(replaced)) = saved {
+            drop(cx.node().platform().spawn_blocking(move || drop(replaced)));
+        }
+    }
+
+    fn schedule_step(&mut self, cx: &mut Cx<Self>) {
+        if self.next_step.is_none() && self.file.is_deleting() {
+            self.next_step = Some(cx.timeout(STEP_INTERVAL, StepDue));
+        }
+    }
+}
