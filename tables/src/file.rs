@@ -197,7 +197,7 @@ impl Open {
         }
         let saved = open.replay(contents)?;
         // A killed process may have left its last save unsynced, and this one is going to rely on it.
-        open.layout.database.sync_data().map_err(|error| Refusal::Unfit(error.into()))?;
+        open.layout.database.sync_data().map_err(layout::unreadable)?;
         Ok((open, Some(saved)))
     }
 
@@ -225,7 +225,8 @@ impl Open {
         let Layout { format, wal, database: file } = &self.layout;
         let is_first = self.database.is_none();
         let opened = self.database.take().map_or_else(|| disc::open(file), Ok)?;
-        self.wal_seed = self.wal_seed.next(&save.identity)?;
+        let previous_seed = self.wal_seed;
+        self.wal_seed = previous_seed.next(&save.identity)?;
         let wal_seed = wal.is_some().then_some(self.wal_seed);
         let about = About { format: *format, node, identity: &save.identity, wal_seed };
         let snapshot = save.snapshot.as_ref();
@@ -238,7 +239,9 @@ impl Open {
             }
         };
         self.database = Some(opened);
-        self.appender = wal.clone().map(|wal| Appender::new(wal, self.wal_seed));
+        // The save is durable. If the log cannot be written, the next save is a checkpoint too.
+        self.appender =
+            wal.clone().and_then(|wal| Appender::begin(wal, previous_seed, self.wal_seed).ok());
         self.changes = Changes::default();
         if !has_discarded {
             self.deletion = Deletion::Idle;

@@ -11,11 +11,12 @@
 use redb::StorageBackend as _;
 use starlings_replication::disc::{Kept, Refusal};
 
-/// A header is these bytes, the format as a little-endian `u32`, and zeros.
+/// A header is these bytes, the format as a little-endian `u32`, the mark of the write-ahead log, and zeros.
 const MAGIC: &[u8; 16] = b"starlings tables";
+const MARK_OFFSET: u64 = 512;
 const HEADER_BYTES: usize = 4096;
 
-/// The size of the write-ahead log. A snapshot, which empties the log, is due after half as many bytes.
+/// The size of the write-ahead log. A snapshot, which empties the log, is due after 1 MiB of Raft entries.
 pub(super) const WAL_BYTES: usize = 2 << 20;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -28,8 +29,19 @@ pub(super) enum Format {
 #[derive(Debug)]
 pub(super) struct Layout {
     pub(super) format: Format,
-    pub(super) wal: Option<Kept>,
+    pub(super) wal: Option<WalParts>,
     pub(super) database: Kept,
+}
+
+#[derive(Debug, Clone)]
+pub(super) struct WalParts {
+    pub(super) mark: Kept,
+    pub(super) log: Kept,
+}
+
+/// A read may fail although the file is intact, for example on Windows while another process has locked it.
+pub(super) fn unreadable(error: std::io::Error) -> Refusal {
+    Refusal::Unfit(error.into())
 }
 
 /// Returns what precedes the database in a new file.
@@ -54,9 +66,9 @@ impl Layout {
     pub(super) fn of(file: Kept) -> Result<Self, Refusal> {
         let mut magic = [0; MAGIC.len()];
         let mut number = [0; 4];
-        if file.len()? >= HEADER_BYTES as u64 {
-            file.read(0, &mut magic)?;
-            file.read(MAGIC.len() as u64, &mut number)?;
+        if file.len().map_err(unreadable)? >= HEADER_BYTES as u64 {
+            file.read(0, &mut magic).map_err(unreadable)?;
+            file.read(MAGIC.len() as u64, &mut number).map_err(unreadable)?;
         }
         if magic != *MAGIC {
             return Ok(Self { format: Format::DatabaseOnly, wal: None, database: file });
@@ -64,8 +76,13 @@ impl Layout {
         match format_of(u32::from_le_bytes(number))? {
             Format::DatabaseOnly => Err(Refusal::Damaged("format 1 has no header".into())),
             format @ Format::WithLog => {
-                let wal = file.skip(HEADER_BYTES as u64);
-                Ok(Self { format, database: wal.skip(WAL_BYTES as u64), wal: Some(wal) })
+                let log = file.skip(HEADER_BYTES as u64);
+                let database = log.skip(WAL_BYTES as u64);
+                Ok(Self {
+                    format,
+                    database,
+                    wal: Some(WalParts { mark: file.skip(MARK_OFFSET), log }),
+                })
             }
         }
     }

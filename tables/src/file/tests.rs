@@ -53,7 +53,7 @@ fn discarded_lens(file: &File) -> Vec<u64> {
 
 /// The size of the database.
 fn size(file: &File) -> u64 {
-    file.open.lock().as_ref().unwrap().layout.database.len().unwrap()
+    file.path.metadata().unwrap().len() - layout::prefix().len() as u64
 }
 
 fn with_database<T>(file: &File, work: impl FnOnce(&Database) -> T) -> T {

@@ -1,46 +1,76 @@
 //! The write-ahead log: the saves since the last checkpoint, one record each.
 //!
 //! ```text
-//!   tag u64 | checksum u64 | length u64 | identity, kept, entries (postcard) | zeros up to a multiple of 8 bytes
+//!   checksum u64 | length u64 | identity, kept, entries (postcard)
 //! ```
 //!
-//! The log is never erased. Each checkpoint stores a new [`Seed`], on which tags and checksums depend, so older records no
-//! longer count, and the next record overwrites them from the start.
+//! The log is never erased. Each checkpoint stores a new [`Seed`], on which the checksums depend, so older records no longer
+//! count, and the next record overwrites them from the start.
 //!
-//! Invariant: a tag is written only when all records before it are synced. The tag of the next record is written in advance,
-//! before a save is reported. So an invalid record that no tag follows was never acknowledged, and any other one is damaged.
+//! Invariant: the [`Mark`] in the file's header claims only what is synced, and is written before a save is reported. So an
+//! invalid record before the mark is damaged, and one after it is taken for an interrupted write.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use redb::StorageBackend as _;
 use serde::{Deserialize, Serialize};
-use starlings_replication::disc::{Failure, Kept, Refusal};
+use starlings_replication::disc::{Failure, Refusal};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-use super::layout::WAL_BYTES;
+use super::layout::{WAL_BYTES, WalParts, unreadable};
 use crate::proto::wire::Entry;
 use crate::proto::{Identity, Save};
 
-const WORD_BYTES: usize = 8;
-const HEADER_BYTES: usize = 3 * WORD_BYTES;
+const HEADER_BYTES: usize = 16;
 
 /// Distinguishes the records since one checkpoint from all earlier ones.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub(super) struct Seed(pub(super) u64);
 
 impl Seed {
-    /// The identity contains random numbers, so a stored value cannot imitate a tag.
+    /// The identity contains random numbers, so a stored value cannot imitate a record.
     pub(super) fn next(self, identity: &Identity) -> Result<Self, Failure> {
         Ok(Self(xxh3_64_with_seed(&postcard::to_allocvec(identity)?, self.0)))
     }
 
-    const fn tag(self, offset: usize) -> [u8; WORD_BYTES] {
-        (self.0 ^ offset as u64).to_le_bytes()
+    fn checksum(self, offset: usize, payload: &[u8]) -> [u8; 8] {
+        xxh3_64_with_seed(payload, self.0 ^ offset as u64).to_le_bytes()
+    }
+}
+
+/// How much of the log is synced. It is written after each sync, and becomes durable with the next one.
+#[derive(Debug, Clone, Copy)]
+struct Mark {
+    seed: Seed,
+    /// The seed before the checkpoint. A database that has this seed has lost its last commit.
+    previous_seed: Seed,
+    len: usize,
+}
+
+impl Mark {
+    fn write(self, parts: &WalParts) -> Result<(), Failure> {
+        let words = [self.seed.0, self.previous_seed.0, self.len as u64].map(u64::to_le_bytes);
+        let checksum = Seed::default().checksum(0, words.as_flattened());
+        Ok(parts.mark.write(0, &[words.as_flattened(), &checksum].concat())?)
     }
 
-    fn checksum(self, payload: &[u8]) -> [u8; WORD_BYTES] {
-        xxh3_64_with_seed(payload, self.0).to_le_bytes()
+    /// Returns `None` if no mark has been written yet.
+    fn read(parts: &WalParts) -> Result<Option<Self>, Refusal> {
+        let mut bytes = [[0; 8]; 4];
+        parts.mark.read(0, bytes.as_flattened_mut()).map_err(unreadable)?;
+        let [words @ .., checksum] = bytes;
+        if bytes == [[0; 8]; 4] {
+            return Ok(None);
+        } else if checksum != Seed::default().checksum(0, words.as_flattened()) {
+            return Err(Refusal::Damaged("the header is corrupt".into()));
+        }
+        let [seed, previous_seed, len] = words.map(u64::from_le_bytes);
+        Ok(Some(Self {
+            seed: Seed(seed),
+            previous_seed: Seed(previous_seed),
+            len: len.try_into()?,
+        }))
     }
 }
 
@@ -90,20 +120,23 @@ impl Changes {
 /// Appends to a log that a checkpoint has emptied.
 #[derive(Debug)]
 pub(super) struct Appender {
-    file: Kept,
-    seed: Seed,
-    len: usize,
+    parts: WalParts,
+    mark: Mark,
 }
 
 impl Appender {
-    pub(super) const fn new(file: Kept, seed: Seed) -> Self {
-        Self { file, seed, len: 0 }
+    /// Call this once the checkpoint with `seed` is durable.
+    pub(super) fn begin(parts: WalParts, previous_seed: Seed, seed: Seed) -> Result<Self, Failure> {
+        let mark = Mark { seed, previous_seed, len: 0 };
+        mark.write(&parts)?;
+        Ok(Self { parts, mark })
     }
 
     /// Makes a save without a snapshot durable. Returns `false`, and writes nothing, if the log has no room for it.
     pub(super) fn append(&mut self, save: &Save) -> Result<bool, Failure> {
         let Save { identity, kept, ref entries, .. } = *save;
-        let room = WAL_BYTES - WORD_BYTES - self.len;
+        let offset = self.mark.len;
+        let room = WAL_BYTES - offset;
         // The estimate avoids encoding a large save twice.
         let estimate: u64 = entries.iter().map(Entry::weight).sum();
         if estimate > room as u64 {
@@ -113,45 +146,44 @@ impl Appender {
         bytes.extend([0; HEADER_BYTES]);
         let record = Record { identity, kept, entries: Cow::Borrowed(entries) };
         let mut bytes = postcard::to_extend(&record, bytes)?;
-        let (header, payload) = bytes.split_at_mut(HEADER_BYTES);
-        let length = (payload.len() as u64).to_le_bytes();
-        header.copy_from_slice(
-            [self.seed.tag(self.len), self.seed.checksum(payload), length].as_flattened(),
-        );
-        bytes.resize(bytes.len().next_multiple_of(WORD_BYTES), 0);
         if bytes.len() > room {
             return Ok(false);
         }
-        self.file.write(self.len as u64, &bytes)?;
-        self.file.sync_data()?;
-        self.len += bytes.len();
-        self.file.write(self.len as u64, &self.seed.tag(self.len))?;
+        let (header, payload) = bytes.split_at_mut(HEADER_BYTES);
+        let length = (payload.len() as u64).to_le_bytes();
+        header.copy_from_slice([self.mark.seed.checksum(offset, payload), length].as_flattened());
+        self.parts.log.write(offset as u64, &bytes)?;
+        self.parts.log.sync_data()?;
+        self.mark.len += bytes.len();
+        self.mark.write(&self.parts)?;
         Ok(true)
     }
 }
 
 /// Returns the records since the checkpoint that has stored `seed`.
-pub(super) fn read(file: &Kept, seed: Seed) -> Result<Vec<Record<'static>>, Refusal> {
+pub(super) fn read(parts: &WalParts, seed: Seed) -> Result<Vec<Record<'static>>, Refusal> {
     let mut log = vec![0; WAL_BYTES];
-    file.read(0, &mut log)?;
+    parts.log.read(0, &mut log).map_err(unreadable)?;
     let mut records = Vec::new();
     let mut end = 0;
     while let Some(payload) = payload_at(&log, end, seed) {
         records.push(postcard::from_bytes(payload)?);
-        end += HEADER_BYTES + payload.len().next_multiple_of(WORD_BYTES);
+        end += HEADER_BYTES + payload.len();
     }
-    let (words, _) = log.as_chunks::<WORD_BYTES>();
-    let mut later = words.iter().enumerate().skip(end / WORD_BYTES + 1);
-    if later.any(|(number, word)| *word == seed.tag(number * WORD_BYTES)) {
-        return Err(Refusal::Damaged("a record of the write-ahead log is corrupt".into()));
+    match Mark::read(parts)? {
+        Some(mark) if mark.previous_seed == seed => {
+            Err(Refusal::Damaged("the database has lost its last commit".into()))
+        }
+        Some(mark) if mark.seed == seed && end < mark.len => {
+            Err(Refusal::Damaged("a record of the write-ahead log is corrupt".into()))
+        }
+        Some(_) | None => Ok(records),
     }
-    Ok(records)
 }
 
 fn payload_at(log: &[u8], offset: usize, seed: Seed) -> Option<&[u8]> {
-    let (tag, rest) = log.get(offset..)?.split_first_chunk()?;
-    let (checksum, rest) = rest.split_first_chunk()?;
+    let (checksum, rest) = log.get(offset..)?.split_first_chunk()?;
     let (length, rest) = rest.split_first_chunk()?;
     let payload = rest.get(..usize::try_from(u64::from_le_bytes(*length)).ok()?)?;
-    (*tag == seed.tag(offset) && *checksum == seed.checksum(payload)).then_some(payload)
+    (*checksum == seed.checksum(offset, payload)).then_some(payload)
 }

@@ -44,7 +44,7 @@ enum Run<T> {
     Expired,
     /// It would race with a line of this node's transactions.
     Busy(Contested),
-    /// It would make a starving transaction run again, although it cannot conflict itself.
+    /// It would make a transaction that has priority run again, although it cannot conflict itself.
     Disturbs(Priority),
     Writes(T, Submission),
     /// It has written nothing. The result stands if what it has read is not stale.
@@ -73,7 +73,7 @@ struct Contention<'a> {
     last_loss: Option<Contested>,
     /// Whether it has lost more than once. It then keeps its turn even at a row that it only reads.
     is_starving: bool,
-    /// Whether it has let a starving transaction go first, which it does only once.
+    /// Whether it has let a transaction with priority go first, which it does only once.
     has_yielded: bool,
     /// Set at the first conflict. Waiting for a turn postpones it.
     deadline: Option<Instant>,
@@ -306,8 +306,11 @@ impl Contention<'_> {
     fn line_to_join(&mut self, tx: &Tx<'_>) -> Option<Contested> {
         if let Some(turn) = &mut self.turn {
             if self.is_starving {
+                turn.note_conflict();
+            }
+            if self.is_starving || tx.contested().any(|subject| subject == turn.subject) {
                 turn.claim_priority();
-            } else if tx.contested().all(|subject| subject != turn.subject) {
+            } else {
                 self.finish();
             }
             return None;
@@ -340,6 +343,9 @@ impl Contention<'_> {
     }
 
     fn on_conflict(&mut self) -> Result<(), TableError> {
+        if let Some(turn) = &self.turn {
+            turn.note_conflict();
+        }
         let now = Instant::now();
         if now < *self.deadline.get_or_insert(now + WAIT_MAX) {
             Ok(())

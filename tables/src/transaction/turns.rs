@@ -1,10 +1,11 @@
 //! The transactions of one node take turns at a busy row, instead of making each other run again.
 //!
 //! A row has a line only while a transaction that has lost a race for it, or an `update` of it, is running. A write
-//! that has not read the row joins no line. It waits only while the transaction whose turn it is keeps losing.
+//! that has not read the row joins no line. Once the line has had a conflict, it waits for the transaction whose turn it is.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use parking_lot::RwLock;
 use tokio::sync::{Mutex, OwnedMutexGuard, OwnedSemaphorePermit};
@@ -30,9 +31,11 @@ pub(crate) struct Turns(RwLock<BTreeMap<Contested, Arc<Line>>>);
 struct Line {
     queue: FairQueue,
     priority: Priority,
+    /// Whether a transaction has lost a race since the line formed.
+    has_conflicts: AtomicBool,
 }
 
-/// Held by a starving transaction until its turn ends.
+/// Held by the first transaction of a line with conflicts, until its turn ends.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Priority(Arc<Mutex<()>>);
 
@@ -82,7 +85,7 @@ impl Turns {
         if lines.is_empty() { None } else { subjects.find(|subject| lines.contains_key(subject)) }
     }
 
-    /// The priority of the first of these rows at which a transaction is starving.
+    /// The priority of the first of these rows at which it is held.
     pub(super) fn first_priority(&self, rows: impl Iterator<Item = Contested>) -> Option<Priority> {
         let lines = self.0.read();
         if lines.is_empty() {
@@ -111,7 +114,11 @@ impl Turns {
     fn join(&self, subject: Contested) -> Turn<'_> {
         let new_line = || {
             let queue = FairQueue::new(Limits { writes: 1, bytes: 1, stall: WAIT_MAX });
-            Arc::new(Line { queue, priority: Priority::default() })
+            Arc::new(Line {
+                queue,
+                priority: Priority::default(),
+                has_conflicts: AtomicBool::new(false),
+            })
         };
         let line = Arc::clone(self.0.write().entry(subject.clone()).or_insert_with(new_line));
         Turn {
@@ -125,10 +132,20 @@ impl Turns {
 }
 
 impl Turn<'_> {
-    /// Makes the other writers of the row wait. If they are still passing after an earlier turn, the next run tries again.
+    /// Makes the other writers of the row wait, if the line has had a conflict. This has no effect while the writers that
+    /// waited for the previous turn are still being woken, so call it before each run.
     pub(super) fn claim_priority(&mut self) {
-        if let (Some(line), None) = (&self.line, &self.priority) {
+        let line = self.line.as_ref().filter(|line| line.has_conflicts.load(Ordering::Relaxed));
+        if let (Some(line), None) = (line, &self.priority) {
             self.priority = Arc::clone(&line.priority.0).try_lock_owned().ok();
+        }
+    }
+
+    /// A conflict counts as progress, because the transaction's own deadline limits its runs.
+    pub(super) fn note_conflict(&self) {
+        if let Some(line) = &self.line {
+            line.has_conflicts.store(true, Ordering::Relaxed);
+            line.queue.note_progress();
         }
     }
 

@@ -53,12 +53,8 @@ fn read_image(image: &[u8]) -> Result<(u64, Vec<u64>), String> {
     Ok((saved.identity.saves, saved.entries.into_iter().map(term).collect()))
 }
 
-/// Returns the range in which two images differ. If one record was appended in between, it ends with the next tag.
-fn difference(before: &[u8], after: &[u8]) -> std::ops::Range<usize> {
-    let differs = |at: &usize| before[*at] != after[*at];
-    let mut log = 0..64 << 10;
-    log.clone().find(differs).unwrap()..(log.rfind(differs).unwrap() + 1).next_multiple_of(8)
-}
+/// The size of the header, which holds the mark.
+const LOG_OFFSET: usize = 4096;
 
 fn entries_in_database(file: &File) -> u64 {
     let log = redb::TableDefinition::<u64, &[u8]>::new("log");
@@ -122,21 +118,31 @@ async fn a_torn_record_is_dropped_and_a_damaged_one_is_refused() {
     let before = fixture.image();
     fixture.save(1, &[2; 50]);
     let after = fixture.image();
-    let written = difference(&before, &after);
-    let next_tag = written.end - 8..written.end;
-    fixture.save(51, &[3]);
-    let later = fixture.image();
-    // The record's tag, checksum, length and payload.
-    for at in [written.start - 8, written.start, written.start + 8, written.start + 60] {
-        for mut damaged in [after.clone(), later.clone()] {
-            damaged[at] ^= 1;
-            assert!(read_image(&damaged).unwrap_err().contains("write-ahead log is corrupt"));
-        }
-        let mut torn = after.clone();
-        torn[at] ^= 1;
-        torn[next_tag.clone()].fill(0);
-        assert_eq!(read_image(&torn), Ok((2, vec![1])));
+    let start = (LOG_OFFSET..).find(|at| before[*at] != after[*at]).unwrap();
+    // The record's checksum, length and payload.
+    for at in [start, start + 8, start + 60] {
+        let mut image = after.clone();
+        image[at] ^= 1;
+        assert!(read_image(&image).unwrap_err().contains("write-ahead log is corrupt"));
+        image[..LOG_OFFSET].copy_from_slice(&before[..LOG_OFFSET]);
+        assert_eq!(read_image(&image), Ok((2, vec![1])));
     }
+    let mut image = after;
+    image[LOG_OFFSET..2 * LOG_OFFSET].fill(0);
+    assert!(read_image(&image).unwrap_err().contains("write-ahead log is corrupt"));
+    image[520] ^= 1;
+    assert!(read_image(&image).unwrap_err().contains("the header is corrupt"));
+}
+
+#[tokio::test]
+async fn a_database_that_has_lost_its_last_checkpoint_is_refused() {
+    let mut fixture = Fixture::new().await;
+    let before = fixture.image();
+    fixture.restart().await;
+    fixture.save(0, &[1]);
+    let database = layout::prefix().len();
+    let image = [&fixture.image()[..database], &before[database..]].concat();
+    assert!(read_image(&image).unwrap_err().contains("lost its last commit"));
 }
 
 #[tokio::test]

@@ -278,7 +278,7 @@ impl Cluster {
         (0..len).for_each(|node| self.start(node, self.disk));
         self.world.heal();
         self.world.stop_message_faults();
-        // Fragments that overtake each other are dropped, so a long entry may need dozens of attempts until this.
+        // Fragments that overtake each other are dropped, so with reordering a long entry may need dozens of attempts.
         self.world.stop_reordering();
         self.world.run_for(secs(15));
         for node in 0..len {
