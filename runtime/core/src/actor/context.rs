@@ -118,7 +118,7 @@ impl<A: Actor> Cx<A> {
     /// Passivates this keyed actor after the current message, to free its memory. It exits with the reason `Idle`, and its
     /// `terminate` runs.
     ///
-    /// Messages that it has not begun go to the key's next instance, which starts at once if there are any.
+    /// Messages that it has not begun start the key's next instance, which handles them.
     ///
     /// If its tasks or timers still owe replies, the actor keeps running until they have sent them, for at most the `shutdown`
     /// time of its keyed actor type.

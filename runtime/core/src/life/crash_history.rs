@@ -3,7 +3,7 @@
 //! In Erlang, an exit discards the mailbox, so a burst of bad messages counts as one failure. Here the casts survive, so the
 //! exits that they cause are exempt from the restart limit, for as long as the actor works the backlog off.
 //!
-//! A broken node and a burst of bad casts look alike, so the singleton fails over before any cast is dropped:
+//! A broken node and a burst of bad casts look alike, so a standby gets the chance to take over before any cast is dropped:
 //!
 //! - A *setback* is an exit of an instance that has inherited at least as many casts as the instance before it. The first
 //!   setbacks are exempt. Later ones count, and exhaust the supervisor.

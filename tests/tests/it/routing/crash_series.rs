@@ -89,6 +89,36 @@ fn a_broken_node_gives_way_to_a_standby_with_its_shrinking_backlog() {
     });
 }
 
+/// Crashes on every cast, and fails to start from its 18th instance on, which is the first after it has given way.
+struct Failing;
+
+#[actor(name = "test.failing")]
+impl Failing {
+    fn init(cx: &mut Cx<Self>) -> Result<Self> {
+        let earlier_starts = completed(cx.node()).fetch_add(1, Relaxed);
+        if earlier_starts < 17 { Ok(Self) } else { Err(ExitReason::error("the disk is gone")) }
+    }
+    #[cast]
+    fn run(&self) -> Result<()> {
+        Err(ExitReason::error("the job has failed"))
+    }
+}
+
+#[test]
+fn failed_starts_count_after_a_singleton_has_given_way_in_vain() {
+    World::seeds(1).allow_nondeterminism().run(async |world| {
+        let [node] = world.start(["a"], async |builder: NodeBuilder| builder.start().await).await?;
+        let child = spec::<Failing>(()).cluster_name("failing");
+        let supervisor = Supervisor::one_for_one().child(child).start(&node).await?;
+        for _ in 0..100 {
+            node.names().get::<Failing>("failing").run()?;
+        }
+        tokio::time::timeout(Duration::from_secs(30), node.monitor(&supervisor)).await?;
+        assert!(completed(&node).load(Relaxed) > 17);
+        Ok(())
+    });
+}
+
 #[test]
 fn a_short_burst_of_bad_casts_exhausts_no_supervisor_although_the_backlog_grows() {
     World::seeds(1).allow_nondeterminism().run(async |world| {

@@ -23,6 +23,8 @@ pub(crate) struct Child {
     /// The number of start attempts since the child became a standby, because another actor has its cluster name. It is
     /// `None` if the child is not a standby, and a successful start resets it to `None`.
     pub(super) standby_attempts: Option<u32>,
+    /// Whether the child is a standby only because it kept crashing, and not because another actor has its name.
+    pub(super) has_given_way: bool,
     /// The sequence number (`Tracks::next_sequence`) at which the child's latest start began.
     pub(super) start_sequence: u64,
     /// Whether the child's latest start failed because no node was available.
@@ -149,6 +151,7 @@ impl Children {
             restarts: 0,
             streak: 0,
             standby_attempts: None,
+            has_given_way: false,
             start_sequence: 0,
             lacks_node: false,
             lost_node: None,

@@ -110,6 +110,7 @@ impl State {
         self.children.set_status(key, ChildStatus::Running { pid: pid.clone(), since: now });
         if let Some(child) = self.children.get_mut(key) {
             child.standby_attempts = None;
+            child.has_given_way = false;
             child.pauses = 0;
             child.lacks_node = false;
             child.is_drained = false;
