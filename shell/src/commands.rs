@@ -7,6 +7,7 @@ mod control;
 mod diagnostics;
 mod groups;
 mod inspect;
+mod jobs;
 mod methods;
 mod names;
 pub(crate) mod nodes;

@@ -11,7 +11,7 @@
 //!
 //! | to | see |
 //! |---|---|
-//! | read and write | `table`, `transaction`, `read_set`, `fetch`, `catalog`, `index`, `watch` |
+//! | read and write | `table`, `transaction`, `read_set`, `fetch`, `catalog`, `index`, `watch`, `reserved` |
 //! | exclude others | `lock`, `waiters`, `suspension`, `strong`, `saved` |
 //! | back up and restore | `backup` |
 //! | encode values | `value`, `rewrite` |
@@ -33,6 +33,7 @@ mod kept;
 mod lock;
 mod read_set;
 mod reform;
+mod reserved;
 mod rewrite;
 mod saved;
 mod service;
@@ -59,6 +60,8 @@ pub use proto::keys::{TableKey, TextKey, ToKey};
 pub use proto::{HaltReason, NoQuorumCause, ReformError};
 #[doc(hidden)]
 pub use reform::RemoteReformError;
+#[doc(hidden)]
+pub use reserved::{ReservedSnapshot, ReservedTable};
 pub use saved::{ActorTx, SaveState, SavedRows, SavedStates, StateHosts};
 pub use service::{Tables, children};
 pub use table::{Table, TableRows, TableSnapshot, TableStats, Versioned};

@@ -86,7 +86,7 @@ pub struct Tx<'a> {
     /// The number of tables that this transaction is the first to write to.
     new_tables: usize,
     /// How many of them are of the program's tables and their indexes.
-    written: usize,
+    pub(crate) written: usize,
     /// Whether the rows that it writes are held by it: those of a lock.
     pub(crate) is_owned: bool,
     pub(crate) kind: WriteKind,
@@ -350,7 +350,7 @@ impl Tx<'_> {
         self.rows_from(table, span, Direction::Ascending, count)
     }
 
-    fn rows_from(
+    pub(crate) fn rows_from(
         &mut self,
         table: &Arc<str>,
         span: Span,

@@ -51,7 +51,16 @@ const LAYERS: &[(&str, &[&str])] = &[
     ),
     (".", &["starlings-core"]),
     ("observer", &["starlings"]),
-    ("shell", &["starlings", "starlings-observer"]),
+    ("shell", &["starlings", "starlings-jobs", "starlings-observer"]),
+    (
+        "extensions/jobs",
+        &[
+            "starlings-registry",
+            "starlings-replication",
+            "starlings-runtime-core",
+            "starlings-tables",
+        ],
+    ),
     ("extensions/testing", &["starlings", "starlings-runtime-core"]),
 ];
 
@@ -68,6 +77,7 @@ const LIBRARIES: &[&str] = &[
     "keyed",
     "tables",
     "observer",
+    "extensions/jobs/src",
     "extensions/testing/src",
 ];
 
@@ -218,7 +228,9 @@ fn the_wall_clock_has_one_reader() {
     for (path, text) in sources(&product()) {
         if path != "runtime/core/src/platform.rs" {
             let monotonic = "tokio::time::Instant";
-            let wall = [("SystemTime", monotonic), ("coarsetime::Clock", monotonic)];
+            let wall =
+                ["SystemTime::now", "Timestamp::now", "UNIX_EPOCH.elapsed", "coarsetime::Clock"];
+            let wall = wall.map(|reader| (reader, monotonic));
             complaints.extend(find(&path, &text, &wall));
         }
     }
@@ -323,7 +335,7 @@ fn product() -> Vec<&'static str> {
 
 /// The folders of the shipped code and of the tests.
 fn with_tests() -> Vec<&'static str> {
-    [LIBRARIES, &["shell", "tests"]].concat()
+    [LIBRARIES, &["shell", "tests", "extensions/jobs/tests"]].concat()
 }
 
 /// Returns all Rust and Markdown files below these folders of the workspace, by path.

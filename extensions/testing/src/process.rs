@@ -16,7 +16,7 @@ use crate::random::Random;
 use crate::scheduler::{ProcessId, Scheduler};
 
 /// The wall clock when a run begins: the start of the year 2030.
-const WALL_CLOCK_AT_START: Duration = Duration::from_secs(1_893_456_000);
+pub(crate) const WALL_CLOCK_AT_START: Duration = Duration::from_secs(1_893_456_000);
 
 /// What outlives the processes of a node.
 #[derive(Debug, Clone)]
@@ -25,6 +25,8 @@ pub(crate) struct Machine {
     pub(crate) scheduler: Arc<Scheduler>,
     pub(crate) network: Network,
     pub(crate) disk: Arc<Mutex<Disk>>,
+    /// What its wall clock would have shown when the run began.
+    pub(crate) clock_base: Arc<Mutex<Duration>>,
 }
 
 #[derive(Debug, Clone)]
@@ -148,7 +150,7 @@ impl Simulator for Process {
     }
 
     fn wall_clock(&self) -> Duration {
-        WALL_CLOCK_AT_START + self.0.machine.scheduler.elapsed()
+        *self.0.machine.clock_base.lock() + self.0.machine.scheduler.elapsed()
     }
 
     fn random(&self) -> u64 {

@@ -9,7 +9,7 @@ use std::fmt::{self, Write as _};
 use std::panic::Location;
 use std::rc::Rc;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use rand::RngExt as _;
 use rand::distr::uniform::{SampleRange, SampleUniform};
@@ -122,6 +122,13 @@ impl World {
     #[track_caller]
     pub fn spawn<F: Future + 'static>(&self, future: F) -> JoinHandle<F::Output> {
         self.spawn_in(self.0.test, future)
+    }
+
+    /// The time on the wall clocks of all machines, except those that [`World::set_clock`] has changed. A run begins at the
+    /// start of the year 2030.
+    #[must_use]
+    pub fn now(&self) -> SystemTime {
+        SystemTime::UNIX_EPOCH + crate::process::WALL_CLOCK_AT_START + self.elapsed()
     }
 
     /// Runs a future on a node, like a handler of the node's HTTP server, and waits for its output.

@@ -1,7 +1,7 @@
 // What is wrong with the cluster, in sentences. `survey` joins the reports of all nodes; each finder looks for one kind of fault.
 
 /** From these values on, something is worth a look. Milliseconds and bytes. */
-const LIMITS = { lag: 250, oldest: 1000, busy: 2000, queued: 256 << 10 };
+const LIMITS = { lag: 250, oldest: 1000, busy: 2000, queued: 256 << 10, jobLag: 6e4 };
 /** For how long what has happened counts as news, and a node that was lost as missing. */
 const NEWS_FOR = 10 * 6e4, MISSED_FOR = 60 * 6e4;
 /** Findings of one kind that are spelt out. */
@@ -44,8 +44,8 @@ function member(head, row = {}, types = []) {
   };
 }
 
-/** The state of the cluster, from the reports `node`, `types`, `sessions`, `events` and `voters`; `ends` has the events of sessions. */
-function survey({ node, types, sessions, events, ends: ofSessions, voters }) {
+/** The state of the cluster, from the reports `node`, `types`, `sessions`, `events`, `voters` and `queues`; `ends` has the events of sessions. */
+function survey({ node, types, sessions, events, ends: ofSessions, voters, queues }) {
   const [rowsOf, typesOf] = [node, types].map(report => groupBy(report.rows, row => row.from));
   const nodes = new Map(node.heads.map(head => [head.node, member(head, rowsOf.get(head.node)?.[0], typesOf.get(head.node))]));
   const isHeard = row => nodes.get(row.from)?.isSilent === false;
@@ -66,7 +66,7 @@ function survey({ node, types, sessions, events, ends: ofSessions, voters }) {
     if (nodes.has(name)) nodes.get(name).trouble = why;
   }
   const unchecked = [...new Set([types, sessions, events].flatMap(report => report.heads).filter(head => !head.isKnown && nodes.get(head.node)?.isSilent === false).map(head => head.node))];
-  const cluster = { unchecked, nodes, links, downs, events: happened, types: types.rows, voters: voters.rows, observer: node.observer, unasked: node.nodes.length - node.heads.length };
+  const cluster = { unchecked, nodes, links, downs, events: happened, types: types.rows, voters: voters.rows, queues: queues.rows, observer: node.observer, unasked: node.nodes.length - node.heads.length };
   cluster.cuts = downs.filter(event => event.kind !== 'Shutdown' && nodes.has(event.about));
   cluster.findings = FINDERS.map(find => find(cluster));
   for (const one of nodes.values()) {
@@ -208,6 +208,13 @@ function votersDown({ voters }) {
   }] : [];
 }
 
+/** Every node that runs a queue reports the same row. */
+const stuckJobs = ({ queues }) => [...groupBy(queues, row => row.queue).values()].flatMap(([{ queue, dead, lag, is_paused }]) => [
+  lag >= LIMITS.jobLag && { level: 'warn', title: `A job of the queue ${queue} has been due for ${span(lag)}`, place: { view: 'jobs' },
+    detail: is_paused ? 'The queue is paused.' : 'The workers are too few or too slow, or none of them has the function of that job.' },
+  dead > 0 && { level: 'warn', title: `The queue ${queue} has ${counted(dead, 'dead job')}`, detail: 'They have failed too often, and run again only if you retry them.', place: { view: 'jobs' } },
+].filter(Boolean));
+
 const conflicts = ({ events }) => events.filter(event => event.kind === 'Conflict' && now() - event.at < NEWS_FOR).map(event => ({
   level: 'soft', title: `The name ${event.about} had two owners until ${clock(event.at, now())}`, detail: `${event.pid} lost it: ${event.why}.`, place: { view: 'names', q: event.about },
 }));
@@ -216,7 +223,7 @@ const left = ({ downs, nodes }) => [...groupBy(downs, event => event.about)].fil
   level: 'soft', title: `${name} left at ${clock(said[0].at, now())}`, detail: says(said), place: { view: 'events', q: name },
 }));
 
-const FINDERS = [gone, cut, apart, silent, unseen, blind, lagging, leaderless, votersDown, slow, restarting, failing, backedUp, losing, conflicts, left];
+const FINDERS = [gone, cut, apart, silent, unseen, blind, lagging, leaderless, votersDown, slow, restarting, failing, backedUp, losing, stuckJobs, conflicts, left];
 
 /** The health of the cluster, as a level and a sentence. */
 function verdict({ nodes, cuts, findings, unasked, unchecked }) {

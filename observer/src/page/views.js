@@ -66,7 +66,7 @@ const cluster = {
   title: 'Cluster',
   queries: () => ({ node: { name: 'node' }, types: { name: 'types', sort: 'oldest', limit: 200 }, sessions: { name: 'sessions', limit: 500 }, events: { name: 'events', limit: 120 },
     // By themselves, so that a crash loop does not hide them.
-    ends: { name: 'events', filter: 'sessions', sort: 'topic', limit: 256 }, voters: { name: 'voters' } }),
+    ends: { name: 'events', filter: 'sessions', sort: 'topic', limit: 256 }, voters: { name: 'voters' }, queues: { name: 'queues', limit: 256 } }),
   draw(reports) {
     const state = survey(reports), isRing = state.nodes.size <= RING_MAX;
     return [summary(state),
@@ -202,6 +202,32 @@ const events = {
   },
 };
 
+const jobs = {
+  title: 'Jobs',
+  queries: ({ node }) => ({ queues: { name: 'queues', node, limit: 256 }, dispatchers: { name: 'dispatchers', limit: 256 }, workers: { name: 'workers', sort: 'running' }, dead: { name: 'dead_jobs', node, limit: 100 } }),
+  draw({ queues, dispatchers, workers, dead }) {
+    // Every node that runs a queue reports the same rows, and the other nodes have none of these reports.
+    const distinct = (report, keyOf) => [...groupBy(report.rows, keyOf).values()].map(([row]) => row);
+    const list = (columns, report, rows, empty) => listing(columns, { ...report, total: report.rows.length, heads: report.heads.filter(head => head.late != null || head.error) }, rows, empty);
+    const counter = (key, title, more) => ({ key, title, as: 'count', ...more }), NAME = { key: 'name', title: 'Name', long: true };
+    const TOTALS = [counter('workers', 'Workers'), counter('slots', 'Slots'), counter('succeeded', 'Succeeded'), counter('failed', 'Failed')];
+    const withDispatcher = queue => {
+      const dispatcher = dispatchers.rows.find(row => row.kind === 'queue' && row.name === queue.queue && row.from === queue.dispatcher);
+      const fault = !dispatcher ? 'no dispatcher' : queue.is_paused ? 'paused' : !dispatcher.workers && 'no workers';
+      return { ...dispatcher, ...queue, name: queue.queue, state: [mark(fault ? 'warn' : 'good'), fault || 'running'] };
+    };
+    const all = distinct(queues, row => row.queue).map(withDispatcher), pools = dispatchers.rows.filter(row => row.kind === 'pool');
+    const deaths = distinct(dead, row => row.id).sort(descending('age')).reverse();
+    return [card('queues', 'Queues', 'successes and failures are counted since the dispatcher started', list([NAME, { key: 'state', title: 'State', show: row => row.state }, counter('waiting', 'Waiting'),
+      { key: 'lag', title: 'Lag', as: 'span', warn: LIMITS.jobLag, hint: 'How long the oldest due job has waited' }, counter('running', 'Running'), counter('dead', 'Dead', { warn: 1 }), ...TOTALS, { key: 'dispatcher', title: 'Dispatcher' }], queues, all, 'No node runs a queue.')),
+      pools.length > 0 && card('pools', 'Pools', null, table([NAME, counter('waiting', 'Waiting'), counter('running', 'Running'), ...TOTALS, { ...NODE, title: 'Dispatcher' }], pools)),
+      card('workers', 'Workers', null, list([{ key: 'node', title: 'Node', show: row => [mark(row.is_connected ? 'good' : 'warn'), row.node] }, { ...NAME, title: 'Works for' },
+        { key: 'is_connected', title: 'Connected' }, { key: 'is_remote', title: 'Through a gateway' }, counter('slots', 'Slots'), counter('running', 'Running')], workers, workers.rows, 'No worker is attached.')),
+      card('dead', 'Dead jobs', 'the latest; `job retry QUEUE ID` in the shell runs one again', list([{ key: 'queue', title: 'Queue' }, { key: 'id', title: 'Id', show: row => el('code', null, row.id) }, { key: 'function', title: 'Function' },
+        counter('failures', 'Failures'), { key: 'age', title: 'Dead for', as: 'span' }, { key: 'error', title: 'Last error', long: true }], dead, deaths))];
+  },
+};
+
 const more = {
   title: 'Reports',
   // A node answers a query for a report that it lacks with those that it has.
@@ -214,4 +240,4 @@ const more = {
   },
 };
 
-const VIEWS = new Map(Object.entries({ cluster, actors, supervision, names, memory, losses, sessions, events, more }));
+const VIEWS = new Map(Object.entries({ cluster, actors, supervision, names, memory, losses, sessions, events, jobs, more }));

@@ -150,6 +150,7 @@
 //! | Method | Purpose |
 //! |---|---|
 //! | `Node::set_carrier` | sets the node's transport |
+//! | `Node::has_transport` | whether it has one |
 //! | `Node::ingress` | the interface through which a transport hands its sessions to the node |
 //! | `Node::hold_while` | keeps an idle session open while a service needs it |
 //! | `Carrier::abort` | closes all sessions at once, without a goodbye |

@@ -42,6 +42,10 @@ const BUILT_IN: &[&str] = &[
     "whereis",
     "backup",
     "reform",
+    "job retry",
+    "job cancel",
+    "queue pause",
+    "queue resume",
     "sleep",
     "await",
     "quit",
@@ -83,7 +87,9 @@ pub(crate) async fn run(session: &mut Session, there: &NodeId, line: &str) -> Ou
             let reformed = session.node.tables().reform_on(there).await;
             reformed.map(|()| true.into()).map_err(|error| Failure::new(&error.kind, error.message))
         }
-        "backup" if offers(session, there, line).await? => run_custom(session, there, line).await,
+        // Programs may have had commands of these names before the shell did.
+        "backup" | "job retry" | "job cancel" | "queue pause" | "queue resume"
+            if offers(session, there, line).await? => run_custom(session, there, line).await,
         "backup" => backup(session, there, words).await,
         "kill" | "exit" => {
             let line = with_exact_pid(session, words).await?;

@@ -2,8 +2,8 @@
 
 use super::Run;
 use super::{
-    Command, actors, caches, control, diagnostics, groups, inspect, methods, names, nodes, placed,
-    reports, spawning, tables,
+    Command, actors, caches, control, diagnostics, groups, inspect, jobs, methods, names, nodes,
+    placed, reports, spawning, tables,
 };
 
 macro_rules! commands {
@@ -118,6 +118,12 @@ pub(crate) const COMMANDS: &[Command] = commands! {
     now tables::voters: "voters" "" "lists the nodes that replicate the tables, and shows whether each is a voter, is up, and is the leader";
     later tables::backup: "backup" "PATH" "writes a consistent backup of all tables to a file on the shell's machine; see `starlings verify` and `starlings restore`";
     later tables::reform: "reform" "" "forms a new Raft group from this node's rows, after the quorum is permanently lost; can lose writes";
+
+    ["Jobs"]
+    later jobs::retry: "job retry" "QUEUE ID [NODE]" "makes a dead or waiting job due at once; returns false if it is running or does not exist; `report dead_jobs` lists the ids";
+    later jobs::cancel: "job cancel" "QUEUE ID [NODE]" "deletes a job, and stops its running attempt; returns false if there is no such job";
+    later jobs::pause: "queue pause" "QUEUE [NODE]" "lets no more jobs of a queue start, in the whole cluster; NODE is any node that runs the queue";
+    later jobs::resume: "queue resume" "QUEUE [NODE]" "ends the pause of a queue";
 
     ["Shell"]
     now control::help: "help" "[COMMAND]" "lists the commands, or explains one";

@@ -10,6 +10,7 @@ use super::{report, root, sources};
 const SAMPLE_LISTS: &[&str] = &[
     "src/manual.rs",
     "observer/src/manual.rs",
+    "extensions/jobs/src/manual.rs",
     "extensions/testing/src/manual.rs",
     "tests/tutorial/build.rs",
 ];

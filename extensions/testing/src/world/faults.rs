@@ -2,7 +2,7 @@
 
 use std::ops::RangeInclusive;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use rand::RngExt as _;
 use starlings::Node;
@@ -188,6 +188,15 @@ impl World {
         assert!(!latency.is_empty(), "the range of latencies {latency:?} is empty");
         self.note(format_args!("slow the disk of {} to {latency:?}", node.name()));
         self.member(node).machine.disk.lock().latency = latency;
+    }
+
+    /// Sets the wall clock of a node's machine to `time`, from which it runs on. This outlasts restarts and [`World::heal`].
+    /// Timers are not affected.
+    #[track_caller]
+    pub fn set_clock(&self, node: &Node, time: SystemTime) {
+        let time = time.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
+        self.note(format_args!("set the clock of {} to {} s", node.name(), time.as_secs()));
+        *self.member(node).machine.clock_base.lock() = time.saturating_sub(self.elapsed());
     }
 
     /// Removes all files of a node that has crashed or shut down, as when its disk is replaced.

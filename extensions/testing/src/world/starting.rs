@@ -151,6 +151,7 @@ impl World {
                 scheduler: Arc::clone(&self.0.scheduler),
                 network: self.0.network.clone(),
                 disk: Arc::new(Mutex::new(Disk::new(random::fork(random)))),
+                clock_base: Arc::new(Mutex::new(crate::process::WALL_CLOCK_AT_START)),
             },
         };
         let process = Arc::new(Process::start(&machine, name.as_str(), random::fork(random)));

@@ -9,7 +9,7 @@ use starlings_testing::World;
 
 use crate::history::History;
 use crate::plan::Plan;
-use crate::{Fallible, accounts, bank, cached, services};
+use crate::{Fallible, accounts, bank, cached, jobs, services};
 
 #[derive(Debug, Clone)]
 pub(crate) struct Company {
@@ -66,6 +66,7 @@ impl Company {
             .intensity(1000, Duration::from_secs(1))
             .child(accounts::ledger(self))
             .child(accounts::kind(self))
+            .child(jobs::children(node, self))
             .child(bank::watcher())
             .child(services::leader(&self.history))
             .child(services::workers());

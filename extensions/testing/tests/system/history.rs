@@ -6,7 +6,7 @@ use std::sync::Arc;
 use parking_lot::{Mutex, MutexGuard};
 use starlings::{Node, NodeInstance};
 
-use crate::{Fallible, accounts, cached, counters, locks};
+use crate::{Fallible, accounts, cached, counters, jobs, locks};
 
 /// Requests are numbered from 0.
 pub(crate) type RequestId = usize;
@@ -31,6 +31,8 @@ pub(crate) enum Action {
     Lock,
     CachePut,
     Work,
+    Job,
+    Remind(u32),
 }
 
 #[derive(Debug, Clone)]
@@ -44,6 +46,7 @@ pub(crate) struct Request {
 pub(crate) struct Records {
     pub(crate) requests: Vec<Request>,
     pub(crate) accounts: accounts::Records,
+    pub(crate) jobs: jobs::Records,
     pub(crate) locks: locks::Records,
     pub(crate) counters: counters::Records,
     pub(crate) cached: cached::Records,

@@ -13,6 +13,7 @@ mod company;
 mod counters;
 mod faults;
 mod history;
+mod jobs;
 mod load;
 mod locks;
 mod plan;
@@ -87,6 +88,7 @@ async fn run(world: World) -> Fallible<()> {
         let nodes = world.nodes();
         accounts::check(&nodes, &company.history).await?;
         bank::check(&nodes, &company.history).await?;
+        jobs::check(&nodes, &company).await?;
     }
     println!(
         "seed {}: {} nodes, {} faults, {}",
@@ -106,6 +108,7 @@ async fn check(nodes: &[Node], company: &Company) -> Fallible<()> {
     bank::check(nodes, history).await?;
     bank::check_watchers(nodes).await?;
     counters::check(nodes, history).await?;
+    jobs::check(nodes, company).await?;
     locks::check(nodes, history).await?;
     cached::check(nodes, history).await?;
     services::check(nodes).await

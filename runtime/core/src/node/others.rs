@@ -113,6 +113,13 @@ impl Node {
         found.downcast().ok()
     }
 
+    /// Whether the node can have sessions with other nodes.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn has_transport(&self) -> bool {
+        self.carrier().is_some()
+    }
+
     /// Returns the connected peer for a node, connecting first if necessary.
     pub(crate) async fn reach(&self, node: &NodeId) -> Result<Arc<Peer>, ConnectError> {
         if let Some(peer) = self.connected_peer(node) {

@@ -1,0 +1,192 @@
+//! The dispatcher's side of the sessions with workers: the [`Roster`], the calls that wait for answers, and the monitors.
+//! Queues and pools share it.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::time::Duration;
+
+use starlings_runtime::{Actor, AnyPid, Cx, Down, ExitReason, Node, Reply, Timeout};
+use tokio::time::Instant;
+
+use crate::endpoint::Source;
+use crate::proto::roster::Roster;
+use crate::proto::wire::{Body, Orders, Refusal, Request, Response, WorkerId};
+use crate::reports::{Listing, Summary};
+
+/// The interval at which leases are checked, and the reports are updated.
+const TICK: Duration = Duration::from_millis(500);
+
+/// How long a poll waits for orders.
+const POLL_TIME: Duration = Duration::from_secs(20);
+
+/// Both times on a node that shuts down, because its drain waits for all calls that are unanswered.
+const LEAVING_TICK: Duration = Duration::from_millis(50);
+
+#[derive(Debug)]
+pub(crate) struct Tick;
+
+#[derive(Debug)]
+pub(crate) struct Workers {
+    pub(crate) roster: Roster,
+    started_at: Instant,
+    polls: BTreeMap<WorkerId, Poll>,
+    unconfirmed: VecDeque<Unconfirmed>,
+    /// The monitored actors, each with the sessions that end with it.
+    links: BTreeMap<AnyPid, BTreeMap<WorkerId, u64>>,
+    listing: Listing,
+    _next_tick: Timeout,
+}
+
+#[derive(Debug)]
+struct Poll {
+    reply: Reply<Response>,
+    since: Instant,
+}
+
+/// A request that is answered once the first `ended_count` outcomes are recorded.
+#[derive(Debug)]
+struct Unconfirmed {
+    ended_count: u64,
+    reply: Reply<Response>,
+}
+
+impl Workers {
+    pub(crate) fn new<A: Actor>(source: Source, cx: &Cx<A>) -> Self {
+        Self {
+            roster: Roster::default(),
+            started_at: Instant::now(),
+            polls: BTreeMap::new(),
+            unconfirmed: VecDeque::new(),
+            links: BTreeMap::new(),
+            listing: Listing::new(cx.node(), source, cx.pid().any()),
+            _next_tick: cx.timeout(TICK, Tick),
+        }
+    }
+
+    /// The time on the roster's clock, which is monotonic.
+    pub(crate) fn now(&self) -> Duration {
+        self.started_at.elapsed()
+    }
+
+    /// Handles a request. Returns whether the dispatcher may have something to do.
+    pub(crate) fn on_request<A: Actor>(
+        &mut self,
+        link: AnyPid,
+        Request { worker, session, body }: Request,
+        reply: Reply<Response>,
+        cx: &Cx<A>,
+    ) -> bool {
+        match body {
+            Body::Attach(attach) => {
+                if let Err(refusal) = self.roster.attach(&worker, session, attach) {
+                    reply.send(Err(refusal));
+                    return true;
+                }
+                self.refuse_poll(&worker);
+                if !self.links.contains_key(&link) {
+                    cx.monitor(&link);
+                }
+                self.links.entry(link).or_default().insert(worker, session);
+            }
+            Body::Poll | Body::Report(_) if !self.roster.is_attached(&worker, session) => {
+                reply.send(Err(Refusal::Detached));
+                return false;
+            }
+            Body::Poll => {
+                self.refuse_poll(&worker);
+                self.polls.insert(worker.clone(), Poll { reply, since: Instant::now() });
+                self.answer_poll(&worker);
+                return false;
+            }
+            Body::Report(report) => {
+                let has_outcomes = !report.outcomes.is_empty();
+                self.roster.report(&worker, report);
+                if !has_outcomes {
+                    reply.send(Ok(Orders::default()));
+                    return true;
+                }
+            }
+        }
+        self.unconfirmed.push_back(Unconfirmed { ended_count: self.roster.ended_count(), reply });
+        true
+    }
+
+    /// Takes the requests that may be answered once the outcomes that have been taken from the roster are recorded.
+    pub(crate) fn take_confirmable(&mut self) -> Vec<Reply<Response>> {
+        let taken_count = self.roster.taken_count();
+        let next = || self.unconfirmed.pop_front_if(|it| it.ended_count <= taken_count);
+        std::iter::from_fn(next).map(|it| it.reply).collect()
+    }
+
+    /// Answers the polls of the workers that have got orders.
+    pub(crate) fn deliver(&mut self) {
+        for worker in self.roster.take_with_orders() {
+            self.answer_poll(&worker);
+        }
+    }
+
+    fn answer_poll(&mut self, worker: &WorkerId) {
+        if self.polls.contains_key(worker)
+            && let Some(orders) = self.roster.take_orders(worker)
+            && let Some(poll) = self.polls.remove(worker)
+        {
+            poll.reply.send(Ok(orders));
+        }
+    }
+
+    fn refuse_poll(&mut self, worker: &WorkerId) {
+        if let Some(poll) = self.polls.remove(worker) {
+            poll.reply.send(Err(Refusal::Detached));
+        }
+    }
+
+    pub(crate) fn on_down(&mut self, down: &Down) {
+        for (worker, session) in self.links.remove(&down.pid).unwrap_or_default() {
+            // The exit of a gateway says nothing about its workers.
+            let has_exited = !worker.is_remote && down.reason != ExitReason::NoConnection;
+            self.on_lost(&worker, session, has_exited);
+        }
+    }
+
+    pub(crate) fn on_lost(&mut self, worker: &WorkerId, session: u64, has_exited: bool) {
+        if !self.roster.is_attached(worker, session) {
+            return;
+        }
+        self.refuse_poll(worker);
+        if has_exited {
+            self.roster.remove(worker, "has exited");
+        } else {
+            self.roster.disconnect(self.now(), worker);
+        }
+    }
+
+    /// `waiting` is the number of calls that wait for a pool.
+    pub(crate) fn on_tick<A: Actor>(&mut self, waiting: Option<usize>, cx: &Cx<A>) {
+        self.roster.on_elapsed(self.now());
+        let is_leaving = cx.node().is_leaving();
+        let is_due = |_: &WorkerId, it: &mut Poll| is_leaving || it.since.elapsed() >= POLL_TIME;
+        for (_, poll) in self.polls.extract_if(.., is_due) {
+            poll.reply.send(Ok(Orders::default()));
+        }
+        for sessions in self.links.values_mut() {
+            sessions.retain(|worker, session| self.roster.is_attached(worker, *session));
+        }
+        let workers = self.roster.summaries();
+        self.listing.update(Summary { workers, totals: self.roster.totals(), waiting });
+        self._next_tick = cx.timeout(if is_leaving { LEAVING_TICK } else { TICK }, Tick);
+    }
+
+    /// The functions that some worker has a free slot for.
+    pub(crate) fn wanted_functions(&self) -> BTreeSet<&str> {
+        let offers = self.roster.offers().into_iter();
+        offers.flat_map(|offer| offer.functions).map(String::as_str).collect()
+    }
+}
+
+/// Waits until the node begins to shut down.
+pub(crate) async fn leaving(node: Node) -> Leaving {
+    node.state_waiters().until(|| node.is_leaving()).await;
+    Leaving
+}
+
+#[derive(Debug)]
+pub(crate) struct Leaving;

@@ -1,0 +1,91 @@
+//! Cron expressions and time zones. The database of zones is compiled in, so that all nodes of one build agree.
+
+use croner::parser::{CronParser, FixedTimeRule};
+use jiff::Timestamp;
+use jiff::tz::TimeZone;
+
+use crate::error::JobError;
+use crate::proto::Micros;
+use crate::proto::lifecycle::Schedule;
+
+/// The longest cron expression, in bytes.
+const EXPRESSION_BYTES_MAX: usize = 1024;
+
+impl Schedule {
+    /// Normalizes spaces and case, so that two spellings of a schedule are equal.
+    pub(crate) fn new(expression: &str, zone: &str) -> Self {
+        let mut text = String::new();
+        for word in expression.split_whitespace() {
+            if !(text.is_empty() || text.ends_with(',') || word.starts_with(',')) {
+                text.push(' ');
+            }
+            text.push_str(&word.to_uppercase());
+        }
+        let known = TimeZone::get(zone.trim()).ok();
+        let zone = known.as_ref().and_then(TimeZone::iana_name).unwrap_or(zone);
+        Self { expression: text, zone: zone.to_owned() }
+    }
+
+    /// Returns the first occurrence that is later than `time`.
+    pub(crate) fn next_after(&self, time: Micros) -> Result<Micros, JobError> {
+        let Self { expression, zone } = self;
+        JobError::check_size("bytes of a cron expression", expression.len(), EXPRESSION_BYTES_MAX)?;
+        let zone = TimeZone::get(zone).map_err(|_| {
+            JobError::BadSchedule(format!(
+                "the time zone \"{zone:.64}\" is unknown: use a name such as \"UTC\" or \"Europe/Berlin\""
+            ))
+        })?;
+        let parser = CronParser::builder().fixed_time_rule(FixedTimeRule::NoWildcard).build();
+        let cron = parser
+            .parse(expression)
+            .map_err(|error| JobError::BadSchedule(format!("\"{expression}\": {error}")))?;
+        let never = || JobError::BadSchedule(format!("\"{expression}\" matches no future time"));
+        let second = i64::try_from(time / 1_000_000).map_err(|_| never())?;
+        let start = Timestamp::from_second(second).map_err(|_| never())?.to_zoned_datetime(zone);
+        let next = cron.find_next_occurrence(&start, false).map_err(|_| never())?;
+        u64::try_from(next.timestamp().as_microsecond()).map_err(|_| never())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn next_two(expression: &str, after: &str) -> [String; 2] {
+        let schedule = Schedule::new(expression, "Europe/Berlin");
+        let mut time = after.parse::<Timestamp>().unwrap().as_microsecond().cast_unsigned();
+        [(); 2].map(|()| {
+            time = schedule.next_after(time).unwrap();
+            Timestamp::from_microsecond(time.cast_signed()).unwrap().to_string()
+        })
+    }
+
+    #[test]
+    fn a_skipped_time_runs_after_the_gap_and_a_repeated_one_runs_once() {
+        let spring = next_two("30 2 * * *", "2027-03-27T12:00:00Z");
+        assert_eq!(spring, ["2027-03-28T01:00:00Z", "2027-03-29T00:30:00Z"]);
+        let autumn = next_two("30 2 * * *", "2027-10-30T12:00:00Z");
+        assert_eq!(autumn, ["2027-10-31T00:30:00Z", "2027-11-01T01:30:00Z"]);
+    }
+
+    #[test]
+    fn spaces_and_case_do_not_matter() {
+        let plain = Schedule::new("0 9 * * MON,FRI", "Europe/Berlin");
+        assert_eq!(Schedule::new(" 0  9\t* * mon, Fri\r\n", " europe/berlin "), plain);
+        let days = next_two("0 9 * * mon , Fri", "2027-01-01T12:00:00.5Z");
+        assert_eq!(days, ["2027-01-04T08:00:00Z", "2027-01-08T08:00:00Z"]);
+    }
+
+    #[test]
+    fn a_bad_schedule_is_refused_with_its_cause() {
+        for (expression, zone, cause) in [
+            ("0 0 30 2 *", "UTC", "matches no future time"),
+            ("61 * * * *", "UTC", "\"61 * * * *\": "),
+            ("", "UTC", "\"\": "),
+            ("* * * * *", "Europe/Atlantis", "the time zone \"Europe/Atlantis\" is unknown"),
+        ] {
+            let error = Schedule::new(expression, zone).next_after(1 << 50).unwrap_err();
+            assert!(error.to_string().contains(cause), "{error}");
+        }
+    }
+}

@@ -1,0 +1,257 @@
+//! The handle through which any node adds, inspects and steers the jobs of a durable queue.
+
+use std::future::IntoFuture;
+use std::sync::Arc;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use starlings_runtime::service::ReadBack;
+use starlings_runtime::{BoxFuture, Node, RemoteFunction};
+use starlings_tables::{TableError, Tables, Tx};
+
+use crate::error::JobError;
+use crate::job::JobArgs;
+use crate::new_job::{ARGS_BYTES_MAX, NewJob, check_key};
+use crate::proto::id::JobId;
+use crate::proto::lifecycle::{Decision, Key, Phase, Priority, Status};
+use crate::proto::wire::Payload;
+use crate::proto::{Micros, micros};
+use crate::store::Store;
+
+/// The most dead jobs that one call returns.
+const DEAD_LISTED_MAX: usize = 1000;
+
+/// A durable queue, as one node sees it. `node.queue(name)` returns it, and it is cheap to clone.
+///
+/// All operations are transactions of the tables, so they work while no worker or [`Queue`](crate::Queue) child is running.
+/// Each can fail with `BadName`, `NotShared` or `Table`.
+#[derive(Debug, Clone)]
+pub struct QueueHandle {
+    node: Node,
+    store: Arc<Store>,
+}
+
+/// What is known of a job.
+#[derive(Debug, Clone, PartialEq)]
+#[non_exhaustive]
+pub struct JobInfo {
+    /// The job's id.
+    pub id: JobId,
+    /// The name of its function.
+    pub function: String,
+    /// Its priority.
+    pub priority: Priority,
+    /// Whether it is waiting, running or dead.
+    pub state: JobState,
+    /// When it is or was due. For a dead job, when it died.
+    pub due: SystemTime,
+    /// How many attempts have begun.
+    pub attempts: u32,
+    /// How many of them have failed.
+    pub failures: u32,
+    /// Why the last of these failed.
+    pub error: Option<String>,
+}
+
+/// The state of a job. A job that has succeeded or was cancelled is deleted.
+#[derive(Debug, Clone, PartialEq)]
+#[non_exhaustive]
+pub enum JobState {
+    /// It waits for its due time, or for a worker.
+    Waiting,
+    /// A worker runs it.
+    #[non_exhaustive]
+    Running {
+        /// The name of the worker's node.
+        node: String,
+        /// What the job last passed to [`Job::progress`](crate::Job::progress).
+        progress: Option<f32>,
+    },
+    /// It has failed too often, and runs again only after [`QueueHandle::retry`].
+    Dead,
+}
+
+impl QueueHandle {
+    pub(crate) fn new(node: &Node, name: &str) -> Self {
+        Self { node: node.clone(), store: Arc::new(Store::new(name)) }
+    }
+
+    /// The name of the queue.
+    #[must_use]
+    pub fn name(&self) -> &str {
+        self.store.name()
+    }
+
+    /// Prepares a job that calls `function` with `args`. Await the result to add the job.
+    ///
+    /// `args` is `()` if the function takes only a [`Job`](crate::Job), its one other argument, or a tuple of the others.
+    #[doc(alias("enqueue", "insert", "perform_async"))]
+    pub fn add<F>(&self, function: F, args: <F::Args as JobArgs>::Stored) -> NewJob
+    where
+        F: RemoteFunction<Args: JobArgs>,
+    {
+        let _ = function;
+        let reader = ReadBack::unchanged::<<F::Args as JobArgs>::Stored>();
+        let args = self.node.encode_stored(&args, ARGS_BYTES_MAX, &[reader]);
+        NewJob::new(self.clone(), F::NAME, args.map(Payload::from))
+    }
+
+    /// Returns what is known of a job, or `None` if it has succeeded, was cancelled, or never existed.
+    ///
+    /// # Errors
+    /// See [`QueueHandle`].
+    pub async fn status(&self, id: JobId) -> Result<Option<JobInfo>, JobError> {
+        let status = self.transaction(|store, tx| store.status(tx, id)).await?;
+        let mut info = status.and_then(|status| JobInfo::of(id, status));
+        if let Some(JobInfo { state: JobState::Running { progress, .. }, .. }) = &mut info {
+            *progress = crate::queue::progress(&self.node, self.name(), id).await;
+        }
+        Ok(info)
+    }
+
+    /// Returns up to `count` dead jobs, and 1,000 at most, the latest first.
+    ///
+    /// # Errors
+    /// See [`QueueHandle`].
+    pub async fn dead_jobs(&self, count: usize) -> Result<Vec<JobInfo>, JobError> {
+        let count = count.min(DEAD_LISTED_MAX);
+        let dead = self.transaction(|store, tx| store.dead_jobs(tx, count)).await?;
+        Ok(dead.into_iter().filter_map(|(id, status)| JobInfo::of(id, status)).collect())
+    }
+
+    /// Cancels a job, or deletes a dead one.
+    pub fn cancel(&self, id: JobId) -> Cancel {
+        Cancel { queue: self.clone(), target: Ok(Target::Id(id)) }
+    }
+
+    /// Cancels the job that has this key of [`unique`](NewJob::unique) or [`replace`](NewJob::replace).
+    pub fn cancel_key(&self, key: impl Into<String>) -> Cancel {
+        self.cancel_holder(Ok(Key::Unique(key.into())))
+    }
+
+    /// Cancels the [cron](NewJob::cron) job with this name.
+    pub fn cancel_cron(&self, name: impl Into<String>) -> Cancel {
+        self.cancel_holder(Ok(Key::Cron(name.into())))
+    }
+
+    pub(crate) fn cancel_holder(&self, key: Result<Key, fn() -> JobError>) -> Cancel {
+        Cancel { queue: self.clone(), target: key.map(Target::Key) }
+    }
+
+    /// Makes a dead or waiting job due at once. A dead job begins again with no failures, even if another job has taken its
+    /// key. Returns `false` if there is no such job, or if it is running.
+    ///
+    /// # Errors
+    /// See [`QueueHandle`].
+    pub async fn retry(&self, id: JobId) -> Result<bool, JobError> {
+        self.transaction(|store, tx| store.retry(tx, id, self.now())).await
+    }
+
+    /// Lets no more jobs start, on any node, until [`QueueHandle::resume`]. Running jobs continue, and jobs can still be added.
+    ///
+    /// # Errors
+    /// See [`QueueHandle`].
+    pub async fn pause(&self) -> Result<(), JobError> {
+        self.transaction(|store, tx| store.set_paused(tx, true)).await
+    }
+
+    /// Ends a pause.
+    ///
+    /// # Errors
+    /// See [`QueueHandle`].
+    pub async fn resume(&self) -> Result<(), JobError> {
+        self.transaction(|store, tx| store.set_paused(tx, false)).await
+    }
+
+    pub(crate) const fn node(&self) -> &Node {
+        &self.node
+    }
+
+    pub(crate) fn now(&self) -> Micros {
+        micros(self.node.platform().wall_clock())
+    }
+
+    /// Returns the store, if `node` may use it.
+    pub(crate) fn checked_store(&self, node: &Node) -> Result<&Arc<Store>, JobError> {
+        JobError::check_name(self.name())?;
+        if Tables::of(node).are_private_in_a_cluster() {
+            return Err(JobError::NotShared);
+        }
+        Ok(&self.store)
+    }
+
+    pub(crate) async fn transaction<T>(
+        &self,
+        mut body: impl FnMut(&Store, &mut Tx<'_>) -> Result<T, TableError>,
+    ) -> Result<T, JobError> {
+        let store = self.checked_store(&self.node)?;
+        let checked = |tx: &mut Tx<'_>| store.check_format(tx).and_then(|_| body(store, tx));
+        Ok(Tables::of(&self.node).transaction(checked).await?)
+    }
+}
+
+impl JobInfo {
+    /// Returns `None` if the job only waits for its deletion.
+    fn of(id: JobId, status: Status) -> Option<Self> {
+        let Status { function, priority, phase, due, attempt, failures, error, .. } = status;
+        let state = match phase {
+            Phase::Waiting => JobState::Waiting,
+            Phase::Running { decision: Some(Decision::Cancelled), .. } => return None,
+            Phase::Running { worker, .. } => {
+                JobState::Running { node: worker.node, progress: None }
+            }
+            Phase::Dead => JobState::Dead,
+        };
+        let due = system_time(due);
+        Some(Self { id, function, priority, state, due, attempts: attempt, failures, error })
+    }
+}
+
+/// A time that the system cannot represent becomes the start of the year 10,000.
+pub(crate) fn system_time(time: Micros) -> SystemTime {
+    UNIX_EPOCH + Duration::from_micros(time).min(Duration::from_secs(253_402_300_800))
+}
+
+/// A cancellation, which happens when it is awaited, or when it is passed to [`JobsTx::cancel`](crate::JobsTx::cancel).
+///
+/// A cancelled job is never started again, and a running attempt is stopped at its next await. The result is `false` if there
+/// was no such job, or if it had already finished.
+///
+/// # Errors
+/// `BadName`, `TooLarge`, `NotShared` or `Table`.
+#[derive(Debug, Clone)]
+#[must_use = "nothing is cancelled until this is awaited or passed to a transaction"]
+pub struct Cancel {
+    queue: QueueHandle,
+    target: Result<Target, fn() -> JobError>,
+}
+
+#[derive(Debug, Clone)]
+enum Target {
+    Id(JobId),
+    Key(Key),
+}
+
+impl Cancel {
+    pub(crate) fn apply(&self, tx: &mut Tx<'_>) -> Result<bool, TableError> {
+        let target = self.target.as_ref().map_err(|refusal| refusal())?;
+        let store = self.queue.checked_store(tx.node())?;
+        store.check_format(tx)?;
+        let id = match target {
+            Target::Id(id) => Some(*id),
+            Target::Key(key) => {
+                check_key(key)?;
+                store.holder(tx, key)?
+            }
+        };
+        id.map_or(Ok(false), |id| store.cancel(tx, id))
+    }
+}
+
+impl IntoFuture for Cancel {
+    type Output = Result<bool, JobError>;
+    type IntoFuture = BoxFuture<'static, Self::Output>;
+
+    fn into_future(self) -> Self::IntoFuture {
+        Box::pin(async move { self.queue.transaction(|_, tx| self.apply(tx)).await })
+    }
+}

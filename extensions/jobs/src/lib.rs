@@ -1,0 +1,94 @@
+//! Background jobs for Starlings: durable queues, cron, worker pools, remote workers, and reminders for actors.
+//!
+//! | To | Declare | And use |
+//! |---|---|---|
+//! | run a job at least once, with retries, delays or cron | a [`Queue`] and a [`Worker`] | [`Jobs::queue`], [`JobsTx`] |
+//! | run a function on whichever worker is free, and get its result | a [`Pool`] and a [`Worker`] | [`Jobs::pool`] |
+//! | let workers outside the cluster take jobs | a [`Gateway`] | [`Worker::through`] |
+//! | wake a keyed actor or a singleton at a time | [`Reminders`] | [`Remind`] |
+//!
+//! ```
+//! use starlings::prelude::*;
+//! use starlings_jobs::prelude::*;
+//!
+//! #[remote(name = "shop.bill")]
+//! async fn bill(job: Job, customer: u64) -> Result<(), String> {
+//!     println!("billing customer {customer}, attempt {}", job.attempt());
+//!     Ok(())
+//! }
+//!
+//! # #[tokio::main] async fn main() -> Result<(), Box<dyn std::error::Error>> {
+//! let node = Node::builder("shop@localhost").start().await?;
+//! let queue = Queue::new("billing").into_child();
+//! let worker = Worker::of("billing").job(bill).into_child();
+//! Supervisor::one_for_one().child(queue).child(worker).start(&node).await?;
+//!
+//! node.queue("billing").add(bill, 7).await?;
+//! # Ok(())
+//! # }
+//! ```
+//!
+//! The manual's pages "Jobs" and "Reminders" are the guides.
+
+mod attached;
+mod cron;
+mod endpoint;
+mod error;
+mod gateway;
+mod handle;
+mod job;
+#[cfg(doctest)]
+mod manual;
+mod new_job;
+mod pool;
+mod proto;
+mod queue;
+mod reminders;
+mod reports;
+mod store;
+mod tx;
+mod worker;
+
+use starlings_runtime::Node;
+
+pub use error::{JobError, PoolError};
+pub use gateway::Gateway;
+pub use handle::{Cancel, JobInfo, JobState, QueueHandle};
+pub use job::{Job, JobArgs, JobResult};
+pub use new_job::{Due, NewJob};
+pub use pool::{Pool, PoolHandle, PoolRun};
+pub use proto::id::{BadJobId, JobId};
+pub use proto::lifecycle::Priority;
+pub use queue::Queue;
+#[doc(hidden)]
+pub use queue::{Control, control};
+pub use reminders::{Remind, Reminder, Reminders};
+pub use tx::JobsTx;
+pub use worker::Worker;
+
+/// The types and extension traits that most programs need: `use starlings_jobs::prelude::*;`
+pub mod prelude {
+    pub use crate::{
+        Gateway, Job, JobError, JobId, Jobs, JobsTx, Pool, Priority, Queue, Remind, Reminder,
+        Reminders, Worker,
+    };
+}
+
+/// Adds methods to `Node` that return the handles of queues and pools.
+pub trait Jobs {
+    /// Returns the handle of a durable queue. An invalid name is reported when the handle is used.
+    fn queue(&self, name: &str) -> QueueHandle;
+
+    /// Returns the handle of a pool. An invalid name is reported when the handle is used.
+    fn pool(&self, name: &str) -> PoolHandle;
+}
+
+impl Jobs for Node {
+    fn queue(&self, name: &str) -> QueueHandle {
+        QueueHandle::new(self, name)
+    }
+
+    fn pool(&self, name: &str) -> PoolHandle {
+        PoolHandle::new(self, name)
+    }
+}

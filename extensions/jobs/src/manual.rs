@@ -1,0 +1,7 @@
+//! The code of the manual, for `cargo test --doc`.
+
+#[doc = include_str!("../../../docs/jobs.md")]
+struct Jobs;
+
+#[doc = include_str!("../../../docs/reminders.md")]
+struct Reminders;

@@ -1,0 +1,240 @@
+//! A job that has not been added yet, and its settings.
+
+use std::future::IntoFuture;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use starlings_runtime::BoxFuture;
+use starlings_runtime::service::StoreError;
+use starlings_tables::{TableError, Tx};
+
+use crate::error::JobError;
+use crate::handle::QueueHandle;
+use crate::proto::id::JobId;
+use crate::proto::lifecycle::{Key, Options, Phase, Priority, Schedule, Status};
+use crate::proto::wire::Payload;
+use crate::proto::{Micros, micros};
+use crate::store::{Addition, OnKeyTaken, Spec};
+
+/// The largest encoded arguments of a job. Every replica keeps them in memory.
+pub(crate) const ARGS_BYTES_MAX: usize = 256 << 10;
+
+/// The longest key of a job, in bytes.
+const KEY_BYTES_MAX: usize = 512;
+
+const TIMEOUT_DEFAULT: Duration = Duration::from_secs(15 * 60);
+const TIMEOUT_MAX: Duration = Duration::from_secs(30 * 24 * 60 * 60);
+const FAILURES_DEFAULT: u32 = 20;
+
+/// When a job or a reminder is due. It converts from a `SystemTime`, or from a `Duration`, which counts from now.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Due {
+    /// At this time of the wall clock.
+    At(SystemTime),
+    /// After this delay.
+    After(Duration),
+}
+
+impl From<SystemTime> for Due {
+    fn from(time: SystemTime) -> Self {
+        Self::At(time)
+    }
+}
+
+impl From<Duration> for Due {
+    fn from(delay: Duration) -> Self {
+        Self::After(delay)
+    }
+}
+
+impl Due {
+    pub(crate) fn resolve(self, now: Micros) -> Micros {
+        match self {
+            Self::At(time) => micros(time.duration_since(UNIX_EPOCH).unwrap_or_default()),
+            Self::After(delay) => now.saturating_add(micros(delay)),
+        }
+    }
+}
+
+/// A job that is added when it is awaited, or when it is passed to [`JobsTx::enqueue`](crate::JobsTx::enqueue).
+///
+/// Awaiting it returns the job's id once the job is as durable as the tables are. Clones have the same id, and adding a job
+/// that is still in the queue changes nothing.
+///
+/// # Errors
+/// `BadName`, `TooLarge`, `BadValue`, `BadSchedule`, `BadSetting`, `Full`, `NotShared` or `Table`.
+///
+/// # Cancel safety
+/// If the future is dropped, the job may still be added.
+#[derive(Debug, Clone)]
+#[must_use = "a job is not added until it is awaited or enqueued"]
+pub struct NewJob {
+    queue: QueueHandle,
+    id: JobId,
+    created_at: Micros,
+    function: &'static str,
+    args: Result<Payload, StoreError>,
+    options: Options,
+    on_key_taken: OnKeyTaken,
+    priority: Priority,
+    due: Option<Micros>,
+    refusal: Option<fn() -> JobError>,
+}
+
+impl NewJob {
+    pub(crate) fn new(
+        queue: QueueHandle,
+        function: &'static str,
+        args: Result<Payload, StoreError>,
+    ) -> Self {
+        let created_at = queue.now();
+        let options = Options {
+            key: None,
+            schedule: None,
+            timeout_ms: micros(TIMEOUT_DEFAULT) / 1000,
+            failures_max: FAILURES_DEFAULT,
+        };
+        Self {
+            id: JobId::new(created_at, queue.node().platform().random()),
+            queue,
+            created_at,
+            function,
+            args,
+            options,
+            on_key_taken: OnKeyTaken::KeepOther,
+            priority: Priority::Normal,
+            due: None,
+            refusal: None,
+        }
+    }
+
+    /// The id that the job will have, unless another job has its key.
+    #[must_use]
+    pub const fn id(&self) -> JobId {
+        self.id
+    }
+
+    /// Sets the priority.
+    pub const fn priority(mut self, priority: Priority) -> Self {
+        self.priority = priority;
+        self
+    }
+
+    /// Starts the job no earlier than this long from now.
+    #[doc(alias("delay", "perform_in", "schedule_in"))]
+    pub fn after(mut self, delay: Duration) -> Self {
+        self.due = (!delay.is_zero()).then(|| Due::After(delay).resolve(self.created_at));
+        self
+    }
+
+    /// Starts the job no earlier than this time. A time in the past makes it due at once.
+    #[doc(alias("perform_at", "scheduled_at"))]
+    pub fn at(self, time: SystemTime) -> Self {
+        self.due_at(Due::At(time).resolve(0))
+    }
+
+    pub(crate) const fn due_at(mut self, due: Micros) -> Self {
+        self.due = Some(due);
+        self
+    }
+
+    /// Adds the job only if no waiting or running job of the queue has this key. Otherwise the result is the id of that job.
+    #[doc(alias("deduplicate", "idempotency"))]
+    pub fn unique(self, key: impl Into<String>) -> Self {
+        self.with_key(Key::Unique(key.into()), OnKeyTaken::KeepOther)
+    }
+
+    /// Replaces the waiting job that has this key, if there is one. A running job continues, and only loses the key.
+    #[doc(alias = "debounce")]
+    pub fn replace(self, key: impl Into<String>) -> Self {
+        self.with_key(Key::Unique(key.into()), OnKeyTaken::Replace)
+    }
+
+    /// Runs the job at each time that matches a cron expression in a time zone, such as `"0 3 * * *"` in `"Europe/Berlin"`.
+    ///
+    /// The queue has one job for each `name`, so every node can declare it at each start. Declaring the same schedule again
+    /// keeps the next due time, and a different schedule replaces the job. Runs do not overlap, and missed runs are merged into
+    /// one. This overrides `after`, `at`, `unique` and `replace`.
+    #[doc(alias("periodic", "recurring"))]
+    pub fn cron(mut self, name: impl Into<String>, expression: &str, zone: &str) -> Self {
+        self.options.schedule = None;
+        self = self.with_key(Key::Cron(name.into()), OnKeyTaken::Replace);
+        self.options.schedule = Some(Schedule::new(expression, zone));
+        self
+    }
+
+    pub(crate) fn with_key(mut self, key: Key, on_key_taken: OnKeyTaken) -> Self {
+        if self.options.schedule.is_none() {
+            self.options.key = Some(key);
+            self.on_key_taken = on_key_taken;
+        }
+        self
+    }
+
+    /// Limits the time of each attempt: 15 minutes by default, and 30 days at most. An attempt that takes longer fails.
+    pub fn timeout(mut self, time: Duration) -> Self {
+        self.options.timeout_ms = micros(time.min(TIMEOUT_MAX)).div_ceil(1000);
+        self
+    }
+
+    /// Sets the number of failures after which the job is dead: 20 by default. With 1, it is never retried.
+    #[doc(alias("max_attempts", "retries"))]
+    pub const fn max_failures(mut self, count: u32) -> Self {
+        self.options.failures_max = count;
+        self
+    }
+
+    pub(crate) fn refused(mut self, refusal: fn() -> JobError) -> Self {
+        self.refusal = Some(refusal);
+        self
+    }
+
+    pub(crate) fn enqueue(&self, tx: &mut Tx<'_>) -> Result<JobId, TableError> {
+        self.queue.checked_store(tx.node())?.add(tx, &self.check()?)
+    }
+
+    fn check(&self) -> Result<Addition, JobError> {
+        if let Some(refusal) = self.refusal {
+            return Err(refusal());
+        }
+        JobError::check_name(self.function)?;
+        let Options { key, schedule, timeout_ms, failures_max } = &self.options;
+        key.as_ref().map_or(Ok(()), check_key)?;
+        if *timeout_ms == 0 || *failures_max == 0 {
+            return Err(JobError::BadSetting("`timeout` and `max_failures` must not be zero"));
+        }
+        let args = self.args.clone().map_err(|it| JobError::of_arguments(it, ARGS_BYTES_MAX))?;
+        let first_run = schedule.as_ref().map(|it| it.next_after(self.created_at)).transpose()?;
+        let due = first_run.or(self.due);
+        let status = Status {
+            function: self.function.to_owned(),
+            priority: self.priority,
+            phase: Phase::Waiting,
+            due: due.unwrap_or(self.created_at),
+            is_delayed: due.is_some(),
+            attempt: 0,
+            failures: 0,
+            error: None,
+        };
+        let spec = Spec { options: self.options.clone(), args };
+        Ok(Addition { id: self.id, spec, status, on_key_taken: self.on_key_taken })
+    }
+}
+
+pub(crate) fn check_key(key: &Key) -> Result<(), JobError> {
+    match key {
+        Key::Unique(key) => JobError::check_size("bytes of a key", key.len(), KEY_BYTES_MAX),
+        Key::Cron(name) | Key::Reminder { name, .. } => JobError::check_name(name),
+    }
+}
+
+impl IntoFuture for NewJob {
+    type Output = Result<JobId, JobError>;
+    type IntoFuture = BoxFuture<'static, Self::Output>;
+
+    fn into_future(self) -> Self::IntoFuture {
+        Box::pin(async move {
+            let addition = self.check()?;
+            self.queue.transaction(|store, tx| store.add(tx, &addition)).await
+        })
+    }
+}

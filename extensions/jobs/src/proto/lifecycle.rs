@@ -1,0 +1,170 @@
+//! The life of a durable job.
+//!
+//! ```text
+//!   waiting ──▶ running ──▶ deleted, after a success or a cancellation
+//!      ▲           ├──────▶ dead, after too many failures
+//!      └───────────┘ after a failure, an interruption, or any run of a cron job
+//! ```
+//!
+//! The types of this file are stored, so fields and variants may only be added at the end, with a new format.
+
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use starlings_runtime::service::backoff_delay;
+
+use super::wire::{Outcome, WorkerId};
+use super::{Micros, micros};
+
+/// The delay after the first failure. It doubles with each further one.
+const BACKOFF_MIN: Duration = Duration::from_secs(1);
+const BACKOFF_MAX: Duration = Duration::from_secs(60 * 60);
+
+/// Which jobs start first. A job starts only if no job of a higher priority is due for its worker.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default, Serialize, Deserialize)]
+pub enum Priority {
+    /// Runs when nothing else is due.
+    Low,
+    /// The default.
+    #[default]
+    Normal,
+    /// Runs before all others.
+    High,
+}
+
+/// The settings of a job, which its attempts do not change.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Options {
+    pub(crate) key: Option<Key>,
+    pub(crate) schedule: Option<Schedule>,
+    pub(crate) timeout_ms: u64,
+    pub(crate) failures_max: u32,
+}
+
+/// A name that at most one unfinished job of a queue has.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Key {
+    Unique(String),
+    Cron(String),
+    Reminder { kind: String, key: String, name: String },
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Schedule {
+    pub(crate) expression: String,
+    pub(crate) zone: String,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Status {
+    pub(crate) function: String,
+    pub(crate) priority: Priority,
+    pub(crate) phase: Phase,
+    /// When the job is or was due, or when it died. For a running cron job, the time up to which the run covers occurrences.
+    pub(crate) due: Micros,
+    /// If not set, the job is due whatever the dispatcher's clock says, and `due` only orders it.
+    pub(crate) is_delayed: bool,
+    /// The number of the latest attempt.
+    pub(crate) attempt: u32,
+    pub(crate) failures: u32,
+    pub(crate) error: Option<String>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Phase {
+    Waiting,
+    /// The job keeps its slot until the attempt has ended, even if its result is already decided.
+    Running {
+        worker: WorkerId,
+        decision: Option<Decision>,
+    },
+    Dead,
+}
+
+/// A result that was committed before the attempt ended.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Decision {
+    Finished,
+    Cancelled,
+}
+
+/// Whether a job comes again.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Recurrence {
+    Once,
+    /// The first occurrence of a cron job after [`Status::due`].
+    Next(Micros),
+    /// A cron job that has no further occurrence, or that another one has replaced.
+    Over,
+}
+
+/// What the end of an attempt depends on, besides the job's status.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Circumstances {
+    pub(crate) now: Micros,
+    pub(crate) failures_max: u32,
+    pub(crate) recurrence: Recurrence,
+    pub(crate) random: u64,
+}
+
+impl Status {
+    pub(crate) fn claimed(&self, worker: WorkerId, now: Micros, is_cron: bool) -> Self {
+        Self {
+            phase: Phase::Running { worker, decision: None },
+            attempt: self.attempt.wrapping_add(1),
+            due: if is_cron { self.due.max(now) } else { self.due },
+            ..self.clone()
+        }
+    }
+
+    /// Returns the status after an attempt, or `None` if the job is to be deleted.
+    pub(crate) fn after(&self, outcome: &Outcome, circumstances: Circumstances) -> Option<Self> {
+        let Circumstances { now, recurrence, .. } = circumstances;
+        let Phase::Running { decision, .. } = self.phase else { return Some(self.clone()) };
+        match (decision, outcome, recurrence) {
+            (Some(Decision::Cancelled), _, _) | (_, _, Recurrence::Over) => None,
+            (Some(Decision::Finished), _, _) | (None, Outcome::Succeeded(_), _) => {
+                let Recurrence::Next(next) = recurrence else { return None };
+                Some(Self { failures: 0, error: None, ..self.waiting_until(next) })
+            }
+            (None, Outcome::Failed(failure), _) => {
+                Some(Self { error: Some(failure.text()), ..self.failed(circumstances) })
+            }
+            (None, Outcome::NotStarted | Outcome::Interrupted, _) => {
+                Some(Self { phase: Phase::Waiting, ..self.clone() })
+            }
+            (None, Outcome::Postponed, _) => {
+                Some(self.waiting_until(now.saturating_add(micros(BACKOFF_MIN))))
+            }
+        }
+    }
+
+    fn failed(&self, circumstances: Circumstances) -> Self {
+        let Circumstances { now, failures_max, recurrence, random } = circumstances;
+        let failures = self.failures.saturating_add(1);
+        // Up to a quarter is added, so that jobs which fail together do not all return together.
+        let delay = micros(backoff_delay(BACKOFF_MIN, self.failures, BACKOFF_MAX));
+        let delay = delay + random % (delay / 4);
+        if let Recurrence::Next(next) = recurrence {
+            // If `due` went back with the clock, an occurrence could come twice.
+            let retry_at = now.max(self.due).saturating_add(delay);
+            return if failures < failures_max && retry_at < next {
+                Self { failures, ..self.waiting_until(retry_at) }
+            } else {
+                Self { failures: 0, ..self.waiting_until(next) }
+            };
+        }
+        if failures < failures_max {
+            Self { failures, ..self.waiting_until(now.saturating_add(delay)) }
+        } else {
+            Self { failures, phase: Phase::Dead, due: now, ..self.clone() }
+        }
+    }
+
+    fn waiting_until(&self, due: Micros) -> Self {
+        Self { phase: Phase::Waiting, due, is_delayed: true, ..self.clone() }
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,66 @@
+use super::*;
+use crate::proto::wire::{Failure, Payload};
+
+const SECOND: Micros = 1_000_000;
+const DAY: Micros = 86_400 * SECOND;
+const NOW: Micros = 1000 * DAY;
+
+fn running(failures: u32) -> Status {
+    let worker = WorkerId { node: "a@h".to_owned(), incarnation: 1, serial: 1, is_remote: false };
+    Status {
+        function: "f".to_owned(),
+        priority: Priority::Normal,
+        phase: Phase::Running { worker, decision: None },
+        due: NOW,
+        is_delayed: false,
+        attempt: 7,
+        failures,
+        error: None,
+    }
+}
+
+const fn at(now: Micros, recurrence: Recurrence) -> Circumstances {
+    Circumstances { now, failures_max: 20, recurrence, random: 0 }
+}
+
+const FAILED: Outcome = Outcome::Failed(Failure::Timeout);
+
+#[test]
+fn retries_back_off_from_a_second_to_an_hour_and_end_at_the_limit() {
+    let after = |failures| running(failures).after(&FAILED, at(NOW, Recurrence::Once)).unwrap();
+    assert_eq!([0, 1, 5, 18].map(|it| (after(it).due - NOW) / SECOND), [1, 2, 32, 3600]);
+    assert_eq!((after(18).phase, after(19).phase), (Phase::Waiting, Phase::Dead));
+    assert_eq!(after(19).error.as_deref(), Some("the attempt exceeded its timeout"));
+}
+
+#[test]
+fn a_decision_outranks_the_outcome() {
+    for wanted in [Decision::Finished, Decision::Cancelled] {
+        let mut status = running(0);
+        if let Phase::Running { decision, .. } = &mut status.phase {
+            *decision = Some(wanted);
+        }
+        assert_eq!(status.after(&FAILED, at(NOW, Recurrence::Once)), None);
+        let next = status.after(&FAILED, at(NOW, Recurrence::Next(NOW + DAY)));
+        assert_eq!(next.map(|it| it.due), (wanted == Decision::Finished).then_some(NOW + DAY));
+    }
+}
+
+#[test]
+fn the_retries_of_a_cron_job_end_at_its_next_occurrence() {
+    let after = |failures| {
+        let status = running(failures).after(&FAILED, at(NOW, Recurrence::Next(NOW + 60 * SECOND)));
+        status.map(|it| ((it.due - NOW) / SECOND, it.failures))
+    };
+    assert_eq!([0, 5, 6, 19].map(after), [(1, 1), (32, 6), (60, 0), (60, 0)].map(Some));
+}
+
+#[test]
+fn the_due_time_of_a_cron_job_does_not_go_back_with_the_clock() {
+    let Phase::Running { worker, .. } = running(0).phase else { unreachable!() };
+    let claimed = running(0).claimed(worker, NOW - DAY, true);
+    for outcome in [FAILED, Outcome::Interrupted, Outcome::Succeeded(Payload::default())] {
+        let after = claimed.after(&outcome, at(NOW - DAY, Recurrence::Next(NOW + DAY))).unwrap();
+        assert!(after.due >= NOW, "{outcome:?}");
+    }
+}

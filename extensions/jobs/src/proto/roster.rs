@@ -1,0 +1,358 @@
+//! The workers of one dispatcher, and the attempts that they run. Queues and pools share it.
+//!
+//! Invariants:
+//! - Each attempt that is assigned or inherited ends exactly once.
+//! - An attempt ends only when its worker reports it, is known not to have it, has exited, or has been disconnected for
+//!   [`LEASE`], or when its timeout has been exceeded by as much.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::time::Duration;
+
+use super::id::JobId;
+use super::picking::Offer;
+use super::wire::{
+    Assignment, Attach, AttemptId, Failure, Orders, Outcome, Refusal, Report, WorkerId,
+};
+
+/// How long a disconnected worker keeps its attempts.
+const LEASE: Duration = Duration::from_secs(15);
+
+pub(crate) const WORKERS_MAX: usize = 4096;
+
+/// The most functions and slots that one worker may have.
+pub(crate) const FUNCTIONS_MAX: usize = 256;
+pub(crate) const SLOTS_MAX: usize = 16_384;
+
+/// A message between a worker and its dispatcher is complete once its arguments or outputs have this many bytes.
+pub(crate) const MESSAGE_BYTES: usize = 4 << 20;
+
+#[derive(Debug, Default)]
+pub(crate) struct Roster {
+    workers: BTreeMap<WorkerId, Worker>,
+    attempts: BTreeMap<AttemptId, Attempt>,
+    /// The attempts whose outcomes the dispatcher has yet to record, the oldest first.
+    ended: VecDeque<Ended>,
+    ended_count: u64,
+    /// The workers that may have orders to fetch.
+    with_orders: BTreeSet<WorkerId>,
+    totals: Totals,
+}
+
+#[derive(Debug, Default)]
+struct Worker {
+    session: u64,
+    /// Set while the worker is disconnected.
+    lease_ends_at: Option<Duration>,
+    functions: BTreeSet<String>,
+    slots: usize,
+    /// The attempts that occupy its slots, including stale ones that are being killed.
+    held: BTreeSet<AttemptId>,
+    /// What it has not fetched yet.
+    orders: Orders,
+}
+
+#[derive(Debug)]
+struct Attempt {
+    worker: WorkerId,
+    overdue_at: Duration,
+    is_cancelled: bool,
+    progress: Option<f32>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Ended {
+    pub(crate) attempt: AttemptId,
+    pub(crate) outcome: Outcome,
+}
+
+/// Counts since the dispatcher started.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) struct Totals {
+    pub(crate) succeeded: u64,
+    pub(crate) failed: u64,
+    pub(crate) workers_lost: u64,
+    /// Outcomes and progress that were stale or invalid.
+    pub(crate) ignored: u64,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct WorkerSummary {
+    pub(crate) id: WorkerId,
+    pub(crate) is_connected: bool,
+    pub(crate) slots: usize,
+    pub(crate) running: usize,
+}
+
+/// Requests of workers.
+impl Roster {
+    /// Begins a session, and settles the differences between what the worker has and what it should have.
+    pub(crate) fn attach(
+        &mut self,
+        id: &WorkerId,
+        session: u64,
+        attach: Attach,
+    ) -> Result<(), Refusal> {
+        let Attach { functions, slots, attempts } = attach;
+        if functions.len() > FUNCTIONS_MAX || attempts.len().max(slots as usize) > SLOTS_MAX {
+            return Err(Refusal::Denied("the worker has too many functions or slots".to_owned()));
+        }
+        self.remove_earlier_incarnations(id);
+        match self.workers.get(id) {
+            Some(known) if known.session >= session => return Err(Refusal::Detached),
+            None if self.workers.len() >= WORKERS_MAX => {
+                return Err(Refusal::Denied(format!("there are already {WORKERS_MAX} workers")));
+            }
+            Some(_) | None => {}
+        }
+        let held: BTreeSet<_> = attempts.into_iter().collect();
+        let is_wanted = |attempt: &AttemptId| {
+            self.attempts.get(attempt).is_some_and(|it| it.worker == *id && !it.is_cancelled)
+        };
+        let kill = held.iter().copied().filter(|attempt| !is_wanted(attempt)).collect();
+        let earlier = self.workers.remove(id).unwrap_or_default();
+        for missing in earlier.held.difference(&held) {
+            self.end(id, *missing, Outcome::NotStarted);
+        }
+        let worker = Worker {
+            session,
+            lease_ends_at: None,
+            functions: functions.into_iter().collect(),
+            slots: slots as usize,
+            held,
+            orders: Orders { start: Vec::new(), kill },
+        };
+        self.workers.insert(id.clone(), worker);
+        self.with_orders.insert(id.clone());
+        Ok(())
+    }
+
+    fn remove_earlier_incarnations(&mut self, id: &WorkerId) {
+        let first = WorkerId { incarnation: 0, serial: 0, is_remote: false, ..id.clone() };
+        let earlier = self.workers.range(first..).map(|(other, _)| other);
+        let earlier = earlier
+            .take_while(|other| other.node == id.node && other.incarnation < id.incarnation)
+            .filter(|other| other.is_remote == id.is_remote);
+        for other in earlier.cloned().collect::<Vec<_>>() {
+            self.remove(&other, "has restarted");
+        }
+    }
+
+    pub(crate) fn is_attached(&self, id: &WorkerId, session: u64) -> bool {
+        self.workers.get(id).is_some_and(|it| it.session == session && it.lease_ends_at.is_none())
+    }
+
+    pub(crate) fn report(&mut self, id: &WorkerId, report: Report) {
+        for (attempt, progress) in report.progress {
+            match self.attempts.get_mut(&attempt).filter(|it| it.worker == *id) {
+                Some(own) if progress.is_finite() => own.progress = Some(progress.clamp(0.0, 1.0)),
+                Some(_) | None => self.totals.ignored += 1,
+            }
+        }
+        for (attempt, outcome) in report.outcomes {
+            if let Some(worker) = self.workers.get_mut(id) {
+                worker.held.remove(&attempt);
+            }
+            self.totals.ignored += u64::from(!self.end(id, attempt, outcome));
+        }
+        if report.is_draining {
+            self.withdraw_offer(id);
+        }
+    }
+
+    /// Takes the orders for a worker, if there are any.
+    pub(crate) fn take_orders(&mut self, id: &WorkerId) -> Option<Orders> {
+        let Orders { start, kill } = &mut self.workers.get_mut(id)?.orders;
+        let mut bytes = 0;
+        let fits = |it: &&Assignment| {
+            let before = bytes;
+            bytes += it.args.bytes.len();
+            before < MESSAGE_BYTES
+        };
+        let count = start.iter().take_while(fits).count();
+        let orders = Orders { start: start.drain(..count).collect(), kill: std::mem::take(kill) };
+        (count > 0 || !orders.kill.is_empty()).then_some(orders)
+    }
+
+    /// Takes the workers that have got orders since the last call.
+    pub(crate) fn take_with_orders(&mut self) -> BTreeSet<WorkerId> {
+        std::mem::take(&mut self.with_orders)
+    }
+}
+
+/// The loss of workers.
+impl Roster {
+    /// Starts the lease of a worker whose connection is lost.
+    pub(crate) fn disconnect(&mut self, now: Duration, id: &WorkerId) {
+        self.withdraw_offer(id);
+        let Some(worker) = self.workers.get_mut(id) else { return };
+        worker.lease_ends_at.get_or_insert(now + LEASE);
+        if worker.held.is_empty() {
+            self.workers.remove(id);
+        }
+    }
+
+    /// Removes a worker that runs nothing any more. Its attempts have failed.
+    pub(crate) fn remove(&mut self, id: &WorkerId, what_happened: &str) {
+        self.withdraw_offer(id);
+        let Some(worker) = self.workers.remove(id) else { return };
+        self.totals.workers_lost += u64::from(!worker.held.is_empty());
+        for attempt in worker.held {
+            let why = format!("the worker on {} {what_happened}", id.node);
+            self.end(id, attempt, Outcome::Failed(Failure::WorkerLost(why)));
+        }
+    }
+
+    /// Gives a worker no more jobs, and takes back those that it has not fetched.
+    fn withdraw_offer(&mut self, id: &WorkerId) {
+        let Some(worker) = self.workers.get_mut(id) else { return };
+        worker.slots = 0;
+        let unfetched = std::mem::take(&mut worker.orders.start);
+        for Assignment { attempt, .. } in &unfetched {
+            worker.held.remove(attempt);
+        }
+        for Assignment { attempt, .. } in unfetched {
+            self.end(id, attempt, Outcome::NotStarted);
+        }
+    }
+
+    /// Ends the leases that have run out, and the attempts that their workers should have stopped long ago.
+    pub(crate) fn on_elapsed(&mut self, now: Duration) {
+        let is_over = |(_, it): &(&WorkerId, &Worker)| it.lease_ends_at.is_some_and(|at| at <= now);
+        let lost: Vec<_> = self.workers.iter().filter(is_over).map(|it| it.0.clone()).collect();
+        for id in lost {
+            self.remove(&id, "was disconnected for longer than its lease");
+        }
+        let overdue = self.attempts.iter().filter(|(_, it)| it.overdue_at <= now);
+        let overdue: Vec<_> = overdue.map(|(id, it)| (*id, it.worker.clone())).collect();
+        for (attempt, worker) in overdue {
+            self.cancel(attempt);
+            self.end(&worker, attempt, Outcome::Failed(Failure::Timeout));
+        }
+    }
+}
+
+/// Decisions of the dispatcher.
+impl Roster {
+    pub(crate) fn offers(&self) -> Vec<Offer<'_>> {
+        let offer = |(id, worker)| {
+            let Worker { functions, slots, held, .. }: &Worker = worker;
+            Offer { worker: id, functions, free: slots.saturating_sub(held.len()) }
+        };
+        self.workers.iter().map(offer).filter(|offer| offer.free > 0).collect()
+    }
+
+    /// Gives an attempt to a worker. If the worker takes no more jobs, the attempt ends at once.
+    pub(crate) fn assign(&mut self, now: Duration, id: &WorkerId, assignment: Assignment) {
+        let attempt = assignment.attempt;
+        self.add_attempt(now, id, attempt, assignment.timeout_ms);
+        let Some(worker) = self.workers.get_mut(id).filter(|worker| worker.slots > 0) else {
+            self.end(id, attempt, Outcome::NotStarted);
+            return;
+        };
+        worker.held.insert(attempt);
+        worker.orders.start.push(assignment);
+        self.with_orders.insert(id.clone());
+    }
+
+    /// Takes over an attempt that an earlier dispatcher has assigned. The worker has a whole lease to attach.
+    pub(crate) fn inherit(
+        &mut self,
+        now: Duration,
+        id: &WorkerId,
+        attempt: AttemptId,
+        timeout_ms: u64,
+    ) {
+        self.add_attempt(now, id, attempt, timeout_ms);
+        let disconnected = || Worker { lease_ends_at: Some(now + LEASE), ..Worker::default() };
+        self.workers.entry(id.clone()).or_insert_with(disconnected).held.insert(attempt);
+    }
+
+    fn add_attempt(&mut self, now: Duration, id: &WorkerId, attempt: AttemptId, timeout_ms: u64) {
+        let overdue_at = (now + LEASE).saturating_add(Duration::from_millis(timeout_ms));
+        let worker = id.clone();
+        self.attempts
+            .insert(attempt, Attempt { worker, overdue_at, is_cancelled: false, progress: None });
+    }
+
+    /// Has the worker stop an attempt.
+    pub(crate) fn cancel(&mut self, attempt: AttemptId) {
+        let Some(own) = self.attempts.get_mut(&attempt).filter(|it| !it.is_cancelled) else {
+            return;
+        };
+        own.is_cancelled = true;
+        let id = own.worker.clone();
+        let Some(worker) = self.workers.get_mut(&id) else { return };
+        if worker.orders.start.extract_if(.., |it| it.attempt == attempt).count() > 0 {
+            worker.held.remove(&attempt);
+            self.end(&id, attempt, Outcome::NotStarted);
+        } else {
+            worker.orders.kill.push(attempt);
+            self.with_orders.insert(id);
+        }
+    }
+
+    /// Returns `false` if the attempt has already ended, or belongs to another worker.
+    fn end(&mut self, id: &WorkerId, attempt: AttemptId, outcome: Outcome) -> bool {
+        let is_own = self.attempts.get(&attempt).is_some_and(|it| it.worker == *id);
+        if is_own {
+            self.attempts.remove(&attempt);
+            self.totals.succeeded += u64::from(matches!(outcome, Outcome::Succeeded(_)));
+            self.totals.failed += u64::from(matches!(outcome, Outcome::Failed(_)));
+            self.ended.push_back(Ended { attempt, outcome });
+            self.ended_count += 1;
+        }
+        is_own
+    }
+
+    pub(crate) fn take_ended(&mut self, count_max: usize) -> Vec<Ended> {
+        self.ended.drain(..count_max.min(self.ended.len())).collect()
+    }
+}
+
+/// Questions.
+impl Roster {
+    /// How many attempts have ended so far.
+    pub(crate) const fn ended_count(&self) -> u64 {
+        self.ended_count
+    }
+
+    /// How many of them have been taken.
+    pub(crate) fn taken_count(&self) -> u64 {
+        self.ended_count - self.ended.len() as u64
+    }
+
+    /// The number of attempts that are running, or whose outcomes have not been taken.
+    pub(crate) fn unrecorded_len(&self) -> usize {
+        self.attempts.len() + self.ended.len()
+    }
+
+    pub(crate) fn attempts(&self) -> impl Iterator<Item = AttemptId> {
+        self.attempts.keys().copied()
+    }
+
+    pub(crate) fn progress(&self, job: JobId) -> Option<f32> {
+        let all = AttemptId { job, number: 0 }..=AttemptId { job, number: u32::MAX };
+        self.attempts.range(all).next_back()?.1.progress
+    }
+
+    pub(crate) fn knows_function(&self, function: &str) -> bool {
+        self.workers.values().any(|worker| worker.functions.contains(function))
+    }
+
+    pub(crate) const fn totals(&self) -> Totals {
+        self.totals
+    }
+
+    pub(crate) fn summaries(&self) -> Vec<WorkerSummary> {
+        let summary = |(id, worker): (&WorkerId, &Worker)| WorkerSummary {
+            id: id.clone(),
+            is_connected: worker.lease_ends_at.is_none(),
+            slots: worker.slots,
+            running: worker.held.len(),
+        };
+        self.workers.iter().map(summary).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,150 @@
+//! What workers and dispatchers send each other. The schemas of these types are part of method keys, so they must not
+//! change.
+
+use std::fmt;
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+
+use super::id::JobId;
+
+/// The longest error text that is kept, in bytes.
+const ERROR_BYTES_MAX: usize = 4 << 10;
+
+/// One run of one worker. It is also stored.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) struct WorkerId {
+    pub(crate) node: String,
+    pub(crate) incarnation: u64,
+    pub(crate) serial: u64,
+    /// Set by a gateway, so that its workers cannot pose as workers of the cluster.
+    pub(crate) is_remote: bool,
+}
+
+/// One attempt of one job.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) struct AttemptId {
+    pub(crate) job: JobId,
+    pub(crate) number: u32,
+}
+
+/// An encoded value of the program.
+#[derive(Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub(crate) struct Payload {
+    pub(crate) form: u64,
+    pub(crate) bytes: Bytes,
+}
+
+/// A call from a worker. After any error, the worker attaches again with a higher session number.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) struct Request {
+    pub(crate) worker: WorkerId,
+    pub(crate) session: u64,
+    pub(crate) body: Body,
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) enum Body {
+    /// Answered when the dispatcher has confirmed that it is still in charge.
+    Attach(Attach),
+    /// Answered when there are orders, or after a while.
+    Poll,
+    /// Answered when the outcomes are recorded.
+    Report(Report),
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) struct Attach {
+    pub(crate) functions: Vec<String>,
+    pub(crate) slots: u32,
+    /// The attempts that are running, and those whose outcomes are not acknowledged.
+    pub(crate) attempts: Vec<AttemptId>,
+}
+
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub(crate) struct Report {
+    pub(crate) outcomes: Vec<(AttemptId, Outcome)>,
+    pub(crate) progress: Vec<(AttemptId, f32)>,
+    /// Whether the worker takes no more jobs.
+    pub(crate) is_draining: bool,
+}
+
+pub(crate) type Response = Result<Orders, Refusal>;
+
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub(crate) struct Orders {
+    pub(crate) start: Vec<Assignment>,
+    pub(crate) kill: Vec<AttemptId>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Assignment {
+    pub(crate) attempt: AttemptId,
+    pub(crate) function: String,
+    pub(crate) args: Payload,
+    pub(crate) failures: u32,
+    pub(crate) timeout_ms: u64,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Refusal {
+    /// The session has ended, or no dispatcher was reached.
+    Detached,
+    /// Attaching again will not help until someone changes a setting.
+    Denied(String),
+}
+
+/// How an attempt has ended. Only `Failed` counts as a failure.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Outcome {
+    /// The output is empty for a durable job.
+    Succeeded(Payload),
+    Failed(Failure),
+    /// The function never began.
+    NotStarted,
+    /// The function was stopped, because it was cancelled or its worker shut down.
+    Interrupted,
+    /// The job cannot run yet, as a reminder cannot while its actor has no host.
+    Postponed,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Failure {
+    Error(String),
+    Panic(String),
+    Timeout,
+    BadArguments(String),
+    BadOutput(String),
+    WorkerLost(String),
+    /// These two are answers of a pool, and not outcomes.
+    NoWorker(String),
+    Overloaded,
+}
+
+impl Failure {
+    /// The text that is stored with a job.
+    pub(crate) fn text(&self) -> String {
+        truncated(&match self {
+            Self::Error(why) | Self::WorkerLost(why) | Self::NoWorker(why) => why.clone(),
+            Self::Panic(message) => format!("the job panicked: {message}"),
+            Self::Timeout => "the attempt exceeded its timeout".to_owned(),
+            Self::BadArguments(why) => format!("cannot decode the arguments: {why}"),
+            Self::BadOutput(why) => format!("cannot encode the output: {why}"),
+            Self::Overloaded => "the pool is overloaded".to_owned(),
+        })
+    }
+}
+
+/// Formats an error, and cuts it off at the limit.
+pub(crate) fn truncated(error: &dyn fmt::Display) -> String {
+    let mut text = error.to_string();
+    text.truncate(text.floor_char_boundary(ERROR_BYTES_MAX));
+    text
+}
+
+impl fmt::Debug for Payload {
+    /// Omits the program's bytes, because events are logged.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} bytes", self.bytes.len())
+    }
+}

@@ -1,0 +1,191 @@
+//! The election of a queue's dispatcher. The head row alone says who it is.
+//!
+//! A candidate monitors the dispatcher, and takes over when that has exited or its node shuts down. A dispatcher that is merely
+//! unreachable may still serve others, so the candidate first asks it for a sign of life through the tables.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use starlings_runtime::{AnyPid, CallError, Cx, ExitReason, Node, NodeId, Reply, TaskDone, actor};
+use starlings_tables::Tables;
+use tokio::time::sleep;
+
+use super::Queue;
+use super::dispatcher::{Appointment, Dispatcher};
+use crate::endpoint::Source;
+use crate::error::JobError;
+use crate::handle::QueueHandle;
+use crate::proto::id::JobId;
+use crate::store::{Head, Store, Takeover};
+
+/// How long an unreachable dispatcher has to show that it is alive.
+const ANSWER_TIME: Duration = Duration::from_secs(1);
+
+/// How long a candidate waits before it asks an unreachable dispatcher again.
+const ASKING_PAUSE: Duration = Duration::from_secs(2);
+
+/// How long a candidate waits after its own dispatcher has exited, which gives the other nodes the first turn.
+const RETRY_PAUSE: Duration = Duration::from_millis(250);
+
+/// How long the shell waits for a [`Control`], which is longer than a transaction takes to fail.
+const CONTROL_TIMEOUT: Duration = Duration::from_secs(15);
+
+/// The most controls that one node carries out at once for a queue.
+const CONTROLS_MAX: usize = 64;
+
+#[derive(Debug)]
+pub(super) struct Candidate {
+    queue: QueueHandle,
+    controls: usize,
+}
+
+/// What the shell asks of a queue.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Control {
+    /// See [`QueueHandle::retry`].
+    Retry(JobId),
+    /// See [`QueueHandle::cancel`].
+    Cancel(JobId),
+    /// See [`QueueHandle::pause`].
+    Pause,
+    /// See [`QueueHandle::resume`].
+    Resume,
+}
+
+#[derive(Debug)]
+struct Controlled;
+
+#[derive(Debug)]
+struct Withdrawn;
+
+#[actor(name = "starlings.queue", spawnable = false, crate = starlings_runtime)]
+impl Candidate {
+    fn init(settings: Queue, cx: &mut Cx<Self>) -> Result<Self, JobError> {
+        settings.check()?;
+        let node = cx.node();
+        let queue = QueueHandle::new(node, &settings.name);
+        let store = Arc::clone(queue.checked_store(node)?);
+        crate::reports::add_for_queues(node);
+        let election = Election { node: node.clone(), candidate: cx.pid().into(), settings, store };
+        cx.task(election.run());
+        Ok(Self { queue, controls: 0 })
+    }
+
+    #[call]
+    fn control(&mut self, control: Control, reply: Reply<Result<bool, String>>, cx: &mut Cx<Self>) {
+        if self.controls == CONTROLS_MAX {
+            return reply.fail(CallError::Overloaded);
+        }
+        self.controls += 1;
+        let queue = self.queue.clone();
+        cx.task(async move {
+            let outcome = match control {
+                Control::Retry(id) => queue.retry(id).await,
+                Control::Cancel(id) => queue.cancel(id).await,
+                Control::Pause => queue.pause().await.map(|()| true),
+                Control::Resume => queue.resume().await.map(|()| true),
+            };
+            reply.send(outcome.map_err(|error| error.to_string()));
+            Controlled
+        });
+    }
+
+    #[info]
+    fn controlled(&mut self, _done: TaskDone<Controlled>) {
+        self.controls -= 1;
+    }
+
+    #[info]
+    fn withdrawn(&self, done: TaskDone<Withdrawn>) -> Result<(), ExitReason> {
+        done.result.map(drop)
+    }
+}
+
+/// Has the `Queue` child on another node carry out a control. The inner error is the text of a [`JobError`].
+///
+/// # Errors
+/// `NoProc` if that node does not run the queue, and any other [`CallError`].
+pub async fn control(
+    node: &Node,
+    target: &NodeId,
+    queue: &str,
+    control: Control,
+) -> Result<Result<bool, String>, CallError> {
+    let name = Source::Queue(queue.to_owned()).registered_name();
+    let candidate = node.on(target).named::<Candidate>(&name).await?;
+    candidate.control(control).timeout(CONTROL_TIMEOUT).await
+}
+
+struct Election {
+    node: Node,
+    candidate: AnyPid,
+    settings: Queue,
+    store: Arc<Store>,
+}
+
+impl Election {
+    async fn run(self) -> Withdrawn {
+        let tables = Tables::of(&self.node);
+        while !self.node.is_leaving() {
+            // This also starts the tables of a node that has not configured any.
+            if tables.reserved_snapshot().is_none() && tables.ready().await.is_err() {
+                sleep(RETRY_PAUSE).await;
+                continue;
+            }
+            self.node.state_waiters().until(|| tables.reserved_snapshot().is_some()).await;
+            let takeover = match self.head() {
+                Some(head) => self.wait_for_vacancy(&head).await,
+                None => Some(Takeover { epoch: 0, unless_answered: None }),
+            };
+            if let Some(takeover) = takeover.filter(|_| !self.node.is_leaving()) {
+                self.dispatch(takeover).await;
+                sleep(RETRY_PAUSE).await;
+            }
+        }
+        Withdrawn
+    }
+
+    fn head(&self) -> Option<Head> {
+        self.store.peek_head(&Tables::of(&self.node).reserved_snapshot()?)
+    }
+
+    /// Returns `None` if the candidate should look at the head again.
+    async fn wait_for_vacancy(&self, head: &Head) -> Option<Takeover> {
+        let dispatcher = self.node.bind(&AnyPid::unbound(head.node.clone(), head.serial));
+        let waiters = self.node.state_waiters();
+        let is_replaced = || self.head().is_none_or(|latest| latest.epoch != head.epoch);
+        let mut takeover = Takeover { epoch: head.epoch, unless_answered: None };
+        tokio::select! {
+            biased;
+            () = waiters.until(is_replaced) => return None,
+            () = waiters.until(|| dispatcher.is_on_leaving_node()) => return Some(takeover),
+            down = self.node.monitor(&dispatcher) => if down.reason != ExitReason::NoConnection {
+                return Some(takeover);
+            }
+        }
+        let tables = Tables::of(&self.node);
+        if let Ok(request) = tables.transaction(|tx| self.store.request_attention(tx)).await {
+            let is_answered = || self.head().is_none_or(|latest| latest.answered >= request);
+            if !waiters.within(ANSWER_TIME, is_answered).await {
+                takeover.unless_answered = Some(request);
+                return Some(takeover);
+            }
+        }
+        waiters.within(ASKING_PAUSE, is_replaced).await;
+        None
+    }
+
+    /// Runs a dispatcher until it exits, which it does at once if another candidate has been quicker.
+    async fn dispatch(&self, takeover: Takeover) {
+        let appointment = Appointment {
+            candidate: self.candidate.clone(),
+            settings: self.settings.clone(),
+            store: Arc::clone(&self.store),
+            takeover,
+        };
+        if let Ok(dispatcher) = self.node.spawn::<Dispatcher>(appointment).await {
+            self.node.monitor(&dispatcher).await;
+        }
+    }
+}

@@ -1,0 +1,214 @@
+//! Reminders: timers of keyed actors and singletons that outlive the actor. Each is a job that calls the actor.
+
+use std::collections::BTreeSet;
+use std::future::IntoFuture;
+use std::sync::Arc;
+use std::time::SystemTime;
+
+use parking_lot::RwLock;
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use starlings_registry::DEFAULT_SCOPE;
+use starlings_runtime::service::{Namespace, ReadBack, decode_kept};
+use starlings_runtime::{Addressable, ChildSpec, Cx, Node, Ref, RefError, Supervisor};
+
+use crate::error::JobError;
+use crate::handle::{Cancel, QueueHandle, system_time};
+use crate::job::JobResult;
+use crate::new_job::{ARGS_BYTES_MAX, Due, NewJob};
+use crate::proto::Micros;
+use crate::proto::lifecycle::Key;
+use crate::proto::wire::{Failure, Outcome, Payload, truncated};
+use crate::queue::Queue;
+use crate::store::{OnKeyTaken, encode};
+use crate::worker::{Settings, Worker, outcome_of};
+
+/// How many reminders one node delivers at once.
+const SLOTS_DEFAULT: usize = 256;
+
+/// A reminder that is due. It is the argument of the actor's handler.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct Reminder {
+    name: String,
+    due: Micros,
+    value: Payload,
+}
+
+/// The arguments of a reminder's job. They are stored.
+#[derive(Debug, Serialize, Deserialize)]
+struct Delivery {
+    /// Empty for a singleton.
+    kind: String,
+    key: String,
+    reminder: Reminder,
+}
+
+impl Reminder {
+    /// The name under which the reminder was set.
+    #[must_use]
+    pub fn name(&self) -> &str {
+        &self.name
+    }
+
+    /// The time for which the reminder was set.
+    #[must_use]
+    pub fn due(&self) -> SystemTime {
+        system_time(self.due)
+    }
+
+    /// Decodes the value that the reminder was set with. Call `bind` on any pid or `Ref` in it before you use that.
+    ///
+    /// # Errors
+    /// `BadValue` if the value is not a `T`.
+    pub fn read<T: DeserializeOwned>(&self) -> Result<T, JobError> {
+        decode_kept(&self.value.bytes, self.value.form).map_err(JobError::BadValue)
+    }
+}
+
+/// The declaration of the actor types that have reminders, and of their handlers.
+///
+/// Start it on every node that runs these actors, and list it before them.
+#[derive(Debug, Clone)]
+#[must_use]
+#[doc(alias("alarm", "durable timer"))]
+pub struct Reminders(Worker);
+
+/// The actor types whose reminders this node delivers.
+#[derive(Default)]
+struct Declared(RwLock<BTreeSet<&'static str>>);
+
+impl Reminders {
+    /// The name of the queue that holds all reminders. Use it to inspect, retry or pause them.
+    pub const QUEUE: &str = "starlings.reminders";
+
+    /// Declares reminders for no actor type yet.
+    pub fn new() -> Self {
+        let mut worker = Worker::of(Self::QUEUE).slots(SLOTS_DEFAULT);
+        worker.settings.on_start = |node: &Node, settings: &Settings| {
+            node.extension(Declared::default).0.write().extend(settings.handlers.keys());
+        };
+        Self(worker)
+    }
+
+    /// Delivers the reminders of the actor type `A` with a call, as in `|cart: Ref<Cart>, reminder| cart.due(reminder)`.
+    ///
+    /// A reminder is done when the call has returned `()` or `Ok`. After an error, it is retried like a job.
+    pub fn deliver<A, C, R>(
+        self,
+        call: impl Fn(Ref<A>, Reminder) -> C + Send + Sync + 'static,
+    ) -> Self
+    where
+        A: Addressable,
+        C: IntoFuture<Output = Result<R, RefError>, IntoFuture: Send + 'static>,
+        R: JobResult,
+    {
+        Self(self.0.handler(
+            A::NAME,
+            Arc::new(move |node, _, args| {
+                let call = open(&node, &args).map(|(actor, it)| call(actor, it).into_future());
+                Box::pin(async move {
+                    match call {
+                        Ok(call) => call.await.map_or_else(|it| outcome_of_error(&it), outcome_of),
+                        Err(why) => Outcome::Failed(Failure::BadArguments(truncated(&why))),
+                    }
+                })
+            }),
+        ))
+    }
+
+    /// Sets how many reminders this node delivers at once: 256 by default.
+    pub fn slots(self, count: usize) -> Self {
+        Self(self.0.slots(count))
+    }
+
+    /// Returns the child spec. The child fails to start if no actor type is declared, or if the node has a cookie but no list of
+    /// voters.
+    #[must_use]
+    pub fn into_child(self) -> ChildSpec {
+        let queue = Queue::new(Self::QUEUE).into_child();
+        Supervisor::one_for_one().child(queue).child(self.0.into_child()).into_child("reminders")
+    }
+}
+
+impl Default for Reminders {
+    fn default() -> Self {
+        Self::new()
+    }
+}
+
+/// Decodes the job of a reminder.
+fn open<A: Addressable>(node: &Node, args: &Payload) -> Result<(Ref<A>, Reminder), String> {
+    let Delivery { kind, key, reminder } = decode_kept(&args.bytes, 0)?;
+    let namespace = if kind.is_empty() {
+        Namespace::Scope(DEFAULT_SCOPE.to_owned())
+    } else {
+        Namespace::Kind(kind)
+    };
+    // This is the encoding of a `Ref`.
+    Ok((node.read_kept(&encode(&(namespace, key)), 0)?, reminder))
+}
+
+/// A reminder whose actor has no host waits without counting failures.
+fn outcome_of_error(error: &RefError) -> Outcome {
+    if error.is_retry_safe() && !matches!(error, RefError::Start(_)) {
+        Outcome::Postponed
+    } else {
+        Outcome::Failed(Failure::Error(truncated(error)))
+    }
+}
+
+/// Adds methods to the context of a keyed actor or a singleton that set and cancel its reminders.
+///
+/// A reminder survives passivation, moves and restarts, and starts the actor when it is due. It can arrive twice, or shortly
+/// after it was cancelled or replaced, so the handler must check the actor's state.
+pub trait Remind {
+    /// Prepares a reminder, which replaces any earlier one of this actor with the same name. Await the result to set it, or pass
+    /// it to [`JobsTx::enqueue`](crate::JobsTx::enqueue) to commit it together with the actor's state.
+    ///
+    /// Setting it can fail with `NoSuccessor`, `NotDeclared`, and the errors of [`NewJob`].
+    fn remind<T: Serialize + DeserializeOwned>(
+        &self,
+        name: &str,
+        due: impl Into<Due>,
+        value: &T,
+    ) -> NewJob;
+
+    /// Prepares the cancellation of a reminder. Await the result, or pass it to [`JobsTx::cancel`](crate::JobsTx::cancel).
+    fn cancel_reminder(&self, name: &str) -> Cancel;
+}
+
+impl<A: Addressable> Remind for Cx<A> {
+    fn remind<T: Serialize + DeserializeOwned>(
+        &self,
+        name: &str,
+        due: impl Into<Due>,
+        value: &T,
+    ) -> NewJob {
+        let node = self.node();
+        let queue = QueueHandle::new(node, Reminders::QUEUE);
+        let due = due.into().resolve(queue.now());
+        let (kind, key) = self.lasting_name().unwrap_or_default();
+        let args =
+            node.encode_stored(value, ARGS_BYTES_MAX, &[ReadBack::unchanged::<T>()]).map(|value| {
+                let reminder = Reminder { name: name.to_owned(), due, value: value.into() };
+                (encode(&Delivery { kind: kind.to_string(), key: key.to_string(), reminder }), 0)
+                    .into()
+            });
+        let job = NewJob::new(queue, A::NAME, args).due_at(due);
+        let is_declared = node.extension(Declared::default).0.read().contains(A::NAME);
+        match key_of(self, name) {
+            Ok(key) if is_declared => job.with_key(key, OnKeyTaken::Replace),
+            Ok(_) => job.refused(|| JobError::NotDeclared),
+            Err(refusal) => job.refused(refusal),
+        }
+    }
+
+    fn cancel_reminder(&self, name: &str) -> Cancel {
+        QueueHandle::new(self.node(), Reminders::QUEUE).cancel_holder(key_of(self, name))
+    }
+}
+
+fn key_of<A: Addressable>(cx: &Cx<A>, name: &str) -> Result<Key, fn() -> JobError> {
+    let Some((kind, key)) = cx.lasting_name() else { return Err(|| JobError::NoSuccessor) };
+    Ok(Key::Reminder { kind: kind.to_string(), key: key.to_string(), name: name.to_owned() })
+}

@@ -1,0 +1,198 @@
+//! The changes that any node may make to a queue, within any transaction. The dispatcher sees them in its replica.
+
+use starlings_tables::{TableError, Tables, Tx};
+
+use super::{CONTROLS, Controls, FORMAT, Spec, Store, encode};
+use crate::error::JobError;
+use crate::proto::Micros;
+use crate::proto::id::JobId;
+use crate::proto::lifecycle::{Decision, Key, Phase, Status};
+use crate::proto::wire::AttemptId;
+
+const QUEUES_MAX: usize = 256;
+
+/// A job that is to be added.
+#[derive(Debug)]
+pub(crate) struct Addition {
+    pub(crate) id: JobId,
+    pub(crate) spec: Spec,
+    pub(crate) status: Status,
+    pub(crate) on_key_taken: OnKeyTaken,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum OnKeyTaken {
+    KeepOther,
+    Replace,
+}
+
+impl Store {
+    /// Creates the queue, unless it exists.
+    pub(super) fn register(&self, tx: &mut Tx<'_>) -> Result<(), TableError> {
+        if !self.check_format(tx)? {
+            JobError::check_size(
+                "queues",
+                self.queues.last(tx, QUEUES_MAX)?.len() + 1,
+                QUEUES_MAX,
+            )?;
+            self.queues.set(tx, self.name.as_bytes(), Some(encode(&FORMAT)))?;
+        }
+        Ok(())
+    }
+
+    /// Returns the id of the new job, or of the job that has its key. Reads no row that the dispatcher writes often, unless
+    /// the key is taken.
+    pub(crate) fn add(&self, tx: &mut Tx<'_>, addition: &Addition) -> Result<JobId, TableError> {
+        let Addition { id, ref spec, ref status, on_key_taken } = *addition;
+        self.register(tx)?;
+        if self.status(tx, id)?.is_some() {
+            return Ok(id);
+        }
+        let key = spec.options.key.as_ref();
+        let other = key.map(|key| self.holder_with_status(tx, key)).transpose()?.flatten();
+        match other {
+            Some((other, _)) if on_key_taken == OnKeyTaken::KeepOther => return Ok(other),
+            Some((other, before))
+                if spec.options.schedule.is_some()
+                    && self.options(tx, other)?.schedule == spec.options.schedule =>
+            {
+                return self.redeclare(tx, other, &before, addition).map(|()| other);
+            }
+            Some((other, before)) if before.phase == Phase::Waiting => {
+                self.delete(tx, other, &before)?;
+            }
+            // A running job loses only its key. Its successor is not refused, since a job may schedule its own.
+            Some(_) => {}
+            None => self.check_room(tx)?,
+        }
+        if let Some(key) = key {
+            self.keys.set(tx, &encode(key), Some(id.to_bytes().to_vec()))?;
+        }
+        self.specs.set(tx, &id.to_bytes(), Some(encode(spec)))?;
+        self.set_status(tx, id, None, Some(status)).map(|()| id)
+    }
+
+    fn holder_with_status(
+        &self,
+        tx: &mut Tx<'_>,
+        key: &Key,
+    ) -> Result<Option<(JobId, Status)>, TableError> {
+        let Some(id) = self.holder(tx, key)? else { return Ok(None) };
+        Ok(self.status(tx, id)?.map(|status| (id, status)))
+    }
+
+    /// Updates a cron job whose schedule is unchanged. It keeps its due time, so a restart neither skips nor repeats a run.
+    fn redeclare(
+        &self,
+        tx: &mut Tx<'_>,
+        id: JobId,
+        before: &Status,
+        Addition { spec, status, .. }: &Addition,
+    ) -> Result<(), TableError> {
+        let function = status.function.clone();
+        let after = Status { function, priority: status.priority, ..before.clone() };
+        self.specs.set(tx, &id.to_bytes(), Some(encode(spec)))?;
+        self.set_status(tx, id, Some(before), Some(&after))
+    }
+
+    fn check_room(&self, tx: &mut Tx<'_>) -> Result<(), TableError> {
+        let is_full = match Tables::of(tx.node()).reserved_snapshot() {
+            Some(snapshot) => self.is_full(&snapshot),
+            None => self.controls(tx)?.is_full,
+        };
+        if is_full { Err(JobError::Full(self.name.clone()).into()) } else { Ok(()) }
+    }
+
+    /// Returns `false` if there is no such job, or if its result is already decided. A cron job is always cancelled.
+    pub(crate) fn cancel(&self, tx: &mut Tx<'_>, id: JobId) -> Result<bool, TableError> {
+        let Some(status) = self.status(tx, id)? else { return Ok(false) };
+        let Phase::Running { decision, .. } = status.phase else {
+            return self.delete(tx, id, &status).map(|()| true);
+        };
+        let options = self.options(tx, id)?;
+        let comes_again = decision == Some(Decision::Finished) && options.schedule.is_some();
+        if decision.is_some() && !comes_again {
+            return Ok(false);
+        }
+        self.release_key(tx, id, &options)?;
+        self.decide(tx, id, status, Decision::Cancelled)?;
+        self.request_attention(tx).map(|_| true)
+    }
+
+    /// Marks a job as done, if the attempt is its current one.
+    pub(crate) fn finish(&self, tx: &mut Tx<'_>, attempt: AttemptId) -> Result<(), TableError> {
+        let is_current = |status: &Status| {
+            status.attempt == attempt.number
+                && matches!(status.phase, Phase::Running { decision: None, .. })
+        };
+        let status = self.status(tx, attempt.job)?.filter(is_current).ok_or(JobError::Stale)?;
+        let options = self.options(tx, attempt.job)?;
+        if options.schedule.is_none() {
+            self.release_key(tx, attempt.job, &options)?;
+        }
+        self.decide(tx, attempt.job, status, Decision::Finished)
+    }
+
+    fn decide(
+        &self,
+        tx: &mut Tx<'_>,
+        id: JobId,
+        mut status: Status,
+        new: Decision,
+    ) -> Result<(), TableError> {
+        if let Phase::Running { decision, .. } = &mut status.phase {
+            *decision = Some(new);
+        }
+        self.statuses.set(tx, &id.to_bytes(), Some(encode(&status)))
+    }
+
+    /// Makes a waiting or dead job due at once. Returns `false` if there is no such job, or if it is running.
+    pub(crate) fn retry(
+        &self,
+        tx: &mut Tx<'_>,
+        id: JobId,
+        now: Micros,
+    ) -> Result<bool, TableError> {
+        let Some(before) = self.status(tx, id)? else { return Ok(false) };
+        let failures = match before.phase {
+            Phase::Running { .. } => return Ok(false),
+            Phase::Waiting => before.failures,
+            Phase::Dead => 0,
+        };
+        if let Some(key) = self.options(tx, id)?.key
+            && self.holder(tx, &key)?.is_none()
+        {
+            self.keys.set(tx, &encode(&key), Some(id.to_bytes().to_vec()))?;
+        }
+        let phase = Phase::Waiting;
+        let after = Status { phase, due: now, is_delayed: false, failures, ..before.clone() };
+        self.set_status(tx, id, Some(&before), Some(&after)).map(|()| true)
+    }
+
+    pub(crate) fn set_paused(&self, tx: &mut Tx<'_>, is_paused: bool) -> Result<(), TableError> {
+        self.register(tx)?;
+        let controls = Controls { is_paused, ..self.controls(tx)? };
+        self.meta.set(tx, CONTROLS, Some(encode(&controls)))
+    }
+
+    /// Asks the dispatcher for a step, and returns the number with which it will answer.
+    pub(crate) fn request_attention(&self, tx: &mut Tx<'_>) -> Result<u64, TableError> {
+        let mut controls = self.controls(tx)?;
+        controls.requests += 1;
+        self.meta.set(tx, CONTROLS, Some(encode(&controls))).map(|()| controls.requests)
+    }
+
+    /// The dead jobs, the latest first.
+    pub(crate) fn dead_jobs(
+        &self,
+        tx: &mut Tx<'_>,
+        count: usize,
+    ) -> Result<Vec<(JobId, Status)>, TableError> {
+        use starlings_tables::proto::tree::Item as _;
+        let rows = self.dead.last(tx, count)?;
+        let ids = rows.iter().filter_map(|row| JobId::at_end_of(row.key()));
+        // All rows are read before the first error, so that a node without a replica fetches them together.
+        let statuses: Vec<_> = ids.map(|id| Ok(self.status(tx, id)?.map(|it| (id, it)))).collect();
+        statuses.into_iter().filter_map(Result::transpose).collect()
+    }
+}

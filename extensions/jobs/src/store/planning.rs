@@ -1,0 +1,153 @@
+//! Reads of the local replica, outside of transactions. A step that scanned the waiting jobs in its transaction would
+//! conflict with every job that is added meanwhile.
+
+use std::cmp::Reverse;
+use std::time::Duration;
+
+use starlings_tables::ReservedSnapshot;
+use starlings_tables::proto::keys::Span;
+use starlings_tables::proto::row::Row;
+use starlings_tables::proto::tree::Item as _;
+
+use super::{CONTROLS, Controls, HEAD, Head, Store, lane_prefix, peek, queues_table};
+use crate::proto::id::JobId;
+use crate::proto::lifecycle::{Options, Priority, Status};
+use crate::proto::picking::{Lane, Ready};
+use crate::proto::{Micros, micros};
+
+/// A queue refuses new jobs when it has this many, or this many bytes of arguments and settings. Dead jobs count too.
+const JOBS_MAX: usize = 1 << 20;
+const BYTES_MAX: usize = 256 << 20;
+
+/// How many dead jobs are kept, and for how long.
+const DEAD_MAX: usize = 10_000;
+const DEAD_TIME: Duration = Duration::from_secs(7 * 24 * 60 * 60);
+
+const PRIORITIES: [Priority; 3] = [Priority::High, Priority::Normal, Priority::Low];
+
+/// The bytes of a due time and an id, with which the keys of `waiting` and `dead` end.
+const SUFFIX_BYTES: usize = 8 + 16;
+
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Counts {
+    pub(crate) waiting: usize,
+    pub(crate) running: usize,
+    pub(crate) dead: usize,
+}
+
+pub(crate) fn queue_names(snapshot: &ReservedSnapshot) -> Vec<String> {
+    let rows = snapshot.within(&queues_table(), Span::default());
+    rows.map(|row| String::from_utf8_lossy(row.key()).into_owned()).collect()
+}
+
+fn time_and_id(row: &Row) -> Option<(Micros, JobId)> {
+    let suffix = row.key().last_chunk::<SUFFIX_BYTES>()?;
+    Some((u64::from_be_bytes(*suffix.first_chunk()?), JobId::at_end_of(suffix)?))
+}
+
+impl Store {
+    pub(crate) fn peek_head(&self, snapshot: &ReservedSnapshot) -> Option<Head> {
+        peek(&self.meta, snapshot, HEAD)
+    }
+
+    pub(crate) fn peek_controls(&self, snapshot: &ReservedSnapshot) -> Controls {
+        peek(&self.meta, snapshot, CONTROLS).unwrap_or_default()
+    }
+
+    pub(crate) fn peek_status(&self, snapshot: &ReservedSnapshot, id: JobId) -> Option<Status> {
+        peek(&self.statuses, snapshot, &id.to_bytes())
+    }
+
+    pub(crate) fn peek_options(&self, snapshot: &ReservedSnapshot, id: JobId) -> Option<Options> {
+        peek(&self.specs, snapshot, &id.to_bytes())
+    }
+
+    /// A number that changes with every row that can give the dispatcher something to do.
+    pub(crate) fn version(&self, snapshot: &ReservedSnapshot) -> u64 {
+        snapshot.stats(&self.waiting).version.max(snapshot.stats(&self.meta).version)
+    }
+
+    pub(crate) fn is_full(&self, snapshot: &ReservedSnapshot) -> bool {
+        let specs = snapshot.stats(&self.specs);
+        specs.rows >= JOBS_MAX || specs.bytes >= BYTES_MAX
+    }
+
+    pub(crate) fn counts(&self, snapshot: &ReservedSnapshot) -> Counts {
+        let [waiting, running, dead] =
+            [&self.waiting, &self.running, &self.dead].map(|table| snapshot.stats(table).rows);
+        Counts { waiting, running, dead }
+    }
+
+    pub(crate) fn running_jobs(&self, snapshot: &ReservedSnapshot) -> Vec<JobId> {
+        let rows = snapshot.within(&self.running, Span::default());
+        rows.filter_map(|row| JobId::at_end_of(row.key())).collect()
+    }
+
+    fn lane(
+        &self,
+        snapshot: &ReservedSnapshot,
+        prefix: Vec<u8>,
+    ) -> impl Iterator<Item = (Micros, JobId)> + use<> {
+        let rows = snapshot.within(&self.waiting, Span::beginning_with(prefix));
+        rows.filter_map(|row| time_and_id(&row))
+    }
+
+    /// The jobs of a function that are due.
+    pub(crate) fn due_jobs(
+        &self,
+        snapshot: &ReservedSnapshot,
+        function: &str,
+        now: Micros,
+    ) -> Vec<Lane<'static>> {
+        let mut lanes: Vec<Lane<'static>> = Vec::new();
+        for priority in PRIORITIES {
+            for is_delayed in [false, true] {
+                let jobs = self.lane(snapshot, lane_prefix(function, priority, is_delayed));
+                let due = jobs.take_while(move |(due, _)| !is_delayed || *due <= now);
+                let priority = Reverse(priority);
+                lanes.push(Box::new(due.map(move |(due, job)| Ready { priority, due, job })));
+            }
+        }
+        lanes
+    }
+
+    /// The earliest due time of the delayed jobs of a function.
+    pub(crate) fn next_due(&self, snapshot: &ReservedSnapshot, function: &str) -> Option<Micros> {
+        let first = |priority| self.lane(snapshot, lane_prefix(function, priority, true)).next();
+        PRIORITIES.into_iter().filter_map(first).map(|(due, _)| due).min()
+    }
+
+    /// The earliest due time of all waiting jobs.
+    pub(crate) fn earliest_due(&self, snapshot: &ReservedSnapshot) -> Option<Micros> {
+        let mut from = Some(Vec::new());
+        let first_of_each_lane = std::iter::from_fn(|| {
+            let row =
+                snapshot.within(&self.waiting, Span { from: from.take()?, to: None }).next()?;
+            let (prefix, _) = row.key().split_last_chunk::<SUFFIX_BYTES>()?;
+            from = Span::beginning_with(prefix.to_vec()).to;
+            time_and_id(&row)
+        });
+        first_of_each_lane.map(|(due, _)| due).min()
+    }
+
+    /// The dead jobs with the times of their deaths, the oldest first.
+    pub(crate) fn peek_dead(
+        &self,
+        snapshot: &ReservedSnapshot,
+    ) -> impl DoubleEndedIterator<Item = (Micros, JobId)> + use<> {
+        snapshot.within(&self.dead, Span::default()).filter_map(|row| time_and_id(&row))
+    }
+
+    /// The dead jobs that are too old or too many.
+    pub(crate) fn expired_jobs(
+        &self,
+        snapshot: &ReservedSnapshot,
+        now: Micros,
+    ) -> impl Iterator<Item = JobId> + use<> {
+        let surplus = snapshot.stats(&self.dead).rows.saturating_sub(DEAD_MAX);
+        let oldest_kept = now.saturating_sub(micros(DEAD_TIME));
+        let all = self.peek_dead(snapshot).enumerate();
+        all.take_while(move |(index, (died_at, _))| *index < surplus || *died_at < oldest_kept)
+            .map(|(_, (_, id))| id)
+    }
+}

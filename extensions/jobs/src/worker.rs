@@ -1,0 +1,211 @@
+//! The child that runs the jobs of a queue, or the calls of a pool.
+//!
+//! | file | holds |
+//! |---|---|
+//! | `actor` | the session with the dispatcher, and the shutdown |
+//! | `attempts` | the running attempts, and their outcomes |
+
+mod actor;
+mod attempts;
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::marker::PhantomData;
+use std::sync::Arc;
+use std::time::Duration;
+
+use starlings_runtime::{BoxFuture, ChildSpec, Node, RemoteFunction, Shutdown, spec};
+
+use crate::endpoint::Source;
+use crate::error::JobError;
+use crate::job::{Job, JobArgs, JobResult};
+use crate::pool::{Pool, VALUE_BYTES_MAX};
+use crate::proto::roster::{FUNCTIONS_MAX, SLOTS_MAX};
+use crate::proto::wire::{Failure, Outcome, Payload, truncated};
+use crate::queue::Queue;
+use actor::{REPORT_TIME, WorkerActor};
+
+const SLOTS_DEFAULT: usize = 10;
+const SHUTDOWN_DEFAULT: Duration = Duration::from_secs(5);
+
+/// Runs one attempt, from its encoded arguments.
+pub(crate) type Handler =
+    Arc<dyn Fn(Node, Job, Payload) -> BoxFuture<'static, Outcome> + Send + Sync>;
+
+/// The declaration of a worker, which runs the jobs of a [`Queue`] or the calls of a [`Pool`] as tasks on its node.
+///
+/// A worker gets only the jobs whose functions it lists. It needs no tables, and may run on any node of the cluster, or
+/// [outside of it](Worker::through).
+#[must_use]
+pub struct Worker<Of = Queue> {
+    pub(crate) settings: Settings,
+    of: PhantomData<Of>,
+}
+
+#[derive(Clone)]
+pub(crate) struct Settings {
+    source: Source,
+    pub(crate) handlers: BTreeMap<&'static str, Handler>,
+    has_duplicate_function: bool,
+    slots: usize,
+    shutdown: Duration,
+    gateway: Option<String>,
+    /// Runs whenever the worker starts.
+    pub(crate) on_start: fn(&Node, &Self),
+}
+
+impl Worker<Queue> {
+    /// Declares a worker for the durable queue with this name.
+    pub fn of(queue: impl Into<String>) -> Self {
+        Self::new(Source::Queue(queue.into()))
+    }
+
+    /// Lets the worker run the jobs of a `#[remote]` function, whose first parameter is a [`Job`].
+    ///
+    /// An attempt fails if the function returns an error, panics or times out.
+    pub fn job<F>(self, function: F) -> Self
+    where
+        F: RemoteFunction<Args: JobArgs, Output: JobResult>,
+    {
+        let _ = function;
+        self.handler(
+            F::NAME,
+            Arc::new(|node, job, args| {
+                Box::pin(async move {
+                    let args = match node.read_kept(&args.bytes, args.form) {
+                        Ok(stored) => F::Args::join(job, stored),
+                        Err(why) => return Outcome::Failed(Failure::BadArguments(truncated(&why))),
+                    };
+                    outcome_of(F::run(args, &node).await)
+                })
+            }),
+        )
+    }
+}
+
+pub(crate) fn outcome_of(result: impl JobResult) -> Outcome {
+    match result.into_error() {
+        Some(error) => Outcome::Failed(Failure::Error(error)),
+        None => Outcome::Succeeded(Payload::default()),
+    }
+}
+
+impl Worker<Pool> {
+    /// Declares a worker for the pool with this name.
+    pub fn of_pool(pool: impl Into<String>) -> Self {
+        Self::new(Source::Pool(pool.into()))
+    }
+
+    /// Lets the worker run a `#[remote]` function.
+    pub fn function<F: RemoteFunction>(self, function: F) -> Self {
+        let _ = function;
+        self.handler(
+            F::NAME,
+            Arc::new(|node, _, args| {
+                Box::pin(async move {
+                    let args = match node.read_kept(&args.bytes, args.form) {
+                        Ok(args) => args,
+                        Err(why) => return Outcome::Failed(Failure::BadArguments(truncated(&why))),
+                    };
+                    match node.encode_stored(&F::run(args, &node).await, VALUE_BYTES_MAX, &[]) {
+                        Ok(output) => Outcome::Succeeded(output.into()),
+                        Err(error) => {
+                            let error =
+                                JobError::of_encoding(error, "bytes of output", VALUE_BYTES_MAX);
+                            Outcome::Failed(Failure::BadOutput(truncated(&error)))
+                        }
+                    }
+                })
+            }),
+        )
+    }
+}
+
+impl<Of> Worker<Of> {
+    fn new(source: Source) -> Self {
+        let settings = Settings {
+            source,
+            handlers: BTreeMap::new(),
+            has_duplicate_function: false,
+            slots: SLOTS_DEFAULT,
+            shutdown: SHUTDOWN_DEFAULT,
+            gateway: None,
+            on_start: |_, _| {},
+        };
+        Self { settings, of: PhantomData }
+    }
+
+    pub(crate) fn handler(mut self, function: &'static str, handler: Handler) -> Self {
+        let earlier = self.settings.handlers.insert(function, handler);
+        self.settings.has_duplicate_function |= earlier.is_some();
+        self
+    }
+
+    /// Sets how many jobs the worker runs at once: 10 by default.
+    #[doc(alias = "concurrency")]
+    pub const fn slots(mut self, count: usize) -> Self {
+        self.settings.slots = count;
+        self
+    }
+
+    /// Sets how long running jobs may continue once the worker is stopped: 5 s by default. They are then interrupted, and a
+    /// durable job goes to another worker without counting a failure.
+    pub const fn shutdown(mut self, time: Duration) -> Self {
+        self.settings.shutdown = time;
+        self
+    }
+
+    /// Makes the worker take its jobs from the [`Gateway`](crate::Gateway) on the node with this name, to which the worker's
+    /// node must be connected.
+    pub fn through(mut self, gateway: impl Into<String>) -> Self {
+        self.settings.gateway = Some(gateway.into());
+        self
+    }
+
+    /// Returns the child spec. The child fails to start if a name or a setting is invalid, or if it has no function.
+    #[must_use]
+    pub fn into_child(self) -> ChildSpec {
+        let Settings { source, shutdown, .. } = &self.settings;
+        let id = format!("worker/{}/{}", source.kind(), source.name());
+        let limit = shutdown.saturating_add(2 * REPORT_TIME);
+        spec::<WorkerActor>(self.settings).id(id).shutdown(Shutdown::After(limit))
+    }
+}
+
+impl Settings {
+    fn check(&self) -> Result<(), JobError> {
+        JobError::check_name(self.source.name())?;
+        self.handlers.keys().try_for_each(|function| JobError::check_name(function))?;
+        JobError::check_size("functions of a worker", self.handlers.len(), FUNCTIONS_MAX)?;
+        JobError::check_size("slots of a worker", self.slots, SLOTS_MAX)?;
+        if self.slots == 0 || self.handlers.is_empty() {
+            return Err(JobError::BadSetting("a worker needs at least one slot and one function"));
+        }
+        if self.has_duplicate_function {
+            return Err(JobError::BadSetting("two functions of a worker have the same name"));
+        }
+        Ok(())
+    }
+}
+
+impl<Of> Clone for Worker<Of> {
+    fn clone(&self) -> Self {
+        Self { settings: self.settings.clone(), of: PhantomData }
+    }
+}
+
+impl<Of> fmt::Debug for Worker<Of> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.settings.fmt(f)
+    }
+}
+
+impl fmt::Debug for Settings {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Worker")
+            .field("source", &self.source)
+            .field("functions", &self.handlers.keys())
+            .field("slots", &self.slots)
+            .finish_non_exhaustive()
+    }
+}

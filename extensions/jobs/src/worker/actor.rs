@@ -1,0 +1,353 @@
+//! The actor of a worker. It only ever calls its dispatcher, with one poll and at most one report under way.
+//!
+//! Any failed call ends the session. The worker then attaches again with the list of its attempts, so no single message has to
+//! be reliable.
+
+use std::time::Duration;
+
+use starlings_runtime::service::backoff_delay;
+use starlings_runtime::{
+    AnyPid, CallError, Cx, Escaped, ExitReason, Node, NodeId, Origin, PendingCall, Pid, Result,
+    TaskDone, actor,
+};
+use tokio::time::Instant;
+
+use super::Settings;
+use super::attempts::Attempts;
+use crate::attached::{Leaving, leaving};
+use crate::endpoint::{CALL_TIMEOUT, Endpoint, Source};
+use crate::gateway::{self, Relay, RelayMethods as _};
+use crate::proto::wire::{
+    Attach, Body, Orders, Outcome, Refusal, Report, Request, Response, WorkerId,
+};
+
+/// How long a worker that has interrupted its jobs tries to report them.
+pub(super) const REPORT_TIME: Duration = Duration::from_secs(3);
+
+/// The delay before the next attempt to attach. It doubles up to the maximum, which is longer across a gateway.
+const ATTACH_PAUSE_MIN: Duration = Duration::from_millis(5);
+const ATTACH_PAUSE_MAX: Duration = Duration::from_millis(250);
+const GATEWAY_PAUSE_MAX: Duration = Duration::from_secs(1);
+
+/// How long a worker is without a dispatcher before it warns.
+const WARNING_DELAY: Duration = Duration::from_secs(15);
+
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
+
+#[derive(Debug)]
+pub(super) struct WorkerActor {
+    settings: Settings,
+    gateway: Option<NodeId>,
+    id: WorkerId,
+    attempts: Attempts,
+    session_number: u64,
+    connection: Connection,
+    /// Set when the node or the worker begins to shut down.
+    is_draining: bool,
+    stop_reason: Option<ExitReason>,
+}
+
+#[derive(Debug)]
+enum Connection {
+    Detached { since: Instant, failures: u32, has_warned: bool },
+    Attached(Session),
+}
+
+#[derive(Debug)]
+struct Session {
+    route: Route,
+    /// Whether a report is under way.
+    is_reporting: bool,
+    is_progress_due: bool,
+    /// Whether the dispatcher has been told that the worker is draining.
+    knows_of_drain: bool,
+}
+
+/// Where the calls of a session go.
+#[derive(Debug, Clone)]
+enum Route {
+    Direct(Endpoint),
+    Gateway(Pid<Relay>),
+}
+
+/// The end of a call, with the number of its session.
+#[derive(Debug)]
+struct Answered {
+    session: u64,
+    result: Result<Answer, Lost>,
+}
+
+#[derive(Debug)]
+enum Answer {
+    Attached(Route),
+    Orders(Orders),
+    Acknowledged(usize),
+}
+
+/// Why a session has ended, or has not begun.
+#[derive(Debug)]
+enum Lost {
+    Unreachable(String),
+    Denied(String),
+}
+
+#[derive(Debug)]
+enum Timer {
+    Attach,
+    Progress,
+    Interrupt,
+    GiveUp,
+}
+
+#[derive(Debug)]
+struct Stop(ExitReason);
+
+#[actor(crate = starlings_runtime)]
+impl WorkerActor {
+    fn init(settings: Settings, cx: &mut Cx<Self>) -> Result<Self> {
+        settings.check().map_err(ExitReason::error)?;
+        let gateway = settings.gateway.as_deref().map(|name| name.trim().parse()).transpose();
+        let gateway =
+            gateway.map_err(|why| ExitReason::error(format_args!("bad gateway: {why}")))?;
+        let node = cx.node().clone();
+        let me = AnyPid::from(cx.pid());
+        let id = WorkerId {
+            node: node.name().to_string(),
+            incarnation: node.instance().incarnation.0,
+            serial: me.serial(),
+            is_remote: false,
+        };
+        (settings.on_start)(&node, &settings);
+        cx.task(leaving(node.clone()));
+        cx.send_after(PROGRESS_INTERVAL, Timer::Progress);
+        cx.node().at_stop(cx.pid().any(), move |reason| _ = node.notify(&me, Stop(reason.clone())));
+        let worker = Self {
+            settings,
+            gateway,
+            id,
+            attempts: Attempts::default(),
+            session_number: 1,
+            connection: Connection::detached(),
+            is_draining: false,
+            stop_reason: None,
+        };
+        worker.attach(cx);
+        Ok(worker)
+    }
+
+    #[info]
+    fn answered(&mut self, done: TaskDone<Answered>, cx: &mut Cx<Self>) -> Result<()> {
+        let Answered { session, result } = done.result?;
+        if session != self.session_number {
+            return Ok(());
+        }
+        match result {
+            Ok(Answer::Attached(route)) => {
+                let session = Session {
+                    route,
+                    is_reporting: false,
+                    is_progress_due: false,
+                    knows_of_drain: false,
+                };
+                self.connection = Connection::Attached(session);
+                self.call(Body::Poll, Answer::Orders, cx);
+            }
+            Ok(Answer::Orders(orders)) => {
+                self.obey(orders, cx);
+                self.call(Body::Poll, Answer::Orders, cx);
+            }
+            Ok(Answer::Acknowledged(count)) => {
+                self.attempts.acknowledge(count);
+                if let Connection::Attached(session) = &mut self.connection {
+                    session.is_reporting = false;
+                }
+            }
+            Err(lost) => self.detach(&lost, cx),
+        }
+        self.report(cx);
+        Ok(())
+    }
+
+    #[info]
+    fn attempt_ended(&mut self, done: TaskDone<Outcome>, cx: &mut Cx<Self>) {
+        self.attempts.on_ended(done);
+        self.report(cx);
+    }
+
+    #[info]
+    fn elapsed(&mut self, timer: Timer, cx: &mut Cx<Self>) {
+        match timer {
+            Timer::Attach => self.attach(cx),
+            Timer::Progress => {
+                cx.send_after(PROGRESS_INTERVAL, Timer::Progress);
+                if let Connection::Attached(session) = &mut self.connection {
+                    session.is_progress_due = true;
+                    self.report(cx);
+                }
+            }
+            Timer::Interrupt => {
+                self.attempts.stop_all();
+                cx.send_after(REPORT_TIME, Timer::GiveUp);
+            }
+            Timer::GiveUp => {
+                let (node, source) = (cx.node().name(), Escaped(self.settings.source.name()));
+                tracing::warn!(%node, %source, count = self.attempts.ids().len(),
+                    "a worker stops without having reported its last jobs, which will count as failed and run again");
+                cx.stop(self.stop_reason.clone().unwrap_or(ExitReason::Shutdown));
+            }
+        }
+    }
+
+    #[info]
+    fn node_leaves(&mut self, _done: TaskDone<Leaving>, cx: &mut Cx<Self>) {
+        self.is_draining = true;
+        self.report(cx);
+    }
+
+    #[info]
+    fn asked_to_stop(&mut self, stop: Stop, cx: &mut Cx<Self>) {
+        self.is_draining = true;
+        self.stop_reason = Some(stop.0);
+        cx.send_after(self.settings.shutdown, Timer::Interrupt);
+        self.report(cx);
+    }
+}
+
+impl Connection {
+    fn detached() -> Self {
+        Self::Detached { since: Instant::now(), failures: 0, has_warned: false }
+    }
+}
+
+impl WorkerActor {
+    fn request(&self, body: Body) -> Request {
+        Request { worker: self.id.clone(), session: self.session_number, body }
+    }
+
+    fn attach(&self, cx: &Cx<Self>) {
+        let request = self.request(Body::Attach(Attach {
+            functions: self.settings.handlers.keys().map(|name| (*name).to_owned()).collect(),
+            slots: if self.is_draining { 0 } else { self.settings.slots as u32 },
+            attempts: self.attempts.ids(),
+        }));
+        let session = self.session_number;
+        let (node, me) = (cx.node().clone(), AnyPid::from(cx.pid()));
+        let (source, gateway) = (self.settings.source.clone(), self.gateway.clone());
+        cx.task(async move {
+            let attach = async {
+                let route = Route::find(&node, &source, gateway.as_ref()).await?;
+                orders_of(route.send(&node, me, &source, request).await)?;
+                Ok(Answer::Attached(route))
+            };
+            Answered { session, result: attach.await }
+        });
+    }
+
+    fn detach(&mut self, lost: &Lost, cx: &Cx<Self>) {
+        // The other call of the session may still return, and must be ignored.
+        self.session_number += 1;
+        if matches!(self.connection, Connection::Attached(_)) {
+            self.connection = Connection::detached();
+        }
+        let Connection::Detached { since, failures, has_warned } = &mut self.connection else {
+            return;
+        };
+        let (Lost::Unreachable(why) | Lost::Denied(why)) = lost;
+        if !*has_warned && (matches!(lost, Lost::Denied(_)) || since.elapsed() >= WARNING_DELAY) {
+            *has_warned = true;
+            let (node, source) = (cx.node().name(), Escaped(self.settings.source.name()));
+            tracing::warn!(%node, %source, why = %Escaped(why), "a worker cannot attach to its queue or pool, and keeps trying");
+        }
+        let pause_max = if self.gateway.is_some() { GATEWAY_PAUSE_MAX } else { ATTACH_PAUSE_MAX };
+        cx.send_after(backoff_delay(ATTACH_PAUSE_MIN, *failures, pause_max), Timer::Attach);
+        *failures = failures.saturating_add(1);
+    }
+
+    fn call(
+        &self,
+        body: Body,
+        answer: impl FnOnce(Orders) -> Answer + Send + 'static,
+        cx: &Cx<Self>,
+    ) {
+        let Connection::Attached(Session { route, .. }) = &self.connection else { return };
+        let call =
+            route.send(cx.node(), cx.pid().into(), &self.settings.source, self.request(body));
+        let session = self.session_number;
+        cx.task(async move { Answered { session, result: orders_of(call.await).map(answer) } });
+    }
+
+    fn obey(&mut self, Orders { start, kill }: Orders, cx: &Cx<Self>) {
+        for assignment in start {
+            if self.is_draining {
+                self.attempts.refuse(assignment.attempt);
+            } else {
+                self.attempts.start(assignment, &self.settings, cx);
+            }
+        }
+        for attempt in kill {
+            self.attempts.stop(attempt);
+        }
+    }
+
+    /// Sends what the dispatcher does not know yet, unless a report is under way. Exits if a stop has nothing left to wait for.
+    fn report(&mut self, cx: &Cx<Self>) {
+        if let Connection::Attached(session) = &mut self.connection {
+            if session.is_reporting {
+                return;
+            }
+            let outcomes = self.attempts.next_outcomes();
+            let is_progress_due = std::mem::take(&mut session.is_progress_due);
+            let progress = if is_progress_due { self.attempts.take_progress() } else { Vec::new() };
+            let is_draining = self.is_draining;
+            if !outcomes.is_empty() || !progress.is_empty() || session.knows_of_drain != is_draining
+            {
+                session.is_reporting = true;
+                session.knows_of_drain = is_draining;
+                let count = outcomes.len();
+                let body = Body::Report(Report { outcomes, progress, is_draining });
+                return self.call(body, move |_| Answer::Acknowledged(count), cx);
+            }
+        }
+        if let Some(reason) = self.stop_reason.as_ref().filter(|_| self.attempts.is_empty()) {
+            cx.stop(reason.clone());
+        }
+    }
+}
+
+impl Route {
+    async fn find(node: &Node, source: &Source, gateway: Option<&NodeId>) -> Result<Self, Lost> {
+        let Some(gateway) = gateway else {
+            let nobody =
+                || Lost::Unreachable(format!("no connected node dispatches the {}", source.kind()));
+            return Endpoint::find(node, source).map(Self::Direct).ok_or_else(nobody);
+        };
+        let relay = node.on(gateway).named::<Relay>(gateway::NAME).await;
+        relay.map(Self::Gateway).map_err(|error| Lost::Unreachable(format!("no gateway: {error}")))
+    }
+
+    fn send(
+        &self,
+        node: &Node,
+        me: AnyPid,
+        source: &Source,
+        request: Request,
+    ) -> PendingCall<Response> {
+        match self {
+            Self::Direct(endpoint) => endpoint.send(me, request),
+            Self::Gateway(relay) => {
+                relay.relay(Origin::of(node), source.clone(), request).timeout(CALL_TIMEOUT).send()
+            }
+        }
+    }
+}
+
+fn orders_of(answer: Result<Response, CallError>) -> Result<Orders, Lost> {
+    match answer {
+        Ok(Ok(orders)) => Ok(orders),
+        Ok(Err(Refusal::Denied(why))) => Err(Lost::Denied(why)),
+        Ok(Err(Refusal::Detached)) => {
+            Err(Lost::Unreachable("no dispatcher has answered".to_owned()))
+        }
+        Err(error) => Err(Lost::Unreachable(error.to_string())),
+    }
+}

@@ -1,0 +1,212 @@
+//! A cluster with one queue, and a job that records its attempts.
+
+use std::error::Error;
+use std::sync::Arc;
+use std::time::{Duration, SystemTime};
+
+use parking_lot::Mutex;
+use serde::{Deserialize, Serialize};
+use starlings::inspection::{Cell, Query};
+use starlings::prelude::*;
+use starlings::{NodeBuilder, until};
+use starlings_jobs::prelude::*;
+use starlings_jobs::{JobInfo, NewJob, QueueHandle};
+use starlings_testing::World;
+use tokio::time::{Instant, sleep};
+
+pub(crate) type Fallible<T = ()> = Result<T, Box<dyn Error>>;
+
+pub(crate) const QUEUE: &str = "work";
+pub(crate) const VOTERS: [&str; 3] = ["a@test", "b@test", "c@test"];
+pub(crate) const DAY: Duration = secs(24 * 60 * 60);
+
+pub(crate) const fn secs(count: u64) -> Duration {
+    Duration::from_secs(count)
+}
+
+/// Runs a test with one seed, or with those that `STARLINGS_SEEDS` selects.
+#[track_caller]
+pub(crate) fn simulate(test: impl AsyncFn(World) -> Fallible) {
+    World::seeds(1).allow_nondeterminism().allow_actor_panics().run(test);
+}
+
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+pub(crate) enum Task {
+    Succeed,
+    Sleep(Duration),
+    /// Fails in this many attempts.
+    Fail(u32),
+    Panic,
+}
+
+/// One attempt.
+#[derive(Debug, Clone)]
+pub(crate) struct Run {
+    pub(crate) label: u32,
+    pub(crate) node: String,
+    pub(crate) failures: u32,
+    pub(crate) wall_clock: SystemTime,
+    pub(crate) began: Instant,
+    /// When the function returned or was stopped.
+    pub(crate) ended: Option<Instant>,
+}
+
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Log(Arc<Mutex<Vec<Run>>>);
+
+/// Records the end of an attempt when it is dropped.
+pub(crate) struct Running {
+    log: Log,
+    index: usize,
+}
+
+impl Log {
+    pub(crate) fn install(&self, node: &Node) {
+        node.extension(|| self.clone());
+    }
+
+    pub(crate) fn begin(node: &Node, label: u32, failures: u32) -> Running {
+        let log = Self::clone(&node.extension(Self::default));
+        let index = log.0.lock().len();
+        log.0.lock().push(Run {
+            label,
+            node: node.name().to_string(),
+            failures,
+            wall_clock: SystemTime::UNIX_EPOCH + node.platform().wall_clock(),
+            began: Instant::now(),
+            ended: None,
+        });
+        Running { log, index }
+    }
+
+    pub(crate) fn runs(&self) -> Vec<Run> {
+        self.0.lock().clone()
+    }
+
+    pub(crate) fn labels(&self) -> Vec<u32> {
+        self.0.lock().iter().map(|run| run.label).collect()
+    }
+
+    /// Waits until this many attempts have begun.
+    pub(crate) async fn until(&self, count: usize) -> Vec<Run> {
+        let deadline = Instant::now() + secs(120);
+        while self.0.lock().len() < count {
+            assert!(Instant::now() < deadline, "not {count} runs: {:?}", self.labels());
+            sleep(Duration::from_millis(10)).await;
+        }
+        self.runs()
+    }
+}
+
+impl Drop for Running {
+    fn drop(&mut self) {
+        self.log.0.lock()[self.index].ended = Some(Instant::now());
+    }
+}
+
+#[remote(name = "test.work")]
+pub(crate) async fn work(job: Job, label: u32, task: Task, node: &Node) -> Result<(), String> {
+    let _running = Log::begin(node, label, job.failures());
+    job.progress(0.5);
+    match task {
+        Task::Sleep(time) => sleep(time).await,
+        Task::Fail(count) if job.attempt() <= count => return Err(format!("no {}", job.attempt())),
+        Task::Panic => panic!("a panic that the test asked for"),
+        Task::Succeed | Task::Fail(_) => {}
+    }
+    Ok(())
+}
+
+/// The tables of the three voters. Other nodes get no replica.
+pub(crate) fn tables() -> TablesConfig {
+    TablesConfig::voters(VOTERS).replicas_max(3).stored_in("tables")
+}
+
+/// Three voters that run the queue, and no worker.
+pub(crate) struct Cluster {
+    pub(crate) world: World,
+    pub(crate) log: Log,
+    declaration: Queue,
+}
+
+impl Cluster {
+    pub(crate) async fn start(world: &World) -> Fallible<Self> {
+        Self::with(world, Queue::new(QUEUE)).await
+    }
+
+    pub(crate) async fn with(world: &World, declaration: Queue) -> Fallible<Self> {
+        let cluster = Self { world: world.clone(), log: Log::default(), declaration };
+        cluster.start_voters().await.map(|()| cluster)
+    }
+
+    pub(crate) async fn start_voters(&self) -> Fallible {
+        let queue = self.declaration.clone();
+        let startup = async move |builder: NodeBuilder| -> Fallible<Node> {
+            let node = builder.tables(tables()).start().await?;
+            Supervisor::one_for_one().child(queue.clone().into_child()).start(&node).await?;
+            Ok(node)
+        };
+        for node in self.world.start(VOTERS, startup).await? {
+            node.tables().all_voters_ready().await?;
+        }
+        Ok(())
+    }
+
+    /// Starts a node that runs `work`.
+    pub(crate) async fn worker(&self, name: &str, slots: usize) -> Fallible<Node> {
+        self.worker_of(name, Worker::of(QUEUE).job(work).slots(slots)).await
+    }
+
+    pub(crate) async fn worker_of(&self, name: &str, worker: Worker) -> Fallible<Node> {
+        let log = self.log.clone();
+        let startup = async move |builder: NodeBuilder| -> Fallible<Node> {
+            let node = builder.tables(tables()).start().await?;
+            log.install(&node);
+            Supervisor::one_for_one().child(worker.clone().into_child()).start(&node).await?;
+            Ok(node)
+        };
+        Ok(self.world.start([name], startup).await?.into_iter().next().unwrap())
+    }
+
+    pub(crate) fn voters(&self) -> Vec<Node> {
+        let mut nodes = self.world.nodes();
+        nodes.retain(|node| VOTERS.contains(&node.name().as_str()));
+        nodes
+    }
+
+    pub(crate) fn queue(&self) -> QueueHandle {
+        self.voters()[0].queue(QUEUE)
+    }
+
+    pub(crate) fn add(&self, label: u32, task: Task) -> NewJob {
+        self.queue().add(work, (label, task))
+    }
+
+    pub(crate) async fn status(&self, id: JobId) -> JobInfo {
+        self.queue().status(id).await.unwrap().unwrap()
+    }
+
+    /// A cell of the queue's row in the report `queues`.
+    pub(crate) async fn cell(&self, column: &str) -> Option<Cell> {
+        let node = &self.voters()[0];
+        node.report(node.name(), Query::new("queues")).await.ok()?.cell(0, column).cloned()
+    }
+
+    pub(crate) async fn dispatcher(&self) -> Node {
+        let find = async || {
+            let name = self.cell("dispatcher").await?;
+            self.voters().into_iter().find(|node| name == node.name().as_str().into())
+        };
+        until(secs(60), async || find().await.is_some()).await.unwrap();
+        find().await.unwrap()
+    }
+
+    /// Waits until no job is waiting or running.
+    pub(crate) async fn until_empty(&self) {
+        // A replica may lag behind the node that has added a job.
+        sleep(secs(1)).await;
+        let is_zero = async |column| self.cell(column).await == Some(Cell::Count(0));
+        let is_empty = async || is_zero("waiting").await && is_zero("running").await;
+        until(secs(300), is_empty).await.unwrap();
+    }
+}

@@ -1,0 +1,108 @@
+//! Cron jobs.
+
+use std::time::SystemTime;
+
+use tokio::time::sleep;
+
+use crate::common::Task::{Fail, Sleep, Succeed};
+use crate::common::{Cluster, DAY, secs, simulate};
+
+const EVERY_20_S: &str = "*/20 * * * * *";
+
+/// The second of the world at which each run began.
+fn seconds(cluster: &Cluster) -> Vec<u64> {
+    let start: SystemTime = cluster.world.now() - cluster.world.elapsed();
+    let runs = cluster.log.runs().into_iter();
+    runs.map(|run| run.wall_clock.duration_since(start).unwrap().as_secs()).collect()
+}
+
+async fn sleep_until(cluster: &Cluster, second: u64) {
+    sleep(secs(second).saturating_sub(cluster.world.elapsed())).await;
+}
+
+/// See riverqueue/river#791, sidekiq/sidekiq#6804 and timgit/pg-boss#557.
+// promise: job.cron
+#[test]
+fn no_run_is_lost_or_repeated_in_a_failover_or_by_declaring_the_job_again() {
+    simulate(async |world| {
+        let cluster = Cluster::start(&world).await?;
+        cluster.worker("w", 4).await?;
+        let id = cluster.add(1, Succeed).cron("tick", EVERY_20_S, "UTC").await?;
+        sleep_until(&cluster, 39).await;
+        world.power_off(&cluster.dispatcher().await);
+        sleep_until(&cluster, 55).await;
+        assert_eq!(cluster.add(2, Succeed).cron("tick", " */20  * * * * * ", "utc").await?, id);
+        sleep_until(&cluster, 90).await;
+        assert_eq!(cluster.log.labels(), [1, 1, 2, 2]);
+        assert!(matches!(seconds(&cluster)[..], [20, 40..55, 60, 80]), "{:?}", seconds(&cluster));
+
+        assert!(cluster.queue().cancel_cron("tick").await?);
+        cluster.until_empty().await;
+        Ok(())
+    });
+}
+
+/// See riverqueue/river#1035 and dapr/dapr#4500.
+// promise: job.cron
+#[test]
+fn one_run_makes_up_for_an_outage_of_the_cluster() {
+    simulate(async |world| {
+        let cluster = Cluster::start(&world).await?;
+        cluster.add(1, Succeed).cron("tick", EVERY_20_S, "UTC").await?;
+        for node in world.nodes() {
+            world.crash(&node);
+        }
+        sleep_until(&cluster, 201).await;
+        cluster.start_voters().await?;
+        cluster.worker("w", 4).await?;
+        cluster.add(1, Succeed).cron("tick", EVERY_20_S, "UTC").await?;
+        sleep_until(&cluster, 230).await;
+        assert!(matches!(seconds(&cluster)[..], [201..220, 220]), "{:?}", seconds(&cluster));
+        Ok(())
+    });
+}
+
+#[test]
+fn long_runs_do_not_overlap_and_a_new_schedule_replaces_the_old_one() {
+    simulate(async |world| {
+        let cluster = Cluster::start(&world).await?;
+        cluster.worker("w", 4).await?;
+        cluster.add(1, Sleep(secs(45))).cron("tick", EVERY_20_S, "UTC").await?;
+        sleep_until(&cluster, 70).await;
+        cluster.add(2, Succeed).cron("tick", "*/2 * * * *", "UTC").await?;
+        sleep_until(&cluster, 150).await;
+        assert_eq!((cluster.log.labels(), seconds(&cluster)), (vec![1, 1, 2], vec![20, 65, 120]));
+        Ok(())
+    });
+}
+
+#[test]
+fn a_failing_run_is_retried_until_the_next_occurrence() {
+    simulate(async |world| {
+        let cluster = Cluster::start(&world).await?;
+        cluster.worker("w", 4).await?;
+        let id = cluster.add(1, Fail(99)).cron("tick", EVERY_20_S, "UTC").await?;
+        let runs = cluster.log.until(6).await;
+        assert_eq!(runs.iter().map(|run| run.failures).collect::<Vec<_>>(), [0, 1, 2, 3, 4, 0]);
+        assert_eq!(seconds(&cluster)[5], 40);
+        assert!(cluster.status(id).await.error.is_some());
+        Ok(())
+    });
+}
+
+// promise: job.cron
+#[test]
+fn a_clock_that_goes_back_repeats_no_occurrence() {
+    simulate(async |world| {
+        let cluster = Cluster::start(&world).await?;
+        cluster.worker("w", 4).await?;
+        cluster.add(1, Succeed).cron("hourly", "0 * * * *", "UTC").await?;
+        let dispatcher = cluster.dispatcher().await;
+        for (time, runs) in [(DAY, 1), (DAY / 2, 1), (DAY + secs(1800), 1), (DAY + secs(3600), 2)] {
+            world.set_clock(&dispatcher, world.now() + time);
+            sleep(secs(5)).await;
+            assert_eq!(cluster.log.runs().len(), runs);
+        }
+        Ok(())
+    });
+}

@@ -1,0 +1,191 @@
+//! Lost workers, lost dispatchers and cut links.
+
+use starlings::prelude::*;
+use starlings_testing::World;
+use tokio::time::{Instant, sleep};
+
+use crate::common::Task::{Sleep, Succeed};
+use crate::common::{Cluster, DAY, secs, simulate};
+
+/// See graphile/worker#222 and oban-bg/oban#603.
+// promise: job.lease
+#[test]
+fn the_jobs_of_a_killed_worker_restart_after_its_lease() {
+    simulate(async |world| {
+        let cluster = Cluster::start(&world).await?;
+        let first = cluster.worker("first", 1).await?;
+        cluster.add(1, Sleep(secs(60))).await?;
+        cluster.log.until(1).await;
+        cluster.worker("second", 1).await?;
+        world.kill(&first);
+        let killed_at = Instant::now();
+        let retry = cluster.log.until(2).await.remove(1);
+        assert!((secs(15)..secs(17)).contains(&(retry.began - killed_at)), "{retry:?}");
+        assert_eq!((retry.node.as_str(), retry.failures), ("second@test", 1));
+        Ok(())
+    });
+}
+
+/// See hexpm/hexpm#1825 and apalis-dev/apalis#530.
+// promise: job.failover
+#[test]
+fn a_long_job_runs_once_however_its_dispatcher_is_lost() {
+    simulate(async |world| {
+        let cluster = Cluster::start(&world).await?;
+        cluster.worker("w", 4).await?;
+        cluster.add(0, Sleep(secs(150))).await?;
+        for (label, seconds_max) in [(1, 4), (2, 12), (3, 2)] {
+            let dispatcher = cluster.dispatcher().await;
+            let due = world.now() + secs(5);
+            cluster.add(label, Succeed).at(due).await?;
+            sleep(due.duration_since(world.now())? - secs(1) / 10).await;
+            match label {
+                1 => world.kill(&dispatcher),
+                2 => world.power_off(&dispatcher),
+                _ => dispatcher.shutdown().await,
+            }
+            let run = cluster.log.until(label as usize + 1).await.pop().unwrap();
+            assert!(
+                run.wall_clock < due + secs(seconds_max),
+                "{label}: {:?}",
+                run.wall_clock.duration_since(due)
+            );
+            world.restart(&dispatcher).await?.tables().all_voters_ready().await?;
+            sleep(secs(15)).await;
+        }
+        cluster.until_empty().await;
+        assert_eq!(cluster.log.labels(), [0, 1, 2, 3]);
+        Ok(())
+    });
+}
+
+fn isolate(world: &World, node: &Node) {
+    let nodes = world.nodes();
+    let others: Vec<_> = nodes.iter().filter(|it| it.name() != node.name()).collect();
+    world.partition(&[node], &others);
+}
+
+// promise: job.lease
+#[test]
+fn a_worker_keeps_its_job_through_a_short_outage_and_stops_it_after_a_long_one() {
+    simulate(async |world| {
+        let cluster = Cluster::start(&world).await?;
+        let first = cluster.worker("first", 1).await?;
+        cluster.add(1, Sleep(secs(600))).await?;
+        cluster.log.until(1).await;
+        cluster.worker("second", 1).await?;
+        for (outage, runs) in [(10, 1), (40, 2)] {
+            isolate(&world, &first);
+            sleep(secs(outage)).await;
+            world.heal();
+            sleep(secs(45)).await;
+            assert_eq!(cluster.log.runs().len(), runs);
+        }
+        let runs = cluster.log.runs();
+        assert!(runs[0].ended.is_some() && runs[1].ended.is_none(), "{runs:?}");
+        Ok(())
+    });
+}
+
+#[test]
+fn a_running_job_outlasts_the_loss_of_the_quorum() {
+    simulate(async |world| {
+        let cluster = Cluster::start(&world).await?;
+        cluster.worker("w", 2).await?;
+        cluster.add(1, Sleep(secs(20))).await?;
+        cluster.add(2, Sleep(secs(90))).await?;
+        cluster.log.until(2).await;
+        for voter in cluster.voters() {
+            world.power_off(&voter);
+        }
+        sleep(secs(60)).await;
+        cluster.start_voters().await?;
+        cluster.until_empty().await;
+        assert_eq!(cluster.log.labels(), [1, 2]);
+        Ok(())
+    });
+}
+
+#[test]
+fn a_cut_link_between_two_candidates_causes_no_duel() {
+    simulate(async |world| {
+        let cluster = Cluster::start(&world).await?;
+        cluster.worker("w", 1).await?;
+        let mut dispatcher = cluster.dispatcher().await;
+        let is_leader = |node: &Node| node.tables().voters().leader.as_ref() == Some(node.name());
+        while is_leader(&dispatcher) {
+            dispatcher.shutdown().await;
+            world.restart(&dispatcher).await?.tables().all_voters_ready().await?;
+            dispatcher = cluster.dispatcher().await;
+        }
+        let is_third = |node: &Node| !is_leader(node) && node.name() != dispatcher.name();
+        world.partition(&[&dispatcher], &[&cluster.voters().into_iter().find(is_third).unwrap()]);
+        for _ in 0..60 {
+            sleep(secs(1)).await;
+            assert_eq!(cluster.dispatcher().await.name(), dispatcher.name());
+        }
+        Ok(())
+    });
+}
+
+#[test]
+fn a_dispatcher_in_the_minority_starts_nothing_and_is_replaced() {
+    simulate(async |world| {
+        let cluster = Cluster::start(&world).await?;
+        let near = cluster.worker("near", 1).await?;
+        let far = cluster.worker("far", 1).await?;
+        let dispatcher = cluster.dispatcher().await;
+        cluster.add(1, Succeed).after(secs(2)).await?;
+        let voters = cluster.voters();
+        let others = voters.iter().filter(|it| it.name() != dispatcher.name());
+        world.partition(&[&dispatcher, &near], &others.chain([&far]).collect::<Vec<_>>());
+        sleep(secs(30)).await;
+        assert_eq!(cluster.log.runs()[0].node, "far@test");
+        world.heal();
+        cluster.until_empty().await;
+        assert_eq!(cluster.log.labels(), [1]);
+        Ok(())
+    });
+}
+
+#[test]
+fn a_worker_that_shuts_down_finishes_short_jobs_and_returns_long_ones_without_a_failure() {
+    simulate(async |world| {
+        let cluster = Cluster::start(&world).await?;
+        let first = cluster.worker("first", 2).await?;
+        cluster.add(1, Sleep(secs(3))).await?;
+        cluster.add(2, Sleep(DAY)).await?;
+        cluster.log.until(2).await;
+        cluster.worker("second", 2).await?;
+        first.shutdown().await;
+        let stopped_at = Instant::now();
+        sleep(secs(30)).await;
+        assert_eq!(cluster.log.labels(), [1, 2, 2]);
+        let second = cluster.log.runs().remove(2);
+        assert!(second.failures == 0 && second.began < stopped_at + secs(1), "{second:?}");
+        Ok(())
+    });
+}
+
+// promise: job.once
+#[test]
+fn jobs_survive_a_power_failure_of_all_nodes() {
+    simulate(async |world| {
+        let cluster = Cluster::start(&world).await?;
+        cluster.worker("w", 5).await?;
+        for label in 0..50 {
+            cluster.add(label, Sleep(secs(2))).await?;
+        }
+        cluster.log.until(12).await;
+        for node in world.nodes() {
+            world.power_off(&node);
+        }
+        cluster.start_voters().await?;
+        cluster.worker("w", 5).await?;
+        cluster.until_empty().await;
+        let runs = cluster.log.runs();
+        assert!((0..50).all(|label| runs.iter().any(|it| it.label == label && it.ended.is_some())));
+        assert!(runs.len() <= 55);
+        Ok(())
+    });
+}

@@ -1,0 +1,96 @@
+//! Workers outside the cluster, over real WebSocket connections.
+
+use starlings::inspection::{Cell, Query};
+use starlings::pipe::WebSocketPipe;
+use starlings::prelude::*;
+use starlings::{NodeBuilder, until};
+use starlings_jobs::prelude::*;
+
+use crate::common::Task::{Sleep, Succeed};
+use crate::common::{Fallible, Log, QUEUE, secs, work};
+
+#[remote(name = "test.host")]
+fn host(node: &Node) -> String {
+    node.name().to_string()
+}
+
+fn outside(name: &str) -> NodeBuilder {
+    Node::builder(name).cookie("the cookie of the workers").pipe(WebSocketPipe::new())
+}
+
+struct Site {
+    inner: Node,
+    remote: Node,
+    outer: Node,
+    log: Log,
+}
+
+/// Starts a node with the queues `work` and `secret` and a pool, a gateway that omits `secret`, and a remote node.
+async fn start() -> Fallible<Site> {
+    let inner = Node::builder("shop@h1").start().await?;
+    let outer = outside("gate@h1").listen("ws://127.0.0.1:0/jobs").start().await?;
+    Supervisor::one_for_one()
+        .child(Queue::new(QUEUE).into_child())
+        .child(Queue::new("secret").into_child())
+        .child(Pool::new("hosts").into_child())
+        .child(Gateway::on(outer.clone()).queues([QUEUE]).pools(["hosts"]).into_child())
+        .start(&inner)
+        .await?;
+    let remote = outside("far@h2").hidden().keep_connected("gate@h1", outer.address().unwrap());
+    let site = Site { inner, remote: remote.start().await?, outer, log: Log::default() };
+    site.log.install(&site.remote);
+    Ok(site)
+}
+
+fn worker(queue: &str) -> ChildSpec {
+    Worker::of(queue).job(work).through("gate@h1").into_child()
+}
+
+// promise: job.gateway
+#[tokio::test(flavor = "multi_thread")]
+async fn a_remote_worker_gets_the_jobs_of_the_listed_queues_and_pools_only() -> Fallible {
+    let Site { inner, remote, log, .. } = start().await?;
+    let secret = inner.queue("secret").add(work, (0, Succeed)).await?;
+    let of_pool = Worker::of_pool("hosts").function(host).through("gate@h1").into_child();
+    let workers = Supervisor::one_for_one().child(worker("secret")).child(worker(QUEUE));
+    workers.child(of_pool).start(&remote).await?;
+    assert_eq!(inner.pool("hosts").run(host, ()).await?, "far@h2");
+    for label in 1..=3 {
+        let id = inner.queue(QUEUE).add(work, (label, Succeed)).await?;
+        until(secs(30), async || inner.queue(QUEUE).status(id).await.unwrap().is_none()).await?;
+    }
+    assert_eq!(log.labels(), [1, 2, 3]);
+    assert_eq!(inner.queue("secret").status(secret).await?.unwrap().attempts, 0);
+    assert!(inner.nodes().is_empty());
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_job_continues_while_the_connection_is_cut_and_restored() -> Fallible {
+    let Site { inner, remote, outer, log } = start().await?;
+    Supervisor::one_for_one().child(worker(QUEUE)).start(&remote).await?;
+    let id = inner.queue(QUEUE).add(work, (1, Sleep(secs(1)))).await?;
+    log.until(1).await;
+    assert!(outer.disconnect(remote.name()));
+    until(secs(30), async || inner.queue(QUEUE).status(id).await.unwrap().is_none()).await?;
+    assert_eq!(log.labels(), [1]);
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_thousand_workers_attach_at_once() -> Fallible {
+    let Site { inner, remote, log, .. } = start().await?;
+    let with_worker =
+        |all: starlings::SupervisorSpec, number| all.child(worker(QUEUE).id(format!("w{number}")));
+    (0..1000).fold(Supervisor::one_for_one(), with_worker).start(&remote).await?;
+    let workers = async || {
+        let report = inner.report(inner.name(), Query::new("dispatchers").filter(QUEUE)).await;
+        report.unwrap().cell(0, "workers").cloned()
+    };
+    until(secs(60), async || workers().await == Some(Cell::Count(1000))).await?;
+    for label in 0..100 {
+        inner.queue(QUEUE).add(work, (label, Succeed)).await?;
+    }
+    assert_eq!(log.until(100).await.len(), 100);
+    Ok(())
+}

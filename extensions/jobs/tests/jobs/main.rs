@@ -1,0 +1,18 @@
+//! Queues, pools, gateways and reminders on real nodes, which run in a simulated world unless a test needs sockets or files.
+//!
+//! A reference such as `oban-bg/oban#603` names the GitHub issue of another system whose situation the test replays.
+
+#![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test fails by panicking")]
+
+mod bad_input;
+mod common;
+mod cron;
+mod failover;
+mod formats;
+mod gateway;
+mod limits;
+mod pools;
+mod queues;
+mod reminders;
+mod retries;
+mod transactions;

@@ -1,0 +1,148 @@
+//! Pools.
+
+use std::time::Duration;
+
+use starlings::NodeBuilder;
+use starlings::prelude::*;
+use starlings_jobs::PoolError;
+use starlings_jobs::prelude::*;
+use starlings_testing::World;
+use tokio::time::{Instant, sleep};
+
+use crate::common::{Fallible, Log, secs, simulate};
+
+const POOL: &str = "images";
+
+#[remote(name = "test.double")]
+async fn double(number: u32, time: Duration, node: &Node) -> u32 {
+    let _running = Log::begin(node, number, 0);
+    sleep(time).await;
+    number.checked_mul(2).expect("the number is too large")
+}
+
+#[remote(name = "test.unlisted")]
+fn unlisted(_bytes: Vec<u8>) {}
+
+/// Starts `p1` and `p2` with the pool, `w1` and `w2` with two slots each, and a client.
+async fn start(world: &World, log: &Log) -> Fallible<[Node; 5]> {
+    let mut nodes = Vec::new();
+    for name in ["p1", "p2", "w1", "w2", "client"] {
+        let log = log.clone();
+        let startup = async move |builder: NodeBuilder| -> Fallible<Node> {
+            let node = builder.drain_within(secs(10)).start().await?;
+            node.ready().await;
+            log.install(&node);
+            let child = match name {
+                "p1" | "p2" => Pool::new(POOL).into_child(),
+                "client" => return Ok(node),
+                _ => Worker::of_pool(POOL).function(double).slots(2).into_child(),
+            };
+            Supervisor::one_for_one().child(child).start(&node).await?;
+            Ok(node)
+        };
+        nodes.extend(world.start([name], startup).await?);
+    }
+    sleep(secs(1)).await;
+    Ok(nodes.try_into().unwrap())
+}
+
+/// Starts calls that take a second each, and returns a future of their results.
+fn call_all(
+    world: &World,
+    client: &Node,
+    count: u32,
+) -> impl Future<Output = Vec<Result<u32, PoolError>>> + use<> {
+    let call = |number| world.spawn(client.pool(POOL).run(double, (number, secs(1))).into_future());
+    let calls: Vec<_> = (0..count).map(call).collect();
+    async move {
+        let mut results = Vec::new();
+        for call in calls {
+            results.push(call.await.unwrap());
+        }
+        results
+    }
+}
+
+#[test]
+fn calls_go_to_whichever_worker_is_free() {
+    simulate(async |world| {
+        let [.., client] = start(&world, &Log::default()).await?;
+        let _slow = world.spawn(client.pool(POOL).run(double, (0, secs(30))).into_future());
+        let start = Instant::now();
+        let results = call_all(&world, &client, 12).await;
+        assert_eq!(results, (0..12).map(|number| Ok(2 * number)).collect::<Vec<_>>());
+        assert!(start.elapsed() < secs(5));
+        Ok(())
+    });
+}
+
+// promise: pool.once
+#[test]
+fn no_call_runs_twice_when_a_worker_or_the_pool_is_lost() {
+    for victim in [0, 2] {
+        simulate(async |world| {
+            let log = Log::default();
+            let nodes = start(&world, &log).await?;
+            let calls = call_all(&world, &nodes[4], 12);
+            log.until(6).await;
+            world.kill(&nodes[victim]);
+            let results = calls.await;
+            assert!(results.iter().any(|it| matches!(it, Err(PoolError::Lost(_)))), "{results:?}");
+            for (number, result) in (0..).zip(results) {
+                let runs = log.labels().iter().filter(|it| **it == number).count();
+                let is_retry_safe = result.as_ref().is_err_and(PoolError::is_retry_safe);
+                assert!(
+                    runs <= usize::from(!is_retry_safe),
+                    "{number} ran {runs} times: {result:?}"
+                );
+            }
+            assert_eq!(nodes[4].pool(POOL).run(double, (21, secs(0))).await, Ok(42));
+            Ok(())
+        });
+    }
+}
+
+#[test]
+fn a_graceful_shutdown_of_a_worker_or_the_pool_fails_no_call() {
+    for victim in [0, 2] {
+        simulate(async |world| {
+            let log = Log::default();
+            let nodes = start(&world, &log).await?;
+            let calls = call_all(&world, &nodes[4], 20);
+            log.until(6).await;
+            nodes[victim].shutdown_within(secs(20)).await;
+            assert_eq!(calls.await, (0..20).map(|number| Ok(2 * number)).collect::<Vec<_>>());
+            assert_eq!(log.runs().len(), 20);
+            Ok(())
+        });
+    }
+}
+
+#[test]
+fn each_error_names_its_cause() {
+    simulate(async |world| {
+        let log = Log::default();
+        let [.., client] = start(&world, &log).await?;
+        let pool = client.pool(POOL);
+        assert_eq!(pool.run(double, (1, secs(9))).timeout(secs(1)).await, Err(PoolError::Timeout));
+        let panicked = PoolError::Panicked("the number is too large".into());
+        assert_eq!(pool.run(double, (u32::MAX, secs(1))).await, Err(panicked));
+        assert!(log.runs()[0].ended.is_some());
+        for (call, cause) in [
+            (
+                pool.run(unlisted, vec![]),
+                "no worker of the pool has the function \"test.unlisted\"",
+            ),
+            (pool.run(unlisted, vec![0; 5 << 20]), "bytes of arguments, but the maximum is"),
+            (
+                client.pool("other").run(unlisted, vec![]),
+                "no connected node runs the pool \"other\"",
+            ),
+            (client.pool("").run(unlisted, vec![]), "invalid name"),
+        ] {
+            let error = call.timeout(secs(1)).await.unwrap_err();
+            assert!(error.is_retry_safe() && error.to_string().contains(cause), "{error}");
+        }
+        Ok(())
+    });
+}
