@@ -189,7 +189,13 @@ impl Open {
             compactions: space::Schedule::default(),
             deletion: Deletion::Idle,
         };
-        let Some(contents) = contents else { return Ok((open, None)) };
+        let Some(contents) = contents else {
+            // The mark may be corrupt here, if the creation of the file was interrupted.
+            if let Some(parts) = &open.layout.wal {
+                wal::Mark::read(parts, Seed::default())?;
+            }
+            return Ok((open, None));
+        };
         // Two nodes with copies of one file would vote as one member. A node on its own may have another name at each start.
         if contents.node != node.as_str() && !is_alone {
             let why = format!("the file belongs to the node {}", contents.node);
@@ -225,8 +231,7 @@ impl Open {
         let Layout { format, wal, database: file } = &self.layout;
         let is_first = self.database.is_none();
         let opened = self.database.take().map_or_else(|| disc::open(file), Ok)?;
-        let previous_seed = self.wal_seed;
-        self.wal_seed = previous_seed.next(&save.identity)?;
+        self.wal_seed = self.wal_seed.next(&save.identity)?;
         let wal_seed = wal.is_some().then_some(self.wal_seed);
         let about = About { format: *format, node, identity: &save.identity, wal_seed };
         let snapshot = save.snapshot.as_ref();
@@ -240,8 +245,7 @@ impl Open {
         };
         self.database = Some(opened);
         // The save is durable. If the log cannot be written, the next save is a checkpoint too.
-        self.appender =
-            wal.clone().and_then(|wal| Appender::begin(wal, previous_seed, self.wal_seed).ok());
+        self.appender = wal.clone().and_then(|wal| Appender::begin(wal, self.wal_seed).ok());
         self.changes = Changes::default();
         if !has_discarded {
             self.deletion = Deletion::Idle;

@@ -47,6 +47,8 @@ pub(super) fn unreadable(error: std::io::Error) -> Refusal {
 /// Returns what precedes the database in a new file.
 pub(super) fn prefix() -> Vec<u8> {
     let mut bytes = [&MAGIC[..], &(Format::WithLog as u32).to_le_bytes()].concat();
+    bytes.resize(MARK_OFFSET as usize, 0);
+    bytes.extend(super::wal::Mark::default().to_bytes());
     bytes.extend_from_slice(&vec![0; HEADER_BYTES + WAL_BYTES - bytes.len()]);
     bytes
 }

@@ -24,14 +24,16 @@ use crate::proto::{Identity, Save};
 
 const HEADER_BYTES: usize = 16;
 
-/// Distinguishes the records since one checkpoint from all earlier ones.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+/// Distinguishes the records since one checkpoint from all earlier ones. It rises with each checkpoint, and is 0 before the
+/// first one.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
 pub(super) struct Seed(pub(super) u64);
 
 impl Seed {
-    /// The identity contains random numbers, so a stored value cannot imitate a record.
+    /// The first seed depends on the random numbers in the identity, so that a stored value cannot imitate a record.
     pub(super) fn next(self, identity: &Identity) -> Result<Self, Failure> {
-        Ok(Self(xxh3_64_with_seed(&postcard::to_allocvec(identity)?, self.0)))
+        let random = xxh3_64_with_seed(&postcard::to_allocvec(identity)?, 0) >> 1;
+        Ok(Self(if self.0 == 0 { random } else { self.0 }.saturating_add(1)))
     }
 
     fn checksum(self, offset: usize, payload: &[u8]) -> [u8; 8] {
@@ -40,37 +42,35 @@ impl Seed {
 }
 
 /// How much of the log is synced. It is written after each sync, and becomes durable with the next one.
-#[derive(Debug, Clone, Copy)]
-struct Mark {
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct Mark {
     seed: Seed,
-    /// The seed before the checkpoint. A database that has this seed has lost its last commit.
-    previous_seed: Seed,
     len: usize,
 }
 
 impl Mark {
-    fn write(self, parts: &WalParts) -> Result<(), Failure> {
-        let words = [self.seed.0, self.previous_seed.0, self.len as u64].map(u64::to_le_bytes);
-        let checksum = Seed::default().checksum(0, words.as_flattened());
-        Ok(parts.mark.write(0, &[words.as_flattened(), &checksum].concat())?)
+    pub(super) fn to_bytes(self) -> Vec<u8> {
+        let words = [self.seed.0, self.len as u64].map(u64::to_le_bytes);
+        [words.as_flattened(), &Seed::default().checksum(0, words.as_flattened())].concat()
     }
 
-    /// Returns `None` if no mark has been written yet.
-    fn read(parts: &WalParts) -> Result<Option<Self>, Refusal> {
-        let mut bytes = [[0; 8]; 4];
+    fn write(self, parts: &WalParts) -> Result<(), Failure> {
+        Ok(parts.mark.write(0, &self.to_bytes())?)
+    }
+
+    /// Returns `None` if the mark is corrupt. Fails if it shows a later checkpoint than the database, which has `seed`.
+    pub(super) fn read(parts: &WalParts, seed: Seed) -> Result<Option<Self>, Refusal> {
+        let mut bytes = [[0; 8]; 3];
         parts.mark.read(0, bytes.as_flattened_mut()).map_err(unreadable)?;
         let [words @ .., checksum] = bytes;
-        if bytes == [[0; 8]; 4] {
+        if checksum != Seed::default().checksum(0, words.as_flattened()) {
             return Ok(None);
-        } else if checksum != Seed::default().checksum(0, words.as_flattened()) {
-            return Err(Refusal::Damaged("the header is corrupt".into()));
         }
-        let [seed, previous_seed, len] = words.map(u64::from_le_bytes);
-        Ok(Some(Self {
-            seed: Seed(seed),
-            previous_seed: Seed(previous_seed),
-            len: len.try_into()?,
-        }))
+        let [marked_seed, len] = words.map(u64::from_le_bytes);
+        if Seed(marked_seed) > seed {
+            return Err(Refusal::Damaged("the database has lost its last commit".into()));
+        }
+        Ok(Some(Self { seed: Seed(marked_seed), len: len.try_into()? }))
     }
 }
 
@@ -126,8 +126,8 @@ pub(super) struct Appender {
 
 impl Appender {
     /// Call this once the checkpoint with `seed` is durable.
-    pub(super) fn begin(parts: WalParts, previous_seed: Seed, seed: Seed) -> Result<Self, Failure> {
-        let mark = Mark { seed, previous_seed, len: 0 };
+    pub(super) fn begin(parts: WalParts, seed: Seed) -> Result<Self, Failure> {
+        let mark = Mark { seed, len: 0 };
         mark.write(&parts)?;
         Ok(Self { parts, mark })
     }
@@ -170,14 +170,12 @@ pub(super) fn read(parts: &WalParts, seed: Seed) -> Result<Vec<Record<'static>>,
         records.push(postcard::from_bytes(payload)?);
         end += HEADER_BYTES + payload.len();
     }
-    match Mark::read(parts)? {
-        Some(mark) if mark.previous_seed == seed => {
-            Err(Refusal::Damaged("the database has lost its last commit".into()))
-        }
+    match Mark::read(parts, seed)? {
+        None => Err(Refusal::Damaged("the header is corrupt".into())),
         Some(mark) if mark.seed == seed && end < mark.len => {
             Err(Refusal::Damaged("a record of the write-ahead log is corrupt".into()))
         }
-        Some(_) | None => Ok(records),
+        Some(_) => Ok(records),
     }
 }
 

@@ -132,17 +132,22 @@ async fn a_torn_record_is_dropped_and_a_damaged_one_is_refused() {
     assert!(read_image(&image).unwrap_err().contains("write-ahead log is corrupt"));
     image[520] ^= 1;
     assert!(read_image(&image).unwrap_err().contains("the header is corrupt"));
+    image[512..LOG_OFFSET].fill(0);
+    assert!(read_image(&image).unwrap_err().contains("the header is corrupt"));
 }
 
 #[tokio::test]
 async fn a_database_that_has_lost_its_last_checkpoint_is_refused() {
     let mut fixture = Fixture::new().await;
     let before = fixture.image();
-    fixture.restart().await;
-    fixture.save(0, &[1]);
     let database = layout::prefix().len();
-    let image = [&fixture.image()[..database], &before[database..]].concat();
-    assert!(read_image(&image).unwrap_err().contains("lost its last commit"));
+    for kept in 0..2 {
+        fixture.restart().await;
+        fixture.save(kept, &[1]);
+        let image = [&fixture.image()[..database], &before[database..]].concat();
+        assert!(read_image(&image).unwrap_err().contains("lost its last commit"));
+    }
+    assert!(read_image(&before[..database]).unwrap_err().contains("lost its last commit"));
 }
 
 #[tokio::test]
