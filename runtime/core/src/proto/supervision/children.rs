@@ -23,7 +23,7 @@ pub(crate) struct Child {
     /// The number of start attempts since the child became a standby, because another actor has its cluster name. It is
     /// `None` if the child is not a standby, and a successful start resets it to `None`.
     pub(super) standby_attempts: Option<u32>,
-    /// Whether the child is a standby only because it kept crashing, and not because another actor has its name.
+    /// Whether the child became a standby because it kept crashing, and has not started since.
     pub(super) has_given_way: bool,
     /// The sequence number (`Tracks::next_sequence`) at which the child's latest start began.
     pub(super) start_sequence: u64,

@@ -86,11 +86,11 @@ impl Child {
         }
     }
 
-    /// Makes the child a standby if its start failed because its cluster name is taken. If the child gave way and nobody
-    /// took its name, its failed starts count again.
+    /// Makes the child a standby if its start failed because its cluster name is taken. If the child has given way, its
+    /// other failed starts count, because its node is suspected to be broken.
     pub(super) fn note_start_failure(&mut self, error: &SpawnError) {
         let is_taken = self.rules.has_cluster_name && matches!(error, SpawnError::NameTaken(_));
-        if std::mem::take(&mut self.has_given_way) && !is_taken {
+        if self.has_given_way && !is_taken {
             self.standby_attempts = None;
         }
         // A temporary child is never started again.
