@@ -1,6 +1,7 @@
 //! Benchmarks that compare Starlings with other actor systems and with a bare tokio baseline, interleaved in one run.
 //!
-//! Without a command, the program runs all workloads. `large-tables` measures the maintenance of a large table.
+//! Without a command, the program runs all workloads. `large-tables` measures the maintenance of a large table,
+//! and `jobs` compares job queues.
 //! `measure` and `serve` are for the processes that the program starts.
 
 mod child;
@@ -8,6 +9,7 @@ mod cost;
 mod figure;
 mod folder;
 mod harness;
+mod jobs;
 mod report;
 mod subjects;
 mod under_bulk;
@@ -20,7 +22,8 @@ use subjects::{Subject, large_tables};
 use workload::{WORKLOADS, Workload};
 
 const USAGE: &str = "usage: starlings-benches [--only NAME,..] [--subjects NAME,..] [--before PROGRAM] [--rounds COUNT] [--json] [--quick]
-       starlings-benches large-tables [--rows COUNT]";
+       starlings-benches large-tables [--rows COUNT]
+       starlings-benches jobs";
 
 /// Precedes the names of all workloads in an error. `--before` finds the workloads of other builds by this text.
 const NO_SUCH_WORKLOAD: &str = "no such workload; there are: ";
@@ -32,6 +35,7 @@ fn main() -> ExitCode {
         ["measure", bench, subject, count] => measure(bench, subject, count).map(|()| true),
         ["serve", subject] => serve(subject, "").map(|()| true),
         ["serve", subject, name] => serve(subject, name).map(|()| true),
+        ["jobs"] => jobs::run().map(|()| true),
         ["large-tables"] => large_tables::run(large_tables::ROWS_DEFAULT).map(|()| true),
         ["large-tables", "--rows", count] => run_large_tables(count).map(|()| true),
         _ => Options::parse(&args).and_then(|options| run(&options)),

@@ -9,7 +9,7 @@ mod ractor;
 mod starlings;
 mod tokio;
 
-pub use self::starlings::large_tables;
+pub use self::starlings::{large_tables, queues};
 use crate::child::Result;
 use crate::cost::cpu_nanos;
 use crate::figure::Figure;

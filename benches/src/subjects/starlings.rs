@@ -10,6 +10,7 @@ mod mesh;
 mod monitors;
 mod observer;
 mod persist;
+pub mod queues;
 pub mod registry;
 pub mod remote;
 mod supervision;

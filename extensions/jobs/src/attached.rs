@@ -52,7 +52,11 @@ struct Unconfirmed {
 impl Workers {
     pub(crate) fn new<A: Actor>(source: Source, cx: &Cx<A>) -> Self {
         Self {
-            roster: Roster::default(),
+            roster: if matches!(source, Source::Pool(_)) {
+                Roster::unfenced()
+            } else {
+                Roster::default()
+            },
             started_at: Instant::now(),
             polls: BTreeMap::new(),
             unconfirmed: VecDeque::new(),
@@ -84,6 +88,9 @@ impl Workers {
                 self.refuse_poll(&worker);
                 if !self.links.contains_key(&link) {
                     cx.monitor(&link);
+                }
+                if link.is_on_leaving_node() {
+                    self.roster.note_leaving(&worker);
                 }
                 self.links.entry(link).or_default().insert(worker, session);
             }
@@ -167,8 +174,11 @@ impl Workers {
         for (_, poll) in self.polls.extract_if(.., is_due) {
             poll.reply.send(Ok(Orders::default()));
         }
-        for sessions in self.links.values_mut() {
+        for (link, sessions) in &mut self.links {
             sessions.retain(|worker, session| self.roster.is_attached(worker, *session));
+            for worker in sessions.keys().filter(|_| link.is_on_leaving_node()) {
+                self.roster.note_leaving(worker);
+            }
         }
         let workers = self.roster.summaries();
         self.listing.update(Summary { workers, totals: self.roster.totals(), waiting });

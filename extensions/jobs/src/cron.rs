@@ -2,7 +2,7 @@
 
 use croner::parser::{CronParser, FixedTimeRule};
 use jiff::Timestamp;
-use jiff::tz::TimeZone;
+use jiff::tz::{TimeZone, TimeZoneDatabase};
 
 use crate::error::JobError;
 use crate::proto::Micros;
@@ -10,6 +10,11 @@ use crate::proto::lifecycle::Schedule;
 
 /// The longest cron expression, in bytes.
 const EXPRESSION_BYTES_MAX: usize = 1024;
+
+/// `TimeZone::get` would prefer the host's files as soon as any other crate of the program enables them.
+fn zone_named(name: &str) -> Result<TimeZone, jiff::Error> {
+    TimeZoneDatabase::bundled().get(name)
+}
 
 impl Schedule {
     /// Normalizes spaces and case, so that two spellings of a schedule are equal.
@@ -21,7 +26,7 @@ impl Schedule {
             }
             text.push_str(&word.to_uppercase());
         }
-        let known = TimeZone::get(zone.trim()).ok();
+        let known = zone_named(zone.trim()).ok();
         let zone = known.as_ref().and_then(TimeZone::iana_name).unwrap_or(zone);
         Self { expression: text, zone: zone.to_owned() }
     }
@@ -30,7 +35,7 @@ impl Schedule {
     pub(crate) fn next_after(&self, time: Micros) -> Result<Micros, JobError> {
         let Self { expression, zone } = self;
         JobError::check_size("bytes of a cron expression", expression.len(), EXPRESSION_BYTES_MAX)?;
-        let zone = TimeZone::get(zone).map_err(|_| {
+        let zone = zone_named(zone).map_err(|_| {
             JobError::BadSchedule(format!(
                 "the time zone \"{zone:.64}\" is unknown: use a name such as \"UTC\" or \"Europe/Berlin\""
             ))

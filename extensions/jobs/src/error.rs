@@ -49,7 +49,7 @@ pub enum JobError {
     Full(String),
     /// The node has a cookie, but no list of voters, so no other node would see its jobs.
     #[error(
-        "this node has a cookie but does not share its tables, so other nodes would never see its jobs: call `.tables([..])` on the node builder with the list of voters, which may name only this node"
+        "this node has a cookie but does not share the cluster's tables: call `.tables([..])` on its builder with the same list of voters as on the nodes that run the queue; a worker outside the cluster cannot add or finish jobs"
     )]
     NotShared,
     /// The attempt is no longer the job's current one, or the job was cancelled or is already finished.
@@ -59,7 +59,7 @@ pub enum JobError {
     Stale,
     /// The actor has neither a cluster name nor a key, so a reminder could not find it again.
     #[error("only an actor that was started with a cluster name or a key can have reminders")]
-    NoSuccessor,
+    Anonymous,
     /// No `Reminders` child on this node delivers reminders to the actor's type.
     #[error(
         "reminders are not declared for this actor type: start a `Reminders` child that calls `deliver` for it, before the actor starts"
@@ -74,6 +74,13 @@ pub enum JobError {
 }
 
 impl JobError {
+    /// Whether nothing has changed, so that a retry cannot add a job twice. Otherwise the error is a `Table` error whose outcome
+    /// is unknown.
+    #[must_use]
+    pub fn is_retry_safe(&self) -> bool {
+        !matches!(self, Self::Table(error) if !error.is_retry_safe())
+    }
+
     pub(crate) fn check_name(name: &str) -> Result<(), Self> {
         let is_valid =
             (1..=NAME_BYTES_MAX).contains(&name.len()) && !name.contains(char::is_control);

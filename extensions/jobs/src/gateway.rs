@@ -8,28 +8,29 @@
 //!
 //! Invariant: only the requests of workers cross, and only for the listed queues and pools. They contain no pids.
 
-use std::collections::{BTreeMap, BTreeSet};
+mod relay;
+
+use std::collections::BTreeSet;
 
 use starlings_runtime::{
-    AnyPid, CallError, ChildSpec, Cx, Down, ExitReason, Node, Origin, Pid, Reply, Result, TaskDone,
-    actor, spec,
+    ChildSpec, Cx, Down, ExitReason, Node, Pid, Result, Shutdown, TaskDone, actor, spec,
 };
+use tokio::time::timeout;
 
-use crate::endpoint::{Endpoint, Source};
+use crate::endpoint::Source;
 use crate::error::JobError;
-use crate::proto::wire::{Body, Refusal, Request, Response, WorkerId};
+use crate::worker::SHUTDOWN_DEFAULT;
+use relay::Close;
+pub(crate) use relay::{Relay, RelayMethods};
 
 /// The local name of the relay on the outer node.
 pub(crate) const NAME: &str = "starlings.gateway";
-
-/// The most workers of one gateway. Each may have four calls under way.
-const WORKERS_MAX: usize = 16_384;
 
 /// The declaration of a gateway, through which workers outside the cluster take jobs.
 ///
 /// The gateway uses a second node in the same process, the *outer* node, which has its own cookie and transport. Remote workers
 /// connect to that node, and so never learn the cluster's cookie or hold a replica. They can read and complete the jobs of the
-/// listed queues, and can disturb each other, so use one gateway for each group of workers that trust each other.
+/// listed queues, and can stop the gateway or take each other's jobs, so use one gateway for each group of workers that trust each other.
 #[derive(Debug, Clone)]
 #[must_use]
 #[doc(alias("remote worker", "WAN"))]
@@ -58,12 +59,12 @@ impl Gateway {
 
     /// Returns the child spec, for a supervisor on the cluster's node.
     ///
-    /// The child fails to start if it lists no queue or pool, if a name is invalid, or if the outer node is the cluster's own
-    /// node or already has a gateway.
+    /// The child fails to start if it lists no queue or pool, if a name is invalid, or if the outer node is a member
+    /// of the cluster or already has a gateway. When the child is stopped, it gives running jobs 5 s to finish.
     #[must_use]
     pub fn into_child(self) -> ChildSpec {
         let id = format!("gateway/{}", self.outer.name());
-        spec::<Owner>(self).id(id)
+        spec::<Owner>(self).id(id).shutdown(Shutdown::After(2 * SHUTDOWN_DEFAULT))
     }
 }
 
@@ -83,8 +84,12 @@ impl Owner {
         }
         if allowed.is_empty() {
             return Err(ExitReason::error("a gateway needs at least one queue or pool"));
-        } else if outer.instance() == cx.node().instance() {
-            return Err(ExitReason::error("a gateway needs a second node with its own cookie"));
+        } else if outer.instance() == cx.node().instance()
+            || cx.node().nodes().contains(outer.name())
+        {
+            return Err(ExitReason::error(
+                "a gateway needs a second node that is not a member of the cluster",
+            ));
         }
         let relay = outer.spawn::<Relay>((cx.node().clone(), cx.pid().into(), allowed));
         let relay = relay.await.map_err(ExitReason::error)?;
@@ -103,6 +108,8 @@ impl Owner {
     }
 
     async fn terminate(&mut self, _reason: &ExitReason) {
+        self.outer.notify(self.relay.any(), Close);
+        let _ = timeout(SHUTDOWN_DEFAULT, self.outer.monitor(&self.relay)).await;
         self.outer.kill(&self.relay);
         self.outer.monitor(&self.relay).await;
     }
@@ -111,111 +118,5 @@ impl Owner {
 impl Drop for Owner {
     fn drop(&mut self) {
         self.outer.kill(&self.relay);
-    }
-}
-
-#[derive(Debug)]
-pub(crate) struct Relay {
-    inner: Node,
-    owner: AnyPid,
-    allowed: BTreeSet<Source>,
-    /// By the worker's pid.
-    sessions: BTreeMap<AnyPid, Session>,
-    calls: usize,
-}
-
-#[derive(Debug)]
-struct Session {
-    worker: WorkerId,
-    number: u64,
-    endpoint: Endpoint,
-}
-
-#[derive(Debug)]
-struct Relayed;
-
-#[actor(name = "starlings.gateway", spawnable = false, capacity = 65_536, crate = starlings_runtime)]
-impl Relay {
-    fn init(inner: Node, owner: AnyPid, allowed: BTreeSet<Source>) -> Self {
-        Self { inner, owner, allowed, sessions: BTreeMap::new(), calls: 0 }
-    }
-
-    #[call]
-    fn relay(
-        &mut self,
-        from: Origin,
-        source: Source,
-        request: Request,
-        reply: Reply<Response>,
-        cx: &mut Cx<Self>,
-    ) {
-        let Some(from) = from.instance().filter(|_| self.calls < 4 * WORKERS_MAX) else {
-            return reply.fail(CallError::Overloaded);
-        };
-        let pid = cx.node().bind(&AnyPid::unbound(from.clone(), request.worker.serial));
-        let worker = WorkerId {
-            node: from.node.to_string(),
-            incarnation: from.incarnation.0,
-            serial: pid.serial(),
-            is_remote: true,
-        };
-        let request = Request { worker, ..request };
-        let call = match self.endpoint_for(pid, &source, &request, cx) {
-            // Sent from the actor, so that the notice of a lost worker cannot overtake it.
-            Ok(endpoint) => endpoint.send(self.owner.clone(), request),
-            Err(refusal) => return reply.send(Err(refusal)),
-        };
-        self.calls += 1;
-        cx.task(async move {
-            reply.send(call.await.unwrap_or(Err(Refusal::Detached)));
-            Relayed
-        });
-    }
-
-    #[info]
-    fn relayed(&mut self, _done: TaskDone<Relayed>) {
-        self.calls -= 1;
-    }
-
-    #[info]
-    fn down(&mut self, down: Down) {
-        if let Some(Session { worker, number, endpoint }) = self.sessions.remove(&down.pid) {
-            endpoint.note_lost(worker, number, down.reason != ExitReason::NoConnection);
-        }
-    }
-}
-
-impl Relay {
-    fn endpoint_for(
-        &mut self,
-        pid: AnyPid,
-        source: &Source,
-        request: &Request,
-        cx: &Cx<Self>,
-    ) -> Result<Endpoint, Refusal> {
-        if !self.allowed.contains(source) {
-            let why = format!("the gateway does not list this {}", source.kind());
-            return Err(Refusal::Denied(why));
-        }
-        let known = self.sessions.get(&pid);
-        if !matches!(request.body, Body::Attach(_)) {
-            return known.map(|session| session.endpoint.clone()).ok_or(Refusal::Detached);
-        }
-        let endpoint = Endpoint::find(&self.inner, source).ok_or(Refusal::Detached)?;
-        match known {
-            Some(earlier) if earlier.number >= request.session => return Err(Refusal::Detached),
-            // If the new request is lost, or goes to another dispatcher, nothing else would end the earlier session.
-            Some(earlier) => {
-                earlier.endpoint.note_lost(earlier.worker.clone(), earlier.number, false);
-            }
-            None if self.sessions.len() >= WORKERS_MAX => {
-                return Err(Refusal::Denied(format!("the gateway has {WORKERS_MAX} workers")));
-            }
-            None => _ = cx.monitor(&pid),
-        }
-        let worker = request.worker.clone();
-        self.sessions
-            .insert(pid, Session { worker, number: request.session, endpoint: endpoint.clone() });
-        Ok(endpoint)
     }
 }

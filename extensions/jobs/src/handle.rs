@@ -48,7 +48,7 @@ pub struct JobInfo {
     pub attempts: u32,
     /// How many of them have failed.
     pub failures: u32,
-    /// Why the last of these failed.
+    /// The error of the last attempt that has failed, or why a reminder cannot be delivered yet.
     pub error: Option<String>,
 }
 
@@ -123,7 +123,7 @@ impl QueueHandle {
         Cancel { queue: self.clone(), target: Ok(Target::Id(id)) }
     }
 
-    /// Cancels the job that has this key of [`unique`](NewJob::unique) or [`replace`](NewJob::replace).
+    /// Cancels the job that was added with this key, by [`unique`](NewJob::unique) or [`replace`](NewJob::replace).
     pub fn cancel_key(&self, key: impl Into<String>) -> Cancel {
         self.cancel_holder(Ok(Key::Unique(key.into())))
     }
@@ -137,8 +137,8 @@ impl QueueHandle {
         Cancel { queue: self.clone(), target: key.map(Target::Key) }
     }
 
-    /// Makes a dead or waiting job due at once. A dead job begins again with no failures, even if another job has taken its
-    /// key. Returns `false` if there is no such job, or if it is running.
+    /// Makes a dead or waiting job due at once. A dead job begins again with no failures. If another job has its key by
+    /// now, both jobs run. Returns `false` if there is no such job, or if it is running.
     ///
     /// # Errors
     /// See [`QueueHandle`].

@@ -15,6 +15,7 @@ use crate::proto::wire::{Assignment, AttemptId, truncated};
 pub struct Job {
     pub(crate) queue: String,
     pub(crate) attempt: AttemptId,
+    run: u32,
     failures: u32,
     #[serde(skip)]
     pub(crate) progress: Progress,
@@ -25,14 +26,21 @@ pub(crate) type Progress = Arc<Mutex<Option<f32>>>;
 
 impl Job {
     pub(crate) fn new(queue: &str, assignment: &Assignment) -> Self {
-        let Assignment { attempt, failures, .. } = *assignment;
-        Self { queue: queue.to_owned(), attempt, failures, progress: Progress::default() }
+        let Assignment { attempt, run, failures, .. } = *assignment;
+        Self { queue: queue.to_owned(), attempt, run, failures, progress: Progress::default() }
     }
 
     /// The id of the job, which is the same in all its attempts. Use it as an idempotency key for external services.
+    /// All runs of a cron job have the same id, so add [`Job::run`] to the key there.
     #[must_use]
     pub const fn id(&self) -> JobId {
         self.attempt.job
+    }
+
+    /// The number of this run of a cron job, from 1, which is the same in all attempts of the run. It is 1 for other jobs.
+    #[must_use]
+    pub const fn run(&self) -> u32 {
+        self.run
     }
 
     /// The name of the job's queue.

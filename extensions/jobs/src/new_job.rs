@@ -58,7 +58,7 @@ impl Due {
 /// A job that is added when it is awaited, or when it is passed to [`JobsTx::enqueue`](crate::JobsTx::enqueue).
 ///
 /// Awaiting it returns the job's id once the job is as durable as the tables are. Clones have the same id, and adding a job
-/// that is still in the queue changes nothing.
+/// that is still in the queue changes nothing. A job that is added again after it has succeeded is a new job, and runs again.
 ///
 /// # Errors
 /// `BadName`, `TooLarge`, `BadValue`, `BadSchedule`, `BadSetting`, `Full`, `NotShared` or `Table`.
@@ -143,7 +143,8 @@ impl NewJob {
         self.with_key(Key::Unique(key.into()), OnKeyTaken::KeepOther)
     }
 
-    /// Replaces the waiting job that has this key, if there is one. A running job continues, and only loses the key.
+    /// Replaces the waiting job that has this key, if there is one. If that job is running, its attempt continues, but is not
+    /// retried.
     #[doc(alias = "debounce")]
     pub fn replace(self, key: impl Into<String>) -> Self {
         self.with_key(Key::Unique(key.into()), OnKeyTaken::Replace)
@@ -152,7 +153,7 @@ impl NewJob {
     /// Runs the job at each time that matches a cron expression in a time zone, such as `"0 3 * * *"` in `"Europe/Berlin"`.
     ///
     /// The queue has one job for each `name`, so every node can declare it at each start. Declaring the same schedule again
-    /// keeps the next due time, and a different schedule replaces the job. Runs do not overlap, and missed runs are merged into
+    /// keeps the next due time, and everything else is updated. Runs do not overlap, and missed runs are merged into
     /// one. This overrides `after`, `at`, `unique` and `replace`.
     #[doc(alias("periodic", "recurring"))]
     pub fn cron(mut self, name: impl Into<String>, expression: &str, zone: &str) -> Self {
@@ -214,9 +215,16 @@ impl NewJob {
             attempt: 0,
             failures: 0,
             error: None,
+            runs: 0,
         };
         let spec = Spec { options: self.options.clone(), args };
-        Ok(Addition { id: self.id, spec, status, on_key_taken: self.on_key_taken })
+        Ok(Addition {
+            id: self.id,
+            created_at: self.created_at,
+            spec,
+            status,
+            on_key_taken: self.on_key_taken,
+        })
     }
 }
 

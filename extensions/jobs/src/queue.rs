@@ -10,12 +10,12 @@ mod dispatcher;
 
 use std::time::Duration;
 
-use starlings_runtime::{ChildSpec, spec};
+use starlings_runtime::{ChildSpec, Shutdown, spec};
 
 use crate::endpoint::Source;
 use crate::error::JobError;
 use crate::proto::rate::Rate;
-use candidate::Candidate;
+use candidate::{Candidate, RETIREMENT_TIME};
 pub use candidate::{Control, control};
 pub(crate) use dispatcher::{Dispatcher, DispatcherMethods, progress};
 
@@ -61,7 +61,7 @@ impl Queue {
     pub fn into_child(self) -> ChildSpec {
         let id = format!("queue/{}", self.name);
         let name = self.source().registered_name();
-        spec::<Candidate>(self).id(id).name(name)
+        spec::<Candidate>(self).id(id).name(name).shutdown(Shutdown::After(2 * RETIREMENT_TIME))
     }
 
     fn source(&self) -> Source {

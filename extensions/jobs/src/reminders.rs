@@ -1,7 +1,9 @@
 //! Reminders: timers of keyed actors and singletons that outlive the actor. Each is a job that calls the actor.
 
+mod outages;
+
 use std::collections::BTreeSet;
-use std::future::IntoFuture;
+use std::future::{IntoFuture, ready};
 use std::sync::Arc;
 use std::time::SystemTime;
 
@@ -22,6 +24,7 @@ use crate::proto::wire::{Failure, Outcome, Payload, truncated};
 use crate::queue::Queue;
 use crate::store::{OnKeyTaken, encode};
 use crate::worker::{Settings, Worker, outcome_of};
+use outages::Outages;
 
 /// How many reminders one node delivers at once.
 const SLOTS_DEFAULT: usize = 256;
@@ -56,7 +59,8 @@ impl Reminder {
         system_time(self.due)
     }
 
-    /// Decodes the value that the reminder was set with. Call `bind` on any pid or `Ref` in it before you use that.
+    /// Decodes the value that the reminder was set with. A pid or `Ref` in the value must be passed to `Node::bind` or
+    /// `Ref::bind` before it is used.
     ///
     /// # Errors
     /// `BadValue` if the value is not a `T`.
@@ -102,15 +106,27 @@ impl Reminders {
         C: IntoFuture<Output = Result<R, RefError>, IntoFuture: Send + 'static>,
         R: JobResult,
     {
+        let outages = Arc::new(Outages::default());
         Self(self.0.handler(
             A::NAME,
             Arc::new(move |node, _, args| {
-                let call = open(&node, &args).map(|(actor, it)| call(actor, it).into_future());
-                Box::pin(async move {
-                    match call {
-                        Ok(call) => call.await.map_or_else(|it| outcome_of_error(&it), outcome_of),
-                        Err(why) => Outcome::Failed(Failure::BadArguments(truncated(&why))),
+                let (name, actor, reminder) = match open(&node, &args) {
+                    Ok(opened) => opened,
+                    Err(why) => {
+                        return Box::pin(ready(Outcome::Failed(Failure::BadArguments(truncated(
+                            &why,
+                        )))));
                     }
+                };
+                let Some(delivery) = outages.admit(name) else {
+                    let why = "no connected node runs this keyed actor type or singleton";
+                    return Box::pin(ready(Outcome::Postponed(why.to_owned())));
+                };
+                let call = call(actor, reminder).into_future();
+                Box::pin(async move {
+                    let answer = call.await;
+                    delivery.end(matches!(answer, Err(RefError::Unavailable(_))));
+                    answer.map_or_else(|error| outcome_of_error(&error), outcome_of)
                 })
             }),
         ))
@@ -136,22 +152,23 @@ impl Default for Reminders {
     }
 }
 
-/// Decodes the job of a reminder.
-fn open<A: Addressable>(node: &Node, args: &Payload) -> Result<(Ref<A>, Reminder), String> {
+/// Decodes the job of a reminder. The text is the kind of a keyed actor, or the name of a singleton.
+fn open<A: Addressable>(node: &Node, args: &Payload) -> Result<(String, Ref<A>, Reminder), String> {
     let Delivery { kind, key, reminder } = decode_kept(&args.bytes, 0)?;
+    let name = if kind.is_empty() { &key } else { &kind }.clone();
     let namespace = if kind.is_empty() {
         Namespace::Scope(DEFAULT_SCOPE.to_owned())
     } else {
         Namespace::Kind(kind)
     };
     // This is the encoding of a `Ref`.
-    Ok((node.read_kept(&encode(&(namespace, key)), 0)?, reminder))
+    Ok((name, node.read_kept(&encode(&(namespace, key)), 0)?, reminder))
 }
 
 /// A reminder whose actor has no host waits without counting failures.
 fn outcome_of_error(error: &RefError) -> Outcome {
     if error.is_retry_safe() && !matches!(error, RefError::Start(_)) {
-        Outcome::Postponed
+        Outcome::Postponed(truncated(error))
     } else {
         Outcome::Failed(Failure::Error(truncated(error)))
     }
@@ -165,7 +182,7 @@ pub trait Remind {
     /// Prepares a reminder, which replaces any earlier one of this actor with the same name. Await the result to set it, or pass
     /// it to [`JobsTx::enqueue`](crate::JobsTx::enqueue) to commit it together with the actor's state.
     ///
-    /// Setting it can fail with `NoSuccessor`, `NotDeclared`, and the errors of [`NewJob`].
+    /// Setting it can fail with `Anonymous`, `NotDeclared`, and the errors of [`NewJob`].
     fn remind<T: Serialize + DeserializeOwned>(
         &self,
         name: &str,
@@ -209,6 +226,6 @@ impl<A: Addressable> Remind for Cx<A> {
 }
 
 fn key_of<A: Addressable>(cx: &Cx<A>, name: &str) -> Result<Key, fn() -> JobError> {
-    let Some((kind, key)) = cx.lasting_name() else { return Err(|| JobError::NoSuccessor) };
+    let Some((kind, key)) = cx.lasting_name() else { return Err(|| JobError::Anonymous) };
     Ok(Key::Reminder { kind: kind.to_string(), key: key.to_string(), name: name.to_owned() })
 }

@@ -12,8 +12,6 @@
 mod changes;
 mod planning;
 mod step;
-#[cfg(test)]
-mod tests;
 
 use bytes::Bytes;
 use serde::de::DeserializeOwned;
@@ -25,7 +23,7 @@ use starlings_tables::{ReservedSnapshot, ReservedTable, TableError, Tx};
 
 use crate::error::JobError;
 use crate::proto::id::JobId;
-use crate::proto::lifecycle::{Key, Options, Phase, Priority, Status};
+use crate::proto::lifecycle::{Decision, Key, Options, Phase, Priority, Status};
 use crate::proto::rate::FullAt;
 use crate::proto::wire::Payload;
 pub(crate) use changes::{Addition, OnKeyTaken};
@@ -50,6 +48,8 @@ pub(crate) struct Store {
     keys: ReservedTable,
     waiting: ReservedTable,
     running: ReservedTable,
+    /// The running jobs whose attempts are to be stopped.
+    cancelled: ReservedTable,
     dead: ReservedTable,
 }
 
@@ -63,6 +63,8 @@ pub(crate) struct Head {
     /// The value of [`Controls::requests`] that the dispatcher has acted on.
     pub(crate) answered: u64,
     pub(crate) bucket_full_at: FullAt,
+    /// Whether its node shuts down, so that a candidate that stays should take over.
+    pub(crate) is_leaving: bool,
 }
 
 /// The row through which other nodes steer the dispatcher.
@@ -71,7 +73,7 @@ pub(crate) struct Controls {
     pub(crate) is_paused: bool,
     /// Set by the dispatcher, for the nodes that have no replica in which to count jobs.
     pub(crate) is_full: bool,
-    /// Raised to make the dispatcher look for cancelled attempts, and show that it is alive.
+    /// Raised to make the dispatcher show that it is alive.
     pub(crate) requests: u64,
 }
 
@@ -98,6 +100,7 @@ impl Store {
             keys: table("keys"),
             waiting: table("waiting"),
             running: table("running"),
+            cancelled: table("cancelled"),
             dead: table("dead"),
         }
     }
@@ -120,6 +123,10 @@ impl Store {
 
     /// Reads only the beginning of a spec, so that the arguments are not copied.
     fn options(&self, tx: &mut Tx<'_>, id: JobId) -> Result<Options, TableError> {
+        read(&self.specs, tx, &id.to_bytes())?.ok_or_else(|| missing_spec(id))
+    }
+
+    fn spec(&self, tx: &mut Tx<'_>, id: JobId) -> Result<Spec, TableError> {
         read(&self.specs, tx, &id.to_bytes())?.ok_or_else(|| missing_spec(id))
     }
 
@@ -165,6 +172,9 @@ impl Store {
         let options = self.options(tx, id)?;
         self.release_key(tx, id, &options)?;
         self.specs.set(tx, &id.to_bytes(), None)?;
+        if matches!(status.phase, Phase::Running { decision: Some(Decision::Cancelled), .. }) {
+            self.cancelled.set(tx, &id.to_bytes(), None)?;
+        }
         self.set_status(tx, id, Some(status), None)
     }
 

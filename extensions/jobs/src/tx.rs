@@ -26,8 +26,8 @@ pub trait JobsTx {
     /// Those of [`Cancel`].
     fn cancel(&mut self, cancel: impl Borrow<Cancel>) -> Result<bool, TableError>;
 
-    /// Marks the running job as done if the transaction commits. Only one such transaction commits for a job, or for one run
-    /// of a cron job, so its other writes happen exactly once.
+    /// Marks the running job as done if the transaction commits. Only one such transaction commits for each job that was added, or
+    /// for each run of a cron job, so its other writes happen exactly once.
     ///
     /// The job then counts as successful, whatever its function returns.
     ///

@@ -24,9 +24,10 @@ use crate::proto::roster::{FUNCTIONS_MAX, SLOTS_MAX};
 use crate::proto::wire::{Failure, Outcome, Payload, truncated};
 use crate::queue::Queue;
 use actor::{REPORT_TIME, WorkerActor};
+pub(crate) use attempts::REPORTED_MAX;
 
 const SLOTS_DEFAULT: usize = 10;
-const SHUTDOWN_DEFAULT: Duration = Duration::from_secs(5);
+pub(crate) const SHUTDOWN_DEFAULT: Duration = Duration::from_secs(5);
 
 /// Runs one attempt, from its encoded arguments.
 pub(crate) type Handler =
@@ -96,7 +97,7 @@ impl Worker<Pool> {
         Self::new(Source::Pool(pool.into()))
     }
 
-    /// Lets the worker run a `#[remote]` function.
+    /// Lets the worker run a `#[remote]` function for the pool's callers. Unlike a job, the function takes no [`Job`].
     pub fn function<F: RemoteFunction>(self, function: F) -> Self {
         let _ = function;
         self.handler(
@@ -149,7 +150,7 @@ impl<Of> Worker<Of> {
     }
 
     /// Sets how long running jobs may continue once the worker is stopped: 5 s by default. They are then interrupted, and a
-    /// durable job goes to another worker without counting a failure.
+    /// durable job goes to another worker without counting a failure. In a shutdown of the node, this time follows the drain.
     pub const fn shutdown(mut self, time: Duration) -> Self {
         self.settings.shutdown = time;
         self
@@ -165,8 +166,9 @@ impl<Of> Worker<Of> {
     /// Returns the child spec. The child fails to start if a name or a setting is invalid, or if it has no function.
     #[must_use]
     pub fn into_child(self) -> ChildSpec {
-        let Settings { source, shutdown, .. } = &self.settings;
-        let id = format!("worker/{}/{}", source.kind(), source.name());
+        let Settings { source, shutdown, gateway, .. } = &self.settings;
+        let route = gateway.as_ref().map(|name| format!("/{name}")).unwrap_or_default();
+        let id = format!("worker/{}/{}{route}", source.kind(), source.name());
         let limit = shutdown.saturating_add(2 * REPORT_TIME);
         spec::<WorkerActor>(self.settings).id(id).shutdown(Shutdown::After(limit))
     }

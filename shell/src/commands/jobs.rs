@@ -1,4 +1,4 @@
-//! The commands that steer a job queue. A node that runs the queue carries them out, so the shell needs no tables.
+//! The commands that manage a job queue. A node that runs the queue carries them out, so the shell needs no tables.
 
 use starlings::CallError;
 use starlings_jobs::Control;

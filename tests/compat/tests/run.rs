@@ -30,6 +30,7 @@ programs! {
     groups
     hello
     interop
+    jobs
     named_values
     names
     observer

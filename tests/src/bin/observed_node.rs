@@ -7,6 +7,7 @@ use std::time::Duration;
 use starlings::commands::Commands;
 use starlings::inspection::Reports;
 use starlings::prelude::*;
+use starlings_jobs::prelude::*;
 use starlings_observer::Observer;
 use starlings_tests::shop::{COOKIE, Clerk, ClerkMethods as _};
 
@@ -72,6 +73,12 @@ impl Cart {
     }
 }
 
+/// Fails with this text in its first attempt.
+#[remote(name = "shop.mail")]
+fn mail(job: Job, error: String) -> Result<(), String> {
+    if job.attempt() == 1 { Err(error) } else { Ok(()) }
+}
+
 #[tokio::main(worker_threads = 2)]
 async fn main() -> Result<(), Failure> {
     let args: Vec<_> = std::env::args().skip(1).collect();
@@ -79,6 +86,9 @@ async fn main() -> Result<(), Failure> {
     let mut builder = Node::builder(name).cookie(COOKIE).listen("127.0.0.1:0").port_mapper(None);
     for [peer, address] in peers.as_chunks().0 {
         builder = builder.keep_connected(peer, address);
+    }
+    if std::env::var_os("OBSERVED_TABLES").is_some() {
+        builder = builder.tables([name]);
     }
     let node = builder.heartbeat(Duration::from_secs(1), 60).start().await?;
     node.ready().await;
@@ -144,6 +154,12 @@ async fn make(node: Node, words: Vec<String>) -> Result<bool, Failure> {
             }
         }
         ["name", name] => node.names().register(name, &node.spawn::<Cart>(()).await?)?,
+        ["dead_job", error] => {
+            let queue = Supervisor::one_for_one().child(Queue::new("mail").into_child());
+            queue.child(Worker::of("mail").job(mail).into_child()).start(&node).await?;
+            node.queue("mail").add(mail, (*error).to_owned()).max_failures(1).await?;
+            node.queue("mail").add(mail, String::new()).after(Duration::from_secs(3600)).await?;
+        }
         ["cut", peer] => return Ok(node.disconnect(&peer.parse()?)),
         ["panic"] => panic!("a panic requested by the test"),
         _ => return Err("no such fault".into()),

@@ -10,6 +10,7 @@
     reason = "what waits for processes has deadlines of real time"
 )]
 
+mod jobs;
 mod namespaces;
 mod pair;
 mod process;

@@ -14,6 +14,7 @@ mod binary;
 mod browser;
 mod guards;
 mod http;
+mod jobs;
 mod page;
 mod pods;
 mod probes;

@@ -14,7 +14,7 @@ use crate::shop::{Process, Shop, shell};
 use crate::{DEADLINE, until};
 
 const MARKUP: &str = "</script><img src=x onerror=window.hit=1>$&";
-const TABS: [(&str, &str); 9] = [
+const TABS: [(&str, &str); 10] = [
     ("Actors", "#actors"),
     ("Supervision", "#tree"),
     ("Names", "#names"),
@@ -22,6 +22,7 @@ const TABS: [(&str, &str); 9] = [
     ("Losses", "#losses"),
     ("Sessions", "#sessions"),
     ("Events", "#events"),
+    ("Jobs", "#queues"),
     ("Reports", "#report"),
     ("Cluster", "#nodes"),
 ];

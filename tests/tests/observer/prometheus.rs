@@ -17,7 +17,7 @@ use crate::{has, until};
 const MONITORING: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../examples/monitoring");
 
 /// Returns the value of the first series with this name whose line contains `labels`, or NaN if there is none.
-fn value(metrics: &str, name: &str, labels: &str) -> f64 {
+pub(crate) fn value(metrics: &str, name: &str, labels: &str) -> f64 {
     let line = metrics
         .lines()
         .find(|line| line.starts_with(&format!("{name}{{")) && line.contains(labels));

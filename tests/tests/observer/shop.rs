@@ -58,6 +58,16 @@ impl Shop {
     pub(crate) fn start(name: &str, peer: Option<&Self>) -> Self {
         let mut command = Command::new(env!("CARGO_BIN_EXE_observed-node"));
         command.arg(name).args(peer.iter().flat_map(|peer| [&peer.name, &peer.address]));
+        Self::run(name, &mut command)
+    }
+
+    /// Starts a shop that is the only voter of its tables.
+    pub(crate) fn with_tables(name: &str) -> Self {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_observed-node"));
+        Self::run(name, command.arg(name).env("OBSERVED_TABLES", "1"))
+    }
+
+    fn run(name: &str, command: &mut Command) -> Self {
         let (process, words) =
             Process::start(command.env_remove("STARLINGS_DISCOVER").stderr(Stdio::null()));
         Self { name: name.to_owned(), address: words[0].clone(), url: words[1].clone(), process }

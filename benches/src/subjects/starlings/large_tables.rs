@@ -2,7 +2,7 @@
 //!
 //! This process holds no rows. It directs the voters through remote functions, and reads their memory from `/proc`.
 
-mod cluster;
+pub mod cluster;
 mod functions;
 mod report;
 mod writer;

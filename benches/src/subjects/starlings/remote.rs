@@ -48,7 +48,7 @@ pub fn builder(name: &str) -> starlings::NodeBuilder {
 
 pub async fn node(name: &str) -> child::Result<Node> {
     super::observer::if_wanted(
-        large_tables::register(builder(name))
+        super::queues::register(large_tables::register(builder(name)))
             .spawnable::<Sink>()
             .spawnable::<monitors::Host>()
             .spawnable::<registry::Observer>()

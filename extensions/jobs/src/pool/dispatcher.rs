@@ -6,7 +6,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use starlings_runtime::{AnyPid, CallError, Cx, Down, Reply, TaskDone, Timeout, actor};
+use starlings_runtime::{AnyPid, CallError, Cx, Down, ExitReason, Reply, TaskDone, Timeout, actor};
 
 use crate::attached::{Leaving, Tick, Workers, leaving};
 use crate::endpoint::Source;
@@ -35,6 +35,8 @@ pub(crate) struct PoolDispatcher {
     bytes: usize,
     /// The calls that no worker has, by their functions.
     waiting: BTreeMap<String, BTreeSet<JobId>>,
+    /// Set when the pool only finishes the calls that are running.
+    stop_reason: Option<ExitReason>,
 }
 
 #[derive(Debug)]
@@ -48,12 +50,19 @@ struct Call {
 #[derive(Debug)]
 struct Expired(JobId);
 
+#[derive(Debug)]
+struct Stop(ExitReason);
+
 #[actor(name = "starlings.pool", spawnable = false, capacity = 65_536, crate = starlings_runtime)]
 impl PoolDispatcher {
     fn init(name: String, cx: &mut Cx<Self>) -> Result<Self, JobError> {
         JobError::check_name(&name)?;
         crate::reports::add_for_pools(cx.node());
         cx.task(leaving(cx.node().clone()));
+        // A drain would refuse the reports of workers, for which the running calls wait.
+        let (node, me) = (cx.node().clone(), cx.pid());
+        cx.node()
+            .at_stop(cx.pid().any(), move |reason| _ = node.notify(me.any(), Stop(reason.clone())));
         Ok(Self {
             workers: Workers::new(Source::Pool(name), cx),
             salt: cx.node().platform().random(),
@@ -61,6 +70,7 @@ impl PoolDispatcher {
             calls: BTreeMap::new(),
             bytes: 0,
             waiting: BTreeMap::new(),
+            stop_reason: None,
         })
     }
 
@@ -74,7 +84,7 @@ impl PoolDispatcher {
         cx: &mut Cx<Self>,
     ) {
         // The caller's `Ref` tries again until a standby has taken over.
-        if cx.node().is_leaving() {
+        if self.stop_reason.is_some() {
             return reply.fail(CallError::NoProc);
         }
         if self.calls.len() == CALLS_MAX || self.bytes + args.bytes.len() > CALLS_BYTES_MAX {
@@ -85,10 +95,10 @@ impl PoolDispatcher {
         let job = JobId::new(self.salt, self.call_count);
         self.waiting.entry(function.clone()).or_default().insert(job);
         let attempt = AttemptId { job, number: 0 };
-        let assignment = Assignment { attempt, function, args, failures: 0, timeout_ms };
+        let assignment = Assignment { attempt, function, args, run: 1, failures: 0, timeout_ms };
         let _expiry = cx.timeout(Duration::from_millis(timeout_ms), Expired(job));
         self.calls.insert(job, Call { assignment, reply, _expiry });
-        self.advance();
+        self.advance(cx);
     }
 
     #[call]
@@ -100,18 +110,18 @@ impl PoolDispatcher {
         cx: &mut Cx<Self>,
     ) {
         if self.workers.on_request(link, request, reply, cx) {
-            self.advance();
+            self.advance(cx);
         }
     }
 
     #[cast]
-    fn worker_lost(&mut self, worker: WorkerId, session: u64, has_exited: bool) {
+    fn worker_lost(&mut self, worker: WorkerId, session: u64, has_exited: bool, cx: &mut Cx<Self>) {
         self.workers.on_lost(&worker, session, has_exited);
-        self.advance();
+        self.advance(cx);
     }
 
     #[info]
-    fn expired(&mut self, expired: Expired) {
+    fn expired(&mut self, expired: Expired, cx: &mut Cx<Self>) {
         let job = expired.0;
         let Some(Call { assignment, .. }) = self.calls.get(&job) else { return };
         let Assignment { attempt, function, .. } = assignment.clone();
@@ -124,13 +134,13 @@ impl PoolDispatcher {
             Failure::NoWorker(format!("no worker of the pool has the function \"{function}\""))
         };
         self.answer(job, Err(failure));
-        self.advance();
+        self.advance(cx);
     }
 
     #[info]
-    fn down(&mut self, down: Down) {
+    fn down(&mut self, down: Down, cx: &mut Cx<Self>) {
         self.workers.on_down(&down);
-        self.advance();
+        self.advance(cx);
     }
 
     #[info]
@@ -142,28 +152,45 @@ impl PoolDispatcher {
     fn node_leaves(&mut self, _done: TaskDone<Leaving>, cx: &mut Cx<Self>) {
         self.on_tick(cx);
     }
+
+    #[info]
+    fn asked_to_stop(&mut self, stop: Stop, cx: &mut Cx<Self>) {
+        self.stop_reason = Some(stop.0);
+        self.advance(cx);
+    }
+
+    fn terminate(&mut self, _reason: &ExitReason) {
+        self.refuse_waiting_calls();
+    }
 }
 
 impl PoolDispatcher {
     fn on_tick(&mut self, cx: &Cx<Self>) {
         self.workers.on_tick(Some(self.waiting.values().map(BTreeSet::len).sum()), cx);
-        // The waiting calls go to the standby, since this node's drain may end before their turn.
-        if cx.node().is_leaving() {
-            for job in std::mem::take(&mut self.waiting).into_values().flatten() {
-                if let Some(call) = self.remove(job) {
-                    call.reply.fail(CallError::NoProc);
-                }
-            }
-        }
-        self.advance();
+        self.advance(cx);
     }
 
-    fn advance(&mut self) {
+    /// Their callers try again, and reach the next instance.
+    fn refuse_waiting_calls(&mut self) {
+        for job in std::mem::take(&mut self.waiting).into_values().flatten() {
+            if let Some(call) = self.remove(job) {
+                call.reply.fail(CallError::NoProc);
+            }
+        }
+    }
+
+    fn advance(&mut self, cx: &Cx<Self>) {
         for ended in self.workers.roster.take_ended(usize::MAX) {
             self.record(ended);
         }
         for reply in self.workers.take_confirmable() {
             reply.send(Ok(Orders::default()));
+        }
+        if let Some(reason) = self.stop_reason.clone() {
+            self.refuse_waiting_calls();
+            if self.calls.is_empty() {
+                cx.stop(reason);
+            }
         }
         while let picks @ [_, ..] = &self.pick()[..] {
             for pick in picks {
@@ -177,7 +204,7 @@ impl PoolDispatcher {
         match outcome {
             Outcome::Succeeded(output) => self.answer(job, Ok(output)),
             Outcome::Failed(failure) => self.answer(job, Err(failure)),
-            Outcome::Interrupted | Outcome::Postponed => {
+            Outcome::Interrupted | Outcome::Postponed(_) => {
                 self.answer(job, Err(Failure::WorkerLost("its worker has shut down".to_owned())));
             }
             Outcome::NotStarted => {
@@ -192,7 +219,7 @@ impl PoolDispatcher {
         if self.waiting.is_empty() {
             return Vec::new();
         }
-        pick(self.workers.roster.offers(), usize::MAX, |function| {
+        pick(self.workers.roster.offers(), usize::MAX, self.call_count, |function| {
             let ready =
                 |job: &JobId| Ready { priority: Reverse(Priority::Normal), due: 0, job: *job };
             let jobs = self.waiting.get(function).into_iter().flatten();

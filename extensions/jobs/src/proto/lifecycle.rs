@@ -13,12 +13,15 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use starlings_runtime::service::backoff_delay;
 
-use super::wire::{Outcome, WorkerId};
+use super::wire::{Outcome, WorkerId, truncated};
 use super::{Micros, micros};
 
 /// The delay after the first failure. It doubles with each further one.
 const BACKOFF_MIN: Duration = Duration::from_secs(1);
 const BACKOFF_MAX: Duration = Duration::from_secs(60 * 60);
+
+/// The longest delay of a job that cannot run yet.
+const POSTPONEMENT_MAX: Duration = Duration::from_secs(15);
 
 /// Which jobs start first. A job starts only if no job of a higher priority is due for its worker.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default, Serialize, Deserialize)]
@@ -68,6 +71,8 @@ pub(crate) struct Status {
     pub(crate) attempt: u32,
     pub(crate) failures: u32,
     pub(crate) error: Option<String>,
+    /// How many runs of a cron job are over.
+    pub(crate) runs: u32,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -94,7 +99,7 @@ pub(crate) enum Recurrence {
     Once,
     /// The first occurrence of a cron job after [`Status::due`].
     Next(Micros),
-    /// A cron job that has no further occurrence, or that another one has replaced.
+    /// Another job has taken its key.
     Over,
 }
 
@@ -125,7 +130,7 @@ impl Status {
             (Some(Decision::Cancelled), _, _) | (_, _, Recurrence::Over) => None,
             (Some(Decision::Finished), _, _) | (None, Outcome::Succeeded(_), _) => {
                 let Recurrence::Next(next) = recurrence else { return None };
-                Some(Self { failures: 0, error: None, ..self.waiting_until(next) })
+                Some(Self { error: None, ..self.next_run(next) })
             }
             (None, Outcome::Failed(failure), _) => {
                 Some(Self { error: Some(failure.text()), ..self.failed(circumstances) })
@@ -133,8 +138,11 @@ impl Status {
             (None, Outcome::NotStarted | Outcome::Interrupted, _) => {
                 Some(Self { phase: Phase::Waiting, ..self.clone() })
             }
-            (None, Outcome::Postponed, _) => {
-                Some(self.waiting_until(now.saturating_add(micros(BACKOFF_MIN))))
+            (None, Outcome::Postponed(why), _) => {
+                let delay =
+                    backoff_delay(BACKOFF_MIN, self.attempt.saturating_sub(1), POSTPONEMENT_MAX);
+                let error = Some(truncated(why));
+                Some(Self { error, ..self.waiting_until(now.saturating_add(micros(delay))) })
             }
         }
     }
@@ -151,7 +159,7 @@ impl Status {
             return if failures < failures_max && retry_at < next {
                 Self { failures, ..self.waiting_until(retry_at) }
             } else {
-                Self { failures: 0, ..self.waiting_until(next) }
+                self.next_run(next)
             };
         }
         if failures < failures_max {
@@ -159,6 +167,15 @@ impl Status {
         } else {
             Self { failures, phase: Phase::Dead, due: now, ..self.clone() }
         }
+    }
+
+    fn next_run(&self, due: Micros) -> Self {
+        Self { failures: 0, runs: self.runs.wrapping_add(1), ..self.waiting_until(due) }
+    }
+
+    /// Ends a job that cannot continue for a reason other than its attempts.
+    pub(crate) fn dead(&self, now: Micros, why: &dyn std::fmt::Display) -> Self {
+        Self { phase: Phase::Dead, due: now, error: Some(truncated(why)), ..self.clone() }
     }
 
     fn waiting_until(&self, due: Micros) -> Self {

@@ -38,8 +38,12 @@ pub(crate) struct Pick {
 pub(crate) fn pick<'a>(
     mut offers: Vec<Offer<'_>>,
     count_max: usize,
+    random: u64,
     mut lanes_of: impl FnMut(&str) -> Vec<Lane<'a>>,
 ) -> Vec<Pick> {
+    // Otherwise one broken worker would get every retry of a job in a quiet queue.
+    let first = (random as usize).checked_rem(offers.len()).unwrap_or(0);
+    offers.rotate_left(first);
     offers.sort_by_key(|offer| Reverse(offer.free));
     // The workers of each function take turns, beginning with the least busy one.
     let mut turns: BTreeMap<&str, VecDeque<usize>> = BTreeMap::new();

@@ -17,6 +17,7 @@ use super::wire::{
 /// How long a disconnected worker keeps its attempts.
 const LEASE: Duration = Duration::from_secs(15);
 
+/// The most workers of the cluster, and the most that come through gateways.
 pub(crate) const WORKERS_MAX: usize = 4096;
 
 /// The most functions and slots that one worker may have.
@@ -28,6 +29,8 @@ pub(crate) const MESSAGE_BYTES: usize = 4 << 20;
 
 #[derive(Debug, Default)]
 pub(crate) struct Roster {
+    /// Set for a pool. Another dispatcher may have acknowledged an outcome, so a worker that lacks an attempt may have run it.
+    is_unfenced: bool,
     workers: BTreeMap<WorkerId, Worker>,
     attempts: BTreeMap<AttemptId, Attempt>,
     /// The attempts whose outcomes the dispatcher has yet to record, the oldest first.
@@ -45,6 +48,8 @@ struct Worker {
     lease_ends_at: Option<Duration>,
     functions: BTreeSet<String>,
     slots: usize,
+    /// Whether its node or its gateway shuts down.
+    is_leaving: bool,
     /// The attempts that occupy its slots, including stale ones that are being killed.
     held: BTreeSet<AttemptId>,
     /// What it has not fetched yet.
@@ -85,6 +90,10 @@ pub(crate) struct WorkerSummary {
 
 /// Requests of workers.
 impl Roster {
+    pub(crate) fn unfenced() -> Self {
+        Self { is_unfenced: true, ..Self::default() }
+    }
+
     /// Begins a session, and settles the differences between what the worker has and what it should have.
     pub(crate) fn attach(
         &mut self,
@@ -93,13 +102,12 @@ impl Roster {
         attach: Attach,
     ) -> Result<(), Refusal> {
         let Attach { functions, slots, attempts } = attach;
-        if functions.len() > FUNCTIONS_MAX || attempts.len().max(slots as usize) > SLOTS_MAX {
-            return Err(Refusal::Denied("the worker has too many functions or slots".to_owned()));
-        }
         self.remove_earlier_incarnations(id);
+        let is_full =
+            || self.workers.keys().filter(|it| it.is_remote == id.is_remote).count() >= WORKERS_MAX;
         match self.workers.get(id) {
             Some(known) if known.session >= session => return Err(Refusal::Detached),
-            None if self.workers.len() >= WORKERS_MAX => {
+            None if self.workers.len() >= WORKERS_MAX && is_full() => {
                 return Err(Refusal::Denied(format!("there are already {WORKERS_MAX} workers")));
             }
             Some(_) | None => {}
@@ -109,15 +117,23 @@ impl Roster {
             self.attempts.get(attempt).is_some_and(|it| it.worker == *id && !it.is_cancelled)
         };
         let kill = held.iter().copied().filter(|attempt| !is_wanted(attempt)).collect();
+        self.withdraw_offer(id);
         let earlier = self.workers.remove(id).unwrap_or_default();
         for missing in earlier.held.difference(&held) {
-            self.end(id, *missing, Outcome::NotStarted);
+            let lost =
+                || Failure::WorkerLost(format!("the worker on {} was disconnected", id.node));
+            self.end(
+                id,
+                *missing,
+                if self.is_unfenced { Outcome::Failed(lost()) } else { Outcome::NotStarted },
+            );
         }
         let worker = Worker {
             session,
             lease_ends_at: None,
             functions: functions.into_iter().collect(),
             slots: slots as usize,
+            is_leaving: false,
             held,
             orders: Orders { start: Vec::new(), kill },
         };
@@ -233,12 +249,24 @@ impl Roster {
 
 /// Decisions of the dispatcher.
 impl Roster {
+    pub(crate) fn note_leaving(&mut self, id: &WorkerId) {
+        if let Some(worker) = self.workers.get_mut(id) {
+            worker.is_leaving = true;
+        }
+    }
+
+    /// A worker that is leaving is offered only if it has a function that no other worker has.
     pub(crate) fn offers(&self) -> Vec<Offer<'_>> {
+        let staying = || self.workers.values().filter(|it| it.slots > 0 && !it.is_leaving);
+        let is_unique =
+            |function: &String| staying().all(|other| !other.functions.contains(function));
+        let is_wanted =
+            |(_, it): &(_, &Worker)| !it.is_leaving || it.functions.iter().any(is_unique);
         let offer = |(id, worker)| {
             let Worker { functions, slots, held, .. }: &Worker = worker;
             Offer { worker: id, functions, free: slots.saturating_sub(held.len()) }
         };
-        self.workers.iter().map(offer).filter(|offer| offer.free > 0).collect()
+        self.workers.iter().filter(is_wanted).map(offer).filter(|offer| offer.free > 0).collect()
     }
 
     /// Gives an attempt to a worker. If the worker takes no more jobs, the attempt ends at once.
@@ -272,6 +300,12 @@ impl Roster {
         let worker = id.clone();
         self.attempts
             .insert(attempt, Attempt { worker, overdue_at, is_cancelled: false, progress: None });
+    }
+
+    pub(crate) fn cancel_job(&mut self, job: JobId) {
+        if let Some((attempt, _)) = self.latest_attempt(job) {
+            self.cancel(*attempt);
+        }
     }
 
     /// Has the worker stop an attempt.
@@ -326,13 +360,18 @@ impl Roster {
         self.attempts.len() + self.ended.len()
     }
 
-    pub(crate) fn attempts(&self) -> impl Iterator<Item = AttemptId> {
-        self.attempts.keys().copied()
+    /// Whether a connected worker has attempts.
+    pub(crate) fn expects_outcomes(&self) -> bool {
+        self.workers.values().any(|it| it.lease_ends_at.is_none() && !it.held.is_empty())
     }
 
     pub(crate) fn progress(&self, job: JobId) -> Option<f32> {
+        self.latest_attempt(job)?.1.progress
+    }
+
+    fn latest_attempt(&self, job: JobId) -> Option<(&AttemptId, &Attempt)> {
         let all = AttemptId { job, number: 0 }..=AttemptId { job, number: u32::MAX };
-        self.attempts.range(all).next_back()?.1.progress
+        self.attempts.range(all).next_back()
     }
 
     pub(crate) fn knows_function(&self, function: &str) -> bool {

@@ -82,6 +82,7 @@ pub(crate) struct Assignment {
     pub(crate) attempt: AttemptId,
     pub(crate) function: String,
     pub(crate) args: Payload,
+    pub(crate) run: u32,
     pub(crate) failures: u32,
     pub(crate) timeout_ms: u64,
 }
@@ -104,8 +105,8 @@ pub(crate) enum Outcome {
     NotStarted,
     /// The function was stopped, because it was cancelled or its worker shut down.
     Interrupted,
-    /// The job cannot run yet, as a reminder cannot while its actor has no host.
-    Postponed,
+    /// The job cannot run yet, as a reminder cannot while its actor has no host. The text says why.
+    Postponed(String),
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -119,6 +120,24 @@ pub(crate) enum Failure {
     /// These two are answers of a pool, and not outcomes.
     NoWorker(String),
     Overloaded,
+}
+
+impl Outcome {
+    /// The bytes of its output or its text.
+    pub(crate) fn size(&self) -> usize {
+        use Failure::{
+            BadArguments, BadOutput, Error, NoWorker, Overloaded, Panic, Timeout, WorkerLost,
+        };
+        match self {
+            Self::Succeeded(output) => output.bytes.len(),
+            Self::Postponed(text)
+            | Self::Failed(
+                Error(text) | Panic(text) | BadArguments(text) | BadOutput(text) | WorkerLost(text)
+                | NoWorker(text),
+            ) => text.len(),
+            Self::Failed(Timeout | Overloaded) | Self::NotStarted | Self::Interrupted => 0,
+        }
+    }
 }
 
 impl Failure {

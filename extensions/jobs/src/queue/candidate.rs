@@ -2,6 +2,7 @@
 //!
 //! A candidate monitors the dispatcher, and takes over when that has exited or its node shuts down. A dispatcher that is merely
 //! unreachable may still serve others, so the candidate first asks it for a sign of life through the tables.
+//! A node that shuts down stays a candidate until its `Queue` child is stopped, since its workers have outcomes to report.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,17 +10,18 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use starlings_runtime::{AnyPid, CallError, Cx, ExitReason, Node, NodeId, Reply, TaskDone, actor};
 use starlings_tables::Tables;
-use tokio::time::sleep;
+use tokio::sync::watch;
+use tokio::time::{Instant, sleep, timeout};
 
 use super::Queue;
-use super::dispatcher::{Appointment, Dispatcher};
+use super::dispatcher::{Appointment, Dispatcher, Retire};
 use crate::endpoint::Source;
 use crate::error::JobError;
 use crate::handle::QueueHandle;
 use crate::proto::id::JobId;
 use crate::store::{Head, Store, Takeover};
 
-/// How long an unreachable dispatcher has to show that it is alive.
+/// How long an unreachable dispatcher has to show that it is alive, in addition to three times the time that a commit takes.
 const ANSWER_TIME: Duration = Duration::from_secs(1);
 
 /// How long a candidate waits before it asks an unreachable dispatcher again.
@@ -27,6 +29,10 @@ const ASKING_PAUSE: Duration = Duration::from_secs(2);
 
 /// How long a candidate waits after its own dispatcher has exited, which gives the other nodes the first turn.
 const RETRY_PAUSE: Duration = Duration::from_millis(250);
+
+/// How long a dispatcher whose node shuts down waits for the outcomes of running jobs, if no other node takes over. It exceeds
+/// the default shutdown time of workers, which may be shutting down too.
+pub(super) const RETIREMENT_TIME: Duration = Duration::from_secs(6);
 
 /// How long the shell waits for a [`Control`], which is longer than a transaction takes to fail.
 const CONTROL_TIMEOUT: Duration = Duration::from_secs(15);
@@ -57,7 +63,7 @@ pub enum Control {
 struct Controlled;
 
 #[derive(Debug)]
-struct Withdrawn;
+struct Withdrawn(ExitReason);
 
 #[actor(name = "starlings.queue", spawnable = false, crate = starlings_runtime)]
 impl Candidate {
@@ -67,7 +73,10 @@ impl Candidate {
         let queue = QueueHandle::new(node, &settings.name);
         let store = Arc::clone(queue.checked_store(node)?);
         crate::reports::add_for_queues(node);
-        let election = Election { node: node.clone(), candidate: cx.pid().into(), settings, store };
+        let (stop, stop_reason) = watch::channel(None);
+        node.at_stop(cx.pid().any(), move |reason| _ = stop.send(Some(reason.clone())));
+        let candidate = cx.pid().into();
+        let election = Election { node: node.clone(), candidate, settings, store, stop_reason };
         cx.task(election.run());
         Ok(Self { queue, controls: 0 })
     }
@@ -97,8 +106,8 @@ impl Candidate {
     }
 
     #[info]
-    fn withdrawn(&self, done: TaskDone<Withdrawn>) -> Result<(), ExitReason> {
-        done.result.map(drop)
+    fn withdrawn(&self, done: TaskDone<Withdrawn>, cx: &mut Cx<Self>) {
+        cx.stop(done.result.map_or_else(|panic| panic, |Withdrawn(reason)| reason));
     }
 }
 
@@ -122,28 +131,45 @@ struct Election {
     candidate: AnyPid,
     settings: Queue,
     store: Arc<Store>,
+    stop_reason: watch::Receiver<Option<ExitReason>>,
 }
 
 impl Election {
     async fn run(self) -> Withdrawn {
+        loop {
+            let takeover = tokio::select! {
+                biased;
+                reason = self.stopped() => return Withdrawn(reason),
+                takeover = self.next_takeover() => takeover,
+            };
+            self.dispatch(takeover).await;
+            let _ = timeout(RETRY_PAUSE, self.stopped()).await;
+        }
+    }
+
+    /// Waits until the candidate is asked to stop.
+    async fn stopped(&self) -> ExitReason {
+        let mut stop_reason = self.stop_reason.clone();
+        let reason = stop_reason.wait_for(Option::is_some).await;
+        reason.ok().and_then(|it| it.clone()).unwrap_or(ExitReason::Shutdown)
+    }
+
+    async fn next_takeover(&self) -> Takeover {
         let tables = Tables::of(&self.node);
-        while !self.node.is_leaving() {
+        loop {
             // This also starts the tables of a node that has not configured any.
             if tables.reserved_snapshot().is_none() && tables.ready().await.is_err() {
                 sleep(RETRY_PAUSE).await;
                 continue;
             }
             self.node.state_waiters().until(|| tables.reserved_snapshot().is_some()).await;
-            let takeover = match self.head() {
-                Some(head) => self.wait_for_vacancy(&head).await,
-                None => Some(Takeover { epoch: 0, unless_answered: None }),
+            let Some(head) = self.head() else {
+                return Takeover { epoch: 0, unless_answered: None };
             };
-            if let Some(takeover) = takeover.filter(|_| !self.node.is_leaving()) {
-                self.dispatch(takeover).await;
-                sleep(RETRY_PAUSE).await;
+            if let Some(takeover) = self.wait_for_vacancy(&head).await {
+                return takeover;
             }
         }
-        Withdrawn
     }
 
     fn head(&self) -> Option<Head> {
@@ -155,19 +181,22 @@ impl Election {
         let dispatcher = self.node.bind(&AnyPid::unbound(head.node.clone(), head.serial));
         let waiters = self.node.state_waiters();
         let is_replaced = || self.head().is_none_or(|latest| latest.epoch != head.epoch);
+        let should_relieve =
+            || self.head().is_some_and(|it| it.is_leaving) && !self.node.is_leaving();
         let mut takeover = Takeover { epoch: head.epoch, unless_answered: None };
         tokio::select! {
             biased;
             () = waiters.until(is_replaced) => return None,
-            () = waiters.until(|| dispatcher.is_on_leaving_node()) => return Some(takeover),
+            () = waiters.until(should_relieve) => return Some(takeover),
             down = self.node.monitor(&dispatcher) => if down.reason != ExitReason::NoConnection {
                 return Some(takeover);
             }
         }
         let tables = Tables::of(&self.node);
+        let asked_at = Instant::now();
         if let Ok(request) = tables.transaction(|tx| self.store.request_attention(tx)).await {
             let is_answered = || self.head().is_none_or(|latest| latest.answered >= request);
-            if !waiters.within(ANSWER_TIME, is_answered).await {
+            if !waiters.within(ANSWER_TIME + 3 * asked_at.elapsed(), is_answered).await {
                 takeover.unless_answered = Some(request);
                 return Some(takeover);
             }
@@ -184,8 +213,17 @@ impl Election {
             store: Arc::clone(&self.store),
             takeover,
         };
-        if let Ok(dispatcher) = self.node.spawn::<Dispatcher>(appointment).await {
-            self.node.monitor(&dispatcher).await;
+        let spawned = self.node.spawn::<Dispatcher>(appointment).stopped_by_owner().await;
+        let Ok(dispatcher) = spawned else { return };
+        tokio::select! {
+            biased;
+            _ = self.node.monitor(&dispatcher) => return,
+            _ = self.stopped() => {}
+        }
+        // Other candidates replace the dispatcher of a leaving node, but would wait for any other one to exit.
+        if self.node.is_leaving() {
+            self.node.notify(dispatcher.any(), Retire);
+            let _ = timeout(RETIREMENT_TIME, self.node.monitor(&dispatcher)).await;
         }
     }
 }

@@ -18,7 +18,7 @@ use super::Queue;
 use crate::attached::{Leaving, Tick, Workers, leaving};
 use crate::endpoint::{Endpoint, Source};
 use crate::proto::id::JobId;
-use crate::proto::lifecycle::{Decision, Phase};
+use crate::proto::lifecycle::Phase;
 use crate::proto::micros;
 use crate::proto::picking::pick;
 use crate::proto::wire::{AttemptId, Orders, Request, Response, WorkerId};
@@ -58,6 +58,7 @@ pub(crate) struct Dispatcher {
     /// The task that waits for a change of the rows.
     watch: Option<TaskRef>,
     alarm: Option<Timeout>,
+    is_retiring: bool,
 }
 
 #[derive(Debug)]
@@ -71,6 +72,10 @@ struct RowsChanged;
 
 #[derive(Debug)]
 struct JobDue;
+
+/// Tells a dispatcher to start no more jobs, and to exit when the connected workers have reported theirs.
+#[derive(Debug)]
+pub(super) struct Retire;
 
 #[actor(name = "starlings.dispatcher", spawnable = false, capacity = 65_536, crate = starlings_runtime)]
 impl Dispatcher {
@@ -94,6 +99,7 @@ impl Dispatcher {
             stepped_at: Instant::now(),
             watch: None,
             alarm: None,
+            is_retiring: false,
         }
     }
 
@@ -130,7 +136,6 @@ impl Dispatcher {
         };
         let snapshot = self.tables.reserved_snapshot().ok_or(ExitReason::Normal)?;
         self.inherit_attempts(&snapshot);
-        self.stop_cancelled_attempts(&snapshot);
         let group = self.settings.source().registered_name();
         cx.node().groups().join(&group, &cx.pid()).map_err(ExitReason::error)?;
         let (node, queue) = (cx.node().name(), Escaped(self.store.name()));
@@ -154,7 +159,7 @@ impl Dispatcher {
         if let Some((job, function)) = died.first() {
             let (node, queue) = (cx.node().name(), Escaped(self.store.name()));
             tracing::warn!(%node, %queue, %job, function = %Escaped(function), count = died.len(),
-                "a job has failed too often, and is dead: the report `dead_jobs` shows its last error");
+                "a job is dead: the report `dead_jobs` shows its last error");
         }
         self.head = Some(head);
         self.stepped_at = Instant::now();
@@ -183,6 +188,12 @@ impl Dispatcher {
     }
 
     #[info]
+    fn asked_to_retire(&mut self, _retire: Retire, cx: &mut Cx<Self>) {
+        self.is_retiring = true;
+        self.advance(cx);
+    }
+
+    #[info]
     fn ticked(&mut self, _tick: Tick, cx: &mut Cx<Self>) {
         self.workers.on_tick(None, cx);
         self.advance(cx);
@@ -191,6 +202,7 @@ impl Dispatcher {
     #[info]
     fn node_leaves(&mut self, _done: TaskDone<Leaving>, cx: &mut Cx<Self>) {
         self.workers.on_tick(None, cx);
+        self.advance(cx);
     }
 }
 
@@ -219,17 +231,6 @@ impl Dispatcher {
         }
     }
 
-    fn stop_cancelled_attempts(&mut self, snapshot: &ReservedSnapshot) {
-        let is_cancelled = |attempt: &AttemptId| {
-            let phase = self.store.peek_status(snapshot, attempt.job).map(|status| status.phase);
-            matches!(phase, Some(Phase::Running { decision: Some(Decision::Cancelled), .. }))
-        };
-        let cancelled: Vec<_> = self.workers.roster.attempts().filter(is_cancelled).collect();
-        for attempt in cancelled {
-            self.workers.roster.cancel(attempt);
-        }
-    }
-
     /// Begins a step if there is anything to commit, and otherwise waits for a reason to look again.
     fn advance(&mut self, cx: &Cx<Self>) {
         if let Some(head) = self.head.take() {
@@ -243,6 +244,8 @@ impl Dispatcher {
                 cx.task(
                     async move { Committed(tables.transaction(|tx| store.step(tx, &step)).await) },
                 );
+            } else if self.is_retiring && !self.workers.roster.expects_outcomes() {
+                cx.stop(ExitReason::Normal);
             } else {
                 self.wait(&step, &snapshot, cx);
                 self.head = Some(head);
@@ -254,10 +257,11 @@ impl Dispatcher {
     fn plan(&mut self, head: &Head, snapshot: &ReservedSnapshot, node: &Node) -> Step {
         let now = node.platform().wall_clock();
         let controls = self.store.peek_controls(snapshot);
-        if controls.requests != head.answered {
-            self.stop_cancelled_attempts(snapshot);
+        for job in self.store.cancelled_jobs(snapshot) {
+            self.workers.roster.cancel_job(job);
         }
-        let mut head = Head { answered: controls.requests, ..head.clone() };
+        let mut head =
+            Head { answered: controls.requests, is_leaving: node.is_leaving(), ..head.clone() };
         let roster = &mut self.workers.roster;
         let ended = roster.take_ended(STEP_JOBS_MAX);
         let mut room = self.settings.limit.saturating_sub(roster.unrecorded_len());
@@ -267,15 +271,17 @@ impl Dispatcher {
             head.bucket_full_at = head.bucket_full_at.min(rate.clamp(head.bucket_full_at, now));
             room = room.min(rate.available(head.bucket_full_at, now));
         }
-        let count_max = if controls.is_paused { 0 } else { room.min(STEP_JOBS_MAX) };
+        let count_max =
+            if controls.is_paused || self.is_retiring { 0 } else { room.min(STEP_JOBS_MAX) };
         let due_jobs = |function: &str| self.store.due_jobs(snapshot, function, micros(now));
+        let random = node.platform().random();
         Step {
             head,
             now,
-            random: node.platform().random(),
+            random,
             rate,
             ended,
-            picks: pick(roster.offers(), count_max, due_jobs),
+            picks: pick(roster.offers(), count_max, random, due_jobs),
             expired: self.store.expired_jobs(snapshot, micros(now)).take(STEP_JOBS_MAX).collect(),
             is_full: self.store.is_full(snapshot),
         }

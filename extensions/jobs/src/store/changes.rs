@@ -11,10 +11,14 @@ use crate::proto::wire::AttemptId;
 
 const QUEUES_MAX: usize = 256;
 
+/// If a cron job skips an occurrence that is this far ahead, its due time comes from a wrong clock.
+const CLOCK_ERROR: Micros = 2 * 24 * 60 * 60 * 1_000_000;
+
 /// A job that is to be added.
 #[derive(Debug)]
 pub(crate) struct Addition {
     pub(crate) id: JobId,
+    pub(crate) created_at: Micros,
     pub(crate) spec: Spec,
     pub(crate) status: Status,
     pub(crate) on_key_taken: OnKeyTaken,
@@ -43,7 +47,7 @@ impl Store {
     /// Returns the id of the new job, or of the job that has its key. Reads no row that the dispatcher writes often, unless
     /// the key is taken.
     pub(crate) fn add(&self, tx: &mut Tx<'_>, addition: &Addition) -> Result<JobId, TableError> {
-        let Addition { id, ref spec, ref status, on_key_taken } = *addition;
+        let Addition { id, ref spec, ref status, on_key_taken, .. } = *addition;
         self.register(tx)?;
         if self.status(tx, id)?.is_some() {
             return Ok(id);
@@ -52,16 +56,13 @@ impl Store {
         let other = key.map(|key| self.holder_with_status(tx, key)).transpose()?.flatten();
         match other {
             Some((other, _)) if on_key_taken == OnKeyTaken::KeepOther => return Ok(other),
-            Some((other, before))
-                if spec.options.schedule.is_some()
-                    && self.options(tx, other)?.schedule == spec.options.schedule =>
-            {
+            Some((other, before)) if spec.options.schedule.is_some() => {
                 return self.redeclare(tx, other, &before, addition).map(|()| other);
             }
             Some((other, before)) if before.phase == Phase::Waiting => {
                 self.delete(tx, other, &before)?;
             }
-            // A running job loses only its key. Its successor is not refused, since a job may schedule its own.
+            // A running job is deleted when its attempt ends. Its successor is not refused, since a job may schedule its own.
             Some(_) => {}
             None => self.check_room(tx)?,
         }
@@ -81,16 +82,29 @@ impl Store {
         Ok(self.status(tx, id)?.map(|status| (id, status)))
     }
 
-    /// Updates a cron job whose schedule is unchanged. It keeps its due time, so a restart neither skips nor repeats a run.
+    /// Updates a cron job in place, so that its runs do not overlap. With the same schedule it keeps its due time, so a restart
+    /// neither skips nor repeats a run.
     fn redeclare(
         &self,
         tx: &mut Tx<'_>,
         id: JobId,
         before: &Status,
-        Addition { spec, status, .. }: &Addition,
+        Addition { spec, status, created_at, .. }: &Addition,
     ) -> Result<(), TableError> {
         let function = status.function.clone();
-        let after = Status { function, priority: status.priority, ..before.clone() };
+        let mut after = Status { function, priority: status.priority, ..before.clone() };
+        let schedule = &spec.options.schedule;
+        let horizon = schedule
+            .as_ref()
+            .and_then(|it| it.next_after(created_at.saturating_add(CLOCK_ERROR)).ok());
+        if self.options(tx, id)?.schedule != *schedule || horizon.is_some_and(|it| it < before.due)
+        {
+            if before.phase == Phase::Waiting {
+                after = Status { due: status.due, is_delayed: true, failures: 0, ..after };
+            } else {
+                after.due = *created_at;
+            }
+        }
         self.specs.set(tx, &id.to_bytes(), Some(encode(spec)))?;
         self.set_status(tx, id, Some(before), Some(&after))
     }
@@ -116,7 +130,7 @@ impl Store {
         }
         self.release_key(tx, id, &options)?;
         self.decide(tx, id, status, Decision::Cancelled)?;
-        self.request_attention(tx).map(|_| true)
+        self.cancelled.set(tx, &id.to_bytes(), Some(Vec::new())).map(|()| true)
     }
 
     /// Marks a job as done, if the attempt is its current one.
@@ -159,14 +173,22 @@ impl Store {
             Phase::Waiting => before.failures,
             Phase::Dead => 0,
         };
-        if let Some(key) = self.options(tx, id)?.key
-            && self.holder(tx, &key)?.is_none()
-        {
-            self.keys.set(tx, &encode(&key), Some(id.to_bytes().to_vec()))?;
-        }
+        self.take_key_back(tx, id)?;
         let phase = Phase::Waiting;
         let after = Status { phase, due: now, is_delayed: false, failures, ..before.clone() };
         self.set_status(tx, id, Some(&before), Some(&after)).map(|()| true)
+    }
+
+    /// If another job has the key by now, this job continues without one. Otherwise it would count as replaced.
+    fn take_key_back(&self, tx: &mut Tx<'_>, id: JobId) -> Result<(), TableError> {
+        let Some(key) = self.options(tx, id)?.key else { return Ok(()) };
+        if self.holder(tx, &key)?.is_none_or(|holder| holder == id) {
+            return self.keys.set(tx, &encode(&key), Some(id.to_bytes().to_vec()));
+        }
+        let mut spec = self.spec(tx, id)?;
+        spec.options.key = None;
+        spec.options.schedule = None;
+        self.specs.set(tx, &id.to_bytes(), Some(encode(&spec)))
     }
 
     pub(crate) fn set_paused(&self, tx: &mut Tx<'_>, is_paused: bool) -> Result<(), TableError> {

@@ -64,7 +64,8 @@ impl Store {
 
     /// A number that changes with every row that can give the dispatcher something to do.
     pub(crate) fn version(&self, snapshot: &ReservedSnapshot) -> u64 {
-        snapshot.stats(&self.waiting).version.max(snapshot.stats(&self.meta).version)
+        let tables = [&self.waiting, &self.cancelled, &self.meta];
+        tables.into_iter().map(|table| snapshot.stats(table).version).fold(0, u64::max)
     }
 
     pub(crate) fn is_full(&self, snapshot: &ReservedSnapshot) -> bool {
@@ -81,6 +82,15 @@ impl Store {
     pub(crate) fn running_jobs(&self, snapshot: &ReservedSnapshot) -> Vec<JobId> {
         let rows = snapshot.within(&self.running, Span::default());
         rows.filter_map(|row| JobId::at_end_of(row.key())).collect()
+    }
+
+    pub(crate) fn cancelled_jobs(
+        &self,
+        snapshot: &ReservedSnapshot,
+    ) -> impl Iterator<Item = JobId> + use<> {
+        snapshot
+            .within(&self.cancelled, Span::default())
+            .filter_map(|row| JobId::at_end_of(row.key()))
     }
 
     fn lane(

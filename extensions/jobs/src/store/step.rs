@@ -6,9 +6,9 @@ use starlings_runtime::AnyPid;
 use starlings_runtime::service::splitmix64;
 use starlings_tables::{TableError, Tx};
 
-use super::{CONTROLS, Controls, HEAD, Head, Spec, Store, encode, missing_spec, read};
+use super::{CONTROLS, Controls, HEAD, Head, Spec, Store, encode, read};
 use crate::proto::id::JobId;
-use crate::proto::lifecycle::{Circumstances, Options, Phase, Recurrence, Status};
+use crate::proto::lifecycle::{Circumstances, Phase, Recurrence, Status};
 use crate::proto::micros;
 use crate::proto::picking::Pick;
 use crate::proto::rate::Rate;
@@ -74,6 +74,7 @@ impl Store {
             serial: dispatcher.serial(),
             answered,
             bucket_full_at: before.map_or(0, |head| head.bucket_full_at),
+            is_leaving: false,
         };
         self.meta.set(tx, HEAD, Some(encode(&head))).map(|()| Some(head))
     }
@@ -82,6 +83,7 @@ impl Store {
     pub(crate) fn step(&self, tx: &mut Tx<'_>, step: &Step) -> Result<Stepped, TableError> {
         let is_own = |it: &Head| it.epoch == step.head.epoch && it.node == step.head.node;
         let before = read(&self.meta, tx, HEAD)?.filter(is_own).ok_or(TableError::Replaced)?;
+        self.check_format(tx)?;
         let mut stepped = Stepped { head: step.head.clone(), claims: Vec::new(), died: Vec::new() };
         let mut random = step.random;
         for ended in &step.ended {
@@ -132,35 +134,30 @@ impl Store {
             |it: &Status| it.attempt == attempt.number && matches!(it.phase, Phase::Running { .. });
         let Some(before) = self.status(tx, id)?.filter(is_current) else { return Ok(None) };
         let options = self.options(tx, id)?;
-        let circumstances = Circumstances {
-            now: micros(now),
-            failures_max: options.failures_max,
-            recurrence: self.recurrence(tx, id, &before, &options)?,
-            random,
+        let has_key = options
+            .key
+            .as_ref()
+            .map_or(Ok(true), |key| self.holder(tx, key).map(|it| it == Some(id)))?;
+        let recurrence = match &options.schedule {
+            _ if !has_key => Ok(Recurrence::Over),
+            Some(schedule) => schedule.next_after(before.due).map(Recurrence::Next),
+            None => Ok(Recurrence::Once),
         };
-        let Some(after) = before.after(outcome, circumstances) else {
+        let (now, failures_max) = (micros(now), options.failures_max);
+        let after = match recurrence {
+            Ok(recurrence) => {
+                before.after(outcome, Circumstances { now, failures_max, recurrence, random })
+            }
+            // The schedule has ended, or a newer build has stored one that this build cannot read.
+            Err(error) => Some(before.dead(now, &error)),
+        };
+        let Some(after) = after else {
             return self.delete(tx, id, &before).map(|()| None);
         };
         if after.phase == Phase::Dead {
             self.release_key(tx, id, &options)?;
         }
         self.set_status(tx, id, Some(&before), Some(&after)).map(|()| Some(after))
-    }
-
-    fn recurrence(
-        &self,
-        tx: &mut Tx<'_>,
-        id: JobId,
-        status: &Status,
-        options: &Options,
-    ) -> Result<Recurrence, TableError> {
-        let Some((schedule, key)) = options.schedule.as_ref().zip(options.key.as_ref()) else {
-            return Ok(Recurrence::Once);
-        };
-        if self.holder(tx, key)? != Some(id) {
-            return Ok(Recurrence::Over);
-        }
-        Ok(schedule.next_after(status.due).map_or(Recurrence::Over, Recurrence::Next))
     }
 
     /// Returns `None` if the job has changed since it was picked.
@@ -174,14 +171,14 @@ impl Store {
         let now = micros(now);
         let is_due = |it: &Status| it.phase == Phase::Waiting && (!it.is_delayed || it.due <= now);
         let Some(before) = self.status(tx, job)?.filter(is_due) else { return Ok(None) };
-        let Spec { options, args } =
-            read(&self.specs, tx, &job.to_bytes())?.ok_or_else(|| missing_spec(job))?;
+        let Spec { options, args } = self.spec(tx, job)?;
         let after = before.claimed(worker.clone(), now, options.schedule.is_some());
         self.set_status(tx, job, Some(&before), Some(&after))?;
         let assignment = Assignment {
             attempt: AttemptId { job, number: after.attempt },
             function: after.function,
             args,
+            run: after.runs.wrapping_add(1),
             failures: after.failures,
             timeout_ms: options.timeout_ms,
         };

@@ -10,7 +10,7 @@ use starlings_runtime::{
     AnyPid, CallError, Cx, Escaped, ExitReason, Node, NodeId, Origin, PendingCall, Pid, Result,
     TaskDone, actor,
 };
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
 
 use super::Settings;
 use super::attempts::Attempts;
@@ -42,6 +42,8 @@ pub(super) struct WorkerActor {
     attempts: Attempts,
     session_number: u64,
     connection: Connection,
+    /// The node of the latest session.
+    last_peer: Option<NodeId>,
     /// Set when the node or the worker begins to shut down.
     is_draining: bool,
     stop_reason: Option<ExitReason>,
@@ -118,7 +120,10 @@ impl WorkerActor {
             is_remote: false,
         };
         (settings.on_start)(&node, &settings);
-        cx.task(leaving(node.clone()));
+        // The handlers that a drain waits for may need a pool, so its workers continue until they are stopped.
+        if matches!(settings.source, Source::Queue(_)) {
+            cx.task(leaving(node.clone()));
+        }
         cx.send_after(PROGRESS_INTERVAL, Timer::Progress);
         cx.node().at_stop(cx.pid().any(), move |reason| _ = node.notify(&me, Stop(reason.clone())));
         let worker = Self {
@@ -128,6 +133,7 @@ impl WorkerActor {
             attempts: Attempts::default(),
             session_number: 1,
             connection: Connection::detached(),
+            last_peer: None,
             is_draining: false,
             stop_reason: None,
         };
@@ -143,6 +149,7 @@ impl WorkerActor {
         }
         match result {
             Ok(Answer::Attached(route)) => {
+                self.last_peer = Some(route.node().clone());
                 let session = Session {
                     route,
                     is_reporting: false,
@@ -175,6 +182,9 @@ impl WorkerActor {
     }
 
     #[info]
+    fn redialled(&self, _done: TaskDone<()>) {}
+
+    #[info]
     fn elapsed(&mut self, timer: Timer, cx: &mut Cx<Self>) {
         match timer {
             Timer::Attach => self.attach(cx),
@@ -183,6 +193,8 @@ impl WorkerActor {
                 if let Connection::Attached(session) = &mut self.connection {
                     session.is_progress_due = true;
                     self.report(cx);
+                } else {
+                    self.redial(cx);
                 }
             }
             Timer::Interrupt => {
@@ -241,6 +253,16 @@ impl WorkerActor {
             };
             Answered { session, result: attach.await }
         });
+    }
+
+    /// After a long outage, the node's own delay between attempts to reconnect exceeds the lease of the running jobs.
+    fn redial(&self, cx: &Cx<Self>) {
+        if let Some(peer) = self.last_peer.clone().filter(|_| !self.attempts.is_empty()) {
+            let node = cx.node().clone();
+            cx.task(
+                async move { drop(timeout(PROGRESS_INTERVAL, node.connect(&peer, None)).await) },
+            );
+        }
     }
 
     fn detach(&mut self, lost: &Lost, cx: &Cx<Self>) {
@@ -323,6 +345,14 @@ impl Route {
         };
         let relay = node.on(gateway).named::<Relay>(gateway::NAME).await;
         relay.map(Self::Gateway).map_err(|error| Lost::Unreachable(format!("no gateway: {error}")))
+    }
+
+    fn node(&self) -> &NodeId {
+        match self {
+            Self::Direct(Endpoint::Queue(pid)) => pid.any().node(),
+            Self::Direct(Endpoint::Pool(pid)) => pid.any().node(),
+            Self::Gateway(relay) => relay.any().node(),
+        }
     }
 
     fn send(

@@ -15,7 +15,7 @@ use crate::proto::roster::MESSAGE_BYTES;
 use crate::proto::wire::{Assignment, AttemptId, Failure, Outcome, truncated};
 
 /// The most outcomes in one report.
-const REPORTED_MAX: usize = 1024;
+pub(crate) const REPORTED_MAX: usize = 1024;
 
 #[derive(Debug, Default)]
 pub(super) struct Attempts {
@@ -100,7 +100,7 @@ impl Attempts {
         let mut bytes = 0;
         let fits = |(_, outcome): &&(AttemptId, Outcome)| {
             let before = bytes;
-            bytes += if let Outcome::Succeeded(output) = outcome { output.bytes.len() } else { 0 };
+            bytes += outcome.size();
             before < MESSAGE_BYTES
         };
         self.outcomes.iter().take(REPORTED_MAX).take_while(fits).cloned().collect()

@@ -74,7 +74,7 @@ fn a_node_that_does_not_share_its_tables_is_refused() {
             Err(JobError::NotShared)
         ));
         let started = Supervisor::one_for_one().child(Queue::new(QUEUE).into_child()).start(&node);
-        assert!(started.await.unwrap_err().to_string().contains("does not share its tables"));
+        assert!(started.await.unwrap_err().to_string().contains("does not share the cluster"));
         Ok(())
     });
 }

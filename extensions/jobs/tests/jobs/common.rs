@@ -140,10 +140,19 @@ impl Cluster {
     }
 
     pub(crate) async fn start_voters(&self) -> Fallible {
+        self.start_voters_with(Vec::new()).await
+    }
+
+    /// Starts the voters with further children after the queue.
+    pub(crate) async fn start_voters_with(&self, workers: Vec<Worker>) -> Fallible {
+        let log = self.log.clone();
         let queue = self.declaration.clone();
         let startup = async move |builder: NodeBuilder| -> Fallible<Node> {
             let node = builder.tables(tables()).start().await?;
-            Supervisor::one_for_one().child(queue.clone().into_child()).start(&node).await?;
+            log.install(&node);
+            let supervisor = Supervisor::one_for_one().child(queue.clone().into_child());
+            let workers = workers.iter().cloned().map(Worker::into_child);
+            workers.fold(supervisor, starlings::SupervisorSpec::child).start(&node).await?;
             Ok(node)
         };
         for node in self.world.start(VOTERS, startup).await? {

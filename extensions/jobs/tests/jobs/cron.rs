@@ -69,9 +69,12 @@ fn long_runs_do_not_overlap_and_a_new_schedule_replaces_the_old_one() {
         cluster.worker("w", 4).await?;
         cluster.add(1, Sleep(secs(45))).cron("tick", EVERY_20_S, "UTC").await?;
         sleep_until(&cluster, 70).await;
-        cluster.add(2, Succeed).cron("tick", "*/2 * * * *", "UTC").await?;
-        sleep_until(&cluster, 150).await;
-        assert_eq!((cluster.log.labels(), seconds(&cluster)), (vec![1, 1, 2], vec![20, 65, 120]));
+        cluster.add(2, Succeed).cron("tick", "*/30 * * * * *", "UTC").await?;
+        sleep_until(&cluster, 130).await;
+        assert_eq!(
+            (cluster.log.labels(), seconds(&cluster)),
+            (vec![1, 1, 2, 2], vec![20, 65, 110, 120])
+        );
         Ok(())
     });
 }
@@ -103,6 +106,35 @@ fn a_clock_that_goes_back_repeats_no_occurrence() {
             sleep(secs(5)).await;
             assert_eq!(cluster.log.runs().len(), runs);
         }
+        Ok(())
+    });
+}
+
+#[test]
+fn declaring_a_job_again_repairs_the_due_time_from_a_wrong_clock() {
+    simulate(async |world| {
+        let cluster = Cluster::start(&world).await?;
+        cluster.worker("w", 4).await?;
+        cluster.add(1, Succeed).cron("tick", EVERY_20_S, "UTC").await?;
+        let dispatcher = cluster.dispatcher().await;
+        world.set_clock(&dispatcher, world.now() + 365 * DAY);
+        cluster.log.until(1).await;
+        world.set_clock(&dispatcher, world.now());
+        sleep(secs(5)).await;
+        cluster.add(2, Succeed).cron("tick", EVERY_20_S, "UTC").await?;
+        assert_eq!(cluster.log.until(2).await[1].label, 2);
+        Ok(())
+    });
+}
+
+#[test]
+fn a_schedule_that_has_ended_leaves_a_dead_job() {
+    simulate(async |world| {
+        let cluster = Cluster::start(&world).await?;
+        cluster.worker("w", 4).await?;
+        let id = cluster.add(1, Succeed).cron("once", "20 0 0 1 1 * 2030", "UTC").await?;
+        cluster.until_empty().await;
+        assert!(cluster.status(id).await.error.unwrap().contains("matches no future time"));
         Ok(())
     });
 }

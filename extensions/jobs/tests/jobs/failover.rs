@@ -1,11 +1,12 @@
 //! Lost workers, lost dispatchers and cut links.
 
 use starlings::prelude::*;
+use starlings_jobs::prelude::*;
 use starlings_testing::World;
 use tokio::time::{Instant, sleep};
 
 use crate::common::Task::{Sleep, Succeed};
-use crate::common::{Cluster, DAY, secs, simulate};
+use crate::common::{Cluster, DAY, QUEUE, secs, simulate, work};
 
 /// See graphile/worker#222 and oban-bg/oban#603.
 // promise: job.lease
@@ -107,7 +108,7 @@ fn a_running_job_outlasts_the_loss_of_the_quorum() {
 }
 
 #[test]
-fn a_cut_link_between_two_candidates_causes_no_duel() {
+fn a_cut_link_between_two_candidates_causes_no_duel_even_with_slow_disks() {
     simulate(async |world| {
         let cluster = Cluster::start(&world).await?;
         cluster.worker("w", 1).await?;
@@ -120,6 +121,9 @@ fn a_cut_link_between_two_candidates_causes_no_duel() {
         }
         let is_third = |node: &Node| !is_leader(node) && node.name() != dispatcher.name();
         world.partition(&[&dispatcher], &[&cluster.voters().into_iter().find(is_third).unwrap()]);
+        for node in cluster.voters() {
+            world.slow_disk(&node, secs(1) / 2..=secs(7) / 10);
+        }
         for _ in 0..60 {
             sleep(secs(1)).await;
             assert_eq!(cluster.dispatcher().await.name(), dispatcher.name());
@@ -163,6 +167,33 @@ fn a_worker_that_shuts_down_finishes_short_jobs_and_returns_long_ones_without_a_
         assert_eq!(cluster.log.labels(), [1, 2, 2]);
         let second = cluster.log.runs().remove(2);
         assert!(second.failures == 0 && second.began < stopped_at + secs(1), "{second:?}");
+        Ok(())
+    });
+}
+
+#[test]
+fn a_shutdown_of_all_nodes_repeats_no_finished_job_and_fails_no_interrupted_one() {
+    simulate(async |world| {
+        let cluster = Cluster::start(&world).await?;
+        let worker = Worker::of(QUEUE).job(work).slots(2);
+        let restart = async || {
+            let stop = |node: Node| world.spawn(async move { node.shutdown().await });
+            for stopping in world.nodes().into_iter().map(stop).collect::<Vec<_>>() {
+                stopping.await.unwrap();
+            }
+            cluster.start_voters_with(vec![worker.clone()]).await?;
+            cluster.worker_of("w", worker.clone()).await
+        };
+        restart().await?;
+        for label in 0..8 {
+            let time = if label == 7 { secs(20) } else { secs(1 + u64::from(label) / 2) };
+            cluster.add(label, Sleep(time)).max_failures(1).await?;
+        }
+        cluster.log.until(8).await;
+        restart().await?;
+        cluster.until_empty().await;
+        assert_eq!(cluster.log.labels()[8..], [7]);
+        assert!(cluster.queue().dead_jobs(9).await?.is_empty());
         Ok(())
     });
 }

@@ -22,6 +22,7 @@ struct Site {
     inner: Node,
     remote: Node,
     outer: Node,
+    gateway: Pid<Supervisor>,
     log: Log,
 }
 
@@ -33,11 +34,12 @@ async fn start() -> Fallible<Site> {
         .child(Queue::new(QUEUE).into_child())
         .child(Queue::new("secret").into_child())
         .child(Pool::new("hosts").into_child())
-        .child(Gateway::on(outer.clone()).queues([QUEUE]).pools(["hosts"]).into_child())
         .start(&inner)
         .await?;
+    let gateway = Gateway::on(outer.clone()).queues([QUEUE]).pools(["hosts"]).into_child();
+    let gateway = Supervisor::one_for_one().child(gateway).start(&inner).await?;
     let remote = outside("far@h2").hidden().keep_connected("gate@h1", outer.address().unwrap());
-    let site = Site { inner, remote: remote.start().await?, outer, log: Log::default() };
+    let site = Site { inner, remote: remote.start().await?, outer, gateway, log: Log::default() };
     site.log.install(&site.remote);
     Ok(site)
 }
@@ -67,7 +69,7 @@ async fn a_remote_worker_gets_the_jobs_of_the_listed_queues_and_pools_only() -> 
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_job_continues_while_the_connection_is_cut_and_restored() -> Fallible {
-    let Site { inner, remote, outer, log } = start().await?;
+    let Site { inner, remote, outer, log, .. } = start().await?;
     Supervisor::one_for_one().child(worker(QUEUE)).start(&remote).await?;
     let id = inner.queue(QUEUE).add(work, (1, Sleep(secs(1)))).await?;
     log.until(1).await;
@@ -92,5 +94,17 @@ async fn a_thousand_workers_attach_at_once() -> Fallible {
         inner.queue(QUEUE).add(work, (label, Succeed)).await?;
     }
     assert_eq!(log.until(100).await.len(), 100);
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_gateway_that_stops_lets_running_jobs_finish() -> Fallible {
+    let Site { inner, remote, log, gateway, .. } = start().await?;
+    Supervisor::one_for_one().child(worker(QUEUE)).start(&remote).await?;
+    let id = inner.queue(QUEUE).add(work, (1, Sleep(secs(1) / 4))).await?;
+    log.until(1).await;
+    inner.stop(&gateway, ExitReason::Shutdown);
+    inner.monitor(&gateway).await;
+    assert_eq!(inner.queue(QUEUE).status(id).await?, None);
     Ok(())
 }

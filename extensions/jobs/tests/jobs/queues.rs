@@ -85,6 +85,20 @@ fn a_key_belongs_to_one_unfinished_job() {
 }
 
 #[test]
+fn a_running_job_that_is_replaced_is_not_retried() {
+    simulate(async |world| {
+        let cluster = Cluster::start(&world).await?;
+        cluster.worker("w", 1).await?;
+        cluster.add(1, Sleep(DAY)).timeout(secs(5)).replace("k").await?;
+        cluster.log.until(1).await;
+        cluster.add(2, Succeed).replace("k").await?;
+        cluster.until_empty().await;
+        assert_eq!(cluster.log.labels(), [1, 2]);
+        Ok(())
+    });
+}
+
+#[test]
 fn adding_a_clone_adds_nothing() {
     simulate(async |world| {
         let cluster = Cluster::start(&world).await?;

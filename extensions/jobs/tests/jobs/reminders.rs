@@ -73,8 +73,8 @@ impl Alarm {
     }
 }
 
-fn reminders() -> ChildSpec {
-    Reminders::new().deliver(|alarm: Ref<Alarm>, it| alarm.due(it)).into_child()
+fn reminders(slots: usize) -> ChildSpec {
+    Reminders::new().deliver(|alarm: Ref<Alarm>, it| alarm.due(it)).slots(slots).into_child()
 }
 
 async fn start(world: &World, log: &Log, has_actors: bool) -> Fallible<[Node; 3]> {
@@ -83,7 +83,8 @@ async fn start(world: &World, log: &Log, has_actors: bool) -> Fallible<[Node; 3]
         let node = builder.tables(tables()).start().await?;
         node.ready().await;
         log.install(&node);
-        let mut supervisor = Supervisor::one_for_one().child(reminders());
+        let mut supervisor =
+            Supervisor::one_for_one().child(reminders(if has_actors { 256 } else { 2 }));
         if has_actors {
             let keyed = Keyed::<Alarm>::by(|_| ()).idle(secs(2)).into_child("alarms");
             supervisor = supervisor.child(keyed).child(spec::<Alarm>(()).cluster_name("alarm"));
@@ -117,6 +118,23 @@ fn a_reminder_can_be_replaced_cancelled_and_set_again_by_its_own_handler() {
 }
 
 #[test]
+fn a_reminder_that_its_failing_handler_has_replaced_does_not_outlive_a_cancellation() {
+    simulate(async |world| {
+        let log = Log::default();
+        let [node, ..] = start(&world, &log, true).await?;
+        let alarm = node.names().get::<Alarm>("alarm");
+        alarm.fail(99).await?;
+        alarm.set("again".into(), secs(1), 1000).await??;
+        log.until(5).await;
+        sleep(secs(1) / 2).await;
+        assert!(alarm.cancel("again".into()).await?);
+        sleep(secs(60)).await;
+        assert_eq!(log.labels(), [1000, 999, 998, 997, 996]);
+        Ok(())
+    });
+}
+
+#[test]
 fn a_failed_handler_gets_the_reminder_again() {
     simulate(async |world| {
         let log = Log::default();
@@ -131,22 +149,29 @@ fn a_failed_handler_gets_the_reminder_again() {
 }
 
 #[test]
-fn a_reminder_without_a_host_waits_and_counts_no_failure() {
+fn a_reminder_without_a_host_waits_without_failures_and_delays_no_other() {
     simulate(async |world| {
         let log = Log::default();
         let nodes = start(&world, &log, true).await?;
-        nodes[0].keyed::<Alarm>("alarms").get("k").set("first".into(), secs(9), 1).await??;
-        nodes[0].names().get::<Alarm>("alarm").set("first".into(), secs(9), 1).await??;
+        for key in 0..20 {
+            let alarm = nodes[0].keyed::<Alarm>("alarms").get(key.to_string());
+            alarm.set("first".into(), secs(9), 1).await??;
+        }
+        nodes[0].names().get::<Alarm>("alarm").set("first".into(), secs(30), 2).await??;
         for node in nodes {
             world.kill(&node);
         }
         let [node, ..] = start(&world, &log, false).await?;
-        sleep(secs(120)).await;
+        Supervisor::one_for_one()
+            .child(spec::<Alarm>(()).cluster_name("alarm"))
+            .start(&node)
+            .await?;
+        until(secs(32), async || log.labels() == [2]).await?;
+        sleep(secs(90)).await;
         let keyed = Keyed::<Alarm>::by(|_| ()).into_child("alarms");
-        let singleton = spec::<Alarm>(()).cluster_name("alarm");
-        Supervisor::one_for_one().child(keyed).child(singleton).start(&node).await?;
+        Supervisor::one_for_one().child(keyed).start(&node).await?;
         // After failures, the delay would have grown to a minute.
-        until(secs(7), async || log.labels() == [1, 1]).await?;
+        until(secs(20), async || log.runs().len() == 21).await?;
         Ok(())
     });
 }
@@ -205,9 +230,9 @@ async fn a_reminder_needs_a_declaration_a_lasting_name_and_a_valid_name() -> Fal
     let refusal = singleton.set("it".into(), secs(1), 1).await?;
     assert_eq!(refusal, Err(JobError::NotDeclared.to_string()));
 
-    Supervisor::one_for_one().child(reminders()).start(&node).await?;
+    Supervisor::one_for_one().child(reminders(1)).start(&node).await?;
     let refusal = node.spawn::<Alarm>(()).await?.set("it".into(), secs(1), 1).await?;
-    assert_eq!(refusal, Err(JobError::NoSuccessor.to_string()));
+    assert_eq!(refusal, Err(JobError::Anonymous.to_string()));
     assert!(singleton.set(String::new(), secs(1), 1).await?.unwrap_err().contains("invalid name"));
     assert_eq!(singleton.set("it".into(), Duration::MAX, 1).await?, Ok(()));
     Ok(())

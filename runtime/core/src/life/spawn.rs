@@ -174,6 +174,13 @@ impl<A: Actor> Spawn<A> {
         })
     }
 
+    /// Exempts the actor from the stop of all unsupervised actors at a shutdown. The caller must stop it in its own turn.
+    #[doc(hidden)]
+    pub const fn stopped_by_owner(mut self) -> Self {
+        self.options.supervised = true;
+        self
+    }
+
     /// Links the child to its parent, the actor that spawns it. This has no effect if the spawn has no parent.
     pub fn linked(mut self) -> Self {
         self.options.link = true;

@@ -7,12 +7,12 @@ use super::process::{Process, STREAMS};
 use super::{goes_on, messages};
 
 /// Two uniquely named namespaces, which are deleted on drop.
-struct Namespaces {
-    names: [String; 2],
+pub(super) struct Namespaces {
+    pub(super) names: [String; 2],
 }
 
 /// The two ends of the cable.
-const ADDRESSES: [&str; 2] = ["10.213.0.1", "10.213.0.2"];
+pub(super) const ADDRESSES: [&str; 2] = ["10.213.0.1", "10.213.0.2"];
 
 /// Runs `ip` with these arguments, and returns its error output if it fails.
 fn ip(words: &str) -> Result<(), String> {
@@ -24,9 +24,9 @@ fn ip(words: &str) -> Result<(), String> {
 
 impl Namespaces {
     /// Fails if the system lacks network namespaces or does not permit creating them.
-    fn new() -> Result<Self, String> {
+    pub(super) fn new(test: &str) -> Result<Self, String> {
         let id = std::process::id();
-        let names = ["a", "b"].map(|end| format!("starlings-{id}-{end}"));
+        let names = ["a", "b"].map(|end| format!("starlings-{id}-{test}-{end}"));
         let namespaces = Self { names };
         let [a, b] = &namespaces.names;
         ip(&format!("netns add {a}"))?;
@@ -35,6 +35,7 @@ impl Namespaces {
         for (name, address) in namespaces.names.iter().zip(ADDRESSES) {
             ip(&format!("-n {name} address add {address}/24 dev cable"))?;
             ip(&format!("-n {name} link set cable up"))?;
+            ip(&format!("-n {name} link set lo up"))?;
         }
         Ok(namespaces)
     }
@@ -62,7 +63,7 @@ impl Drop for Namespaces {
 /// once it is plugged in again, and the oracle finds no violation.
 #[test]
 fn nodes_whose_cable_is_pulled_give_each_other_up_and_meet_again() {
-    let namespaces = match Namespaces::new() {
+    let namespaces = match Namespaces::new("cable") {
         Ok(namespaces) => namespaces,
         Err(why) => return starlings_tests::skip(format!("no network namespaces here: {why}")),
     };

@@ -16,6 +16,7 @@ fn running(failures: u32) -> Status {
         attempt: 7,
         failures,
         error: None,
+        runs: 0,
     }
 }
 

@@ -23,6 +23,7 @@ fn assign(roster: &mut Roster, id: &WorkerId, job: u64) {
         attempt: attempt(job),
         function: "f".to_owned(),
         args: Payload::default(),
+        run: 1,
         failures: 0,
         timeout_ms: 60_000,
     };
@@ -118,4 +119,23 @@ fn the_number_of_workers_is_limited() {
     }
     assert!(matches!(attach(&mut roster, &worker("x"), 1, &[]), Err(Refusal::Denied(_))));
     assert_eq!(attach(&mut roster, &worker("0"), 2, &[]), Ok(()));
+}
+
+#[test]
+fn a_pool_runs_again_only_what_a_worker_has_never_fetched() {
+    let (roster, a) = busy();
+    let mut roster = Roster { is_unfenced: true, ..roster };
+    attach(&mut roster, &a, 2, &[1]).unwrap();
+    assert_eq!(ended(&mut roster), [(attempt(3), false), (attempt(2), true)]);
+}
+
+#[test]
+fn remote_workers_cannot_lock_out_those_of_the_cluster() {
+    let mut roster = Roster::default();
+    let remote = |serial| WorkerId { serial, is_remote: true, ..worker("far") };
+    for serial in 0..WORKERS_MAX as u64 {
+        attach(&mut roster, &remote(serial), 1, &[]).unwrap();
+    }
+    assert!(attach(&mut roster, &remote(u64::MAX), 1, &[]).is_err());
+    attach(&mut roster, &worker("near"), 1, &[]).unwrap();
 }

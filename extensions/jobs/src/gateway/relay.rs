@@ -1,0 +1,233 @@
+//! The actor on the outer node. It trusts nothing in a request: it checks the sizes, and replaces the worker's id.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use starlings_runtime::{
+    AnyPid, CallError, Cx, Down, ExitReason, Node, Origin, Reply, Result, TaskDone, actor,
+};
+
+use crate::endpoint::{Endpoint, Source};
+use crate::error::JobError;
+use crate::pool::VALUE_BYTES_MAX;
+use crate::proto::roster::{FUNCTIONS_MAX, MESSAGE_BYTES, SLOTS_MAX, WORKERS_MAX};
+use crate::proto::wire::{Attach, AttemptId, Body, Refusal, Report, Request, Response, WorkerId};
+use crate::worker::REPORTED_MAX;
+
+/// The most calls that are under way. A worker has two, and two more of an earlier session.
+const CALLS_MAX: usize = 4 * WORKERS_MAX;
+
+/// The most attempts that a worker can have: those that are running, and those whose outcomes are not acknowledged.
+const ATTEMPTS_MAX: usize = 4 * SLOTS_MAX;
+
+#[derive(Debug)]
+pub(crate) struct Relay {
+    inner: Node,
+    owner: AnyPid,
+    allowed: BTreeSet<Source>,
+    /// By the worker's pid.
+    sessions: BTreeMap<AnyPid, Session>,
+    calls: usize,
+    is_closing: bool,
+}
+
+#[derive(Debug)]
+struct Session {
+    worker: WorkerId,
+    number: u64,
+    endpoint: Endpoint,
+    /// The attempts whose outcomes the dispatcher has not acknowledged.
+    attempts: BTreeSet<AttemptId>,
+}
+
+/// Tells the relay to pass on no more jobs, and to exit when its workers have reported theirs.
+#[derive(Debug)]
+pub(super) struct Close;
+
+#[derive(Debug)]
+struct Answered {
+    worker: AnyPid,
+    reported: Vec<AttemptId>,
+    response: Response,
+    reply: Reply<Response>,
+}
+
+#[actor(name = "starlings.gateway", spawnable = false, capacity = 65_536, crate = starlings_runtime)]
+impl Relay {
+    fn init(inner: Node, owner: AnyPid, allowed: BTreeSet<Source>) -> Self {
+        Self { inner, owner, allowed, sessions: BTreeMap::new(), calls: 0, is_closing: false }
+    }
+
+    #[call]
+    fn relay(
+        &mut self,
+        from: Origin,
+        source: Source,
+        mut request: Request,
+        reply: Reply<Response>,
+        cx: &mut Cx<Self>,
+    ) {
+        let Some(from) = from.instance().filter(|_| self.calls < CALLS_MAX) else {
+            return reply.fail(CallError::Overloaded);
+        };
+        let pid = cx.node().bind(&AnyPid::unbound(from.clone(), request.worker.serial));
+        request.worker = WorkerId {
+            // The workers of different gateways may have the same names.
+            node: format!("{} via {}", from.node, cx.node().name()),
+            incarnation: from.incarnation.0,
+            serial: pid.serial(),
+            is_remote: true,
+        };
+        let endpoint = match self.endpoint_for(&pid, &source, &request, cx) {
+            Ok(endpoint) => endpoint,
+            Err(refusal) => return reply.send(Err(refusal)),
+        };
+        let mut reported = Vec::new();
+        match &mut request.body {
+            Body::Attach(attach) if self.is_closing => attach.slots = 0,
+            Body::Report(report) => reported.extend(report.outcomes.iter().map(|(id, _)| *id)),
+            Body::Attach(_) | Body::Poll => {}
+        }
+        // Sent from the actor, so that the notice of a lost worker cannot overtake it.
+        let call = endpoint.send(self.owner.clone(), request);
+        self.calls += 1;
+        cx.task(async move {
+            let response = call.await.unwrap_or(Err(Refusal::Detached));
+            Answered { worker: pid, reported, response, reply }
+        });
+    }
+
+    #[info]
+    fn answered(&mut self, done: TaskDone<Answered>, cx: &mut Cx<Self>) -> Result<()> {
+        let Answered { worker, reported, mut response, reply } = done.result?;
+        self.calls -= 1;
+        if let (Some(session), Ok(orders)) = (self.sessions.get_mut(&worker), &response) {
+            session.attempts.extend(orders.start.iter().map(|it| it.attempt));
+            for attempt in &reported {
+                session.attempts.remove(attempt);
+            }
+            // Only a worker that reports nothing can get here. Attaching again resets the list.
+            if session.attempts.len() > ATTEMPTS_MAX {
+                session.attempts.clear();
+                response = Err(Refusal::Detached);
+            }
+        }
+        reply.send(response);
+        self.exit_if_closed(cx);
+        Ok(())
+    }
+
+    #[info]
+    fn down(&mut self, down: Down, cx: &mut Cx<Self>) {
+        if let Some(Session { worker, number, endpoint, .. }) = self.sessions.remove(&down.pid) {
+            endpoint.note_lost(worker, number, down.reason != ExitReason::NoConnection);
+        }
+        self.exit_if_closed(cx);
+    }
+
+    #[info]
+    fn asked_to_close(&mut self, _close: Close, cx: &mut Cx<Self>) {
+        self.is_closing = true;
+        let withdraw = |Session { worker, number, endpoint, .. }: &Session| {
+            let body = Body::Report(Report { is_draining: true, ..Report::default() });
+            endpoint.send(
+                self.owner.clone(),
+                Request { worker: worker.clone(), session: *number, body },
+            )
+        };
+        let calls: Vec<_> = self.sessions.values().map(withdraw).collect();
+        cx.task(async move {
+            for call in calls {
+                let _ = call.await;
+            }
+            Close
+        });
+    }
+
+    #[info]
+    fn offers_withdrawn(&self, _done: TaskDone<Close>, cx: &mut Cx<Self>) {
+        self.exit_if_closed(cx);
+    }
+}
+
+impl Relay {
+    fn exit_if_closed(&self, cx: &Cx<Self>) {
+        if self.is_closing && self.sessions.values().all(|session| session.attempts.is_empty()) {
+            cx.stop(ExitReason::Shutdown);
+        }
+    }
+
+    fn endpoint_for(
+        &mut self,
+        pid: &AnyPid,
+        source: &Source,
+        request: &Request,
+        cx: &Cx<Self>,
+    ) -> Result<Endpoint, Refusal> {
+        if !self.allowed.contains(source) {
+            let why = format!("the gateway does not list this {}", source.kind());
+            return Err(Refusal::Denied(why));
+        }
+        check_sizes(&request.body).map_err(|error| Refusal::Denied(error.to_string()))?;
+        let known = self.sessions.get(pid);
+        let Body::Attach(attach) = &request.body else {
+            return known.map(|session| session.endpoint.clone()).ok_or(Refusal::Detached);
+        };
+        let endpoint = Endpoint::find(&self.inner, source).ok_or(Refusal::Detached)?;
+        match known {
+            Some(earlier) if earlier.number >= request.session => return Err(Refusal::Detached),
+            // If the new request is lost, or goes to another dispatcher, nothing else would end the earlier session.
+            Some(earlier) => {
+                earlier.endpoint.note_lost(earlier.worker.clone(), earlier.number, false);
+            }
+            None if self.sessions.len() >= WORKERS_MAX => {
+                return Err(Refusal::Denied(format!("the gateway has {WORKERS_MAX} workers")));
+            }
+            None => _ = cx.monitor(pid),
+        }
+        let session = Session {
+            worker: request.worker.clone(),
+            number: request.session,
+            endpoint: endpoint.clone(),
+            attempts: attach.attempts.iter().copied().collect(),
+        };
+        self.sessions.insert(pid.clone(), session);
+        Ok(endpoint)
+    }
+}
+
+/// Refuses what no `Worker` sends.
+fn check_sizes(body: &Body) -> Result<(), JobError> {
+    match body {
+        Body::Poll => Ok(()),
+        Body::Attach(Attach { functions, slots, attempts }) => {
+            JobError::check_size("functions", functions.len(), FUNCTIONS_MAX)?;
+            JobError::check_size("slots", *slots as usize, SLOTS_MAX)?;
+            JobError::check_size("attempts", attempts.len(), ATTEMPTS_MAX)?;
+            functions.iter().try_for_each(|function| JobError::check_name(function))
+        }
+        Body::Report(Report { outcomes, progress, .. }) => {
+            JobError::check_size("outcomes", outcomes.len(), REPORTED_MAX)?;
+            JobError::check_size("reports of progress", progress.len(), ATTEMPTS_MAX)?;
+            let bytes = outcomes.iter().map(|(_, outcome)| outcome.size()).sum();
+            JobError::check_size("bytes of outcomes", bytes, MESSAGE_BYTES + VALUE_BYTES_MAX)
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_long_function_name_is_refused() {
+        let attach = |name: &str| {
+            Body::Attach(Attach {
+                functions: vec![name.to_owned()],
+                slots: 1,
+                attempts: Vec::new(),
+            })
+        };
+        assert!(check_sizes(&attach("f")).is_ok());
+        assert!(matches!(check_sizes(&attach(&"f".repeat(129))), Err(JobError::BadName(_))));
+    }
+}
