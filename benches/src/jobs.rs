@@ -56,7 +56,16 @@ pub fn run() -> Result<()> {
             sidekiq::is_installed(),
             sidekiq::measure as Measure,
         ),
-        ("PostgreSQL", postgres::is_installed(), postgres::measure),
+        (
+            "PostgreSQL, single claims",
+            postgres::is_installed(),
+            postgres::measure_singly,
+        ),
+        (
+            "PostgreSQL, batches",
+            postgres::is_installed(),
+            postgres::measure_batches,
+        ),
     ] {
         match is_installed {
             true => subjects.push((name, measure)),

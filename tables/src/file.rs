@@ -190,7 +190,6 @@ impl Open {
             deletion: Deletion::Idle,
         };
         let Some(contents) = contents else {
-            // The mark may be corrupt here, if the creation of the file was interrupted.
             if let Some(parts) = &open.layout.wal {
                 wal::Mark::read(parts, Seed::default())?;
             }

@@ -8,7 +8,7 @@ use super::{CALLERS, Figures, JOBS, SLOTS, free_port, output_of};
 use crate::child::{Result, check};
 use crate::folder::Folder;
 
-/// The number of connections that share the slots.
+/// The number of connections that share the slots when they claim batches.
 const CONNECTIONS: u32 = 4;
 
 const SCHEMA: &str = "
@@ -54,13 +54,23 @@ struct Server<'a> {
     is_root: bool,
 }
 
-pub fn measure(folder: &Folder) -> Result<Figures> {
+/// Each slot is a connection that claims one job at a time.
+pub fn measure_singly(folder: &Folder) -> Result<Figures> {
+    measure(folder, |slots| slots)
+}
+
+pub fn measure_batches(folder: &Folder) -> Result<Figures> {
+    measure(folder, |_| CONNECTIONS)
+}
+
+fn measure(folder: &Folder, connections_for: fn(u32) -> u32) -> Result<Figures> {
     let server = Server::start(folder.path())?;
     server.sql(SCHEMA)?;
     let added_per_s = server.transactions_per_s(ADD, CALLERS, JOBS / CALLERS, 1)?;
+    let drain = |slots| server.drain(slots, connections_for(slots));
     Ok(Figures {
         added_per_s,
-        drained_per_s: [server.drain(SLOTS[0])?, server.drain(SLOTS[1])?],
+        drained_per_s: [drain(SLOTS[0])?, drain(SLOTS[1])?],
         idle_ms: None,
     })
 }
@@ -84,7 +94,8 @@ impl<'a> Server<'a> {
             "--no-sync",
             "data",
         ]))?;
-        let options = "-c listen_addresses=127.0.0.1 -c unix_socket_directories=''";
+        let options =
+            "-c max_connections=600 -c listen_addresses=127.0.0.1 -c unix_socket_directories=''";
         output_of(
             server
                 .command("pg_ctl")
@@ -112,16 +123,17 @@ impl<'a> Server<'a> {
         output_of(self.command("psql").args(["-At", "-c", text]))
     }
 
-    fn drain(&self, slots: u32) -> Result<f64> {
-        let rounds = JOBS / slots;
+    fn drain(&self, slots: u32, connections: u32) -> Result<f64> {
+        // Single claims are too slow for all jobs.
+        let rounds = JOBS / slots / if connections == slots { 8 } else { 1 };
         self.sql(SCHEMA)?;
         self.sql(&format!(
             "INSERT INTO jobs (args) SELECT '1234' FROM generate_series(1, {})",
             rounds * slots
         ))?;
         self.sql("VACUUM ANALYZE jobs")?;
-        let batch = slots / CONNECTIONS;
-        let batches_per_s = self.transactions_per_s(DRAIN, CONNECTIONS, rounds, batch)?;
+        let batch = slots / connections;
+        let batches_per_s = self.transactions_per_s(DRAIN, connections, rounds, batch)?;
         check(
             "the number of jobs that are left",
             self.sql("SELECT count(*) FROM jobs")?.trim(),

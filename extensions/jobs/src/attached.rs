@@ -18,9 +18,6 @@ const TICK: Duration = Duration::from_millis(500);
 /// How long a poll waits for orders.
 const POLL_TIME: Duration = Duration::from_secs(20);
 
-/// Both times on a node that shuts down, because its drain waits for all calls that are unanswered.
-const LEAVING_TICK: Duration = Duration::from_millis(50);
-
 #[derive(Debug)]
 pub(crate) struct Tick;
 
@@ -32,7 +29,7 @@ pub(crate) struct Workers {
     unconfirmed: VecDeque<Unconfirmed>,
     /// The monitored actors, each with the sessions that end with it.
     links: BTreeMap<AnyPid, BTreeMap<WorkerId, u64>>,
-    listing: Listing,
+    pub(crate) listing: Listing,
     _next_tick: Timeout,
 }
 
@@ -51,6 +48,8 @@ struct Unconfirmed {
 
 impl Workers {
     pub(crate) fn new<A: Actor>(source: Source, cx: &Cx<A>) -> Self {
+        // Workers must be able to report until the very end.
+        cx.serve_until_stopped();
         Self {
             roster: if matches!(source, Source::Pool(_)) {
                 Roster::unfenced()
@@ -146,6 +145,14 @@ impl Workers {
         }
     }
 
+    /// Ends the sessions of the workers that have no attempts, so that they look for another dispatcher.
+    pub(crate) fn release_idle(&mut self) {
+        for worker in self.roster.idle_workers() {
+            self.refuse_poll(&worker);
+            self.roster.disconnect(self.now(), &worker);
+        }
+    }
+
     pub(crate) fn on_down(&mut self, down: &Down) {
         for (worker, session) in self.links.remove(&down.pid).unwrap_or_default() {
             // The exit of a gateway says nothing about its workers.
@@ -169,8 +176,7 @@ impl Workers {
     /// `waiting` is the number of calls that wait for a pool.
     pub(crate) fn on_tick<A: Actor>(&mut self, waiting: Option<usize>, cx: &Cx<A>) {
         self.roster.on_elapsed(self.now());
-        let is_leaving = cx.node().is_leaving();
-        let is_due = |_: &WorkerId, it: &mut Poll| is_leaving || it.since.elapsed() >= POLL_TIME;
+        let is_due = |_: &WorkerId, it: &mut Poll| it.since.elapsed() >= POLL_TIME;
         for (_, poll) in self.polls.extract_if(.., is_due) {
             poll.reply.send(Ok(Orders::default()));
         }
@@ -182,7 +188,7 @@ impl Workers {
         }
         let workers = self.roster.summaries();
         self.listing.update(Summary { workers, totals: self.roster.totals(), waiting });
-        self._next_tick = cx.timeout(if is_leaving { LEAVING_TICK } else { TICK }, Tick);
+        self._next_tick = cx.timeout(TICK, Tick);
     }
 
     /// The functions that some worker has a free slot for.

@@ -52,10 +52,9 @@ pub enum JobError {
         "this node has a cookie but does not share the cluster's tables: call `.tables([..])` on its builder with the same list of voters as on the nodes that run the queue; a worker outside the cluster cannot add or finish jobs"
     )]
     NotShared,
-    /// The attempt is no longer the job's current one, or the job was cancelled or is already finished.
-    #[error(
-        "this attempt can no longer finish its job, which was finished, cancelled or given to another worker"
-    )]
+    /// The attempt is no longer the job's current one, or the job was cancelled or is already finished. Adding a job again fails
+    /// with this error too, while its cancelled attempt is being stopped.
+    #[error("the job has been finished, cancelled or given to another worker")]
     Stale,
     /// The actor has neither a cluster name nor a key, so a reminder could not find it again.
     #[error("only an actor that was started with a cluster name or a key can have reminders")]

@@ -7,16 +7,17 @@ use std::future::IntoFuture;
 use std::marker::PhantomData;
 use std::time::Duration;
 
-use starlings_registry::Registry as _;
-use starlings_runtime::service::StoreError;
+use starlings_runtime::service::{StoreError, backoff_delay};
 use starlings_runtime::{
-    BoxFuture, CALL_TIMEOUT_MAX, CallError, ChildSpec, Node, RefError, RemoteFunction, spec,
+    BoxFuture, CALL_TIMEOUT_MAX, CallError, ChildSpec, Node, RemoteFunction, Supervisor, spec,
 };
+use tokio::time::{Instant, sleep};
 
-use crate::endpoint::Source;
+use crate::endpoint::{Endpoint, Source};
 use crate::error::{JobError, PoolError};
 use crate::proto::micros;
 use crate::proto::wire::Payload;
+use dispatcher::Elector;
 pub(crate) use dispatcher::{PoolDispatcher, PoolDispatcherMethods};
 
 /// The largest encoded arguments or output of a pool's function.
@@ -26,6 +27,10 @@ const TIMEOUT_DEFAULT: Duration = Duration::from_secs(60);
 
 /// How much longer a caller waits than the dispatcher, whose error says whether the function has begun.
 const ANSWER_MARGIN: Duration = Duration::from_secs(1);
+
+/// The delay before a caller looks for a dispatcher again. It doubles up to the maximum.
+const SEARCH_PAUSE_MIN: Duration = Duration::from_millis(2);
+const SEARCH_PAUSE_MAX: Duration = Duration::from_millis(200);
 
 /// The declaration of a pool, which hands calls to its free [workers](crate::Worker::of_pool) in the order of their arrival.
 ///
@@ -49,7 +54,11 @@ impl Pool {
     pub fn into_child(self) -> ChildSpec {
         let id = format!("pool/{}", self.name);
         let name = Source::Pool(self.name.clone()).registered_name();
-        spec::<PoolDispatcher>(self.name).id(id).cluster_name(&name).group(name)
+        let local_name = format!("{name}/dispatcher");
+        Supervisor::rest_for_one()
+            .child(spec::<PoolDispatcher>(self.name).id("dispatcher").name(&local_name))
+            .child(spec::<Elector>(local_name).id("elector").cluster_name(name))
+            .into_child(id)
     }
 }
 
@@ -81,19 +90,31 @@ impl PoolHandle {
         let bad = |error: JobError| PoolError::BadArguments(error.to_string());
         JobError::check_name(&self.name).map_err(bad)?;
         let args = args.map_err(|error| bad(JobError::of_arguments(error, VALUE_BYTES_MAX)))?;
-        let name = Source::Pool(self.name.clone()).registered_name();
-        let dispatcher = self.node.names().get::<PoolDispatcher>(&name);
-        let call = dispatcher.run(function.to_owned(), args, micros(timeout).div_ceil(1000));
-        match call.timeout(timeout + ANSWER_MARGIN).await {
-            Ok(answer) => answer.map_err(PoolError::of),
-            Err(RefError::Call(CallError::Overloaded)) => Err(PoolError::Overloaded),
-            Err(RefError::Call(CallError::Timeout)) => Err(PoolError::Timeout),
-            Err(error) if error.is_retry_safe() => Err(PoolError::Unavailable(format!(
-                "no connected node runs the pool \"{}\"",
-                self.name
-            ))),
-            Err(error) => Err(PoolError::Lost(format!("the pool has failed: {error}"))),
+        let (source, start) = (Source::Pool(self.name.clone()), Instant::now());
+        for searches in 0.. {
+            let time_left = timeout.saturating_sub(start.elapsed());
+            if time_left.is_zero() {
+                break;
+            }
+            if let Some(Endpoint::Pool(dispatcher)) = Endpoint::find(&self.node, &source) {
+                let call = dispatcher.run(
+                    function.to_owned(),
+                    args.clone(),
+                    micros(time_left).div_ceil(1000),
+                );
+                match call.timeout(time_left + ANSWER_MARGIN).await {
+                    Ok(answer) => return answer.map_err(PoolError::of),
+                    Err(CallError::Overloaded) => return Err(PoolError::Overloaded),
+                    Err(CallError::Timeout) => return Err(PoolError::Timeout),
+                    Err(error) if error.is_retry_safe() => {}
+                    Err(error) => {
+                        return Err(PoolError::Lost(format!("the pool has failed: {error}")));
+                    }
+                }
+            }
+            sleep(backoff_delay(SEARCH_PAUSE_MIN, searches, SEARCH_PAUSE_MAX).min(time_left)).await;
         }
+        Err(PoolError::Unavailable(format!("no connected node runs the pool \"{}\"", self.name)))
     }
 }
 

@@ -63,11 +63,15 @@ impl Listing {
     pub(crate) fn update(&self, summary: Summary) {
         self.summaries.0.lock().insert(self.key.clone(), summary);
     }
+
+    pub(crate) fn clear(&self) {
+        self.summaries.0.lock().remove(&self.key);
+    }
 }
 
 impl Drop for Listing {
     fn drop(&mut self) {
-        self.summaries.0.lock().remove(&self.key);
+        self.clear();
     }
 }
 

@@ -58,19 +58,19 @@ impl Mark {
         Ok(parts.mark.write(0, &self.to_bytes())?)
     }
 
-    /// Returns `None` if the mark is corrupt. Fails if it shows a later checkpoint than the database, which has `seed`.
-    pub(super) fn read(parts: &WalParts, seed: Seed) -> Result<Option<Self>, Refusal> {
+    /// Fails if the mark is corrupt, or shows a later checkpoint than the database, which has `seed`.
+    pub(super) fn read(parts: &WalParts, seed: Seed) -> Result<Self, Refusal> {
         let mut bytes = [[0; 8]; 3];
         parts.mark.read(0, bytes.as_flattened_mut()).map_err(unreadable)?;
         let [words @ .., checksum] = bytes;
         if checksum != Seed::default().checksum(0, words.as_flattened()) {
-            return Ok(None);
+            return Err(Refusal::Damaged("the header is corrupt".into()));
         }
         let [marked_seed, len] = words.map(u64::from_le_bytes);
         if Seed(marked_seed) > seed {
             return Err(Refusal::Damaged("the database has lost its last commit".into()));
         }
-        Ok(Some(Self { seed: Seed(marked_seed), len: len.try_into()? }))
+        Ok(Self { seed: Seed(marked_seed), len: len.try_into()? })
     }
 }
 
@@ -170,13 +170,11 @@ pub(super) fn read(parts: &WalParts, seed: Seed) -> Result<Vec<Record<'static>>,
         records.push(postcard::from_bytes(payload)?);
         end += HEADER_BYTES + payload.len();
     }
-    match Mark::read(parts, seed)? {
-        None => Err(Refusal::Damaged("the header is corrupt".into())),
-        Some(mark) if mark.seed == seed && end < mark.len => {
-            Err(Refusal::Damaged("a record of the write-ahead log is corrupt".into()))
-        }
-        Some(_) => Ok(records),
+    let mark = Mark::read(parts, seed)?;
+    if mark.seed == seed && end < mark.len {
+        return Err(Refusal::Damaged("a record of the write-ahead log is corrupt".into()));
     }
+    Ok(records)
 }
 
 fn payload_at(log: &[u8], offset: usize, seed: Seed) -> Option<&[u8]> {

@@ -1,4 +1,5 @@
-//! The dispatcher of a pool, which holds each call until a worker has answered it.
+//! The dispatcher of a pool, which holds each call until a worker has answered it. It takes calls only while the pool's singleton
+//! runs on its node, and outlives that singleton to finish the calls that are running.
 //!
 //! Invariant: a call goes to a second worker only if the first one is known not to have begun it.
 
@@ -6,9 +7,10 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use starlings_runtime::{AnyPid, CallError, Cx, Down, ExitReason, Reply, TaskDone, Timeout, actor};
+use starlings_registry::Registry as _;
+use starlings_runtime::{AnyPid, CallError, Cx, Down, ExitReason, Reply, Result, Timeout, actor};
 
-use crate::attached::{Leaving, Tick, Workers, leaving};
+use crate::attached::{Tick, Workers};
 use crate::endpoint::Source;
 use crate::error::JobError;
 use crate::proto::id::JobId;
@@ -16,7 +18,8 @@ use crate::proto::lifecycle::Priority;
 use crate::proto::picking::{Lane, Pick, Ready, pick};
 use crate::proto::roster::Ended;
 use crate::proto::wire::{
-    Assignment, AttemptId, Failure, Orders, Outcome, Payload, Request, Response, WorkerId,
+    Assignment, AttemptId, Body, Failure, Orders, Outcome, Payload, Refusal, Request, Response,
+    WorkerId,
 };
 
 /// The most calls that a pool holds, waiting or running, and the most bytes of their arguments.
@@ -35,7 +38,9 @@ pub(crate) struct PoolDispatcher {
     bytes: usize,
     /// The calls that no worker has, by their functions.
     waiting: BTreeMap<String, BTreeSet<JobId>>,
-    /// Set when the pool only finishes the calls that are running.
+    group: String,
+    /// The singleton, while it runs on this node.
+    elected: Option<AnyPid>,
     stop_reason: Option<ExitReason>,
 }
 
@@ -53,18 +58,35 @@ struct Expired(JobId);
 #[derive(Debug)]
 struct Stop(ExitReason);
 
+#[derive(Debug)]
+struct Elected(AnyPid);
+
+/// The singleton of a pool. It does nothing but activate the dispatcher of its node, so it can move at any moment.
+#[derive(Debug)]
+pub(super) struct Elector;
+
+#[actor(crate = starlings_runtime)]
+impl Elector {
+    fn init(dispatcher: String, cx: &mut Cx<Self>) -> Result<Self> {
+        let dispatcher = cx.node().whereis(&dispatcher).ok_or(ExitReason::NoProc)?;
+        cx.node().notify(&dispatcher, Elected(cx.pid().into()));
+        Ok(Self)
+    }
+}
+
 #[actor(name = "starlings.pool", spawnable = false, capacity = 65_536, crate = starlings_runtime)]
 impl PoolDispatcher {
     fn init(name: String, cx: &mut Cx<Self>) -> Result<Self, JobError> {
         JobError::check_name(&name)?;
+        let source = Source::Pool(name);
         crate::reports::add_for_pools(cx.node());
-        cx.task(leaving(cx.node().clone()));
-        // A drain would refuse the reports of workers, for which the running calls wait.
         let (node, me) = (cx.node().clone(), cx.pid());
         cx.node()
             .at_stop(cx.pid().any(), move |reason| _ = node.notify(me.any(), Stop(reason.clone())));
         Ok(Self {
-            workers: Workers::new(Source::Pool(name), cx),
+            group: source.registered_name(),
+            elected: None,
+            workers: Workers::new(source, cx),
             salt: cx.node().platform().random(),
             call_count: 0,
             calls: BTreeMap::new(),
@@ -83,8 +105,7 @@ impl PoolDispatcher {
         reply: Reply<Answer>,
         cx: &mut Cx<Self>,
     ) {
-        // The caller's `Ref` tries again until a standby has taken over.
-        if self.stop_reason.is_some() {
+        if self.elected.is_none() {
             return reply.fail(CallError::NoProc);
         }
         if self.calls.len() == CALLS_MAX || self.bytes + args.bytes.len() > CALLS_BYTES_MAX {
@@ -109,6 +130,9 @@ impl PoolDispatcher {
         reply: Reply<Response>,
         cx: &mut Cx<Self>,
     ) {
+        if self.elected.is_none() && matches!(request.body, Body::Attach(_)) {
+            return reply.send(Err(Refusal::Detached));
+        }
         if self.workers.on_request(link, request, reply, cx) {
             self.advance(cx);
         }
@@ -139,18 +163,29 @@ impl PoolDispatcher {
 
     #[info]
     fn down(&mut self, down: Down, cx: &mut Cx<Self>) {
+        if self.elected.take_if(|it| *it == down.pid).is_some() {
+            let _ = cx.node().groups().leave(&self.group, &cx.pid());
+        }
         self.workers.on_down(&down);
         self.advance(cx);
     }
 
     #[info]
     fn ticked(&mut self, _tick: Tick, cx: &mut Cx<Self>) {
-        self.on_tick(cx);
+        self.workers.on_tick(Some(self.waiting.values().map(BTreeSet::len).sum()), cx);
+        if self.elected.is_none() && self.calls.is_empty() {
+            self.workers.listing.clear();
+        }
+        self.advance(cx);
     }
 
     #[info]
-    fn node_leaves(&mut self, _done: TaskDone<Leaving>, cx: &mut Cx<Self>) {
-        self.on_tick(cx);
+    fn elected(&mut self, elected: Elected, cx: &mut Cx<Self>) -> Result<()> {
+        cx.monitor(&elected.0);
+        if self.elected.replace(elected.0).is_none() {
+            cx.node().groups().join(&self.group, &cx.pid()).map_err(ExitReason::error)?;
+        }
+        Ok(())
     }
 
     #[info]
@@ -165,11 +200,6 @@ impl PoolDispatcher {
 }
 
 impl PoolDispatcher {
-    fn on_tick(&mut self, cx: &Cx<Self>) {
-        self.workers.on_tick(Some(self.waiting.values().map(BTreeSet::len).sum()), cx);
-        self.advance(cx);
-    }
-
     /// Their callers try again, and reach the next instance.
     fn refuse_waiting_calls(&mut self) {
         for job in std::mem::take(&mut self.waiting).into_values().flatten() {
@@ -186,11 +216,12 @@ impl PoolDispatcher {
         for reply in self.workers.take_confirmable() {
             reply.send(Ok(Orders::default()));
         }
-        if let Some(reason) = self.stop_reason.clone() {
+        if self.elected.is_none() {
             self.refuse_waiting_calls();
-            if self.calls.is_empty() {
-                cx.stop(reason);
-            }
+            self.workers.release_idle();
+        }
+        if let Some(reason) = self.stop_reason.as_ref().filter(|_| self.calls.is_empty()) {
+            cx.stop(reason.clone());
         }
         while let picks @ [_, ..] = &self.pick()[..] {
             for pick in picks {

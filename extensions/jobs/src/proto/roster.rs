@@ -360,9 +360,15 @@ impl Roster {
         self.attempts.len() + self.ended.len()
     }
 
-    /// Whether a connected worker has attempts.
-    pub(crate) fn expects_outcomes(&self) -> bool {
-        self.workers.values().any(|it| it.lease_ends_at.is_none() && !it.held.is_empty())
+    /// Whether a connected worker has attempts, and takes no more jobs because it shuts down.
+    pub(crate) fn has_draining_worker(&self) -> bool {
+        self.workers
+            .values()
+            .any(|it| it.lease_ends_at.is_none() && it.slots == 0 && !it.held.is_empty())
+    }
+
+    pub(crate) fn idle_workers(&self) -> Vec<WorkerId> {
+        self.workers.iter().filter(|(_, it)| it.held.is_empty()).map(|(id, _)| id.clone()).collect()
     }
 
     pub(crate) fn progress(&self, job: JobId) -> Option<f32> {

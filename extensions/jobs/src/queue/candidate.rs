@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use starlings_runtime::{AnyPid, CallError, Cx, ExitReason, Node, NodeId, Reply, TaskDone, actor};
 use starlings_tables::Tables;
 use tokio::sync::watch;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use super::Queue;
 use super::dispatcher::{Appointment, Dispatcher, Retire};
@@ -126,6 +126,10 @@ pub async fn control(
     candidate.control(control).timeout(CONTROL_TIMEOUT).await
 }
 
+/// When the first dispatcher of a node was asked to retire. Its queues stop one after another, and share the time.
+#[derive(Debug, Clone, Copy)]
+struct Retirement(Instant);
+
 struct Election {
     node: Node,
     candidate: AnyPid,
@@ -170,6 +174,11 @@ impl Election {
                 return takeover;
             }
         }
+    }
+
+    fn has_running_jobs(&self) -> bool {
+        let snapshot = Tables::of(&self.node).reserved_snapshot();
+        snapshot.is_some_and(|it| self.store.counts(&it).running > 0)
     }
 
     fn head(&self) -> Option<Head> {
@@ -222,8 +231,13 @@ impl Election {
         }
         // Other candidates replace the dispatcher of a leaving node, but would wait for any other one to exit.
         if self.node.is_leaving() {
+            let Retirement(began) = *self.node.extension(|| Retirement(Instant::now()));
+            // Workers on other nodes that shut down at the same moment need time to say so.
+            if self.has_running_jobs() {
+                let _ = timeout_at(began + RETRY_PAUSE, self.node.monitor(&dispatcher)).await;
+            }
             self.node.notify(dispatcher.any(), Retire);
-            let _ = timeout(RETIREMENT_TIME, self.node.monitor(&dispatcher)).await;
+            let _ = timeout_at(began + RETIREMENT_TIME, self.node.monitor(&dispatcher)).await;
         }
     }
 }

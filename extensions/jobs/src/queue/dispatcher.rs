@@ -73,7 +73,8 @@ struct RowsChanged;
 #[derive(Debug)]
 struct JobDue;
 
-/// Tells a dispatcher to start no more jobs, and to exit when the connected workers have reported theirs.
+/// Tells a dispatcher to start no more jobs, and to exit when the workers that shut down have reported theirs. Other
+/// workers keep their outcomes for the next dispatcher.
 #[derive(Debug)]
 pub(super) struct Retire;
 
@@ -244,7 +245,7 @@ impl Dispatcher {
                 cx.task(
                     async move { Committed(tables.transaction(|tx| store.step(tx, &step)).await) },
                 );
-            } else if self.is_retiring && !self.workers.roster.expects_outcomes() {
+            } else if self.is_retiring && !self.workers.roster.has_draining_worker() {
                 cx.stop(ExitReason::Normal);
             } else {
                 self.wait(&step, &snapshot, cx);

@@ -49,8 +49,12 @@ impl Store {
     pub(crate) fn add(&self, tx: &mut Tx<'_>, addition: &Addition) -> Result<JobId, TableError> {
         let Addition { id, ref spec, ref status, on_key_taken, .. } = *addition;
         self.register(tx)?;
-        if self.status(tx, id)?.is_some() {
-            return Ok(id);
+        match self.status(tx, id)?.map(|earlier| earlier.phase) {
+            Some(Phase::Running { decision: Some(Decision::Cancelled), .. }) => {
+                return Err(JobError::Stale.into());
+            }
+            Some(_) => return Ok(id),
+            None => {}
         }
         let key = spec.options.key.as_ref();
         let other = key.map(|key| self.holder_with_status(tx, key)).transpose()?.flatten();

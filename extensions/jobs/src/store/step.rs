@@ -149,7 +149,11 @@ impl Store {
                 before.after(outcome, Circumstances { now, failures_max, recurrence, random })
             }
             // The schedule has ended, or a newer build has stored one that this build cannot read.
-            Err(error) => Some(before.dead(now, &error)),
+            Err(error) => {
+                let last =
+                    Circumstances { now, failures_max, recurrence: Recurrence::Once, random };
+                before.after(outcome, last).or_else(|| Some(before.dead(now, &error)))
+            }
         };
         let Some(after) = after else {
             return self.delete(tx, id, &before).map(|()| None);

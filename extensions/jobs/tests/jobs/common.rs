@@ -126,6 +126,8 @@ pub(crate) fn tables() -> TablesConfig {
 pub(crate) struct Cluster {
     pub(crate) world: World,
     pub(crate) log: Log,
+    /// For the nodes that start from now on.
+    pub(crate) drain_time: Duration,
     declaration: Queue,
 }
 
@@ -135,7 +137,12 @@ impl Cluster {
     }
 
     pub(crate) async fn with(world: &World, declaration: Queue) -> Fallible<Self> {
-        let cluster = Self { world: world.clone(), log: Log::default(), declaration };
+        let cluster = Self {
+            world: world.clone(),
+            log: Log::default(),
+            drain_time: Duration::ZERO,
+            declaration,
+        };
         cluster.start_voters().await.map(|()| cluster)
     }
 
@@ -145,10 +152,10 @@ impl Cluster {
 
     /// Starts the voters with further children after the queue.
     pub(crate) async fn start_voters_with(&self, workers: Vec<Worker>) -> Fallible {
-        let log = self.log.clone();
+        let (log, drain_time) = (self.log.clone(), self.drain_time);
         let queue = self.declaration.clone();
         let startup = async move |builder: NodeBuilder| -> Fallible<Node> {
-            let node = builder.tables(tables()).start().await?;
+            let node = builder.drain_within(drain_time).tables(tables()).start().await?;
             log.install(&node);
             let supervisor = Supervisor::one_for_one().child(queue.clone().into_child());
             let workers = workers.iter().cloned().map(Worker::into_child);
@@ -167,9 +174,9 @@ impl Cluster {
     }
 
     pub(crate) async fn worker_of(&self, name: &str, worker: Worker) -> Fallible<Node> {
-        let log = self.log.clone();
+        let (log, drain_time) = (self.log.clone(), self.drain_time);
         let startup = async move |builder: NodeBuilder| -> Fallible<Node> {
-            let node = builder.tables(tables()).start().await?;
+            let node = builder.drain_within(drain_time).tables(tables()).start().await?;
             log.install(&node);
             Supervisor::one_for_one().child(worker.clone().into_child()).start(&node).await?;
             Ok(node)

@@ -132,9 +132,10 @@ fn a_schedule_that_has_ended_leaves_a_dead_job() {
     simulate(async |world| {
         let cluster = Cluster::start(&world).await?;
         cluster.worker("w", 4).await?;
-        let id = cluster.add(1, Succeed).cron("once", "20 0 0 1 1 * 2030", "UTC").await?;
+        let id = cluster.add(1, Fail(1)).cron("once", "20 0 0 1 1 * 2030", "UTC").await?;
         cluster.until_empty().await;
         assert!(cluster.status(id).await.error.unwrap().contains("matches no future time"));
+        assert_eq!(cluster.log.labels(), [1, 1], "the last run is retried");
         Ok(())
     });
 }

@@ -173,8 +173,14 @@ fn a_worker_that_shuts_down_finishes_short_jobs_and_returns_long_ones_without_a_
 
 #[test]
 fn a_shutdown_of_all_nodes_repeats_no_finished_job_and_fails_no_interrupted_one() {
+    shut_down_all(secs(0));
+    shut_down_all(secs(10));
+}
+
+fn shut_down_all(drain_time: std::time::Duration) {
     simulate(async |world| {
-        let cluster = Cluster::start(&world).await?;
+        let mut cluster = Cluster::start(&world).await?;
+        cluster.drain_time = drain_time;
         let worker = Worker::of(QUEUE).job(work).slots(2);
         let restart = async || {
             let stop = |node: Node| world.spawn(async move { node.shutdown().await });

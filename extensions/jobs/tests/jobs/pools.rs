@@ -119,6 +119,30 @@ fn a_graceful_shutdown_of_a_worker_or_the_pool_fails_no_call() {
 }
 
 #[test]
+fn the_node_of_a_pool_drains_promptly_under_steady_load() {
+    simulate(async |world| {
+        let nodes = start(&world, &Log::default()).await?;
+        let (world, client) = (world.clone(), nodes[4].clone());
+        let load = world.clone().spawn(async move {
+            let mut calls = Vec::new();
+            for _ in 0..20 {
+                calls.push(call_all(&world, &client, 2));
+                sleep(secs(6) / 10).await;
+            }
+            calls
+        });
+        sleep(secs(2)).await;
+        let start = Instant::now();
+        nodes[0].shutdown_within(secs(20)).await;
+        assert!(start.elapsed() < secs(4), "{:?}", start.elapsed());
+        for calls in load.await? {
+            assert_eq!(calls.await, [Ok(0), Ok(2)]);
+        }
+        Ok(())
+    });
+}
+
+#[test]
 fn each_error_names_its_cause() {
     simulate(async |world| {
         let log = Log::default();

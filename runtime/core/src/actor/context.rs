@@ -422,6 +422,13 @@ impl<A: Actor> Cx<A> {
         self.handoff()?.name()
     }
 
+    /// Makes a drain of the node treat this actor like a built-in service: the drain neither waits for its calls, nor refuses
+    /// new ones.
+    #[doc(hidden)]
+    pub fn serve_until_stopped(&self) {
+        self.cell.core().is_exempt_from_drain.store(true, Ordering::Relaxed);
+    }
+
     /// Sets the input gate of this instance. Does nothing if it already has one, or has neither a cluster name nor a
     /// key.
     #[doc(hidden)]

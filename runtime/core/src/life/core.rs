@@ -29,6 +29,8 @@ pub(crate) struct Core {
     pid: AnyPid,
     type_name: &'static str,
     supervised: bool,
+    /// See `Cx::serve_until_stopped`.
+    pub(crate) is_exempt_from_drain: std::sync::atomic::AtomicBool,
     slot: Option<LentSlot>,
     /// The actor that spawned this one with a link. This actor exits with its parent, even if it traps exits.
     parent: Option<AnyPid>,
@@ -112,6 +114,7 @@ impl Core {
             pid,
             type_name,
             supervised: options.supervised || options.handoff.is_some(),
+            is_exempt_from_drain: false.into(),
             slot: options.slot.clone(),
             parent: options.parent.clone().filter(|_| options.link),
             lifecycle: Mutex::new(lifecycle),

@@ -118,8 +118,12 @@ impl Node {
     pub(crate) fn accepts_calls(&self, cell: &Arc<dyn AnyCell>) -> bool {
         !self.0.stage.has_reached(Stage::Refusing)
             || !self.is_draining()
-            || self.is_service(cell)
+            || self.is_exempt_from_drain(cell)
             || self.has_standby(&**cell)
+    }
+
+    fn is_exempt_from_drain(&self, cell: &Arc<dyn AnyCell>) -> bool {
+        cell.core().is_exempt_from_drain.load(Ordering::Relaxed) || self.is_service(cell)
     }
 
     /// Whether an actor is a singleton under a local supervisor, and has a standby on a node that is not leaving.
@@ -275,9 +279,9 @@ impl Node {
         }
     }
 
-    /// Returns the program's actors: all but the node's built-in services.
+    /// Returns the program's actors: all but the node's built-in services, and those of extensions.
     fn program_actors(&self) -> Vec<Arc<dyn AnyCell>> {
-        self.actors().into_iter().filter(|cell| !self.is_service(cell)).collect()
+        self.actors().into_iter().filter(|cell| !self.is_exempt_from_drain(cell)).collect()
     }
 }
 

@@ -105,7 +105,7 @@ impl Failing {
 }
 
 #[test]
-fn failed_starts_count_after_a_singleton_has_given_way_in_vain() {
+fn six_failed_starts_end_the_supervisor_of_a_singleton_that_has_given_way() {
     World::seeds(1).allow_nondeterminism().run(async |world| {
         let [node] = world.start(["a"], async |builder: NodeBuilder| builder.start().await).await?;
         let child = spec::<Failing>(()).cluster_name("failing");
@@ -113,8 +113,8 @@ fn failed_starts_count_after_a_singleton_has_given_way_in_vain() {
         for _ in 0..100 {
             node.names().get::<Failing>("failing").run()?;
         }
-        tokio::time::timeout(Duration::from_secs(30), node.monitor(&supervisor)).await?;
-        assert!(completed(&node).load(Relaxed) > 17);
+        tokio::time::timeout(Duration::from_secs(120), node.monitor(&supervisor)).await?;
+        assert_eq!(completed(&node).load(Relaxed), 17 + 6);
         Ok(())
     });
 }

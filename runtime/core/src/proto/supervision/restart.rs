@@ -117,7 +117,7 @@ impl State {
             child.is_exempt_from_intensity = true;
             if recovery == Recovery::FailOver {
                 child.standby_attempts = Some(0);
-                child.has_given_way = true;
+                child.failed_starts = Some(0);
             }
         }
     }

@@ -29,6 +29,9 @@ pub(super) fn backoff() -> Backoff {
     Backoff::new(STANDBY_DELAY_MIN, STANDBY_DELAY_MAX)
 }
 
+/// How often a child that has given way may fail to start before its supervisor gives up.
+const FAILED_STARTS_MAX: u32 = 6;
+
 impl State {
     /// Whether the child's current start must wait for this supervisor's turn. That applies when a standby is
     /// restarted, and when the supervisor is initializing, because the child may then become a standby.
@@ -86,17 +89,23 @@ impl Child {
         }
     }
 
-    /// Makes the child a standby if its start failed because its cluster name is taken. If the child has given way, its
-    /// other failed starts count, because its node is suspected to be broken.
+    /// Makes the child a standby if its start failed because its cluster name is taken. If the child has given way, counts its
+    /// other failed starts.
     pub(super) fn note_start_failure(&mut self, error: &SpawnError) {
         let is_taken = self.rules.has_cluster_name && matches!(error, SpawnError::NameTaken(_));
-        if self.has_given_way && !is_taken {
-            self.standby_attempts = None;
+        if let Some(count) = self.failed_starts.as_mut().filter(|_| !is_taken) {
+            *count += 1;
         }
         // A temporary child is never started again.
         if is_taken && !self.is_temporary() {
             self.standby_attempts.get_or_insert(0);
         }
+    }
+
+    /// The starts of a standby are too far apart to exceed the restart intensity, but only the parent may be able to cure what
+    /// made this child crash.
+    pub(super) fn is_beyond_recovery(&self) -> bool {
+        self.failed_starts.is_some_and(|count| count >= FAILED_STARTS_MAX)
     }
 
     /// Whether another actor has the child's cluster name, as far as this supervisor knows.
