@@ -152,6 +152,8 @@ async fn a_failed_compaction_loses_nothing_and_waits_for_the_next_start() {
     // Without a due check, the rows are removed and the space stays.
     save_only(&file, Some(&few));
     while with_database(&file, |database| discarded::step(database).unwrap()) {}
+    // A checkpoint ends the deletion, which would otherwise postpone the compaction.
+    file.open.lock().as_mut().unwrap().appender = None;
     save(&file, None);
     {
         let mut open = file.open.lock();

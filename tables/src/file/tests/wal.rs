@@ -147,7 +147,10 @@ async fn a_database_that_has_lost_its_last_checkpoint_is_refused() {
         let image = [&fixture.image()[..database], &before[database..]].concat();
         assert!(read_image(&image).unwrap_err().contains("lost its last commit"));
     }
-    assert!(read_image(&before[..database]).unwrap_err().contains("lost its last commit"));
+    let folder = tempfile::tempdir().unwrap();
+    let empty = std::fs::read(&load(folder.path()).await.0.path).unwrap();
+    let image = [&before[..database], &empty[database..]].concat();
+    assert!(read_image(&image).unwrap_err().contains("lost its last commit"));
 }
 
 #[tokio::test]
