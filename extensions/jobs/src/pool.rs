@@ -9,7 +9,8 @@ use std::time::Duration;
 
 use starlings_runtime::service::{StoreError, backoff_delay};
 use starlings_runtime::{
-    BoxFuture, CALL_TIMEOUT_MAX, CallError, ChildSpec, Node, RemoteFunction, Supervisor, spec,
+    BoxFuture, CALL_TIMEOUT_MAX, CallError, ChildSpec, Node, RemoteFunction, Shutdown, Supervisor,
+    spec,
 };
 use tokio::time::{Instant, sleep};
 
@@ -17,6 +18,7 @@ use crate::endpoint::{Endpoint, Source};
 use crate::error::{JobError, PoolError};
 use crate::proto::micros;
 use crate::proto::wire::Payload;
+use crate::worker::SHUTDOWN_DEFAULT;
 use dispatcher::Elector;
 pub(crate) use dispatcher::{PoolDispatcher, PoolDispatcherMethods};
 
@@ -41,12 +43,20 @@ const SEARCH_PAUSE_MAX: Duration = Duration::from_millis(200);
 #[doc(alias("worker pool", "poolboy", "nkcluster"))]
 pub struct Pool {
     name: String,
+    shutdown: Duration,
 }
 
 impl Pool {
     /// Declares a pool.
     pub fn new(name: impl Into<String>) -> Self {
-        Self { name: name.into() }
+        Self { name: name.into(), shutdown: SHUTDOWN_DEFAULT }
+    }
+
+    /// Sets how long running calls may continue once the pool has moved to another node or is stopped: 5 s by default. They then
+    /// fail with `Lost`. The node's drain does not wait for them.
+    pub const fn shutdown(mut self, time: Duration) -> Self {
+        self.shutdown = time;
+        self
     }
 
     /// Returns the child spec. The child fails to start if its name is invalid.
@@ -55,8 +65,9 @@ impl Pool {
         let id = format!("pool/{}", self.name);
         let name = Source::Pool(self.name.clone()).registered_name();
         let local_name = format!("{name}/dispatcher");
+        let limit = Shutdown::After(self.shutdown.saturating_add(ANSWER_MARGIN));
         Supervisor::rest_for_one()
-            .child(spec::<PoolDispatcher>(self.name).id("dispatcher").name(&local_name))
+            .child(spec::<PoolDispatcher>(self).id("dispatcher").name(&local_name).shutdown(limit))
             .child(spec::<Elector>(local_name).id("elector").cluster_name(name))
             .into_child(id)
     }

@@ -59,7 +59,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     Supervisor::one_for_one()
         .child(Queue::new("work").limit(5).rate(100, HOUR).into_child())
         .child(Worker::of("work").job(book).job(fail).slots(2).shutdown(HOUR).into_child())
-        .child(Pool::new("numbers").into_child())
+        .child(Pool::new("numbers").shutdown(HOUR).into_child())
         .child(Gateway::on(outer.clone()).queues(["work"]).pools(["numbers"]).into_child())
         .child(Worker::of_pool("numbers").function(double).into_child())
         .child(Reminders::new().deliver(|cart: Ref<Cart>, it| cart.due(it)).slots(4).into_child())

@@ -10,6 +10,7 @@ use std::time::Duration;
 use starlings_registry::Registry as _;
 use starlings_runtime::{AnyPid, CallError, Cx, Down, ExitReason, Reply, Result, Timeout, actor};
 
+use super::Pool;
 use crate::attached::{Tick, Workers};
 use crate::endpoint::Source;
 use crate::error::JobError;
@@ -41,6 +42,9 @@ pub(crate) struct PoolDispatcher {
     group: String,
     /// The singleton, while it runs on this node.
     elected: Option<AnyPid>,
+    shutdown: Duration,
+    /// Runs from the exit of the singleton. Until the running calls have ended, their workers cannot serve its successor.
+    grace: Option<Timeout>,
     stop_reason: Option<ExitReason>,
 }
 
@@ -61,6 +65,9 @@ struct Stop(ExitReason);
 #[derive(Debug)]
 struct Elected(AnyPid);
 
+#[derive(Debug)]
+struct GraceOver;
+
 /// The singleton of a pool. It does nothing but activate the dispatcher of its node, so it can move at any moment.
 #[derive(Debug)]
 pub(super) struct Elector;
@@ -76,7 +83,8 @@ impl Elector {
 
 #[actor(name = "starlings.pool", spawnable = false, capacity = 65_536, crate = starlings_runtime)]
 impl PoolDispatcher {
-    fn init(name: String, cx: &mut Cx<Self>) -> Result<Self, JobError> {
+    fn init(pool: Pool, cx: &mut Cx<Self>) -> Result<Self, JobError> {
+        let Pool { name, shutdown } = pool;
         JobError::check_name(&name)?;
         let source = Source::Pool(name);
         crate::reports::add_for_pools(cx.node());
@@ -86,6 +94,8 @@ impl PoolDispatcher {
         Ok(Self {
             group: source.registered_name(),
             elected: None,
+            shutdown,
+            grace: None,
             workers: Workers::new(source, cx),
             salt: cx.node().platform().random(),
             call_count: 0,
@@ -165,6 +175,7 @@ impl PoolDispatcher {
     fn down(&mut self, down: Down, cx: &mut Cx<Self>) {
         if self.elected.take_if(|it| *it == down.pid).is_some() {
             let _ = cx.node().groups().leave(&self.group, &cx.pid());
+            self.grace = Some(cx.timeout(self.shutdown, GraceOver));
         }
         self.workers.on_down(&down);
         self.advance(cx);
@@ -182,10 +193,20 @@ impl PoolDispatcher {
     #[info]
     fn elected(&mut self, elected: Elected, cx: &mut Cx<Self>) -> Result<()> {
         cx.monitor(&elected.0);
+        self.grace = None;
         if self.elected.replace(elected.0).is_none() {
             cx.node().groups().join(&self.group, &cx.pid()).map_err(ExitReason::error)?;
         }
         Ok(())
+    }
+
+    #[info]
+    fn grace_is_over(&mut self, _over: GraceOver, cx: &mut Cx<Self>) {
+        for job in self.calls.keys().copied().collect::<Vec<_>>() {
+            self.workers.roster.cancel_job(job);
+            self.answer(job, Err(Failure::WorkerLost("the pool has moved or stopped".to_owned())));
+        }
+        self.advance(cx);
     }
 
     #[info]

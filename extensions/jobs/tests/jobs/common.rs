@@ -221,8 +221,11 @@ impl Cluster {
     pub(crate) async fn until_empty(&self) {
         // A replica may lag behind the node that has added a job.
         sleep(secs(1)).await;
-        let is_zero = async |column| self.cell(column).await == Some(Cell::Count(0));
-        let is_empty = async || is_zero("waiting").await && is_zero("running").await;
+        let is_empty = async || {
+            let node = &self.voters()[0];
+            let report = node.report(node.name(), Query::new("queues")).await.unwrap();
+            ["waiting", "running"].iter().all(|it| report.cell(0, it) == Some(&Cell::Count(0)))
+        };
         until(secs(300), is_empty).await.unwrap();
     }
 }

@@ -94,6 +94,7 @@ fn a_running_job_outlasts_the_loss_of_the_quorum() {
         let cluster = Cluster::start(&world).await?;
         cluster.worker("w", 2).await?;
         cluster.add(1, Sleep(secs(20))).await?;
+        cluster.log.until(1).await;
         cluster.add(2, Sleep(secs(90))).await?;
         cluster.log.until(2).await;
         for voter in cluster.voters() {
@@ -117,6 +118,7 @@ fn a_cut_link_between_two_candidates_causes_no_duel_even_with_slow_disks() {
         while is_leader(&dispatcher) {
             dispatcher.shutdown().await;
             world.restart(&dispatcher).await?.tables().all_voters_ready().await?;
+            sleep(secs(2)).await;
             dispatcher = cluster.dispatcher().await;
         }
         let is_third = |node: &Node| !is_leader(node) && node.name() != dispatcher.name();
@@ -158,6 +160,7 @@ fn a_worker_that_shuts_down_finishes_short_jobs_and_returns_long_ones_without_a_
         let cluster = Cluster::start(&world).await?;
         let first = cluster.worker("first", 2).await?;
         cluster.add(1, Sleep(secs(3))).await?;
+        cluster.log.until(1).await;
         cluster.add(2, Sleep(DAY)).await?;
         cluster.log.until(2).await;
         cluster.worker("second", 2).await?;

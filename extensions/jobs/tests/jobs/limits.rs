@@ -17,7 +17,7 @@ fn the_limit_and_the_slots_hold_through_a_failover() {
     simulate(async |world| {
         let cluster = Cluster::with(&world, Queue::new(QUEUE).limit(5)).await?;
         cluster.worker("small", 1).await?;
-        cluster.worker("large", 8).await?;
+        cluster.worker("large", 5).await?;
         for label in 0..40 {
             cluster.add(label, Sleep(secs(world.random(1..8)))).await?;
         }

@@ -143,6 +143,25 @@ fn the_node_of_a_pool_drains_promptly_under_steady_load() {
 }
 
 #[test]
+fn a_long_call_keeps_its_worker_from_a_new_dispatcher_only_for_the_shutdown_time() {
+    simulate(async |world| {
+        let [first, second, .., client] = start(&world, &Log::default()).await?;
+        world.pause(&first);
+        sleep(secs(20)).await;
+        let long = || world.spawn(client.pool(POOL).run(double, (0, secs(50))).into_future());
+        let long_calls = [long(), long(), long(), long()];
+        sleep(secs(1)).await;
+        world.resume(&first);
+        sleep(secs(1)).await;
+        assert_eq!(second.pool(POOL).run(double, (1, secs(0))).timeout(secs(10)).await, Ok(2));
+        for call in long_calls {
+            assert!(matches!(call.await?, Err(PoolError::Lost(_))));
+        }
+        Ok(())
+    });
+}
+
+#[test]
 fn each_error_names_its_cause() {
     simulate(async |world| {
         let log = Log::default();

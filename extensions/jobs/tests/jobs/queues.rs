@@ -187,6 +187,7 @@ fn a_clock_that_jumps_a_day_moves_only_delayed_jobs() {
         let cluster = Cluster::start(&world).await?;
         let worker = cluster.worker("w", 4).await?;
         cluster.add(1, Sleep(secs(40))).await?;
+        cluster.log.until(1).await;
         cluster.add(3, Succeed).after(secs(10)).await?;
         let dispatcher = cluster.dispatcher().await;
 
