@@ -189,3 +189,38 @@ impl Store {
         Ok(Some(Claim { worker: worker.clone(), assignment }))
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use starlings::prelude::*;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_dispatcher_that_was_replaced_cannot_step_or_take_over_with_its_old_epoch() {
+        let node = Node::builder("a@h").start().await.unwrap();
+        let (store, pid) = (Store::new("work"), AnyPid::unbound(node.instance().clone(), 1));
+        let take_over = async |epoch| {
+            let takeover = Takeover { epoch, unless_answered: None };
+            node.transaction(|tx| store.take_over(tx, &pid, takeover)).await.unwrap()
+        };
+        let step = async |head| {
+            let step = Step {
+                head,
+                now: Duration::ZERO,
+                random: 0,
+                rate: None,
+                ended: Vec::new(),
+                picks: Vec::new(),
+                expired: Vec::new(),
+                is_full: false,
+            };
+            node.transaction(|tx| store.step(tx, &step)).await
+        };
+        let first = take_over(0).await.unwrap();
+        let second = take_over(first.epoch).await.unwrap();
+        assert_eq!(take_over(first.epoch).await, None);
+        assert!(matches!(step(first).await, Err(TableError::Replaced)));
+        step(second).await.unwrap();
+    }
+}
