@@ -1,15 +1,15 @@
 //! A read-through cache with a size limit in front of a database. Concurrent callers share one load of a missing value,
-//! and the value is replicated to all nodes.
+//! and the value is replicated to all nodes. To keep the state of actors in a database, see the manual's page "Postgres and Redis".
 
 use std::net::{SocketAddr, TcpListener};
 use std::process::{Child, Command, Stdio};
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
+use redis::AsyncCommands as _;
+use redis::aio::MultiplexedConnection;
 use starlings::prelude::*;
 use starlings::until;
-use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
-use tokio::net::TcpStream;
 
 /// The time limit for each wait in this example.
 const SOON: Duration = Duration::from_secs(10);
@@ -24,7 +24,10 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let _server = Redis::start(address).map_err(|error| {
         format!("skipped: this example needs the program redis-server: {error}")
     })?;
-    until(SOON, async || ask(address, "SET tea 7").await.is_ok()).await?;
+    let client = redis::Client::open(format!("redis://{address}"))?;
+    until(SOON, async || client.get_multiplexed_async_connection().await.is_ok()).await?;
+    let mut redis = client.get_multiplexed_async_connection().await?;
+    let () = redis.set("tea", 7).await?;
 
     let (a, b) = (start("a@localhost").await?, start("b@localhost").await?);
     a.connect(b.name(), b.address().as_deref()).await?;
@@ -32,8 +35,8 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let there = b.open_cache("prices").max_entries(10_000).await?;
 
     let callers = (0..1000).map(|_| {
-        let prices = here.clone();
-        tokio::spawn(async move { prices.get_or_load("tea", load(address, "tea")).await })
+        let (prices, redis) = (here.clone(), redis.clone());
+        tokio::spawn(async move { prices.get_or_load("tea", load(&redis, "tea")).await })
     });
     for caller in callers.collect::<Vec<_>>() {
         assert_eq!(caller.await??, 7);
@@ -45,11 +48,10 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     println!("{} got the value by replication: {:?}", b.name(), there.get::<u32>("tea")?);
 
     // Write to the database first, because that write may fail. Then invalidate the cached value.
-    assert!(ask(address, "SET tea").await.is_err());
-    ask(address, "SET tea 8").await?;
+    let () = redis.set("tea", 8).await?;
     here.remove("tea");
     until(SOON, async || !there.contains("tea")).await?;
-    let price = there.get_or_load("tea", load(address, "tea")).await?;
+    let price = there.get_or_load("tea", load(&redis, "tea")).await?;
     println!("{} loads the new price: {price}", b.name());
     assert_eq!((price, LOADS.load(Ordering::Relaxed)), (8, 2));
     a.shutdown().await;
@@ -57,22 +59,9 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     Ok(())
 }
 
-async fn load(address: SocketAddr, key: &str) -> std::io::Result<u32> {
+async fn load(redis: &MultiplexedConnection, key: &str) -> redis::RedisResult<u32> {
     LOADS.fetch_add(1, Ordering::Relaxed);
-    ask(address, &format!("GET {key}")).await?.parse().map_err(std::io::Error::other)
-}
-
-/// Sends one command to Redis. A real program would use the `redis` crate.
-async fn ask(address: SocketAddr, command: &str) -> std::io::Result<String> {
-    let (mut redis, mut reply) = (TcpStream::connect(address).await?, String::new());
-    redis.write_all(format!("{command}\r\nQUIT\r\n").as_bytes()).await?;
-    redis.read_to_string(&mut reply).await?;
-    let mut lines = reply.lines();
-    match lines.next().unwrap_or_default().split_at_checked(1) {
-        Some(("+", status)) => Ok(status.to_owned()),
-        Some(("$", len)) if len != "-1" => Ok(lines.next().unwrap_or_default().to_owned()),
-        _ => Err(std::io::Error::other(format!("{command}: {reply:?}"))),
-    }
+    redis.clone().get(key).await
 }
 
 async fn start(name: &str) -> Result<Node, starlings::StartNodeError> {

@@ -129,6 +129,7 @@
 //! | run one actor for each key | [`keyed`] |
 //! | cache and replicate data | [`caches`] |
 //! | use transactions, locks and persistent state | [`tables`] |
+//! | keep persistent state and locks in a database | [`store`] |
 //! | inspect a running node | [`inspection`] |
 //! | host actors written for ractor | [`interop`] |
 //! | write an actor without the macro | [`by_hand`] |
@@ -161,7 +162,7 @@ pub use starlings_core::commands;
 #[doc(inline)]
 pub use starlings_core::{
     NeverTrue, Node, actor, actors, by_hand, caches, discovery, groups, inspection, interop, keyed,
-    names, nodes, pipe, prelude, remote, spawning, supervision, tables, timers, until,
+    names, nodes, pipe, prelude, remote, spawning, store, supervision, tables, timers, until,
 };
 
 // The items that existing programs import from the root.

@@ -1,6 +1,8 @@
 //! Starting a node.
 
 use std::fmt;
+#[cfg(feature = "tables")]
+use std::sync::Arc;
 use std::time::Duration;
 
 use starlings_runtime::service::Platform;
@@ -9,7 +11,7 @@ use starlings_runtime::{
     PeerLimits, RemoteFunction, SpawnError, Spawnable,
 };
 #[cfg(feature = "tables")]
-use starlings_tables::{TableError, TablesConfig};
+use starlings_tables::{TableError, TablesConfig, store::Store};
 
 use crate::LOG_TARGET;
 #[cfg(feature = "net")]
@@ -70,6 +72,9 @@ pub struct NodeBuilder {
     pub(crate) net: NetOptions,
     #[cfg(feature = "tables")]
     tables: Option<TablesConfig>,
+    #[cfg(feature = "tables")]
+    store: Option<Arc<dyn Store>>,
+    extensions: Vec<Extension>,
 }
 
 /// The settings of the optional parts.
@@ -79,6 +84,17 @@ pub(crate) struct PartsConfig {
     pub(crate) net: Option<NetConfig>,
     #[cfg(feature = "tables")]
     pub(crate) tables: Option<TablesConfig>,
+    #[cfg(feature = "tables")]
+    pub(crate) store: Option<Arc<dyn Store>>,
+}
+
+/// See [`NodeBuilder::extension`].
+struct Extension(Box<dyn FnOnce(&Node) + Send + Sync>);
+
+impl fmt::Debug for Extension {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Extension")
+    }
 }
 
 /// See [`NodeBuilder::allow_spawn`].
@@ -151,6 +167,9 @@ impl NodeBuilder {
             net: NetOptions::default(),
             #[cfg(feature = "tables")]
             tables: None,
+            #[cfg(feature = "tables")]
+            store: None,
+            extensions: Vec::new(),
         }
     }
 
@@ -162,6 +181,25 @@ impl NodeBuilder {
     #[cfg(feature = "tables")]
     pub fn tables(mut self, config: impl Into<TablesConfig>) -> Self {
         self.tables = Some(config.into());
+        self
+    }
+
+    /// Keeps saved state, locks and strong names in a database instead of the tables, so that they need no voters.
+    ///
+    /// The crates `starlings-postgres` and `starlings-redis` have such [stores](crate::store). Give every node the same
+    /// database. The node starts without waiting for it; `node.tables().ready()` waits, and reports a wrong password or schema.
+    #[cfg(feature = "tables")]
+    #[doc(alias("database", "Postgres", "Redis"))]
+    pub fn store(mut self, store: impl Store) -> Self {
+        self.store = Some(Arc::new(store));
+        self
+    }
+
+    /// Sets the value that `Node::extension` returns for its type. Extension crates keep their settings in this way.
+    #[doc(hidden)]
+    pub fn extension<T: Send + Sync + 'static>(mut self, value: T) -> Self {
+        // The first value that a node gets stays, and the latest setting must win.
+        self.extensions.insert(0, Extension(Box::new(|node| _ = node.extension(|| value))));
         self
     }
 
@@ -322,9 +360,14 @@ impl NodeBuilder {
             net: self.net.into_config()?,
             #[cfg(feature = "tables")]
             tables: self.tables,
+            #[cfg(feature = "tables")]
+            store: self.store,
         };
 
         let node = parts.start_on(platform);
+        for Extension(install) in self.extensions {
+            install(&node);
+        }
         #[cfg(feature = "reports")]
         crate::system::start_or_shut_down(&node, config).await?;
         let address = listen_address(&node);

@@ -40,6 +40,9 @@ pub mod commands;
 #[cfg(feature = "net")]
 #[doc(alias("transport", "tls", "encryption"))]
 pub mod pipe;
+#[cfg(feature = "tables")]
+#[doc(inline)]
+pub use starlings_tables::store;
 
 mod builder;
 #[cfg(feature = "reports")]

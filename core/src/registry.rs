@@ -91,7 +91,7 @@ impl RegistryPort for NodeRegistry {
                 Ok(_kept_by_the_actor) => Ok(()),
                 Err(TableError::Busy { .. }) => Err(SpawnError::NameTaken(name)),
                 Err(error) => {
-                    tracing::warn!(target: crate::LOG_TARGET, node = %node.name(), name, %error, "a child cannot start, because the tables did not grant its strong name");
+                    tracing::warn!(target: crate::LOG_TARGET, node = %node.name(), name, %error, "a child cannot start, because its strong name was not granted");
                     node.journal().note((Topic::Names, "NotGranted"), &name, None, &error);
                     // `NameTaken` is the error on which the supervisor keeps the child as a standby, and tries again.
                     Err(SpawnError::NameTaken(name))
@@ -123,6 +123,11 @@ impl RegistryPort for NodeRegistry {
     #[cfg(feature = "keyed")]
     fn is_handing_over_keys(&self, node: &Node) -> bool {
         starlings_keyed::is_leaving_shards(node)
+    }
+
+    #[cfg(feature = "tables")]
+    fn can_grant(&self, node: &Node) -> bool {
+        !Tables::lacks_database(node)
     }
 
     #[cfg(feature = "tables")]

@@ -61,6 +61,8 @@ async fn start(node: &Node, config: PartsConfig) -> Result<(), StartNodeError> {
     children.push(starlings_cache::install(node));
     children.extend(crate::reports::install(node));
     #[cfg(feature = "tables")]
+    children.extend(config.store.map(|store| starlings_tables::install_store(node, store)));
+    #[cfg(feature = "tables")]
     if let Some(config) = config.tables {
         children.extend(starlings_tables::children(node, config).await?);
     }

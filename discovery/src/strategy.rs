@@ -65,6 +65,23 @@ impl LocalNode {
     ) -> Self {
         Self { node, address, seal, mapper }
     }
+
+    /// Returns the address to publish in a shared directory, such as a database, or `None` if the node does not listen.
+    ///
+    /// # Errors
+    /// Fails if the node listens on all interfaces and advertises no address, since other nodes could not dial it.
+    pub fn address_to_publish(&self) -> Result<Option<&str>, DiscoveryError> {
+        let is_wildcard = |address: &str| {
+            let host = address.rsplit_once("://").map_or(address, |(_, rest)| rest);
+            host.starts_with("0.0.0.0:") || host.starts_with("[::]:")
+        };
+        match self.address.as_deref() {
+            Some(address) if is_wildcard(address) => Err(DiscoveryError(format!(
+                "other nodes cannot dial the address {address}: call `advertise` on the node builder"
+            ))),
+            address => Ok(address),
+        }
+    }
 }
 
 /// A discovery strategy: a source of the addresses of other nodes. Implement it to add your own.

@@ -38,6 +38,11 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations: {summary: "The tables have no leader, so writes and locks fail on {{ $labels.node }}: try `voters` in the shell"}
+      - alert: StarlingsDatabaseDown
+        expr: starlings_store_up == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations: {summary: "{{ $labels.node }} cannot use its database, so saves and locks fail: try `report store` in the shell"}
       - alert: StarlingsVoterDown
         # After `reform`, the lost voters are no longer members, so they count as missing instead of down.
         expr: starlings_tables_voters_down > 0 or starlings_tables_voters_missing > 0

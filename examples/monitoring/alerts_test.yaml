@@ -66,3 +66,13 @@ tests:
             exp_annotations: {summary: "a@h reports that a voter of the tables is down or missing: try `voters` in the shell"}
           - exp_labels: {severity: warning, job: shop, node: b@h}
             exp_annotations: {summary: "b@h reports that a voter of the tables is down or missing: try `voters` in the shell"}
+  - interval: 1m
+    input_series:
+      - {series: 'starlings_store_up{job="shop", node="a@h"}', values: "1 0 1 1 0 0 0"}
+    alert_rule_test:
+      - {alertname: StarlingsDatabaseDown, eval_time: 3m}
+      - alertname: StarlingsDatabaseDown
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: {severity: critical, job: shop, node: a@h}
+            exp_annotations: {summary: "a@h cannot use its database, so saves and locks fail: try `report store` in the shell"}

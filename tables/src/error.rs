@@ -28,8 +28,8 @@ use crate::proto::{Answer, HaltReason, NoQuorumCause, ReformError, WAIT_MAX};
 #[non_exhaustive]
 pub enum TableError {
     /// No leader was reached within 5 s. Reads also fail with this error until the local replica has caught up for the
-    /// first time.
-    #[error("no quorum: {0}")]
+    /// first time. With a [store](crate::store), its database was not available.
+    #[error("{}{}", if matches!(.0, NoQuorumCause::Database(_)) { "" } else { "no quorum: " }, .0)]
     NoQuorum(NoQuorumCause),
     /// The write reached a leader, but no outcome arrived within 5 s. It may have been committed: call
     /// [`PendingWrite::settle`] to find out.
@@ -39,9 +39,9 @@ pub enum TableError {
     Unknown(PendingWrite),
     /// The write may have been committed, and unlike with `Unknown`, there is no way to find out. The node has shut down
     /// or changed its Raft group, or the write was a `save` that was merged into a later one whose outcome is unknown, or
-    /// the error is an `Unknown` that was received from another node.
+    /// a database has not answered, or the error is an `Unknown` that was received from another node.
     #[error(
-        "the write may or may not have been committed: this node shut down or changed its Raft group before it learned the outcome, this `save` was merged into one whose outcome is unknown, or another node made the write"
+        "the write may or may not have been committed: this node shut down or changed its Raft group before it learned the outcome, this `save` was merged into one whose outcome is unknown, the database did not answer, or another node made the write"
     )]
     Forgotten,
     /// The transaction has not committed within 5 s of its first conflict, or has waited that long for its turn at a row
@@ -174,6 +174,15 @@ pub enum TableError {
         /// What is wrong.
         why: String,
     },
+    /// The node's [store](crate::store) cannot be used until its URL, password, permissions, schema or settings are changed.
+    #[error("cannot use the database: {}", Escaped(.0))]
+    Database(String),
+    /// A transaction has combined things that are kept in different stores, such as a row of a table and a state or a job in a
+    /// database.
+    #[error(
+        "one transaction cannot span two stores: keep the state, locks, jobs and rows that it uses either all in the tables or all in one database"
+    )]
+    OtherStore,
     /// The error was received from a node of a newer release, and this release does not know its variant. The text is
     /// that node's message.
     #[error("{}", Escaped(.0))]
@@ -229,6 +238,8 @@ impl TableError {
             Self::NotUpgraded(_) => "NotUpgraded",
             Self::Overflow(_) => "Overflow",
             Self::Backup { .. } => "Backup",
+            Self::Database(_) => "Database",
+            Self::OtherStore => "OtherStore",
             Self::Unrecognized(_) => "Unrecognized",
         }
     }

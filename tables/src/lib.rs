@@ -13,15 +13,18 @@
 //! |---|---|
 //! | read and write | `table`, `transaction`, `read_set`, `fetch`, `catalog`, `index`, `watch`, `reserved` |
 //! | exclude others | `lock`, `waiters`, `suspension`, `strong`, `saved` |
+//! | keep state and locks in a database instead | `store`, `database` |
 //! | back up and restore | `backup` |
 //! | encode values | `value`, `rewrite` |
 //! | run the machine | `config`, `service`, `effects`, `write_window`, `fair_queue`, `voters`, `reform`, `file` |
 
 pub mod proto;
+pub mod store;
 
 mod backup;
 mod catalog;
 mod config;
+mod database;
 mod effects;
 mod error;
 mod fair_queue;
@@ -53,6 +56,8 @@ mod write_window;
 pub use backup::RemoteBackupError;
 pub use backup::{BackupSummary, verify_backup};
 pub use config::TablesConfig;
+#[doc(hidden)]
+pub use database::install_store;
 pub use error::{Abort, PendingWrite, TableError};
 pub use index::Index;
 pub use lock::{Lock, Locking, Token};

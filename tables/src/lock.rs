@@ -1,7 +1,8 @@
 //! Locks: rows that go with the session of their node. Taking several is one transaction, and nobody holds some of them
-//! while it waits for the others. [`claim`] takes them.
+//! while it waits for the others. [`claim`] takes them, and [`in_database`] does so in a [store](crate::store).
 
 mod claim;
+mod in_database;
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -21,6 +22,7 @@ use crate::error::TableError;
 use crate::proto::row::Row;
 use crate::proto::{View, WAIT_MAX};
 use crate::service::Tables;
+use crate::store::ClaimId;
 use crate::suspension::{Lease, Validity, suspended};
 use crate::transaction::Tx;
 pub use claim::Locking;
@@ -85,6 +87,8 @@ pub(crate) enum Hold {
 pub(crate) struct Holder {
     tables: Tables,
     number: u64,
+    /// Set if the rows are in a database.
+    session: Option<u64>,
     hold: watch::Receiver<Hold>,
 }
 
@@ -103,9 +107,12 @@ impl Tables {
     /// Returns the lock behind a strong name, if an actor on this node has that name.
     #[must_use]
     pub fn strong_lock(&self, name: &str) -> Option<Lock> {
-        let granted =
-            self.shared().holders.names.lock().get(name.as_bytes()).and_then(Weak::upgrade);
+        let granted = self.holders().names.lock().get(name.as_bytes()).and_then(Weak::upgrade);
         granted.map(Lock).filter(Lock::is_held)
+    }
+
+    fn holders(&self) -> &Holders {
+        self.database().map_or_else(|| &self.shared().holders, |database| &database.holders)
     }
 
     /// Waits until a condition on the row of a lock or a name holds. It may fail on a guest, which asks the leader.
@@ -136,7 +143,7 @@ impl Lock {
     /// The lock for rows that were just committed. `key` is the first of their keys.
     fn granted(holder: Holder, token: Token, table: &'static str, key: Vec<u8>) -> Self {
         let tables = holder.tables.clone();
-        let holders = &tables.shared().holders;
+        let holders = tables.holders();
         holders.name(holder.number, &key);
         let until = AtomicU64::new(u64::MAX);
         let granted = Granted { holder, token, row: (table, key), until, alarm: Alarm::default() };
@@ -163,7 +170,7 @@ impl Lock {
         let Granted { holder, until, .. } = &*self.0;
         let now = holder.tables.driver().now();
         // The lease first: a later one is set after the loss of this lock.
-        let lease = holder.tables.shared().holders.check_lease(now);
+        let lease = holder.tables.holders().check_lease(now);
         if lease == Validity::Overslept {
             // Otherwise the next renewal would bring the lock back.
             holder.release(Hold::Lost);
@@ -213,6 +220,9 @@ impl Lock {
     /// `NoQuorum` after 5 s. The lock is still given up, and others can acquire it once there is a quorum.
     pub async fn unlock(self) -> Result<(), TableError> {
         let tables = &self.0.holder.tables;
+        if let Some((database, claim)) = tables.database().zip(self.claim()) {
+            return self.unlock_in(database, claim).await;
+        }
         self.0.holder.release(Hold::Released);
         let (table, key) = &self.0.row;
         let gone = tables.until_changed(table, key, |view| !self.is_in(view));
@@ -230,8 +240,11 @@ impl Tx<'_> {
     /// Makes the transaction commit only if no one else has acquired this lock in the meantime.
     ///
     /// # Errors
-    /// `LockLost`.
+    /// `LockLost`, or `OtherStore` if the lock is kept in a database.
     pub fn holds(&mut self, lock: &Lock) -> Result<(), TableError> {
+        if lock.0.holder.session.is_some() {
+            return Err(TableError::OtherStore);
+        }
         let (table, key) = &lock.0.row;
         self.row(&(*table).into(), key.clone());
         self.check_fetched()?;
@@ -244,11 +257,14 @@ impl Holder {
     /// For a write that has just got its number. The machine is locked.
     pub(crate) fn new(tables: &Tables, number: u64) -> Self {
         let (sender, hold) = watch::channel(Hold::Held);
-        tables.shared().holders.by_number.lock().insert(number, (sender, String::new()));
-        Self { tables: tables.clone(), number, hold }
+        tables.holders().by_number.lock().insert(number, (sender, String::new()));
+        Self { tables: tables.clone(), number, session: None, hold }
     }
 
     fn release(&self, hold: Hold) {
+        if let Some(session) = self.session {
+            return self.release_in_database(ClaimId { session, number: self.number }, hold);
+        }
         self.tables.shared().holders.end(self.number, hold);
         self.tables.driver().apply(|state, now, outbox| {
             state.release(self.number);
@@ -265,7 +281,7 @@ impl Drop for Holder {
 
 impl Drop for Granted {
     fn drop(&mut self) {
-        let mut names = self.holder.tables.shared().holders.names.lock();
+        let mut names = self.holder.tables.holders().names.lock();
         if self.row.0 == NAMES && names.get(&self.row.1).is_some_and(|it| it.strong_count() == 0) {
             names.remove(&self.row.1);
         }
@@ -289,13 +305,40 @@ impl Holders {
         lease.validity(now)
     }
 
+    pub(crate) fn has_lease(&self, now: Duration) -> bool {
+        self.check_lease(now) == Validity::Valid
+    }
+
+    pub(crate) fn lease_end(&self) -> Duration {
+        self.lease.lock().until()
+    }
+
+    /// Extends the lease, unless it has ended: a lock that was seen as lost must not come back.
+    pub(crate) fn prolong(&self, now: impl FnOnce() -> Duration, until: Duration) -> bool {
+        let mut lease = self.lease.lock();
+        let now = now();
+        lease.observe(now, suspended());
+        let is_valid = lease.validity(now) == Validity::Valid;
+        if is_valid {
+            lease.set(until);
+        }
+        is_valid
+    }
+
+    /// The numbers of all that is held or being claimed.
+    pub(crate) fn numbers(&self) -> Vec<u64> {
+        self.by_number.lock().keys().copied().collect()
+    }
+
     /// Whether the rows of a write are held or being claimed, and so are not being released.
     fn has(&self, number: u64) -> bool {
         self.by_number.lock().contains_key(&number)
     }
 
     pub(crate) fn on_lost(&self, node: &Node, number: u64) {
-        if let Some(key) = self.end(number, Hold::Lost).filter(|_| !node.is_leaving()) {
+        if let Some(key) =
+            self.end(number, Hold::Lost).filter(|key| !key.is_empty() && !node.is_leaving())
+        {
             tracing::warn!(node = %node.name(), key = %Escaped(&key), "a lock or a strong name is lost: this node could not renew the lease in time");
         }
     }

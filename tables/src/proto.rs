@@ -207,6 +207,9 @@ pub enum NoQuorumCause {
         "no node has any rows, and `bootstrap(false)` forbids starting with empty tables: check that the nodes have their tables files"
     )]
     NoGroup,
+    /// The node uses a [store](crate::store) instead of the tables, and that database is unreachable, read-only or busy.
+    #[error("the database is not available: {}", starlings_runtime::Escaped(.0))]
+    Database(String),
 }
 
 // Aliases for backward compatibility.

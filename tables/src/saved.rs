@@ -15,11 +15,13 @@
 //! | `actor_tx` | transactions that include the state |
 //! | `states` | access from outside the actors |
 //! | `rows` | the two rows, and the transactions on them |
+//! | `in_database` | the same operations on a [store](crate::store) |
 //! | `committing` | the wait for room, and the settling of unknown outcomes |
 
 mod actor_tx;
 mod committing;
 mod gate;
+mod in_database;
 mod instance;
 mod output;
 mod ownership;
@@ -41,8 +43,8 @@ use instance::Instance;
 pub use states::{SavedRows, SavedStates, StateHosts};
 use writer::{Awaiter, Change};
 
-/// Keeps the state of an actor with a cluster name, a strong name or a key in the tables, where the next instance of the
-/// actor finds it, on any node and after any crash.
+/// Keeps the state of an actor with a cluster name, a strong name or a key in the tables or in the node's
+/// [store](crate::store), where the next instance of the actor finds it, on any node and after any crash.
 ///
 /// The state has one owner: the instance that called [`saved`](SaveState::saved) last. After a partition or a pause, an
 /// older instance may still be running. It exits with the reason [`REPLACED`](starlings_runtime::ExitReason::REPLACED)
@@ -116,6 +118,9 @@ pub trait SaveState {
     /// it saves, it commits only while this instance owns the state. As with [`Tables::transaction`](crate::Tables::transaction),
     /// the closure may run several times, so change the actor's memory only after the transaction has returned `Ok`.
     /// [`ActorTx`] has an example.
+    ///
+    /// If the state is kept in a database, the transaction can add and cancel jobs and reminders that are kept in the same
+    /// database. It fails with `OtherStore` if it uses a table.
     ///
     /// # Errors
     /// `Replaced`, `NotTakenOver`, `NoSuccessor`, `PersistFailed`, and the errors of a transaction. An unknown outcome is

@@ -13,6 +13,7 @@ use tokio::task::coop::consume_budget;
 use tokio::time::timeout;
 
 use crate::config::TablesConfig;
+use crate::database::Database;
 use crate::effects::{Reply, Shared, Writer};
 use crate::error::{PendingWrite, TableError};
 use crate::kept::KeptKeys;
@@ -49,6 +50,8 @@ struct Inner {
     driver: Arc<Driver<State, Shared>>,
     /// Set once its server stands under a supervisor.
     is_started: OnceCell<()>,
+    /// Set if saved state, locks and strong names are not kept in the tables.
+    database: Option<Arc<Database>>,
 }
 
 /// Where a node keeps its replica.
@@ -121,6 +124,13 @@ impl Tables {
         node.find_extension::<Self>().is_some_and(|tables| tables.driver().read(votes))
     }
 
+    /// Whether a node keeps its locks in a database, and has no session there.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn lacks_database(node: &Node) -> bool {
+        node.find_extension::<Database>().is_some_and(|database| !database.has_session())
+    }
+
     fn new(node: &Node, list: Vec<NodeId>, storage: Storage) -> Self {
         let (shared, file) = match storage {
             Storage::Memory => (Shared::default(), None),
@@ -142,13 +152,18 @@ impl Tables {
             state.trust_sole_voter();
         }
         let driver = Driver::new(node, TABLES.to_owned(), 1, state, shared);
-        Self(Arc::new(Inner { driver, is_started: OnceCell::new() }))
+        Self(Arc::new(Inner {
+            driver,
+            is_started: OnceCell::new(),
+            database: node.find_extension(),
+        }))
     }
 
     fn child(&self) -> ChildSpec {
         let tables = self.clone();
         Driver::child("tables", move |node| {
             crate::voters::add_reports(node);
+            crate::database::look_for_stores(&tables);
             Arc::clone(tables.driver())
         })
     }
@@ -159,6 +174,20 @@ impl Tables {
 
     pub(crate) fn node(&self) -> &Node {
         self.driver().node()
+    }
+
+    pub(crate) fn database(&self) -> Option<&Arc<Database>> {
+        self.0.database.as_ref()
+    }
+
+    /// Whether the tables were configured, or have been used.
+    pub(crate) fn are_started(&self) -> bool {
+        self.0.is_started.initialized()
+    }
+
+    /// Why a save or a lock has not got through.
+    pub(crate) fn store_trouble(&self) -> TableError {
+        self.database().map_or_else(|| self.trouble(), |database| database.trouble())
     }
 
     pub(crate) fn shared(&self) -> &Shared {

@@ -5,9 +5,11 @@ use std::time::Duration;
 use starlings_runtime::{AnyPid, ExitReason};
 
 use crate::catalog::NAMES;
+use crate::database::Purpose;
 use crate::error::TableError;
 use crate::lock::{Hold, Lock};
 use crate::service::Tables;
+use crate::store::LockSpace;
 
 impl Tables {
     /// Gives a local actor a strong name, which has at most one owner at any moment, even during a partition.
@@ -48,19 +50,25 @@ impl Tables {
                 biased;
                 _ = ended => drop(kept.unlock().await),
                 hold = kept.ended() => if hold == Hold::Lost {
-                    node.kill_for(&pid, ExitReason::custom(ExitReason::NAME_CONFLICT, format!("the actor lost the strong name {name}: no quorum renewed its lease in time")));
+                    node.kill_for(&pid, ExitReason::custom(ExitReason::NAME_CONFLICT, format!("the actor lost the strong name {name}: its lease was not renewed in time")));
                 },
             }
         });
         Ok(lock)
     }
 
-    /// Returns the owner of a strong name, according to the local replica. That actor may have just exited, or be
+    /// Returns the owner of a strong name, according to the local replica or the node's database. That actor may have just exited, or be
     /// unreachable.
     ///
     /// # Errors
     /// `NoQuorum` until the local replica has caught up for the first time.
     pub async fn whereis_strong(&self, name: &str) -> Result<Option<AnyPid>, TableError> {
+        if let Some(database) = self.database() {
+            let held = database
+                .insist(Purpose::Read, || database.store.holder(LockSpace::Names, name))
+                .await?;
+            return held.map(|held| self.holder_in(&held)).transpose();
+        }
         let view = self.view_of_key(NAMES, name.as_bytes()).await?;
         view.rows.get(NAMES, name.as_bytes()).map(|row| self.holder_of(row)).transpose()
     }

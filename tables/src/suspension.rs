@@ -61,6 +61,10 @@ impl Lease {
         Self { until: Duration::ZERO, suspended, recent: VecDeque::new() }
     }
 
+    pub(crate) const fn until(&self) -> Duration {
+        self.until
+    }
+
     pub(crate) const fn set(&mut self, until: Duration) {
         self.until = until;
     }

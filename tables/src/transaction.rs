@@ -1,5 +1,6 @@
 //! Transactions: a closure runs on a snapshot, and what it writes is applied if what it has read is still so.
 
+mod detached;
 mod running;
 mod turns;
 
@@ -25,6 +26,7 @@ use crate::read_set::ReadSet;
 use crate::service::Tables;
 use crate::table::{Table, Untyped};
 use crate::write_window::WriteKind;
+pub(crate) use detached::Detached;
 pub(crate) use running::{Finished, Strategy};
 pub(crate) use turns::{Contested, Turns};
 
@@ -90,6 +92,8 @@ pub struct Tx<'a> {
     /// Whether the rows that it writes are held by it: those of a lock.
     pub(crate) is_owned: bool,
     pub(crate) kind: WriteKind,
+    /// Set if the transaction commits in a database instead of the tables.
+    pub(crate) detached: Option<Detached>,
 }
 
 impl<'a> Tx<'a> {
@@ -108,6 +112,7 @@ impl<'a> Tx<'a> {
             written: 0,
             is_owned: false,
             kind: WriteKind::Ordinary,
+            detached: None,
         }
     }
 }

@@ -10,6 +10,8 @@ use crate::proto::tree::Item as _;
 use crate::proto::{NoQuorumCause, State, is_of};
 use crate::service::Tables;
 
+pub(crate) const LOCKS_COLUMNS: &[&str] = &["key", "is_name", "node", "version"];
+
 /// The members of the Raft group, as one node sees them.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 #[non_exhaustive]
@@ -54,11 +56,18 @@ impl Tables {
         !self.is_guest()
     }
 
-    /// Waits, without a time limit, until this node reaches a quorum and its replica, if it gets one, is up to date.
+    /// Waits, without a time limit, until this node reaches a quorum and its replica, if it gets one, is up to date. If the
+    /// node has a [store](crate::store), it also waits until that database answers.
     ///
     /// # Errors
-    /// `Halted`, `Storage` or `Closed`.
+    /// `Halted`, `Storage`, `Database` or `Closed`.
     pub async fn ready(&self) -> Result<(), TableError> {
+        if let Some(database) = self.database() {
+            database.ready(self.node()).await?;
+            if !self.are_started() {
+                return Ok(());
+            }
+        }
         loop {
             match self.catch_up().await {
                 Err(TableError::NoQuorum(_)) => {}
@@ -78,7 +87,7 @@ impl Tables {
         loop {
             // This returns with a configuration that is committed, or with a later one.
             self.ready().await?;
-            if self.driver().read(is_whole) {
+            if !self.are_started() || self.driver().read(is_whole) {
                 return Ok(());
             }
             let is_over = || self.driver().read(is_whole) || self.has_failed();
@@ -102,8 +111,11 @@ impl Tables {
     ///
     /// # Errors
     /// `Storage` or `NoQuorum(Stuck)` while the node cannot save its file; `Halted`; `NoQuorum(CatchingUp)` while a leader is
-    /// connected that has not given this restarted voter its vote back yet.
+    /// connected that has not given this restarted voter its vote back yet; `Database` if the node's [store](crate::store) is
+    /// misconfigured or missing, or is not the one that most connected nodes use; `NoQuorum(Database)` if other nodes reach it,
+    /// and this one does not.
     pub fn check_ready(&self) -> Result<(), TableError> {
+        crate::database::check_ready(self.node())?;
         let trouble = self.trouble();
         let TableError::NoQuorum(cause) = &trouble else { return Err(trouble) };
         if *cause == NoQuorumCause::Stuck(self.node().name().clone()) {
@@ -179,7 +191,7 @@ pub(crate) fn add_reports(node: &Node) {
         }
         rows
     });
-    reports.add("locks", &["key", "is_name", "node", "version"], async |node, mut rows| {
+    reports.add("locks", LOCKS_COLUMNS, async |node, mut rows| {
         let tables = Tables::of(&node);
         let Ok(view) = tables.view() else { return rows };
         for table in [LOCKS, NAMES] {

@@ -7,6 +7,7 @@ use std::pin::pin;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
+use tokio::sync::futures::Notified;
 use tokio::sync::{MutexGuard, Notify};
 
 use crate::catalog::{LOCKS, NAMES};
@@ -54,6 +55,13 @@ impl Waiters {
         }
     }
 
+    /// Wakes the line of a key that this node has released in a database.
+    pub(crate) fn wake(&self, table: &'static str, key: &[u8]) {
+        if let Some((line, _)) = self.0.lock().get(&(table, key.to_vec())) {
+            line.changed.notify_waiters();
+        }
+    }
+
     /// Wakes all lines: the rows have come or are withdrawn, or the node shuts down.
     pub(crate) fn wake_all(&self) {
         for (line, _) in self.0.lock().values() {
@@ -66,6 +74,11 @@ impl Waiter<'_> {
     /// Waits until those before it have left the line.
     pub(crate) async fn turn(&self) -> MutexGuard<'_, ()> {
         self.line.turn.lock().await
+    }
+
+    /// Completes at the first wake-up after this call.
+    pub(crate) fn woken(&self) -> Notified<'_> {
+        self.line.changed.notified()
     }
 
     /// Waits until something holds, which is looked at with each change of the row.

@@ -55,12 +55,19 @@ const LAYERS: &[(&str, &[&str])] = &[
     (
         "extensions/jobs",
         &[
+            "starlings-core",
             "starlings-registry",
             "starlings-replication",
             "starlings-runtime-core",
             "starlings-tables",
         ],
     ),
+    (
+        "extensions/postgres",
+        &["starlings-discovery", "starlings-jobs", "starlings-runtime-core", "starlings-tables"],
+    ),
+    ("extensions/redis", &["starlings-discovery", "starlings-runtime-core", "starlings-tables"]),
+    ("extensions/conformance", &["starlings", "starlings-jobs"]),
     ("extensions/testing", &["starlings", "starlings-runtime-core"]),
 ];
 
@@ -78,6 +85,9 @@ const LIBRARIES: &[&str] = &[
     "tables",
     "observer",
     "extensions/jobs/src",
+    "extensions/postgres/src",
+    "extensions/redis/src",
+    "extensions/conformance/src",
     "extensions/testing/src",
 ];
 
@@ -232,6 +242,10 @@ fn the_wall_clock_has_one_reader() {
                 ["SystemTime::now", "Timestamp::now", "UNIX_EPOCH.elapsed", "coarsetime::Clock"];
             let wall = wall.map(|reader| (reader, monotonic));
             complaints.extend(find(&path, &text, &wall));
+            // The API of jobs and that of `World` take times of the wall clock as arguments.
+            if !path.starts_with("extensions/") {
+                complaints.extend(find(&path, &text, &[("SystemTime", monotonic)]));
+            }
         }
     }
     report(&complaints);

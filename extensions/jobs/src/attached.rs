@@ -1,7 +1,7 @@
 //! The dispatcher's side of the sessions with workers: the [`Roster`], the calls that wait for answers, and the monitors.
 //! Queues and pools share it.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use starlings_runtime::{Actor, AnyPid, Cx, Down, ExitReason, Node, Reply, Timeout};
@@ -93,7 +93,9 @@ impl Workers {
                 }
                 self.links.entry(link).or_default().insert(worker, session);
             }
-            Body::Poll | Body::Report(_) if !self.roster.is_attached(&worker, session) => {
+            Body::Poll | Body::Report(_) | Body::Interrupt
+                if !self.roster.is_attached(&worker, session) =>
+            {
                 reply.send(Err(Refusal::Detached));
                 return false;
             }
@@ -102,6 +104,11 @@ impl Workers {
                 self.polls.insert(worker.clone(), Poll { reply, since: Instant::now() });
                 self.answer_poll(&worker);
                 return false;
+            }
+            Body::Interrupt => {
+                self.roster.interrupt(&worker);
+                reply.send(Ok(Orders::default()));
+                return true;
             }
             Body::Report(report) => {
                 let has_outcomes = !report.outcomes.is_empty();
@@ -145,11 +152,14 @@ impl Workers {
         }
     }
 
-    /// Ends the sessions of the workers that have no attempts, so that they look for another dispatcher.
-    pub(crate) fn release_idle(&mut self) {
+    /// Makes the workers look for another dispatcher. Those that have attempts keep their sessions too.
+    pub(crate) fn release(&mut self) {
         for worker in self.roster.idle_workers() {
             self.refuse_poll(&worker);
             self.roster.disconnect(self.now(), &worker);
+        }
+        for (_, poll) in self.polls.extract_if(.., |worker, _| self.roster.has_slots(worker)) {
+            poll.reply.send(Err(Refusal::Moved));
         }
     }
 
@@ -180,22 +190,33 @@ impl Workers {
         for (_, poll) in self.polls.extract_if(.., is_due) {
             poll.reply.send(Ok(Orders::default()));
         }
-        for (link, sessions) in &mut self.links {
+        for sessions in self.links.values_mut() {
             sessions.retain(|worker, session| self.roster.is_attached(worker, *session));
-            for worker in sessions.keys().filter(|_| link.is_on_leaving_node()) {
-                self.roster.note_leaving(worker);
-            }
         }
+        self.note_leaving_nodes();
         let workers = self.roster.summaries();
         self.listing.update(Summary { workers, totals: self.roster.totals(), waiting });
         self._next_tick = cx.timeout(TICK, Tick);
     }
 
-    /// The functions that some worker has a free slot for.
-    pub(crate) fn wanted_functions(&self) -> BTreeSet<&str> {
-        let offers = self.roster.offers().into_iter();
-        offers.flat_map(|offer| offer.functions).map(String::as_str).collect()
+    /// Prefers other workers to those whose nodes shut down.
+    pub(crate) fn note_leaving_nodes(&mut self) {
+        let leaving = self.links.iter().filter(|(link, _)| link.is_on_leaving_node());
+        for worker in leaving.flat_map(|(_, sessions)| sessions.keys()) {
+            self.roster.note_leaving(worker);
+        }
     }
+}
+
+/// The first request to stop an actor that has called [`intercept_stop`].
+#[derive(Debug)]
+pub(crate) struct Stop(pub(crate) ExitReason);
+
+/// Lets an actor finish its work when it is asked to stop. It must then stop itself.
+pub(crate) fn intercept_stop<A: Actor>(cx: &Cx<A>) {
+    let (node, me) = (cx.node().clone(), cx.pid());
+    cx.node()
+        .at_stop(cx.pid().any(), move |reason| _ = node.notify(me.any(), Stop(reason.clone())));
 }
 
 /// Waits until the node begins to shut down.

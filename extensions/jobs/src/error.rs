@@ -47,9 +47,9 @@ pub enum JobError {
         Escaped(.0)
     )]
     Full(String),
-    /// The node has a cookie, but no list of voters, so no other node would see its jobs.
+    /// The node has a cookie, but neither a list of voters nor a database for jobs, so no other node would see its jobs.
     #[error(
-        "this node has a cookie but does not share the cluster's tables: call `.tables([..])` on its builder with the same list of voters as on the nodes that run the queue; a worker outside the cluster cannot add or finish jobs"
+        "this node has a cookie but does not share the cluster's tables: call `.tables([..])` on its builder with the same list of voters as on the nodes that run the queue, or `.jobs_in(..)` with the same database; a worker outside the cluster cannot add or finish jobs"
     )]
     NotShared,
     /// The attempt is no longer the job's current one, or the job was cancelled or is already finished. Adding a job again fails
@@ -67,7 +67,7 @@ pub enum JobError {
     /// The rows of the queue were written by a newer release, in this format.
     #[error("the queue has format {0}, which this build cannot read: use a newer release")]
     NewerFormat(u32),
-    /// The tables have failed.
+    /// The tables or the database have failed.
     #[error(transparent)]
     Table(TableError),
 }

@@ -11,6 +11,7 @@
 mod relay;
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use starlings_runtime::{
     ChildSpec, Cx, Down, ExitReason, Node, Pid, Result, Shutdown, TaskDone, actor, spec,
@@ -19,8 +20,8 @@ use tokio::time::timeout;
 
 use crate::endpoint::Source;
 use crate::error::JobError;
-use crate::worker::SHUTDOWN_DEFAULT;
-use relay::Close;
+use crate::worker::{REPORT_TIME, SHUTDOWN_DEFAULT};
+use relay::{Close, Interrupt};
 pub(crate) use relay::{Relay, RelayMethods};
 
 /// The local name of the relay on the outer node.
@@ -37,12 +38,13 @@ pub(crate) const NAME: &str = "starlings.gateway";
 pub struct Gateway {
     outer: Node,
     allowed: BTreeSet<Source>,
+    shutdown: Duration,
 }
 
 impl Gateway {
     /// Declares a gateway on an outer node. The program shuts that node down after the cluster's node.
     pub const fn on(outer: Node) -> Self {
-        Self { outer, allowed: BTreeSet::new() }
+        Self { outer, allowed: BTreeSet::new(), shutdown: SHUTDOWN_DEFAULT }
     }
 
     /// Lets remote workers take the jobs of these queues.
@@ -57,14 +59,22 @@ impl Gateway {
         self
     }
 
+    /// Sets how long running jobs may continue once the gateway is stopped: 5 s by default. They are then interrupted, and a
+    /// durable job goes to another worker without counting a failure.
+    pub const fn shutdown(mut self, time: Duration) -> Self {
+        self.shutdown = time;
+        self
+    }
+
     /// Returns the child spec, for a supervisor on the cluster's node.
     ///
     /// The child fails to start if it lists no queue or pool, if a name is invalid, or if the outer node is a member
-    /// of the cluster or already has a gateway. When the child is stopped, it gives running jobs 5 s to finish.
+    /// of the cluster or already has a gateway.
     #[must_use]
     pub fn into_child(self) -> ChildSpec {
         let id = format!("gateway/{}", self.outer.name());
-        spec::<Owner>(self).id(id).shutdown(Shutdown::After(2 * SHUTDOWN_DEFAULT))
+        let limit = self.shutdown.saturating_add(2 * REPORT_TIME);
+        spec::<Owner>(self).id(id).shutdown(Shutdown::After(limit))
     }
 }
 
@@ -73,12 +83,13 @@ impl Gateway {
 struct Owner {
     outer: Node,
     relay: Pid<Relay>,
+    shutdown: Duration,
 }
 
 #[actor(crate = starlings_runtime)]
 impl Owner {
     async fn init(gateway: Gateway, cx: &mut Cx<Self>) -> Result<Self> {
-        let Gateway { outer, allowed } = gateway;
+        let Gateway { outer, allowed, shutdown } = gateway;
         for source in &allowed {
             JobError::check_name(source.name()).map_err(ExitReason::error)?;
         }
@@ -93,7 +104,7 @@ impl Owner {
         }
         let relay = outer.spawn::<Relay>((cx.node().clone(), cx.pid().into(), allowed));
         let relay = relay.await.map_err(ExitReason::error)?;
-        let owner = Self { outer, relay };
+        let owner = Self { outer, relay, shutdown };
         owner.outer.register(NAME, &owner.relay).map_err(ExitReason::error)?;
         cx.task(owner.outer.monitor(&owner.relay));
         Ok(owner)
@@ -109,7 +120,9 @@ impl Owner {
 
     async fn terminate(&mut self, _reason: &ExitReason) {
         self.outer.notify(self.relay.any(), Close);
-        let _ = timeout(SHUTDOWN_DEFAULT, self.outer.monitor(&self.relay)).await;
+        let _ = timeout(self.shutdown, self.outer.monitor(&self.relay)).await;
+        self.outer.notify(self.relay.any(), Interrupt);
+        let _ = timeout(REPORT_TIME, self.outer.monitor(&self.relay)).await;
         self.outer.kill(&self.relay);
         self.outer.monitor(&self.relay).await;
     }

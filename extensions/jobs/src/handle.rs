@@ -8,6 +8,7 @@ use starlings_runtime::service::ReadBack;
 use starlings_runtime::{BoxFuture, Node, RemoteFunction};
 use starlings_tables::{TableError, Tables, Tx};
 
+use crate::builder::{is_in_database, store_of};
 use crate::error::JobError;
 use crate::job::JobArgs;
 use crate::new_job::{ARGS_BYTES_MAX, NewJob, check_key};
@@ -15,19 +16,20 @@ use crate::proto::id::JobId;
 use crate::proto::lifecycle::{Decision, Key, Phase, Priority, Status};
 use crate::proto::wire::Payload;
 use crate::proto::{Micros, micros};
-use crate::store::Store;
+use crate::store::{Change, Changed, QueueStore, Target};
 
 /// The most dead jobs that one call returns.
 const DEAD_LISTED_MAX: usize = 1000;
 
 /// A durable queue, as one node sees it. `node.queue(name)` returns it, and it is cheap to clone.
 ///
-/// All operations are transactions of the tables, so they work while no worker or [`Queue`](crate::Queue) child is running.
+/// All operations go to the tables or the database, so they work while no worker or [`Queue`](crate::Queue) child is running.
 /// Each can fail with `BadName`, `NotShared` or `Table`.
 #[derive(Debug, Clone)]
 pub struct QueueHandle {
     node: Node,
-    store: Arc<Store>,
+    name: Arc<str>,
+    store: Arc<dyn QueueStore>,
 }
 
 /// What is known of a job.
@@ -72,13 +74,13 @@ pub enum JobState {
 
 impl QueueHandle {
     pub(crate) fn new(node: &Node, name: &str) -> Self {
-        Self { node: node.clone(), store: Arc::new(Store::new(name)) }
+        Self { node: node.clone(), name: name.into(), store: store_of(node).queue(name) }
     }
 
     /// The name of the queue.
     #[must_use]
     pub fn name(&self) -> &str {
-        self.store.name()
+        &self.name
     }
 
     /// Prepares a job that calls `function` with `args`. Await the result to add the job.
@@ -100,7 +102,7 @@ impl QueueHandle {
     /// # Errors
     /// See [`QueueHandle`].
     pub async fn status(&self, id: JobId) -> Result<Option<JobInfo>, JobError> {
-        let status = self.transaction(|store, tx| store.status(tx, id)).await?;
+        let status = self.checked_store(&self.node)?.job(id).await?;
         let mut info = status.and_then(|status| JobInfo::of(id, status));
         if let Some(JobInfo { state: JobState::Running { progress, .. }, .. }) = &mut info {
             *progress = crate::queue::progress(&self.node, self.name(), id).await;
@@ -114,7 +116,7 @@ impl QueueHandle {
     /// See [`QueueHandle`].
     pub async fn dead_jobs(&self, count: usize) -> Result<Vec<JobInfo>, JobError> {
         let count = count.min(DEAD_LISTED_MAX);
-        let dead = self.transaction(|store, tx| store.dead_jobs(tx, count)).await?;
+        let dead = self.checked_store(&self.node)?.dead_jobs(count).await?;
         Ok(dead.into_iter().filter_map(|(id, status)| JobInfo::of(id, status)).collect())
     }
 
@@ -143,7 +145,7 @@ impl QueueHandle {
     /// # Errors
     /// See [`QueueHandle`].
     pub async fn retry(&self, id: JobId) -> Result<bool, JobError> {
-        self.transaction(|store, tx| store.retry(tx, id, self.now())).await
+        Ok(self.commit(&Change::Retry(id, self.now())).await? == Changed::Done)
     }
 
     /// Lets no more jobs start, on any node, until [`QueueHandle::resume`]. Running jobs continue, and jobs can still be added.
@@ -151,7 +153,7 @@ impl QueueHandle {
     /// # Errors
     /// See [`QueueHandle`].
     pub async fn pause(&self) -> Result<(), JobError> {
-        self.transaction(|store, tx| store.set_paused(tx, true)).await
+        self.commit(&Change::SetPaused(true)).await.map(drop)
     }
 
     /// Ends a pause.
@@ -159,7 +161,7 @@ impl QueueHandle {
     /// # Errors
     /// See [`QueueHandle`].
     pub async fn resume(&self) -> Result<(), JobError> {
-        self.transaction(|store, tx| store.set_paused(tx, false)).await
+        self.commit(&Change::SetPaused(false)).await.map(drop)
     }
 
     pub(crate) const fn node(&self) -> &Node {
@@ -171,21 +173,28 @@ impl QueueHandle {
     }
 
     /// Returns the store, if `node` may use it.
-    pub(crate) fn checked_store(&self, node: &Node) -> Result<&Arc<Store>, JobError> {
+    pub(crate) fn checked_store(&self, node: &Node) -> Result<&Arc<dyn QueueStore>, JobError> {
         JobError::check_name(self.name())?;
-        if Tables::of(node).are_private_in_a_cluster() {
+        if !is_in_database(&self.node) && Tables::of(node).are_private_in_a_cluster() {
             return Err(JobError::NotShared);
         }
         Ok(&self.store)
     }
 
-    pub(crate) async fn transaction<T>(
+    pub(crate) async fn commit(&self, change: &Change) -> Result<Changed, JobError> {
+        let changed = self.checked_store(&self.node)?.change(change).await?;
+        if is_in_database(&self.node) {
+            crate::queue::wake(&self.node, self.name());
+        }
+        Ok(changed)
+    }
+
+    pub(crate) fn change_within(
         &self,
-        mut body: impl FnMut(&Store, &mut Tx<'_>) -> Result<T, TableError>,
-    ) -> Result<T, JobError> {
-        let store = self.checked_store(&self.node)?;
-        let checked = |tx: &mut Tx<'_>| store.check_format(tx).and_then(|_| body(store, tx));
-        Ok(Tables::of(&self.node).transaction(checked).await?)
+        tx: &mut Tx<'_>,
+        change: &Change,
+    ) -> Result<Changed, TableError> {
+        self.checked_store(tx.node())?.change_within(tx, change)
     }
 }
 
@@ -225,25 +234,22 @@ pub struct Cancel {
     target: Result<Target, fn() -> JobError>,
 }
 
-#[derive(Debug, Clone)]
-enum Target {
-    Id(JobId),
-    Key(Key),
-}
-
 impl Cancel {
+    /// The name of the queue, and the change. This is for implementations of job stores.
+    ///
+    /// # Errors
+    /// `BadName`, `TooLarge` or `Anonymous`.
+    pub fn to_change(&self) -> Result<(&str, Change), JobError> {
+        JobError::check_name(self.queue.name())?;
+        let target = self.target.clone().map_err(|refusal| refusal())?;
+        if let Target::Key(key) = &target {
+            check_key(key)?;
+        }
+        Ok((self.queue.name(), Change::Cancel(target)))
+    }
+
     pub(crate) fn apply(&self, tx: &mut Tx<'_>) -> Result<bool, TableError> {
-        let target = self.target.as_ref().map_err(|refusal| refusal())?;
-        let store = self.queue.checked_store(tx.node())?;
-        store.check_format(tx)?;
-        let id = match target {
-            Target::Id(id) => Some(*id),
-            Target::Key(key) => {
-                check_key(key)?;
-                store.holder(tx, key)?
-            }
-        };
-        id.map_or(Ok(false), |id| store.cancel(tx, id))
+        Ok(self.queue.change_within(tx, &self.to_change()?.1)? == Changed::Done)
     }
 }
 
@@ -252,6 +258,6 @@ impl IntoFuture for Cancel {
     type IntoFuture = BoxFuture<'static, Self::Output>;
 
     fn into_future(self) -> Self::IntoFuture {
-        Box::pin(async move { self.queue.transaction(|_, tx| self.apply(tx)).await })
+        Box::pin(async move { Ok(self.queue.commit(&self.to_change()?.1).await? == Changed::Done) })
     }
 }

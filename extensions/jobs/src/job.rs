@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::proto::id::JobId;
 use crate::proto::wire::{Assignment, AttemptId, truncated};
+use crate::store::Change;
 
 /// The running attempt of a durable job. It is the first argument of the job's function.
 #[derive(Clone, Serialize, Deserialize)]
@@ -53,6 +54,12 @@ impl Job {
     #[must_use]
     pub const fn attempt(&self) -> u32 {
         self.attempt.number
+    }
+
+    /// The change that finishes this attempt. This is for implementations of job stores.
+    #[must_use]
+    pub const fn to_change(&self) -> Change {
+        Change::Finish(self.attempt)
     }
 
     /// How many earlier attempts have failed. An attempt that a shutdown interrupts is not a failure.

@@ -5,6 +5,7 @@
 //! | run a job at least once, with retries, delays or cron | a [`Queue`] and a [`Worker`] | [`Jobs::queue`], [`JobsTx`] |
 //! | run a function on whichever worker is free, and get its result | a [`Pool`] and a [`Worker`] | [`Jobs::pool`] |
 //! | let workers outside the cluster take jobs | a [`Gateway`] | [`Worker::through`] |
+//! | keep jobs in a database instead of the tables | | [`JobsIn`] |
 //! | wake a keyed actor or a singleton at a time | [`Reminders`] | [`Remind`] |
 //!
 //! ```
@@ -31,6 +32,7 @@
 //! The manual's pages "Jobs" and "Reminders" are the guides.
 
 mod attached;
+mod builder;
 mod cron;
 mod endpoint;
 mod error;
@@ -45,12 +47,14 @@ mod proto;
 mod queue;
 mod reminders;
 mod reports;
-mod store;
+pub mod store;
+mod tables;
 mod tx;
 mod worker;
 
 use starlings_runtime::Node;
 
+pub use builder::JobsIn;
 pub use error::{JobError, PoolError};
 pub use gateway::Gateway;
 pub use handle::{Cancel, JobInfo, JobState, QueueHandle};
@@ -69,8 +73,8 @@ pub use worker::Worker;
 /// The types and extension traits that most programs need: `use starlings_jobs::prelude::*;`
 pub mod prelude {
     pub use crate::{
-        Gateway, Job, JobError, JobId, Jobs, JobsTx, Pool, Priority, Queue, Remind, Reminder,
-        Reminders, Worker,
+        Gateway, Job, JobError, JobId, Jobs, JobsIn, JobsTx, Pool, Priority, Queue, Remind,
+        Reminder, Reminders, Worker,
     };
 }
 

@@ -7,13 +7,14 @@ use starlings_runtime::BoxFuture;
 use starlings_runtime::service::StoreError;
 use starlings_tables::{TableError, Tx};
 
+use crate::builder::is_in_database;
 use crate::error::JobError;
 use crate::handle::QueueHandle;
 use crate::proto::id::JobId;
 use crate::proto::lifecycle::{Key, Options, Phase, Priority, Schedule, Status};
 use crate::proto::wire::Payload;
 use crate::proto::{Micros, micros};
-use crate::store::{Addition, OnKeyTaken, Spec};
+use crate::store::{Addition, Change, Changed, OnKeyTaken, Spec};
 
 /// The largest encoded arguments of a job. Every replica keeps them in memory.
 pub(crate) const ARGS_BYTES_MAX: usize = 256 << 10;
@@ -57,7 +58,7 @@ impl Due {
 
 /// A job that is added when it is awaited, or when it is passed to [`JobsTx::enqueue`](crate::JobsTx::enqueue).
 ///
-/// Awaiting it returns the job's id once the job is as durable as the tables are. Clones have the same id, and adding a job
+/// Awaiting it returns the job's id once the job is as durable as its store is. Clones have the same id, and adding a job
 /// that is still in the queue changes nothing. A job that is added again after it has succeeded is a new job, and runs again.
 ///
 /// # Errors
@@ -189,8 +190,25 @@ impl NewJob {
         self
     }
 
+    /// The name of the queue, and the change. This is for implementations of job stores.
+    ///
+    /// # Errors
+    /// Those of [`NewJob`] that do not depend on the queue, and `OtherStore` as a `Table` error if the node keeps its jobs in the
+    /// tables.
+    pub fn to_change(&self) -> Result<(&str, Change), JobError> {
+        JobError::check_name(self.queue.name())?;
+        if !is_in_database(self.queue.node()) {
+            return Err(TableError::OtherStore.into());
+        }
+        Ok((self.queue.name(), self.change()?))
+    }
+
     pub(crate) fn enqueue(&self, tx: &mut Tx<'_>) -> Result<JobId, TableError> {
-        self.queue.checked_store(tx.node())?.add(tx, &self.check()?)
+        Ok(id_of(self.queue.change_within(tx, &self.change()?)?)?)
+    }
+
+    fn change(&self) -> Result<Change, JobError> {
+        self.check().map(|addition| Change::Add(Box::new(addition)))
     }
 
     fn check(&self) -> Result<Addition, JobError> {
@@ -228,6 +246,10 @@ impl NewJob {
     }
 }
 
+fn id_of(changed: Changed) -> Result<JobId, JobError> {
+    if let Changed::Added(id) = changed { Ok(id) } else { Err(JobError::Stale) }
+}
+
 pub(crate) fn check_key(key: &Key) -> Result<(), JobError> {
     match key {
         Key::Unique(key) => JobError::check_size("bytes of a key", key.len(), KEY_BYTES_MAX),
@@ -240,9 +262,6 @@ impl IntoFuture for NewJob {
     type IntoFuture = BoxFuture<'static, Self::Output>;
 
     fn into_future(self) -> Self::IntoFuture {
-        Box::pin(async move {
-            let addition = self.check()?;
-            self.queue.transaction(|store, tx| store.add(tx, &addition)).await
-        })
+        Box::pin(async move { id_of(self.queue.commit(&self.change()?).await?) })
     }
 }

@@ -52,8 +52,8 @@ impl Pool {
         Self { name: name.into(), shutdown: SHUTDOWN_DEFAULT }
     }
 
-    /// Sets how long running calls may continue once the pool has moved to another node or is stopped: 5 s by default. They then
-    /// fail with `Lost`. The node's drain does not wait for them.
+    /// Sets how long running calls may continue once the pool is stopped: 5 s by default. They then fail with `Lost`. In a
+    /// shutdown of the node, this time follows the drain, which also waits for them.
     pub const fn shutdown(mut self, time: Duration) -> Self {
         self.shutdown = time;
         self
@@ -67,7 +67,12 @@ impl Pool {
         let local_name = format!("{name}/dispatcher");
         let limit = Shutdown::After(self.shutdown.saturating_add(ANSWER_MARGIN));
         Supervisor::rest_for_one()
-            .child(spec::<PoolDispatcher>(self).id("dispatcher").name(&local_name).shutdown(limit))
+            .child(
+                spec::<PoolDispatcher>(self.name)
+                    .id("dispatcher")
+                    .name(&local_name)
+                    .shutdown(limit),
+            )
             .child(spec::<Elector>(local_name).id("elector").cluster_name(name))
             .into_child(id)
     }

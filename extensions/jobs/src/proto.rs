@@ -17,7 +17,7 @@ pub(crate) mod wire;
 use std::time::Duration;
 
 /// A time of the wall clock, in microseconds since 1970.
-pub(crate) type Micros = u64;
+pub type Micros = u64;
 
 pub(crate) fn micros(time: Duration) -> Micros {
     u64::try_from(time.as_micros()).unwrap_or(u64::MAX)

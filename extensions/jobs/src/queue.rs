@@ -17,12 +17,12 @@ use crate::error::JobError;
 use crate::proto::rate::Rate;
 use candidate::{Candidate, RETIREMENT_TIME};
 pub use candidate::{Control, control};
-pub(crate) use dispatcher::{Dispatcher, DispatcherMethods, progress};
+pub(crate) use dispatcher::{Dispatcher, DispatcherMethods, progress, wake};
 
-/// The declaration of a durable queue, whose jobs are stored in the tables.
+/// The declaration of a durable queue, whose jobs are stored in the tables or [in a database](crate::JobsIn).
 ///
 /// Start it on several nodes, with the same settings. One of them dispatches the jobs to the [workers](crate::Worker), and
-/// another takes over if that node is lost. A node without a replica of the tables never dispatches.
+/// another takes over if that node is lost. If the jobs are in the tables, a node without a replica never dispatches.
 #[derive(Debug, Clone)]
 #[must_use]
 #[doc(alias("Oban", "Sidekiq", "background job", "task queue"))]
@@ -55,7 +55,8 @@ impl Queue {
 
     /// Returns the child spec. List it before the queue's workers, so that it is still running while they shut down.
     ///
-    /// The child fails to start if its name is invalid, if a limit is zero, or if the node has a cookie but no list of voters.
+    /// The child fails to start if its name is invalid, if a limit is zero, or if the node has a cookie but neither
+    /// a list of voters nor a database.
     /// It does not wait for a quorum.
     #[must_use]
     pub fn into_child(self) -> ChildSpec {

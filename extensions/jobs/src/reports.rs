@@ -1,6 +1,6 @@
 //! The reports `queues`, `dead_jobs`, `dispatchers` and `workers`.
 //!
-//! The first two are read from the node's replica, so they also show a queue that nobody dispatches. The others show what the
+//! The first two are read from the store, so they also show a queue that nobody dispatches. The others show what the
 //! dispatchers on this node have published.
 
 use std::collections::BTreeMap;
@@ -10,12 +10,12 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use starlings_replication::{Cell, Reports, Rows};
 use starlings_runtime::{AnyPid, Node};
-use starlings_tables::{ReservedSnapshot, Tables};
 
+use crate::builder::store_of;
 use crate::endpoint::Source;
 use crate::proto::micros;
 use crate::proto::roster::{Totals, WorkerSummary};
-use crate::store::{Counts, Store, queue_names};
+use crate::store::QueueSummary;
 
 /// How many of the latest dead jobs of each queue the report shows.
 const DEAD_SHOWN_MAX: usize = 1000;
@@ -84,52 +84,48 @@ pub(crate) fn add_for_pools(node: &Node) {
 pub(crate) fn add_for_queues(node: &Node) {
     add_for_pools(node);
     let reports = Reports::of(node);
-    reports.add_blocking("queues", QUEUES, |node, rows| for_each_queue(node, rows, queue));
-    reports
-        .add_blocking("dead_jobs", DEAD_JOBS, |node, rows| for_each_queue(node, rows, dead_jobs));
+    reports.add("queues", QUEUES, queues);
+    reports.add("dead_jobs", DEAD_JOBS, dead_jobs);
 }
 
-fn for_each_queue(
-    node: &Node,
-    rows: &mut Rows,
-    fill: fn(&Node, &Store, &ReservedSnapshot, &mut Rows),
-) {
-    let Some(snapshot) = Tables::of(node).reserved_snapshot() else { return };
-    for name in queue_names(&snapshot) {
-        fill(node, &Store::new(&name), &snapshot, rows);
-    }
+/// If the store fails, there are no rows, and the dispatcher or the report `store` says why.
+async fn summaries(node: &Node, dead_count: usize) -> Vec<QueueSummary> {
+    store_of(node).summaries(dead_count).await.unwrap_or_default()
 }
 
 fn age(node: &Node, time: u64) -> Duration {
     Duration::from_micros(micros(node.platform().wall_clock()).saturating_sub(time))
 }
 
-fn queue(node: &Node, store: &Store, snapshot: &ReservedSnapshot, rows: &mut Rows) {
-    let Counts { waiting, running, dead } = store.counts(snapshot);
-    let lag = store.earliest_due(snapshot).map_or(Duration::ZERO, |due| age(node, due));
-    rows.push([
-        store.name().into(),
-        waiting.into(),
-        lag.into(),
-        running.into(),
-        dead.into(),
-        store.peek_controls(snapshot).is_paused.into(),
-        store.peek_head(snapshot).map(|head| head.node.node.to_string()).into(),
-    ]);
-}
-
-fn dead_jobs(node: &Node, store: &Store, snapshot: &ReservedSnapshot, rows: &mut Rows) {
-    for (died_at, id) in store.peek_dead(snapshot).rev().take(DEAD_SHOWN_MAX) {
-        let Some(status) = store.peek_status(snapshot, id) else { continue };
+async fn queues(node: Node, mut rows: Rows) -> Rows {
+    for queue in summaries(&node, 0).await {
         rows.push([
-            store.name().into(),
-            id.to_string().into(),
-            status.function.into(),
-            status.failures.into(),
-            age(node, died_at).into(),
-            status.error.into(),
+            queue.name.into(),
+            queue.waiting.into(),
+            queue.earliest_due.map_or(Duration::ZERO, |due| age(&node, due)).into(),
+            queue.running.into(),
+            queue.dead.into(),
+            queue.is_paused.into(),
+            queue.head.map(|head| head.node.node.to_string()).into(),
         ]);
     }
+    rows
+}
+
+async fn dead_jobs(node: Node, mut rows: Rows) -> Rows {
+    for queue in summaries(&node, DEAD_SHOWN_MAX).await {
+        for (id, status) in queue.dead_jobs {
+            rows.push([
+                queue.name.as_str().into(),
+                id.to_string().into(),
+                status.function.into(),
+                status.failures.into(),
+                age(&node, status.due).into(),
+                status.error.into(),
+            ]);
+        }
+    }
+    rows
 }
 
 fn dispatchers(node: &Node, rows: &mut Rows) {

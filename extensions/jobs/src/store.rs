@@ -1,229 +1,242 @@
-//! The rows of one durable queue, in reserved tables. `docs/contributing/protocol/jobs.md` describes the format.
+//! The interface through which jobs and reminders are stored. The tables implement it, and so does `starlings-postgres`.
 //!
-//! Invariant: a job has a row in `specs`, one in `statuses`, and one in the index of its phase. A key belongs to at most one
-//! job, which is waiting or running.
+//! To support another database, implement [`JobStore`] and [`QueueStore`], and run the suite of `starlings-conformance` on it.
+//! `docs/contributing/protocol/jobs.md` describes the protocol. The decisions of a dispatcher, such as retries, cron and the
+//! choice of workers, are methods of [`Step`], which a store only has to call.
 //!
-//! | file | holds |
-//! |---|---|
-//! | `changes` | what any node may do: add, cancel, retry, pause, finish |
-//! | `planning` | what the dispatcher reads from its replica |
-//! | `step` | what only the dispatcher writes |
+//! A queue's *head* is its leader record, which names the dispatcher. A *candidate* is a node that may become the dispatcher.
 
-mod changes;
-mod planning;
+mod change;
 mod step;
 
-use bytes::Bytes;
-use serde::de::DeserializeOwned;
+use std::fmt;
+use std::sync::Arc;
+use std::time::Duration;
+
 use serde::{Deserialize, Serialize};
-use starlings_runtime::NodeInstance;
-use starlings_tables::proto::keys::bytes_of;
-use starlings_tables::proto::row::Row;
-use starlings_tables::{ReservedSnapshot, ReservedTable, TableError, Tx};
+use starlings_runtime::{AnyPid, BoxFuture, NodeInstance};
+use starlings_tables::{TableError, Tx};
 
-use crate::error::JobError;
+pub use crate::proto::Micros;
 use crate::proto::id::JobId;
-use crate::proto::lifecycle::{Decision, Key, Options, Phase, Priority, Status};
-use crate::proto::rate::FullAt;
-use crate::proto::wire::Payload;
-pub(crate) use changes::{Addition, OnKeyTaken};
-pub(crate) use planning::{Counts, queue_names};
-pub(crate) use step::{Claim, Step, Stepped, Takeover};
+pub use crate::proto::lifecycle::{Decision, Key, Options, Phase, Schedule, Status};
+pub use crate::proto::picking::{Lane, Pick, Ready};
+pub use crate::proto::roster::Ended;
+pub use crate::proto::wire::{AttemptId, Payload, WorkerId};
+pub use change::{Addition, Change, Changed, OnKeyTaken, Spec, Target};
+pub use step::{Claim, DEAD_MAX, DEAD_TIME, Plan, Step, Stepped};
 
-/// The format of the rows. A queue of a later format is refused.
-const FORMAT: u32 = 1;
+/// The future of an operation on a job store. After an error other than `Unknown` and `Forgotten`, nothing was written.
+pub type Answer<'a, T> = BoxFuture<'a, Result<T, TableError>>;
 
-/// The keys in the table `meta`.
-const HEAD: &[u8] = b"head";
-const CONTROLS: &[u8] = b"controls";
+/// How often a dispatcher looks for jobs that it has not been told of, unless its store can watch them.
+const JOBS_POLL: Duration = Duration::from_millis(200);
 
-#[derive(Debug)]
-pub(crate) struct Store {
-    name: String,
-    /// The format of each queue, by its name. All queues share this table.
-    queues: ReservedTable,
-    meta: ReservedTable,
-    specs: ReservedTable,
-    statuses: ReservedTable,
-    keys: ReservedTable,
-    waiting: ReservedTable,
-    running: ReservedTable,
-    /// The running jobs whose attempts are to be stopped.
-    cancelled: ReservedTable,
-    dead: ReservedTable,
+/// How often a candidate reads the head, unless its store can watch it.
+const HEAD_POLL: Duration = Duration::from_millis(500);
+
+/// A database for jobs and reminders. Pass one to [`jobs_in`](crate::JobsIn::jobs_in) on the node builder.
+pub trait JobStore: fmt::Debug + Send + Sync + 'static {
+    /// Returns the handle of a queue, which need not exist yet.
+    fn queue(&self, name: &str) -> Arc<dyn QueueStore>;
+
+    /// Describes the queues for the reports, each with up to `dead_count` of its latest dead jobs. A store may limit their number.
+    fn summaries(&self, dead_count: usize) -> Answer<'_, Vec<QueueSummary>>;
 }
 
-/// The row that only a dispatcher writes.
+/// The jobs of one queue. Each write is atomic, and each method must return within about 10 s.
+pub trait QueueStore: fmt::Debug + Send + Sync {
+    /// Commits a change.
+    fn change<'a>(&'a self, change: &'a Change) -> Answer<'a, Changed>;
+
+    /// Makes a change part of a transaction. A database passes it to [`Tx::attach`], and returns [`Change::expected`].
+    ///
+    /// # Errors
+    /// `OtherStore` if the transaction commits elsewhere.
+    fn change_within(&self, tx: &mut Tx<'_>, change: &Change) -> Result<Changed, TableError>;
+
+    /// Returns the status of a job.
+    fn job(&self, id: JobId) -> Answer<'_, Option<Status>>;
+
+    /// Returns up to `count` dead jobs, the latest first.
+    fn dead_jobs(&self, count: usize) -> Answer<'_, Vec<(JobId, Status)>>;
+
+    /// Returns the head, or `None` if the queue has never had a dispatcher. It may be outdated.
+    fn head(&self) -> Answer<'_, Option<Head>>;
+
+    /// Waits until the head may differ from this one.
+    fn head_changed<'a>(&'a self, seen: Option<&'a Head>) -> BoxFuture<'a, ()> {
+        let _ = seen;
+        Box::pin(tokio::time::sleep(HEAD_POLL))
+    }
+
+    /// Raises [`Controls::requests`], and returns its new value.
+    fn probe_dispatcher(&self) -> Answer<'_, u64>;
+
+    /// Replaces the head by [`Takeover::head_after`]. Returns `None` if that refuses, or if the head has changed meanwhile.
+    fn take_over<'a>(&'a self, takeover: &'a Takeover) -> Answer<'a, Option<Inheritance>>;
+
+    /// Records outcomes and claims jobs, as [`Step`] describes.
+    fn step<'a>(&'a self, step: &'a Step) -> Answer<'a, Stepped>;
+
+    /// Waits until a step may find something that the step which returned this [`Stepped::version`] did not.
+    fn jobs_changed(&self, version: u64) -> BoxFuture<'_, ()> {
+        let _ = version;
+        Box::pin(tokio::time::sleep(JOBS_POLL))
+    }
+}
+
+/// The record that only a dispatcher writes. A database can store it as [bytes](Head::encode), and compare those.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Head {
+pub struct Head {
     /// The fencing token of the dispatcher. Each takeover raises it.
     pub(crate) epoch: u64,
     pub(crate) node: NodeInstance,
     pub(crate) serial: u64,
     /// The value of [`Controls::requests`] that the dispatcher has acted on.
     pub(crate) answered: u64,
-    pub(crate) bucket_full_at: FullAt,
+    pub(crate) bucket_full_at: crate::proto::rate::FullAt,
     /// Whether its node shuts down, so that a candidate that stays should take over.
     pub(crate) is_leaving: bool,
+    /// How many nodes the dispatcher is connected to, if the store [spans partitions](Controls::spans_partitions).
+    #[serde(skip)]
+    pub(crate) peer_count: Option<u32>,
 }
 
-/// The row through which other nodes steer the dispatcher.
+impl Head {
+    /// Encodes the head. Equal heads have equal bytes, in every release.
+    #[must_use]
+    pub fn encode(&self) -> Vec<u8> {
+        encode(&(self, self.peer_count))
+    }
+
+    /// Decodes what `encode` has returned.
+    ///
+    /// # Errors
+    /// `BadValue`.
+    pub fn decode(bytes: &[u8]) -> Result<Self, TableError> {
+        decode(bytes).map(|(head, peer_count)| Self { peer_count, ..head })
+    }
+}
+
+/// The record through which other nodes steer the dispatcher.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
-pub(crate) struct Controls {
-    pub(crate) is_paused: bool,
-    /// Set by the dispatcher, for the nodes that have no replica in which to count jobs.
-    pub(crate) is_full: bool,
+pub struct Controls {
+    /// Whether no job may start.
+    pub is_paused: bool,
+    /// Only for the tables: set by the dispatcher, for the nodes that have no replica in which to count jobs.
+    pub is_full: bool,
     /// Raised to make the dispatcher show that it is alive.
-    pub(crate) requests: u64,
+    pub requests: u64,
+    /// Whether several sides of a partition may reach the store, as they may a database. The queue then moves to the largest side.
+    #[serde(skip)]
+    pub spans_partitions: bool,
 }
 
-/// The row in `specs`.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Spec {
-    pub(crate) options: Options,
-    pub(crate) args: Payload,
+/// A candidate's attempt to become the dispatcher.
+#[derive(Debug, Clone)]
+pub struct Takeover {
+    pub(crate) dispatcher: AnyPid,
+    pub(crate) vacancy: Vacancy,
 }
 
-fn queues_table() -> ReservedTable {
-    ReservedTable::new("queues")
+/// The conditions under which a candidate may take a queue over.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Vacancy {
+    /// The epoch of the dispatcher that is to be replaced, or 0 if there has been none.
+    pub(crate) epoch: u64,
+    /// If the dispatcher has answered this request, it is alive and stays.
+    pub(crate) unless_answered: Option<u64>,
 }
 
-impl Store {
-    pub(crate) fn new(name: &str) -> Self {
-        let table = |part| ReservedTable::new(&format!("queue\t{name}\t{part}"));
-        Self {
-            name: name.to_owned(),
-            queues: queues_table(),
-            meta: table("meta"),
-            specs: table("specs"),
-            statuses: table("statuses"),
-            keys: table("keys"),
-            waiting: table("waiting"),
-            running: table("running"),
-            cancelled: table("cancelled"),
-            dead: table("dead"),
-        }
-    }
+/// What a new dispatcher takes over.
+#[derive(Debug)]
+pub struct Inheritance {
+    /// The new head.
+    pub head: Head,
+    /// The attempts that are running, as of after the head was replaced.
+    pub attempts: Vec<Inherited>,
+}
 
-    pub(crate) fn name(&self) -> &str {
-        &self.name
-    }
+/// An attempt that an earlier dispatcher has assigned.
+#[derive(Debug)]
+pub struct Inherited {
+    /// The attempt.
+    pub attempt: AttemptId,
+    /// Its worker.
+    pub worker: WorkerId,
+    /// See [`Options::timeout_ms`].
+    pub timeout_ms: u64,
+}
 
-    /// Returns whether the queue exists.
-    pub(crate) fn check_format(&self, tx: &mut Tx<'_>) -> Result<bool, TableError> {
-        match read(&self.queues, tx, self.name.as_bytes())? {
-            Some(format) if format > FORMAT => Err(JobError::NewerFormat(format).into()),
-            format => Ok(format.is_some()),
-        }
-    }
+/// A queue, as the reports show it.
+#[derive(Debug)]
+pub struct QueueSummary {
+    /// Its name.
+    pub name: String,
+    /// The number of waiting jobs.
+    pub waiting: u64,
+    /// The number of running jobs.
+    pub running: u64,
+    /// The number of dead jobs.
+    pub dead: u64,
+    /// The earliest due time of the waiting jobs.
+    pub earliest_due: Option<Micros>,
+    /// See [`Controls::is_paused`].
+    pub is_paused: bool,
+    /// Its head.
+    pub head: Option<Head>,
+    /// Its latest dead jobs, the latest first.
+    pub dead_jobs: Vec<(JobId, Status)>,
+}
 
-    pub(crate) fn status(&self, tx: &mut Tx<'_>, id: JobId) -> Result<Option<Status>, TableError> {
-        read(&self.statuses, tx, &id.to_bytes())
+impl Takeover {
+    /// Returns the head of the new dispatcher, or `None` if the present one is to stay.
+    #[must_use]
+    pub fn head_after(&self, before: Option<&Head>) -> Option<Head> {
+        let Vacancy { epoch, unless_answered } = self.vacancy;
+        let answered = before.map_or(0, |head| head.answered);
+        let is_vacant = before.map_or(0, |head| head.epoch) == epoch
+            && unless_answered.is_none_or(|request| answered < request);
+        is_vacant.then(|| Head {
+            epoch: epoch + 1,
+            node: self.dispatcher.instance().clone(),
+            serial: self.dispatcher.serial(),
+            answered,
+            bucket_full_at: before.map_or(0, |head| head.bucket_full_at),
+            is_leaving: false,
+            peer_count: None,
+        })
     }
+}
 
-    /// Reads only the beginning of a spec, so that the arguments are not copied.
-    fn options(&self, tx: &mut Tx<'_>, id: JobId) -> Result<Options, TableError> {
-        read(&self.specs, tx, &id.to_bytes())?.ok_or_else(|| missing_spec(id))
-    }
+macro_rules! stored_as_bytes {
+    ($($type:ty),*) => {$(
+        impl $type {
+            /// Encodes the value. Equal values have equal bytes, in every release.
+            #[must_use]
+            pub fn encode(&self) -> Vec<u8> {
+                encode(self)
+            }
 
-    fn spec(&self, tx: &mut Tx<'_>, id: JobId) -> Result<Spec, TableError> {
-        read(&self.specs, tx, &id.to_bytes())?.ok_or_else(|| missing_spec(id))
-    }
-
-    fn controls(&self, tx: &mut Tx<'_>) -> Result<Controls, TableError> {
-        Ok(read(&self.meta, tx, CONTROLS)?.unwrap_or_default())
-    }
-
-    /// The job that has a key.
-    pub(crate) fn holder(&self, tx: &mut Tx<'_>, key: &Key) -> Result<Option<JobId>, TableError> {
-        Ok(self.keys.get(tx, &encode(key))?.and_then(|row| JobId::at_end_of(row.value())))
-    }
-
-    /// Changes the status of a job, and its row in the indexes. `None` stands for no job.
-    fn set_status(
-        &self,
-        tx: &mut Tx<'_>,
-        id: JobId,
-        before: Option<&Status>,
-        after: Option<&Status>,
-    ) -> Result<(), TableError> {
-        for (status, value) in [(before, None), (after, Some(Vec::new()))] {
-            if let Some((index, key)) = status.map(|status| self.index_row(id, status)) {
-                index.set(tx, &key, value)?;
+            /// Decodes what `encode` has returned.
+            ///
+            /// # Errors
+            /// `BadValue`.
+            pub fn decode(bytes: &[u8]) -> Result<Self, TableError> {
+                decode(bytes)
             }
         }
-        self.statuses.set(tx, &id.to_bytes(), after.map(encode))
-    }
-
-    fn index_row(&self, id: JobId, status: &Status) -> (&ReservedTable, Vec<u8>) {
-        let Status { function, priority, due, is_delayed, phase, .. } = status;
-        let due = due.to_be_bytes();
-        let (index, prefix) = match phase {
-            Phase::Waiting => {
-                (&self.waiting, [&lane_prefix(function, *priority, *is_delayed)[..], &due].concat())
-            }
-            Phase::Running { .. } => (&self.running, Vec::new()),
-            Phase::Dead => (&self.dead, due.to_vec()),
-        };
-        (index, [&prefix[..], &id.to_bytes()].concat())
-    }
-
-    fn delete(&self, tx: &mut Tx<'_>, id: JobId, status: &Status) -> Result<(), TableError> {
-        let options = self.options(tx, id)?;
-        self.release_key(tx, id, &options)?;
-        self.specs.set(tx, &id.to_bytes(), None)?;
-        if matches!(status.phase, Phase::Running { decision: Some(Decision::Cancelled), .. }) {
-            self.cancelled.set(tx, &id.to_bytes(), None)?;
-        }
-        self.set_status(tx, id, Some(status), None)
-    }
-
-    /// Frees the key of a job, unless another job has taken it.
-    fn release_key(&self, tx: &mut Tx<'_>, id: JobId, options: &Options) -> Result<(), TableError> {
-        match &options.key {
-            Some(key) if self.holder(tx, key)? == Some(id) => self.keys.set(tx, &encode(key), None),
-            Some(_) | None => Ok(()),
-        }
-    }
+    )*};
 }
 
-/// The beginning of the keys in `waiting` that are ordered by their due times alone.
-fn lane_prefix(function: &str, priority: Priority, is_delayed: bool) -> Vec<u8> {
-    bytes_of(&(function, priority as u8, is_delayed))
-}
-
-fn missing_spec(id: JobId) -> TableError {
-    TableError::BadValue(format!("the job {id} has no arguments"))
-}
-
-fn read<T: DeserializeOwned>(
-    table: &ReservedTable,
-    tx: &mut Tx<'_>,
-    key: &[u8],
-) -> Result<Option<T>, TableError> {
-    table.get(tx, key)?.as_ref().map(decode).transpose()
-}
-
-/// Reads a row of a snapshot. A row that cannot be decoded counts as absent here, and fails the next transaction.
-fn peek<T: DeserializeOwned>(
-    table: &ReservedTable,
-    snapshot: &ReservedSnapshot,
-    key: &[u8],
-) -> Option<T> {
-    decode(snapshot.get(table, key)?).ok()
-}
-
-fn decode<T: DeserializeOwned>(row: &Row) -> Result<T, TableError> {
-    let bad = |error| TableError::BadValue(format!("cannot decode a row of a job queue: {error}"));
-    postcard::take_from_bytes(row.value()).map(|(value, _later_fields)| value).map_err(bad)
-}
+stored_as_bytes!(Key, WorkerId);
 
 pub(crate) fn encode<T: Serialize>(value: &T) -> Vec<u8> {
     starlings_replication::proto::batch::encode(value)
 }
 
-impl From<(Vec<u8>, u64)> for Payload {
-    fn from((bytes, form): (Vec<u8>, u64)) -> Self {
-        Self { form, bytes: Bytes::from(bytes) }
-    }
+pub(crate) fn decode<T: serde::de::DeserializeOwned>(bytes: &[u8]) -> Result<T, TableError> {
+    let bad = |error| TableError::BadValue(format!("cannot decode a row of a job queue: {error}"));
+    postcard::take_from_bytes(bytes).map(|(value, _later_fields)| value).map_err(bad)
 }

@@ -8,8 +8,13 @@ use crate::handle::{Cancel, QueueHandle};
 use crate::job::Job;
 use crate::new_job::NewJob;
 use crate::proto::id::JobId;
+use crate::store::Change;
 
 /// Adds methods to a transaction that commit a change of a queue together with the program's rows or an actor's state.
+///
+/// Jobs that are [in a database](crate::JobsIn) can only join the transaction of an actor whose state is in the same database, and
+/// other transactions fail with `OtherStore`. The changes are then applied at the commit, so `enqueue` returns the new job's own id
+/// even if another job has its key, and `cancel` returns `true`.
 ///
 /// A [`JobError`](crate::JobError) is returned as `TableError::Aborted`, and converts back with `JobError::from`.
 #[doc(alias("outbox", "transactional enqueue"))]
@@ -48,6 +53,6 @@ impl JobsTx for Tx<'_> {
 
     fn finish(&mut self, job: &Job) -> Result<(), TableError> {
         let queue = QueueHandle::new(self.node(), &job.queue);
-        queue.checked_store(self.node())?.finish(self, job.attempt)
+        queue.change_within(self, &Change::Finish(job.attempt)).map(drop)
     }
 }

@@ -4,9 +4,11 @@
 //! |---|---|
 //! | `actor` | the session with the dispatcher, and the shutdown |
 //! | `attempts` | the running attempts, and their outcomes |
+//! | `keeper` | the actors of a pool's worker, which has several after the pool has moved |
 
 mod actor;
 mod attempts;
+mod keeper;
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -14,7 +16,7 @@ use std::marker::PhantomData;
 use std::sync::Arc;
 use std::time::Duration;
 
-use starlings_runtime::{BoxFuture, ChildSpec, Node, RemoteFunction, Shutdown, spec};
+use starlings_runtime::{AnyPid, BoxFuture, ChildSpec, Node, RemoteFunction, Shutdown, spec};
 
 use crate::endpoint::Source;
 use crate::error::JobError;
@@ -23,8 +25,10 @@ use crate::pool::{Pool, VALUE_BYTES_MAX};
 use crate::proto::roster::{FUNCTIONS_MAX, SLOTS_MAX};
 use crate::proto::wire::{Failure, Outcome, Payload, truncated};
 use crate::queue::Queue;
-use actor::{REPORT_TIME, WorkerActor};
+pub(crate) use actor::REPORT_TIME;
+use actor::WorkerActor;
 pub(crate) use attempts::REPORTED_MAX;
+use keeper::Keeper;
 
 const SLOTS_DEFAULT: usize = 10;
 pub(crate) const SHUTDOWN_DEFAULT: Duration = Duration::from_secs(5);
@@ -51,6 +55,9 @@ pub(crate) struct Settings {
     slots: usize,
     shutdown: Duration,
     gateway: Option<String>,
+    keeper: Option<AnyPid>,
+    /// The slots that calls of an earlier dispatcher occupy.
+    slots_taken: usize,
     /// Runs whenever the worker starts.
     pub(crate) on_start: fn(&Node, &Self),
 }
@@ -131,6 +138,8 @@ impl<Of> Worker<Of> {
             slots: SLOTS_DEFAULT,
             shutdown: SHUTDOWN_DEFAULT,
             gateway: None,
+            keeper: None,
+            slots_taken: 0,
             on_start: |_, _| {},
         };
         Self { settings, of: PhantomData }
@@ -170,7 +179,11 @@ impl<Of> Worker<Of> {
         let route = gateway.as_ref().map(|name| format!("/{name}")).unwrap_or_default();
         let id = format!("worker/{}/{}{route}", source.kind(), source.name());
         let limit = shutdown.saturating_add(2 * REPORT_TIME);
-        spec::<WorkerActor>(self.settings).id(id).shutdown(Shutdown::After(limit))
+        let child = match source {
+            Source::Queue(_) => spec::<WorkerActor>(self.settings),
+            Source::Pool(_) => spec::<Keeper>(self.settings),
+        };
+        child.id(id).shutdown(Shutdown::After(limit))
     }
 }
 

@@ -44,8 +44,8 @@ function member(head, row = {}, types = []) {
   };
 }
 
-/** The state of the cluster, from the reports `node`, `types`, `sessions`, `events`, `voters` and `queues`; `ends` has the events of sessions. */
-function survey({ node, types, sessions, events, ends: ofSessions, voters, queues }) {
+/** The state of the cluster, from the reports `node`, `types`, `sessions`, `events`, `voters`, `store` and `queues`; `ends` has the events of sessions. */
+function survey({ node, types, sessions, events, ends: ofSessions, voters, store, queues }) {
   const [rowsOf, typesOf] = [node, types].map(report => groupBy(report.rows, row => row.from));
   const nodes = new Map(node.heads.map(head => [head.node, member(head, rowsOf.get(head.node)?.[0], typesOf.get(head.node))]));
   const isHeard = row => nodes.get(row.from)?.isSilent === false;
@@ -66,7 +66,7 @@ function survey({ node, types, sessions, events, ends: ofSessions, voters, queue
     if (nodes.has(name)) nodes.get(name).trouble = why;
   }
   const unchecked = [...new Set([types, sessions, events].flatMap(report => report.heads).filter(head => !head.isKnown && nodes.get(head.node)?.isSilent === false).map(head => head.node))];
-  const cluster = { unchecked, nodes, links, downs, events: happened, types: types.rows, voters: voters.rows, queues: queues.rows, observer: node.observer, unasked: node.nodes.length - node.heads.length };
+  const cluster = { unchecked, nodes, links, downs, events: happened, types: types.rows, voters: voters.rows, store: store.rows, queues: queues.rows, observer: node.observer, unasked: node.nodes.length - node.heads.length };
   cluster.cuts = downs.filter(event => event.kind !== 'Shutdown' && nodes.has(event.about));
   cluster.findings = FINDERS.map(find => find(cluster));
   for (const one of nodes.values()) {
@@ -208,6 +208,11 @@ function votersDown({ voters }) {
   }] : [];
 }
 
+const storeDown = ({ store }) => [...groupBy(store.filter(row => !row.is_up), row => row.error)].map(([error, rows]) => ({
+  level: 'bad', state: 'database down', nodes: rows.map(row => row.from), title: `The database cannot be used on ${some(rows.map(row => row.from))}`,
+  detail: `Saves and locks fail there: ${error ?? 'it has not answered yet'}.`, place: { view: 'more', report: 'store' },
+}));
+
 /** Every node that runs a queue reports the same row. */
 const stuckJobs = ({ queues }) => [...groupBy(queues, row => row.queue).values()].flatMap(([{ queue, dead, lag, is_paused }]) => [
   lag >= LIMITS.jobLag && { level: 'warn', title: `A job of the queue ${queue} has been due for ${span(lag)}`, place: { view: 'jobs' },
@@ -223,7 +228,7 @@ const left = ({ downs, nodes }) => [...groupBy(downs, event => event.about)].fil
   level: 'soft', title: `${name} left at ${clock(said[0].at, now())}`, detail: says(said), place: { view: 'events', q: name },
 }));
 
-const FINDERS = [gone, cut, apart, silent, unseen, blind, lagging, leaderless, votersDown, slow, restarting, failing, backedUp, losing, stuckJobs, conflicts, left];
+const FINDERS = [gone, cut, apart, silent, unseen, blind, lagging, leaderless, votersDown, storeDown, slow, restarting, failing, backedUp, losing, stuckJobs, conflicts, left];
 
 /** The health of the cluster, as a level and a sentence. */
 function verdict({ nodes, cuts, findings, unasked, unchecked }) {
@@ -233,6 +238,7 @@ function verdict({ nodes, cuts, findings, unasked, unchecked }) {
   if (cuts.length) return ['bad', 'Degraded: nodes have lost their sessions'];
   if (findings.flat().some(finding => finding.state === 'partitioned')) return ['bad', 'Degraded: the cluster is partitioned'];
   if (findings.flat().some(finding => finding.state === 'voter down')) return ['bad', 'Degraded: a voter of the tables is down'];
+  if (findings.flat().some(finding => finding.state === 'database down')) return ['bad', 'Degraded: the database cannot be used'];
   if (unchecked.length) return ['warn', `Unknown: ${counted(unchecked.length, 'node')} cannot be checked`];
   const faults = findings.flat().filter(finding => finding.level !== 'soft').length;
   return faults ? ['warn', `Connected, with ${counted(faults, 'warning')}`] : ['good', 'Connected and healthy'];

@@ -66,7 +66,7 @@ const cluster = {
   title: 'Cluster',
   queries: () => ({ node: { name: 'node' }, types: { name: 'types', sort: 'oldest', limit: 200 }, sessions: { name: 'sessions', limit: 500 }, events: { name: 'events', limit: 120 },
     // By themselves, so that a crash loop does not hide them.
-    ends: { name: 'events', filter: 'sessions', sort: 'topic', limit: 256 }, voters: { name: 'voters' }, queues: { name: 'queues', limit: 256 } }),
+    ends: { name: 'events', filter: 'sessions', sort: 'topic', limit: 256 }, voters: { name: 'voters' }, store: { name: 'store' }, queues: { name: 'queues', limit: 256 } }),
   draw(reports) {
     const state = survey(reports), isRing = state.nodes.size <= RING_MAX;
     return [summary(state),

@@ -5,7 +5,7 @@ pub(crate) mod arrival;
 pub(crate) mod backlog;
 pub(crate) mod cell;
 pub(crate) mod core;
-mod crash_history;
+pub(crate) mod crash_history;
 pub(crate) mod draining;
 pub(crate) mod ending;
 pub(crate) mod gate;

@@ -7,7 +7,7 @@ pub(crate) mod followers;
 pub(crate) mod inspect;
 pub(crate) mod journal;
 pub(crate) mod kept_store;
-mod leaving;
+pub(crate) mod leaving;
 pub(crate) mod membership;
 pub(crate) mod names;
 mod orphaned;

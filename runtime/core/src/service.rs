@@ -66,12 +66,16 @@
 //! |---|---|
 //! | `Node::kill_for` | kills a local actor with a reason |
 //! | `Node::exit_within` | sends an exit signal, with time to stop gracefully |
+//! | `Node::hold_drain` | makes a drain wait for some work, until the [`DrainHold`] is dropped |
+//! | `Cx::serve_until_stopped` | lets an actor accept calls during a drain, which does not wait for them |
+//! | `Spawn::stopped_by_owner` | leaves it to the spawner to stop an actor at a shutdown |
 //! | `Node::is_closing` | whether the shutdown has begun to stop actors |
 //! | `Node::is_released` | whether the shutdown is over, or has reached its deadline |
 //! | `Node::time_to_kill` | the time until the shutdown kills the remaining actors |
 //! | `Node::after_services` | adds a step that runs after services and sessions have stopped |
 //! | `AnyPid::is_on_leaving_node` | whether an actor's node is known to be draining |
 //! | `RegistryPort::is_handing_over_keys` | whether keyed actors are still moving to other nodes |
+//! | `RegistryPort::can_grant` | whether the node can get strong names at present |
 //! | `RegistryPort::is_voter` | whether the node is a voter of replicated tables |
 //!
 //! ## Hosting, state handoff, and input and output gates
@@ -167,6 +171,7 @@ pub use crate::node::followers::Follower;
 pub use crate::node::inspect::Seen;
 pub use crate::node::journal::{Entry, Journal, Topic};
 pub use crate::node::kept_store::{KeptChange, KeptMark, KeptStore, OnKeptChanged};
+pub use crate::node::leaving::DrainHold;
 pub use crate::node::waiters::Waiters;
 pub use crate::platform::{Platform, ScheduledTask, SimulatedFile, Simulator, TaskOrigin};
 pub use crate::proto::backoff::backoff_delay;

@@ -33,13 +33,14 @@ use crate::error::SpawnError;
 use crate::identity::NodeInstance;
 use crate::life::cell::type_name;
 use crate::life::core::Core;
+use crate::life::crash_history::Recovery;
 use crate::message::call::{CALL_TIMEOUT_MAX, Call};
 use crate::message::reply::Reply;
 use crate::node::alarm::Alarm;
 use crate::pid::{AnyPid, Pid};
 use crate::proto::supervision::{
-    ChildError, ChildKey, ChildSelector, Input, Recovery, Request, RequestId, Rules, Shutdown,
-    State, Stops, Turns,
+    ChildError, ChildKey, ChildSelector, Input, Request, RequestId, Rules, Shutdown, State, Stops,
+    Turns,
 };
 use crate::reason::ExitReason;
 use crate::remote::decoding::Origin;
@@ -245,7 +246,7 @@ impl Supervisor {
             if recovery == Recovery::FailOver {
                 self.give_way_to_standbys(&pid, cx);
             }
-            self.handle_input(Input::InheritedCrash { pid: pid.clone(), recovery }, cx);
+            self.handle_input(Input::InheritedCrash { pid: pid.clone() }, cx);
         }
         if self.drained.remove(&pid) {
             self.handle_input(Input::Drained { pid: pid.clone() }, cx);

@@ -50,6 +50,7 @@ fn details_of(error: &TableError) -> Vec<String> {
         | TableError::BadList(text)
         | TableError::NotUpgraded(text)
         | TableError::Overflow(text)
+        | TableError::Database(text)
         | TableError::Unrecognized(text) => vec![text.clone()],
         TableError::WrongKey { stored, wanted } => vec![stored.clone(), wanted.clone()],
         TableError::Busy { key, node } => vec![key.clone(), node.as_str().to_owned()],
@@ -75,12 +76,16 @@ fn details_of(error: &TableError) -> Vec<String> {
         | TableError::PersistFailed
         | TableError::CannotHoldReplies
         | TableError::NoReplica
+        | TableError::OtherStore
         | TableError::Closed => Vec::new(),
     }
 }
 
 fn error_from(kind: &str, details: &[&str]) -> Option<TableError> {
     Some(match (kind, details) {
+        ("NoQuorum", &["Database", why, ..]) => {
+            TableError::NoQuorum(NoQuorumCause::Database(why.into()))
+        }
         ("NoQuorum", [cause, nodes @ ..]) => TableError::NoQuorum(cause_from(cause, nodes)?),
         ("Forgotten", _) => TableError::Forgotten,
         ("Contended", _) => TableError::Contended,
@@ -120,6 +125,8 @@ fn error_from(kind: &str, details: &[&str]) -> Option<TableError> {
         ("NotUpgraded", &[node, ..]) => TableError::NotUpgraded(node.into()),
         ("Overflow", &[row, ..]) => TableError::Overflow(row.into()),
         ("Backup", &[path, why, ..]) => TableError::Backup { path: path.into(), why: why.into() },
+        ("Database", &[why, ..]) => TableError::Database(why.into()),
+        ("OtherStore", _) => TableError::OtherStore,
         ("Closed", _) => TableError::Closed,
         ("Unrecognized", &[message, ..]) => TableError::Unrecognized(message.into()),
         _ => return None,
@@ -138,6 +145,7 @@ fn details_of_cause(cause: &NoQuorumCause) -> Vec<String> {
         NoQuorumCause::Electing => ("Electing", &[]),
         NoQuorumCause::CatchingUp => ("CatchingUp", &[]),
         NoQuorumCause::NoGroup => ("NoGroup", &[]),
+        NoQuorumCause::Database(why) => return vec!["Database".to_owned(), why.clone()],
     };
     [name].into_iter().chain(nodes.iter().map(NodeId::as_str)).map(str::to_owned).collect()
 }

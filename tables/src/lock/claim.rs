@@ -23,12 +23,12 @@ const LOCK_WAIT_DEFAULT: Duration = Duration::from_secs(30);
 #[derive(Debug)]
 #[must_use = "a lock is not taken until it is awaited"]
 pub struct Locking {
-    tables: Tables,
-    table: &'static str,
-    keys: Vec<String>,
+    pub(super) tables: Tables,
+    pub(super) table: &'static str,
+    pub(super) keys: Vec<String>,
     /// The actor that others see as the holder.
-    pid: AnyPid,
-    wait: Duration,
+    pub(super) pid: AnyPid,
+    pub(super) wait: Duration,
     time: Option<Duration>,
 }
 
@@ -75,7 +75,9 @@ impl Locking {
         let first = self.keys.first().ok_or(TableError::BadName)?.as_bytes();
         TableError::check_size(counted::LOCK_KEYS, self.keys.len(), WRITES_MAX)?;
         self.keys.iter().try_for_each(|key| check_sizes(key.as_bytes(), None))?;
-        let lock = if self.wait.is_zero() {
+        let lock = if let Some(database) = self.tables.database() {
+            self.take_in(database).await?
+        } else if self.wait.is_zero() {
             self.own_releases().await?;
             self.try_once(first).await?
         } else {

@@ -9,7 +9,8 @@ use serde::de::DeserializeOwned;
 use super::committing::Room;
 use super::instance::Instance;
 use crate::error::TableError;
-use crate::transaction::Tx;
+use crate::store::{StateChange, StoredState};
+use crate::transaction::{Detached, Tx};
 
 /// A running transaction of an actor, which [`SaveState::transaction`](crate::SaveState::transaction) passes to its
 /// closure.
@@ -33,7 +34,12 @@ impl ActorTx<'_, '_> {
     /// `TooLarge`, or `BadValue` if the state could not be read back as a type that this instance has passed to `saved`.
     /// An error leaves the transaction unchanged.
     pub fn save<T: Serialize + DeserializeOwned>(&mut self, state: &T) -> Result<(), TableError> {
-        self.instance.rows.save(self.tx, &self.instance.encode_strictly(state)?)
+        let encoded = self.instance.encode_strictly(state)?;
+        let Some(detached) = &mut self.tx.detached else {
+            return self.instance.rows.save(self.tx, &encoded);
+        };
+        detached.state = Some(StoredState { bytes: encoded.0, form: encoded.1 });
+        Ok(())
     }
 }
 
@@ -51,6 +57,12 @@ impl Instance {
         self.as_owner(async {
             // The size is not known before the closure has run. The node's write window still limits the bytes.
             let room = Room::wait(&self.tables, &self.pid, 0).await?;
+            if let Some(stored) = &self.in_database {
+                let (value, Detached { state, attachments, .. }) =
+                    self.tables.run_detached(|tx| body(&mut ActorTx { tx, instance: self }))?;
+                let change = state.map_or(StateChange::Keep, StateChange::Save);
+                return room.run(stored.write(change, attachments)).await.map(|()| value);
+            }
             let commit = room.commit(|tx| {
                 self.rows.fence(tx)?;
                 body(&mut ActorTx { tx, instance: self })

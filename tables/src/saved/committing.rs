@@ -26,7 +26,7 @@ const SAVES_BYTES_MAX: usize = 8 << 20;
 
 /// How long a write of saved state waits for slow voters or an unknown outcome, and how long it waits for room while no other one
 /// is committed. 15 s: that outlasts the election after a leader has fallen silent.
-const OUTAGE_MAX: Duration = Duration::from_secs(15);
+pub(super) const OUTAGE_MAX: Duration = Duration::from_secs(15);
 
 /// Shared by all instances on one node.
 struct Queue(FairQueue);
@@ -52,10 +52,18 @@ impl<'a> Room<'a> {
             Some(permit) => permit,
             None => {
                 let _queued = tables.node().queue_start(actor);
-                queue.0.reserve(bytes).await.ok_or_else(|| tables.trouble())?
+                queue.0.reserve(bytes).await.ok_or_else(|| tables.store_trouble())?
             }
         };
         Ok(Self { tables, queue, _permit })
+    }
+
+    /// Awaits an operation on a database.
+    pub(super) async fn run<T>(
+        self,
+        operation: impl Future<Output = Result<T, TableError>>,
+    ) -> Result<T, TableError> {
+        operation.await.inspect(|_| self.queue.0.note_progress())
     }
 
     /// Runs a transaction. If its outcome is unknown, waits for it, and runs the transaction again if it was not committed.

@@ -11,7 +11,7 @@ use super::instance::Instance;
 use super::ownership::{CHECK_WAIT_MAX, Decision, Role};
 use crate::catalog::LIVES;
 use crate::error::TableError;
-use crate::proto::HEARTBEAT;
+use crate::proto::{HEARTBEAT, NoQuorumCause};
 
 /// How long the exit of an instance waits for the removal of an owner row without a state. After that the removal
 /// continues in the background. 1 s: an outage should not delay the exit for long, since no data depends on it.
@@ -21,7 +21,9 @@ impl Gate for Instance {
     fn admit(self: Arc<Self>) -> Admission {
         let mut state = self.state.lock();
         // Under the lock, so that the view is not older than the instance's own takeover.
-        if let Some(view) = &*self.tables.shared().view.load() {
+        if let Some(view) = &*self.tables.shared().view.load()
+            && self.in_database.is_none()
+        {
             state.ownership.on_seen(self.rows.owner_in(view));
         }
         // Before `decide`, which uses up the check that a message has passed.
@@ -89,6 +91,9 @@ impl Gate for Instance {
 impl Instance {
     /// For how long this node has had no sign that it is catching up after an outage.
     fn silence(&self) -> Duration {
+        if let Some(database) = self.tables.database() {
+            return database.silence();
+        }
         let driver = self.tables.driver();
         let now = driver.now();
         driver.read(|state| state.silence(now))
@@ -100,6 +105,9 @@ impl Instance {
         while !self.state.lock().has_exited {
             match self.check().await {
                 Ok(true) => return self.changed.notify_waiters(),
+                Err(TableError::NoQuorum(NoQuorumCause::Database(_))) => {
+                    sleep(CHECK_WAIT_MAX / 2).await;
+                }
                 // The read has waited already.
                 Ok(false) | Err(TableError::NoQuorum(_)) => {}
                 Err(_) => sleep(HEARTBEAT).await,
@@ -110,12 +118,16 @@ impl Instance {
     /// Returns `false` if the row that it has read may be older than a takeover by this instance.
     async fn check(&self) -> Result<bool, TableError> {
         let sent_at = self.now();
-        self.tables.catch_up().await?;
         let takeovers = self.state.lock().takeovers;
-        let view = self.tables.view_of_key(LIVES, self.rows.key()).await?;
+        let owner = if let Some(stored) = &self.in_database {
+            stored.owner(self.tables.node()).await?
+        } else {
+            self.tables.catch_up().await?;
+            self.rows.owner_in(&*self.tables.view_of_key(LIVES, self.rows.key()).await?)
+        };
         let mut state = self.state.lock();
         if state.takeovers == takeovers {
-            state.ownership.on_checked(sent_at, self.rows.owner_in(&view));
+            state.ownership.on_checked(sent_at, owner);
         }
         Ok(state.takeovers == takeovers)
     }

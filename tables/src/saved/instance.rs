@@ -12,12 +12,14 @@ use starlings_runtime::service::{HeldReply, ReadBack};
 use starlings_runtime::{Actor, AnyPid, Cx, Node};
 use tokio::sync::Notify;
 
+use super::in_database::InDatabase;
 use super::output::Output;
 use super::ownership::Ownership;
 use super::rows::ActorRows;
 use super::writer::Writer;
 use crate::error::TableError;
 use crate::service::Tables;
+use crate::store::StateKey;
 use crate::suspension::suspended;
 use crate::transaction::Encoded;
 use crate::value::state_text;
@@ -26,6 +28,8 @@ pub(super) struct Instance {
     pub(super) tables: Tables,
     pub(super) pid: AnyPid,
     pub(super) rows: ActorRows,
+    /// Set if the state is not kept in those rows.
+    pub(super) in_database: Option<Box<InDatabase>>,
     /// Whether every reply of the actor passes through the output gate.
     pub(super) holds_all_replies: bool,
     pub(super) state: Mutex<State>,
@@ -65,9 +69,17 @@ impl Instance {
         }
         let (kind, name) = cx.lasting_name().ok_or(TableError::NoSuccessor)?;
         let pid = AnyPid::from(cx.pid());
+        let tables = Tables::of(cx.node());
         let instance = Self {
-            tables: Tables::of(cx.node()),
             rows: ActorRows::new(&kind, &name, &pid)?,
+            in_database: tables.database().map(|it| {
+                Box::new(InDatabase::new(
+                    it,
+                    StateKey { kind, key: name },
+                    cx.node().platform().random(),
+                ))
+            }),
+            tables,
             pid,
             holds_all_replies: cx.can_hold_all_replies(),
             state: Mutex::default(),

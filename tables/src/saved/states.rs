@@ -1,5 +1,7 @@
 //! Reads, lists and removes saved states from outside their actors.
 
+mod in_database;
+
 use std::fmt;
 use std::marker::PhantomData;
 use std::ops::RangeBounds;
@@ -16,6 +18,7 @@ use crate::proto::row::Row;
 use crate::proto::rows::Within;
 use crate::proto::tree::Item as _;
 use crate::service::Tables;
+use crate::store::StoredState;
 
 /// The saved states of the keyed actors of one kind, or of the cluster singletons. It is cheap to clone.
 ///
@@ -24,7 +27,7 @@ use crate::service::Tables;
 /// pass to [`saved`](crate::SaveState::saved).
 ///
 /// Reads are linearizable: they see every state that was acknowledged on any node before the call, and need a quorum.
-/// They use this node's tables, so the node needs the same list of voters as the nodes that run the actors. On a node
+/// They use this node's tables or store, so the node needs the same list of voters or the same database as the nodes that run the actors. On a node
 /// without any list, the methods of a kind's handle fail with `BadList` if the node is connected to others and
 /// does not run the kind.
 ///
@@ -55,7 +58,12 @@ pub trait StateHosts: Send + Sync {
 #[must_use = "iterators do nothing until they are consumed"]
 pub struct SavedRows<T> {
     states: SavedStates<T>,
-    rows: Within,
+    rows: Listed,
+}
+
+enum Listed {
+    Rows(Box<Within>),
+    Loaded(std::vec::IntoIter<(String, StoredState)>),
 }
 
 impl Tables {
@@ -90,6 +98,9 @@ impl<T: DeserializeOwned> SavedStates<T> {
     /// # Errors
     /// `BadValue` if the state is not a `T`, `BadName` if the name of the kind is empty, and `NoQuorum` after 5 s.
     pub async fn get(&self, key: &str) -> Result<Option<T>, TableError> {
+        if let Some(database) = self.tables.database() {
+            return self.get_in(database, key).await;
+        }
         let key = row_key(self.stored_kind()?, key);
         self.tables.catch_up().await?;
         let view = self.tables.view_of_key(STATES, &key).await?;
@@ -98,16 +109,44 @@ impl<T: DeserializeOwned> SavedStates<T> {
 
     /// Returns the saved states whose keys or names are within a range, such as `..` or `"a".."n"`.
     ///
-    /// The iterator decodes each state when it reaches it, so `take` bounds the work.
+    /// The iterator decodes each state when it reaches it, so `take` bounds the work. But from a database, the whole range is
+    /// loaded first, and not as one snapshot, so page through a large range with [`first`](Self::first).
     ///
     /// # Errors
     /// `BadName` if the name of the kind is empty, `NoReplica` on a node without a replica, and `NoQuorum` after 5 s.
+    /// `TooLarge` if the states in a database have more than 64 MiB.
     pub async fn range<'k>(
         &self,
         keys: impl RangeBounds<&'k str>,
     ) -> Result<SavedRows<T>, TableError> {
-        let span = Span::of(&keys).behind(&bytes_of(self.stored_kind()?));
-        let rows = self.tables.fresh_view().await?.rows.within(STATES, span);
+        self.list(keys, usize::MAX).await
+    }
+
+    /// Returns up to `count` saved states from the start of a range. For the next page, begin after the last key of this one.
+    ///
+    /// # Errors
+    /// Those of [`range`](Self::range), and `BadValue` if a state is not a `T`.
+    #[doc(alias("page", "scan"))]
+    pub async fn first<'k>(
+        &self,
+        keys: impl RangeBounds<&'k str>,
+        count: usize,
+    ) -> Result<Vec<(String, T)>, TableError> {
+        self.list(keys, count).await?.take(count).collect()
+    }
+
+    async fn list<'k>(
+        &self,
+        keys: impl RangeBounds<&'k str>,
+        count: usize,
+    ) -> Result<SavedRows<T>, TableError> {
+        let rows = if let Some(database) = self.tables.database() {
+            let range = self.range_of(&keys, count)?;
+            Listed::Loaded(in_database::load(database, range).await?.into_iter())
+        } else {
+            let span = Span::of(&keys).behind(&bytes_of(self.stored_kind()?));
+            Listed::Rows(Box::new(self.tables.fresh_view().await?.rows.within(STATES, span)))
+        };
         Ok(SavedRows { states: self.clone(), rows })
     }
 
@@ -127,6 +166,17 @@ impl<T: DeserializeOwned> SavedStates<T> {
     /// # Cancel safety
     /// A removal that is dropped may still be committed.
     pub async fn remove(&self, key: &str) -> Result<bool, TableError> {
+        let was_there = match self.tables.database() {
+            Some(database) => self.remove_in(database, key).await?,
+            None => self.remove_rows(key).await?,
+        };
+        if let Some(hosts) = &self.hosts {
+            hosts.passivate(key).await;
+        }
+        Ok(was_there)
+    }
+
+    async fn remove_rows(&self, key: &str) -> Result<bool, TableError> {
         let row = row_key(self.stored_kind()?, key);
         self.tables.catch_up().await?;
         let removal = self.tables.transaction(|tx| {
@@ -138,17 +188,14 @@ impl<T: DeserializeOwned> SavedStates<T> {
             tx.write(&STATES.into(), row.clone(), None);
             Ok(was_there)
         });
-        let was_there = removal.await?;
-        if let Some(hosts) = &self.hosts {
-            hosts.passivate(key).await;
-        }
-        Ok(was_there)
+        removal.await
     }
 
     /// The first part of the rows' keys. An empty kind is refused, because it would address the singletons, and so are
     /// tables that the actors cannot be using.
     fn stored_kind(&self) -> Result<&str, TableError> {
         if self.hosts.as_ref().is_some_and(|hosts| hosts.are_elsewhere())
+            && self.tables.database().is_none()
             && self.tables.driver().read(|state| state.list().is_empty())
         {
             let why = "this node has none, so its tables do not contain the state that other nodes save: call `.tables([..])` on all node builders with the same list";
@@ -170,13 +217,19 @@ impl<T: DeserializeOwned> Iterator for SavedRows<T> {
     type Item = Result<(String, T), TableError>;
 
     fn next(&mut self) -> Option<Self::Item> {
-        self.rows.advance().map(|row| self.states.pair_of(row))
+        match &mut self.rows {
+            Listed::Rows(rows) => rows.advance().map(|row| self.states.pair_of(row)),
+            Listed::Loaded(states) => states.next().map(|pair| self.states.decode(pair)),
+        }
     }
 }
 
 impl<T: DeserializeOwned> DoubleEndedIterator for SavedRows<T> {
     fn next_back(&mut self) -> Option<Self::Item> {
-        self.rows.next_back().map(|row| self.states.pair_of(&row))
+        match &mut self.rows {
+            Listed::Rows(rows) => rows.next_back().map(|row| self.states.pair_of(&row)),
+            Listed::Loaded(states) => states.next_back().map(|pair| self.states.decode(pair)),
+        }
     }
 }
 

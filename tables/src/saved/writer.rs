@@ -8,11 +8,14 @@ use serde::de::DeserializeOwned;
 use starlings_runtime::BoxFuture;
 use starlings_runtime::service::AskGate;
 use tokio::sync::oneshot;
+use tokio::time::sleep;
 
 use super::committing::Room;
 use super::instance::{Instance, State};
 use super::ownership::Role;
 use crate::error::TableError;
+use crate::proto::HEARTBEAT;
+use crate::store::StateChange;
 use crate::transaction::Encoded;
 
 pub(super) enum Change {
@@ -77,10 +80,14 @@ impl Instance {
             return Err(TableError::NoProc);
         }
         let sent_at = self.now();
-        let loading = room.commit(|tx| {
-            self.rows.take_over(tx).map(|row| self.tables.decode_state(&row)).transpose()
-        });
-        let state = loading.await?;
+        let state = if let Some(stored) = &self.in_database {
+            room.run(stored.take_over(&self.tables)).await?
+        } else {
+            let loading = room.commit(|tx| {
+                self.rows.take_over(tx).map(|row| self.tables.decode_state(&row)).transpose()
+            });
+            loading.await?
+        };
         let mut own = self.state.lock();
         own.ownership.on_taken_over(sent_at);
         own.takeovers += 1;
@@ -139,6 +146,15 @@ impl Instance {
     pub(super) async fn remove_unused_owner_row(self: Arc<Self>) {
         self.flushed().await;
         let _turn = self.turn.lock().await;
+        if let Some(stored) = &self.in_database {
+            let is_unused = |state: &State| state.takeovers > 0 && !state.has_stored_state;
+            if is_unused(&self.state.lock())
+                && let Ok(room) = Room::wait(&self.tables, &self.pid, 0).await
+            {
+                let _ = room.run(stored.write(StateChange::RemoveIfEmpty, Vec::new())).await;
+            }
+            return;
+        }
         let may_be_unused = match self.tables.view() {
             Ok(view) => self.rows.is_unused_in(&view),
             Err(error) => {
@@ -167,6 +183,9 @@ impl Instance {
             };
             if self.must_retry(persisted, &outcome) {
                 self.put_back(Waiting { change, callers, persisted });
+                if matches!(outcome, Err(TableError::Database(_))) {
+                    sleep(HEARTBEAT).await;
+                }
                 continue;
             }
             self.finish_persists(persisted, &outcome);
@@ -179,7 +198,10 @@ impl Instance {
     fn must_retry(&self, persisted: u64, outcome: &Result<(), TableError>) -> bool {
         matches!(
             outcome,
-            Err(TableError::NoQuorum(_) | TableError::Unknown(_) | TableError::Forgotten)
+            Err(TableError::NoQuorum(_)
+                | TableError::Unknown(_)
+                | TableError::Forgotten
+                | TableError::Database(_))
         ) && !self.state.lock().output.is_durable(persisted)
             && !self.tables.node().is_closing()
     }
@@ -206,13 +228,21 @@ impl Instance {
         self.as_owner(async {
             match change {
                 Change::Save(state) => {
-                    room.commit(|tx| self.rows.save(tx, state)).await?;
+                    match &self.in_database {
+                        Some(stored) => room.run(stored.save(state)).await?,
+                        None => room.commit(|tx| self.rows.save(tx, state)).await?,
+                    }
                     self.state.lock().has_stored_state = true;
                     Ok(())
                 }
                 Change::Remove => {
                     self.state.lock().ownership.on_removing();
-                    let outcome = room.commit(|tx| self.rows.remove(tx)).await;
+                    let outcome = match &self.in_database {
+                        Some(stored) => {
+                            room.run(stored.write(StateChange::Remove, Vec::new())).await
+                        }
+                        None => room.commit(|tx| self.rows.remove(tx)).await,
+                    };
                     if !matches!(outcome, Ok(()) | Err(TableError::Replaced)) {
                         self.state.lock().ownership.on_removal_failed();
                     }
@@ -289,7 +319,8 @@ impl Instance {
             TableError::Overloaded => TableError::Overloaded,
             // Only one caller can settle a write.
             TableError::Unknown(_) | TableError::Forgotten => TableError::Forgotten,
-            _ => self.tables.trouble(),
+            TableError::Database(why) => TableError::Database(why.clone()),
+            _ => self.tables.store_trouble(),
         }
     }
 }

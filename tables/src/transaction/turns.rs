@@ -6,15 +6,20 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
-use parking_lot::RwLock;
-use tokio::sync::{Mutex, OwnedMutexGuard, OwnedSemaphorePermit};
+use parking_lot::{Mutex, RwLock};
+use tokio::sync::{OwnedSemaphorePermit, watch};
 use tokio::time::timeout;
 
 use crate::catalog::CATALOG;
 use crate::fair_queue::{FairQueue, Limits};
 use crate::proto::WAIT_MAX;
 use crate::proto::wire::Read;
+
+/// How long a write waits for a transaction that has priority. That transaction may have no quorum, or the program may have
+/// stopped polling it.
+const PRIORITY_WAIT_MAX: Duration = Duration::from_millis(750);
 
 /// What transactions line up for: a row, or the ranges that begin at a key.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -30,23 +35,22 @@ pub(crate) struct Turns(RwLock<BTreeMap<Contested, Arc<Line>>>);
 #[derive(Debug)]
 struct Line {
     queue: FairQueue,
-    priority: Priority,
+    priority: Mutex<Option<Priority>>,
     /// Whether a transaction has lost a race since the line formed.
     has_conflicts: AtomicBool,
 }
 
 /// Held by the first transaction of a line with conflicts, until its turn ends.
-#[derive(Debug, Clone, Default)]
-pub(super) struct Priority(Arc<Mutex<()>>);
+#[derive(Debug, Clone)]
+pub(super) struct Priority(watch::Receiver<()>);
 
 impl Priority {
-    /// The wait is limited, because the program may have stopped polling the transaction that has priority.
-    pub(super) async fn wait_until_over(self) {
-        let _ = timeout(WAIT_MAX, self.0.lock()).await;
+    pub(super) async fn wait_until_over(mut self) {
+        let _ = timeout(PRIORITY_WAIT_MAX, self.0.changed()).await;
     }
 
     fn is_held(&self) -> bool {
-        self.0.try_lock().is_err()
+        self.0.has_changed().is_ok()
     }
 }
 
@@ -56,7 +60,7 @@ pub(super) struct Turn<'a> {
     pub(super) subject: Contested,
     /// Taken in `drop`.
     line: Option<Arc<Line>>,
-    priority: Option<OwnedMutexGuard<()>>,
+    priority: Option<watch::Sender<()>>,
     permit: Option<OwnedSemaphorePermit>,
 }
 
@@ -91,10 +95,7 @@ impl Turns {
         if lines.is_empty() {
             return None;
         }
-        rows.filter_map(|row| lines.get(&row))
-            .map(|it| &it.priority)
-            .find(|it| it.is_held())
-            .cloned()
+        rows.filter_map(|row| lines.get(&row)?.priority.lock().clone()).find(Priority::is_held)
     }
 
     /// Takes the turn if nobody has it or waits for it.
@@ -116,7 +117,7 @@ impl Turns {
             let queue = FairQueue::new(Limits { writes: 1, bytes: 1, stall: WAIT_MAX });
             Arc::new(Line {
                 queue,
-                priority: Priority::default(),
+                priority: Mutex::default(),
                 has_conflicts: AtomicBool::new(false),
             })
         };
@@ -132,12 +133,13 @@ impl Turns {
 }
 
 impl Turn<'_> {
-    /// Makes the other writers of the row wait, if the line has had a conflict. This has no effect while the writers that
-    /// waited for the previous turn are still being woken, so call it before each run.
+    /// Makes the other writers of the row wait, if the line has had a conflict.
     pub(super) fn claim_priority(&mut self) {
         let line = self.line.as_ref().filter(|line| line.has_conflicts.load(Ordering::Relaxed));
         if let (Some(line), None) = (line, &self.priority) {
-            self.priority = Arc::clone(&line.priority.0).try_lock_owned().ok();
+            let (sender, receiver) = watch::channel(());
+            *line.priority.lock() = Some(Priority(receiver));
+            self.priority = Some(sender);
         }
     }
 

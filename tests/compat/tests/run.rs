@@ -30,6 +30,7 @@ programs! {
     groups
     hello
     interop
+    databases
     jobs
     named_values
     names

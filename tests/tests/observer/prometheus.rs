@@ -51,7 +51,10 @@ fn counts_follow_what_happens_and_outlive_their_sessions() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn prometheus_takes_the_metrics_the_rules_and_the_queries_of_the_dashboard() {
-    let node = Node::builder("a@h").start().await.unwrap();
+    // No server listens there, so the store is down.
+    let closed = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
+    let store = starlings_postgres::Postgres::new(&format!("postgres://{closed}/shop")).unwrap();
+    let node = Node::builder("a@h").store(store).start().await.unwrap();
     for name in
         (0..60).map(|at| format!("cache {at}")).chain(["a \"cache\"\\\n# TYPE x".to_owned()])
     {
@@ -64,6 +67,7 @@ async fn prometheus_takes_the_metrics_the_rules_and_the_queries_of_the_dashboard
         metrics.lines().filter(|line| line.starts_with("starlings_cache_bytes{")).count(),
         51
     );
+    assert_eq!(value(&metrics, "starlings_store_up", ""), 0.0);
     let [rules, dashboard] = ["alerts.yaml", "dashboard.json"]
         .map(|it| fs::read_to_string(format!("{MONITORING}/{it}")).unwrap());
     let words = [&rules, &dashboard]

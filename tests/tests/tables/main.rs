@@ -27,6 +27,7 @@ mod in_process;
 mod indexes;
 mod journal;
 mod ledger;
+mod lock_model;
 mod locks;
 mod members;
 mod named_file;

@@ -11,6 +11,7 @@ const SAMPLE_LISTS: &[&str] = &[
     "src/manual.rs",
     "observer/src/manual.rs",
     "extensions/jobs/src/manual.rs",
+    "extensions/postgres/src/manual.rs",
     "extensions/testing/src/manual.rs",
     "tests/tutorial/build.rs",
 ];

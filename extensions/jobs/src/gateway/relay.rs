@@ -2,14 +2,16 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use starlings_runtime::service::DrainHold;
 use starlings_runtime::{
-    AnyPid, CallError, Cx, Down, ExitReason, Node, Origin, Reply, Result, TaskDone, actor,
+    AnyPid, CallError, Cx, Down, ExitReason, Node, Origin, PendingCall, Reply, Result, TaskDone,
+    Timeout, actor,
 };
 
 use crate::endpoint::{Endpoint, Source};
 use crate::error::JobError;
 use crate::pool::VALUE_BYTES_MAX;
-use crate::proto::roster::{FUNCTIONS_MAX, MESSAGE_BYTES, SLOTS_MAX, WORKERS_MAX};
+use crate::proto::roster::{FUNCTIONS_MAX, LEASE, MESSAGE_BYTES, SLOTS_MAX, WORKERS_MAX};
 use crate::proto::wire::{Attach, AttemptId, Body, Refusal, Report, Request, Response, WorkerId};
 use crate::worker::REPORTED_MAX;
 
@@ -28,6 +30,9 @@ pub(crate) struct Relay {
     sessions: BTreeMap<AnyPid, Session>,
     calls: usize,
     is_closing: bool,
+    is_interrupting: bool,
+    /// The sessions that were disconnected with attempts, until their leases end.
+    awaited: BTreeMap<AnyPid, Session>,
 }
 
 #[derive(Debug)]
@@ -35,26 +40,47 @@ struct Session {
     worker: WorkerId,
     number: u64,
     endpoint: Endpoint,
-    /// The attempts whose outcomes the dispatcher has not acknowledged.
-    attempts: BTreeSet<AttemptId>,
+    /// The attempts whose outcomes the dispatcher has not acknowledged. The inner node's drain waits for those of a pool.
+    attempts: BTreeMap<AttemptId, Option<DrainHold>>,
+    /// Runs from the moment at which the worker or the dispatcher was lost.
+    lease: Option<Timeout>,
+    /// Whether the worker was told that its pool has moved. It then only finishes its calls, with the dispatcher that gave them.
+    has_moved: bool,
 }
 
 /// Tells the relay to pass on no more jobs, and to exit when its workers have reported theirs.
 #[derive(Debug)]
 pub(super) struct Close;
 
+/// Tells a closing relay to have the running jobs interrupted, so that they do not count as failed.
+#[derive(Debug)]
+pub(super) struct Interrupt;
+
+#[derive(Debug)]
+struct LeaseEnded(AnyPid);
+
 #[derive(Debug)]
 struct Answered {
     worker: AnyPid,
     reported: Vec<AttemptId>,
-    response: Response,
+    /// `None` if the dispatcher could not be reached.
+    response: Option<Response>,
     reply: Reply<Response>,
 }
 
 #[actor(name = "starlings.gateway", spawnable = false, capacity = 65_536, crate = starlings_runtime)]
 impl Relay {
     fn init(inner: Node, owner: AnyPid, allowed: BTreeSet<Source>) -> Self {
-        Self { inner, owner, allowed, sessions: BTreeMap::new(), calls: 0, is_closing: false }
+        Self {
+            inner,
+            owner,
+            allowed,
+            sessions: BTreeMap::new(),
+            calls: 0,
+            is_closing: false,
+            is_interrupting: false,
+            awaited: BTreeMap::new(),
+        }
     }
 
     #[call]
@@ -84,24 +110,42 @@ impl Relay {
         let mut reported = Vec::new();
         match &mut request.body {
             Body::Attach(attach) if self.is_closing => attach.slots = 0,
-            Body::Report(report) => reported.extend(report.outcomes.iter().map(|(id, _)| *id)),
-            Body::Attach(_) | Body::Poll => {}
+            Body::Report(report) => {
+                reported.extend(report.outcomes.iter().map(|(id, _)| *id));
+                report.slots.take_if(|_| self.is_closing);
+            }
+            Body::Attach(_) | Body::Poll | Body::Interrupt => {}
         }
         // Sent from the actor, so that the notice of a lost worker cannot overtake it.
+        let interrupts = self.is_interrupting && matches!(request.body, Body::Attach(_));
+        let interruption = interrupts.then(|| Request { body: Body::Interrupt, ..request.clone() });
         let call = endpoint.send(self.owner.clone(), request);
+        if let Some(request) = interruption {
+            cx.task(answered(vec![endpoint.send(self.owner.clone(), request)]));
+        }
         self.calls += 1;
         cx.task(async move {
-            let response = call.await.unwrap_or(Err(Refusal::Detached));
+            let response = match call.await {
+                Err(CallError::NoProc | CallError::Down(_)) => Some(Err(Refusal::Detached)),
+                outcome => outcome.ok(),
+            };
             Answered { worker: pid, reported, response, reply }
         });
     }
 
     #[info]
     fn answered(&mut self, done: TaskDone<Answered>, cx: &mut Cx<Self>) -> Result<()> {
-        let Answered { worker, reported, mut response, reply } = done.result?;
+        let Answered { worker, reported, response, reply } = done.result?;
         self.calls -= 1;
+        let Some(mut response) = response else {
+            reply.fail(CallError::Timeout);
+            return Ok(());
+        };
+        if let (Some(session), Err(Refusal::Moved)) = (self.sessions.get_mut(&worker), &response) {
+            session.has_moved = true;
+        }
         if let (Some(session), Ok(orders)) = (self.sessions.get_mut(&worker), &response) {
-            session.attempts.extend(orders.start.iter().map(|it| it.attempt));
+            session.add_attempts(orders.start.iter().map(|it| it.attempt), &self.inner);
             for attempt in &reported {
                 session.attempts.remove(attempt);
             }
@@ -118,8 +162,23 @@ impl Relay {
 
     #[info]
     fn down(&mut self, down: Down, cx: &mut Cx<Self>) {
-        if let Some(Session { worker, number, endpoint, .. }) = self.sessions.remove(&down.pid) {
-            endpoint.note_lost(worker, number, down.reason != ExitReason::NoConnection);
+        if let Some(mut session) = self.sessions.remove(&down.pid) {
+            let has_exited = down.reason != ExitReason::NoConnection;
+            session.endpoint.note_lost(session.worker.clone(), session.number, has_exited);
+            if !has_exited && !session.attempts.is_empty() && self.awaited.len() < WORKERS_MAX {
+                session.lease = Some(cx.timeout(LEASE, LeaseEnded(down.pid.clone())));
+                self.awaited.insert(down.pid, session);
+            }
+        }
+        self.exit_if_closed(cx);
+    }
+
+    #[info]
+    fn lease_ended(&mut self, ended: LeaseEnded, cx: &mut Cx<Self>) {
+        self.awaited.remove(&ended.0);
+        if let Some(session) = self.sessions.get_mut(&ended.0) {
+            // Nobody waits for the calls of a pool that is gone.
+            session.attempts.retain(|_, hold| hold.is_none());
         }
         self.exit_if_closed(cx);
     }
@@ -127,31 +186,39 @@ impl Relay {
     #[info]
     fn asked_to_close(&mut self, _close: Close, cx: &mut Cx<Self>) {
         self.is_closing = true;
-        let withdraw = |Session { worker, number, endpoint, .. }: &Session| {
-            let body = Body::Report(Report { is_draining: true, ..Report::default() });
-            endpoint.send(
-                self.owner.clone(),
-                Request { worker: worker.clone(), session: *number, body },
-            )
-        };
-        let calls: Vec<_> = self.sessions.values().map(withdraw).collect();
-        cx.task(async move {
-            for call in calls {
-                let _ = call.await;
-            }
-            Close
-        });
+        let withdrawal = Body::Report(Report { slots: Some(0), ..Report::default() });
+        cx.task(answered(self.send_for_all(&withdrawal)));
     }
 
     #[info]
-    fn offers_withdrawn(&self, _done: TaskDone<Close>, cx: &mut Cx<Self>) {
+    fn asked_to_interrupt(&mut self, _interrupt: Interrupt, cx: &mut Cx<Self>) {
+        self.is_interrupting = true;
+        cx.task(answered(self.send_for_all(&Body::Interrupt)));
+    }
+
+    #[info]
+    fn dispatchers_informed(&self, _done: TaskDone<Close>, cx: &mut Cx<Self>) {
         self.exit_if_closed(cx);
     }
 }
 
 impl Relay {
+    /// Sends a request in the name of each worker.
+    fn send_for_all(&self, body: &Body) -> Vec<PendingCall<Response>> {
+        let send = |Session { worker, number, endpoint, .. }: &Session| {
+            endpoint.send(
+                self.owner.clone(),
+                Request { worker: worker.clone(), session: *number, body: body.clone() },
+            )
+        };
+        self.sessions.values().map(send).collect()
+    }
+
     fn exit_if_closed(&self, cx: &Cx<Self>) {
-        if self.is_closing && self.sessions.values().all(|session| session.attempts.is_empty()) {
+        if self.is_closing
+            && self.awaited.is_empty()
+            && self.sessions.values().all(|session| session.attempts.is_empty())
+        {
             cx.stop(ExitReason::Shutdown);
         }
     }
@@ -172,7 +239,15 @@ impl Relay {
         let Body::Attach(attach) = &request.body else {
             return known.map(|session| session.endpoint.clone()).ok_or(Refusal::Detached);
         };
-        let endpoint = Endpoint::find(&self.inner, source).ok_or(Refusal::Detached)?;
+        let moved = known.or_else(|| self.awaited.get(pid)).filter(|it| it.has_moved);
+        let former = moved.map(|it| it.endpoint.clone());
+        let has_moved = former.is_some();
+        let Some(endpoint) = former.or_else(|| Endpoint::find(&self.inner, source)) else {
+            if let Some(session) = self.sessions.get_mut(pid) {
+                session.lease.get_or_insert_with(|| cx.timeout(LEASE, LeaseEnded(pid.clone())));
+            }
+            return Err(Refusal::Detached);
+        };
         match known {
             Some(earlier) if earlier.number >= request.session => return Err(Refusal::Detached),
             // If the new request is lost, or goes to another dispatcher, nothing else would end the earlier session.
@@ -184,28 +259,57 @@ impl Relay {
             }
             None => _ = cx.monitor(pid),
         }
-        let session = Session {
+        let mut session = Session {
             worker: request.worker.clone(),
             number: request.session,
             endpoint: endpoint.clone(),
-            attempts: attach.attempts.iter().copied().collect(),
+            attempts: BTreeMap::new(),
+            lease: None,
+            has_moved,
         };
+        session.add_attempts(attach.attempts.iter().copied(), &self.inner);
+        // A drain that has begun to wait does not wait for new holds.
+        let earlier = self.awaited.remove(pid).or_else(|| self.sessions.remove(pid));
+        let continued = earlier
+            .into_iter()
+            .flat_map(|it| it.attempts)
+            .filter(|(id, _)| session.attempts.contains_key(id));
+        let continued: Vec<_> = continued.collect();
+        session.attempts.extend(continued);
         self.sessions.insert(pid.clone(), session);
+        let WorkerId { node, incarnation, .. } = &request.worker;
+        self.awaited
+            .retain(|_, it| it.worker.node != *node || it.worker.incarnation == *incarnation);
         Ok(endpoint)
     }
+}
+
+impl Session {
+    fn add_attempts(&mut self, attempts: impl Iterator<Item = AttemptId>, inner: &Node) {
+        let is_of_pool = matches!(self.endpoint, Endpoint::Pool(_));
+        self.attempts.extend(attempts.map(|it| (it, is_of_pool.then(|| inner.hold_drain()))));
+    }
+}
+
+async fn answered(calls: Vec<PendingCall<Response>>) -> Close {
+    for call in calls {
+        let _ = call.await;
+    }
+    Close
 }
 
 /// Refuses what no `Worker` sends.
 fn check_sizes(body: &Body) -> Result<(), JobError> {
     match body {
-        Body::Poll => Ok(()),
+        Body::Poll | Body::Interrupt => Ok(()),
         Body::Attach(Attach { functions, slots, attempts }) => {
             JobError::check_size("functions", functions.len(), FUNCTIONS_MAX)?;
             JobError::check_size("slots", *slots as usize, SLOTS_MAX)?;
             JobError::check_size("attempts", attempts.len(), ATTEMPTS_MAX)?;
             functions.iter().try_for_each(|function| JobError::check_name(function))
         }
-        Body::Report(Report { outcomes, progress, .. }) => {
+        Body::Report(Report { outcomes, progress, slots }) => {
+            JobError::check_size("slots", slots.unwrap_or(0) as usize, SLOTS_MAX)?;
             JobError::check_size("outcomes", outcomes.len(), REPORTED_MAX)?;
             JobError::check_size("reports of progress", progress.len(), ATTEMPTS_MAX)?;
             let bytes = outcomes.iter().map(|(_, outcome)| outcome.size()).sum();

@@ -8,10 +8,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use starlings_registry::Registry as _;
+use starlings_runtime::service::DrainHold;
 use starlings_runtime::{AnyPid, CallError, Cx, Down, ExitReason, Reply, Result, Timeout, actor};
 
-use super::Pool;
-use crate::attached::{Tick, Workers};
+use crate::attached::{Stop, Tick, Workers, intercept_stop};
 use crate::endpoint::Source;
 use crate::error::JobError;
 use crate::proto::id::JobId;
@@ -19,8 +19,8 @@ use crate::proto::lifecycle::Priority;
 use crate::proto::picking::{Lane, Pick, Ready, pick};
 use crate::proto::roster::Ended;
 use crate::proto::wire::{
-    Assignment, AttemptId, Body, Failure, Orders, Outcome, Payload, Refusal, Request, Response,
-    WorkerId,
+    Assignment, Attach, AttemptId, Body, Failure, Orders, Outcome, Payload, Refusal, Request,
+    Response, WorkerId,
 };
 
 /// The most calls that a pool holds, waiting or running, and the most bytes of their arguments.
@@ -42,9 +42,6 @@ pub(crate) struct PoolDispatcher {
     group: String,
     /// The singleton, while it runs on this node.
     elected: Option<AnyPid>,
-    shutdown: Duration,
-    /// Runs from the exit of the singleton. Until the running calls have ended, their workers cannot serve its successor.
-    grace: Option<Timeout>,
     stop_reason: Option<ExitReason>,
 }
 
@@ -54,19 +51,15 @@ struct Call {
     assignment: Assignment,
     reply: Reply<Answer>,
     _expiry: Timeout,
+    /// Set while a worker has the call.
+    hold: Option<DrainHold>,
 }
 
 #[derive(Debug)]
 struct Expired(JobId);
 
 #[derive(Debug)]
-struct Stop(ExitReason);
-
-#[derive(Debug)]
 struct Elected(AnyPid);
-
-#[derive(Debug)]
-struct GraceOver;
 
 /// The singleton of a pool. It does nothing but activate the dispatcher of its node, so it can move at any moment.
 #[derive(Debug)]
@@ -83,19 +76,14 @@ impl Elector {
 
 #[actor(name = "starlings.pool", spawnable = false, capacity = 65_536, crate = starlings_runtime)]
 impl PoolDispatcher {
-    fn init(pool: Pool, cx: &mut Cx<Self>) -> Result<Self, JobError> {
-        let Pool { name, shutdown } = pool;
+    fn init(name: String, cx: &mut Cx<Self>) -> Result<Self, JobError> {
         JobError::check_name(&name)?;
         let source = Source::Pool(name);
         crate::reports::add_for_pools(cx.node());
-        let (node, me) = (cx.node().clone(), cx.pid());
-        cx.node()
-            .at_stop(cx.pid().any(), move |reason| _ = node.notify(me.any(), Stop(reason.clone())));
+        intercept_stop(cx);
         Ok(Self {
             group: source.registered_name(),
             elected: None,
-            shutdown,
-            grace: None,
             workers: Workers::new(source, cx),
             salt: cx.node().platform().random(),
             call_count: 0,
@@ -128,7 +116,7 @@ impl PoolDispatcher {
         let attempt = AttemptId { job, number: 0 };
         let assignment = Assignment { attempt, function, args, run: 1, failures: 0, timeout_ms };
         let _expiry = cx.timeout(Duration::from_millis(timeout_ms), Expired(job));
-        self.calls.insert(job, Call { assignment, reply, _expiry });
+        self.calls.insert(job, Call { assignment, reply, _expiry, hold: None });
         self.advance(cx);
     }
 
@@ -140,10 +128,13 @@ impl PoolDispatcher {
         reply: Reply<Response>,
         cx: &mut Cx<Self>,
     ) {
-        if self.elected.is_none() && matches!(request.body, Body::Attach(_)) {
+        let is_finishing =
+            |it: &Attach| it.slots == 0 && self.workers.roster.knows(&request.worker);
+        if self.elected.is_none() && matches!(&request.body, Body::Attach(it) if !is_finishing(it))
+        {
             return reply.send(Err(Refusal::Detached));
         }
-        if self.workers.on_request(link, request, reply, cx) {
+        if self.workers.on_request(link, request, reply, cx) || self.elected.is_none() {
             self.advance(cx);
         }
     }
@@ -175,7 +166,6 @@ impl PoolDispatcher {
     fn down(&mut self, down: Down, cx: &mut Cx<Self>) {
         if self.elected.take_if(|it| *it == down.pid).is_some() {
             let _ = cx.node().groups().leave(&self.group, &cx.pid());
-            self.grace = Some(cx.timeout(self.shutdown, GraceOver));
         }
         self.workers.on_down(&down);
         self.advance(cx);
@@ -193,20 +183,10 @@ impl PoolDispatcher {
     #[info]
     fn elected(&mut self, elected: Elected, cx: &mut Cx<Self>) -> Result<()> {
         cx.monitor(&elected.0);
-        self.grace = None;
         if self.elected.replace(elected.0).is_none() {
             cx.node().groups().join(&self.group, &cx.pid()).map_err(ExitReason::error)?;
         }
         Ok(())
-    }
-
-    #[info]
-    fn grace_is_over(&mut self, _over: GraceOver, cx: &mut Cx<Self>) {
-        for job in self.calls.keys().copied().collect::<Vec<_>>() {
-            self.workers.roster.cancel_job(job);
-            self.answer(job, Err(Failure::WorkerLost("the pool has moved or stopped".to_owned())));
-        }
-        self.advance(cx);
     }
 
     #[info]
@@ -239,14 +219,14 @@ impl PoolDispatcher {
         }
         if self.elected.is_none() {
             self.refuse_waiting_calls();
-            self.workers.release_idle();
+            self.workers.release();
         }
         if let Some(reason) = self.stop_reason.as_ref().filter(|_| self.calls.is_empty()) {
             cx.stop(reason.clone());
         }
         while let picks @ [_, ..] = &self.pick()[..] {
             for pick in picks {
-                self.assign(pick);
+                self.assign(pick, cx.node().hold_drain());
             }
         }
         self.workers.deliver();
@@ -260,7 +240,8 @@ impl PoolDispatcher {
                 self.answer(job, Err(Failure::WorkerLost("its worker has shut down".to_owned())));
             }
             Outcome::NotStarted => {
-                if let Some(Call { assignment, .. }) = self.calls.get(&job) {
+                if let Some(Call { assignment, hold, .. }) = self.calls.get_mut(&job) {
+                    *hold = None;
                     self.waiting.entry(assignment.function.clone()).or_default().insert(job);
                 }
             }
@@ -271,7 +252,7 @@ impl PoolDispatcher {
         if self.waiting.is_empty() {
             return Vec::new();
         }
-        pick(self.workers.roster.offers(), usize::MAX, self.call_count, |function| {
+        pick(&self.workers.roster.offers(), usize::MAX, self.call_count, |function| {
             let ready =
                 |job: &JobId| Ready { priority: Reverse(Priority::Normal), due: 0, job: *job };
             let jobs = self.waiting.get(function).into_iter().flatten();
@@ -279,8 +260,9 @@ impl PoolDispatcher {
         })
     }
 
-    fn assign(&mut self, Pick { job, worker }: &Pick) {
+    fn assign(&mut self, Pick { job, worker }: &Pick, hold: DrainHold) {
         let Some(call) = self.calls.get_mut(job) else { return };
+        call.hold = Some(hold);
         call.assignment.attempt.number += 1;
         let assignment = call.assignment.clone();
         let is_given_up = call.reply.is_given_up();

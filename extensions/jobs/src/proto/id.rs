@@ -21,13 +21,25 @@ impl JobId {
         Self((high as u128) << 64 | low as u128)
     }
 
-    pub(crate) const fn to_bytes(self) -> [u8; 16] {
+    /// Returns the id as bytes, which sort as the ids do.
+    #[must_use]
+    pub const fn to_bytes(self) -> [u8; 16] {
         self.0.to_be_bytes()
+    }
+
+    /// The inverse of [`JobId::to_bytes`].
+    #[must_use]
+    pub const fn from_bytes(bytes: [u8; 16]) -> Self {
+        Self(u128::from_be_bytes(bytes))
+    }
+
+    pub(crate) const fn random_part(self) -> u64 {
+        self.0 as u64
     }
 
     /// Reads the id at the end of a key or a value.
     pub(crate) fn at_end_of(bytes: &[u8]) -> Option<Self> {
-        bytes.last_chunk().map(|bytes| Self(u128::from_be_bytes(*bytes)))
+        bytes.last_chunk().copied().map(Self::from_bytes)
     }
 }
 

@@ -37,59 +37,90 @@ pub enum Priority {
 
 /// The settings of a job, which its attempts do not change.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Options {
-    pub(crate) key: Option<Key>,
-    pub(crate) schedule: Option<Schedule>,
-    pub(crate) timeout_ms: u64,
-    pub(crate) failures_max: u32,
+pub struct Options {
+    /// Its key, which another job may have taken since.
+    pub key: Option<Key>,
+    /// Set for a cron job.
+    pub schedule: Option<Schedule>,
+    /// The time limit of each attempt.
+    pub timeout_ms: u64,
+    /// The number of failures after which it is dead.
+    pub failures_max: u32,
 }
 
 /// A name that at most one unfinished job of a queue has.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) enum Key {
+#[non_exhaustive]
+pub enum Key {
+    /// What was passed to `unique` or `replace`.
     Unique(String),
+    /// The name of a cron job.
     Cron(String),
-    Reminder { kind: String, key: String, name: String },
+    /// A reminder of one actor.
+    Reminder {
+        /// The actor's kind, which is empty for a singleton.
+        kind: String,
+        /// The actor's key or name.
+        key: String,
+        /// The name of the reminder.
+        name: String,
+    },
 }
 
+/// When a cron job runs.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Schedule {
-    pub(crate) expression: String,
-    pub(crate) zone: String,
+pub struct Schedule {
+    /// The cron expression.
+    pub expression: String,
+    /// The name of the time zone.
+    pub zone: String,
 }
 
+/// The part of a job that changes.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Status {
-    pub(crate) function: String,
-    pub(crate) priority: Priority,
-    pub(crate) phase: Phase,
+pub struct Status {
+    /// The name of its function.
+    pub function: String,
+    /// Its priority.
+    pub priority: Priority,
+    /// Whether it is waiting, running or dead.
+    pub phase: Phase,
     /// When the job is or was due, or when it died. For a running cron job, the time up to which the run covers occurrences.
-    pub(crate) due: Micros,
-    /// If not set, the job is due whatever the dispatcher's clock says, and `due` only orders it.
-    pub(crate) is_delayed: bool,
+    pub due: Micros,
+    /// If not set, the job is due whatever the store's clock says, and `due` only orders it.
+    pub is_delayed: bool,
     /// The number of the latest attempt.
-    pub(crate) attempt: u32,
-    pub(crate) failures: u32,
-    pub(crate) error: Option<String>,
+    pub attempt: u32,
+    /// How many attempts have failed.
+    pub failures: u32,
+    /// The error of the last attempt that has failed.
+    pub error: Option<String>,
     /// How many runs of a cron job are over.
-    pub(crate) runs: u32,
+    pub runs: u32,
 }
 
+/// Whether a job is waiting, running or dead.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) enum Phase {
+pub enum Phase {
+    /// It waits for its due time, or for a worker.
     Waiting,
     /// The job keeps its slot until the attempt has ended, even if its result is already decided.
     Running {
+        /// The worker that has the attempt.
         worker: WorkerId,
+        /// The result, if it is already decided.
         decision: Option<Decision>,
     },
+    /// It has failed too often.
     Dead,
 }
 
 /// A result that was committed before the attempt ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) enum Decision {
+pub enum Decision {
+    /// A transaction has finished the job.
     Finished,
+    /// The job is cancelled.
     Cancelled,
 }
 

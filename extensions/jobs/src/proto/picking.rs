@@ -2,6 +2,7 @@
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap, VecDeque};
+use std::sync::Arc;
 
 use super::Micros;
 use super::id::JobId;
@@ -9,46 +10,58 @@ use super::lifecycle::Priority;
 use super::wire::WorkerId;
 
 /// A worker that has free slots.
-#[derive(Debug, Clone, Copy)]
-pub(crate) struct Offer<'a> {
-    pub(crate) worker: &'a WorkerId,
-    pub(crate) functions: &'a BTreeSet<String>,
+#[derive(Debug, Clone)]
+pub(crate) struct Offer {
+    pub(crate) worker: WorkerId,
+    pub(crate) functions: Arc<BTreeSet<String>>,
     pub(crate) free: usize,
 }
 
 /// A job that is due. Jobs start in the order of this type.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Ready {
-    pub(crate) priority: Reverse<Priority>,
-    pub(crate) due: Micros,
-    pub(crate) job: JobId,
+pub struct Ready {
+    /// Its priority.
+    pub priority: Reverse<Priority>,
+    /// Its due time.
+    pub due: Micros,
+    /// Its id.
+    pub job: JobId,
 }
 
 /// Some of the due jobs of one function, in order.
-pub(crate) type Lane<'a> = Box<dyn Iterator<Item = Ready> + 'a>;
+pub type Lane<'a> = Box<dyn Iterator<Item = Ready> + 'a>;
 
+/// A job that should start. A store may claim another due job of the same function and priority instead.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Pick {
-    pub(crate) job: JobId,
-    pub(crate) worker: WorkerId,
+pub struct Pick {
+    /// The job.
+    pub job: JobId,
+    /// The worker that gets it.
+    pub worker: WorkerId,
+}
+
+/// The slots of an offer that are still free.
+struct Slots<'a> {
+    offer: &'a Offer,
+    free: usize,
 }
 
 /// Picks up to `count_max` jobs. `lanes_of` returns the due jobs of a function, and is called only for functions that a free
 /// worker can run, so the jobs of other functions block nothing.
 pub(crate) fn pick<'a>(
-    mut offers: Vec<Offer<'_>>,
+    offers: &[Offer],
     count_max: usize,
     random: u64,
     mut lanes_of: impl FnMut(&str) -> Vec<Lane<'a>>,
 ) -> Vec<Pick> {
+    let mut slots: Vec<_> = offers.iter().map(|offer| Slots { offer, free: offer.free }).collect();
     // Otherwise one broken worker would get every retry of a job in a quiet queue.
-    let first = (random as usize).checked_rem(offers.len()).unwrap_or(0);
-    offers.rotate_left(first);
-    offers.sort_by_key(|offer| Reverse(offer.free));
+    slots.rotate_left((random as usize).checked_rem(offers.len()).unwrap_or(0));
+    slots.sort_by_key(|slots| Reverse(slots.free));
     // The workers of each function take turns, beginning with the least busy one.
     let mut turns: BTreeMap<&str, VecDeque<usize>> = BTreeMap::new();
-    for (index, offer) in offers.iter().enumerate() {
-        for function in offer.functions {
+    for (index, offer) in slots.iter().map(|slots| slots.offer).enumerate() {
+        for function in offer.functions.iter() {
             turns.entry(function).or_default().push_back(index);
         }
     }
@@ -65,7 +78,7 @@ pub(crate) fn pick<'a>(
         && let Some(Reverse((ready, index))) = first_jobs.pop()
     {
         if let Some((function, lane)) = lanes.get_mut(index)
-            && let Some(worker) = turns.get_mut(function).and_then(|it| take_slot(it, &mut offers))
+            && let Some(worker) = turns.get_mut(function).and_then(|it| take_slot(it, &mut slots))
         {
             picks.push(Pick { job: ready.job, worker: worker.clone() });
             first_jobs.extend(lane.next().map(|ready| Reverse((ready, index))));
@@ -74,12 +87,12 @@ pub(crate) fn pick<'a>(
     picks
 }
 
-fn take_slot<'a>(turn: &mut VecDeque<usize>, offers: &mut [Offer<'a>]) -> Option<&'a WorkerId> {
+fn take_slot<'a>(turn: &mut VecDeque<usize>, all: &mut [Slots<'a>]) -> Option<&'a WorkerId> {
     while let Some(index) = turn.pop_front() {
-        if let Some(offer) = offers.get_mut(index).filter(|offer| offer.free > 0) {
-            offer.free -= 1;
+        if let Some(slots) = all.get_mut(index).filter(|slots| slots.free > 0) {
+            slots.free -= 1;
             turn.push_back(index);
-            return Some(offer.worker);
+            return Some(&slots.offer.worker);
         }
     }
     None

@@ -6,6 +6,7 @@
 //!   [`LEASE`], or when its timeout has been exceeded by as much.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::sync::Arc;
 use std::time::Duration;
 
 use super::id::JobId;
@@ -15,7 +16,7 @@ use super::wire::{
 };
 
 /// How long a disconnected worker keeps its attempts.
-const LEASE: Duration = Duration::from_secs(15);
+pub(crate) const LEASE: Duration = Duration::from_secs(15);
 
 /// The most workers of the cluster, and the most that come through gateways.
 pub(crate) const WORKERS_MAX: usize = 4096;
@@ -46,7 +47,7 @@ struct Worker {
     session: u64,
     /// Set while the worker is disconnected.
     lease_ends_at: Option<Duration>,
-    functions: BTreeSet<String>,
+    functions: Arc<BTreeSet<String>>,
     slots: usize,
     /// Whether its node or its gateway shuts down.
     is_leaving: bool,
@@ -64,10 +65,20 @@ struct Attempt {
     progress: Option<f32>,
 }
 
+/// An attempt that has ended, with its outcome.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Ended {
-    pub(crate) attempt: AttemptId,
+pub struct Ended {
+    /// The attempt.
+    pub attempt: AttemptId,
     pub(crate) outcome: Outcome,
+}
+
+impl Ended {
+    /// Whether the attempt has succeeded. Its job is then deleted whatever its status is, unless it is a cron job.
+    #[must_use]
+    pub const fn has_succeeded(&self) -> bool {
+        matches!(self.outcome, Outcome::Succeeded(_))
+    }
 }
 
 /// Counts since the dispatcher started.
@@ -131,7 +142,7 @@ impl Roster {
         let worker = Worker {
             session,
             lease_ends_at: None,
-            functions: functions.into_iter().collect(),
+            functions: Arc::new(functions.into_iter().collect()),
             slots: slots as usize,
             is_leaving: false,
             held,
@@ -170,8 +181,10 @@ impl Roster {
             }
             self.totals.ignored += u64::from(!self.end(id, attempt, outcome));
         }
-        if report.is_draining {
-            self.withdraw_offer(id);
+        match (report.slots, self.workers.get_mut(id)) {
+            (Some(0), _) => self.withdraw_offer(id),
+            (Some(slots), Some(worker)) => worker.slots = slots as usize,
+            (Some(_) | None, _) => {}
         }
     }
 
@@ -256,17 +269,18 @@ impl Roster {
     }
 
     /// A worker that is leaving is offered only if it has a function that no other worker has.
-    pub(crate) fn offers(&self) -> Vec<Offer<'_>> {
-        let staying = || self.workers.values().filter(|it| it.slots > 0 && !it.is_leaving);
+    pub(crate) fn offers(&self) -> Vec<Offer> {
+        let staying =
+            || self.workers.values().filter(|it| it.lease_ends_at.is_none() && !it.is_leaving);
         let is_unique =
             |function: &String| staying().all(|other| !other.functions.contains(function));
         let is_wanted =
             |(_, it): &(_, &Worker)| !it.is_leaving || it.functions.iter().any(is_unique);
-        let offer = |(id, worker)| {
-            let Worker { functions, slots, held, .. }: &Worker = worker;
-            Offer { worker: id, functions, free: slots.saturating_sub(held.len()) }
+        let offer = |(id, worker): (&WorkerId, &Worker)| {
+            let free = worker.slots.checked_sub(worker.held.len()).filter(|free| *free > 0)?;
+            Some(Offer { worker: id.clone(), functions: Arc::clone(&worker.functions), free })
         };
-        self.workers.iter().filter(is_wanted).map(offer).filter(|offer| offer.free > 0).collect()
+        self.workers.iter().filter(is_wanted).filter_map(offer).collect()
     }
 
     /// Gives an attempt to a worker. If the worker takes no more jobs, the attempt ends at once.
@@ -300,6 +314,14 @@ impl Roster {
         let worker = id.clone();
         self.attempts
             .insert(attempt, Attempt { worker, overdue_at, is_cancelled: false, progress: None });
+    }
+
+    /// Has a worker stop all its attempts.
+    pub(crate) fn interrupt(&mut self, id: &WorkerId) {
+        self.withdraw_offer(id);
+        for attempt in self.workers.get(id).map(|worker| worker.held.clone()).unwrap_or_default() {
+            self.cancel(attempt);
+        }
     }
 
     pub(crate) fn cancel_job(&mut self, job: JobId) {
@@ -369,6 +391,14 @@ impl Roster {
 
     pub(crate) fn idle_workers(&self) -> Vec<WorkerId> {
         self.workers.iter().filter(|(_, it)| it.held.is_empty()).map(|(id, _)| id.clone()).collect()
+    }
+
+    pub(crate) fn knows(&self, id: &WorkerId) -> bool {
+        self.workers.contains_key(id)
+    }
+
+    pub(crate) fn has_slots(&self, id: &WorkerId) -> bool {
+        self.workers.get(id).is_some_and(|worker| worker.slots > 0)
     }
 
     pub(crate) fn progress(&self, job: JobId) -> Option<f32> {

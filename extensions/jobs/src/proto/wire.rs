@@ -13,7 +13,7 @@ const ERROR_BYTES_MAX: usize = 4 << 10;
 
 /// One run of one worker. It is also stored.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub(crate) struct WorkerId {
+pub struct WorkerId {
     pub(crate) node: String,
     pub(crate) incarnation: u64,
     pub(crate) serial: u64,
@@ -23,16 +23,20 @@ pub(crate) struct WorkerId {
 
 /// One attempt of one job.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub(crate) struct AttemptId {
-    pub(crate) job: JobId,
-    pub(crate) number: u32,
+pub struct AttemptId {
+    /// The job.
+    pub job: JobId,
+    /// The number of the attempt, from 1.
+    pub number: u32,
 }
 
 /// An encoded value of the program.
 #[derive(Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
-pub(crate) struct Payload {
-    pub(crate) form: u64,
-    pub(crate) bytes: Bytes,
+pub struct Payload {
+    /// A tag for the encoding and the type.
+    pub form: u64,
+    /// The encoding.
+    pub bytes: Bytes,
 }
 
 /// A call from a worker. After any error, the worker attaches again with a higher session number.
@@ -51,6 +55,8 @@ pub(crate) enum Body {
     Poll,
     /// Answered when the outcomes are recorded.
     Report(Report),
+    /// Sent by a gateway that shuts down: the worker's attempts are to be interrupted.
+    Interrupt,
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -65,8 +71,8 @@ pub(crate) struct Attach {
 pub(crate) struct Report {
     pub(crate) outcomes: Vec<(AttemptId, Outcome)>,
     pub(crate) progress: Vec<(AttemptId, f32)>,
-    /// Whether the worker takes no more jobs.
-    pub(crate) is_draining: bool,
+    /// The new number of its slots, if that has changed. With zero, the worker takes no more jobs.
+    pub(crate) slots: Option<u32>,
 }
 
 pub(crate) type Response = Result<Orders, Refusal>;
@@ -93,6 +99,8 @@ pub(crate) enum Refusal {
     Detached,
     /// Attaching again will not help until someone changes a setting.
     Denied(String),
+    /// The pool has moved. This session continues for the attempts that the worker has, but gets no more.
+    Moved,
 }
 
 /// How an attempt has ended. Only `Failed` counts as a failure.
@@ -159,6 +167,12 @@ pub(crate) fn truncated(error: &dyn fmt::Display) -> String {
     let mut text = error.to_string();
     text.truncate(text.floor_char_boundary(ERROR_BYTES_MAX));
     text
+}
+
+impl From<(Vec<u8>, u64)> for Payload {
+    fn from((bytes, form): (Vec<u8>, u64)) -> Self {
+        Self { form, bytes: Bytes::from(bytes) }
+    }
 }
 
 impl fmt::Debug for Payload {

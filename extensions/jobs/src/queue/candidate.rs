@@ -1,25 +1,28 @@
 //! The election of a queue's dispatcher. The head row alone says who it is.
 //!
 //! A candidate monitors the dispatcher, and takes over when that has exited or its node shuts down. A dispatcher that is merely
-//! unreachable may still serve others, so the candidate first asks it for a sign of life through the tables.
+//! unreachable may still serve others, so the candidate first asks it for a sign of life through the store.
 //! A node that shuts down stays a candidate until its `Queue` child is stopped, since its workers have outcomes to report.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use starlings_runtime::{AnyPid, CallError, Cx, ExitReason, Node, NodeId, Reply, TaskDone, actor};
-use starlings_tables::Tables;
+use starlings_runtime::{
+    AnyPid, CallError, Cx, Escaped, ExitReason, Node, NodeId, Reply, TaskDone, actor,
+};
+use starlings_tables::TableError;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use super::Queue;
-use super::dispatcher::{Appointment, Dispatcher, Retire};
+use super::dispatcher::{Appointment, Dispatcher, DispatcherMethods as _, Retire, peer_count};
 use crate::endpoint::Source;
 use crate::error::JobError;
 use crate::handle::QueueHandle;
 use crate::proto::id::JobId;
-use crate::store::{Head, Store, Takeover};
+use crate::store::{Head, QueueStore, Vacancy};
 
 /// How long an unreachable dispatcher has to show that it is alive, in addition to three times the time that a commit takes.
 const ANSWER_TIME: Duration = Duration::from_secs(1);
@@ -76,7 +79,14 @@ impl Candidate {
         let (stop, stop_reason) = watch::channel(None);
         node.at_stop(cx.pid().any(), move |reason| _ = stop.send(Some(reason.clone())));
         let candidate = cx.pid().into();
-        let election = Election { node: node.clone(), candidate, settings, store, stop_reason };
+        let election = Election {
+            node: node.clone(),
+            candidate,
+            settings,
+            store,
+            stop_reason,
+            has_warned: false.into(),
+        };
         cx.task(election.run());
         Ok(Self { queue, controls: 0 })
     }
@@ -134,19 +144,20 @@ struct Election {
     node: Node,
     candidate: AnyPid,
     settings: Queue,
-    store: Arc<Store>,
+    store: Arc<dyn QueueStore>,
     stop_reason: watch::Receiver<Option<ExitReason>>,
+    has_warned: AtomicBool,
 }
 
 impl Election {
     async fn run(self) -> Withdrawn {
         loop {
-            let takeover = tokio::select! {
+            let vacancy = tokio::select! {
                 biased;
                 reason = self.stopped() => return Withdrawn(reason),
-                takeover = self.next_takeover() => takeover,
+                vacancy = self.next_vacancy() => vacancy,
             };
-            self.dispatch(takeover).await;
+            self.dispatch(vacancy).await;
             let _ = timeout(RETRY_PAUSE, self.stopped()).await;
         }
     }
@@ -158,69 +169,86 @@ impl Election {
         reason.ok().and_then(|it| it.clone()).unwrap_or(ExitReason::Shutdown)
     }
 
-    async fn next_takeover(&self) -> Takeover {
-        let tables = Tables::of(&self.node);
+    async fn next_vacancy(&self) -> Vacancy {
         loop {
-            // This also starts the tables of a node that has not configured any.
-            if tables.reserved_snapshot().is_none() && tables.ready().await.is_err() {
-                sleep(RETRY_PAUSE).await;
-                continue;
-            }
-            self.node.state_waiters().until(|| tables.reserved_snapshot().is_some()).await;
-            let Some(head) = self.head() else {
-                return Takeover { epoch: 0, unless_answered: None };
+            let Some(head) = self.head_when(|_| true).await else {
+                return Vacancy { epoch: 0, unless_answered: None };
             };
-            if let Some(takeover) = self.wait_for_vacancy(&head).await {
-                return takeover;
+            if let Some(vacancy) = self.wait_for_vacancy(&head).await {
+                return vacancy;
             }
         }
     }
 
-    fn has_running_jobs(&self) -> bool {
-        let snapshot = Tables::of(&self.node).reserved_snapshot();
-        snapshot.is_some_and(|it| self.store.counts(&it).running > 0)
-    }
-
-    fn head(&self) -> Option<Head> {
-        self.store.peek_head(&Tables::of(&self.node).reserved_snapshot()?)
+    /// Waits until the head meets a condition, and returns it.
+    async fn head_when(&self, holds: impl Fn(Option<&Head>) -> bool) -> Option<Head> {
+        loop {
+            match self.store.head().await {
+                Ok(head) if holds(head.as_ref()) => return head,
+                Ok(head) => self.store.head_changed(head.as_ref()).await,
+                Err(error) => {
+                    if matches!(error, TableError::Database(_))
+                        && !self.has_warned.swap(true, Ordering::Relaxed)
+                    {
+                        let (node, queue) = (self.node.name(), Escaped(&self.settings.name));
+                        tracing::warn!(%node, %queue, %error, "cannot read a queue, and keeps trying");
+                    }
+                    sleep(RETRY_PAUSE).await;
+                }
+            }
+        }
     }
 
     /// Returns `None` if the candidate should look at the head again.
-    async fn wait_for_vacancy(&self, head: &Head) -> Option<Takeover> {
+    async fn wait_for_vacancy(&self, head: &Head) -> Option<Vacancy> {
         let dispatcher = self.node.bind(&AnyPid::unbound(head.node.clone(), head.serial));
-        let waiters = self.node.state_waiters();
-        let is_replaced = || self.head().is_none_or(|latest| latest.epoch != head.epoch);
-        let should_relieve =
-            || self.head().is_some_and(|it| it.is_leaving) && !self.node.is_leaving();
-        let mut takeover = Takeover { epoch: head.epoch, unless_answered: None };
+        let is_replaced = |latest: Option<&Head>| latest.is_none_or(|it| it.epoch != head.epoch);
+        let should_relieve = |latest: Option<&Head>| {
+            latest.is_some_and(|it| it.is_leaving) && !self.node.is_leaving()
+        };
+        let mut vacancy = Vacancy { epoch: head.epoch, unless_answered: None };
         tokio::select! {
             biased;
-            () = waiters.until(is_replaced) => return None,
-            () = waiters.until(should_relieve) => return Some(takeover),
+            latest = self.head_when(|it| is_replaced(it) || should_relieve(it)) => {
+                return (!is_replaced(latest.as_ref())).then_some(vacancy);
+            }
             down = self.node.monitor(&dispatcher) => if down.reason != ExitReason::NoConnection {
-                return Some(takeover);
+                return Some(vacancy);
             }
         }
-        let tables = Tables::of(&self.node);
         let asked_at = Instant::now();
-        if let Ok(request) = tables.transaction(|tx| self.store.request_attention(tx)).await {
-            let is_answered = || self.head().is_none_or(|latest| latest.answered >= request);
-            if !waiters.within(ANSWER_TIME + 3 * asked_at.elapsed(), is_answered).await {
-                takeover.unless_answered = Some(request);
-                return Some(takeover);
+        if let Ok(request) = self.store.probe_dispatcher().await {
+            let answer = self.head_when(|latest| latest.is_none_or(|it| it.answered >= request));
+            let Ok(latest) = timeout(ANSWER_TIME + 3 * asked_at.elapsed(), answer).await else {
+                vacancy.unless_answered = Some(request);
+                return Some(vacancy);
+            };
+            // Links seldom fail at the same moment, so the difference has to last.
+            if self.has_more_peers(latest.as_ref())
+                && timeout(ANSWER_TIME, self.head_when(|it| !self.has_more_peers(it)))
+                    .await
+                    .is_err()
+            {
+                return Some(vacancy);
             }
         }
-        waiters.within(ASKING_PAUSE, is_replaced).await;
+        let _ = timeout(ASKING_PAUSE, self.head_when(is_replaced)).await;
         None
     }
 
+    /// A leaving node does not compete, because the other side would take the queue back.
+    fn has_more_peers(&self, head: Option<&Head>) -> bool {
+        !self.node.is_leaving()
+            && head.and_then(|it| it.peer_count).is_some_and(|count| peer_count(&self.node) > count)
+    }
+
     /// Runs a dispatcher until it exits, which it does at once if another candidate has been quicker.
-    async fn dispatch(&self, takeover: Takeover) {
+    async fn dispatch(&self, vacancy: Vacancy) {
         let appointment = Appointment {
             candidate: self.candidate.clone(),
             settings: self.settings.clone(),
             store: Arc::clone(&self.store),
-            takeover,
+            vacancy,
         };
         let spawned = self.node.spawn::<Dispatcher>(appointment).stopped_by_owner().await;
         let Ok(dispatcher) = spawned else { return };
@@ -233,7 +261,7 @@ impl Election {
         if self.node.is_leaving() {
             let Retirement(began) = *self.node.extension(|| Retirement(Instant::now()));
             // Workers on other nodes that shut down at the same moment need time to say so.
-            if self.has_running_jobs() {
+            if dispatcher.has_attempts().await == Ok(true) {
                 let _ = timeout_at(began + RETRY_PAUSE, self.node.monitor(&dispatcher)).await;
             }
             self.node.notify(dispatcher.any(), Retire);

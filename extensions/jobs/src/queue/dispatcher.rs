@@ -2,7 +2,7 @@
 //! jobs for the free slots.
 //!
 //! Invariant: a worker gets a job, or an acknowledgement, only after the step for it has committed. If a step fails in any way,
-//! the dispatcher exits, and its successor reloads the running jobs from the tables.
+//! the dispatcher exits, and its successor reloads the running jobs from the store.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,25 +11,24 @@ use starlings_registry::Registry as _;
 use starlings_runtime::{
     AnyPid, Cx, Down, Escaped, ExitReason, Node, Reply, Result, TaskDone, TaskRef, Timeout, actor,
 };
-use starlings_tables::{ReservedSnapshot, TableError, Tables};
+use starlings_tables::TableError;
 use tokio::time::Instant;
 
 use super::Queue;
 use crate::attached::{Leaving, Tick, Workers, leaving};
 use crate::endpoint::{Endpoint, Source};
 use crate::proto::id::JobId;
-use crate::proto::lifecycle::Phase;
-use crate::proto::micros;
-use crate::proto::picking::pick;
-use crate::proto::wire::{AttemptId, Orders, Request, Response, WorkerId};
-use crate::store::{Claim, Head, Step, Stepped, Store, Takeover};
+use crate::proto::wire::{Orders, Request, Response, WorkerId};
+use crate::store::{
+    Claim, Ended, Head, Inheritance, Inherited, QueueStore, Step, Stepped, Takeover, Vacancy,
+};
 
-/// The most outcomes, claims and deletions of dead jobs in one step. Even with the longest error texts, they fit into a
+/// The most new outcomes, and the most claims, in one step. Even with the longest error texts, they fit into a
 /// transaction.
 const STEP_JOBS_MAX: usize = 256;
 
-/// How often an idle dispatcher checks that it can still reach the tables. Otherwise it would not notice that new jobs no
-/// longer reach its replica.
+/// How often an idle dispatcher checks that it can still reach the store. Otherwise it would not notice that new jobs no
+/// longer reach its replica of the tables.
 const CHECK_INTERVAL: Duration = Duration::from_secs(2);
 
 /// How long a caller waits for the progress of a job.
@@ -39,22 +38,26 @@ const PROGRESS_TIMEOUT: Duration = Duration::from_secs(1);
 pub(crate) struct Appointment {
     pub(super) candidate: AnyPid,
     pub(super) settings: Queue,
-    pub(super) store: Arc<Store>,
-    pub(super) takeover: Takeover,
+    pub(super) store: Arc<dyn QueueStore>,
+    pub(super) vacancy: Vacancy,
 }
 
 #[derive(Debug)]
 pub(crate) struct Dispatcher {
     candidate: AnyPid,
     settings: Queue,
-    store: Arc<Store>,
-    tables: Tables,
+    store: Arc<dyn QueueStore>,
     workers: Workers,
     /// `None` during the takeover, and while a step is being committed.
     head: Option<Head>,
     /// The requests that the step in progress will answer.
     confirmable: Vec<Reply<Response>>,
-    stepped_at: Instant,
+    confirmed_at: Instant,
+    /// Whether something has happened during the step in progress.
+    is_step_due: bool,
+    /// The outcomes that a step has left for later. Their workers have been answered, so if this dispatcher exits, the jobs run
+    /// again.
+    unrecorded: Vec<Ended>,
     /// The task that waits for a change of the rows.
     watch: Option<TaskRef>,
     alarm: Option<Timeout>,
@@ -62,7 +65,7 @@ pub(crate) struct Dispatcher {
 }
 
 #[derive(Debug)]
-struct TakenOver(Result<Option<Head>, TableError>);
+struct TakenOver(Result<Option<Inheritance>, TableError>);
 
 #[derive(Debug)]
 struct Committed(Result<Stepped, TableError>);
@@ -81,23 +84,24 @@ pub(super) struct Retire;
 #[actor(name = "starlings.dispatcher", spawnable = false, capacity = 65_536, crate = starlings_runtime)]
 impl Dispatcher {
     fn init(appointment: Appointment, cx: &mut Cx<Self>) -> Self {
-        let Appointment { candidate, settings, store, takeover } = appointment;
-        let tables = Tables::of(cx.node());
+        let Appointment { candidate, settings, store, vacancy } = appointment;
         cx.monitor(&candidate);
         cx.task(leaving(cx.node().clone()));
         cx.task({
-            let (tables, store, me) = (tables.clone(), Arc::clone(&store), AnyPid::from(cx.pid()));
-            async move { TakenOver(tables.transaction(|tx| store.take_over(tx, &me, takeover)).await) }
+            let store = Arc::clone(&store);
+            let takeover = Takeover { dispatcher: cx.pid().into(), vacancy };
+            async move { TakenOver(store.take_over(&takeover).await) }
         });
         Self {
             workers: Workers::new(settings.source(), cx),
             candidate,
             settings,
             store,
-            tables,
             head: None,
             confirmable: Vec::new(),
-            stepped_at: Instant::now(),
+            confirmed_at: Instant::now(),
+            is_step_due: false,
+            unrecorded: Vec::new(),
             watch: None,
             alarm: None,
             is_retiring: false,
@@ -123,6 +127,16 @@ impl Dispatcher {
         self.advance(cx);
     }
 
+    #[cast]
+    fn wake(&mut self, cx: &mut Cx<Self>) {
+        self.advance(cx);
+    }
+
+    #[call]
+    fn has_attempts(&self) -> bool {
+        self.workers.roster.unrecorded_len() > 0
+    }
+
     #[call]
     fn progress(&self, job: JobId) -> Option<f32> {
         self.workers.roster.progress(job)
@@ -130,16 +144,18 @@ impl Dispatcher {
 
     #[info]
     fn taken_over(&mut self, done: TaskDone<TakenOver>, cx: &mut Cx<Self>) -> Result<()> {
-        let head = match done.result?.0 {
-            Ok(Some(head)) => head,
-            Ok(None) => return Err(ExitReason::Normal),
-            Err(error) => return Err(self.resign(&error, cx.node())),
-        };
-        let snapshot = self.tables.reserved_snapshot().ok_or(ExitReason::Normal)?;
-        self.inherit_attempts(&snapshot);
+        let Inheritance { head, attempts } = done
+            .result?
+            .0
+            .map_err(|error| self.resign(&error, cx.node()))?
+            .ok_or(ExitReason::Normal)?;
+        let now = self.workers.now();
+        for Inherited { attempt, worker, timeout_ms } in attempts {
+            self.workers.roster.inherit(now, &worker, attempt, timeout_ms);
+        }
         let group = self.settings.source().registered_name();
         cx.node().groups().join(&group, &cx.pid()).map_err(ExitReason::error)?;
-        let (node, queue) = (cx.node().name(), Escaped(self.store.name()));
+        let (node, queue) = (cx.node().name(), Escaped(&self.settings.name));
         tracing::info!(%node, %queue, epoch = head.epoch, "this node dispatches the jobs of a queue");
         self.head = Some(head);
         self.advance(cx);
@@ -148,23 +164,38 @@ impl Dispatcher {
 
     #[info]
     fn committed(&mut self, done: TaskDone<Committed>, cx: &mut Cx<Self>) -> Result<()> {
-        let Stepped { head, claims, died } =
-            done.result?.0.map_err(|error| self.resign(&error, cx.node()))?;
-        let now = self.workers.now();
-        for Claim { worker, assignment } in claims {
-            self.workers.roster.assign(now, &worker, assignment);
+        let mut stepped = done.result?.0.map_err(|error| self.resign(&error, cx.node()))?;
+        let (now, roster) = (self.workers.now(), &mut self.workers.roster);
+        let has_claimed = !stepped.claims.is_empty();
+        for Claim { worker, assignment } in stepped.claims.drain(..) {
+            roster.assign(now, &worker, assignment);
         }
+        for job in &stepped.cancelled {
+            roster.cancel_job(*job);
+        }
+        self.unrecorded.append(&mut stepped.unrecorded);
+        let has_more = roster.taken_count() < roster.ended_count()
+            || (has_claimed && !roster.offers().is_empty());
         for reply in self.confirmable.drain(..) {
             reply.send(Ok(Orders::default()));
         }
-        if let Some((job, function)) = died.first() {
-            let (node, queue) = (cx.node().name(), Escaped(self.store.name()));
-            tracing::warn!(%node, %queue, %job, function = %Escaped(function), count = died.len(),
+        if let Some((job, function)) = stepped.died.first() {
+            let (node, queue) = (cx.node().name(), Escaped(&self.settings.name));
+            tracing::warn!(%node, %queue, %job, function = %Escaped(function), count = stepped.died.len(),
                 "a job is dead: the report `dead_jobs` shows its last error");
         }
-        self.head = Some(head);
-        self.stepped_at = Instant::now();
-        self.advance(cx);
+        self.head = Some(stepped.head.clone());
+        if self.is_step_due || has_more {
+            self.advance(cx);
+        } else if self.is_retiring
+            && !self.workers.roster.has_draining_worker()
+            && self.unrecorded.is_empty()
+        {
+            cx.stop(ExitReason::Normal);
+        } else {
+            self.wait(&stepped, cx);
+            self.workers.deliver();
+        }
         Ok(())
     }
 
@@ -202,7 +233,7 @@ impl Dispatcher {
 
     #[info]
     fn node_leaves(&mut self, _done: TaskDone<Leaving>, cx: &mut Cx<Self>) {
-        self.workers.on_tick(None, cx);
+        self.workers.note_leaving_nodes();
         self.advance(cx);
     }
 }
@@ -210,111 +241,76 @@ impl Dispatcher {
 impl Dispatcher {
     /// Logs why this dispatcher exits. The exit is normal, because a candidate replaces it.
     fn resign(&self, error: &TableError, node: &Node) -> ExitReason {
-        let (name, queue) = (node.name(), Escaped(self.store.name()));
+        let (name, queue) = (node.name(), Escaped(&self.settings.name));
         if matches!(error, TableError::Replaced | TableError::Closed) {
             tracing::debug!(node = %name, %queue, "this node no longer dispatches the jobs of a queue");
         } else {
-            tracing::warn!(node = %name, %queue, %error, "cannot dispatch the jobs of a queue; running jobs continue, and a node takes over again when the tables work");
+            tracing::warn!(node = %name, %queue, %error, "cannot dispatch the jobs of a queue; running jobs continue, and a node takes over again when the store works");
         }
         ExitReason::Normal
     }
 
-    fn inherit_attempts(&mut self, snapshot: &ReservedSnapshot) {
-        let now = self.workers.now();
-        for job in self.store.running_jobs(snapshot) {
-            if let Some(status) = self.store.peek_status(snapshot, job)
-                && let Some(options) = self.store.peek_options(snapshot, job)
-                && let Phase::Running { worker, .. } = &status.phase
-            {
-                let attempt = AttemptId { job, number: status.attempt };
-                self.workers.roster.inherit(now, worker, attempt, options.timeout_ms);
-            }
-        }
-    }
-
-    /// Begins a step if there is anything to commit, and otherwise waits for a reason to look again.
+    /// Begins a step, or has one follow the step in progress.
     fn advance(&mut self, cx: &Cx<Self>) {
+        self.is_step_due = self.head.is_none();
         if let Some(head) = self.head.take() {
-            let Some(snapshot) = self.tables.reserved_snapshot() else {
-                return cx.stop(ExitReason::Normal);
-            };
-            let step = self.plan(&head, &snapshot, cx.node());
-            self.confirmable = self.workers.take_confirmable();
-            if self.is_needed(&step, &snapshot) {
-                let (tables, store) = (self.tables.clone(), Arc::clone(&self.store));
-                cx.task(
-                    async move { Committed(tables.transaction(|tx| store.step(tx, &step)).await) },
-                );
-            } else if self.is_retiring && !self.workers.roster.has_draining_worker() {
-                cx.stop(ExitReason::Normal);
-            } else {
-                self.wait(&step, &snapshot, cx);
-                self.head = Some(head);
-            }
+            let (store, step) = (Arc::clone(&self.store), self.next_step(head, cx.node()));
+            cx.task(async move { Committed(store.step(&step).await) });
         }
         self.workers.deliver();
     }
 
-    fn plan(&mut self, head: &Head, snapshot: &ReservedSnapshot, node: &Node) -> Step {
-        let now = node.platform().wall_clock();
-        let controls = self.store.peek_controls(snapshot);
-        for job in self.store.cancelled_jobs(snapshot) {
-            self.workers.roster.cancel_job(job);
-        }
-        let mut head =
-            Head { answered: controls.requests, is_leaving: node.is_leaving(), ..head.clone() };
+    fn next_step(&mut self, head: Head, node: &Node) -> Step {
         let roster = &mut self.workers.roster;
-        let ended = roster.take_ended(STEP_JOBS_MAX);
-        let mut room = self.settings.limit.saturating_sub(roster.unrecorded_len());
-        let rate = self.settings.rate;
-        if let Some(rate) = rate {
-            // This changes the head only if the clock has gone back.
-            head.bucket_full_at = head.bucket_full_at.min(rate.clamp(head.bucket_full_at, now));
-            room = room.min(rate.available(head.bucket_full_at, now));
+        let mut ended = roster.take_ended(STEP_JOBS_MAX);
+        ended.extend(self.unrecorded.drain(..self.unrecorded.len().min(STEP_JOBS_MAX)));
+        let room =
+            self.settings.limit.saturating_sub(roster.unrecorded_len() + self.unrecorded.len());
+        let offers = if self.is_retiring { Vec::new() } else { roster.offers() };
+        self.confirmable = self.workers.take_confirmable();
+        let must_confirm =
+            !self.confirmable.is_empty() || self.confirmed_at.elapsed() >= CHECK_INTERVAL;
+        if must_confirm {
+            self.confirmed_at = Instant::now();
         }
-        let count_max =
-            if controls.is_paused || self.is_retiring { 0 } else { room.min(STEP_JOBS_MAX) };
-        let due_jobs = |function: &str| self.store.due_jobs(snapshot, function, micros(now));
-        let random = node.platform().random();
         Step {
             head,
-            now,
-            random,
-            rate,
+            must_confirm,
+            is_leaving: node.is_leaving(),
+            peer_count: peer_count(node),
             ended,
-            picks: pick(roster.offers(), count_max, random, due_jobs),
-            expired: self.store.expired_jobs(snapshot, micros(now)).take(STEP_JOBS_MAX).collect(),
-            is_full: self.store.is_full(snapshot),
+            offers,
+            room: room.min(STEP_JOBS_MAX),
+            rate: self.settings.rate,
+            random: node.platform().random(),
         }
     }
 
-    fn is_needed(&self, step: &Step, snapshot: &ReservedSnapshot) -> bool {
-        let has_changes = step.ended.len() + step.picks.len() + step.expired.len() > 0;
-        has_changes
-            || !self.confirmable.is_empty()
-            || self.store.peek_head(snapshot).as_ref() != Some(&step.head)
-            || self.store.peek_controls(snapshot).is_full != step.is_full
-            || self.stepped_at.elapsed() >= CHECK_INTERVAL
-    }
-
-    /// Waits for a change of the rows, for the next due time, or for the rate limit.
-    fn wait(&mut self, step: &Step, snapshot: &ReservedSnapshot, cx: &Cx<Self>) {
-        let functions = self.workers.wanted_functions().into_iter();
-        let due_times = functions.filter_map(|function| self.store.next_due(snapshot, function));
-        let for_job = due_times.filter_map(|due| Duration::from_micros(due).checked_sub(step.now));
-        let for_rate = step.rate.map(|rate| rate.wait(step.head.bucket_full_at, step.now));
-        let delay = for_job.chain(for_rate).filter(|delay| !delay.is_zero()).min();
+    /// Waits for a change of the jobs, for the next due time, or for the rate limit.
+    fn wait(&mut self, Stepped { head, now, next_due, version, .. }: &Stepped, cx: &Cx<Self>) {
+        let for_job = next_due.and_then(|due| Duration::from_micros(due).checked_sub(*now));
+        let for_rate = self.settings.rate.map(|rate| rate.wait(head.bucket_full_at, *now));
+        let delay = for_job.into_iter().chain(for_rate).filter(|delay| !delay.is_zero()).min();
         self.alarm = delay.filter(|it| *it < CHECK_INTERVAL).map(|it| cx.timeout(it, JobDue));
         if self.watch.is_none() {
-            let seen = Some(self.store.version(snapshot));
-            let (node, tables, store) =
-                (cx.node().clone(), self.tables.clone(), self.store.clone());
+            let (store, version) = (Arc::clone(&self.store), *version);
             self.watch = Some(cx.task(async move {
-                let version = || tables.reserved_snapshot().map(|it| store.version(&it));
-                node.state_waiters().until(|| version() != seen).await;
+                store.jobs_changed(version).await;
                 RowsChanged
             }));
         }
+    }
+}
+
+/// The number of other nodes that a node is connected to.
+pub(super) fn peer_count(node: &Node) -> u32 {
+    u32::try_from(node.nodes().len()).unwrap_or(u32::MAX)
+}
+
+/// Tells the dispatcher of a queue in a database to look at it before its next poll.
+pub(crate) fn wake(node: &Node, queue: &str) {
+    if let Some(Endpoint::Queue(pid)) = Endpoint::find(node, &Source::Queue(queue.to_owned())) {
+        let _ = pid.wake();
     }
 }
 

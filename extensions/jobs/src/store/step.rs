@@ -1,226 +1,219 @@
-//! The transactions of a dispatcher. Each of them reads the head, so a dispatcher that was replaced changes nothing.
+//! One step of a dispatcher, and the decisions that it takes on what the store has read.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
-use starlings_runtime::AnyPid;
 use starlings_runtime::service::splitmix64;
-use starlings_tables::{TableError, Tx};
 
-use super::{CONTROLS, Controls, HEAD, Head, Spec, Store, encode, read};
+use super::{Controls, Head, Spec};
 use crate::proto::id::JobId;
-use crate::proto::lifecycle::{Circumstances, Phase, Recurrence, Status};
-use crate::proto::micros;
-use crate::proto::picking::Pick;
+use crate::proto::lifecycle::{Circumstances, Options, Phase, Recurrence, Status};
+use crate::proto::picking::{Lane, Offer, Pick, pick};
 use crate::proto::rate::Rate;
 use crate::proto::roster::{Ended, MESSAGE_BYTES};
 use crate::proto::wire::{Assignment, AttemptId, WorkerId};
+use crate::proto::{Micros, micros};
 
-/// The conditions under which a candidate may take a queue over.
-#[derive(Debug, Clone, Copy)]
-pub(crate) struct Takeover {
-    /// The epoch of the dispatcher that is to be replaced, or 0 if there has been none.
-    pub(crate) epoch: u64,
-    /// If the dispatcher has answered this request, it is alive and stays.
-    pub(crate) unless_answered: Option<u64>,
-}
+/// How many dead jobs a queue keeps.
+pub const DEAD_MAX: usize = 10_000;
 
-/// What a dispatcher wants to commit.
+/// For how long a queue keeps a dead job.
+pub const DEAD_TIME: Duration = Duration::from_secs(7 * 24 * 60 * 60);
+
+/// What a dispatcher wants to commit. A store carries it out in three parts:
+///
+/// 1. It reads its clock, the controls, the first due jobs of each [wanted](Step::wanted) function, and the jobs whose
+///    attempts have [ended](Step::ended).
+/// 2. It calls [`plan`](Step::plan), and [`status_after`](Step::status_after) for each attempt that is still its job's
+///    current one.
+/// 3. In one transaction, it checks that the head is still [the dispatcher's](Step::head), and fails with `Replaced`
+///    otherwise. It writes the new statuses, claims the picked jobs unless the queue is paused, deletes expired dead jobs,
+///    and writes the new head. It may leave this out if nothing would change.
 #[derive(Debug)]
-pub(crate) struct Step {
-    /// The head that the dispatcher would write if it claimed no job.
+pub struct Step {
     pub(crate) head: Head,
-    pub(crate) now: Duration,
-    pub(crate) random: u64,
-    pub(crate) rate: Option<Rate>,
+    pub(crate) must_confirm: bool,
+    pub(crate) is_leaving: bool,
+    pub(crate) peer_count: u32,
     pub(crate) ended: Vec<Ended>,
-    pub(crate) picks: Vec<Pick>,
-    pub(crate) expired: Vec<JobId>,
-    pub(crate) is_full: bool,
+    pub(crate) offers: Vec<Offer>,
+    /// The most jobs that may start, apart from the rate limit.
+    pub(crate) room: usize,
+    pub(crate) rate: Option<Rate>,
+    pub(crate) random: u64,
 }
 
+/// The jobs that a step should claim.
 #[derive(Debug)]
-pub(crate) struct Stepped {
-    pub(crate) head: Head,
-    pub(crate) claims: Vec<Claim>,
+pub struct Plan {
+    /// The jobs and their workers, in order.
+    pub picks: Vec<Pick>,
+    head: Head,
+    now: Duration,
+    rate: Option<Rate>,
+}
+
+/// The result of a [`Step`].
+#[derive(Debug)]
+pub struct Stepped {
+    /// The head that is stored.
+    pub head: Head,
+    /// The time on the store's clock, since 1970.
+    pub now: Duration,
+    /// The attempts that have begun.
+    pub claims: Vec<Claim>,
     /// The jobs that have died, with their functions.
-    pub(crate) died: Vec<(JobId, String)>,
+    pub died: Vec<(JobId, String)>,
+    /// The running jobs that are cancelled.
+    pub cancelled: Vec<JobId>,
+    /// The outcomes that could not be recorded, because their jobs were locked or had just changed. A later step repeats them.
+    pub unrecorded: Vec<Ended>,
+    /// The next time at which a job of a wanted function is due, if the store does not poll.
+    pub next_due: Option<Micros>,
+    /// Passed to [`QueueStore::jobs_changed`](super::QueueStore::jobs_changed).
+    pub version: u64,
 }
 
+/// An attempt that a step has given to a worker.
 #[derive(Debug)]
-pub(crate) struct Claim {
+pub struct Claim {
     pub(crate) worker: WorkerId,
     pub(crate) assignment: Assignment,
 }
 
-impl Store {
-    /// Makes an actor the dispatcher. Returns `None` if the conditions no longer hold.
-    pub(crate) fn take_over(
-        &self,
-        tx: &mut Tx<'_>,
-        dispatcher: &AnyPid,
-        Takeover { epoch, unless_answered }: Takeover,
-    ) -> Result<Option<Head>, TableError> {
-        self.register(tx)?;
-        let before: Option<Head> = read(&self.meta, tx, HEAD)?;
-        let answered = before.as_ref().map_or(0, |head| head.answered);
-        if before.as_ref().map_or(0, |head| head.epoch) != epoch
-            || unless_answered.is_some_and(|request| request <= answered)
-        {
-            return Ok(None);
+impl Step {
+    /// The head that the dispatcher has last stored.
+    #[must_use]
+    pub const fn head(&self) -> &Head {
+        &self.head
+    }
+
+    /// Whether the head must be checked by a linearizable read or a write, even if nothing changes.
+    #[must_use]
+    pub const fn must_confirm(&self) -> bool {
+        self.must_confirm
+    }
+
+    /// The attempts that have ended.
+    #[must_use]
+    pub fn ended(&self) -> &[Ended] {
+        &self.ended
+    }
+
+    /// The functions that workers have free slots for, each with the most jobs that may be picked.
+    #[must_use]
+    pub fn wanted(&self) -> BTreeMap<&str, usize> {
+        let mut wanted = BTreeMap::new();
+        for offer in self.offers.iter().filter(|_| self.room > 0) {
+            for function in offer.functions.iter() {
+                let count = wanted.entry(function.as_str()).or_default();
+                *count = self.room.min(*count + offer.free);
+            }
         }
-        let head = Head {
-            epoch: epoch + 1,
-            node: dispatcher.instance().clone(),
-            serial: dispatcher.serial(),
-            answered,
-            bucket_full_at: before.map_or(0, |head| head.bucket_full_at),
-            is_leaving: false,
+        wanted
+    }
+
+    /// Picks jobs. `lanes_of` returns the due jobs of a function, in any number of sorted lanes.
+    pub fn plan<'a>(
+        &self,
+        now: Duration,
+        controls: Controls,
+        lanes_of: impl FnMut(&str) -> Vec<Lane<'a>>,
+    ) -> Plan {
+        let mut head = Head {
+            answered: controls.requests,
+            is_leaving: self.is_leaving,
+            peer_count: controls.spans_partitions.then_some(self.peer_count),
+            ..self.head.clone()
         };
-        self.meta.set(tx, HEAD, Some(encode(&head))).map(|()| Some(head))
+        let mut room = if controls.is_paused { 0 } else { self.room };
+        if let Some(rate) = self.rate {
+            // This changes the head only if the clock has gone back.
+            head.bucket_full_at = head.bucket_full_at.min(rate.clamp(head.bucket_full_at, now));
+            room = room.min(rate.available(head.bucket_full_at, now));
+        }
+        Plan { picks: pick(&self.offers, room, self.random, lanes_of), head, now, rate: self.rate }
     }
 
-    /// Records outcomes and claims jobs. Fails with `Replaced` if another dispatcher has taken over.
-    pub(crate) fn step(&self, tx: &mut Tx<'_>, step: &Step) -> Result<Stepped, TableError> {
-        let is_own = |it: &Head| it.epoch == step.head.epoch && it.node == step.head.node;
-        let before = read(&self.meta, tx, HEAD)?.filter(is_own).ok_or(TableError::Replaced)?;
-        self.check_format(tx)?;
-        let mut stepped = Stepped { head: step.head.clone(), claims: Vec::new(), died: Vec::new() };
-        let mut random = step.random;
-        for ended in &step.ended {
-            let after = self.record(tx, ended, step.now, splitmix64(&mut random))?;
-            let dead = after.filter(|status| status.phase == Phase::Dead);
-            stepped.died.extend(dead.map(|status| (ended.attempt.job, status.function)));
-        }
-        for id in &step.expired {
-            if let Some(status) = self.status(tx, *id)?.filter(|it| it.phase == Phase::Dead) {
-                self.delete(tx, *id, &status)?;
-            }
-        }
-        let controls = self.controls(tx)?;
-        if controls.is_full != step.is_full {
-            let controls = Controls { is_full: step.is_full, ..controls };
-            self.meta.set(tx, CONTROLS, Some(encode(&controls)))?;
-        }
-        let mut bytes = 0;
-        for pick in &step.picks {
-            if !controls.is_paused
-                && bytes < MESSAGE_BYTES
-                && let Some(claim) = self.claim(tx, pick, step.now)?
-            {
-                bytes += claim.assignment.args.bytes.len();
-                stepped.claims.push(claim);
-            }
-        }
-        if let Some(rate) = step.rate.filter(|_| !stepped.claims.is_empty()) {
-            let full_at = &mut stepped.head.bucket_full_at;
-            *full_at = rate.take(*full_at, step.now, stepped.claims.len());
-        }
-        if stepped.head != before {
-            self.meta.set(tx, HEAD, Some(encode(&stepped.head)))?;
-        }
-        Ok(stepped)
-    }
-
-    /// Returns the new status of the job, unless it is deleted or the attempt is stale.
-    fn record(
+    /// Returns the status of a job whose current attempt has ended, or `None` if the job is to be deleted. A job that dies or
+    /// is deleted frees its key. `is_replaced` says that it has a key, but another job has taken that.
+    #[must_use]
+    pub fn status_after(
         &self,
-        tx: &mut Tx<'_>,
         Ended { attempt, outcome }: &Ended,
         now: Duration,
-        random: u64,
-    ) -> Result<Option<Status>, TableError> {
-        let id = attempt.job;
-        let is_current =
-            |it: &Status| it.attempt == attempt.number && matches!(it.phase, Phase::Running { .. });
-        let Some(before) = self.status(tx, id)?.filter(is_current) else { return Ok(None) };
-        let options = self.options(tx, id)?;
-        let has_key = options
-            .key
-            .as_ref()
-            .map_or(Ok(true), |key| self.holder(tx, key).map(|it| it == Some(id)))?;
+        before: &Status,
+        options: &Options,
+        is_replaced: bool,
+    ) -> Option<Status> {
         let recurrence = match &options.schedule {
-            _ if !has_key => Ok(Recurrence::Over),
+            _ if is_replaced => Ok(Recurrence::Over),
             Some(schedule) => schedule.next_after(before.due).map(Recurrence::Next),
             None => Ok(Recurrence::Once),
         };
-        let (now, failures_max) = (micros(now), options.failures_max);
-        let after = match recurrence {
-            Ok(recurrence) => {
-                before.after(outcome, Circumstances { now, failures_max, recurrence, random })
-            }
-            // The schedule has ended, or a newer build has stored one that this build cannot read.
-            Err(error) => {
-                let last =
-                    Circumstances { now, failures_max, recurrence: Recurrence::Once, random };
-                before.after(outcome, last).or_else(|| Some(before.dead(now, &error)))
-            }
-        };
-        let Some(after) = after else {
-            return self.delete(tx, id, &before).map(|()| None);
-        };
-        if after.phase == Phase::Dead {
-            self.release_key(tx, id, &options)?;
-        }
-        self.set_status(tx, id, Some(&before), Some(&after)).map(|()| Some(after))
-    }
-
-    /// Returns `None` if the job has changed since it was picked.
-    fn claim(
-        &self,
-        tx: &mut Tx<'_>,
-        pick: &Pick,
-        now: Duration,
-    ) -> Result<Option<Claim>, TableError> {
-        let Pick { job, ref worker } = *pick;
         let now = micros(now);
-        let is_due = |it: &Status| it.phase == Phase::Waiting && (!it.is_delayed || it.due <= now);
-        let Some(before) = self.status(tx, job)?.filter(is_due) else { return Ok(None) };
-        let Spec { options, args } = self.spec(tx, job)?;
-        let after = before.claimed(worker.clone(), now, options.schedule.is_some());
-        self.set_status(tx, job, Some(&before), Some(&after))?;
-        let assignment = Assignment {
-            attempt: AttemptId { job, number: after.attempt },
-            function: after.function,
-            args,
-            run: after.runs.wrapping_add(1),
-            failures: after.failures,
-            timeout_ms: options.timeout_ms,
+        let random = splitmix64(&mut (self.random ^ attempt.job.random_part()));
+        let circumstances = |recurrence| Circumstances {
+            now,
+            failures_max: options.failures_max,
+            recurrence,
+            random,
         };
-        Ok(Some(Claim { worker: worker.clone(), assignment }))
+        match recurrence {
+            Ok(recurrence) => before.after(outcome, circumstances(recurrence)),
+            // The schedule has ended, or a newer build has stored one that this build cannot read.
+            Err(error) => before
+                .after(outcome, circumstances(Recurrence::Once))
+                .or_else(|| Some(before.dead(now, &error))),
+        }
     }
 }
 
-#[cfg(test)]
-mod tests {
-    use starlings::prelude::*;
+impl Plan {
+    /// A step claims no more jobs once their arguments have this many bytes.
+    pub const ARGUMENT_BYTES: usize = MESSAGE_BYTES;
 
-    use super::*;
+    /// The head to store if this many jobs are claimed.
+    #[must_use]
+    pub fn head_after(&self, claim_count: usize) -> Head {
+        let mut head = self.head.clone();
+        if let Some(rate) = self.rate.filter(|_| claim_count > 0) {
+            head.bucket_full_at = rate.take(head.bucket_full_at, self.now, claim_count);
+        }
+        head
+    }
+}
 
-    #[tokio::test]
-    async fn a_dispatcher_that_was_replaced_cannot_step_or_take_over_with_its_old_epoch() {
-        let node = Node::builder("a@h").start().await.unwrap();
-        let (store, pid) = (Store::new("work"), AnyPid::unbound(node.instance().clone(), 1));
-        let take_over = async |epoch| {
-            let takeover = Takeover { epoch, unless_answered: None };
-            node.transaction(|tx| store.take_over(tx, &pid, takeover)).await.unwrap()
+impl Stepped {
+    /// The result of a step that has changed no job.
+    #[must_use]
+    pub const fn new(head: Head, now: Duration) -> Self {
+        Self {
+            head,
+            now,
+            claims: Vec::new(),
+            died: Vec::new(),
+            cancelled: Vec::new(),
+            unrecorded: Vec::new(),
+            next_due: None,
+            version: 0,
+        }
+    }
+}
+
+impl Claim {
+    /// Describes a job that was just claimed. Returns `None` unless its status is `Running`.
+    #[must_use]
+    pub fn new(job: JobId, status: Status, Spec { options, args }: Spec) -> Option<Self> {
+        let Phase::Running { worker, .. } = status.phase else { return None };
+        let assignment = Assignment {
+            attempt: AttemptId { job, number: status.attempt },
+            function: status.function,
+            args,
+            run: status.runs.wrapping_add(1),
+            failures: status.failures,
+            timeout_ms: options.timeout_ms,
         };
-        let step = async |head| {
-            let step = Step {
-                head,
-                now: Duration::ZERO,
-                random: 0,
-                rate: None,
-                ended: Vec::new(),
-                picks: Vec::new(),
-                expired: Vec::new(),
-                is_full: false,
-            };
-            node.transaction(|tx| store.step(tx, &step)).await
-        };
-        let first = take_over(0).await.unwrap();
-        let second = take_over(first.epoch).await.unwrap();
-        assert_eq!(take_over(first.epoch).await, None);
-        assert!(matches!(step(first).await, Err(TableError::Replaced)));
-        step(second).await.unwrap();
+        Some(Self { worker, assignment })
     }
 }

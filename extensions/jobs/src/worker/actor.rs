@@ -7,22 +7,24 @@ use std::time::Duration;
 
 use starlings_runtime::service::backoff_delay;
 use starlings_runtime::{
-    AnyPid, CallError, Cx, Escaped, ExitReason, Node, NodeId, Origin, PendingCall, Pid, Result,
-    TaskDone, actor,
+    AnyPid, CallError, Cx, Down, Escaped, ExitReason, Node, NodeId, Origin, PendingCall, Pid,
+    Result, TaskDone, actor,
 };
 use tokio::time::{Instant, timeout};
 
 use super::Settings;
 use super::attempts::Attempts;
-use crate::attached::{Leaving, leaving};
+use super::keeper::{Finishing, SlotsTaken};
+use crate::attached::{Leaving, Stop, intercept_stop, leaving};
 use crate::endpoint::{CALL_TIMEOUT, Endpoint, Source};
 use crate::gateway::{self, Relay, RelayMethods as _};
+use crate::proto::roster::LEASE;
 use crate::proto::wire::{
     Attach, Body, Orders, Outcome, Refusal, Report, Request, Response, WorkerId,
 };
 
 /// How long a worker that has interrupted its jobs tries to report them.
-pub(super) const REPORT_TIME: Duration = Duration::from_secs(3);
+pub(crate) const REPORT_TIME: Duration = Duration::from_secs(3);
 
 /// The delay before the next attempt to attach. It doubles up to the maximum, which is longer across a gateway.
 const ATTACH_PAUSE_MIN: Duration = Duration::from_millis(5);
@@ -42,10 +44,12 @@ pub(super) struct WorkerActor {
     attempts: Attempts,
     session_number: u64,
     connection: Connection,
-    /// The node of the latest session.
-    last_peer: Option<NodeId>,
+    /// The route of the latest session.
+    last_route: Option<Route>,
     /// Set when the node or the worker begins to shut down.
     is_draining: bool,
+    /// Whether its pool has moved, so that another actor of this worker takes the new calls.
+    has_moved: bool,
     stop_reason: Option<ExitReason>,
 }
 
@@ -61,8 +65,8 @@ struct Session {
     /// Whether a report is under way.
     is_reporting: bool,
     is_progress_due: bool,
-    /// Whether the dispatcher has been told that the worker is draining.
-    knows_of_drain: bool,
+    /// The number of slots that the dispatcher was last told of.
+    known_slots: u32,
 }
 
 /// Where the calls of a session go.
@@ -81,9 +85,10 @@ struct Answered {
 
 #[derive(Debug)]
 enum Answer {
-    Attached(Route),
+    Attached { route: Route, slots: u32 },
     Orders(Orders),
     Acknowledged(usize),
+    Moved,
 }
 
 /// Why a session has ended, or has not begun.
@@ -91,6 +96,8 @@ enum Answer {
 enum Lost {
     Unreachable(String),
     Denied(String),
+    /// The dispatcher does not know the session, or has exited.
+    Ended(String),
 }
 
 #[derive(Debug)]
@@ -100,9 +107,6 @@ enum Timer {
     Interrupt,
     GiveUp,
 }
-
-#[derive(Debug)]
-struct Stop(ExitReason);
 
 #[actor(crate = starlings_runtime)]
 impl WorkerActor {
@@ -122,10 +126,13 @@ impl WorkerActor {
         (settings.on_start)(&node, &settings);
         // The handlers that a drain waits for may need a pool, so its workers continue until they are stopped.
         if matches!(settings.source, Source::Queue(_)) {
-            cx.task(leaving(node.clone()));
+            cx.task(leaving(node));
         }
         cx.send_after(PROGRESS_INTERVAL, Timer::Progress);
-        cx.node().at_stop(cx.pid().any(), move |reason| _ = node.notify(&me, Stop(reason.clone())));
+        intercept_stop(cx);
+        if let Some(keeper) = &settings.keeper {
+            cx.monitor(keeper);
+        }
         let worker = Self {
             settings,
             gateway,
@@ -133,8 +140,9 @@ impl WorkerActor {
             attempts: Attempts::default(),
             session_number: 1,
             connection: Connection::detached(),
-            last_peer: None,
+            last_route: None,
             is_draining: false,
+            has_moved: false,
             stop_reason: None,
         };
         worker.attach(cx);
@@ -148,13 +156,13 @@ impl WorkerActor {
             return Ok(());
         }
         match result {
-            Ok(Answer::Attached(route)) => {
-                self.last_peer = Some(route.node().clone());
+            Ok(Answer::Attached { route, slots }) => {
+                self.last_route = Some(route.clone());
                 let session = Session {
                     route,
                     is_reporting: false,
                     is_progress_due: false,
-                    knows_of_drain: false,
+                    known_slots: slots,
                 };
                 self.connection = Connection::Attached(session);
                 self.call(Body::Poll, Answer::Orders, cx);
@@ -169,6 +177,15 @@ impl WorkerActor {
                     session.is_reporting = false;
                 }
             }
+            Ok(Answer::Moved) => {
+                self.has_moved = true;
+                self.inform_keeper(cx);
+                self.is_draining = true;
+                self.stop_reason.get_or_insert(ExitReason::Normal);
+                // The report comes first, because the dispatcher refuses polls until it knows that the worker takes no more calls.
+                self.report(cx);
+                self.call(Body::Poll, Answer::Orders, cx);
+            }
             Err(lost) => self.detach(&lost, cx),
         }
         self.report(cx);
@@ -178,7 +195,19 @@ impl WorkerActor {
     #[info]
     fn attempt_ended(&mut self, done: TaskDone<Outcome>, cx: &mut Cx<Self>) {
         self.attempts.on_ended(done);
+        self.inform_keeper(cx);
         self.report(cx);
+    }
+
+    #[info]
+    fn slots_taken(&mut self, taken: SlotsTaken, cx: &mut Cx<Self>) {
+        self.settings.slots_taken = taken.0;
+        self.report(cx);
+    }
+
+    #[info]
+    fn keeper_exited(&self, _down: Down, cx: &mut Cx<Self>) {
+        cx.stop(ExitReason::Shutdown);
     }
 
     #[info]
@@ -236,20 +265,43 @@ impl WorkerActor {
         Request { worker: self.id.clone(), session: self.session_number, body }
     }
 
+    fn inform_keeper(&self, cx: &Cx<Self>) {
+        if let Some(keeper) = self.settings.keeper.as_ref().filter(|_| self.has_moved) {
+            cx.node().notify(
+                keeper,
+                Finishing { actor: cx.pid().into(), running: self.attempts.running_len() },
+            );
+        }
+    }
+
+    /// How many slots the worker offers.
+    const fn slots(&self) -> u32 {
+        if self.is_draining {
+            0
+        } else {
+            self.settings.slots.saturating_sub(self.settings.slots_taken) as u32
+        }
+    }
+
     fn attach(&self, cx: &Cx<Self>) {
+        let slots = self.slots();
         let request = self.request(Body::Attach(Attach {
             functions: self.settings.handlers.keys().map(|name| (*name).to_owned()).collect(),
-            slots: if self.is_draining { 0 } else { self.settings.slots as u32 },
+            slots,
             attempts: self.attempts.ids(),
         }));
         let session = self.session_number;
         let (node, me) = (cx.node().clone(), AnyPid::from(cx.pid()));
         let (source, gateway) = (self.settings.source.clone(), self.gateway.clone());
+        let fixed = self.last_route.clone().filter(|_| self.has_moved);
         cx.task(async move {
             let attach = async {
-                let route = Route::find(&node, &source, gateway.as_ref()).await?;
+                let route = match fixed {
+                    Some(route) => route,
+                    None => Route::find(&node, &source, gateway.as_ref()).await?,
+                };
                 orders_of(route.send(&node, me, &source, request).await)?;
-                Ok(Answer::Attached(route))
+                Ok(Answer::Attached { route, slots })
             };
             Answered { session, result: attach.await }
         });
@@ -257,8 +309,8 @@ impl WorkerActor {
 
     /// After a long outage, the node's own delay between attempts to reconnect exceeds the lease of the running jobs.
     fn redial(&self, cx: &Cx<Self>) {
-        if let Some(peer) = self.last_peer.clone().filter(|_| !self.attempts.is_empty()) {
-            let node = cx.node().clone();
+        if let Some(route) = self.last_route.as_ref().filter(|_| !self.attempts.is_empty()) {
+            let (node, peer) = (cx.node().clone(), route.node().clone());
             cx.task(
                 async move { drop(timeout(PROGRESS_INTERVAL, node.connect(&peer, None)).await) },
             );
@@ -274,7 +326,12 @@ impl WorkerActor {
         let Connection::Detached { since, failures, has_warned } = &mut self.connection else {
             return;
         };
-        let (Lost::Unreachable(why) | Lost::Denied(why)) = lost;
+        // Only the dispatcher that has moved waits for the outcomes.
+        let is_turned_away = *failures > 0 && matches!(lost, Lost::Ended(_));
+        if self.has_moved && (is_turned_away || since.elapsed() >= LEASE) {
+            return cx.stop(ExitReason::Normal);
+        }
+        let (Lost::Unreachable(why) | Lost::Denied(why) | Lost::Ended(why)) = lost;
         if !*has_warned && (matches!(lost, Lost::Denied(_)) || since.elapsed() >= WARNING_DELAY) {
             *has_warned = true;
             let (node, source) = (cx.node().name(), Escaped(self.settings.source.name()));
@@ -295,7 +352,13 @@ impl WorkerActor {
         let call =
             route.send(cx.node(), cx.pid().into(), &self.settings.source, self.request(body));
         let session = self.session_number;
-        cx.task(async move { Answered { session, result: orders_of(call.await).map(answer) } });
+        cx.task(async move {
+            let result = match call.await {
+                Ok(Err(Refusal::Moved)) => Ok(Answer::Moved),
+                other => orders_of(other).map(answer),
+            };
+            Answered { session, result }
+        });
     }
 
     fn obey(&mut self, Orders { start, kill }: Orders, cx: &Cx<Self>) {
@@ -313,6 +376,7 @@ impl WorkerActor {
 
     /// Sends what the dispatcher does not know yet, unless a report is under way. Exits if a stop has nothing left to wait for.
     fn report(&mut self, cx: &Cx<Self>) {
+        let slots = self.slots();
         if let Connection::Attached(session) = &mut self.connection {
             if session.is_reporting {
                 return;
@@ -320,13 +384,12 @@ impl WorkerActor {
             let outcomes = self.attempts.next_outcomes();
             let is_progress_due = std::mem::take(&mut session.is_progress_due);
             let progress = if is_progress_due { self.attempts.take_progress() } else { Vec::new() };
-            let is_draining = self.is_draining;
-            if !outcomes.is_empty() || !progress.is_empty() || session.knows_of_drain != is_draining
-            {
+            if !outcomes.is_empty() || !progress.is_empty() || session.known_slots != slots {
                 session.is_reporting = true;
-                session.knows_of_drain = is_draining;
+                let slots =
+                    (std::mem::replace(&mut session.known_slots, slots) != slots).then_some(slots);
                 let count = outcomes.len();
-                let body = Body::Report(Report { outcomes, progress, is_draining });
+                let body = Body::Report(Report { outcomes, progress, slots });
                 return self.call(body, move |_| Answer::Acknowledged(count), cx);
             }
         }
@@ -375,8 +438,11 @@ fn orders_of(answer: Result<Response, CallError>) -> Result<Orders, Lost> {
     match answer {
         Ok(Ok(orders)) => Ok(orders),
         Ok(Err(Refusal::Denied(why))) => Err(Lost::Denied(why)),
-        Ok(Err(Refusal::Detached)) => {
-            Err(Lost::Unreachable("no dispatcher has answered".to_owned()))
+        Ok(Err(Refusal::Detached | Refusal::Moved)) => {
+            Err(Lost::Ended("no dispatcher has answered".to_owned()))
+        }
+        Err(error @ (CallError::NoProc | CallError::Down(_))) => {
+            Err(Lost::Ended(error.to_string()))
         }
         Err(error) => Err(Lost::Unreachable(error.to_string())),
     }

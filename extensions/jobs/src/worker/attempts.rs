@@ -91,6 +91,10 @@ impl Attempts {
         self.running.keys().copied().chain(ended).collect()
     }
 
+    pub(super) fn running_len(&self) -> usize {
+        self.running.len()
+    }
+
     pub(super) fn is_empty(&self) -> bool {
         self.running.is_empty() && self.outcomes.is_empty()
     }

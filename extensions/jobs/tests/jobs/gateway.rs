@@ -36,7 +36,8 @@ async fn start() -> Fallible<Site> {
         .child(Pool::new("hosts").into_child())
         .start(&inner)
         .await?;
-    let gateway = Gateway::on(outer.clone()).queues([QUEUE]).pools(["hosts"]).into_child();
+    let gateway =
+        Gateway::on(outer.clone()).queues([QUEUE]).pools(["hosts"]).shutdown(secs(2)).into_child();
     let gateway = Supervisor::one_for_one().child(gateway).start(&inner).await?;
     let remote = outside("far@h2").hidden().keep_connected("gate@h1", outer.address().unwrap());
     let site = Site { inner, remote: remote.start().await?, outer, gateway, log: Log::default() };
@@ -106,5 +107,18 @@ async fn a_gateway_that_stops_lets_running_jobs_finish() -> Fallible {
     inner.stop(&gateway, ExitReason::Shutdown);
     inner.monitor(&gateway).await;
     assert_eq!(inner.queue(QUEUE).status(id).await?, None);
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_job_that_outlasts_its_gateway_is_interrupted_without_a_failure() -> Fallible {
+    let Site { inner, remote, log, gateway, .. } = start().await?;
+    Supervisor::one_for_one().child(worker(QUEUE)).start(&remote).await?;
+    let id = inner.queue(QUEUE).add(work, (1, Sleep(secs(600)))).await?;
+    log.until(1).await;
+    inner.stop(&gateway, ExitReason::Shutdown);
+    inner.monitor(&gateway).await;
+    let job = inner.queue(QUEUE).status(id).await?.unwrap();
+    assert_eq!((job.state, job.failures), (starlings_jobs::JobState::Waiting, 0));
     Ok(())
 }

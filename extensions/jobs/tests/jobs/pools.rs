@@ -143,19 +143,41 @@ fn the_node_of_a_pool_drains_promptly_under_steady_load() {
 }
 
 #[test]
-fn a_long_call_keeps_its_worker_from_a_new_dispatcher_only_for_the_shutdown_time() {
+fn a_drain_waits_for_a_long_call_on_the_node_of_its_pool_or_its_worker() {
+    for victims in [[0, 1], [2, 3]] {
+        simulate(async |world| {
+            let nodes = start(&world, &Log::default()).await?;
+            let call = world.spawn(nodes[4].pool(POOL).run(double, (1, secs(9))).into_future());
+            sleep(secs(1) / 10).await;
+            let [one, other] = victims.map(|index| nodes[index].shutdown_within(secs(30)));
+            tokio::join!(one, other);
+            assert_eq!(call.await?, Ok(2));
+            Ok(())
+        });
+    }
+}
+
+#[test]
+fn a_worker_serves_a_pool_that_has_moved_while_it_finishes_its_long_calls() {
     simulate(async |world| {
-        let [first, second, .., client] = start(&world, &Log::default()).await?;
+        let log = Log::default();
+        let [first, second, .., client] = start(&world, &log).await?;
         world.pause(&first);
         sleep(secs(20)).await;
-        let long = || world.spawn(client.pool(POOL).run(double, (0, secs(50))).into_future());
-        let long_calls = [long(), long(), long(), long()];
+        let long = || world.spawn(client.pool(POOL).run(double, (1, secs(50))).into_future());
+        let long_calls = [long(), long(), long()];
         sleep(secs(1)).await;
         world.resume(&first);
         sleep(secs(1)).await;
-        assert_eq!(second.pool(POOL).run(double, (1, secs(0))).timeout(secs(10)).await, Ok(2));
+        assert_eq!(
+            second.pool(POOL).run(double, (2, secs(0))).timeout(secs(2)).await.ok(),
+            Some(4)
+        );
+        for worker in world.nodes().iter().filter(|it| it.name().as_str().starts_with('w')) {
+            world.reset(worker, &second);
+        }
         for call in long_calls {
-            assert!(matches!(call.await?, Err(PoolError::Lost(_))));
+            assert_eq!(call.await?, Ok(2));
         }
         Ok(())
     });
@@ -188,4 +210,42 @@ fn each_error_names_its_cause() {
         }
         Ok(())
     });
+}
+
+#[test]
+fn a_call_through_a_gateway_outlasts_a_reset_in_a_drain_or_after_a_move() {
+    for has_moved in [false, true] {
+        simulate(async |world| {
+            let startup = async |builder: NodeBuilder| builder.drain_within(secs(60)).start().await;
+            let [inner, first, second, gate, far] =
+                world.start(["inner", "p1", "p2", "gate", "far"], startup).await?;
+            world.partition(&[&inner, &first, &second], &[&gate, &far]);
+            sleep(secs(15)).await;
+            let gateway = Gateway::on(gate.clone()).pools([POOL]).into_child();
+            let worker = Worker::of_pool(POOL).function(double).through("gate@test").into_child();
+            Log::default().install(&far);
+            for (node, child) in [
+                (&first, Pool::new(POOL).into_child()),
+                (&second, Pool::new(POOL).into_child()),
+                (&inner, gateway),
+                (&far, worker),
+            ] {
+                Supervisor::one_for_one().child(child).start(node).await?;
+                sleep(secs(2)).await;
+            }
+            let call = world.spawn(second.pool(POOL).run(double, (1, secs(40))).into_future());
+            sleep(secs(1)).await;
+            let leaving = if has_moved { first.clone() } else { inner.clone() };
+            let shutdown = world.spawn(async move { leaving.shutdown().await });
+            sleep(secs(20)).await;
+            if has_moved {
+                world.reset(&gate, &far);
+            } else {
+                world.reset(&inner, &first);
+            }
+            assert_eq!(call.await?, Ok(2));
+            shutdown.await?;
+            Ok(())
+        });
+    }
 }

@@ -113,7 +113,9 @@ impl Core {
         Self {
             pid,
             type_name,
-            supervised: options.supervised || options.handoff.is_some(),
+            supervised: options.supervised
+                || options.is_stopped_by_owner
+                || options.handoff.is_some(),
             is_exempt_from_drain: false.into(),
             slot: options.slot.clone(),
             parent: options.parent.clone().filter(|_| options.link),

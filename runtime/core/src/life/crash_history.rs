@@ -15,7 +15,14 @@
 //! Invariant: a series of exempt exits ends. The backlog has shrunk before each of them, except for a bounded number of
 //! setbacks.
 
-use crate::proto::supervision::Recovery;
+/// How a singleton continues after a crash on an inherited cast. Neither way counts towards the restart intensity.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Recovery {
+    /// The supervisor restarts it as usual.
+    Restart,
+    /// The supervisor yields to a standby, and restarts the singleton only if there is none.
+    FailOver,
+}
 use crate::reason::ExitReason;
 
 #[cfg(test)]

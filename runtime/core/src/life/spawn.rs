@@ -53,6 +53,8 @@ pub(crate) struct Options {
     pub(crate) capacity: Option<usize>,
     /// Whether a supervisor stops the actor, in which case the node's shutdown leaves that to the supervisor.
     pub(crate) supervised: bool,
+    /// Whether its spawner stops the actor instead, in which case it may also start during the shutdown.
+    pub(crate) is_stopped_by_owner: bool,
     /// Set if the parent receives the reply as an event instead of awaiting it.
     pub(crate) request: Option<Request>,
     /// The slot in which the actor leaves state for its next instance.
@@ -73,6 +75,7 @@ impl Default for Options {
             apart: false,
             capacity: None,
             supervised: false,
+            is_stopped_by_owner: false,
             request: None,
             slot: None,
             handoff: None,
@@ -177,7 +180,7 @@ impl<A: Actor> Spawn<A> {
     /// Exempts the actor from the stop of all unsupervised actors at a shutdown. The caller must stop it in its own turn.
     #[doc(hidden)]
     pub const fn stopped_by_owner(mut self) -> Self {
-        self.options.supervised = true;
+        self.options.is_stopped_by_owner = true;
         self
     }
 

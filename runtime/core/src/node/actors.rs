@@ -304,9 +304,8 @@ impl Node {
     fn starts_while_closing(&self, options: &Options) -> bool {
         let supervisor = options.parent.as_ref().filter(|pid| options.supervised && pid.is_local());
         let supervisor = supervisor.and_then(|pid| self.cell(pid.serial()));
-        let is_stopped_by_owner = options.supervised && options.parent.is_none();
         options.handoff.is_some()
-            || is_stopped_by_owner
+            || options.is_stopped_by_owner
             || supervisor.is_some_and(|cell| self.is_service(&cell))
     }
 

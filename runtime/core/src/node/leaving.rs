@@ -19,7 +19,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, Ordering};
 use std::time::Duration;
 
-use tokio::sync::mpsc;
+use parking_lot::Mutex;
+use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
 
 use super::Node;
@@ -83,6 +84,14 @@ impl Progress {
     }
 }
 
+/// Work of an extension that a drain waits for, until this is dropped. `Node::hold_drain` returns it.
+#[derive(Debug)]
+pub struct DrainHold(#[expect(dead_code, reason = "its drop counts")] watch::Receiver<()>);
+
+/// The sender of the holds that the drain has not begun to wait for.
+#[derive(Default)]
+struct DrainHolds(Mutex<watch::Sender<()>>);
+
 impl AnyPid {
     /// Whether the actor's node is known to be draining.
     #[doc(hidden)]
@@ -105,6 +114,13 @@ impl Node {
     #[must_use]
     pub fn is_closing(&self) -> bool {
         self.0.stage.has_reached(Stage::Closing)
+    }
+
+    /// Makes a drain wait for some work, after the singletons have moved. Holds that are taken later than that are not waited for.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn hold_drain(&self) -> DrainHold {
+        DrainHold(self.extension(DrainHolds::default).0.lock().subscribe())
     }
 
     /// Advances the shutdown to a stage. Returns `false` if the stage had already been reached.
@@ -204,6 +220,8 @@ impl Node {
         let last = async {
             self.wait_until_idle().await;
             self.hand_over_singletons(time.saturating_sub(began.elapsed())).await;
+            let holds = std::mem::take(&mut *self.extension(DrainHolds::default).0.lock());
+            holds.closed().await;
         };
         if self.timeout(time.saturating_sub(began.elapsed()), last).await.is_none() {
             tracing::warn!(node = %self.name(), ?time, "stopping actors that have not finished their work, because the drain timeout has expired: raise `drain_within` to give them more time");

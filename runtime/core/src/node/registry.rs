@@ -83,6 +83,13 @@ pub trait RegistryPort: Send + Sync + fmt::Debug + 'static {
         false
     }
 
+    /// Whether this node can get strong names at present, as far as it knows.
+    #[doc(hidden)]
+    fn can_grant(&self, node: &Node) -> bool {
+        let _ = node;
+        true
+    }
+
     /// Whether this node is a voter of replicated tables.
     #[doc(hidden)]
     fn is_voter(&self, node: &Node) -> bool {

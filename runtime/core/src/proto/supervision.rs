@@ -42,7 +42,6 @@ pub use backoff::Backoff;
 use backoff::JitterRng;
 pub(crate) use children::{Child, ChildKey, ChildStatus, Children};
 use departures::Departures;
-pub(crate) use restart::Recovery;
 use restart_intensity::RecentRestarts;
 pub use rules::{AutoShutdown, ChildError, Intensity, Restart, Shutdown, SpecError, Strategy};
 pub(crate) use rules::{ChildRules, Rules};
@@ -95,7 +94,6 @@ pub(crate) enum Input {
     /// exit.
     InheritedCrash {
         pid: AnyPid,
-        recovery: Recovery,
     },
     /// A child's cluster name is free, and it is this supervisor's turn to start the child.
     NameFreed {
@@ -215,7 +213,7 @@ impl State {
             Input::Exited { pid, reason } => self.on_exited(now, pid, reason, outbox),
             Input::Stopped { key, pid } => self.on_stopped(now, key, &pid, outbox),
             Input::Drained { pid } => self.on_drained(&pid),
-            Input::InheritedCrash { pid, recovery } => self.on_inherited_crash(&pid, recovery),
+            Input::InheritedCrash { pid } => self.on_inherited_crash(&pid),
             Input::NameFreed { key } => self.on_name_freed(now, key, outbox),
             Input::Elapsed => self.on_elapsed(now, outbox),
             Input::Terminate(reason) => self.shut_down(reason, ExitCause::Asked, outbox),
@@ -246,9 +244,9 @@ impl State {
             | Input::StartFailed { key, .. }
             | Input::NameFreed { key }
             | Input::Stopped { key, .. } => Some(*key),
-            Input::Exited { pid, .. }
-            | Input::Drained { pid }
-            | Input::InheritedCrash { pid, .. } => self.children.by_pid(pid),
+            Input::Exited { pid, .. } | Input::Drained { pid } | Input::InheritedCrash { pid } => {
+                self.children.by_pid(pid)
+            }
             Input::Requested(_, Request::Terminate(selector)) => self.find(selector),
             Input::Init(_) | Input::Requested(..) | Input::Elapsed | Input::Terminate(_) => None,
         }

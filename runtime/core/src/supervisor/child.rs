@@ -296,6 +296,10 @@ impl ChildSpec {
         self.name.as_ref()?.in_cluster()
     }
 
+    pub(super) const fn has_strong_name(&self) -> bool {
+        matches!(self.name, Some(SpawnName::Strong(_)))
+    }
+
     /// The spawn options of one start.
     pub(super) fn options(&self, supervisor: AnyPid, slot: Option<LentSlot>) -> Box<Options> {
         let (name, timeout) = match self.name.clone() {

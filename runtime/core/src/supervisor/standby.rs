@@ -25,10 +25,10 @@ impl Supervisor {
         let name = self.cluster_name_of(key);
         let Some((name, names)) = name.zip(cx.node().registry()) else { return Ok(()) };
         let is_our_turn = if !self.state.must_wait_for_turn(key) {
-            // A previous owner whose restart has failed yields to the candidates ahead of it. If there are none, its
-            // normal restart rules continue to apply.
-            let has_failed =
-                self.state.is_restarting(key) && self.turns.standing(key) == Some(Standing::Unfit);
+            // A previous owner whose restart has failed, or that keeps crashing on its queued casts, yields to the candidates
+            // ahead of it. If there are none, its normal restart rules continue to apply.
+            let has_failed = self.state.is_restarting(key)
+                && matches!(self.turns.standing(key), Some(Standing::Unfit | Standing::Yielding));
             !(has_failed
                 && matches!(self.observe_name(key, names, cx), Some(Sight::Free { rank: 1.., .. })))
         } else if self.watched_names.contains_key(&key) {
@@ -116,7 +116,16 @@ impl Supervisor {
             self.withdraw(key);
             return false;
         }
-        let is_our_turn = self.turns.look(self.started.elapsed(), key, sight);
+        let now = self.started.elapsed();
+        let has_strong_name = self.records.get(&key).is_some_and(|it| it.spec.has_strong_name());
+        let is_unable =
+            has_strong_name && cx.node().registry().is_some_and(|it| !it.can_grant(cx.node()));
+        let is_our_turn = if is_unable {
+            self.turns.look_while_unable(now, key, sight);
+            false
+        } else {
+            self.turns.look(now, key, sight)
+        };
         if let Some((watched, standing)) =
             self.watched_names.get_mut(&key).zip(self.turns.standing(key))
         {

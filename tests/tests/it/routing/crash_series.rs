@@ -105,7 +105,7 @@ impl Failing {
 }
 
 #[test]
-fn six_failed_starts_end_the_supervisor_of_a_singleton_that_has_given_way() {
+fn failed_starts_count_as_usual_if_a_singleton_has_no_standby_to_give_way_to() {
     World::seeds(1).allow_nondeterminism().run(async |world| {
         let [node] = world.start(["a"], async |builder: NodeBuilder| builder.start().await).await?;
         let child = spec::<Failing>(()).cluster_name("failing");
@@ -113,8 +113,52 @@ fn six_failed_starts_end_the_supervisor_of_a_singleton_that_has_given_way() {
         for _ in 0..100 {
             node.names().get::<Failing>("failing").run()?;
         }
-        tokio::time::timeout(Duration::from_secs(120), node.monitor(&supervisor)).await?;
-        assert_eq!(completed(&node).load(Relaxed), 17 + 6);
+        tokio::time::timeout(Duration::from_secs(10), node.monitor(&supervisor)).await?;
+        assert!(completed(&node).load(Relaxed) > 17);
+        Ok(())
+    });
+}
+
+/// Crashes on each cast, and cannot start while its node's count is not zero.
+struct Fragile;
+
+#[actor(name = "test.fragile")]
+impl Fragile {
+    fn init(cx: &mut Cx<Self>) -> Result<Self> {
+        if completed(cx.node()).load(Relaxed) > 0 {
+            Err(ExitReason::error("an outage"))
+        } else {
+            Ok(Self)
+        }
+    }
+    #[cast]
+    fn crash(&self) -> Result<()> {
+        Err(ExitReason::error("the test has asked for it"))
+    }
+}
+
+#[test]
+fn no_supervisor_gives_up_in_outages_that_follow_each_other_closely() {
+    World::seeds(1).allow_nondeterminism().run(async |world| {
+        let nodes =
+            world.start(["a", "b"], async |builder: NodeBuilder| builder.start().await).await?;
+        let mut supervisors = Vec::new();
+        for node in &nodes {
+            let child = spec::<Fragile>(()).cluster_name("fragile");
+            supervisors.push(Supervisor::one_for_one().child(child).start(node).await?);
+        }
+        for _ in 0..4 {
+            for (is_broken, seconds) in [(true, 3), (false, 15)] {
+                for node in &nodes {
+                    completed(node).store(is_broken.into(), Relaxed);
+                }
+                if is_broken {
+                    nodes[0].names().get::<Fragile>("fragile").crash()?;
+                }
+                sleep(Duration::from_secs(seconds)).await;
+            }
+        }
+        assert!(nodes.iter().zip(&supervisors).all(|(node, it)| node.is_alive(it.any())));
         Ok(())
     });
 }

@@ -1,91 +1,20 @@
-//! Has `porcupine-rs` check that the operations on the lock are linearizable, against a model of a fenced lock.
-//!
-//! A holder can lose the lock at any time, so the model always allows a grant with a higher token. Mutual exclusion
-//! shows in what follows: after that grant, the former holder must neither find `is_held` true nor commit a write.
+//! Has `porcupine-rs` check that the operations on the lock are linearizable, against the model of a fenced lock.
 
-use std::time::Duration;
-
-use porcupine_rs::{CheckResult, Model};
+use porcupine_rs::CheckResult;
 use starlings::tables::Token;
 use starlings_tests::teller::{Answer, Ask};
 
 use super::history::Operation;
-
-/// The search can take exponential time on a history that is not linearizable.
-const SEARCH_TIME_MAX: Duration = Duration::from_secs(120);
-
-#[derive(Debug, Clone, Default, PartialEq, Eq, Hash)]
-struct FencedLock {
-    /// The token of the last grant.
-    newest: Option<Token>,
-    is_released: bool,
-    signatures: u64,
-}
-
-#[derive(Debug, Clone, Copy)]
-enum Event {
-    Granted(Token),
-    FoundHeld(Token),
-    Signed {
-        token: Token,
-        previous: u64,
-    },
-    /// A write with an unknown outcome. It takes effect if the search places it while the lock is held.
-    MaybeSigned(Token),
-    Released(Token),
-}
-
-impl Model for FencedLock {
-    type State = Self;
-    type Op = Event;
-    type Metadata = ();
-
-    fn init() -> Self {
-        Self::default()
-    }
-
-    fn step(lock: &Self, event: &Event) -> (bool, Self) {
-        let holds = |token| lock.newest == Some(token) && !lock.is_released;
-        let mut next = lock.clone();
-        let is_allowed = match *event {
-            Event::Granted(token) => {
-                next.newest = Some(token);
-                next.is_released = false;
-                lock.newest < Some(token)
-            }
-            Event::FoundHeld(token) => holds(token),
-            Event::Signed { token, previous } => {
-                next.signatures += 1;
-                holds(token) && previous == lock.signatures
-            }
-            Event::MaybeSigned(token) => {
-                next.signatures += u64::from(holds(token));
-                true
-            }
-            Event::Released(token) => {
-                next.is_released |= holds(token);
-                true
-            }
-        };
-        (is_allowed, next)
-    }
-}
+use crate::lock_model::{self, Event};
 
 pub(super) fn check(history: &[Operation]) -> CheckResult {
     let convert = |operation: &Operation| {
         let event = event_of(&operation.ask, &operation.outcome.answer)?;
         // A write with an unknown outcome may take effect at any later time.
         let ended = operation.ended.filter(|_| operation.outcome.answer != Answer::Unknown);
-        Some(porcupine_rs::Operation::<FencedLock> {
-            client_id: None,
-            call_time: operation.began,
-            return_time: ended.unwrap_or(i64::MAX),
-            op: event,
-            metadata: None,
-        })
+        Some(lock_model::operation(operation.began, ended, event))
     };
-    let operations: Vec<_> = history.iter().filter_map(convert).collect();
-    porcupine_rs::check_operations_timeout(&operations, SEARCH_TIME_MAX)
+    lock_model::check(&history.iter().filter_map(convert).collect::<Vec<_>>())
 }
 
 /// Refused requests are left out, so a refused write that did take effect leaves a gap in the counter. Grants and

@@ -95,7 +95,7 @@ fn reports_on_the_jobs_of_another_worker_and_invalid_progress_are_ignored_and_co
     let b = worker("b");
     attach(&mut roster, &b, 1, &[1]).unwrap();
     let outcomes = vec![(attempt(1), Outcome::Succeeded(Payload::default()))];
-    roster.report(&b, Report { outcomes, progress: vec![(attempt(2), 0.1)], is_draining: false });
+    roster.report(&b, Report { outcomes, progress: vec![(attempt(2), 0.1)], slots: None });
     let progress = vec![(attempt(1), f32::NAN), (attempt(2), 0.5)];
     roster.report(&a, Report { progress, ..Report::default() });
     assert_eq!((ended(&mut roster), roster.totals().ignored), (vec![], 3));

@@ -23,8 +23,6 @@ pub(crate) struct Child {
     /// The number of start attempts since the child became a standby, because another actor has its cluster name. It is
     /// `None` if the child is not a standby, and a successful start resets it to `None`.
     pub(super) standby_attempts: Option<u32>,
-    /// How many starts have failed since the child gave way because it kept crashing. `None` if it has started since.
-    pub(super) failed_starts: Option<u32>,
     /// The sequence number (`Tracks::next_sequence`) at which the child's latest start began.
     pub(super) start_sequence: u64,
     /// Whether the child's latest start failed because no node was available.
@@ -151,7 +149,6 @@ impl Children {
             restarts: 0,
             streak: 0,
             standby_attempts: None,
-            failed_starts: None,
             start_sequence: 0,
             lacks_node: false,
             lost_node: None,

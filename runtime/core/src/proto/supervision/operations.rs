@@ -110,7 +110,6 @@ impl State {
         self.children.set_status(key, ChildStatus::Running { pid: pid.clone(), since: now });
         if let Some(child) = self.children.get_mut(key) {
             child.standby_attempts = None;
-            child.failed_starts = None;
             child.pauses = 0;
             child.lacks_node = false;
             child.is_drained = false;
@@ -156,9 +155,6 @@ impl State {
         let Some(child) = self.children.get_mut(key) else { return };
         if operation.purpose.request_id().is_none() {
             child.note_start_failure(&error);
-        }
-        if child.is_beyond_recovery() {
-            return self.shut_down(ExitReason::Shutdown, ExitCause::Intensity, outbox);
         }
         match operation.purpose {
             Purpose::Init if !child.is_standby() => {

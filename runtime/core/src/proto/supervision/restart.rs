@@ -14,15 +14,6 @@ use super::{Outbox, State};
 use crate::pid::AnyPid;
 use crate::reason::ExitReason;
 
-/// How a singleton continues after a crash on an inherited cast. Neither way counts towards the restart intensity.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Recovery {
-    /// The supervisor restarts it as usual.
-    Restart,
-    /// The child becomes a standby, so that another supervisor can take over.
-    FailOver,
-}
-
 impl State {
     /// Handles the exit of a child that the supervisor did not stop.
     pub(super) fn handle_exit(
@@ -112,13 +103,9 @@ impl State {
     }
 
     /// One burst of bad casts counts as one failure. The runtime reports only a limited number of these crashes.
-    pub(super) fn on_inherited_crash(&mut self, pid: &AnyPid, recovery: Recovery) {
+    pub(super) fn on_inherited_crash(&mut self, pid: &AnyPid) {
         if let Some(child) = self.children.by_pid(pid).and_then(|key| self.children.get_mut(key)) {
             child.is_exempt_from_intensity = true;
-            if recovery == Recovery::FailOver {
-                child.standby_attempts = Some(0);
-                child.failed_starts = Some(0);
-            }
         }
     }
 

@@ -1,9 +1,8 @@
 //! Standbys: children whose cluster name is held by another actor.
 //!
-//! A child becomes a standby when it loses the name in a conflict, finds the name taken or keeps crashing on its queued
-//! casts, and remains one until a start succeeds. Its starts fail as long as the owner is alive. These attempts do not count towards the restart
-//! intensity. They back off exponentially, but a standby starts immediately when the name is free and its turn has come
-//! (see `turns`).
+//! A child becomes a standby when it loses the name in a conflict, finds the name taken, or yields to a better candidate
+//! after a failure. It remains one until a start succeeds. Its attempts to start never count towards the restart intensity.
+//! They back off exponentially, but a standby starts immediately when the name is free and its turn has come (see `turns`).
 //!
 //! This is our own design. OTP's supervisors count such attempts as restarts.
 
@@ -28,9 +27,6 @@ const STANDBY_DELAY_MAX: Duration = Duration::from_secs(30);
 pub(super) fn backoff() -> Backoff {
     Backoff::new(STANDBY_DELAY_MIN, STANDBY_DELAY_MAX)
 }
-
-/// How often a child that has given way may fail to start before its supervisor gives up.
-const FAILED_STARTS_MAX: u32 = 6;
 
 impl State {
     /// Whether the child's current start must wait for this supervisor's turn. That applies when a standby is
@@ -89,23 +85,13 @@ impl Child {
         }
     }
 
-    /// Makes the child a standby if its start failed because its cluster name is taken. If the child has given way, counts its
-    /// other failed starts.
+    /// Makes the child a standby if its start failed because its cluster name is taken.
     pub(super) fn note_start_failure(&mut self, error: &SpawnError) {
         let is_taken = self.rules.has_cluster_name && matches!(error, SpawnError::NameTaken(_));
-        if let Some(count) = self.failed_starts.as_mut().filter(|_| !is_taken) {
-            *count += 1;
-        }
         // A temporary child is never started again.
         if is_taken && !self.is_temporary() {
             self.standby_attempts.get_or_insert(0);
         }
-    }
-
-    /// The starts of a standby are too far apart to exceed the restart intensity, but only the parent may be able to cure what
-    /// made this child crash.
-    pub(super) fn is_beyond_recovery(&self) -> bool {
-        self.failed_starts.is_some_and(|count| count >= FAILED_STARTS_MAX)
     }
 
     /// Whether another actor has the child's cluster name, as far as this supervisor knows.

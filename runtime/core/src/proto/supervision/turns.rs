@@ -42,6 +42,9 @@ const IN_DOUBT_CHECK_INTERVAL: Duration = Duration::from_millis(200);
 /// The priority that a candidate publishes. Higher values come first. The discriminants are sent to other nodes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Standing {
+    /// The candidate's child was the last owner of the name, and has just failed, or its node cannot get a strong name. All others
+    /// get a turn first.
+    Yielding = 5,
     /// The candidate's last start failed, or its child is still running without the name.
     Unfit = 10,
     /// The default priority.
@@ -155,8 +158,19 @@ impl<K: Ord + Copy> Turns<K> {
     pub fn note_failed(&mut self, now: Duration, key: K) {
         if let Some(turn) = self.turns.get_mut(&key) {
             turn.not_before = now + standby::backoff().delay(turn.failures, 0.0);
-            turn.standing = Standing::Unfit;
+            let was_holder = turn.standing == Standing::Holder;
+            turn.standing = if was_holder { Standing::Yielding } else { Standing::Unfit };
             turn.failures = turn.failures.saturating_add(1);
+        }
+    }
+
+    /// Like [`Turns::look`], for a node that cannot get the child's strong name at present. It is never this supervisor's turn.
+    pub fn look_while_unable(&mut self, now: Duration, key: K, sight: Sight) {
+        self.look(now, key, sight);
+        if let Some(turn) = self.turns.get_mut(&key) {
+            turn.standing = Standing::Yielding;
+            turn.first_turn_at = None;
+            self.schedule_check(key, Some(now + IN_DOUBT_CHECK_INTERVAL));
         }
     }
 

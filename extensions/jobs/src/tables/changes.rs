@@ -2,35 +2,36 @@
 
 use starlings_tables::{TableError, Tables, Tx};
 
-use super::{CONTROLS, Controls, FORMAT, Spec, Store, encode};
+use super::{CONTROLS, FORMAT, QueueRows};
 use crate::error::JobError;
 use crate::proto::Micros;
 use crate::proto::id::JobId;
 use crate::proto::lifecycle::{Decision, Key, Phase, Status};
 use crate::proto::wire::AttemptId;
+use crate::store::{Addition, Change, Changed, Controls, OnKeyTaken, Target, encode};
 
 const QUEUES_MAX: usize = 256;
 
-/// If a cron job skips an occurrence that is this far ahead, its due time comes from a wrong clock.
-const CLOCK_ERROR: Micros = 2 * 24 * 60 * 60 * 1_000_000;
+impl QueueRows {
+    pub(super) fn apply(&self, tx: &mut Tx<'_>, change: &Change) -> Result<Changed, TableError> {
+        self.check_format(tx)?;
+        Ok(match change {
+            Change::Add(addition) => Changed::Added(self.add(tx, addition)?),
+            Change::Cancel(target) => {
+                let id = match target {
+                    Target::Id(id) => Some(*id),
+                    Target::Key(key) => self.holder(tx, key)?,
+                };
+                Changed::if_done(id.map_or(Ok(false), |id| self.cancel(tx, id))?)
+            }
+            Change::Retry(id, now) => Changed::if_done(self.retry(tx, *id, *now)?),
+            Change::Finish(attempt) => self.finish(tx, *attempt).map(|()| Changed::Done)?,
+            Change::SetPaused(is_paused) => {
+                self.set_paused(tx, *is_paused).map(|()| Changed::Done)?
+            }
+        })
+    }
 
-/// A job that is to be added.
-#[derive(Debug)]
-pub(crate) struct Addition {
-    pub(crate) id: JobId,
-    pub(crate) created_at: Micros,
-    pub(crate) spec: Spec,
-    pub(crate) status: Status,
-    pub(crate) on_key_taken: OnKeyTaken,
-}
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum OnKeyTaken {
-    KeepOther,
-    Replace,
-}
-
-impl Store {
     /// Creates the queue, unless it exists.
     pub(super) fn register(&self, tx: &mut Tx<'_>) -> Result<(), TableError> {
         if !self.check_format(tx)? {
@@ -46,7 +47,7 @@ impl Store {
 
     /// Returns the id of the new job, or of the job that has its key. Reads no row that the dispatcher writes often, unless
     /// the key is taken.
-    pub(crate) fn add(&self, tx: &mut Tx<'_>, addition: &Addition) -> Result<JobId, TableError> {
+    fn add(&self, tx: &mut Tx<'_>, addition: &Addition) -> Result<JobId, TableError> {
         let Addition { id, ref spec, ref status, on_key_taken, .. } = *addition;
         self.register(tx)?;
         match self.status(tx, id)?.map(|earlier| earlier.phase) {
@@ -93,16 +94,13 @@ impl Store {
         tx: &mut Tx<'_>,
         id: JobId,
         before: &Status,
-        Addition { spec, status, created_at, .. }: &Addition,
+        addition: &Addition,
     ) -> Result<(), TableError> {
+        let Addition { spec, status, created_at, .. } = addition;
         let function = status.function.clone();
         let mut after = Status { function, priority: status.priority, ..before.clone() };
-        let schedule = &spec.options.schedule;
-        let horizon = schedule
-            .as_ref()
-            .and_then(|it| it.next_after(created_at.saturating_add(CLOCK_ERROR)).ok());
-        if self.options(tx, id)?.schedule != *schedule || horizon.is_some_and(|it| it < before.due)
-        {
+        let is_too_late = addition.latest_kept_due().is_some_and(|latest| latest < before.due);
+        if self.options(tx, id)?.schedule != spec.options.schedule || is_too_late {
             if before.phase == Phase::Waiting {
                 after = Status { due: status.due, is_delayed: true, failures: 0, ..after };
             } else {
@@ -122,7 +120,7 @@ impl Store {
     }
 
     /// Returns `false` if there is no such job, or if its result is already decided. A cron job is always cancelled.
-    pub(crate) fn cancel(&self, tx: &mut Tx<'_>, id: JobId) -> Result<bool, TableError> {
+    fn cancel(&self, tx: &mut Tx<'_>, id: JobId) -> Result<bool, TableError> {
         let Some(status) = self.status(tx, id)? else { return Ok(false) };
         let Phase::Running { decision, .. } = status.phase else {
             return self.delete(tx, id, &status).map(|()| true);
@@ -138,7 +136,7 @@ impl Store {
     }
 
     /// Marks a job as done, if the attempt is its current one.
-    pub(crate) fn finish(&self, tx: &mut Tx<'_>, attempt: AttemptId) -> Result<(), TableError> {
+    fn finish(&self, tx: &mut Tx<'_>, attempt: AttemptId) -> Result<(), TableError> {
         let is_current = |status: &Status| {
             status.attempt == attempt.number
                 && matches!(status.phase, Phase::Running { decision: None, .. })
@@ -165,12 +163,7 @@ impl Store {
     }
 
     /// Makes a waiting or dead job due at once. Returns `false` if there is no such job, or if it is running.
-    pub(crate) fn retry(
-        &self,
-        tx: &mut Tx<'_>,
-        id: JobId,
-        now: Micros,
-    ) -> Result<bool, TableError> {
+    fn retry(&self, tx: &mut Tx<'_>, id: JobId, now: Micros) -> Result<bool, TableError> {
         let Some(before) = self.status(tx, id)? else { return Ok(false) };
         let failures = match before.phase {
             Phase::Running { .. } => return Ok(false),
@@ -195,14 +188,14 @@ impl Store {
         self.specs.set(tx, &id.to_bytes(), Some(encode(&spec)))
     }
 
-    pub(crate) fn set_paused(&self, tx: &mut Tx<'_>, is_paused: bool) -> Result<(), TableError> {
+    fn set_paused(&self, tx: &mut Tx<'_>, is_paused: bool) -> Result<(), TableError> {
         self.register(tx)?;
         let controls = Controls { is_paused, ..self.controls(tx)? };
         self.meta.set(tx, CONTROLS, Some(encode(&controls)))
     }
 
     /// Asks the dispatcher for a step, and returns the number with which it will answer.
-    pub(crate) fn request_attention(&self, tx: &mut Tx<'_>) -> Result<u64, TableError> {
+    pub(crate) fn probe_dispatcher(&self, tx: &mut Tx<'_>) -> Result<u64, TableError> {
         let mut controls = self.controls(tx)?;
         controls.requests += 1;
         self.meta.set(tx, CONTROLS, Some(encode(&controls))).map(|()| controls.requests)

@@ -2,38 +2,27 @@
 //! conflict with every job that is added meanwhile.
 
 use std::cmp::Reverse;
-use std::time::Duration;
 
 use starlings_tables::ReservedSnapshot;
 use starlings_tables::proto::keys::Span;
 use starlings_tables::proto::row::Row;
 use starlings_tables::proto::tree::Item as _;
 
-use super::{CONTROLS, Controls, HEAD, Head, Store, lane_prefix, peek, queues_table};
+use super::{CONTROLS, HEAD, QueueRows, lane_prefix, peek, queues_table};
 use crate::proto::id::JobId;
-use crate::proto::lifecycle::{Options, Priority, Status};
+use crate::proto::lifecycle::{Options, Phase, Priority, Status};
 use crate::proto::picking::{Lane, Ready};
 use crate::proto::{Micros, micros};
+use crate::store::{AttemptId, Controls, DEAD_MAX, DEAD_TIME, Head, Inherited, QueueSummary};
 
 /// A queue refuses new jobs when it has this many, or this many bytes of arguments and settings. Dead jobs count too.
 const JOBS_MAX: usize = 1 << 20;
 const BYTES_MAX: usize = 256 << 20;
 
-/// How many dead jobs are kept, and for how long.
-const DEAD_MAX: usize = 10_000;
-const DEAD_TIME: Duration = Duration::from_secs(7 * 24 * 60 * 60);
-
 const PRIORITIES: [Priority; 3] = [Priority::High, Priority::Normal, Priority::Low];
 
 /// The bytes of a due time and an id, with which the keys of `waiting` and `dead` end.
 const SUFFIX_BYTES: usize = 8 + 16;
-
-#[derive(Debug, Clone, Copy)]
-pub(crate) struct Counts {
-    pub(crate) waiting: usize,
-    pub(crate) running: usize,
-    pub(crate) dead: usize,
-}
 
 pub(crate) fn queue_names(snapshot: &ReservedSnapshot) -> Vec<String> {
     let rows = snapshot.within(&queues_table(), Span::default());
@@ -45,7 +34,7 @@ fn time_and_id(row: &Row) -> Option<(Micros, JobId)> {
     Some((u64::from_be_bytes(*suffix.first_chunk()?), JobId::at_end_of(suffix)?))
 }
 
-impl Store {
+impl QueueRows {
     pub(crate) fn peek_head(&self, snapshot: &ReservedSnapshot) -> Option<Head> {
         peek(&self.meta, snapshot, HEAD)
     }
@@ -73,15 +62,40 @@ impl Store {
         specs.rows >= JOBS_MAX || specs.bytes >= BYTES_MAX
     }
 
-    pub(crate) fn counts(&self, snapshot: &ReservedSnapshot) -> Counts {
-        let [waiting, running, dead] =
-            [&self.waiting, &self.running, &self.dead].map(|table| snapshot.stats(table).rows);
-        Counts { waiting, running, dead }
+    pub(super) fn summary(&self, snapshot: &ReservedSnapshot, dead_count: usize) -> QueueSummary {
+        let [waiting, running, dead] = [&self.waiting, &self.running, &self.dead]
+            .map(|table| snapshot.stats(table).rows as u64);
+        let with_status = |(_, id)| Some((id, self.peek_status(snapshot, id)?));
+        QueueSummary {
+            name: self.name.clone(),
+            waiting,
+            running,
+            dead,
+            earliest_due: self.earliest_due(snapshot),
+            is_paused: self.peek_controls(snapshot).is_paused,
+            head: self.peek_head(snapshot),
+            dead_jobs: self
+                .peek_dead(snapshot)
+                .rev()
+                .take(dead_count)
+                .filter_map(with_status)
+                .collect(),
+        }
     }
 
-    pub(crate) fn running_jobs(&self, snapshot: &ReservedSnapshot) -> Vec<JobId> {
-        let rows = snapshot.within(&self.running, Span::default());
-        rows.filter_map(|row| JobId::at_end_of(row.key())).collect()
+    pub(super) fn running_attempts(&self, snapshot: &ReservedSnapshot) -> Vec<Inherited> {
+        let inherited = |row: Row| {
+            let job = JobId::at_end_of(row.key())?;
+            let status = self.peek_status(snapshot, job)?;
+            let Phase::Running { worker, .. } = status.phase else { return None };
+            let timeout_ms = self.peek_options(snapshot, job)?.timeout_ms;
+            Some(Inherited {
+                attempt: AttemptId { job, number: status.attempt },
+                worker,
+                timeout_ms,
+            })
+        };
+        snapshot.within(&self.running, Span::default()).filter_map(inherited).collect()
     }
 
     pub(crate) fn cancelled_jobs(

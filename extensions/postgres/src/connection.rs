@@ -1,0 +1,252 @@
+//! One connection, and the meaning of its errors.
+//!
+//! A connection has no task. Whoever uses it also drives it.
+
+use std::error::Error as _;
+use std::sync::atomic::Ordering;
+use std::task::{Context, Waker};
+use std::time::Duration;
+
+use starlings_runtime::BoxFuture;
+use starlings_tables::store::DatabaseError;
+use tokio::time::{Instant, timeout};
+use tokio_postgres::error::{DbError, Severity, SqlState};
+use tokio_postgres::types::FromSql;
+use tokio_postgres::{Client, Error, Row};
+
+use crate::parameters::Parameters;
+use crate::schema;
+use crate::settings::Settings;
+
+/// How long an operation waits for a connection, and how long for its answer.
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The SQLSTATE of a statement that has missed its deadline.
+pub(crate) const TOO_LATE: &str = "SL004";
+
+/// How long a reading of the schema's version and the server's clock is used.
+const REFRESH_INTERVAL: Duration = Duration::from_secs(10);
+
+pub(crate) struct Connection {
+    client: Client,
+    driver: BoxFuture<'static, Result<(), Error>>,
+    clock: Option<Clock>,
+}
+
+/// A reading of the server's clock, and when its answer arrived.
+#[derive(Clone, Copy)]
+struct Clock {
+    micros: i64,
+    read_at: Instant,
+}
+
+/// Why a statement has failed.
+#[derive(Debug)]
+pub(crate) enum Failure {
+    /// The server has rolled it back, and the connection still works.
+    Refused(Box<DbError>),
+    Other(DatabaseError),
+}
+
+impl Connection {
+    /// Tries each host, beginning with the one that has worked last.
+    pub(crate) async fn open(settings: &Settings) -> Result<Self, DatabaseError> {
+        let (hosts, first) = (&settings.hosts, settings.working_host.load(Ordering::Relaxed));
+        let tls = settings.tls().map_err(DatabaseError::Misconfigured)?;
+        let mut causes = Vec::new();
+        let mut is_of_settings = false;
+        for (index, host) in hosts.iter().enumerate().cycle().skip(first).take(hosts.len()) {
+            causes.push(match timeout(settings.connect_timeout, host.connect(tls.clone())).await {
+                Ok(Ok((client, driver))) => {
+                    settings.working_host.store(index, Ordering::Relaxed);
+                    return Ok(Self { client, driver: Box::pin(driver), clock: None });
+                }
+                Ok(Err(error)) => {
+                    is_of_settings |= needs_other_settings(&error);
+                    describe(&error)
+                }
+                Err(_) => format!("no answer within {:?}", settings.connect_timeout),
+            });
+            // The caller may give up before the next host has answered.
+            settings.working_host.store((index + 1) % hosts.len(), Ordering::Relaxed);
+        }
+        let why = format!("cannot connect to {}: {}", settings.name, causes.join("; "));
+        Err(if is_of_settings {
+            DatabaseError::Misconfigured(why)
+        } else {
+            DatabaseError::Unavailable(why)
+        })
+    }
+
+    /// Checks the schema and reads the server's clock, unless that was done recently.
+    pub(crate) async fn refresh(&mut self) -> Result<(), DatabaseError> {
+        if self.clock.is_none_or(|clock| clock.read_at.elapsed() >= REFRESH_INTERVAL) {
+            let meta = match self.query(schema::READ_META, &[]).await.map_err(DatabaseError::from) {
+                Err(DatabaseError::Unanswered(why)) => return Err(DatabaseError::Unavailable(why)),
+                rows => only(rows?)?,
+            };
+            schema::check_row(&meta)?;
+            self.clock = Some(Clock { micros: get(&meta, "clock")?, read_at: Instant::now() });
+        }
+        Ok(())
+    }
+
+    /// A time that the server's clock will have reached after this delay, in microseconds since 1970.
+    pub(crate) fn server_time_after(&self, delay: Duration) -> i64 {
+        let after = |clock: Clock| {
+            clock.micros.saturating_add((clock.read_at.elapsed() + delay).as_micros() as i64)
+        };
+        self.clock.map_or(0, after)
+    }
+
+    /// The reading may have been slow to arrive, or the server's clock may have jumped.
+    pub(crate) const fn forget_clock(&mut self) {
+        self.clock = None;
+    }
+
+    /// Whether the server has not closed an idle connection.
+    pub(crate) fn is_open(&mut self) -> bool {
+        self.driver.as_mut().poll(&mut Context::from_waker(Waker::noop())).is_pending()
+    }
+
+    /// Runs an unnamed statement in one round trip, which any connection pooler passes on.
+    pub(crate) async fn query(
+        &mut self,
+        text: &str,
+        parameters: &Parameters<'_>,
+    ) -> Result<Vec<Row>, Failure> {
+        let late =
+            || DatabaseError::Unanswered(format!("PostgreSQL has not answered within {TIMEOUT:?}"));
+        let rows = drive(&mut self.driver, self.client.query_typed(text, parameters));
+        timeout(TIMEOUT, rows).await.map_err(|_| Failure::Other(late()))?
+    }
+
+    /// Runs several statements, without a time limit.
+    pub(crate) async fn execute(&mut self, script: &str) -> Result<(), Failure> {
+        drive(&mut self.driver, self.client.batch_execute(script)).await
+    }
+}
+
+async fn drive<T>(
+    driver: &mut BoxFuture<'static, Result<(), Error>>,
+    operation: impl Future<Output = Result<T, Error>>,
+) -> Result<T, Failure> {
+    let error = tokio::select! {
+        biased;
+        outcome = operation => match outcome {
+            Ok(value) => return Ok(value),
+            Err(error) => Some(error),
+        },
+        end = driver => end.err(),
+    };
+    // A fatal error, or one that a pooler reports in class 08, may follow the commit.
+    let is_rollback =
+        |error: &&DbError| error.parsed_severity() == Some(Severity::Error) && class(error) != "08";
+    if let Some(refusal) = error.as_ref().and_then(Error::as_db_error).filter(is_rollback) {
+        return Err(Failure::Refused(Box::new(refusal.clone())));
+    }
+    let why = error.as_ref().map_or_else(|| "it was closed".to_owned(), describe);
+    Err(Failure::Other(DatabaseError::Unanswered(format!(
+        "the connection to PostgreSQL has failed: {why}"
+    ))))
+}
+
+fn class(error: &DbError) -> &str {
+    error.code().code().get(..2).unwrap_or_default()
+}
+
+fn describe(error: &Error) -> String {
+    match (error.as_db_error(), error.source()) {
+        (Some(error), _) => error.message().to_owned(),
+        (None, Some(cause)) if cause.to_string().contains("does not allow writes") => {
+            "the server is a read-only standby".to_owned()
+        }
+        (None, Some(cause)) => cause.to_string(),
+        (None, None) => error.to_string(),
+    }
+}
+
+/// The driver does not expose the kinds of its own errors, and PgBouncer gives all of its errors one code.
+fn needs_other_settings(error: &Error) -> bool {
+    const SIGNS: [&str; 6] = [
+        "authentication",
+        "no such",
+        "invalid configuration",
+        "certificate",
+        "does not support TLS",
+        "password missing",
+    ];
+    let text = format!("{error}: {}", describe(error));
+    error.as_db_error().is_some_and(|error| ["28", "3D", "42"].contains(&class(error)))
+        || (!text.contains("os error") && SIGNS.iter().any(|sign| text.contains(sign)))
+}
+
+impl Failure {
+    pub(crate) fn has_code(&self, code: &str) -> bool {
+        matches!(self, Self::Refused(error) if error.code().code() == code)
+    }
+
+    /// Whether the statement has lost a race, has waited in vain for a row, or has missed its deadline.
+    pub(crate) fn is_conflict(&self) -> bool {
+        matches!(self, Self::Refused(error) if class(error) == "40" || *error.code() == SqlState::LOCK_NOT_AVAILABLE)
+            || self.has_code(TOO_LATE)
+    }
+
+    /// Whether the server may have been replaced, so that the other connections are useless too.
+    pub(crate) fn suggests_failover(&self) -> bool {
+        match self {
+            Self::Refused(error) => is_of_standby(error),
+            Self::Other(_) => true,
+        }
+    }
+}
+
+/// A standby refuses writes, and does not support reading unlogged tables.
+fn is_of_standby(error: &DbError) -> bool {
+    [SqlState::READ_ONLY_SQL_TRANSACTION, SqlState::FEATURE_NOT_SUPPORTED].contains(error.code())
+}
+
+impl From<DatabaseError> for Failure {
+    fn from(error: DatabaseError) -> Self {
+        Self::Other(error)
+    }
+}
+
+impl From<Failure> for DatabaseError {
+    fn from(failure: Failure) -> Self {
+        let error = match failure {
+            Failure::Refused(error) => error,
+            Failure::Other(error) => return error,
+        };
+        let message = error.message();
+        if [SqlState::UNDEFINED_TABLE, SqlState::INVALID_SCHEMA_NAME].contains(error.code()) {
+            Self::Misconfigured(format!(
+                "the schema `starlings` is missing: call `migrate` first ({message})"
+            ))
+        } else if *error.code() == SqlState::LOCK_NOT_AVAILABLE {
+            Self::Unavailable(
+                "an open transaction has locked a row that the operation needs".to_owned(),
+            )
+        } else if is_of_standby(&error)
+            || ["40", "53", "55", "57", "58", "SL"].contains(&class(&error))
+        {
+            // These classes are conflicts, exhausted resources and interventions of an operator.
+            Self::Unavailable(format!("PostgreSQL says: {message}"))
+        } else {
+            Self::Misconfigured(format!("PostgreSQL says: {message}"))
+        }
+    }
+}
+
+/// Reads a column.
+pub(crate) fn get<'a, T: FromSql<'a>>(row: &'a Row, column: &str) -> Result<T, DatabaseError> {
+    row.try_get(column).map_err(|error| unexpected(&describe(&error)))
+}
+
+pub(crate) fn only(rows: Vec<Row>) -> Result<Row, DatabaseError> {
+    rows.into_iter().next().ok_or_else(|| unexpected("a row is missing"))
+}
+
+pub(crate) fn unexpected(what: &str) -> DatabaseError {
+    DatabaseError::Misconfigured(format!("the schema `starlings` was changed by hand: {what}"))
+}

@@ -1,0 +1,259 @@
+//! Jobs and reminders.
+//!
+//! | file | holds |
+//! |---|---|
+//! | `rows` | jobs as rows, and changes as JSON |
+//! | `step` | the step of a dispatcher |
+
+mod rows;
+mod step;
+
+use std::borrow::Borrow;
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+use starlings_jobs::store::{
+    Answer, AttemptId, Change, Changed, Head, Inheritance, Inherited, JobStore, QueueStore,
+    QueueSummary, Status, Step, Stepped, Takeover, WorkerId,
+};
+use starlings_jobs::{Cancel, Job, JobError, JobId, NewJob};
+use starlings_tables::store::DatabaseError;
+use starlings_tables::{TableError, Tx};
+use tokio_postgres::Row;
+use tokio_postgres::types::Type;
+
+use crate::connection::{Failure, get, only};
+use crate::parameters::Parameters;
+use crate::store::{JobChange, unsigned};
+use crate::{Postgres, Sql};
+use rows::{STATUS_COLUMNS, id_in, json_of, status_in};
+use step::Memory;
+
+/// The SQLSTATE of a dispatcher's statement if the queue has another dispatcher.
+const REPLACED: &str = "SL003";
+
+const SUMMARIES: &str = "
+    select coalesce(name, queue) as name, head, coalesce(is_paused, false) as is_paused, earliest_due,
+        coalesce(waiting, 0) as waiting, coalesce(running, 0) as running, coalesce(dead, 0) as dead
+    from starlings.queues full join (
+        select queue, min(due) filter (where state = 0) as earliest_due, count(*) filter (where state = 0) as waiting,
+            count(*) filter (where state = 1) as running, count(*) filter (where state = 2) as dead
+        from starlings.jobs group by queue
+    ) counts on queue = name
+    order by 1 limit 256";
+
+#[derive(Debug)]
+struct Queue {
+    postgres: Postgres,
+    name: String,
+    memory: Mutex<Memory>,
+}
+
+impl Postgres {
+    /// The SQLSTATE with which the statement of [`finish`](Self::finish) fails.
+    pub const JOB_STALE: &str = "SL002";
+
+    /// Returns a statement that adds a job or a reminder if its transaction commits. Its result is the job's id, as text.
+    ///
+    /// # Errors
+    /// Those of [`NewJob`], and `OtherStore` if the job's node keeps its jobs in the tables.
+    #[doc(alias("outbox", "transactional enqueue"))]
+    pub fn enqueue(&self, job: impl Borrow<NewJob>) -> Result<Sql, JobError> {
+        job.borrow().to_change().map(|(queue, change)| statement(queue, &change))
+    }
+
+    /// Returns a statement that cancels a job or a reminder if its transaction commits. Its result is `done` or `nothing`.
+    ///
+    /// # Errors
+    /// Those of [`Cancel`].
+    pub fn cancel(&self, cancel: impl Borrow<Cancel>) -> Result<Sql, JobError> {
+        cancel.borrow().to_change().map(|(queue, change)| statement(queue, &change))
+    }
+
+    /// Returns a statement that marks the running job as done if its transaction commits. Only one such transaction commits for
+    /// each job, so its other writes happen exactly once.
+    ///
+    /// If the job is already finished, was cancelled, or was given to another worker, the statement fails with the SQLSTATE
+    /// [`JOB_STALE`](Self::JOB_STALE), which aborts the transaction.
+    #[doc(alias = "exactly once")]
+    pub fn finish(&self, job: &Job) -> Sql {
+        statement(job.queue(), &job.to_change())
+    }
+}
+
+fn statement(queue: &str, change: &Change) -> Sql {
+    Sql { text: "select starlings.change_queue($1)", argument: json_of(queue, change) }
+}
+
+impl JobStore for Postgres {
+    fn queue(&self, name: &str) -> Arc<dyn QueueStore> {
+        Arc::new(Queue { postgres: self.clone(), name: name.to_owned(), memory: Mutex::default() })
+    }
+
+    fn summaries(&self, dead_count: usize) -> Answer<'_, Vec<QueueSummary>> {
+        Box::pin(async move {
+            let mut summaries = Vec::new();
+            for row in self.read(SUMMARIES, &[]).await? {
+                let name: String = get(&row, "name")?;
+                let dead = unsigned(&row, "dead")?;
+                let dead_jobs = if dead == 0 || dead_count == 0 {
+                    Vec::new()
+                } else {
+                    self.queue(&name).dead_jobs(dead_count).await?
+                };
+                summaries.push(QueueSummary {
+                    name,
+                    waiting: unsigned(&row, "waiting")?,
+                    running: unsigned(&row, "running")?,
+                    dead,
+                    earliest_due: get::<Option<i64>>(&row, "earliest_due")?.map(i64::cast_unsigned),
+                    is_paused: get(&row, "is_paused")?,
+                    head: head_in(&row)?,
+                    dead_jobs,
+                });
+            }
+            Ok(summaries)
+        })
+    }
+}
+
+impl Postgres {
+    async fn read(&self, text: &str, parameters: &Parameters<'_>) -> Result<Vec<Row>, TableError> {
+        self.0
+            .pool
+            .query(text, parameters)
+            .await
+            .map_err(|failure| DatabaseError::from(failure).into_read_error())
+    }
+
+    async fn write(&self, text: &str, parameters: &Parameters<'_>) -> Result<Vec<Row>, TableError> {
+        self.0.pool.query(text, parameters).await.map_err(error_of_write)
+    }
+}
+
+fn error_of_write(failure: Failure) -> TableError {
+    if failure.has_code(REPLACED) {
+        TableError::Replaced
+    } else if failure.has_code(Postgres::JOB_STALE) {
+        JobError::Stale.into()
+    } else {
+        DatabaseError::from(failure).into()
+    }
+}
+
+fn head_in(row: &Row) -> Result<Option<Head>, TableError> {
+    get::<Option<&[u8]>>(row, "head")?.map(Head::decode).transpose()
+}
+
+impl QueueStore for Queue {
+    fn change<'a>(&'a self, change: &'a Change) -> Answer<'a, Changed> {
+        Box::pin(async move {
+            let json = json_of(&self.name, change);
+            let text = "select starlings.change_queue_before($1, $2) as result";
+            let rows = self
+                .postgres
+                .0
+                .pool
+                .change(text, &[(&json, Type::TEXT)])
+                .await
+                .map_err(error_of_write)?;
+            Ok(match get(&only(rows)?, "result")? {
+                "done" => Changed::Done,
+                other => other.parse().map_or(Changed::Nothing, Changed::Added),
+            })
+        })
+    }
+
+    fn change_within(&self, tx: &mut Tx<'_>, change: &Change) -> Result<Changed, TableError> {
+        let json = json_of(&self.name, change);
+        // Arguments are written in hexadecimal.
+        let bytes = json.len() / 2;
+        tx.attach(Box::new(JobChange { postgres: self.postgres.clone(), json }), bytes)
+            .map(|()| change.expected())
+    }
+
+    fn job(&self, id: JobId) -> Answer<'_, Option<Status>> {
+        Box::pin(async move {
+            let rows = self
+                .postgres
+                .read(
+                    &format!(
+                        "select {STATUS_COLUMNS} from starlings.jobs where id = $1 and queue = $2"
+                    ),
+                    &[(&id.to_bytes().as_slice(), Type::BYTEA), (&self.name, Type::TEXT)],
+                )
+                .await?;
+            rows.first().map(status_in).transpose()
+        })
+    }
+
+    fn dead_jobs(&self, count: usize) -> Answer<'_, Vec<(JobId, Status)>> {
+        Box::pin(async move {
+            let rows = self.postgres.read(
+                &format!("select {STATUS_COLUMNS} from starlings.jobs where queue = $1 and state = 2 order by due desc limit $2"),
+                &[(&self.name, Type::TEXT), (&i64::try_from(count).unwrap_or(i64::MAX), Type::INT8)],
+            ).await?;
+            rows.iter().map(|row| Ok((id_in(row)?, status_in(row)?))).collect()
+        })
+    }
+
+    fn head(&self) -> Answer<'_, Option<Head>> {
+        Box::pin(async move {
+            let rows = self
+                .postgres
+                .read(
+                    "select head from starlings.queues where name = $1",
+                    &[(&self.name, Type::TEXT)],
+                )
+                .await?;
+            rows.first().map_or(Ok(None), head_in)
+        })
+    }
+
+    fn probe_dispatcher(&self) -> Answer<'_, u64> {
+        Box::pin(async move {
+            let rows = self
+                .postgres
+                .write(
+                    "update starlings.queues set requests = requests + 1 where name = $1 returning requests",
+                    &[(&self.name, Type::TEXT)],
+                )
+                .await?;
+            Ok(unsigned(&only(rows)?, "requests")?)
+        })
+    }
+
+    fn take_over<'a>(&'a self, takeover: &'a Takeover) -> Answer<'a, Option<Inheritance>> {
+        Box::pin(async move {
+            let run = only(self.postgres.read("select starlings.server_run()", &[]).await?)?;
+            *self.memory.lock() = Memory::new(get(&run, "server_run")?);
+            let before = self.head().await?;
+            let Some(head) = takeover.head_after(before.as_ref()) else { return Ok(None) };
+            let rows = self.postgres.write(
+                "select id, attempt, worker, timeout_ms from starlings.take_queue_over($1, $2, $3)",
+                &[(&self.name, Type::TEXT), (&before.as_ref().map(Head::encode), Type::BYTEA), (&head.encode(), Type::BYTEA)],
+            ).await;
+            if matches!(rows, Err(TableError::Replaced)) {
+                return Ok(None);
+            }
+            let inherited = |row: &Row| {
+                Ok(Inherited {
+                    attempt: AttemptId {
+                        job: id_in(row)?,
+                        number: rows::count_in(row, "attempt")?,
+                    },
+                    worker: WorkerId::decode(get(row, "worker")?)?,
+                    timeout_ms: unsigned(row, "timeout_ms")?,
+                })
+            };
+            Ok(Some(Inheritance {
+                head,
+                attempts: rows?.iter().map(inherited).collect::<Result<_, TableError>>()?,
+            }))
+        })
+    }
+
+    fn step<'a>(&'a self, step: &'a Step) -> Answer<'a, Stepped> {
+        Box::pin(self.run_step(step))
+    }
+}

@@ -1,0 +1,335 @@
+//! A step of a dispatcher: one statement looks at the queue, and another commits. Only failures and cron jobs need a third,
+//! which reads their rows.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use serde_json::Value;
+use starlings_jobs::JobId;
+use starlings_jobs::store::{
+    AttemptId, Claim, Controls, DEAD_MAX, DEAD_TIME, Ended, Head, Lane, Phase, Pick, Plan, Ready,
+    Spec, Step, Stepped, WorkerId,
+};
+use starlings_tables::TableError;
+use tokio::time::Instant;
+use tokio_postgres::Row;
+use tokio_postgres::types::{FromSql, Type};
+
+use super::rows::{
+    OPTIONS_COLUMNS, STATUS_COLUMNS, id_in, id_of, number_of, options_in, outcome_of, priority_of,
+    status_in,
+};
+use super::{Queue, head_in};
+use crate::connection::{get, only};
+use crate::parameters::Parameters;
+use crate::store::unsigned;
+
+const DEAD_MICROS: i64 = DEAD_TIME.as_micros() as i64;
+
+const LOOK: &str = "
+    select clock, server_run, (queue_row).*, has_expired, cancelled, cron_jobs,
+        ready_functions, ready_priorities, ready_dues, ready_ids, ready_sizes
+    from starlings.look_at_queue($1, $2, $3, $4, $5, $6)";
+
+/// How long a dispatcher passes over a job that it could not claim.
+const IGNORING_TIME: Duration = Duration::from_secs(1);
+
+/// What a dispatcher keeps from step to step.
+#[derive(Debug, Default)]
+pub(super) struct Memory {
+    /// The run of the server in which it has read the running jobs. A failover can bring back jobs that it has seen end.
+    server_run: String,
+    /// The jobs that a program's transaction had locked, and until when to pass over them. They must not take the slots of others.
+    ignored: Option<(Vec<Vec<u8>>, Instant)>,
+}
+
+impl Memory {
+    pub(super) const fn new(server_run: String) -> Self {
+        Self { server_run, ignored: None }
+    }
+
+    fn ignored(&mut self) -> Vec<Vec<u8>> {
+        self.ignored.take_if(|(_, until)| *until <= Instant::now());
+        self.ignored.iter().flat_map(|(jobs, _)| jobs.clone()).collect()
+    }
+}
+
+struct Look<'a> {
+    now: Duration,
+    controls: Controls,
+    has_expired: bool,
+    cancelled: Vec<JobId>,
+    /// Those of the jobs that have succeeded which come again.
+    cron_jobs: BTreeSet<JobId>,
+    due_jobs: BTreeMap<JobId, DueJob<'a>>,
+}
+
+struct DueJob<'a> {
+    function: &'a str,
+    ready: Ready,
+    bytes: usize,
+}
+
+/// The jobs that one worker gets of one function and priority.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Share<'a> {
+    function: &'a str,
+    priority: i16,
+    worker: &'a WorkerId,
+}
+
+struct Commit<'a> {
+    /// The new head for no claim, for one claim, and so on, as far as they differ.
+    heads: Vec<Head>,
+    /// The attempts whose jobs are deleted without having been read.
+    done: Vec<AttemptId>,
+    outcomes: Vec<Value>,
+    shares: BTreeMap<Share<'a>, i32>,
+    deletes_dead_jobs: bool,
+}
+
+impl Queue {
+    pub(super) async fn run_step(&self, step: &Step) -> Result<Stepped, TableError> {
+        let look = self.look(step).await?;
+        let plan = step.plan(look.now, look.controls, |function| look.lanes(function));
+        let shares = look.shares(&plan);
+        let claim_count = shares.values().map(|count| count.unsigned_abs() as usize).sum();
+        let mut stepped = Stepped::new(plan.head_after(0), look.now);
+        stepped.cancelled.clone_from(&look.cancelled);
+
+        let is_done = |it: &&Ended| it.has_succeeded() && !look.cron_jobs.contains(&it.attempt.job);
+        let (done, others): (Vec<_>, Vec<_>) = step.ended().iter().partition(is_done);
+        let outcomes = self.outcomes(step, &others, &mut stepped).await?;
+        let is_rate_limited = plan.head_after(1) != stepped.head;
+        let commit = Commit {
+            heads: (0..=if is_rate_limited { claim_count } else { 0 })
+                .map(|count| plan.head_after(count))
+                .collect(),
+            done: done.iter().map(|it| it.attempt).collect(),
+            outcomes,
+            shares,
+            deletes_dead_jobs: look.has_expired || !stepped.died.is_empty(),
+        };
+        let has_changes = commit.done.len() + commit.outcomes.len() + commit.shares.len() > 0;
+        if has_changes || commit.deletes_dead_jobs || stepped.head != *step.head() {
+            collect(step, &self.commit(step, &commit).await?, &mut stepped)?;
+            stepped.head = plan.head_after(stepped.claims.len());
+            if stepped.claims.len() < claim_count {
+                // The step is committed, so an error must not hide its claims.
+                let _ = self.ignore_locked_jobs(&look).await;
+            }
+        }
+        Ok(stepped)
+    }
+
+    async fn ignore_locked_jobs(&self, look: &Look<'_>) -> Result<(), TableError> {
+        let (functions, priorities): (Vec<_>, Vec<_>) =
+            look.due_jobs.values().map(|it| (it.function, number_of(it.ready.priority.0))).unzip();
+        let parameters: &Parameters<'_> = &[
+            (&self.name, Type::TEXT),
+            (&functions, Type::TEXT_ARRAY),
+            (&priorities, Type::INT2_ARRAY),
+        ];
+        let row = only(
+            self.postgres
+                .read("select starlings.locked_jobs($1, $2, $3) as jobs", parameters)
+                .await?,
+        )?;
+        let mut memory = self.memory.lock();
+        let (jobs, _) =
+            memory.ignored.get_or_insert_with(|| (Vec::new(), Instant::now() + IGNORING_TIME));
+        jobs.extend(array::<Vec<u8>>(&row, "jobs")?);
+        Ok(())
+    }
+
+    async fn look<'a>(&self, step: &'a Step) -> Result<Look<'a>, TableError> {
+        let as_count = |count| i32::try_from(count).unwrap_or(i32::MAX);
+        let (functions, counts): (Vec<_>, Vec<_>) =
+            step.wanted().into_iter().map(|(name, count)| (name, as_count(count))).unzip();
+        let ignored = self.memory.lock().ignored();
+        let succeeded = step.ended().iter().filter(|it| it.has_succeeded());
+        let rows = self
+            .postgres
+            .read(
+                LOOK,
+                &[
+                    (&self.name, Type::TEXT),
+                    (&functions, Type::TEXT_ARRAY),
+                    (&counts, Type::INT4_ARRAY),
+                    (&ignored, Type::BYTEA_ARRAY),
+                    (&id_array(succeeded.map(|it| it.attempt)), Type::BYTEA_ARRAY),
+                    (&DEAD_MICROS, Type::INT8),
+                ],
+            )
+            .await?;
+        let row = only(rows)?;
+        if head_in(&row)?.as_ref() != Some(step.head())
+            || get::<&str>(&row, "server_run")? != self.memory.lock().server_run
+        {
+            return Err(TableError::Replaced);
+        }
+        let ids = |column| {
+            array::<&[u8]>(&row, column)?
+                .map(|id| Ok(id_of(id)?))
+                .collect::<Result<Vec<_>, TableError>>()
+        };
+        let places =
+            array::<i64>(&row, "ready_functions")?.zip(array::<i16>(&row, "ready_priorities")?);
+        let details = array::<i64>(&row, "ready_dues")?.zip(array::<i32>(&row, "ready_sizes")?);
+        let mut due_jobs = BTreeMap::new();
+        for (job, ((number, priority), (due, size))) in
+            ids("ready_ids")?.into_iter().zip(places.zip(details))
+        {
+            let ready =
+                Ready { priority: Reverse(priority_of(priority)), due: due.cast_unsigned(), job };
+            let function = usize::try_from(number - 1).ok().and_then(|index| functions.get(index));
+            due_jobs.extend(function.map(|function| {
+                (job, DueJob { function, ready, bytes: size.unsigned_abs() as usize })
+            }));
+        }
+        Ok(Look {
+            now: Duration::from_micros(unsigned(&row, "clock")?),
+            controls: Controls {
+                is_paused: get(&row, "is_paused")?,
+                is_full: false,
+                requests: unsigned(&row, "requests")?,
+                spans_partitions: true,
+            },
+            has_expired: get(&row, "has_expired")?,
+            cancelled: ids("cancelled")?,
+            cron_jobs: ids("cron_jobs")?.into_iter().collect(),
+            due_jobs,
+        })
+    }
+
+    /// Reads the jobs of these attempts, and returns their new statuses.
+    async fn outcomes(
+        &self,
+        step: &Step,
+        ended: &[&Ended],
+        stepped: &mut Stepped,
+    ) -> Result<Vec<Value>, TableError> {
+        if ended.is_empty() {
+            return Ok(Vec::new());
+        }
+        let rows = self.postgres.read(
+            &format!("select {STATUS_COLUMNS}, {OPTIONS_COLUMNS}, has_key, revision from starlings.jobs where id = any ($1)"),
+            &[(&id_array(ended.iter().map(|it| it.attempt)), Type::BYTEA_ARRAY)],
+        ).await?;
+        let by_attempt: BTreeMap<_, _> = ended.iter().map(|it| (it.attempt, *it)).collect();
+        let mut outcomes = Vec::new();
+        for row in &rows {
+            let (job, before, options) = (id_in(row)?, status_in(row)?, options_in(row)?);
+            let current = by_attempt.get(&AttemptId { job, number: before.attempt });
+            let Some(ended) = current.filter(|_| matches!(before.phase, Phase::Running { .. }))
+            else {
+                continue;
+            };
+            let is_replaced = options.key.is_some() && !get::<bool>(row, "has_key")?;
+            let after = step.status_after(ended, stepped.now, &before, &options, is_replaced);
+            outcomes.push(outcome_of(job, get(row, "revision")?, after.as_ref()));
+            stepped
+                .died
+                .extend(after.filter(|it| it.phase == Phase::Dead).map(|it| (job, it.function)));
+        }
+        Ok(outcomes)
+    }
+
+    async fn commit(&self, step: &Step, commit: &Commit<'_>) -> Result<Vec<Row>, TableError> {
+        let Commit { heads, done, outcomes, shares, deletes_dead_jobs } = commit;
+        let text = format!(
+            "select {STATUS_COLUMNS}, {OPTIONS_COLUMNS}, form, args
+            from starlings.step_queue($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12) order by priority desc, due, id"
+        );
+        self.postgres
+            .write(
+                &text,
+                &[
+                    (&self.name, Type::TEXT),
+                    (&step.head().encode(), Type::BYTEA),
+                    (&heads.iter().map(Head::encode).collect::<Vec<_>>(), Type::BYTEA_ARRAY),
+                    (&id_array(done.iter().copied()), Type::BYTEA_ARRAY),
+                    (
+                        &done.iter().map(|it| i64::from(it.number)).collect::<Vec<_>>(),
+                        Type::INT8_ARRAY,
+                    ),
+                    (&Value::from(outcomes.clone()).to_string(), Type::TEXT),
+                    (&shares.keys().map(|it| it.function).collect::<Vec<_>>(), Type::TEXT_ARRAY),
+                    (&shares.keys().map(|it| it.priority).collect::<Vec<_>>(), Type::INT2_ARRAY),
+                    (
+                        &shares.keys().map(|it| it.worker.encode()).collect::<Vec<_>>(),
+                        Type::BYTEA_ARRAY,
+                    ),
+                    (&shares.values().collect::<Vec<_>>(), Type::INT4_ARRAY),
+                    (&deletes_dead_jobs.then_some(DEAD_MAX as i32), Type::INT4),
+                    (&DEAD_MICROS, Type::INT8),
+                ],
+            )
+            .await
+    }
+}
+
+impl<'a> Look<'a> {
+    fn lanes(&self, function: &str) -> Vec<Lane<'static>> {
+        let mut lane: Vec<_> = self
+            .due_jobs
+            .values()
+            .filter(|it| it.function == function)
+            .map(|it| it.ready)
+            .collect();
+        lane.sort_unstable();
+        vec![Box::new(lane.into_iter())]
+    }
+
+    /// The commit claims jobs by their numbers instead of their ids, so it can pass over rows that are locked.
+    fn shares(&self, plan: &'a Plan) -> BTreeMap<Share<'a>, i32> {
+        let mut shares = BTreeMap::new();
+        let mut bytes = 0;
+        for Pick { job, worker } in &plan.picks {
+            if let Some(job) = self.due_jobs.get(job).filter(|_| bytes < Plan::ARGUMENT_BYTES) {
+                bytes += job.bytes;
+                *shares
+                    .entry(Share {
+                        function: job.function,
+                        priority: number_of(job.ready.priority.0),
+                        worker,
+                    })
+                    .or_default() += 1;
+            }
+        }
+        shares
+    }
+}
+
+/// Sorts the rows that a commit has returned into claims and outcomes that were not recorded.
+fn collect(step: &Step, rows: &[Row], stepped: &mut Stepped) -> Result<(), TableError> {
+    let ended: BTreeMap<_, _> = step.ended().iter().map(|it| (it.attempt, it)).collect();
+    for row in rows {
+        let (job, status) = (id_in(row)?, status_in(row)?);
+        if let Some(ended) = ended.get(&AttemptId { job, number: status.attempt }) {
+            stepped.unrecorded.push((*ended).clone());
+            stepped.died.retain(|(dead, _)| *dead != job);
+        } else {
+            let args = (get(row, "args")?, unsigned(row, "form")?).into();
+            stepped.claims.extend(Claim::new(
+                job,
+                status,
+                Spec { options: options_in(row)?, args },
+            ));
+        }
+    }
+    Ok(())
+}
+
+fn id_array(attempts: impl Iterator<Item = AttemptId>) -> Vec<Vec<u8>> {
+    attempts.map(|attempt| attempt.job.to_bytes().to_vec()).collect()
+}
+
+/// An aggregate of no rows is null.
+fn array<'a, T: FromSql<'a>>(
+    row: &'a Row,
+    column: &str,
+) -> Result<std::vec::IntoIter<T>, TableError> {
+    Ok(get::<Option<Vec<T>>>(row, column)?.unwrap_or_default().into_iter())
+}

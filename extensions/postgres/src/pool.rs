@@ -1,0 +1,221 @@
+//! The pool of connections.
+//!
+//! Each statement runs in a task of its own, so a caller that stops polling holds no connection. A connection is used again only
+//! after a complete answer, so no statement queues behind one that hangs.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use starlings_runtime::service::backoff_delay;
+use starlings_tables::store::DatabaseError;
+use tokio::sync::{Semaphore, SemaphorePermit, oneshot};
+use tokio::time::{Instant, sleep, sleep_until, timeout_at};
+use tokio_postgres::Row;
+use tokio_postgres::types::Type;
+
+use crate::connection::{Connection, Failure, TIMEOUT, TOO_LATE};
+use crate::parameters::{Encoded, Parameters};
+use crate::settings::Settings;
+
+/// How long after it was sent the server still applies a statement that has a deadline.
+const DEADLINE: Duration = Duration::from_secs(4);
+
+/// The delay before a statement that has met a conflict is repeated. It doubles up to the maximum.
+const RETRY_PAUSE_MIN: Duration = Duration::from_millis(2);
+const RETRY_PAUSE_MAX: Duration = Duration::from_millis(500);
+
+pub(crate) struct Pool(Arc<Shared>);
+
+struct Shared {
+    settings: Arc<Settings>,
+    permits: Semaphore,
+    /// Fewer than `permits`, so that statements that wait for the row of a job delay neither plain saves nor dispatchers.
+    job_permits: Semaphore,
+    /// Fewer still, so that a burst of the program's changes of queues does not delay the saves that have jobs.
+    change_permits: Semaphore,
+    /// One cleanup at a time, so that a renewal of the lease never waits for more.
+    cleanup_permit: Semaphore,
+    idle: Mutex<Vec<Connection>>,
+    answered_at: Mutex<Instant>,
+    /// Another pool that ends this one's abandoned commits, which may hold all the connections that the server allows.
+    cleaner: Option<Arc<Self>>,
+}
+
+struct Statement {
+    text: String,
+    parameters: Vec<Encoded>,
+    kind: Kind,
+}
+
+/// The last parameter of a statement that is not plain is a deadline on the server's clock.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Kind {
+    Plain,
+    SaveWithJobs,
+    QueueChange,
+}
+
+type Outcome = Result<Vec<Row>, Failure>;
+
+/// The permission to send a statement, and its connection.
+struct Slot<'a> {
+    connection: Connection,
+    permits: Vec<SemaphorePermit<'a>>,
+}
+
+impl Pool {
+    pub(crate) fn new(settings: &Arc<Settings>, size: usize, cleaner: Option<&Self>) -> Self {
+        let fewer_than = |count: usize| (count - (size / 8).max(1)).max(1);
+        Self(Arc::new(Shared {
+            settings: Arc::clone(settings),
+            permits: Semaphore::new(size),
+            job_permits: Semaphore::new(fewer_than(size)),
+            change_permits: Semaphore::new(fewer_than(fewer_than(size))),
+            cleanup_permit: Semaphore::new(1),
+            idle: Mutex::default(),
+            answered_at: Mutex::new(Instant::now()),
+            cleaner: cleaner.map(|pool| Arc::clone(&pool.0)),
+        }))
+    }
+
+    /// Runs one statement, as a transaction of its own.
+    pub(crate) async fn query(&self, text: &str, parameters: &Parameters<'_>) -> Outcome {
+        self.send(text, parameters, Kind::Plain).await
+    }
+
+    /// Like `query`, but adds a deadline to the parameters. Once this has returned, the statement can no longer be applied.
+    pub(crate) async fn save_with_jobs(&self, text: &str, parameters: &Parameters<'_>) -> Outcome {
+        self.send(text, parameters, Kind::SaveWithJobs).await
+    }
+
+    /// Like `save_with_jobs`, but leaves some connections to those saves.
+    #[cfg(feature = "jobs")]
+    pub(crate) async fn change(&self, text: &str, parameters: &Parameters<'_>) -> Outcome {
+        self.send(text, parameters, Kind::QueueChange).await
+    }
+
+    async fn send(&self, text: &str, parameters: &Parameters<'_>, kind: Kind) -> Outcome {
+        let parameters = parameters
+            .iter()
+            .map(|(value, kind)| Encoded::new(*value, kind))
+            .collect::<Result<_, _>>()?;
+        let (caller, outcome) = oneshot::channel();
+        tokio::spawn(
+            Arc::clone(&self.0)
+                .serve(Statement { text: text.to_owned(), parameters, kind }, caller),
+        );
+        outcome.await.unwrap_or_else(|_| {
+            Err(DatabaseError::Unanswered("the runtime shuts down".to_owned()).into())
+        })
+    }
+}
+
+impl Shared {
+    async fn serve(self: Arc<Self>, statement: Statement, mut caller: oneshot::Sender<Outcome>) {
+        let began = Instant::now();
+        for attempts in 0.. {
+            let slot = tokio::select! {
+                biased;
+                () = caller.closed() => return,
+                slot = self.slot(statement.kind) => slot,
+            };
+            let Slot { mut connection, permits } = match slot {
+                Ok(slot) => slot,
+                Err(error) => return drop(caller.send(Err(error.into()))),
+            };
+            let sent_at = Instant::now();
+            let outcome = statement.run_on(&mut connection).await;
+            if outcome.as_ref().is_err_and(Failure::suggests_failover) {
+                self.idle.lock().clear();
+                drop((connection, permits));
+                let has_timed_out = sent_at.elapsed() >= TIMEOUT;
+                if statement.kind != Kind::Plain && matches!(outcome, Err(Failure::Other(_))) {
+                    sleep_until(sent_at + DEADLINE).await;
+                }
+                let _ = caller.send(outcome);
+                if has_timed_out {
+                    self.cleaner.as_ref().unwrap_or(&self).end_abandoned_commits().await;
+                }
+                return;
+            }
+            self.idle.lock().push(connection);
+            drop(permits);
+            if !outcome.as_ref().is_err_and(Failure::is_conflict) || began.elapsed() >= TIMEOUT {
+                *self.answered_at.lock() = Instant::now();
+                return drop(caller.send(outcome));
+            }
+            sleep(backoff_delay(RETRY_PAUSE_MIN, attempts, RETRY_PAUSE_MAX)).await;
+        }
+    }
+
+    async fn end_abandoned_commits(&self) {
+        if let Ok(_permit) = self.cleanup_permit.try_acquire()
+            && let Ok(mut slot) = self.slot(Kind::Plain).await
+            && slot.connection.query("select starlings.end_abandoned_commits()", &[]).await.is_ok()
+        {
+            self.idle.lock().push(slot.connection);
+        }
+    }
+
+    async fn slot(&self, kind: Kind) -> Result<Slot<'_>, DatabaseError> {
+        let limits: &[&Semaphore] = match kind {
+            Kind::Plain => &[&self.permits],
+            Kind::SaveWithJobs => &[&self.job_permits, &self.permits],
+            Kind::QueueChange => &[&self.change_permits, &self.job_permits, &self.permits],
+        };
+        let mut permits = Vec::new();
+        for limit in limits {
+            permits.push(self.permit(limit).await?);
+        }
+        if let Some(mut connection) = self.take_idle() {
+            if connection.is_open() && connection.refresh().await.is_ok() {
+                return Ok(Slot { connection, permits });
+            }
+            self.idle.lock().clear();
+        }
+        let mut connection = Connection::open(&self.settings).await?;
+        connection.refresh().await?;
+        Ok(Slot { connection, permits })
+    }
+
+    /// Waits for as long as the server answers other statements.
+    async fn permit<'a>(
+        &self,
+        permits: &'a Semaphore,
+    ) -> Result<SemaphorePermit<'a>, DatabaseError> {
+        let mut permit = std::pin::pin!(permits.acquire());
+        let mut since = Instant::now();
+        loop {
+            if let Ok(Ok(permit)) = timeout_at(since + TIMEOUT, &mut permit).await {
+                return Ok(permit);
+            }
+            let answered_at = *self.answered_at.lock();
+            if answered_at <= std::mem::replace(&mut since, answered_at) {
+                let name = &self.settings.name;
+                return Err(DatabaseError::Unavailable(format!(
+                    "{name} has answered on no connection for {TIMEOUT:?}"
+                )));
+            }
+        }
+    }
+
+    fn take_idle(&self) -> Option<Connection> {
+        self.idle.lock().pop()
+    }
+}
+
+impl Statement {
+    async fn run_on(&self, connection: &mut Connection) -> Outcome {
+        let deadline = connection.server_time_after(DEADLINE);
+        let mut parameters: Vec<_> = self.parameters.iter().map(Encoded::as_parameter).collect();
+        if self.kind != Kind::Plain {
+            parameters.push((&deadline, Type::INT8));
+        }
+        let outcome = connection.query(&self.text, &parameters).await;
+        if outcome.as_ref().is_err_and(|failure| failure.has_code(TOO_LATE)) {
+            connection.forget_clock();
+        }
+        outcome
+    }
+}

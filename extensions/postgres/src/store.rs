@@ -1,0 +1,312 @@
+//! Saved state and locks. Each operation is one statement; `migrations/1.sql` has the functions.
+
+use std::sync::Arc;
+
+use starlings_tables::store::{
+    Acquired, Answer, Attachment, Claim, ClaimId, DatabaseError, HeldKey, Loaded, LockSpace,
+    Renewal, Renewed, StateChange, StateKey, StateRange, StateWrite, Store, StoredState,
+};
+use starlings_tables::{TableError, Token};
+use tokio_postgres::Row;
+use tokio_postgres::types::Type;
+
+use crate::connection::{get, only};
+use crate::parameters::Parameters;
+use crate::{Postgres, schema};
+
+/// An open transaction keeps autovacuum from removing dead rows, which slows the queues down.
+const GAUGES: &str = "
+    select 'dead_job_rows' as name, n_dead_tup as value from pg_stat_user_tables where relid = 'starlings.jobs'::regclass
+    union all
+    select 'oldest_transaction_age', coalesce(max(greatest(age(backend_xid), age(backend_xmin))), 0)::bigint
+    from pg_stat_activity where datname = current_database()";
+
+/// The [`Attachment`] for a change of a queue.
+pub(crate) struct JobChange {
+    pub(crate) postgres: Postgres,
+    pub(crate) json: String,
+}
+
+impl Store for Postgres {
+    fn name(&self) -> String {
+        self.0.settings.name.clone()
+    }
+
+    fn load<'a>(&'a self, key: &'a StateKey) -> Answer<'a, Loaded> {
+        Box::pin(async move {
+            let text = "select owner, form, value from starlings.load_state($1, $2)";
+            loaded_in(
+                &self
+                    .0
+                    .pool
+                    .query(
+                        text,
+                        &[(&key.kind.as_bytes(), Type::BYTEA), (&key.key.as_bytes(), Type::BYTEA)],
+                    )
+                    .await?,
+            )
+        })
+    }
+
+    fn take_over<'a>(
+        &'a self,
+        key: &'a StateKey,
+        before: Option<u64>,
+        after: u64,
+    ) -> Answer<'a, Loaded> {
+        Box::pin(async move {
+            let parameters: &Parameters<'_> = &[
+                (&key.kind.as_bytes(), Type::BYTEA),
+                (&key.key.as_bytes(), Type::BYTEA),
+                (&before.map(u64::cast_signed), Type::INT8),
+                (&after.cast_signed(), Type::INT8),
+            ];
+            let text = "select owner, form, value from starlings.take_state_over($1, $2, $3, $4)";
+            loaded_in(&self.0.pool.query(text, parameters).await?)
+        })
+    }
+
+    fn write<'a>(&'a self, write: &'a StateWrite) -> Answer<'a, Option<u64>> {
+        Box::pin(async move {
+            let (change, state) = match &write.change {
+                StateChange::Save(state) => ("save", Some(state)),
+                StateChange::Keep => ("keep", None),
+                StateChange::Remove => ("remove", None),
+                StateChange::RemoveIfEmpty => ("remove if empty", None),
+            };
+            let job_changes = write
+                .attachments
+                .iter()
+                .map(|it| self.json_of(it))
+                .collect::<Result<Vec<_>, _>>()?;
+            let parameters: &Parameters<'_> = &[
+                (&write.key.kind.as_bytes(), Type::BYTEA),
+                (&write.key.key.as_bytes(), Type::BYTEA),
+                (&write.owner.cast_signed(), Type::INT8),
+                (&write.number.cast_signed(), Type::INT8),
+                (&change, Type::TEXT),
+                (&state.map(|it| it.form.cast_signed()), Type::INT8),
+                (&state.map(|it| &it.bytes), Type::BYTEA),
+                (&job_changes, Type::TEXT_ARRAY),
+            ];
+            let pool = &self.0.pool;
+            let rows = if job_changes.is_empty() {
+                pool.query(
+                    "select starlings.write_state($1, $2, $3, $4, $5, $6, $7, $8, null) as owner",
+                    parameters,
+                )
+                .await
+            } else {
+                pool.save_with_jobs(
+                    "select starlings.write_state($1, $2, $3, $4, $5, $6, $7, $8, $9) as owner",
+                    parameters,
+                )
+                .await
+            };
+            #[cfg(feature = "jobs")]
+            if rows.as_ref().is_err_and(|failure| failure.has_code(Self::JOB_STALE)) {
+                return Err(DatabaseError::Rejected(|| starlings_jobs::JobError::Stale.into()));
+            }
+            Ok(get::<Option<i64>>(&only(rows?)?, "owner")?.map(i64::cast_unsigned))
+        })
+    }
+
+    fn owners<'a>(&'a self, keys: &'a [StateKey]) -> Answer<'a, Vec<Option<u64>>> {
+        Box::pin(async move {
+            let (kinds, keys): (Vec<_>, Vec<_>) =
+                keys.iter().map(|it| (it.kind.as_bytes(), it.key.as_bytes())).unzip();
+            let row = self
+                .row(
+                    "select starlings.owners($1, $2) as owners",
+                    &[(&kinds, Type::BYTEA_ARRAY), (&keys, Type::BYTEA_ARRAY)],
+                )
+                .await?;
+            Ok(get::<Vec<Option<i64>>>(&row, "owners")?
+                .into_iter()
+                .map(|it| it.map(i64::cast_unsigned))
+                .collect())
+        })
+    }
+
+    fn states<'a>(&'a self, range: &'a StateRange) -> Answer<'a, Vec<(String, StoredState)>> {
+        Box::pin(async move {
+            let rows = self
+                .0
+                .pool
+                .query(
+                    "select key, form, value from starlings.list_states($1, $2, $3, $4)",
+                    &[
+                        (&range.kind.as_bytes(), Type::BYTEA),
+                        (&range.from.as_bytes(), Type::BYTEA),
+                        (&range.to.as_ref().map(String::as_bytes), Type::BYTEA),
+                        (&i64::try_from(range.count).unwrap_or(i64::MAX), Type::INT8),
+                    ],
+                )
+                .await?;
+            rows.iter().map(|row| Ok((key_in(row)?, state_in(row)?))).collect()
+        })
+    }
+
+    fn renew<'a>(&'a self, renewal: &'a Renewal) -> Answer<'a, Renewed> {
+        Box::pin(async move {
+            let claims: Vec<_> = renewal.claims.iter().map(|number| number.cast_signed()).collect();
+            let rows = self.0.lease_pool.query(
+                "select is_alive, store_id || '/' || boot_epoch as store_id, version, oldest_client
+                from starlings.renew($1, $2, $3, $4, $5), starlings.meta",
+                &[
+                    (&renewal.session.cast_signed(), Type::INT8),
+                    (&renewal.is_new, Type::BOOL),
+                    (&renewal.node.as_str(), Type::TEXT),
+                    (&claims, Type::INT8_ARRAY),
+                    (&renewal.next_claim.cast_signed(), Type::INT8),
+                ],
+            ).await?;
+            let row = only(rows)?;
+            schema::check_row(&row)?;
+            Ok(Renewed { is_alive: get(&row, "is_alive")?, store_id: get(&row, "store_id")? })
+        })
+    }
+
+    fn end_session(&self, session: u64) -> Answer<'_, ()> {
+        Box::pin(async move {
+            self.0
+                .lease_pool
+                .query("select starlings.end_session($1)", &[(&session.cast_signed(), Type::INT8)])
+                .await?;
+            Ok(())
+        })
+    }
+
+    fn acquire<'a>(&'a self, claim: &'a Claim) -> Answer<'a, Acquired> {
+        Box::pin(async move {
+            let keys: Vec<_> = claim.keys.iter().map(String::as_bytes).collect();
+            let row = self.row(
+                "select outcome, token_epoch, token_version, (taken).* from starlings.acquire($1, $2, $3, $4, $5)",
+                &[
+                    (&claim.id.session.cast_signed(), Type::INT8),
+                    (&claim.id.number.cast_signed(), Type::INT8),
+                    (&number_of(claim.space), Type::INT2),
+                    (&keys, Type::BYTEA_ARRAY),
+                    (&claim.holder, Type::BYTEA),
+                ],
+            ).await?;
+            match get(&row, "outcome")? {
+                "granted" => {
+                    let token = Token {
+                        epoch: unsigned(&row, "token_epoch")?,
+                        version: unsigned(&row, "token_version")?,
+                    };
+                    Ok(Acquired::Granted(token))
+                }
+                "taken" => held_key_in(&row).map(Acquired::Busy),
+                "paused" => Err(DatabaseError::Unavailable(
+                    "PostgreSQL grants no locks for 11 s after a restart or a failover".to_owned(),
+                )),
+                _ => Err(DatabaseError::Unavailable(
+                    "the node's session in PostgreSQL has ended".to_owned(),
+                )),
+            }
+        })
+    }
+
+    fn release(&self, claim: ClaimId) -> Answer<'_, ()> {
+        Box::pin(async move {
+            self.row(
+                "select starlings.release($1, $2)",
+                &[
+                    (&claim.session.cast_signed(), Type::INT8),
+                    (&claim.number.cast_signed(), Type::INT8),
+                ],
+            )
+            .await
+            .map(drop)
+        })
+    }
+
+    fn holder<'a>(&'a self, space: LockSpace, key: &'a str) -> Answer<'a, Option<HeldKey>> {
+        Box::pin(async move {
+            let rows = self
+                .0
+                .pool
+                .query(
+                    "select * from starlings.held_keys where space = $1 and key = $2",
+                    &[(&number_of(space), Type::INT2), (&key.as_bytes(), Type::BYTEA)],
+                )
+                .await?;
+            rows.first().map(held_key_in).transpose()
+        })
+    }
+
+    fn held_keys(&self, count: usize) -> Answer<'_, Vec<HeldKey>> {
+        Box::pin(async move {
+            let count = i64::try_from(count).unwrap_or(i64::MAX);
+            let rows = self
+                .0
+                .pool
+                .query("select * from starlings.held_keys limit $1", &[(&count, Type::INT8)])
+                .await?;
+            rows.iter().map(held_key_in).collect()
+        })
+    }
+
+    fn gauges(&self) -> Answer<'_, Vec<(String, u64)>> {
+        Box::pin(async move {
+            let rows = self.0.pool.query(GAUGES, &[]).await?;
+            rows.iter().map(|row| Ok((get(row, "name")?, unsigned(row, "value")?))).collect()
+        })
+    }
+}
+
+impl Postgres {
+    pub(crate) async fn row(
+        &self,
+        text: &str,
+        parameters: &Parameters<'_>,
+    ) -> Result<Row, DatabaseError> {
+        only(self.0.pool.query(text, parameters).await?)
+    }
+
+    fn json_of<'a>(&self, attachment: &'a Attachment) -> Result<&'a str, DatabaseError> {
+        let is_own = |change: &&JobChange| {
+            Arc::ptr_eq(&change.postgres.0, &self.0)
+                || change.postgres.0.settings.hosts == self.0.settings.hosts
+        };
+        let change = attachment.downcast_ref::<JobChange>().filter(is_own);
+        change.map(|it| it.json.as_str()).ok_or(DatabaseError::Rejected(|| TableError::OtherStore))
+    }
+}
+
+const fn number_of(space: LockSpace) -> i16 {
+    match space {
+        LockSpace::Locks => 0,
+        LockSpace::Names => 1,
+    }
+}
+
+pub(crate) fn unsigned(row: &Row, column: &str) -> Result<u64, DatabaseError> {
+    get(row, column).map(i64::cast_unsigned)
+}
+
+fn key_in(row: &Row) -> Result<String, DatabaseError> {
+    Ok(String::from_utf8_lossy(get(row, "key")?).into_owned())
+}
+
+fn state_in(row: &Row) -> Result<StoredState, DatabaseError> {
+    Ok(StoredState { bytes: get(row, "value")?, form: unsigned(row, "form")? })
+}
+
+fn loaded_in(rows: &[Row]) -> Result<Loaded, DatabaseError> {
+    let Some(row) = rows.first() else { return Ok(Loaded::default()) };
+    let state = get::<Option<i64>>(row, "form")?.map(|_| state_in(row)).transpose()?;
+    Ok(Loaded { owner: Some(unsigned(row, "owner")?), state })
+}
+
+fn held_key_in(row: &Row) -> Result<HeldKey, DatabaseError> {
+    let is_name = get::<i16>(row, "space")? == number_of(LockSpace::Names);
+    Ok(HeldKey {
+        space: if is_name { LockSpace::Names } else { LockSpace::Locks },
+        key: key_in(row)?,
+        claim: ClaimId { session: unsigned(row, "session")?, number: unsigned(row, "claim")? },
+        holder: get(row, "holder")?,
+    })
+}

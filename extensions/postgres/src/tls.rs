@@ -1,0 +1,169 @@
+//! TLS, with the meanings that libpq gives to `sslmode` and its related parameters.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
+use rustls::client::{verify_server_cert_signed_by_trust_anchor, verify_server_name};
+use rustls::crypto::{
+    WebPkiSupportedAlgorithms, ring, verify_tls12_signature, verify_tls13_signature,
+};
+use rustls::pki_types::pem::PemObject as _;
+use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
+use rustls::server::ParsedCertificate;
+use rustls::{ClientConfig, DigitallySignedStruct, Error, RootCertStore, SignatureScheme};
+use tokio_postgres::config::SslMode;
+use tokio_postgres_rustls::MakeRustlsConnect;
+
+#[derive(Debug)]
+struct Roots {
+    store: RootCertStore,
+    /// A server may also present one of these itself, as it does if its certificate is self-signed.
+    certificates: Vec<CertificateDer<'static>>,
+}
+
+#[derive(Debug)]
+struct Verifier {
+    /// Without roots, the connection is encrypted, but the server is not authenticated.
+    roots: Option<Roots>,
+    checks_name: bool,
+    /// Whether the password's exchange must be bound to the certificate.
+    is_bound: bool,
+    algorithms: WebPkiSupportedAlgorithms,
+}
+
+pub(crate) fn connector(
+    parameters: &BTreeMap<String, String>,
+) -> Result<(SslMode, MakeRustlsConnect), String> {
+    let parameter = |name: &str| parameters.get(name).map(String::as_str);
+    let root_file = parameter("sslrootcert");
+    let default_mode = if root_file == Some("system") { "verify-full" } else { "prefer" };
+    let mode = parameter("sslmode").unwrap_or(default_mode).to_lowercase();
+    let (ssl_mode, checks_chain) = match &*mode {
+        "disable" => (SslMode::Disable, false),
+        "allow" | "prefer" => (SslMode::Prefer, root_file.is_some()),
+        "require" => (SslMode::Require, root_file.is_some()),
+        "verify-ca" | "verify-full" => (SslMode::Require, true),
+        _ => {
+            return Err(
+                "`sslmode` must be disable, allow, prefer, require, verify-ca or verify-full"
+                    .to_owned(),
+            );
+        }
+    };
+    #[expect(
+        deprecated,
+        reason = "ring lacks post-quantum algorithms, but the transport uses it too, and it builds without CMake"
+    )]
+    let provider = Arc::new(ring::default_provider());
+    let verifier = Verifier {
+        roots: checks_chain.then(|| roots(root_file)).transpose()?,
+        // Anyone can get a certificate from a public authority, so those prove nothing without the name.
+        checks_name: mode == "verify-full" || root_file.is_none_or(|file| file == "system"),
+        is_bound: parameter("channel_binding") == Some("require"),
+        algorithms: provider.signature_verification_algorithms,
+    };
+    let builder =
+        ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions();
+    let builder = builder.map_err(|error| error.to_string())?;
+    let builder = builder.dangerous().with_custom_certificate_verifier(Arc::new(verifier));
+    let mut config = match (parameter("sslcert"), parameter("sslkey")) {
+        (Some(chain), Some(key)) => {
+            let key = PrivateKeyDer::from_pem_file(key)
+                .map_err(|error| format!("cannot read {key}: {error}"))?;
+            builder
+                .with_client_auth_cert(certificates(chain)?, key)
+                .map_err(|error| format!("cannot use {chain}: {error}"))?
+        }
+        (None, None) => builder.with_no_client_auth(),
+        (Some(_), None) | (None, Some(_)) => {
+            return Err("`sslcert` and `sslkey` must be given together".to_owned());
+        }
+    };
+    config.alpn_protocols = vec![b"postgresql".to_vec()];
+    Ok((ssl_mode, MakeRustlsConnect::new(config)))
+}
+
+fn certificates(path: &str) -> Result<Vec<CertificateDer<'static>>, String> {
+    let all = CertificateDer::pem_file_iter(path).and_then(Iterator::collect);
+    all.map_err(|error| format!("cannot read {path}: {error}"))
+}
+
+fn roots(file: Option<&str>) -> Result<Roots, String> {
+    let certificates = match file {
+        None | Some("system") => rustls_native_certs::load_native_certs().certs,
+        Some(path) => certificates(path)?,
+    };
+    let mut store = RootCertStore::empty();
+    store.add_parsable_certificates(certificates.iter().cloned());
+    if store.is_empty() {
+        return Err(format!("{} has no root certificate", file.unwrap_or("the system")));
+    }
+    Ok(Roots { store, certificates })
+}
+
+impl Verifier {
+    /// rustls cannot read a certificate of version 1, which `openssl x509 -req` makes. Without roots, it would prove nothing.
+    fn ignores(&self, certificate: &CertificateDer<'_>) -> bool {
+        self.roots.is_none() && !self.is_bound && ParsedCertificate::try_from(certificate).is_err()
+    }
+}
+
+impl ServerCertVerifier for Verifier {
+    fn verify_server_cert(
+        &self,
+        certificate: &CertificateDer<'_>,
+        intermediates: &[CertificateDer<'_>],
+        name: &ServerName<'_>,
+        _ocsp_response: &[u8],
+        now: UnixTime,
+    ) -> Result<ServerCertVerified, Error> {
+        if let Some(roots) = &self.roots {
+            let parsed = ParsedCertificate::try_from(certificate)?;
+            let is_root = roots.certificates.iter().any(|root| **root == **certificate);
+            match verify_server_cert_signed_by_trust_anchor(
+                &parsed,
+                &roots.store,
+                intermediates,
+                now,
+                self.algorithms.all,
+            ) {
+                // The dates are checked before this. rustls does not give the error a variant.
+                Err(error) if is_root && error.to_string().contains("CaUsedAsEndEntity") => {}
+                outcome => outcome?,
+            }
+            if self.checks_name {
+                verify_server_name(&parsed, name)?;
+            }
+        }
+        Ok(ServerCertVerified::assertion())
+    }
+
+    fn verify_tls12_signature(
+        &self,
+        message: &[u8],
+        certificate: &CertificateDer<'_>,
+        signature: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, Error> {
+        if self.ignores(certificate) {
+            return Ok(HandshakeSignatureValid::assertion());
+        }
+        verify_tls12_signature(message, certificate, signature, &self.algorithms)
+    }
+
+    fn verify_tls13_signature(
+        &self,
+        message: &[u8],
+        certificate: &CertificateDer<'_>,
+        signature: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, Error> {
+        if self.ignores(certificate) {
+            return Ok(HandshakeSignatureValid::assertion());
+        }
+        verify_tls13_signature(message, certificate, signature, &self.algorithms)
+    }
+
+    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
+        self.algorithms.supported_schemes()
+    }
+}

@@ -1,0 +1,24 @@
+-- Format 1. All keys begin with "starlings:":
+--
+--   meta                    hash: format, and for locks run_id, epoch, version, no_grants_before
+--   state:LENGTH:KIND:KEY   hash: owner, number, form, value; LENGTH is that of KIND
+--   keys:KIND               sorted set: the keys that have a value
+--   sessions                sorted set: each session, with the millisecond at which it expires
+--   claims:SESSION          hash: each claim's number, and its keys as MessagePack
+--   locks                   hash: a key after its space (0 or 1), and its session, claim and holder as MessagePack
+--   nodes:CLUSTER           hash: each node's name, and its address and expiry as MessagePack
+--
+-- Ids stay strings, because Lua's numbers have only 53 bits.
+
+local META = 'starlings:meta'
+
+local format = redis.call('HGET', META, 'format')
+if format and format ~= '1' then
+  return redis.error_reply('FORMAT the keys have format ' .. format .. ', which is too new for this build: upgrade this node')
+end
+
+local function millis()
+  local time = redis.call('TIME')
+  return time[1] * 1000 + math.floor(time[2] / 1000)
+end
+

@@ -1,0 +1,186 @@
+//! Saved state and locks. Each operation is one run of a script.
+
+use std::sync::Arc;
+
+use redis::{FromRedisValue, ToRedisArgs};
+use starlings_tables::store::{
+    Acquired, Answer, Claim, ClaimId, DatabaseError, HeldKey, Loaded, LockSpace, Renewal, Renewed,
+    StateChange, StateKey, StateRange, StateWrite, Store, StoredState,
+};
+use starlings_tables::{TableError, Token};
+
+use crate::Redis;
+use crate::link::Link;
+use crate::server::Need;
+
+/// A key after its space, and its session, claim and holder.
+type HeldReply = (String, u64, u64, Vec<u8>);
+
+impl Store for Redis {
+    fn name(&self) -> String {
+        self.inner.name.clone()
+    }
+
+    fn load<'a>(&'a self, key: &'a StateKey) -> Answer<'a, Loaded> {
+        Box::pin(
+            async move { self.on_states(("load", &*key.kind, &*key.key)).await.map(loaded_of) },
+        )
+    }
+
+    fn take_over<'a>(
+        &'a self,
+        key: &'a StateKey,
+        before: Option<u64>,
+        after: u64,
+    ) -> Answer<'a, Loaded> {
+        Box::pin(async move {
+            self.on_states(("take over", &*key.kind, &*key.key, after, before)).await.map(loaded_of)
+        })
+    }
+
+    fn write<'a>(&'a self, write: &'a StateWrite) -> Answer<'a, Option<u64>> {
+        Box::pin(async move {
+            if !write.attachments.is_empty() {
+                return Err(DatabaseError::Rejected(|| TableError::OtherStore));
+            }
+            let (change, state) = match &write.change {
+                StateChange::Save(state) => ("save", Some((state.form, state.bytes.as_slice()))),
+                StateChange::Keep => ("keep", None),
+                StateChange::Remove => ("remove", None),
+                StateChange::RemoveIfEmpty => ("remove if empty", None),
+            };
+            self.on_states((
+                "write",
+                &*write.key.kind,
+                &*write.key.key,
+                write.owner,
+                write.number,
+                change,
+                state,
+            ))
+            .await
+        })
+    }
+
+    fn owners<'a>(&'a self, keys: &'a [StateKey]) -> Answer<'a, Vec<Option<u64>>> {
+        Box::pin(
+            self.on_states((
+                "owners",
+                keys.iter().map(|it| (&*it.kind, &*it.key)).collect::<Vec<_>>(),
+            )),
+        )
+    }
+
+    fn states<'a>(&'a self, range: &'a StateRange) -> Answer<'a, Vec<(String, StoredState)>> {
+        Box::pin(async move {
+            let to = range.to.as_ref().map_or_else(|| "+".to_owned(), |key| format!("({key}"));
+            let states: Vec<(String, u64, Vec<u8>)> = self
+                .on_states(("list", &*range.kind, format!("[{}", range.from), to, range.count))
+                .await?;
+            Ok(states
+                .into_iter()
+                .map(|(key, form, bytes)| (key, StoredState { bytes, form }))
+                .collect())
+        })
+    }
+
+    fn renew<'a>(&'a self, renewal: &'a Renewal) -> Answer<'a, Renewed> {
+        Box::pin(async move {
+            let arguments = (renewal.session, renewal.is_new, renewal.next_claim, &renewal.claims);
+            let need =
+                if renewal.claims.is_empty() { Need::NoEviction } else { Need::SingleServer };
+            let (is_alive, store_id) =
+                self.on_locks(&self.inner.lease_link, need, "renew", arguments).await?;
+            Ok(Renewed { is_alive, store_id })
+        })
+    }
+
+    fn end_session(&self, session: u64) -> Answer<'_, ()> {
+        Box::pin(self.on_locks(&self.inner.lease_link, Need::Nothing, "end", session))
+    }
+
+    fn acquire<'a>(&'a self, claim: &'a Claim) -> Answer<'a, Acquired> {
+        Box::pin(async move {
+            let keys: Vec<_> = claim.keys.iter().map(|key| field_of(claim.space, key)).collect();
+            let arguments = (claim.id.session, claim.id.number, claim.holder.as_slice(), keys);
+            let (outcome, token, held): (String, Option<(u64, u64)>, Option<HeldReply>) =
+                self.on_locks(&self.inner.link, Need::SingleServer, "acquire", arguments).await?;
+            let granted = token.map(|(epoch, version)| Acquired::Granted(Token { epoch, version }));
+            granted.or_else(|| held.map(held_key_of).map(Acquired::Busy)).ok_or_else(|| {
+                DatabaseError::Unavailable(match &*outcome {
+                    "paused" => {
+                        "Redis grants no locks for 11 s after its first use, a restart or a flush"
+                            .to_owned()
+                    }
+                    _ => "the node's session in Redis has ended".to_owned(),
+                })
+            })
+        })
+    }
+
+    fn release(&self, claim: ClaimId) -> Answer<'_, ()> {
+        Box::pin(self.on_locks(
+            &self.inner.link,
+            Need::Nothing,
+            "release",
+            (claim.session, claim.number),
+        ))
+    }
+
+    fn holder<'a>(&'a self, space: LockSpace, key: &'a str) -> Answer<'a, Option<HeldKey>> {
+        Box::pin(async move {
+            let held: Option<HeldReply> = self
+                .on_locks(&self.inner.link, Need::Nothing, "holder", field_of(space, key))
+                .await?;
+            Ok(held.map(held_key_of))
+        })
+    }
+
+    fn held_keys(&self, count: usize) -> Answer<'_, Vec<HeldKey>> {
+        Box::pin(async move {
+            let all: Vec<HeldReply> =
+                self.on_locks(&self.inner.link, Need::Nothing, "list", count).await?;
+            Ok(all.into_iter().map(held_key_of).collect())
+        })
+    }
+}
+
+impl Redis {
+    async fn on_states<T: FromRedisValue>(
+        &self,
+        arguments: impl ToRedisArgs,
+    ) -> Result<T, DatabaseError> {
+        let need = if self.accepts_lost_writes { Need::NoEviction } else { Need::Durability };
+        self.inner.link.run(need, |_| self.inner.scripts.states.arg(arguments)).await
+    }
+
+    async fn on_locks<T: FromRedisValue>(
+        &self,
+        link: &Arc<Link>,
+        need: Need,
+        operation: &str,
+        arguments: impl ToRedisArgs,
+    ) -> Result<T, DatabaseError> {
+        link.run(need, |server| {
+            self.inner.scripts.locks.arg((operation, &server.run_id, arguments))
+        })
+        .await
+    }
+}
+
+fn loaded_of((owner, form, bytes): (Option<u64>, Option<u64>, Option<Vec<u8>>)) -> Loaded {
+    Loaded { owner, state: form.zip(bytes).map(|(form, bytes)| StoredState { bytes, form }) }
+}
+
+fn field_of(space: LockSpace, key: &str) -> String {
+    match space {
+        LockSpace::Locks => format!("0{key}"),
+        LockSpace::Names => format!("1{key}"),
+    }
+}
+
+fn held_key_of((field, session, number, holder): HeldReply) -> HeldKey {
+    let (space, key) = field.split_at_checked(1).unwrap_or_default();
+    let space = if space == "1" { LockSpace::Names } else { LockSpace::Locks };
+    HeldKey { space, key: key.to_owned(), claim: ClaimId { session, number }, holder }
+}

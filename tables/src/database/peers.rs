@@ -1,0 +1,143 @@
+//! Compares a node's store with those of the connected nodes, through their reports `store`.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
+use std::sync::OnceLock;
+
+use starlings_replication::{Cell, Query, ReportError, Reports};
+use starlings_runtime::{Node, NodeId, NodeInstance};
+use tokio::time::sleep;
+
+use super::Database;
+use crate::error::TableError;
+use crate::proto::HEARTBEAT;
+use crate::service::Tables;
+use crate::store::DatabaseError;
+
+/// In how many rounds in a row a difference must be seen. After a restart of the server, the nodes learn its new id one by one.
+const ROUNDS_MIN: u32 = 3;
+
+#[derive(Debug, Default)]
+pub(super) struct Peers {
+    /// Why this node should not be in service.
+    pub(super) finding: Option<DatabaseError>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+enum PeerStore {
+    None,
+    Up {
+        id: String,
+    },
+    /// The peer or its database has not answered.
+    Unknown,
+}
+
+/// Set on a node that keeps states and locks to itself, although this peer has a store.
+#[derive(Default)]
+struct PeerWithStore(OnceLock<NodeId>);
+
+impl Database {
+    /// In each round, asks the peers that are new or do not agree with this node, and one of the others.
+    pub(super) async fn drive_comparison(&self, node: &Node) {
+        let mut stores = BTreeMap::new();
+        let mut rounds = 0;
+        for turn in (0..usize::MAX).cycle() {
+            sleep(HEARTBEAT).await;
+            let own = self.health.lock().renewal.clone().map(|it| it.store_id);
+            let agrees = |store: &PeerStore| match store {
+                PeerStore::None => true,
+                PeerStore::Up { id } => own.as_ref() == Some(id),
+                PeerStore::Unknown => false,
+            };
+            let peers: Vec<_> =
+                node.nodes().iter().filter_map(|it| node.connected_instance(it)).collect();
+            let due = turn.checked_rem(peers.len()).and_then(|index| peers.get(index));
+            stores.retain(|peer, store| peers.contains(peer) && agrees(store) && Some(peer) != due);
+            for peer in peers {
+                if let Entry::Vacant(entry) = stores.entry(peer) {
+                    let store = store_of(node, &entry.key().node).await;
+                    entry.insert(store);
+                }
+            }
+            let finding = match &own {
+                Some(own) => mismatch(node.instance(), own, &stores),
+                None if self.has_session() => None,
+                None => isolation(&stores),
+            };
+            rounds = if finding.is_some() { rounds + 1 } else { 0 };
+            if let Some(error) = finding.as_ref().filter(|_| rounds == ROUNDS_MIN) {
+                tracing::error!(node = %node.name(), %error, "this node cannot use the cluster's saved states and locks");
+            }
+            self.peers.lock().finding = finding.filter(|_| rounds >= ROUNDS_MIN);
+        }
+    }
+}
+
+/// The error if most nodes use another database. In a tie, the node that has run longest is taken to be right.
+fn mismatch(
+    me: &NodeInstance,
+    own: &String,
+    stores: &BTreeMap<NodeInstance, PeerStore>,
+) -> Option<DatabaseError> {
+    let mut users = BTreeMap::from([(own, vec![me])]);
+    for (peer, store) in stores {
+        if let PeerStore::Up { id } = store {
+            users.entry(id).or_default().push(peer);
+        }
+    }
+    let oldest = |nodes: &[&NodeInstance]| nodes.iter().map(|node| node.incarnation).min();
+    let (id, nodes) =
+        users.into_iter().max_by_key(|(_, nodes)| (nodes.len(), Reverse(oldest(nodes))))?;
+    let other = &nodes.first().filter(|_| id != own)?.node;
+    Some(DatabaseError::Misconfigured(format!(
+        "{other} keeps its state in another database than this node: give all nodes the same one"
+    )))
+}
+
+fn isolation(stores: &BTreeMap<NodeInstance, PeerStore>) -> Option<DatabaseError> {
+    let (peer, _) = stores.iter().find(|(_, store)| matches!(store, PeerStore::Up { .. }))?;
+    Some(DatabaseError::Unavailable(format!(
+        "{} reaches it, but this node does not: restore its link, or stop it",
+        peer.node
+    )))
+}
+
+async fn store_of(node: &Node, peer: &NodeId) -> PeerStore {
+    match Reports::of(node).ask(peer, &Query::new("store")).await {
+        Ok(report) => match report.cell(0, "id") {
+            Some(Cell::Text(id)) => PeerStore::Up { id: id.clone() },
+            _ => PeerStore::Unknown,
+        },
+        Err(ReportError::NoReport { .. }) => PeerStore::None,
+        Err(_) => PeerStore::Unknown,
+    }
+}
+
+/// When a node without a store begins to use tables of its own, checks whether its builder lacks the store of its peers.
+pub(crate) fn look_for_stores(tables: &Tables) {
+    let node = tables.node().clone();
+    if tables.database().is_some() || !tables.are_private_in_a_cluster() {
+        return;
+    }
+    tables.driver().spawn(async move {
+        for peer in node.nodes() {
+            if matches!(store_of(&node, &peer).await, PeerStore::Up { .. }) {
+                tracing::error!(node = %node.name(), %peer,
+                    "this node keeps its saved states and locks to itself, but the peer keeps them in a database: call `store` on this node's builder");
+                let _ = node.extension(PeerWithStore::default).0.set(peer);
+                return;
+            }
+        }
+    });
+}
+
+pub(super) fn check_no_store_is_missing(node: &Node) -> Result<(), TableError> {
+    let peer = node.find_extension::<PeerWithStore>().and_then(|it| it.0.get().cloned());
+    peer.map_or(Ok(()), |peer| {
+        Err(TableError::Database(format!(
+            "{peer} has a store, but this node has none: call `store` on its builder"
+        )))
+    })
+}

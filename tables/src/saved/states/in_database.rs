@@ -1,0 +1,114 @@
+//! The operations of [`SavedStates`] on a [store](crate::store).
+
+use std::ops::{Bound, RangeBounds};
+
+use serde::de::DeserializeOwned;
+
+use super::SavedStates;
+use crate::database::{Database, Purpose};
+use crate::error::{TableError, counted};
+use crate::store::{StateChange, StateKey, StateRange, StateWrite, StoredState};
+
+/// The most bytes that one listing loads. Each state counts with its key and some overhead.
+const LISTED_BYTES_MAX: usize = 64 << 20;
+const OVERHEAD_BYTES: usize = 64;
+
+/// The most states in one query.
+const PAGE_MAX: usize = 256;
+
+impl<T: DeserializeOwned> SavedStates<T> {
+    pub(super) async fn get_in(
+        &self,
+        database: &Database,
+        key: &str,
+    ) -> Result<Option<T>, TableError> {
+        let key = self.key_of(key)?;
+        let loaded = database.insist(Purpose::Read, || database.store.load(&key)).await?;
+        loaded.state.map(|state| self.tables.decode_stored(&key, &state)).transpose()
+    }
+
+    /// Takes the state over first, so that a late request cannot remove what an actor has saved since.
+    pub(super) async fn remove_in(
+        &self,
+        database: &Database,
+        key: &str,
+    ) -> Result<bool, TableError> {
+        let key = self.key_of(key)?;
+        loop {
+            let loaded = database.insist(Purpose::Read, || database.store.load(&key)).await?;
+            let (owner, loaded) =
+                database.take_over(self.tables.node(), &key, loaded, |_| Ok(())).await?;
+            let change = StateChange::Remove;
+            match database
+                .write(&StateWrite {
+                    key: key.clone(),
+                    owner,
+                    number: 1,
+                    change,
+                    attachments: Vec::new(),
+                })
+                .await
+            {
+                Err(TableError::Replaced) => {}
+                outcome => return outcome.map(|()| loaded.state.is_some()),
+            }
+        }
+    }
+
+    pub(super) fn range_of<'k>(
+        &self,
+        keys: &impl RangeBounds<&'k str>,
+        count: usize,
+    ) -> Result<StateRange, TableError> {
+        let from = match keys.start_bound() {
+            Bound::Included(key) => (*key).to_owned(),
+            Bound::Excluded(key) => successor(key),
+            Bound::Unbounded => String::new(),
+        };
+        let to = match keys.end_bound() {
+            Bound::Included(key) => Some(successor(key)),
+            Bound::Excluded(key) => Some((*key).to_owned()),
+            Bound::Unbounded => None,
+        };
+        Ok(StateRange { kind: self.stored_kind()?.into(), from, to, count })
+    }
+
+    pub(super) fn decode(
+        &self,
+        (key, state): (String, StoredState),
+    ) -> Result<(String, T), TableError> {
+        let state = self.tables.decode_stored(&self.key_of(&key)?, &state)?;
+        Ok((key, state))
+    }
+
+    fn key_of(&self, key: &str) -> Result<StateKey, TableError> {
+        Ok(StateKey { kind: self.stored_kind()?.into(), key: key.into() })
+    }
+}
+
+pub(super) async fn load(
+    database: &Database,
+    mut range: StateRange,
+) -> Result<Vec<(String, StoredState)>, TableError> {
+    let count = range.count;
+    let mut states = Vec::new();
+    let mut bytes = 0;
+    while states.len() < count {
+        range.count = PAGE_MAX.min(count - states.len());
+        let page = database.insist(Purpose::Read, || database.store.states(&range)).await?;
+        let Some((last, _)) = page.last() else { break };
+        range.from = successor(last);
+        bytes += page
+            .iter()
+            .map(|(key, state)| key.len() + state.bytes.len() + OVERHEAD_BYTES)
+            .sum::<usize>();
+        TableError::check_size(counted::LISTED_BYTES, bytes, LISTED_BYTES_MAX)?;
+        states.extend(page);
+    }
+    Ok(states)
+}
+
+/// The lowest key that is higher than this one.
+fn successor(key: &str) -> String {
+    format!("{key}\0")
+}

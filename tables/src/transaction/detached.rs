@@ -1,0 +1,59 @@
+//! The transactions of an actor whose state is in a database. They only collect changes, and cannot use the tables.
+
+use std::sync::Arc;
+
+use super::Tx;
+use crate::error::{TableError, counted};
+use crate::fetch::{Coverage, Source};
+use crate::proto::View;
+use crate::proto::rows::Rows;
+use crate::proto::wire::Group;
+use crate::service::Tables;
+use crate::store::{Attachment, StoredState};
+use crate::transaction::{TRANSACTION_BYTES_MAX, WRITES_MAX};
+
+#[derive(Default)]
+pub(crate) struct Detached {
+    pub(crate) state: Option<StoredState>,
+    pub(crate) attachments: Vec<Attachment>,
+    bytes: usize,
+}
+
+impl Tables {
+    /// Runs a closure once, on an excerpt that covers no row.
+    pub(crate) fn run_detached<T>(
+        &self,
+        body: impl FnOnce(&mut Tx<'_>) -> Result<T, TableError>,
+    ) -> Result<(T, Detached), TableError> {
+        let view =
+            View { rows: Rows::default(), index: 0, group: Group { family: 0, began: 0, salt: 0 } };
+        let source = Source { view: Arc::new(view), coverage: Some(Coverage::default()) };
+        let mut tx = Tx::new(self, &source);
+        tx.detached = Some(Detached::default());
+        let outcome = body(&mut tx);
+        if !tx.missed.is_empty() || tx.has_writes() {
+            return Err(TableError::OtherStore);
+        }
+        Ok((outcome?, tx.detached.unwrap_or_default()))
+    }
+}
+
+impl Tx<'_> {
+    /// Adds a change of about `bytes` bytes that the node's [store](crate::store) commits together with the actor's state. This is
+    /// for implementations of job stores.
+    ///
+    /// # Errors
+    /// `OtherStore` unless this is the transaction of an actor whose state is in a database, and `TooLarge`.
+    pub fn attach(&mut self, attachment: Attachment, bytes: usize) -> Result<(), TableError> {
+        let detached = self.detached.as_mut().ok_or(TableError::OtherStore)?;
+        TableError::check_size(counted::WRITES, detached.attachments.len() + 1, WRITES_MAX)?;
+        TableError::check_size(
+            counted::TRANSACTION_BYTES,
+            detached.bytes + bytes,
+            TRANSACTION_BYTES_MAX,
+        )?;
+        detached.bytes += bytes;
+        detached.attachments.push(attachment);
+        Ok(())
+    }
+}

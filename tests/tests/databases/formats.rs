@@ -1,0 +1,58 @@
+//! What each released format has stored still opens.
+
+use std::time::Duration;
+
+use starlings::prelude::*;
+use starlings::until;
+use starlings_jobs::prelude::*;
+use starlings_postgres::Postgres;
+use starlings_redis::Redis;
+
+use crate::common::{
+    DEADLINE, Fallible, node_with, node_with_jobs, serve_reminders, serve_tallies, stored, tally,
+};
+use crate::servers::{PostgresServer, Process};
+
+/// The rows of `schema-1.sql` are from a node with the count 7 for the key `a\0b`, a reminder that adds 5 to it, and a paused queue
+/// with a unique job and a cron job.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_database_of_schema_1_opens() -> Fallible {
+    let checksum = Postgres::MIGRATIONS[0]
+        .bytes()
+        .fold(0_u32, |sum, byte| sum.wrapping_mul(31).wrapping_add(byte.into()));
+    assert_eq!(checksum, 3_292_604_978, "a released migration must not change");
+    let Some(server) = PostgresServer::start_empty().await else { return Ok(()) };
+    let client = server.client().await;
+    client.batch_execute(Postgres::MIGRATIONS[0]).await?;
+    client.batch_execute(include_str!("schema-1.sql")).await?;
+    server.store().migrate().await?;
+    let node = node_with_jobs("new@test", &server.store()).await;
+    assert_eq!(stored(&node, "a\0b").await, Some(7));
+    serve_reminders(&node).await;
+    serve_tallies(&node).await;
+    until(DEADLINE, async || stored(&node, "a\0b").await == Some(12)).await?;
+    let queue = node.queue("mail");
+    assert!(queue.cancel_key("welcome").await? && queue.cancel_cron("nightly").await?);
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_redis_of_format_1_opens() -> Fallible {
+    let folder = tempfile::tempdir()?;
+    std::fs::write(folder.path().join("dump.rdb"), include_bytes!("format-1.rdb"))?;
+    let Some(server) = Process::redis(&format!("--dir {}", folder.path().display())).await else {
+        return Ok(());
+    };
+    let node = node_with(
+        "new@test",
+        Redis::new(&format!("redis://{}", server.address))?.accept_lost_writes(),
+    )
+    .await;
+    assert_eq!(
+        node.tables().keyed_states("tallies").first(.., 9).await?,
+        [("a\0b".to_owned(), 7_u64)]
+    );
+    serve_tallies(&node).await;
+    assert_eq!(tally(&node, "a\0b").add(1).timeout(Duration::from_secs(30)).await??, 8);
+    Ok(())
+}

@@ -1,0 +1,16 @@
+//! Postgres and Redis as stores, against real servers that the tests start.
+
+#![cfg(unix)]
+#![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test fails by panicking")]
+
+mod bad_input;
+mod carts;
+mod common;
+mod conformance;
+mod failover;
+mod formats;
+#[path = "../tables/lock_model.rs"]
+mod lock_model;
+mod operating;
+mod servers;
+mod transactions;

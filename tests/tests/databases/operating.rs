@@ -1,0 +1,133 @@
+//! Discovery, health, reports, TLS, restores, and the move from the tables into a database.
+
+use starlings::inspection::Cell;
+use starlings::prelude::*;
+use starlings::until;
+use starlings_postgres::Postgres;
+use starlings_redis::Redis;
+
+use crate::common::{DEADLINE, Fallible, cell, listening, node_with, serve_tallies, stored, tally};
+use crate::servers::{PostgresServer, Process, url};
+
+#[tokio::test(flavor = "multi_thread")]
+async fn nodes_find_each_other_and_notice_one_that_uses_another_database() -> Fallible {
+    let Some(server) = PostgresServer::start().await else { return Ok(()) };
+    let Some(redis_server) = Process::durable_redis().await else { return Ok(()) };
+    let (pg, redis) = (server.store(), Redis::new(&format!("redis://{}", redis_server.address))?);
+    let stray = listening("stray@test")
+        .store(redis.clone())
+        .discover_by(redis.discovery("shop"))
+        .start()
+        .await?;
+    let stranger = listening("stranger@test")
+        .discover_by(pg.discovery("bank"))
+        .discover_by(redis.discovery("bank"))
+        .start()
+        .await?;
+    let a = listening("a@test").store(pg.clone()).discover_by(pg.discovery("shop")).start().await?;
+    let b = listening("b@test").store(pg.clone()).discover_by(pg.discovery("shop"));
+    let b = b.discover_by(redis.discovery("shop")).start().await?;
+    let nodes = [&a, &b, &stray];
+    until(DEADLINE, async || nodes.iter().all(|node| node.nodes().len() == 2)).await?;
+    until(DEADLINE, async || {
+        nodes.map(|node| node.tables().check_ready().is_ok()) == [true, true, false]
+    })
+    .await?;
+    assert!(stray.tables().check_ready().unwrap_err().to_string().contains("in another database"));
+    assert!(stranger.nodes().is_empty());
+
+    let _lock = a.lock(["key"]).await?;
+    assert_eq!(cell(&b, "locks", "node").await, Some("a@test".into()));
+    assert_eq!(
+        cell(&a, "store", "name").await,
+        Some(format!("postgres://{}/postgres", server.address).into())
+    );
+    assert_eq!(cell(&a, "store_gauges", "name").await, Some("dead_job_rows".into()));
+    assert!(matches!(cell(&a, "store", "latency").await, Some(Cell::Time(_))));
+    assert_eq!(cell(&stray, "store", "is_up").await, Some(false.into()));
+    server.kill().await;
+    until(DEADLINE, async || cell(&a, "store", "is_up").await == Some(false.into())).await?;
+    assert!(matches!(cell(&a, "store", "error").await, Some(Cell::Text(_))));
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn states_are_copied_from_the_tables_and_outlast_a_dump_after_which_tokens_still_rise()
+-> Fallible {
+    let Some(server) = PostgresServer::start().await else { return Ok(()) };
+    let (old, new) =
+        (Node::builder("old@test").start().await?, node_with("new@test", server.store()).await);
+    serve_tallies(&old).await;
+    serve_tallies(&new).await;
+    for number in 0..300 {
+        tally(&old, &number.to_string()).add(number).await??;
+    }
+    tally(&new, "7").add(1000).await??;
+    assert_eq!(old.tables().copy_states_to(server.store()).await?, 299);
+    assert_eq!(old.tables().copy_states_to(server.store()).await?, 0);
+    assert_eq!(tally(&new, "7").add(1).await??, 1001);
+    assert_eq!(tally(&new, "8").add(1).await??, 9);
+    assert_eq!(new.tables().keyed_states::<u64>("tallies").range(..).await?.count(), 300);
+
+    let database = url(server.address);
+    server.run("pg_dump", &format!("-d {database} -F c -f dump")).await;
+    let mut token = new.lock(["key"]).await?.token();
+    for _ in 0..3 {
+        token = new.lock(["key"]).await?.token();
+    }
+    server.run("pg_restore", &format!("-d {database} --clean --single-transaction dump")).await;
+    let after = node_with("after@test", server.store()).await;
+    assert!(after.lock(["key"]).await?.token() > token);
+    assert_eq!(stored(&after, "8").await, Some(9));
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn tls_checks_as_much_of_the_certificate_as_the_url_asks_for() -> Fallible {
+    let Some(server) = PostgresServer::start_empty().await else { return Ok(()) };
+    let own = rcgen::generate_simple_self_signed(["localhost".to_owned()])?;
+    let other = rcgen::generate_simple_self_signed(["localhost".to_owned()])?;
+    let (right, wrong) =
+        (server.write("own.pem", &own.cert.pem()), server.write("other.pem", &other.cert.pem()));
+    let key = server.write("own.key", &own.signing_key.serialize_pem());
+    let (right, wrong) = (right.display(), wrong.display());
+    let rules = server.write("rules", "hostssl all all 127.0.0.1/32 md5");
+    server.configure(&format!(
+        "ssl = on\nssl_cert_file = '{right}'\nssl_key_file = '{}'\nhba_file = '{}'",
+        key.display(),
+        rules.display()
+    ));
+    server.kill().await;
+    server.boot().await;
+    for (host, options, refusal) in [
+        ("127.0.0.1", String::new(), None),
+        ("127.0.0.1", "sslmode=require".to_owned(), None),
+        ("127.0.0.1", format!("sslmode=verify-ca&sslrootcert={right}"), None),
+        ("localhost", format!("sslmode=verify-full&sslrootcert={right}&hostaddr=127.0.0.1"), None),
+        ("127.0.0.1", "sslmode=disable".to_owned(), Some("no encryption")),
+        (
+            "127.0.0.1",
+            format!("sslmode=verify-full&sslrootcert={right}"),
+            Some("not valid for name"),
+        ),
+        (
+            "127.0.0.1",
+            format!("sslmode=require&sslrootcert={wrong}"),
+            Some("invalid peer certificate"),
+        ),
+    ] {
+        let url = format!("{}?{options}", url(server.address).replace("127.0.0.1", host));
+        let error = Postgres::new(&url)?.migrate().await.err().map(|error| format!("{error:?}"));
+        let is_expected = |(error, cause): (&String, &str)| {
+            error.starts_with("Misconfigured") && error.contains(cause)
+        };
+        assert!(
+            error
+                .as_ref()
+                .zip(refusal)
+                .map_or_else(|| error.is_none() && refusal.is_none(), is_expected),
+            "{options}: {error:?}"
+        );
+    }
+    Ok(())
+}
