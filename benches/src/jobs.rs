@@ -1,5 +1,6 @@
-//! The command `jobs`: job queues beside Sidekiq and PostgreSQL, with the same durability and concurrency.
+//! The command `jobs`: job queues beside Sidekiq, Graphile Worker and plain SQL, with the same durability and concurrency.
 
+mod graphile;
 mod postgres;
 mod sidekiq;
 
@@ -7,6 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::child::Result;
 use crate::folder::Folder;
+use crate::servers::has_postgres;
 use crate::subjects::queues::{self, Setup};
 
 /// The number of empty jobs that are added, or drained, in one measurement.
@@ -34,8 +36,8 @@ pub struct Figures {
 
 type Measure = fn(&Folder) -> Result<Figures>;
 
-/// Prints the median of each figure.
-pub fn run() -> Result<()> {
+/// Prints the median of each figure, for the subjects whose names contain `filter`.
+pub fn run(filter: &str) -> Result<()> {
     let mut subjects: Vec<(&str, Measure)> = vec![
         ("Starlings, one node, file", |it| {
             queues::measure(it, Setup::File)
@@ -57,13 +59,23 @@ pub fn run() -> Result<()> {
             sidekiq::measure as Measure,
         ),
         (
+            "Starlings on PostgreSQL",
+            has_postgres(),
+            queues::measure_on_postgres,
+        ),
+        (
+            "Graphile Worker on PostgreSQL",
+            graphile::is_installed(),
+            graphile::measure,
+        ),
+        (
             "PostgreSQL, single claims",
-            postgres::is_installed(),
+            has_postgres(),
             postgres::measure_singly,
         ),
         (
             "PostgreSQL, batches",
-            postgres::is_installed(),
+            has_postgres(),
             postgres::measure_batches,
         ),
     ] {
@@ -72,6 +84,7 @@ pub fn run() -> Result<()> {
             false => eprintln!("{name} is not installed, and is left out"),
         }
     }
+    subjects.retain(|(name, _)| name.contains(filter));
     let mut results = vec![Vec::new(); subjects.len()];
     for _ in 0..ROUNDS {
         for ((name, measure), rounds) in subjects.iter().zip(&mut results) {
@@ -105,21 +118,4 @@ pub fn run() -> Result<()> {
 pub fn median(mut values: Vec<f64>) -> Option<f64> {
     values.sort_by(f64::total_cmp);
     values.get(values.len() / 2).copied()
-}
-
-/// Runs a program to its end, and returns its output.
-fn output_of(command: &mut std::process::Command) -> Result<String> {
-    let output = command.output()?;
-    if !output.status.success() {
-        return Err(format!("{command:?}: {}", String::from_utf8_lossy(&output.stderr)).into());
-    }
-    Ok(String::from_utf8(output.stdout)?)
-}
-
-/// Returns a port on the loopback interface that was free a moment ago.
-fn free_port() -> Result<String> {
-    Ok(std::net::TcpListener::bind("127.0.0.1:0")?
-        .local_addr()?
-        .port()
-        .to_string())
 }

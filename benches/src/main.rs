@@ -1,16 +1,18 @@
 //! Benchmarks that compare Starlings with other actor systems and with a bare tokio baseline, interleaved in one run.
 //!
 //! Without a command, the program runs all workloads. `large-tables` measures the maintenance of a large table,
-//! and `jobs` compares job queues.
-//! `measure` and `serve` are for the processes that the program starts.
+//! `jobs` compares job queues, and `databases` measures the stores in Postgres and Redis.
+//! `measure`, `serve` and `active-states` are for the processes that the program starts.
 
 mod child;
 mod cost;
+mod databases;
 mod figure;
 mod folder;
 mod harness;
 mod jobs;
 mod report;
+mod servers;
 mod subjects;
 mod under_bulk;
 mod workload;
@@ -23,7 +25,8 @@ use workload::{WORKLOADS, Workload};
 
 const USAGE: &str = "usage: starlings-benches [--only NAME,..] [--subjects NAME,..] [--before PROGRAM] [--rounds COUNT] [--json] [--quick]
        starlings-benches large-tables [--rows COUNT]
-       starlings-benches jobs";
+       starlings-benches jobs [PART_OF_A_SUBJECT]
+       starlings-benches databases";
 
 /// Precedes the names of all workloads in an error. `--before` finds the workloads of other builds by this text.
 const NO_SUCH_WORKLOAD: &str = "no such workload; there are: ";
@@ -35,7 +38,10 @@ fn main() -> ExitCode {
         ["measure", bench, subject, count] => measure(bench, subject, count).map(|()| true),
         ["serve", subject] => serve(subject, "").map(|()| true),
         ["serve", subject, name] => serve(subject, name).map(|()| true),
-        ["jobs"] => jobs::run().map(|()| true),
+        ["jobs"] => jobs::run("").map(|()| true),
+        ["jobs", filter] => jobs::run(filter).map(|()| true),
+        ["databases"] => databases::run().map(|()| true),
+        ["active-states", url] => databases::active_states(url).map(|()| true),
         ["large-tables"] => large_tables::run(large_tables::ROWS_DEFAULT).map(|()| true),
         ["large-tables", "--rows", count] => run_large_tables(count).map(|()| true),
         _ => Options::parse(&args).and_then(|options| run(&options)),

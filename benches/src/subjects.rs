@@ -149,7 +149,7 @@ fn cpu_micros() -> Result<f64> {
 }
 
 /// The resident memory of this process.
-fn resident_bytes() -> Result<u64> {
+pub fn resident_bytes() -> Result<u64> {
     /// The page size on all machines that these benchmarks run on.
     const PAGE_BYTES: u64 = 4096;
     let statm = std::fs::read_to_string("/proc/self/statm")?;

@@ -1,34 +1,20 @@
 //! Sidekiq, on a Redis that syncs its append-only file before each reply. `benches/jobs/sidekiq.rb` takes the measurements.
 
-use std::process::{Command, Stdio};
+use std::process::Command;
 
-use super::{CALLERS, Figures, IDLE_JOBS, JOBS, SLOTS, free_port, output_of};
+use super::{CALLERS, Figures, IDLE_JOBS, JOBS, SLOTS};
 use crate::child::Result;
 use crate::folder::Folder;
+use crate::servers::{RedisServer, has_program, output_of};
 
 const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/jobs/sidekiq.rb");
 
 pub fn is_installed() -> bool {
-    ["sidekiq", "redis-server"]
-        .iter()
-        .all(|it| output_of(Command::new(it).arg("--version")).is_ok())
+    has_program("sidekiq") && has_program("redis-server")
 }
 
 pub fn measure(folder: &Folder) -> Result<Figures> {
-    let port = free_port()?;
-    let mut redis = Command::new("redis-server")
-        .args(["--bind", "127.0.0.1", "--port", &port, "--save", ""])
-        .args(["--appendonly", "yes", "--appendfsync", "always"])
-        .current_dir(folder.path())
-        .stdout(Stdio::null())
-        .spawn()?;
-    let figures = measure_on(&port);
-    redis.kill()?;
-    redis.wait()?;
-    figures
-}
-
-fn measure_on(port: &str) -> Result<Figures> {
+    let redis = RedisServer::start(folder.path())?;
     let run = |task: &str, count: u32, concurrency: u32| -> Result<f64> {
         let mut sidekiq = Command::new("sidekiq");
         sidekiq.args([
@@ -37,7 +23,7 @@ fn measure_on(port: &str) -> Result<Figures> {
             "--concurrency",
             &concurrency.to_string(),
         ]);
-        sidekiq.env("REDIS_URL", format!("redis://127.0.0.1:{port}"));
+        sidekiq.env("REDIS_URL", redis.url());
         let output = output_of(sidekiq.env("TASK", task).env("COUNT", count.to_string()))?;
         Ok(output
             .lines()

@@ -6,6 +6,7 @@ use starlings::NodeBuilder;
 use starlings::inspection::{Cell, Query};
 use starlings::prelude::*;
 use starlings_jobs::prelude::*;
+use starlings_postgres::Postgres;
 use tokio::sync::watch;
 use tokio::time::sleep;
 
@@ -14,6 +15,7 @@ use super::tables::VOTERS;
 use crate::child::{self, by_all, check, rate};
 use crate::folder::Folder;
 use crate::jobs::{CALLERS, Figures, IDLE_JOBS, JOBS, SLOTS, median};
+use crate::servers::PostgresServer;
 
 const QUEUE: &str = "work";
 const DELAYED_JOBS: u32 = 1_000_000;
@@ -73,14 +75,42 @@ pub fn measure(folder: &Folder, setup: Setup) -> child::Result<Figures> {
     })
 }
 
+pub fn measure_on_postgres(folder: &Folder) -> child::Result<Figures> {
+    let server = PostgresServer::start(folder.path())?;
+    let pg = Postgres::new(&server.url())?;
+    child::run(async move {
+        pg.migrate().await?;
+        let node = Node::builder(VOTERS[0])
+            .store(pg.clone())
+            .jobs_in(pg)
+            .start()
+            .await?;
+        let figures = measure_on(&node, 0).await;
+        node.shutdown().await;
+        figures
+    })
+}
+
 async fn measure_on(node: &Node, delayed: u32) -> child::Result<Figures> {
     node.tables().all_voters_ready().await?;
     Supervisor::one_for_one()
         .child(Queue::new(QUEUE).into_child())
         .start(node)
         .await?;
-    add_in_bulk(node, delayed, Duration::from_hours(24)).await?;
+    add_delayed(node, delayed).await?;
 
+    let added_per_s = add_singly(node).await?;
+    let with_few_slots = drain(node, SLOTS[0], delayed).await?;
+    add_singly(node).await?;
+    let drained_per_s = [with_few_slots, drain(node, SLOTS[1], delayed).await?];
+    Ok(Figures {
+        added_per_s,
+        drained_per_s,
+        idle_ms: idle_ms(node).await?,
+    })
+}
+
+async fn add_singly(node: &Node) -> child::Result<f64> {
     let start = Instant::now();
     let add = |count| {
         let queue = node.queue(QUEUE);
@@ -91,23 +121,14 @@ async fn measure_on(node: &Node, delayed: u32) -> child::Result<Figures> {
             Ok(count)
         }
     };
-    let added_per_s = rate(by_all(CALLERS.into(), JOBS.into(), add).await?, start);
-
-    let with_few_slots = drain(node, SLOTS[0], delayed).await?;
-    add_in_bulk(node, JOBS, Duration::ZERO).await?;
-    let drained_per_s = [with_few_slots, drain(node, SLOTS[1], delayed).await?];
-    Ok(Figures {
-        added_per_s,
-        drained_per_s,
-        idle_ms: idle_ms(node).await?,
-    })
+    Ok(rate(by_all(CALLERS.into(), JOBS.into(), add).await?, start))
 }
 
-async fn add_in_bulk(node: &Node, count: u32, delay: Duration) -> child::Result<()> {
+async fn add_delayed(node: &Node, count: u32) -> child::Result<()> {
     let queue = node.queue(QUEUE);
     for _ in 0..count / 1000 {
         let jobs: Vec<_> = (0..1000)
-            .map(|number| queue.add(empty, number).after(delay))
+            .map(|number| queue.add(empty, number).after(Duration::from_hours(24)))
             .collect();
         let adding =
             node.transaction(|tx| jobs.iter().try_for_each(|job| tx.enqueue(job).map(drop)));
