@@ -146,6 +146,8 @@ fn no_supervisor_gives_up_in_outages_that_follow_each_other_closely() {
         for node in &nodes {
             let child = spec::<Fragile>(()).cluster_name("fragile");
             supervisors.push(Supervisor::one_for_one().child(child).start(node).await?);
+            // An owner yields only to candidates that it has heard of.
+            sleep(Duration::from_secs(1)).await;
         }
         for _ in 0..4 {
             for (is_broken, seconds) in [(true, 3), (false, 15)] {
