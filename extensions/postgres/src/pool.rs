@@ -33,6 +33,7 @@ struct Shared {
     /// Fewer than `permits`, so that statements that wait for the row of a job delay neither plain saves nor dispatchers.
     job_permits: Semaphore,
     /// Fewer still, so that a burst of the program's changes of queues does not delay the saves that have jobs.
+    #[cfg(feature = "jobs")]
     change_permits: Semaphore,
     /// One cleanup at a time, so that a renewal of the lease never waits for more.
     cleanup_permit: Semaphore,
@@ -53,6 +54,7 @@ struct Statement {
 enum Kind {
     Plain,
     SaveWithJobs,
+    #[cfg(feature = "jobs")]
     QueueChange,
 }
 
@@ -71,6 +73,7 @@ impl Pool {
             settings: Arc::clone(settings),
             permits: Semaphore::new(size),
             job_permits: Semaphore::new(fewer_than(size)),
+            #[cfg(feature = "jobs")]
             change_permits: Semaphore::new(fewer_than(fewer_than(size))),
             cleanup_permit: Semaphore::new(1),
             idle: Mutex::default(),
@@ -162,6 +165,7 @@ impl Shared {
         let limits: &[&Semaphore] = match kind {
             Kind::Plain => &[&self.permits],
             Kind::SaveWithJobs => &[&self.job_permits, &self.permits],
+            #[cfg(feature = "jobs")]
             Kind::QueueChange => &[&self.change_permits, &self.job_permits, &self.permits],
         };
         let mut permits = Vec::new();
