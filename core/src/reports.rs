@@ -2,18 +2,19 @@
 
 mod actor;
 mod actors;
+mod doing;
+mod events;
 mod fallback;
+mod problems;
 mod process;
+mod timings;
 mod trees;
 pub(crate) mod walk;
 
 use starlings_replication::{Cell, Holding, Query, Report, ReportError, Reports, Services};
-use starlings_runtime::service::Entry;
 use starlings_runtime::{CallError, ChildSpec, Node, NodeId};
 
 const SERVICES: &[&str] = &["service", "version", "own", "copied", "behind"];
-const EVENTS: &[&str] = &["ago", "topic", "kind", "about", "pid", "why"];
-const TOTALS: &[&str] = &["topic", "kind", "count"];
 
 /// Adds the reports about actors to a node, and returns the child specs of the actors that answer other nodes.
 pub(crate) fn install(node: &Node) -> Vec<ChildSpec> {
@@ -35,26 +36,14 @@ fn add(node: &Node) {
     actor::add(&reports);
     actors::add(&reports);
     trees::add(&reports);
+    doing::add(&reports);
+    events::add(&reports);
+    problems::add(&reports);
+    timings::add(&reports);
     reports.add_blocking("services", SERVICES, |node, rows| {
         for held in Services::of(node).holdings() {
             rows.push(service_row(held));
         }
-    });
-    reports.add("events", EVENTS, async |node, mut rows| {
-        let home = starlings_replication::home(&node);
-        for (topic, Entry { at, kind, about, serial, why }) in node.journal().entries() {
-            let text = |text: String| (!text.is_empty()).then_some(text).into();
-            let ago = at.elapsed().into();
-            let pid = serial.map(|it| home.sibling(it)).into();
-            rows.push([ago, topic.name().into(), kind.into(), text(about), pid, text(why)]);
-        }
-        rows
-    });
-    reports.add("totals", TOTALS, async |node, mut rows| {
-        for (topic, kind, count) in node.journal().counts() {
-            rows.push([topic.name().into(), kind.into(), count.into()]);
-        }
-        rows
     });
 }
 
@@ -67,6 +56,11 @@ pub(crate) async fn ask(node: &Node, of: &NodeId, query: Query) -> Result<Report
         }
         answer => answer,
     }
+}
+
+/// Returns an empty cell for an empty text.
+fn text_cell(text: impl Into<String>) -> Cell {
+    Some(text.into()).filter(|text| !text.is_empty()).into()
 }
 
 /// The shell parses the cell `behind`, so its format must not change.

@@ -6,7 +6,8 @@
 //! the registry, the caches and the bound socket.
 
 use starlings_replication::Services;
-use starlings_runtime::{ExitReason, Monitor, Node, Supervisor, SupervisorSpec};
+use starlings_runtime::service::Problem;
+use starlings_runtime::{ExitReason, Monitor, Node, Supervisor, SupervisorSpec, report_error};
 
 use crate::LOG_TARGET;
 use crate::builder::{PartsConfig, StartNodeError};
@@ -87,7 +88,9 @@ async fn start(node: &Node, config: PartsConfig) -> Result<(), StartNodeError> {
 async fn shut_down_with(node: Node, system: Monitor) {
     let down = system.await;
     if down.reason != ExitReason::Shutdown && !node.is_leaving() {
-        tracing::error!(target: LOG_TARGET, node = %node.name(), reason = %down.reason, "shutting the node down: its system services have failed");
+        report_error!(node, Problem::error("ServicesFailed", SYSTEM, &down.reason),
+            "shutting the node down: its system services have failed",
+            target: LOG_TARGET, node = %node.name(), reason = %down.reason);
     }
     node.shutdown().await;
 }

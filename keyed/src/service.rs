@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
+use starlings_runtime::service::Problem;
 use starlings_registry::proto::names::BACKLOGS_SINCE;
 use starlings_registry::{Key, log_dropped};
 use starlings_replication::{Driver, Effects, Service};
@@ -36,8 +37,9 @@ impl Effects<State> for Kinds {
         match event {
             Event::Shaped(kind, shape) => {
                 if let Some(Err(why)) = &shape {
-                    tracing::error!(node = %node.name(), kind = %Escaped(&kind), %why,
-                        "two nodes declare the same keyed actor type differently: use the same actor and `shards` on all nodes; the node that declared it later will stop hosting it, and its actors are unreachable for a few seconds until then");
+                    starlings_runtime::report_error!(node, Problem::error("KeyedMismatch", kind.as_str(), why),
+                        "two nodes declare the same keyed actor type differently: use the same actor and `shards` on all nodes; the node that declared it later will stop hosting it, and its actors are unreachable for a few seconds until then",
+                        node = %node.name(), kind = %Escaped(&kind), %why);
                 }
                 self.routes(&kind).set_shape(shape);
             }

@@ -6,7 +6,7 @@ use std::pin::pin;
 use std::task::Poll;
 use std::time::Duration;
 
-use starlings_runtime::service::{Address, Need, Retry};
+use starlings_runtime::service::{Address, Need, Problem, Retry};
 use starlings_runtime::{Call, CallError, CastError, Node, Pid, RefError, Remote};
 use tokio::task::coop::consume_budget;
 use tokio::time::{Instant, timeout_at};
@@ -64,9 +64,12 @@ impl<A: Remote> ViaKey<A> {
         let mut deadline = Deadline::default();
         let mut retry = Retry::default();
         loop {
-            let pid = self.started(&mut deadline).await?;
-            match call(&pid).await {
-                Err(CallError::NoProc) => self.on_refused(&pid, &mut retry, &mut deadline).await?,
+            let pid = self.started(&mut deadline).await.inspect_err(|it| self.report(it))?;
+            match call(&pid).retried_after_no_proc().await {
+                Err(CallError::NoProc) => {
+                    let retried = self.on_refused(&pid, &mut retry, &mut deadline).await;
+                    retried.inspect_err(|it| self.report(it))?;
+                }
                 answer => return Ok(answer?),
             }
         }
@@ -194,6 +197,12 @@ impl<A: Remote> ViaKey<A> {
             Ok(Some(Err(RefError::Start(error)))) => Err(KeyedError::Start(error)),
             Ok(Some(Err(_)) | None) | Err(_) => Err(self.unavailable()),
         }
+    }
+
+    /// Counts a call that has reached no instance.
+    fn report(&self, error: &KeyedError) {
+        let why = format_args!("{}/{}: {error}", self.kind.name(), self.address.key());
+        self.kind.node().report_problem(Problem::failed_call(error.kind(), A::NAME, &why));
     }
 
     fn unavailable(&self) -> KeyedError {

@@ -26,7 +26,7 @@ const TTL_MAX: Duration = Duration::from_secs(120);
 /// The timeout of a request. The queried node itself gives up after 5 s.
 const ASK_TIME_MAX: Duration = Duration::from_secs(6);
 
-/// Most cached answers; beyond this, the least recently used is evicted. A page needs about eight for each node.
+/// Most cached answers; beyond this, the least recently used is evicted. A page needs about twelve for each node.
 const ANSWERS_MAX: usize = 4096;
 
 #[derive(Debug)]

@@ -13,7 +13,8 @@ use parking_lot::Mutex;
 use prometheus_client::metrics::histogram::Histogram;
 use starlings::inspection::Escaped;
 use starlings::{Node, NodeExt as _};
-use tokio::time::{Instant, timeout};
+use tokio::sync::watch;
+use tokio::time::{Instant, timeout_at};
 
 /// How long the program may block all its threads and still count as alive. This is generous because a restart loses
 /// its state.
@@ -37,11 +38,13 @@ pub(crate) struct Probes {
     pub(crate) live_within: Duration,
 }
 
-/// A health check that the program supplied. The lock admits one call at a time, so a hung check occupies only one
-/// thread.
+/// A health check that the program supplied. Probes that overlap share one call of it, so they do not wait for each
+/// other, and a hung check occupies only one thread.
 pub(crate) struct Check {
     name: String,
-    holds: Arc<tokio::sync::Mutex<Box<dyn Fn() -> bool + Send + Sync>>>,
+    holds: Arc<dyn Fn() -> bool + Send + Sync>,
+    /// The result of the latest call. Its sender is dropped when that call returns or panics.
+    latest: Mutex<Option<watch::Receiver<Option<bool>>>>,
 }
 
 #[derive(Debug)]
@@ -59,25 +62,34 @@ pub(crate) struct Health {
 
 impl Check {
     pub(crate) fn new(name: &str, holds: impl Fn() -> bool + Send + Sync + 'static) -> Self {
-        Self { name: name.to_owned(), holds: Arc::new(tokio::sync::Mutex::new(Box::new(holds))) }
+        Self { name: name.to_owned(), holds: Arc::new(holds), latest: Mutex::default() }
     }
 
-    /// Starts the check, and returns a future of its outcome.
+    /// Starts the check unless it is running, and returns a future of its outcome.
     fn start(&self) -> impl Future<Output = Result<(), String>> {
-        let holds = Arc::clone(&self.holds);
-        let outcome = tokio::spawn(timeout(CHECK_TIME_MAX, async move {
-            let holds = holds.lock_owned().await;
-            tokio::task::spawn_blocking(move || holds.as_ref()()).await
-        }));
+        let mut result = self.join_or_call();
+        let deadline = Instant::now() + CHECK_TIME_MAX;
         async move {
-            let why = match outcome.await {
-                Ok(Ok(Ok(true))) => return Ok(()),
-                Ok(Ok(Ok(false))) => "has failed",
-                Ok(Ok(Err(_))) | Err(_) => "has panicked",
-                Ok(Err(_)) => "did not finish in time",
+            let why = match timeout_at(deadline, result.wait_for(Option::is_some)).await {
+                Ok(Ok(holds)) if *holds == Some(true) => return Ok(()),
+                Ok(Ok(_)) => "has failed",
+                Ok(Err(_)) => "has panicked",
+                Err(_) => "did not finish in time",
             };
             Err(format!("the health check \"{}\" {why}", Escaped(&self.name)))
         }
+    }
+
+    fn join_or_call(&self) -> watch::Receiver<Option<bool>> {
+        let mut latest = self.latest.lock();
+        latest.take_if(|result| result.borrow().is_some() || result.has_changed().is_err());
+        let call = || {
+            let (sender, result) = watch::channel(None);
+            let holds = Arc::clone(&self.holds);
+            tokio::task::spawn_blocking(move || sender.send_replace(Some(holds())));
+            result
+        };
+        latest.get_or_insert_with(call).clone()
     }
 }
 

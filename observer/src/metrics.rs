@@ -1,6 +1,9 @@
 //! The metrics of this node, which are columns of its reports under Prometheus-style names.
 //!
-//! No label holds a pid, a peer, a registered name or the text of a reason, so the number of series stays small.
+//! No label holds a pid, a key, a registered name or the text of a reason, so the number of series stays small.
+
+mod catalog;
+mod timings;
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -11,8 +14,10 @@ use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{DescriptorEncoder, NoLabelSet, prometheus_text};
 use prometheus_client::metrics::MetricType;
 use prometheus_client::registry::Registry;
-use starlings::inspection::{Cell, Query, Report, ReportError};
+use starlings::inspection::{Cell, Escaped, Query, Report, ReportError};
 
+use self::catalog::Aggregation::{By, Greatest, Labelled, Sum, Topic, Unless};
+use self::catalog::{KINDS, METRICS, Metric};
 use crate::answers::Answers;
 use crate::health::Health;
 
@@ -25,99 +30,6 @@ const ROWS_MAX: usize = 10_000;
 /// How long a scrape waits for the reports, which themselves time out after 5 s.
 const WAIT_MAX: Duration = Duration::from_secs(6);
 
-/// A metric. One whose name ends in `_total` is a counter.
-#[derive(Debug)]
-struct Metric {
-    name: &'static str,
-    report: &'static str,
-    column: &'static str,
-    aggregation: Aggregation,
-    help: &'static str,
-}
-
-/// How the rows of a report become series.
-#[derive(Debug, Clone, Copy)]
-enum Aggregation {
-    Sum,
-    Greatest,
-    /// The sum over the rows in which this column is false.
-    Unless(&'static str),
-    /// One series for each distinct text in this column. The column's name is the label.
-    By(&'static str),
-    /// For the report `totals`: one series for each kind of this topic, with the label `kind`.
-    Topic(&'static str),
-}
-
-use Aggregation::{By, Greatest, Sum, Topic, Unless};
-
-macro_rules! metrics {
-    ($($name:literal = $report:literal $column:literal $rows:expr, $help:literal;)*) => {
-        &[$(Metric { name: $name, report: $report, column: $column, aggregation: $rows, help: $help }),*]
-    };
-}
-
-#[rustfmt::skip]
-const METRICS: &[Metric] = metrics! {
-    "starlings_actors" = "types" "actors" By("type"), "Actors that are alive.";
-    "starlings_actors_spawned_total" = "node" "spawned" Sum, "Actors that were started.";
-    "starlings_actors_ended_total" = "node" "exited" Sum, "Actors that have exited, for any reason.";
-    "starlings_actors_failed_total" = "totals" "count" Topic("failures"), "Actors that have exited abnormally.";
-    "starlings_actor_busy_seconds" = "types" "busy" Greatest, "The longest time that any actor has spent so far on the message that it is handling now.";
-    "starlings_child_events_total" = "totals" "count" Topic("children"), "Supervision events, by kind: a child failed, restarted or did not start, or a supervisor gave up.";
-    "starlings_messages_handled_total" = "node" "messages" Sum, "Messages that actors have handled. Each actor adds to this counter after every 64 messages, and when the actor exits.";
-    "starlings_messages_refused_total" = "node" "refused" Sum, "Casts from other nodes that were dropped because they could not be decoded or the mailbox was full.";
-    "starlings_messages_undeliverable_total" = "node" "undeliverable" Sum, "Casts from other nodes that were dropped because the receiving actor had exited.";
-    "starlings_mailbox_overflows_total" = "node" "overflows" Sum, "Messages that arrived when the receiver's mailbox was full.";
-    "starlings_calls_given_up_total" = "node" "given_up" Sum, "Calls that were not handled because the caller had already stopped waiting for the reply.";
-    "starlings_mailbox_messages" = "types" "mailbox" By("type"), "Messages waiting in mailboxes.";
-    "starlings_mailbox_bytes" = "types" "bytes" Sum, "Size of the messages waiting in mailboxes. For messages sent on this node, heap allocations are not counted.";
-    "starlings_mailbox_oldest_seconds" = "types" "oldest" Greatest, "How long the oldest message in any mailbox has been waiting.";
-    "starlings_peers" = "node" "peers" Sum, "Connected nodes that are not hidden.";
-    "starlings_session_events_total" = "totals" "count" Topic("sessions"), "Sessions with other nodes that were opened or closed. Closed sessions are counted by reason.";
-    "starlings_connections_refused_total" = "node" "refused_connections" Sum, "Incoming connections that were rejected.";
-    "starlings_sent_bytes_total" = "lanes" "sent" By("lane"), "Bytes that were written to other nodes.";
-    "starlings_received_bytes_total" = "lanes" "received" By("lane"), "Bytes that were read from other nodes.";
-    "starlings_sent_messages_total" = "lanes" "messages" By("lane"), "Messages, replies and signals sent to other nodes.";
-    "starlings_queued_bytes" = "lanes" "queued" By("lane"), "Bytes waiting to be written to other nodes.";
-    "starlings_answers_awaited" = "node" "awaited" Sum, "Calls, spawns and remote function calls that other nodes have not answered yet.";
-    "starlings_timers" = "node" "timers" Sum, "Timers that are currently pending.";
-    "starlings_name_events_total" = "totals" "count" Topic("names"), "Cluster name events, by kind: a supervisor started a singleton, a name moved to another actor, an actor lost a name conflict, or a strong name was not granted.";
-    "starlings_service_facts" = "services" "own" By("service"), "Names, group memberships and cache entries that originate from this node.";
-    "starlings_cache_entries" = "caches" "entries" By("cache"), "Entries of a cache on this node.";
-    "starlings_cache_bytes" = "caches" "bytes" By("cache"), "Size of a cache's keys and values on this node, plus 64 bytes per entry.";
-    "starlings_table_rows" = "tables" "rows" By("table"), "Rows of a table on this node.";
-    "starlings_table_bytes" = "tables" "bytes" By("table"), "Size of a table's keys and values on this node.";
-    "starlings_tables_leaders" = "voters" "leads" Sum, "1 if this node knows the current leader of the tables' Raft group, otherwise 0.";
-    "starlings_tables_voters_down" = "voters" "votes" Unless("is_up"), "Voting members of the tables' Raft group that are disconnected from this node or not participating.";
-    "starlings_tables_voters_missing" = "voters" "is_listed" Unless("votes"), "Nodes that are configured as voters, but are not currently voting members of the Raft group.";
-    "starlings_store_up" = "store" "is_up" By("name"), "1 if this node's database answers and is the one that the cluster uses, otherwise 0.";
-    "starlings_store_latency_seconds" = "store" "latency" By("name"), "How long the database took for the latest renewal of this node's lease.";
-    "starlings_store_operations_total" = "store" "operations" By("name"), "Operations on saved state and locks that were sent to the database.";
-    "starlings_store_failures_total" = "store" "failures" By("name"), "Operations on the database that have failed, including those that were retried.";
-    "starlings_store_busy_seconds_total" = "store" "busy" By("name"), "The sum of the durations of all operations on the database.";
-    "starlings_store_gauge" = "store_gauges" "value" By("name"), "Figures about the database's health, such as its dead rows and its oldest transaction.";
-    "starlings_jobs_waiting" = "queues" "waiting" By("queue"), "Jobs that wait for their due time or for a worker. Every node that runs the queue reports the same jobs.";
-    "starlings_jobs_running" = "queues" "running" By("queue"), "Jobs that are running, in the whole cluster.";
-    "starlings_jobs_dead" = "queues" "dead" By("queue"), "Jobs that have failed too often, and run again only when they are retried by hand.";
-    "starlings_jobs_lag_seconds" = "queues" "lag" By("queue"), "How long the oldest due job has been waiting.";
-    "starlings_jobs_paused" = "queues" "is_paused" By("queue"), "1 if the queue is paused, otherwise 0.";
-    "starlings_jobs_succeeded_total" = "dispatchers" "succeeded" By("name"), "Attempts that have succeeded since this node began to dispatch the queue or pool.";
-    "starlings_jobs_failed_total" = "dispatchers" "failed" By("name"), "Attempts that have failed since this node began to dispatch the queue or pool.";
-    "starlings_job_workers" = "dispatchers" "workers" By("name"), "Connected workers of a queue or pool that this node dispatches.";
-    "starlings_job_workers_lost_total" = "dispatchers" "workers_lost" By("name"), "Workers that were lost while they ran jobs.";
-    "starlings_process_resident_memory_bytes" = "node" "resident" Sum, "Resident memory of the process.";
-    "starlings_process_cpu_seconds_total" = "node" "cpu" Sum, "CPU time used by the process.";
-    "starlings_uptime_seconds" = "node" "uptime" Sum, "Time since the node started.";
-};
-
-/// Kinds whose series start at 0, because Prometheus' `increase` misses the first increment of a new series.
-const KINDS: &[(&str, &[&str])] = &[
-    ("failures", &["Panic", "Error", "Killed"]),
-    ("children", &["Failed", "Restarted", "NotStarted", "GaveUp"]),
-    ("sessions", &["Up", "Shutdown", "Closed", "HeartbeatTimeout", "Overflow", "ProtocolError"]),
-    ("names", &["Taken", "Moved", "Conflict", "NotGranted"]),
-];
-
 /// What one scrape has read.
 #[derive(Debug)]
 struct Scrape {
@@ -129,10 +41,8 @@ struct Scrape {
 pub(crate) async fn text(answers: &Answers, health: &Health) -> String {
     let me = answers.node().name();
     let mut asked = BTreeMap::new();
-    for Metric { report, .. } in METRICS {
-        asked
-            .entry(*report)
-            .or_insert_with(|| answers.ask(me, Query::new(*report).limit(ROWS_MAX)));
+    for report in METRICS.iter().map(|metric| metric.report).chain([timings::REPORT]) {
+        asked.entry(report).or_insert_with(|| answers.ask(me, Query::new(report).limit(ROWS_MAX)));
     }
     let mut reports = BTreeMap::new();
     let mut failed = 0;
@@ -187,7 +97,7 @@ impl Collector for Scrape {
                 encode_metric(&mut encoder, metric.name, metric.help, &series)?;
             }
         }
-        Ok(())
+        self.reports.get(timings::REPORT).map_or(Ok(()), |it| timings::encode(&mut encoder, it))
     }
 }
 
@@ -204,7 +114,7 @@ fn encode_metric(
     let kind = if counter.is_some() { MetricType::Counter } else { MetricType::Gauge };
     let mut family = encoder.encode_descriptor(counter.unwrap_or(name), help, None, kind)?;
     for (label, value) in all {
-        let labels = Vec::from_iter(*label);
+        let labels = Vec::from_iter(label.map(|(name, text)| (name, label_value(text))));
         let mut series = family.encode_family(&labels)?;
         match counter {
             Some(_) => series.encode_counter::<NoLabelSet, _, f64>(value, None)?,
@@ -232,6 +142,9 @@ impl Metric {
                 return vec![(None, rows.filter_map(|(value, _)| value).fold(0.0, |a, b| a + b))];
             }
             By(column) => (column, texts(column).zip(values).collect::<Vec<_>>()),
+            Labelled { column, label } => {
+                (label, texts(column).zip(values).filter(|(_, value)| value.is_some()).collect())
+            }
             Topic(topic) => {
                 let usual =
                     KINDS.iter().filter(|(of, _)| *of == topic).flat_map(|(_, kinds)| *kinds);
@@ -248,6 +161,11 @@ impl Metric {
         }
         series.into_iter().map(|(text, value)| (Some((label, text)), value)).collect()
     }
+}
+
+/// Escapes control characters, which would reach the terminal of someone who runs `curl`.
+fn label_value(text: &str) -> String {
+    if text.contains(char::is_control) { Escaped(text).to_string() } else { text.to_owned() }
 }
 
 fn number(cell: &Cell) -> Option<f64> {

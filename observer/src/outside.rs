@@ -11,7 +11,7 @@ use starlings::inspection::{Query, peers_in};
 use starlings::{DownReason, NodeEvent, NodeExt as _, NodeId};
 use tokio::sync::broadcast::error::RecvError;
 use tokio::task::JoinSet;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
 
 use crate::answers::Answers;
 
@@ -104,12 +104,10 @@ impl Outside {
         self.0.lock().retain(|_, heard| known.is_empty() || heard.at.elapsed() < FORGET_AFTER);
         let first = round.wrapping_mul(PEERS_PER_ROUND) % known.len().max(1);
         for peer in known.iter().cycle().skip(first).take(PEERS_PER_ROUND.min(known.len())) {
-            let known =
-                answers.ask(peer, Query::new("sessions").limit(NODES_MAX)).within(ROUND).await;
-            // An old answer may list a node that has since shut down.
-            let fresh = known.last.as_ref().filter(|answer| answer.at.elapsed() < ROUND / 4);
-            if let Some(Ok(report)) = fresh.map(|answer| &answer.report) {
-                for (peer, address) in peers_in(report) {
+            // The page's cached answers are not used, because an old one may list a node that has since shut down.
+            let asked = answers.node().report(peer, Query::new("sessions").limit(NODES_MAX));
+            if let Ok(Ok(report)) = timeout(ROUND, asked).await {
+                for (peer, address) in peers_in(&report) {
                     self.remember(peer, address);
                 }
             }

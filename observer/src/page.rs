@@ -5,9 +5,12 @@
 //! |---|---|
 //! | `elements.js` | elements, tables, and how values are written; all text is set as text |
 //! | `reports.js` | asking for reports, and rates from two answers |
-//! | `findings.js` | what is wrong with the cluster, in sentences |
+//! | `dismissals.js` | the findings that the user has dismissed |
+//! | `actor_findings.js` | what is wrong with actors, messages and calls, in sentences |
+//! | `findings.js` | what is wrong with nodes and their stores, and the verdict on the cluster |
 //! | `pictures.js` | the ring and the matrix of nodes, time lanes, sparklines |
-//! | `views.js` | what each tab shows |
+//! | `views.js` | the tabs about nodes and actors |
+//! | `service_views.js` | the tabs about keyed actors, tables and jobs |
 //! | `main.js` | the address, the token, polling, and the saved file |
 
 const FRAME: &str = include_str!("page/frame.html");
@@ -16,9 +19,12 @@ const SCRIPT: &str = concat!(
     "'use strict';\n",
     include_str!("page/elements.js"),
     include_str!("page/reports.js"),
+    include_str!("page/dismissals.js"),
+    include_str!("page/actor_findings.js"),
     include_str!("page/findings.js"),
     include_str!("page/pictures.js"),
     include_str!("page/views.js"),
+    include_str!("page/service_views.js"),
     include_str!("page/main.js"),
 );
 

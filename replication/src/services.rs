@@ -9,6 +9,7 @@ use std::sync::{Arc, Once, OnceLock, Weak};
 use std::time::Duration;
 
 use parking_lot::{Mutex, RwLock};
+use starlings_runtime::service::{Lasting, Problem};
 use starlings_runtime::service::Follower;
 use starlings_runtime::{AnyPid, CallError, Node, NodeEvent, NodeId, NodeInstance, NodeParts};
 use tokio::time::{Instant, timeout};
@@ -329,9 +330,11 @@ impl Services {
         self.directory.effects().add(service);
         self.directory.apply(|directory, _, outbox| {
             if directory.open(service.name(), service.version(), outbox).is_err() {
-                tracing::error!(
-                    service = service.name(),
-                    "cannot announce a cache or scope to other nodes, because this node already runs too many: use fewer caches or scopes"
+                starlings_runtime::report_error!(
+                    self.node,
+                    Problem::error("TooManyServices", service.name(), &"").lasting(Lasting::UntilRestart),
+                    "cannot announce a cache or scope to other nodes, because this node already runs too many: use fewer caches or scopes",
+                    service = service.name()
                 );
             }
         });

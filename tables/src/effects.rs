@@ -9,8 +9,8 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 use starlings_replication::proto::batch;
 use starlings_replication::{Driver, Effects};
-use starlings_runtime::service::Topic;
-use starlings_runtime::{Node, NodeInstance};
+use starlings_runtime::service::{Lasting, Problem, Topic};
+use starlings_runtime::{Node, NodeId, NodeInstance, report_error};
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
 
 use crate::fetch::{FETCH, Serving};
@@ -94,7 +94,8 @@ impl Effects<State> for Shared {
             Event::Halted(why) => {
                 self.watches.withdraw(node, &self.view);
                 self.waiters.wake_all();
-                tracing::error!(node = %node.name(), %why, "the tables of this node have halted");
+                let problem = Problem::error("TablesHalted", "tables", &why).lasting(Lasting::UntilRestart);
+                report_error!(node, problem, "the tables of this node have halted", node = %node.name(), %why);
                 node.journal().note((Topic::Tables, "Halted"), node.name(), None, &why);
             }
             Event::Leader(Ok(leader)) => {
@@ -118,8 +119,7 @@ impl Effects<State> for Shared {
             }
             Event::Apart(peer) => tracing::warn!(node = %node.name(), %peer,
                 "the peer does not share this node's tables: the two lists of voters have no node in common"),
-            Event::OtherGroup(peer) => tracing::error!(node = %node.name(), %peer,
-                "the peer's tables belong to a different Raft group: decide which node's data to keep, and restart the other node without its tables file"),
+            Event::OtherGroup(peer) => report_other_group(node, &peer),
         }
     }
 
@@ -137,8 +137,9 @@ impl Effects<State> for Shared {
 
     fn on_left(&self, node: &Node, state: &State) {
         if state.breaks_quorum() {
-            tracing::error!(node = %node.name(),
-                "this in-memory voter is stopping, which leaves the tables without a quorum: to avoid losing the data, run `reform` on a node that still has it");
+            report_error!(node, Problem::error("TablesQuorumLost", "tables", &""),
+                "this in-memory voter is stopping, which leaves the tables without a quorum: to avoid losing the data, run `reform` on a node that still has it",
+                node = %node.name());
         }
     }
 
@@ -175,6 +176,16 @@ impl Shared {
         };
         let _ = reply_to.send(reply);
     }
+}
+
+fn report_other_group(node: &Node, peer: &NodeId) {
+    let mut problem = Problem::error("TablesSplit", peer.as_str(), &"");
+    if let Some(peer) = node.connected_instance(peer) {
+        problem = problem.lasting(Lasting::WhileConnected(peer));
+    }
+    report_error!(node, problem,
+        "the peer's tables belong to a different Raft group: decide which node's data to keep, and restart the other node without its tables file",
+        node = %node.name(), %peer);
 }
 
 /// Microseconds, for atomics.

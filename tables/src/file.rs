@@ -114,6 +114,11 @@ impl File {
         writer::wake(node);
     }
 
+    /// The size of the file, or `None` if it is not on a real disk.
+    pub(crate) fn bytes(&self) -> Option<u64> {
+        std::fs::metadata(&self.path).ok().map(|metadata| metadata.len())
+    }
+
     /// Why the file takes nothing, if so.
     pub(crate) fn failure(&self) -> Option<TableError> {
         self.failure.lock().clone().map(|why| TableError::Storage { path: self.path.clone(), why })

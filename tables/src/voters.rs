@@ -40,6 +40,8 @@ pub struct Member {
     pub is_up: bool,
     /// Whether this node's list of voters names it.
     pub is_listed: bool,
+    /// How many entries of the leader's log the member lacks. Only the leader knows this, and only of the other members.
+    pub lag: Option<u64>,
 }
 
 impl Tables {
@@ -140,7 +142,7 @@ fn voters(state: &State) -> Voters {
         let listed = || state.list().iter().find(|node| is_of(id, node));
         let node = state.node_of(id).or_else(listed).cloned();
         let is_listed = node.as_ref().is_some_and(|node| state.list().contains(node));
-        Member { node, votes: status.config.is_voter(id), is_up: state.is_up(id), is_listed }
+        Member { node, votes: status.config.is_voter(id), is_up: state.is_up(id), is_listed, lag: state.lag_of(id) }
     };
     let mut members: Vec<_> = status.config.members().map(member).collect();
     let is_in_group = !members.is_empty();
@@ -151,6 +153,7 @@ fn voters(state: &State) -> Voters {
                 votes: !is_in_group,
                 is_up: false,
                 is_listed: true,
+                lag: None,
             });
         }
     }
@@ -159,15 +162,15 @@ fn voters(state: &State) -> Voters {
     Voters { leader, term: status.term, version: status.applied, members }
 }
 
-/// Adds the reports `voters`, `tables` and `locks` to a node.
+/// Adds the reports `voters`, `raft`, `tables` and `locks` to a node.
 pub(crate) fn add_reports(node: &Node) {
     let reports = Reports::of(node);
     reports.add(
         "voters",
-        &["node", "votes", "is_up", "leads", "is_listed"],
+        &["node", "votes", "is_up", "leads", "is_listed", "lag"],
         async |node, mut rows| {
             let Voters { leader, members, .. } = Tables::of(&node).voters();
-            for Member { node, votes, is_up, is_listed } in members {
+            for Member { node, votes, is_up, is_listed, lag } in members {
                 let leads = is_up && node == leader;
                 rows.push([
                     node.map(|node| node.to_string()).into(),
@@ -175,11 +178,22 @@ pub(crate) fn add_reports(node: &Node) {
                     is_up.into(),
                     leads.into(),
                     is_listed.into(),
+                    lag.into(),
                 ]);
             }
             rows
         },
     );
+    reports.add_blocking("raft", &["leader", "term", "version", "file_bytes"], |node, rows| {
+        let tables = Tables::of(node);
+        let Voters { leader, term, version, .. } = tables.voters();
+        let leader = leader.map(|leader| leader.to_string());
+        #[cfg(feature = "durable")]
+        let file_bytes = tables.driver().effects().file.as_ref().and_then(|file| file.bytes());
+        #[cfg(not(feature = "durable"))]
+        let file_bytes = None::<u64>;
+        rows.push([leader.into(), term.into(), version.into(), file_bytes.into()]);
+    });
     reports.add("tables", &["table", "rows", "bytes", "version"], async |node, mut rows| {
         for table in Tables::of(&node).view().iter().flat_map(|view| view.rows.tables()) {
             rows.push([

@@ -193,7 +193,8 @@ fn nothing_is_static() {
             let is_static = ["static ", "pub static ", "pub(crate) static ", "thread_local!"]
                 .iter()
                 .any(|start| line.starts_with(start));
-            // The exceptions are a thread's current decoding context, trace and sender, its encoding buffer, a unit of
+            // The exceptions are a thread's current decoding context, trace, sender and awaited call, its encoding
+            // buffer, its sampling sequence, a unit of
             // tokio's budget, the macros' constants, and the aliases of stored enums, which depend only on types.
             let excused = [
                 "runtime/core/src/remote/wire/form/variants.rs",
@@ -202,6 +203,8 @@ fn nothing_is_static() {
                 "runtime/core/src/message/trace.rs",
                 "runtime/core/src/remote/sender.rs",
                 "runtime/core/src/life/slice.rs",
+                "runtime/core/src/life/awaiting.rs",
+                "runtime/core/src/node/timings.rs",
                 "transport/src/scratch.rs",
                 "runtime/macros/src/expand/remote.rs",
                 "runtime/macros/src/function.rs",

@@ -122,7 +122,7 @@ impl<T: Send + 'static> Arrivals<T> {
             Ok((outcome, _)) => Some(Some(outcome)),
             Err(error) if error.is_cancelled() => Some(None),
             Err(error) => {
-                tracing::error!(%error, "a handshake failed");
+                tracing::warn!(%error, "a handshake failed");
                 Some(None)
             }
         }

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use starlings_runtime::service::Platform;
+use starlings_runtime::service::{Platform, Problem};
 use starlings_runtime::{
     DownReason, Ingress, NodeInstance, Outlet, ProtocolViolation, SessionInfo, SessionIngress,
 };
@@ -24,6 +24,9 @@ pub(crate) trait Receiver: Send + Sync + 'static {
 
     /// Wakes the tasks that wait for the node to be ready. Called after the hub's lock is released.
     fn wake_waiters(&self);
+
+    /// Counts a failure of the transport.
+    fn report_problem(&self, _: Problem<'_>) {}
 
     fn session_up(
         &self,
@@ -71,6 +74,10 @@ impl Receiver for Ingress {
 
     fn wake_waiters(&self) {
         self.state_waiters().wake_after_unlock();
+    }
+
+    fn report_problem(&self, problem: Problem<'_>) {
+        self.report_problem(problem);
     }
 
     fn session_up(

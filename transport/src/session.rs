@@ -16,9 +16,10 @@ use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use starlings_runtime::service::Problem;
 use starlings_runtime::{DownReason, NodeInstance, Outlet as _, SessionInfo};
 use tokio::sync::Notify;
-use tokio::task::JoinSet;
+use tokio::task::{JoinError, JoinSet};
 
 use crate::clock::Clock;
 use crate::hub::Hub;
@@ -226,7 +227,7 @@ impl Session {
     }
 
     /// Waits until the session is closed.
-    async fn drive(&self, tasks: &mut JoinSet<()>) {
+    async fn drive(&self, tasks: &mut JoinSet<()>, on_panic: impl Fn(&JoinError)) {
         while self.closed.get().is_none() {
             let deadline = self.state.lock().deadline();
             tokio::select! {
@@ -236,7 +237,7 @@ impl Session {
                     if let Err(error) = ended {
                         // A task is cancelled, without a panic, when the program's runtime shuts down.
                         if error.is_panic() {
-                            tracing::error!(%error, "a task that serves a connection to a peer has failed");
+                            on_panic(&error);
                         }
                         self.handle(Input::Abandoned);
                     }
@@ -426,7 +427,13 @@ pub(crate) async fn drive_session<R: Receiver>(
     }
     let confirmations = Box::pin(drive_confirmations(session.clone()));
     tasks.spawn_on(threads.own().adopt(confirmations), threads.own().runtime());
-    session.drive(&mut tasks).await;
+    session.drive(&mut tasks, |error| report_panic(&delivery, error)).await;
+}
+
+fn report_panic<R: Receiver>(delivery: &Delivery<R>, error: &JoinError) {
+    let problem = Problem::error("SessionFailed", delivery.peer.node.as_str(), error);
+    starlings_runtime::report_error!(delivery.hub.receiver(), problem,
+        "a task that serves a connection to a peer has failed", %error);
     // The tasks are not awaited, because the program may block their threads. A task that is in the middle of a
     // delivery keeps the `Delivery` alive.
     tasks.abort_all();

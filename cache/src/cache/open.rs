@@ -65,15 +65,18 @@ pub fn install(node: &Node) -> ChildSpec {
 /// Adds the report `caches` to a node.
 #[doc(hidden)]
 pub fn add_reports(node: &Node) {
-    let columns = &["cache", "entries", "bytes", "replicas", "behind", "unsaved", "hits", "misses"];
+    let columns = &["cache", "entries", "bytes", "replicas", "behind", "unsaved", "hits", "misses", "file_bytes"];
     Reports::of(node).add_blocking("caches", columns, |node, rows| {
         let open = node.find_extension::<Caches>().map(|caches| caches.open.lock().clone());
-        for (name, OpenCache { cache, .. }) in open.into_iter().flatten() {
+        for (name, open) in open.into_iter().flatten() {
+            let cache = &open.cache;
             let CacheStats { entries, hits, misses, unsaved, replicas, behind } = cache.stats();
             let behind = behind.iter().map(|(_, lacks)| *lacks).max().unwrap_or(0);
             let mut row = vec![name.into()];
             row.extend([entries, cache.table.bytes(), replicas].map(Cell::from));
             row.extend([behind.into(), unsaved.into(), hits.into(), misses.into()]);
+            #[cfg(feature = "durable")]
+            row.push(open.file.and_then(|file| file.bytes()).into());
             rows.push(row);
         }
     });

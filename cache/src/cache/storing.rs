@@ -10,6 +10,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use starlings_runtime::service::Problem;
 use starlings_replication::disc::{self, Failure};
 use starlings_runtime::service::backoff_delay;
 use starlings_runtime::{ChildSpec, Cx, Escaped, Node, Shutdown, Timeout, actor, spec};
@@ -94,6 +95,11 @@ impl CacheFile {
         spec::<Saver>(target).shutdown(Shutdown::Infinity)
     }
 
+    /// The size of the file, or `None` if it is not on a real disk.
+    pub(super) fn bytes(&self) -> Option<u64> {
+        std::fs::metadata(&self.resolved_path).ok().map(|metadata| metadata.len())
+    }
+
     /// Saves what has changed. If that fails, the changes are kept for the next save.
     pub(super) async fn save(&self, cache: &Cache) -> Result<(), CacheError> {
         let mut saves = Arc::clone(&self.saves).lock_owned().await;
@@ -105,8 +111,9 @@ impl CacheFile {
         let save = move || saves.as_mut().map_or(Ok(()), |saves| saves.save(&saved));
         blocking(cache.driver.node(), save).await.map_err(|error| {
             let path = Escaped(self.path.display());
-            tracing::error!(cache = cache.name(), %path, error = %Escaped(&error),
-                "cannot save a cache's changes to its file");
+            let why = format_args!("{path}: {error}");
+            starlings_runtime::report_error!(cache.driver.node(), Problem::error("CacheNotSaved", cache.name(), &why),
+                "cannot save a cache's changes to its file", cache = cache.name(), %path, error = %Escaped(&error));
             refused(&self.path, &error)
         })
     }

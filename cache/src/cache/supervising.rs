@@ -14,6 +14,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use starlings_runtime::service::{Lasting, Problem};
 use starlings_replication::{Service, detached_child};
 use starlings_runtime::{
     Backoff, ChildError, ChildSpec, Cx, ExitReason, Node, Pid, StartChildError, Supervisor,
@@ -142,7 +143,8 @@ async fn restore(node: Node, name: String) {
         let _ = tokio::time::timeout(ENDING_MAX, node.monitor(&ending)).await;
     }
     if let Err(error) = start_children(&node, &open).await {
-        tracing::error!(cache = name, %error, "cannot restart the internal actors of a cache");
+        let problem = Problem::error("CacheStopped", &name, &error).lasting(Lasting::UntilRestart);
+        starlings_runtime::report_error!(node, problem, "cannot restart the internal actors of a cache", cache = name, %error);
     }
 }
 

@@ -5,6 +5,8 @@
 use starlings_replication::{Cell, Reports, Rows};
 use starlings_runtime::{ActorInfo, AnyPid, NodeInstance, PidText};
 
+use super::doing;
+
 pub(super) const ACTOR: &[&str] = &[
     "name",
     "link",
@@ -20,13 +22,25 @@ pub(super) const ACTOR: &[&str] = &[
     "traps_exits",
     "monitors",
     "watchers",
+    "busy",
+    "key",
+    "method",
+    "waits_for",
+    "waits_for_key",
+    "called",
+    "waited",
 ];
 
 pub(super) fn add(reports: &Reports) {
     reports.add_blocking("actor", ACTOR, |node, rows| {
-        if let Some(info) = take_pid(rows, node.instance()).and_then(|pid| node.actor_info(&pid)) {
-            push(rows, info);
-        }
+        let Some(pid) = take_pid(rows, node.instance()) else { return };
+        node.visit_actor(pid.serial(), |seen| {
+            let mut doing = vec![seen.busy_at_least().into()];
+            doing.extend(doing::cells(&seen));
+            if let Some(info) = seen.info() {
+                push(rows, info, doing);
+            }
+        });
     });
 }
 
@@ -38,7 +52,8 @@ pub(super) fn take_pid(rows: &mut Rows, queried: &NodeInstance) -> Option<AnyPid
     is_local.then(|| AnyPid::unbound(queried.clone(), serial))
 }
 
-pub(super) fn push(rows: &mut Rows, info: ActorInfo) {
+/// `doing` holds the cells from `busy` on, which earlier releases cannot fill.
+pub(super) fn push(rows: &mut Rows, info: ActorInfo, doing: Vec<Cell>) {
     let len = info.names.len().max(info.links.len());
     let mut names = info.names.into_iter();
     let mut links = info.links.into_iter();
@@ -58,6 +73,7 @@ pub(super) fn push(rows: &mut Rows, info: ActorInfo) {
         info.monitors.into(),
         info.watchers.into(),
     ]);
+    first.extend(doing);
     rows.push(first);
     for _ in 1..len {
         rows.push(next_row());

@@ -1,7 +1,7 @@
-//! The reports `actors` and `types`, which sample every actor and compare the result with the previous sample.
+//! The reports `actors`, `keys` and `types`, which sample every actor and compare the result with the previous sample.
 //!
-//! Nothing is measured between reports. An actor's message rate, and the time that it has spent on its current message,
-//! are therefore known only from the second sample on.
+//! An actor's message rate is therefore known only from the second sample on. So is the time that it has spent on its
+//! current message, unless that handler is being timed or awaits a call.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, Weak};
@@ -12,6 +12,8 @@ use starlings_replication::{Cell, Reports, Rows};
 use starlings_runtime::Node;
 use starlings_runtime::service::Seen;
 use tokio::time::Instant;
+
+use super::doing;
 
 /// Shortest interval over which a rate is measured. A report that comes sooner repeats the previous rate.
 const RATE_INTERVAL_MIN: Duration = Duration::from_millis(500);
@@ -32,8 +34,14 @@ const ACTORS: &[&str] = &[
     "busy",
     "rate",
     "bytes",
+    "key",
+    "method",
+    "waits_for",
+    "waits_for_key",
+    "called",
+    "waited",
 ];
-const TYPES: &[&str] = &["type", "actors", "mailbox", "oldest", "busy", "rate", "bytes", "dropped"];
+const TYPES: &[&str] = &["type", "actors", "mailbox", "oldest", "busy", "rate", "bytes", "dropped", "slowest", "slowest_key", "slowest_method", "busiest_key", "busiest_rate"];
 
 /// Holds a node's last sample. The lock also serializes sampling, so that it uses at most one core.
 #[derive(Default)]
@@ -70,11 +78,23 @@ struct Sums {
     activity: Activity,
     bytes: u64,
     dropped: u64,
+    /// The actor that has been busy for longest, or whose oldest message has waited longest: that time, and its serial.
+    slowest: Option<(Duration, u64)>,
+    /// The actor with the highest rate: that rate, and its serial.
+    busiest: Option<(u64, u64)>,
 }
 
 pub(super) fn add(reports: &Reports) {
     let sampler = Arc::new(Sampler::default());
     let of_types = Arc::clone(&sampler);
+    let of_keys = Arc::clone(&sampler);
+    reports.add_blocking("keys", ACTORS, move |node, rows| {
+        of_keys.sample(node, |seen, activity| {
+            if let Some(row) = seen.key().and_then(|_| actor_row(seen, activity)) {
+                rows.push(row);
+            }
+        });
+    });
     reports.add_blocking("actors", ACTORS, move |node, rows| {
         sampler.sample(node, |seen, activity| {
             if let Some(row) = actor_row(seen, activity) {
@@ -88,7 +108,7 @@ pub(super) fn add(reports: &Reports) {
 fn actor_row(seen: &Seen<'_>, activity: Activity) -> Option<Vec<Cell>> {
     let actor = seen.info()?;
     let names = (!actor.names.is_empty()).then(|| actor.names.join(" "));
-    Some(vec![
+    let mut row = vec![
         actor.pid.into(),
         actor.type_name.into(),
         names.into(),
@@ -101,7 +121,9 @@ fn actor_row(seen: &Seen<'_>, activity: Activity) -> Option<Vec<Cell>> {
         activity.busy.into(),
         activity.rate.into(),
         seen.bytes.into(),
-    ])
+    ];
+    row.extend(doing::cells(seen));
+    Some(row)
 }
 
 fn types(sampler: &Arc<Sampler>, node: &Node, rows: &mut Rows) {
@@ -115,23 +137,36 @@ fn types(sampler: &Arc<Sampler>, node: &Node, rows: &mut Rows) {
         sums.oldest = sums.oldest.max(seen.oldest);
         sums.activity.busy = sums.activity.busy.max(activity.busy);
         sums.activity.rate = activity.rate.map(|rate| rate + sums.activity.rate.unwrap_or(0));
+        let delay = seen.oldest.max(activity.busy);
+        sums.slowest = sums.slowest.max(delay.map(|delay| (delay, seen.serial)));
+        let rate = activity.rate.filter(|rate| *rate > 0);
+        sums.busiest = sums.busiest.max(rate.map(|rate| (rate, seen.serial)));
     });
-    for (name, Sums { actors, mailbox, oldest, activity, bytes, dropped }) in types {
-        let busy = activity.busy.into();
-        let rate = activity.rate.into();
-        let bytes = bytes.into();
-        let dropped = dropped.into();
-        rows.push([
-            name.into(),
-            actors.into(),
-            mailbox.into(),
-            oldest.into(),
-            busy,
-            rate,
-            bytes,
-            dropped,
-        ]);
+    for (name, sums) in types {
+        rows.push(type_row(node, name, &sums));
     }
+}
+
+fn type_row(node: &Node, name: &str, sums: &Sums) -> Vec<Cell> {
+    let mut row = vec![
+        name.into(),
+        sums.actors.into(),
+        sums.mailbox.into(),
+        sums.oldest.into(),
+        sums.activity.busy.into(),
+        sums.activity.rate.into(),
+        sums.bytes.into(),
+        sums.dropped.into(),
+    ];
+    let describe = |seen: Seen<'_>| [seen.pid().clone().into(), seen.key().into(), seen.method().into()];
+    let slowest = sums.slowest.and_then(|(_, serial)| node.visit_actor(serial, describe));
+    row.extend(slowest.unwrap_or([const { Cell::Empty }; 3]));
+    if let Some((rate, serial)) = sums.busiest
+        && let Some(key) = node.visit_actor(serial, |seen| seen.key()).flatten()
+    {
+        row.extend([key.into(), rate.into()]);
+    }
+    row
 }
 
 impl Sampler {
@@ -156,7 +191,7 @@ impl Sampler {
                 actors.insert(seen.serial, progress);
             }
             let busy = since.map(|since| now.saturating_duration_since(since));
-            let busy = busy.filter(|busy| *busy >= RATE_INTERVAL_MIN);
+            let busy = busy.max(seen.busy_at_least()).filter(|busy| *busy >= RATE_INTERVAL_MIN);
             visit(&seen, Activity { rate: passed.map(|_| progress.rate), busy });
         });
         if is_new && previous.replace(Sample { at: now, actors }).is_none() {

@@ -25,7 +25,7 @@ pub(super) async fn ask(node: &Node, of: &NodeId, query: Query) -> Result<Report
             if let Some(pid) = actor::take_pid(&mut rows, inspector.any().instance())
                 && let Some(info) = inspector.info(node.bind(&pid)).await?
             {
-                actor::push(&mut rows, info);
+                actor::push(&mut rows, info, Vec::new());
             }
             return Ok(rows.finish());
         }

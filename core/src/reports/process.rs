@@ -40,6 +40,8 @@ pub(super) const NODE: &[&str] = &[
     "awaited",
     "version",
     "has_gossip",
+    "discarded",
+    "memory_limit",
 ];
 
 /// The last probe task that was spawned on the program's threads: when it was spawned and, once it has run, its delay.
@@ -74,6 +76,7 @@ fn row(node: &Node, lag: Duration) -> Vec<Cell> {
     row.push(crate::net::transport(node).is_some_and(|it| it.has_gossip()).into());
     #[cfg(not(feature = "net"))]
     row.push(false.into());
+    row.extend([counts.discarded.into(), memory_limit().into()]);
     row
 }
 
@@ -101,6 +104,11 @@ fn resident_bytes() -> Option<u64> {
     let status = std::fs::read_to_string("/proc/self/status").ok()?;
     let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:"))?;
     Some(line.split_whitespace().next()?.parse::<u64>().ok()? << 10)
+}
+
+/// The memory limit of the process's container. Returns `None` if there is no limit, or no cgroup v2.
+fn memory_limit() -> Option<u64> {
+    std::fs::read_to_string("/sys/fs/cgroup/memory.max").ok()?.trim().parse().ok()
 }
 
 /// The CPU time of all threads, in user and system mode. Source: proc_pid_stat(5), fields 14 and 15.

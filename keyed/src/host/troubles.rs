@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::time::Duration;
 
+use starlings_runtime::service::Problem;
 use starlings_registry::Key;
 use starlings_runtime::{Escaped, Node};
 use tokio::time::Instant;
@@ -35,6 +36,36 @@ struct Occurrences {
     logged_at: Option<Instant>,
 }
 
+impl Trouble {
+    const fn description(self) -> &'static str {
+        match self {
+            Self::FailedStart => "a keyed actor did not start",
+            Self::DroppedValue => {
+                "dropped the handoff state of passivated keyed actors: they will restart without that state"
+            }
+            Self::NoRoom => "cannot start a keyed actor: this node is full",
+            Self::Overrun => "a keyed actor did not stop in time",
+            Self::Crash => "a keyed actor crashed",
+            Self::Kill => "killed a keyed actor that did not stop",
+            Self::Skew => {
+                "nearly all keys of a keyed actor type are in one shard, and so on one node"
+            }
+        }
+    }
+
+    /// The kind under which the trouble is reported. The runtime already records crashes, and an overrun or a skew loses
+    /// nothing.
+    const fn problem_kind(self) -> Option<&'static str> {
+        match self {
+            Self::FailedStart => Some("KeyedNotStarted"),
+            Self::DroppedValue => Some("KeyedStateDropped"),
+            Self::NoRoom => Some("KeyedFull"),
+            Self::Kill => Some("KeyedKilled"),
+            Self::Overrun | Self::Crash | Self::Skew => None,
+        }
+    }
+}
+
 impl Troubles {
     pub(super) fn new(kind: Key) -> Self {
         Self { kind, all: BTreeMap::new() }
@@ -53,23 +84,16 @@ impl Troubles {
     ) {
         let Occurrences { total, logged_at } = self.all.entry(trouble).or_default();
         *total += count as u64;
+        let what = trouble.description();
+        if let Some(kind) = trouble.problem_kind() {
+            let cause = key.map_or_else(|| why.to_string(), |key| format!("key {key}: {why}"));
+            let problem = Problem::error(kind, self.kind.as_str(), &cause).described(what);
+            node.report_problem(problem.times(count as u64));
+        }
         if count == 0 || logged_at.is_some_and(|at| at.elapsed() < WARNING_PAUSE) {
             return;
         }
         *logged_at = Some(Instant::now());
-        let what = match trouble {
-            Trouble::FailedStart => "a keyed actor did not start",
-            Trouble::DroppedValue => {
-                "dropped the handoff state of passivated keyed actors: they will restart without that state"
-            }
-            Trouble::NoRoom => "cannot start a keyed actor: this node is full",
-            Trouble::Overrun => "a keyed actor did not stop in time",
-            Trouble::Crash => "a keyed actor crashed",
-            Trouble::Kill => "killed a keyed actor that did not stop",
-            Trouble::Skew => {
-                "nearly all keys of a keyed actor type are in one shard, and so on one node"
-            }
-        };
         let key = key.map(|key| display(Escaped(key)));
         tracing::warn!(node = %node.name(), kind = %Escaped(&self.kind), key, %why, total = *total, "{what}");
     }

@@ -57,6 +57,7 @@ function bytes(number) {
 
 function span(ms) {
   const units = [[864e5, 'd'], [36e5, 'h'], [6e4, 'min'], [1e3, 's']];
+  if (ms > 0 && ms < 0.1) return `${digits(1e3 * ms)} µs`;
   const [size, unit] = units.find(([size]) => ms >= (size > 1e3 ? 2 * size : size)) ?? [1, 'ms'];
   return `${digits(ms / size)} ${unit}`;
 }

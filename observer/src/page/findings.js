@@ -1,18 +1,7 @@
-// What is wrong with the cluster, in sentences. `survey` joins the reports of all nodes; each finder looks for one kind of fault.
+// What is wrong with nodes and their stores, in sentences. `survey` joins the reports of all nodes; each finder looks for one kind of fault.
 
-/** From these values on, something is worth a look. Milliseconds and bytes. */
-const LIMITS = { lag: 250, oldest: 1000, busy: 2000, queued: 256 << 10, jobLag: 6e4 };
-/** For how long what has happened counts as news, and a node that was lost as missing. */
-const NEWS_FOR = 10 * 6e4, MISSED_FOR = 60 * 6e4;
 /** Findings of one kind that are spelt out. */
 const FINDINGS_MAX = 3;
-
-const LOSSES = {
-  overflows: 'found a full mailbox',
-  refused: 'came from other nodes, and could not be decoded or found a full mailbox',
-  undeliverable: 'came from other nodes for actors that had exited',
-  given_up: 'were calls whose callers had given up',
-};
 
 const REASONS = {
   Closed: 'the other end or the network closed the connection, as when a process is killed',
@@ -23,6 +12,7 @@ const REASONS = {
 };
 
 const isOfSession = event => event.topic === 'sessions';
+const idOfNode = name => `node ${name}`;
 const pairOf = (one, other) => `${one} ${other}`;
 const withTime = events => events.map(event => ({ ...event, at: event.at - event.ago })).sort(descending('at'));
 
@@ -31,30 +21,54 @@ function withFlow(session) {
   return { ...session, out: flow('sent'), in: flow('received'), messageRate: flow('messages') };
 }
 
-/** A node that the observer is connected with. */
-function member(head, row = {}, types = []) {
+/** A node that the observer is connected with. `problems` is undefined if the node lacks that report. */
+function member(head, row = {}, types = [], problems) {
   const name = head.node, isSilent = head.late != null || !head.isKnown;
   const messages = types.some(type => type.rate != null) ? sum(types, 'rate') : null;
-  const lost = Object.keys(LOSSES).reduce((total, column) => total + (row[column] ?? 0), 0);
+  const lost = problems ? sum(problems.filter(row => row.topic === 'losses'), 'count') : Object.keys(LOSSES).reduce((total, column) => total + (row[column] ?? 0), 0);
   const load = rate(`cpu ${name}`, row.cpu, row.at);
   return {
     ...row, name, isSilent, lost, error: head.error, took: head.took, messages,
     oldest: most(types, 'oldest') || null, load: load == null ? null : load / 1e3,
-    losing: rate(`lost ${name}`, row.at && lost, row.at), trend: trend(name, messages, types[0]?.at),
+    hasProblems: !!problems, trend: trend(name, messages, types[0]?.at),
   };
 }
 
-/** The state of the cluster, from the reports `node`, `types`, `sessions`, `events`, `voters`, `store` and `queues`; `ends` has the events of sessions. */
-function survey({ node, types, sessions, events, ends: ofSessions, voters, store, queues }) {
-  const [rowsOf, typesOf] = [node, types].map(report => groupBy(report.rows, row => row.from));
-  const nodes = new Map(node.heads.map(head => [head.node, member(head, rowsOf.get(head.node)?.[0], typesOf.get(head.node))]));
+/**
+ * Returns why some checks could not be made, for each node that answers but has not given all its rows. A node without
+ * tables, a store or queues has no reports about them.
+ */
+function gapsIn({ types, sessions, events, problems, waits, voters, store, queues }, nodes) {
+  const gaps = new Map(), required = { types, sessions, events, problems, waits };
+  for (const [name, report] of Object.entries({ ...required, voters, store, queues })) {
+    for (const head of report.heads.filter(head => nodes.get(head.node)?.isSilent === false)) {
+      const why = head.error ? `the report ${name} has failed: ${head.error}` : head.age == null ? `the report ${name} is late`
+        : !head.isKnown ? name in required && `the node runs an older release, which lacks the report ${name}`
+        : head.isCut && ['types', 'problems'].includes(name) && `the report ${name} has too many rows`;
+      if (why && !gaps.has(head.node)) gaps.set(head.node, why);
+    }
+  }
+  return gaps;
+}
+
+/** The state of the cluster, from the reports that the tab Cluster asks for. */
+function survey(reports) {
+  const { node, types, sessions, events, ends: ofSessions, failures, children, problems, waits, voters, store, queues } = reports;
+  const [rowsOf, typesOf, problemsOf] = [node, types, problems].map(report => groupBy(report.rows, row => row.from));
+  for (const head of problems.heads) if (head.isKnown && !problemsOf.has(head.node)) problemsOf.set(head.node, []);
+  const nodes = new Map(node.heads.map(head => [head.node, member(head, rowsOf.get(head.node)?.[0], typesOf.get(head.node), problemsOf.get(head.node))]));
   const isHeard = row => nodes.get(row.from)?.isSilent === false;
   const links = new Map(sessions.rows.filter(row => !row.is_hidden && isHeard(row)).map(row => [pairOf(row.from, row.peer), withFlow(row)]));
-  const happened = withTime([...events.rows.filter(event => !isOfSession(event)), ...ofSessions.rows.filter(isOfSession)]), ends = new Map();
+  const apart = Object.entries({ sessions: ofSessions, failures, children }), isApart = event => apart.some(([topic]) => topic === event.topic);
+  const happened = withTime([...events.rows.filter(event => !isApart(event) && event.topic !== 'internal'), ...apart.flatMap(([topic, { rows }]) => rows.filter(event => event.topic === topic))]), ends = new Map();
   for (const event of happened.filter(isOfSession).reverse()) ends.set(pairOf(event.from, event.about), event);
   // The last word of each node about each peer that it has no session with.
   const downs = [...ends].filter(([pair, event]) => event.kind !== 'Up' && !links.has(pair)).map(([, event]) => event).sort(descending('at'));
-  const connected = new Set(node.nodes), addFar = (name, more) => connected.has(name) || nodes.has(name) || nodes.set(name, { name, ...more });
+  const connected = new Set(node.nodes), dismissed = new Set();
+  // A node that has returned is shown as gone again the next time that it is lost.
+  const returned = [...connected, ...[...links.values()].map(link => link.peer)].map(idOfNode).filter(id => dismissals.has(id));
+  if (returned.length) setDismissed(returned, false);
+  const addFar = (name, more) => connected.has(name) || nodes.has(name) || (dismissals.has(idOfNode(name)) ? dismissed.add(name) : nodes.set(name, { name, ...more }));
   for (const { peer } of links.values()) addFar(peer, { isFar: true });
   for (const [name, said] of groupBy(downs, event => event.about)) {
     if (said[0].kind !== 'Shutdown' && now() - said[0].at < MISSED_FOR) addFar(name, { isGone: true });
@@ -65,8 +79,11 @@ function survey({ node, types, sessions, events, ends: ofSessions, voters, store
     addFar(name, { isFar: true, isMissed: true });
     if (nodes.has(name)) nodes.get(name).trouble = why;
   }
-  const unchecked = [...new Set([types, sessions, events].flatMap(report => report.heads).filter(head => !head.isKnown && nodes.get(head.node)?.isSilent === false).map(head => head.node))];
-  const cluster = { unchecked, nodes, links, downs, events: happened, types: types.rows, voters: voters.rows, store: store.rows, queues: queues.rows, observer: node.observer, unasked: node.nodes.length - node.heads.length };
+  const gaps = gapsIn(reports, nodes);
+  const cluster = {
+    gaps, unchecked: [...gaps.keys()], nodes, dismissed, links, downs, events: happened, types: types.rows, waits: waits.rows, voters: voters.rows, store: store.rows, queues: queues.rows,
+    problems: problems.rows.map(row => ({ ...row, lastAt: row.at - row.ago })), observer: node.observer, unasked: node.nodes.length - node.heads.length, age: most(types.heads, 'age'),
+  };
   cluster.cuts = downs.filter(event => event.kind !== 'Shutdown' && nodes.has(event.about));
   cluster.findings = FINDERS.map(find => find(cluster));
   for (const one of nodes.values()) {
@@ -92,7 +109,7 @@ function gone({ nodes, cuts }) {
   return (missing.length > FINDINGS_MAX ? [missing] : missing.map(name => [name])).map(names => {
     const said = cuts.filter(event => names.includes(event.about));
     const title = `${some(names)} ${names.length > 1 ? 'have' : 'has'} been gone since ${clock(said[0].at, now())}`;
-    return { level: 'bad', state: 'gone', nodes: names, title, detail: says(said), place: { view: 'events', q: names.length > 1 ? 'sessions' : names[0] } };
+    return { level: 'bad', state: 'gone', nodes: names, title, detail: says(said), action: dismissLink(names.map(idOfNode)), place: { view: 'events', q: names.length > 1 ? 'sessions' : names[0] } };
   });
 }
 
@@ -101,15 +118,34 @@ function unseen({ nodes, observer }) {
   if (!nodes.size) return [{ level: 'bad', title: `${observer} cannot reach any node`, detail: 'Check the address, node name and cookie. The cause is printed on its standard error.', place: {} }];
   return far.length ? [{
     level: isMissed ? 'bad' : 'warn', state: 'unreachable', nodes: names, title: `${some(names)} cannot be reached from this observer`, place: { view: 'sessions' },
+    action: isMissed && dismissLink(far.filter(node => node.isMissed).map(node => idOfNode(node.name))),
     detail: `${isMissed ? '' : 'Other nodes are connected to it. '}${observer} has no session${far[0].trouble ? `: ${far[0].trouble}` : ''}.`,
   }] : [];
 }
 
-/** No finding is no good news about a node that has not given the reports. */
-const blind = ({ unchecked }) => unchecked.length ? [{
-  level: 'warn', state: 'not checked', nodes: unchecked, title: `The actors, sessions and events of ${some(unchecked)} are not checked`, place: { view: 'more' },
-  detail: 'A node older than 0.1.2 does not have these reports, and a very large node is slow to produce them. Peers that only this node knows may be missing.',
+const dismissedNodes = ({ dismissed }) => dismissed.size ? [{
+  level: 'soft', title: `Dismissed: ${some([...dismissed].sort(byName))}`, detail: 'A lost node that was dismissed is not counted, in this browser.',
+  action: dismissLink([...dismissed].map(idOfNode), true), place: { view: 'events', q: 'sessions' },
 }] : [];
+
+/** The absence of findings says nothing about a node that has not given its reports. */
+const blind = ({ gaps, unasked }) => [...[...groupBy([...gaps], ([, why]) => why)].map(([why, all]) => ({
+  level: 'warn', state: 'not checked', nodes: all.map(([name]) => name), title: `Some checks could not be made on ${some(all.map(([name]) => name))}`, detail: sentence(why), place: { view: 'more' },
+})), ...unasked ? [{ level: 'warn', title: `${counted(unasked, 'node')} not checked`, detail: 'The page polls only the first 128 nodes. Use the alert rules for a cluster of this size.', place: { view: 'more' } }] : []];
+
+/** Nobody knows which casts were in flight when a session broke, so they are in no counter. */
+function interrupted({ events, cuts, nodes }) {
+  const healed = events.filter(event => isOfSession(event) && !['Up', 'Shutdown'].includes(event.kind) && !cuts.includes(event) && nodes.has(event.about));
+  return healed.length ? [{
+    level: 'soft', title: `Sessions with ${some([...new Set(healed.map(event => event.about))].sort(byName))} were interrupted, last at ${clock(healed[0].at, now())}`,
+    detail: `Casts that were in flight may be lost, and are not counted. ${says(healed)}`, place: { view: 'events', q: 'sessions' },
+  }] : [];
+}
+
+const nearMemoryLimit = ({ nodes }) => [...nodes.values()].filter(node => node.memory_limit && node.resident >= LIMITS.memoryShare * node.memory_limit).map(node => ({
+  level: 'warn', state: 'low on memory', nodes: [node.name], title: `${node.name} uses ${bytes(node.resident)} of its ${bytes(node.memory_limit)} of memory`,
+  detail: 'The process is killed when its container reaches the limit.', place: { view: 'memory', node: node.name },
+}));
 
 /** Parts that have started apart have lost no session. With gossip, nodes have sessions only while they need them. */
 function apart({ nodes, links, cuts, unchecked }) {
@@ -149,36 +185,6 @@ const lagging = ({ nodes }) => [...nodes.values()].filter(node => node.lag >= LI
   detail: 'Tasks are waiting for a thread: handlers are blocking all of the program\'s threads, or the node is overloaded.', place: { view: 'actors', node: node.name, sort: 'busy' },
 }));
 
-const slow = ({ types }) => types.filter(type => type.busy >= LIMITS.busy || type.oldest >= LIMITS.oldest).sort(descending('oldest')).map(type => {
-  const isStuck = type.busy >= LIMITS.busy, waiting = type.mailbox ? `${counted(type.mailbox, 'message')} waiting for actors of this type, the oldest for ${span(type.oldest ?? 0)}.` : 'No other message is waiting.';
-  return {
-    level: 'warn', state: isStuck ? 'stuck actor' : 'backlog', nodes: [type.from], detail: waiting,
-    title: isStuck ? `${type.type} on ${type.from} has been stuck on one message for ${span(type.busy)}` : `${type.type} on ${type.from} is falling behind`,
-    place: { view: 'actors', node: type.from, q: type.type, sort: isStuck ? 'busy' : 'oldest' },
-  };
-});
-
-function restarting({ events }) {
-  const recent = events.filter(event => event.topic === 'children' && event.kind !== 'Restarted' && now() - event.at < NEWS_FOR);
-  const byChild = [...groupBy(recent, event => `${event.pid} ${event.about}`).values()];
-  return byChild.filter(all => all.length >= 3 || all[0].kind === 'GaveUp').map(all => {
-    const { from, about, pid, kind, why, at } = all[0], place = { view: kind === 'GaveUp' ? 'events' : 'supervision', node: from };
-    const title = kind === 'GaveUp' ? `The supervisor ${pid} has given up` : `${about} on ${from} has failed ${all.length} times since ${clock(all.at(-1).at, now())}`;
-    return { level: 'warn', state: 'restarts', nodes: [from], title, detail: `Last at ${clock(at, now())}: ${why}`, place };
-  });
-}
-
-/** Failures that no supervisor has seen: those of keyed actors, and of actors on their own. */
-function failing({ events }) {
-  const recent = events.filter(event => now() - event.at < NEWS_FOR);
-  const supervised = new Set(recent.filter(event => event.kind === 'Failed').map(event => event.why));
-  const failures = recent.filter(event => ['Panic', 'Error'].includes(event.kind) && !supervised.has(event.why));
-  return [...groupBy(failures, event => `${event.from} ${event.about}`).values()].filter(all => all.length >= 3).map(all => ({
-    level: 'warn', state: 'failures', nodes: [all[0].from], title: `${count(all.length)} actors of type ${all[0].about} have failed on ${all[0].from} since ${clock(all.at(-1).at, now())}`,
-    detail: `Last at ${clock(all[0].at, now())}: ${all[0].why}`, place: { view: 'events', node: all[0].from, q: 'failures' },
-  }));
-}
-
 const isBackedUp = session => session.queued >= LIMITS.queued || session.paused > 0;
 
 const backedUp = ({ links }) => [...links.values()].filter(isBackedUp).sort(descending('queued')).map(({ from, peer, queued, paused }) => ({
@@ -186,15 +192,9 @@ const backedUp = ({ links }) => [...links.values()].filter(isBackedUp).sort(desc
   detail: paused ? `Backpressure: the receiving node has ${counted(paused, 'actor')} with a full mailbox.` : `${bytes(queued)} are waiting to be sent: the peer or the network is too slow.`,
 }));
 
-const losing = ({ nodes }) => [...nodes.values()].filter(node => node.lost).sort(descending('losing')).map(node => ({
-  level: node.losing ? 'warn' : 'soft', state: 'losing messages', nodes: [node.name], place: { view: 'losses', node: node.name },
-  title: node.losing ? `${node.name} is losing ${counted(Math.ceil(node.losing), 'message')} per second` : `${node.name} has lost ${counted(node.lost, 'message')} since it started`,
-  detail: `${Object.entries(LOSSES).filter(([column]) => node[column]).map(([column, why]) => `${count(node[column])} ${why}`).join('; ')}.`,
-}));
-
 function leaderless({ voters, events }) {
   return [...groupBy(voters, row => row.from)].filter(([, all]) => !all.some(row => row.leads)).map(([from]) => ({
-    level: 'bad', state: 'no leader', nodes: [from], title: `The tables on ${from} have no leader`, place: { view: 'more', report: 'voters' },
+    level: 'bad', state: 'no leader', nodes: [from], title: `The tables on ${from} have no leader`, place: { view: 'tables' },
     detail: `Writes and locks fail on that node. ${events.find(event => event.from === from && event.topic === 'tables')?.why ?? ''}`,
   }));
 }
@@ -203,10 +203,25 @@ function leaderless({ voters, events }) {
 function votersDown({ voters }) {
   const down = voters.filter(row => row.votes && !row.is_up), names = [...new Set(down.map(row => row.node ?? 'a node that was replaced'))].sort(byName);
   return down.length ? [{
-    level: 'bad', state: 'voter down', nodes: names, title: `Some voters of the tables are down: ${some(names)}`, place: { view: 'more', report: 'voters' },
+    level: 'bad', state: 'voter down', nodes: names, title: `Some voters of the tables are down: ${some(names)}`, place: { view: 'tables' },
     detail: `Seen on ${some([...new Set(down.map(row => row.from))])}. Writes and locks need a majority of the voters.`,
   }] : [];
 }
+
+function votersMissing({ voters }) {
+  const missing = voters.filter(row => row.is_listed && !row.votes), names = [...new Set(missing.map(row => row.node))].sort(byName);
+  const up = voters.filter(row => row.from === missing[0]?.from && row.votes);
+  const spare = Math.max(0, up.filter(row => row.is_up).length - Math.floor(up.length / 2) - 1);
+  return missing.length ? [{
+    level: 'warn', state: 'voter missing', nodes: names, title: `Some listed voters of the tables do not vote: ${some(names)}`, place: { view: 'tables' },
+    detail: `The tables can lose ${counted(spare, 'more voter')} without losing their quorum. Check that these nodes run under exactly these names.`,
+  }] : [];
+}
+
+const followersBehind = ({ voters }) => voters.filter(row => row.is_up && row.lag >= LIMITS.followerLag).map(row => ({
+  level: 'warn', state: 'replica behind', nodes: [row.node], title: `The replica of the tables on ${row.node} lacks ${count(row.lag)} entries`,
+  detail: 'Its disk or its connection to the leader is too slow, or it is receiving a snapshot.', place: { view: 'tables' },
+}));
 
 const storeDown = ({ store }) => [...groupBy(store.filter(row => !row.is_up), row => row.error)].map(([error, rows]) => ({
   level: 'bad', state: 'database down', nodes: rows.map(row => row.from), title: `The database cannot be used on ${some(rows.map(row => row.from))}`,
@@ -228,7 +243,8 @@ const left = ({ downs, nodes }) => [...groupBy(downs, event => event.about)].fil
   level: 'soft', title: `${name} left at ${clock(said[0].at, now())}`, detail: says(said), place: { view: 'events', q: name },
 }));
 
-const FINDERS = [gone, cut, apart, silent, unseen, blind, lagging, leaderless, votersDown, storeDown, slow, restarting, failing, backedUp, losing, stuckJobs, conflicts, left];
+const FINDERS = [gone, cut, apart, silent, unseen, errors, cycles, blind, lagging, leaderless, votersDown, votersMissing, followersBehind, storeDown, nearMemoryLimit, slow, largeMailboxes,
+  restarting, failing, backedUp, lostMessages, lostOnOlderNodes, failedCalls, stuckJobs, hotKeys, conflicts, interrupted, left, dismissedNodes];
 
 /** The health of the cluster, as a level and a sentence. */
 function verdict({ nodes, cuts, findings, unasked, unchecked }) {
@@ -239,7 +255,9 @@ function verdict({ nodes, cuts, findings, unasked, unchecked }) {
   if (findings.flat().some(finding => finding.state === 'partitioned')) return ['bad', 'Degraded: the cluster is partitioned'];
   if (findings.flat().some(finding => finding.state === 'voter down')) return ['bad', 'Degraded: a voter of the tables is down'];
   if (findings.flat().some(finding => finding.state === 'database down')) return ['bad', 'Degraded: the database cannot be used'];
-  if (unchecked.length) return ['warn', `Unknown: ${counted(unchecked.length, 'node')} cannot be checked`];
+  const worst = findings.flat().find(finding => finding.level === 'bad');
+  if (worst) return ['bad', `Degraded: ${worst.state} on ${some(worst.nodes)}`];
+  if (unchecked.length + unasked) return ['warn', `Unknown: ${counted(unchecked.length + unasked, 'node')} cannot be checked`];
   const faults = findings.flat().filter(finding => finding.level !== 'soft').length;
   return faults ? ['warn', `Connected, with ${counted(faults, 'warning')}`] : ['good', 'Connected and healthy'];
 }

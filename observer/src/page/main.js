@@ -1,5 +1,7 @@
 // The place in the address, the token, polling, and the saved file.
 
+const VIEWS = new Map(Object.entries({ cluster, actors, keyed, supervision, names, tables, jobs, memory, losses, sessions, events, more }));
+
 const POLL_MS = 2000;
 /** Nodes that are offered side by side; more are a list. */
 const CHIPS_MAX = 10;
@@ -95,8 +97,15 @@ async function save(event) {
 
 document.getElementById('search').addEventListener('submit', event => {
   event.preventDefault();
-  const place = readPlace(), filters = ['actors', 'names', 'sessions', 'events', 'more'].includes(place.view);
+  const place = readPlace(), filters = ['actors', 'keyed', 'names', 'losses', 'sessions', 'events', 'more'].includes(place.view);
   location.hash = href({ ...filters ? place : { view: 'names' }, q: search.value.trim() });
+});
+main.addEventListener('click', event => {
+  const { dismiss, restore } = event.target.dataset ?? {};
+  if (!dismiss && !restore) return;
+  event.preventDefault();
+  setDismissed(JSON.parse(dismiss ?? restore), !!dismiss);
+  refresh(true);
 });
 Object.assign(document.getElementById('save'), { hidden: !!saved, onclick: save });
 for (const [name, is] of [['pointerdown', true], ['pointerup', false], ['pointercancel', false], ['contextmenu', false]]) addEventListener(name, () => { isPressed = is; });

@@ -1,4 +1,4 @@
-// What each tab shows. A view has `queries`, by the names under which `draw` gets their reports; both get the place
+// The tabs about nodes and actors. A view has `queries`, by the names under which `draw` gets their reports; both get the place
 // in the address: `node`, `q` for a search, `sort`, and `report`.
 
 /** Rows of a table; the rest is counted. */
@@ -13,6 +13,16 @@ const MAILBOX = [
   { key: 'rate', title: 'Messages/s', as: 'count' },
   { key: 'dropped', title: 'Dropped', as: 'count', warn: 1 },
 ];
+
+const KEY = { key: 'key', title: 'Key or cluster name', long: true };
+const DOING = [
+  { key: 'method', title: 'In method' },
+  { key: 'waits_for', title: 'Awaits', long: true, hint: 'The call that the handler is waiting for',
+    show: ({ waits_for, waits_for_key, called }) => called ? [`${called} of `, link({ view: 'actors', q: waits_for ?? waits_for_key }, waits_for_key ?? el('code', null, waits_for))] : el('span', { class: 'soft' }, '–') },
+];
+
+/** Makes a column's heading sort by it. */
+const sortedBy = (place, fallback) => column => ({ ...column, sort: { ...place, sort: column.key }, isSorted: column.key === (place.sort ?? fallback) });
 
 /** A node writes its own pids as `<0.7>`. */
 function narrowed({ node, q }) {
@@ -39,14 +49,17 @@ function summary(cluster) {
   return el('div', { id: 'summary' }, el('h1', null, mark(level), sentence), figures.map(([value, what]) => el('div', null, el('b', null, value), el('span', null, what))));
 }
 
-function findingsOf({ findings }) {
-  const item = ({ level, title, detail, place }) => el('li', null, mark(level), el('div', null, link(place, title), el('p', null, detail)));
+function findingsOf({ findings, age }) {
+  const LEVELS = ['bad', 'warn', 'soft'], byLevel = all => LEVELS.flatMap(level => all.filter(finding => finding.level === level));
+  const item = ({ level, title, detail, place, action }) => el('li', null, mark(level), el('div', null, link(place, title), el('p', null, detail)), action);
   const cutDown = all => all.length <= FINDINGS_MAX + 1 ? all : [...all.slice(0, FINDINGS_MAX),
     { level: all[FINDINGS_MAX].level, title: `And ${count(all.length - FINDINGS_MAX)} more like these`, place: { view: all[0].place.view, report: all[0].place.report } }];
-  const all = findings.flatMap(cutDown), ordered = ['bad', 'warn', 'soft'].flatMap(level => all.filter(finding => finding.level === level));
-  const checked = ['Each node answers, and none has lost a session', 'No node is lagging', 'No actor is stuck, and no message has waited for a second',
-    'No supervised child keeps failing', 'No session is backed up', 'No message was lost'];
-  return el('ul', null, all.length ? ordered.map(item) : checked.map(text => el('li', null, mark('good'), text)));
+  const all = byLevel(findings.map(byLevel).flatMap(cutDown));
+  // A check that could not be made is a finding, so these are listed only if all were made.
+  const passed = ['Each node answers, and none has lost a session', 'No node is lagging, or has reported an error', 'No actor is stuck, and no message has waited for a second',
+    'No actor has failed recently', 'No session is backed up', 'No message was lost, and no call has failed'];
+  return [el('ul', null, all.length ? all.map(item) : passed.map(text => el('li', null, mark('good'), text))),
+    age > 1e4 && note(`The checks of actors are up to ${span(age)} old, because large nodes are polled less often.`)];
 }
 
 function nodeTable({ nodes, unasked }) {
@@ -65,8 +78,9 @@ function nodeTable({ nodes, unasked }) {
 const cluster = {
   title: 'Cluster',
   queries: () => ({ node: { name: 'node' }, types: { name: 'types', sort: 'oldest', limit: 200 }, sessions: { name: 'sessions', limit: 500 }, events: { name: 'events', limit: 120 },
-    // By themselves, so that a crash loop does not hide them.
-    ends: { name: 'events', filter: 'sessions', sort: 'topic', limit: 256 }, voters: { name: 'voters' }, store: { name: 'store' }, queues: { name: 'queues', limit: 256 } }),
+    // These topics are asked for separately, so that the events of one cannot hide those of another.
+    ends: { name: 'events', filter: 'sessions', sort: 'topic', limit: 256 }, failures: { name: 'events', filter: 'failures', limit: 256 }, children: { name: 'events', filter: 'children', limit: 120 },
+    problems: { name: 'problems', limit: 500 }, waits: { name: 'waits', sort: 'waited', limit: 200 }, voters: { name: 'voters' }, store: { name: 'store' }, queues: { name: 'queues', limit: 256 } }),
   draw(reports) {
     const state = survey(reports), isRing = state.nodes.size <= RING_MAX;
     return [summary(state),
@@ -77,19 +91,44 @@ const cluster = {
   },
 };
 
+const METHOD_FIGURES = [
+  { key: 'handled', title: 'Messages', as: 'count' }, { key: 'handlerMean', title: 'Mean in handler', as: 'span' }, { key: 'crashes', title: 'Crashes', as: 'count', warn: 1 },
+  { key: 'calls', title: 'Calls', as: 'count' }, { key: 'callMean', title: 'Mean call', as: 'span' },
+  { key: 'callP99', title: '99 % within', as: 'span', warn: LIMITS.oldest, hint: 'The upper bound of the bucket that holds the 99th percentile of the calls' },
+  { key: 'failedCalls', title: 'Failed calls', as: 'count', warn: 1 },
+];
+
+/** Sums the rows of the report `timings` over the nodes, and joins the handlers of each method with its calls. */
+function methodsOf(rows) {
+  const mean = all => sum(all, 'count') ? sum(all, 'sum') / sum(all, 'count') : null;
+  const p99 = all => {
+    const bucket = sum(all, 'count') && Object.keys(all[0]).find(key => key.startsWith('le_') && sum(all, key) >= 0.99 * sum(all, 'count'));
+    return bucket ? 1e3 * bucket.slice(3) : null;
+  };
+  return [...groupBy(rows.filter(row => row.type && (row.count || row.failures)), row => `${row.type} ${row.method}`).values()].map(all => {
+    const [handlers, calls] = ['handler', 'call'].map(operation => all.filter(row => row.operation === operation));
+    return { type: all[0].type, method: all[0].method, time: sum(handlers, 'sum'), handled: sum(handlers, 'count'), handlerMean: mean(handlers), crashes: sum(handlers, 'failures'),
+      calls: sum(calls, 'count'), callMean: mean(calls), callP99: p99(calls), failedCalls: sum(calls, 'failures') };
+  }).sort(descending('time'));
+}
+
 const actors = {
   title: 'Actors',
-  queries: place => ({ actors: { name: 'actors', ...narrowed(place), sort: place.sort ?? 'oldest', limit: 50 }, types: { name: 'types', node: place.node, sort: 'actors', limit: 200 } }),
-  draw({ actors, types }, place) {
-    const sortable = column => ({ ...column, sort: { ...place, sort: column.key }, isSorted: column.key === (place.sort ?? 'oldest') });
+  queries: place => ({ actors: { name: 'actors', ...narrowed(place), sort: place.sort ?? 'oldest', limit: 50 }, types: { name: 'types', node: place.node, sort: 'actors', limit: 200 },
+    timings: { name: 'timings', node: place.node, filter: place.q, sort: 'count', limit: 300 } }),
+  draw({ actors, types, timings }, place) {
+    const sortable = sortedBy(place, 'oldest'), methods = methodsOf(timings.rows);
     const TYPE = { key: 'type', title: 'Type', long: true, show: row => link({ view: 'actors', node: place.node, q: row.type }, row.type) };
     const merged = [...groupBy(types.rows, row => row.type)].map(([type, all]) => ({ type, oldest: most(all, 'oldest') || null, busy: most(all, 'busy') || null,
       ...Object.fromEntries(['actors', 'mailbox', 'rate', 'dropped'].map(column => [column, sum(all, column)])) }));
     const isOwn = row => +!/^starlings[._:]/.test(row.type), first = column => (one, other) => descending(column)(one, other) || isOwn(other) - isOwn(one);
     const kinds = merged.filter(isOwn).sort(descending('actors'));
-    return [!place.q && card('types', 'Types', "the program's actor types", listing([TYPE, { key: 'actors', title: 'Actors', as: 'count' }, ...MAILBOX], types, kinds)),
-      card('actors', 'Actors', 'click a column heading to sort', listing([PID, TYPE, { key: 'names', title: 'Local names', long: true }, ...[...MAILBOX, { key: 'handled', title: 'Handled', as: 'count' }].map(sortable)],
-        actors, actors.rows.sort(first(place.sort ?? 'oldest')), 'No actor matches.'))];
+    const ofTypes = card('types', 'Types', "the program's actor types", listing([TYPE, { key: 'actors', title: 'Actors', as: 'count' }, ...MAILBOX], types, kinds));
+    const ofMethods = methods.length > 0 && card('methods', 'Methods', 'since the nodes started, with the most time first; frequent methods are sampled', table([TYPE, { key: 'method', title: 'Method' }, ...METHOD_FIGURES], methods.slice(0, 15)));
+    const NAME = { key: 'names', title: 'Key or name', long: true, show: row => [row.key, row.names].filter(Boolean).join(' ') };
+    const ofActors = card('actors', 'Actors', 'click a column heading to sort', listing([PID, TYPE, NAME, ...DOING, ...[...MAILBOX, { key: 'handled', title: 'Handled', as: 'count' }].map(sortable)],
+      actors, actors.rows.sort(first(place.sort ?? 'oldest')), 'No actor matches.'));
+    return place.q || place.sort ? [ofActors, ofMethods] : [ofTypes, ofMethods, ofActors];
   },
 };
 
@@ -133,7 +172,7 @@ const names = {
       card('groups', 'Groups', null, listing([{ key: 'group', title: 'Group', long: true }, { key: 'scope', title: 'Scope' }, { key: 'members', title: 'Members', as: 'count' }, { key: 'nodes', title: 'On nodes', as: 'count' }, SEEN],
         ...distinct(groups, merged(groups, row => `${row.scope} ${row.group} ${row.members}`))), isCut(groups)),
       keys.length > 0 && card('locks', 'Locks and strong names', null, table([{ key: 'key', title: 'Key', long: true }, { key: 'is_name', title: 'Strong name' }, { key: 'node', title: 'Held on' }, SEEN], keys), isCut(locks)),
-      actors && card('actors', 'Actors', null, listing([PID, { key: 'type', title: 'Type', long: true }, ...MAILBOX], actors, actors.rows, 'No actor matches.'))];
+      actors && card('actors', 'Actors', null, listing([PID, { key: 'type', title: 'Type', long: true }, KEY, ...DOING, ...MAILBOX], actors, actors.rows, 'No actor matches.'))];
   },
 };
 
@@ -161,16 +200,24 @@ const memory = {
 };
 
 const losses = {
-  title: 'Losses',
-  queries: ({ node }) => ({ node: { name: 'node', node }, actors: { name: 'actors', node, sort: 'dropped', limit: 50 }, fullest: { name: 'types', node, sort: 'oldest', limit: 200 } }),
-  draw({ node, actors, fullest }) {
-    const titles = { overflows: 'Mailbox full', refused: 'Refused', undeliverable: 'Actor had exited', given_up: 'Caller gave up', over_limit: 'Over a peer limit', refused_connections: 'Connections refused' };
-    const TYPE = { key: 'type', title: 'Type', long: true };
-    return [card('losses', 'Messages that were not handled', 'counted on the receiving node, since it started',
-      listing([NODE, ...Object.entries(titles).map(([key, title]) => ({ key, title, as: 'count', warn: 1, hint: LOSSES[key] }))], node, node.rows.sort(descending('overflows'))),
-      note('A sender that finds a full mailbox gets an error, unless the actor is configured to drop messages. Messages in flight when a session ends are not counted.')),
-    card('dropping', 'Actors that drop messages', null, table([PID, TYPE, ...MAILBOX], actors.rows.filter(row => row.dropped))),
-    card('fullest', 'Mailboxes with waiting messages', null, table([TYPE, NODE, ...MAILBOX], fullest.rows.filter(row => row.mailbox).sort(descending('mailbox')).slice(0, 50)))];
+  title: 'Problems',
+  queries: ({ node, q }) => ({ problems: { name: 'problems', node, filter: q, limit: 500 }, node: { name: 'node', node }, actors: { name: 'actors', node, sort: 'dropped', limit: 50 } }),
+  draw({ problems, node, actors }, place) {
+    const TYPE = { key: 'type', title: 'Type', long: true }, dropping = actors.rows.filter(row => row.dropped);
+    const columns = about => [{ key: 'kind', title: 'Kind', show: row => [mark(row.is_active && row.topic !== 'internal' ? 'warn' : 'soft'), row.kind] }, { key: 'about', title: about, long: true }, NODE,
+      { key: 'count', title: 'Count', as: 'count' }, { key: 'ago', title: 'Last', show: row => clock(row.at - row.ago, now()) }, PID,
+      { key: 'why', title: 'Latest cause', long: true, show: row => [row.why, row.why && row.description && ' – ', el('span', { class: 'soft' }, row.description)] }];
+    const ofTopic = (topic, title, hint, about, ...more) => {
+      const rows = problems.rows.filter(row => row.topic === topic).sort(descending('ago')).reverse(), cut = problems.total - problems.rows.length;
+      return (rows.length > 0 || (!place.q && topic !== 'internal')) && card(topic, title, hint, listing(columns(about), { ...problems, rows, total: rows.length + cut }), more);
+    };
+    const titles = { overflows: 'Mailbox full', refused: 'Refused', undeliverable: 'Undeliverable', discarded: 'Discarded', given_up: 'Caller gave up', over_limit: 'Over a peer limit', refused_connections: 'Connections refused' };
+    return [ofTopic('errors', 'Errors', 'parts of a node that have failed, since it started', 'About'),
+      ofTopic('losses', 'Messages that were not handled', 'counted on the node that had them last', 'Receiver', note('Casts that are in flight when a session breaks, or on a node that crashes, are not counted.')),
+      ofTopic('calls', 'Failed calls', "counted on the caller's node", 'Callee'),
+      dropping.length > 0 && card('dropping', 'Actors that drop messages', null, table([PID, TYPE, KEY, ...MAILBOX], dropping)),
+      card('counters', 'Counters', "these include the library's own messages", listing([NODE, ...Object.entries(titles).map(([key, title]) => ({ key, title, as: 'count', hint: LOSSES[key] }))], node, node.rows.sort(descending('overflows')))),
+      ofTopic('internal', "The library's own messages and calls", 'its protocols retry these, for example while a node leaves', 'Receiver')];
   },
 };
 
@@ -193,38 +240,12 @@ const events = {
   draw({ events }, place) {
     // Of a node, both what others say about it and what it says itself.
     const isAbout = event => !place.q?.includes('@') || event.about?.includes(place.q) || event.from.includes(place.q);
-    const all = withTime(events.rows).filter(isAbout), asked = events.heads.map(head => head.node);
-    const topics = ['', 'sessions', 'failures', 'children', 'names', 'tables'].map(q => el('a', { href: href({ ...place, q }), 'aria-current': q === (place.q ?? '') && 'true' }, q || 'all topics'));
+    const all = withTime(events.rows).filter(event => isAbout(event) && (place.q || event.topic !== 'internal')), asked = events.heads.map(head => head.node);
+    const topics = ['', 'sessions', 'failures', 'children', 'names', 'tables', 'losses', 'calls', 'errors'].map(q => el('a', { href: href({ ...place, q }), 'aria-current': q === (place.q ?? '') && 'true' }, q || 'all topics'));
     return [el('div', { class: 'chips' }, topics), card('lanes', 'Recent events', '● up · ◆ failure · ▼ lost', lanes(asked, all)),
       card('events', 'Events', 'each node keeps its last 256 events per topic', listing([{ key: 'at', title: 'Time', show: row => [mark(levelOf(row)), clock(row.at, now())] }, { ...NODE, title: 'Seen on' },
-        { key: 'topic', title: 'Topic' }, { key: 'kind', title: 'What' }, { key: 'about', title: 'About', long: true }, { key: 'pid', title: 'Pid', show: row => el('code', null, row.pid ?? '') },
+        { key: 'topic', title: 'Topic' }, { key: 'kind', title: 'What' }, { key: 'about', title: 'About', long: true, show: row => [row.about, row.key && ` ${row.key}`, row.method && ` in ${row.method}`, row.count > 1 && ` (${count(row.count)} times)`] }, { key: 'pid', title: 'Pid', show: row => el('code', null, row.pid ?? '') },
         { key: 'why', title: 'Why', long: true, show: row => [row.why, row.topic === 'sessions' && REASONS[row.kind] && el('span', { class: 'soft' }, ` – ${REASONS[row.kind]}`)] }], events, all, 'No events.'))];
-  },
-};
-
-const jobs = {
-  title: 'Jobs',
-  queries: ({ node }) => ({ queues: { name: 'queues', node, limit: 256 }, dispatchers: { name: 'dispatchers', limit: 256 }, workers: { name: 'workers', sort: 'running' }, dead: { name: 'dead_jobs', node, limit: 100 } }),
-  draw({ queues, dispatchers, workers, dead }) {
-    // Every node that runs a queue reports the same rows, and the other nodes have none of these reports.
-    const distinct = (report, keyOf) => [...groupBy(report.rows, keyOf).values()].map(([row]) => row);
-    const list = (columns, report, rows, empty) => listing(columns, { ...report, total: report.rows.length, heads: report.heads.filter(head => head.late != null || head.error) }, rows, empty);
-    const counter = (key, title, more) => ({ key, title, as: 'count', ...more }), NAME = { key: 'name', title: 'Name', long: true };
-    const TOTALS = [counter('workers', 'Workers'), counter('slots', 'Slots'), counter('succeeded', 'Succeeded'), counter('failed', 'Failed')];
-    const withDispatcher = queue => {
-      const dispatcher = dispatchers.rows.find(row => row.kind === 'queue' && row.name === queue.queue && row.from === queue.dispatcher);
-      const fault = !dispatcher ? 'no dispatcher' : queue.is_paused ? 'paused' : !dispatcher.workers && 'no workers';
-      return { ...dispatcher, ...queue, name: queue.queue, state: [mark(fault ? 'warn' : 'good'), fault || 'running'] };
-    };
-    const all = distinct(queues, row => row.queue).map(withDispatcher), pools = dispatchers.rows.filter(row => row.kind === 'pool');
-    const deaths = distinct(dead, row => row.id).sort(descending('age')).reverse();
-    return [card('queues', 'Queues', 'successes and failures are counted since the dispatcher started', list([NAME, { key: 'state', title: 'State', show: row => row.state }, counter('waiting', 'Waiting'),
-      { key: 'lag', title: 'Lag', as: 'span', warn: LIMITS.jobLag, hint: 'How long the oldest due job has waited' }, counter('running', 'Running'), counter('dead', 'Dead', { warn: 1 }), ...TOTALS, { key: 'dispatcher', title: 'Dispatcher' }], queues, all, 'No node runs a queue.')),
-      pools.length > 0 && card('pools', 'Pools', null, table([NAME, counter('waiting', 'Waiting'), counter('running', 'Running'), ...TOTALS, { ...NODE, title: 'Dispatcher' }], pools)),
-      card('workers', 'Workers', null, list([{ key: 'node', title: 'Node', show: row => [mark(row.is_connected ? 'good' : 'warn'), row.node] }, { ...NAME, title: 'Works for' },
-        { key: 'is_connected', title: 'Connected' }, { key: 'is_remote', title: 'Through a gateway' }, counter('slots', 'Slots'), counter('running', 'Running')], workers, workers.rows, 'No worker is attached.')),
-      card('dead', 'Dead jobs', 'the latest; `job retry QUEUE ID` in the shell runs one again', list([{ key: 'queue', title: 'Queue' }, { key: 'id', title: 'Id', show: row => el('code', null, row.id) }, { key: 'function', title: 'Function' },
-        counter('failures', 'Failures'), { key: 'age', title: 'Dead for', as: 'span' }, { key: 'error', title: 'Last error', long: true }], dead, deaths))];
   },
 };
 
@@ -239,5 +260,3 @@ const more = {
     return [el('div', { class: 'chips' }, chips), card('report', chosen, "the raw rows; a program can add its own reports", listing([{ ...NODE, title: 'from' }, ...columns], shown))];
   },
 };
-
-const VIEWS = new Map(Object.entries({ cluster, actors, supervision, names, memory, losses, sessions, events, jobs, more }));

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use starlings_runtime::service::Problem;
 use starlings_runtime::service::{CAST_WAIT_MAX, Handoff, Recipient};
 use starlings_runtime::{AnyPid, DeadLetterReason, Escaped, Node, OnConflict};
 use tokio::time::{Instant, timeout};
@@ -70,10 +71,13 @@ impl Successors {
     }
 }
 
-/// Logs that handoff values were lost.
+/// Logs and reports that handoff values were lost.
 #[doc(hidden)]
 pub fn log_dropped(node: &Node, name: &Key, count: usize, why: &str) {
-    tracing::warn!(node = %node.name(), name = %Escaped(name), count, why, "an actor's handoff state was lost before a successor received it");
+    let what = "an actor's handoff state was lost before a successor received it";
+    tracing::warn!(node = %node.name(), name = %Escaped(name), count, why, "{what}");
+    let problem = Problem::error("HandoffLost", name.as_str(), &why).described(what);
+    node.report_problem(problem.times(count as u64));
 }
 
 impl Names {

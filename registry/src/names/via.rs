@@ -4,7 +4,7 @@ use std::fmt;
 use std::marker::PhantomData;
 use std::time::Duration;
 
-use starlings_runtime::service::{Address, Need, Retry};
+use starlings_runtime::service::{Address, Need, Problem, Retry};
 use starlings_runtime::{Actor, AnyPid, Call, CallError, CastError, Pid};
 use tokio::time::{Instant, timeout_at};
 
@@ -85,7 +85,7 @@ impl<A: Actor> Via<A> {
                     Ok(Err(_)) | Err(_) => break,
                 },
             };
-            let call = call(&pid);
+            let call = call(&pid).retried_after_no_proc();
             if pid.any().is_on_leaving_node() {
                 end = Instant::now().min(began + call.time_limit()) + OWNER_WAIT_MAX;
             }
@@ -97,6 +97,8 @@ impl<A: Actor> Via<A> {
             let _ = Box::pin(timeout_at(end, self.address.on_refused::<A>(pid.any(), &mut retry)))
                 .await;
         }
+        let problem = Problem::failed_call("NoProc", self.address.key(), &"no actor has this cluster name");
+        self.names.0.node().report_problem(problem);
         Err(CallError::NoProc)
     }
 }

@@ -88,6 +88,18 @@ pub trait Actor: Sized + Send + 'static {
     #[doc(hidden)]
     const DEFERS_REPLIES: bool = false;
 
+    /// The names of the methods, for reports and metrics. An actor that is written by hand has one method.
+    #[doc(hidden)]
+    const METHOD_NAMES: &'static [&'static str] = &["handle"];
+
+    /// Returns the index of a message's method in `METHOD_NAMES`.
+    #[doc(hidden)]
+    #[must_use]
+    fn method_index(message: &Self::Message) -> usize {
+        let _ = message;
+        0
+    }
+
     /// Creates the state. The spawn completes when `init` returns; if `init` fails, the spawn fails and no actor remains.
     ///
     /// A kill or an exit signal interrupts `init`, whereas a stop takes effect after it.

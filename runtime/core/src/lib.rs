@@ -8,14 +8,14 @@
 //! | identities and errors | `identity`, `pid`, `reason`, `error` |
 //! | writing an actor | `actor`: its traits, context and events |
 //! | sending messages | `message`: casts, calls, replies, the mailbox |
-//! | the lifecycle of an actor | `life`: spawning, the message loop (`actor_task`), its task or thread (`hosting`), its shared state (`cell`, `core`), messages from other nodes (`arrival`), state and casts for the next instance (`handoff`, `backlog`), the gates of saved state (`gate`) |
+//! | the lifecycle of an actor | `life`: spawning, the message loop (`actor_task`), its task or thread (`hosting`), its shared state (`cell`, `core`), messages from other nodes (`arrival`), state and casts for the next instance (`handoff`, `backlog`), the gates of saved state (`gate`), what it is doing (`activity`, `awaiting`) |
 //! | messages to a key or a cluster name | `proto::routing` (state machine), `routing` |
 //! | running functions on other nodes | `function`: `run` (the caller), `running` (the actor for one call), `registered` |
 //! | links and monitors | `proto::bonds` (state machine), `bond` |
 //! | supervision | `proto::supervision` (state machine), `supervisor` |
 //! | values in tables, caches and handoffs | `stored`: which encoding a value gets |
 //! | panics in user code | `panics` |
-//! | the node | `node`: its tables, names, types, members, timers, counters, `waiters`, `leaving` and `shutdown` |
+//! | the node | `node`: its tables, names, types, members, timers, counters, `problems`, `timings`, `waiters`, `leaving` and `shutdown` |
 //! | ractor actors | `interop`, with the feature `ractor` |
 //! | other nodes | `remote`: `carrier` (the transport interface), `peer` and `route` (sending), `ingress` and `batch` (receiving), `pause` (backpressure), `wire`, `fingerprint` |
 

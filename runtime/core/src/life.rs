@@ -1,7 +1,9 @@
 //! The lifecycle of an actor: spawning it, starting it, the task in which it runs, its exit, and its shared record.
 
+pub(crate) mod activity;
 pub(crate) mod actor_task;
 pub(crate) mod arrival;
+pub(crate) mod awaiting;
 pub(crate) mod backlog;
 pub(crate) mod cell;
 pub(crate) mod core;

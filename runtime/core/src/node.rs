@@ -13,10 +13,12 @@ pub(crate) mod names;
 mod orphaned;
 mod others;
 pub(crate) mod parts;
+pub(crate) mod problems;
 pub(crate) mod registry;
 mod shutdown;
 mod stopping;
 pub(crate) mod timers;
+pub(crate) mod timings;
 pub(crate) mod types;
 pub(crate) mod waiters;
 
@@ -44,7 +46,9 @@ use crate::node::journal::Journal;
 use crate::node::leaving::Progress;
 use crate::node::membership::Membership;
 use crate::node::names::{NameTable, RegisterError};
+use crate::node::problems::Problems;
 use crate::node::registry::RegistryPort;
+use crate::node::timings::Timings;
 use crate::node::types::{SpawnableType, TypeTable};
 use crate::node::waiters::Waiters;
 use crate::pid::{AnyPid, Pid, PidParseError, PidText};
@@ -99,6 +103,8 @@ pub(crate) struct NodeInner {
     extensions: Table<TypeId, Arc<dyn Any + Send + Sync>>,
     counters: Counters,
     journal: Journal,
+    problems: Problems,
+    timings: Timings,
     peer_limits: PeerLimits,
     /// How long a shutdown waits for work in progress to finish.
     drain_time: Duration,

@@ -23,7 +23,9 @@
 //! | routing: sending to it | [`AddressSpace`], [`Address`], [`HostRequest`], [`RelayedCall`], [`Recipient`], [`CAST_WAIT_MAX`] |
 //! | stored values | [`Form`], [`NAMED_FORM`], [`encode_kept`], [`encode_named`], [`decode_kept`], [`ReadBack`], [`StoreError`] |
 //! | the platform | [`Platform`], [`spawn_boxed`]; for simulation, [`Simulator`], [`ScheduledTask`], [`TaskOrigin`], [`SimulatedFile`], [`NumberedSenders`] |
-//! | the journal and inspection | [`Journal`], [`Entry`], [`Topic`], [`Seen`] |
+//! | the journal and inspection | [`Journal`], [`Entry`], [`Details`], [`Topic`], [`Seen`], [`AwaitedCall`] |
+//! | lost messages, failed calls and errors | [`Problem`], [`Lasting`], [`ProblemSummary`], and the macro `report_error!` |
+//! | durations | [`Timing`], [`Sample`], [`TimingSummary`], [`BUCKET_BOUNDS`] |
 //! | schemas | [`Interface`], [`Operation`], [`OperationKind`], [`Signature`], [`Shape`], [`Outline`], [`make_up_values`], [`Check`], [`check_of`], [`Invoker`] |
 //! | retries and random numbers | [`backoff_delay`], [`splitmix64`] |
 //! | the interface to the transport | in the crate's root: [`Carrier`](crate::Carrier) and [`Outlet`](crate::Outlet) send, [`Ingress`](crate::Ingress) and [`SessionIngress`](crate::SessionIngress) receive |
@@ -134,7 +136,11 @@
 //! | Method | Purpose |
 //! |---|---|
 //! | `Node::journal` | the [`Journal`] of recent events |
-//! | `Node::each_actor` | visits each local actor |
+//! | `Node::each_actor`, `Node::visit_actor` | visit each local actor, or one |
+//! | `Node::report_problem`, `Ingress::report_problem`, `Node::problems` | count a [`Problem`], and list the counts |
+//! | `Call::retried_after_no_proc` | keeps a failure that the caller retries from being counted |
+//! | `Node::timing`, `Node::read_timings` | return the [`Timing`] of a service's operation, and read all timings |
+//! | `Actor::METHOD_NAMES`, `Actor::method_index` | name the method that a message is for |
 //! | `Node::timers_count` | the number of timers that are set |
 //! | `Node::answers_awaited` | the number of answers that are awaited from other nodes |
 //! | `Node::paused_on` | the number of receivers on a peer that have paused this node's senders |
@@ -168,10 +174,12 @@ pub use crate::life::handoff::{Encoded, Handoff};
 pub use crate::life::hosted::{Hosted, Notice, OnStart};
 pub use crate::life::hosting::spawn_boxed;
 pub use crate::node::followers::Follower;
-pub use crate::node::inspect::Seen;
-pub use crate::node::journal::{Entry, Journal, Topic};
+pub use crate::node::inspect::{AwaitedCall, Seen};
+pub use crate::node::journal::{Details, Entry, Journal, Topic};
 pub use crate::node::kept_store::{KeptChange, KeptMark, KeptStore, OnKeptChanged};
 pub use crate::node::leaving::DrainHold;
+pub use crate::node::problems::{Lasting, Problem, ProblemSummary};
+pub use crate::node::timings::{BUCKET_BOUNDS, Sample, Timing, TimingSummary};
 pub use crate::node::waiters::Waiters;
 pub use crate::platform::{Platform, ScheduledTask, SimulatedFile, Simulator, TaskOrigin};
 pub use crate::proto::backoff::backoff_delay;

@@ -12,6 +12,7 @@ use proc_macro2::TokenStream;
 use quote::{format_ident, quote};
 pub(crate) use remote::{checks_function, wire_call};
 use syn::Ident;
+use syn::ext::IdentExt as _;
 
 use crate::parse::{Actor, Argument, Function, Kind, Method};
 
@@ -175,6 +176,7 @@ fn behaviour(actor: &Actor) -> TokenStream {
     let terminate = terminate(actor);
     let guards = guards(actor);
     let refuse = refuse(actor);
+    let method_names = method_names(actor);
     let defer = defer(actor);
     quote! {
         #[automatically_derived]
@@ -207,6 +209,7 @@ fn behaviour(actor: &Actor) -> TokenStream {
             #terminate
             #guards
             #refuse
+            #method_names
             #wire
         }
     }
@@ -229,6 +232,23 @@ fn option_constants(actor: &Actor) -> TokenStream {
         )
     });
     quote!(#capacity #overflow #on_thread #on_service_thread)
+}
+
+/// Generates `METHOD_NAMES` and `method_index`.
+fn method_names(actor: &Actor) -> TokenStream {
+    let message = message_ident(actor);
+    let functions = || actor.methods.iter().map(|method| &method.function);
+    let names = functions().map(|function| function.ident.unraw().to_string());
+    let variants = functions().map(variant);
+    let indices = 0..actor.methods.len();
+    quote! {
+        const METHOD_NAMES: &'static [&'static str] = &[#(#names),*];
+
+        #[inline]
+        fn method_index(__starlings_message: &#message) -> usize {
+            match *__starlings_message { #(#message::#variants { .. } => #indices,)* }
+        }
+    }
 }
 
 /// Generates `guarded` and `admits`, which say which messages have a guard, and whether that guard holds.

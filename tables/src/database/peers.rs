@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::sync::OnceLock;
 
+use starlings_runtime::service::{Lasting, Problem};
 use starlings_replication::{Cell, Query, ReportError, Reports};
 use starlings_runtime::{Node, NodeId, NodeInstance};
 use tokio::time::sleep;
@@ -67,8 +68,10 @@ impl Database {
                 None => isolation(&stores),
             };
             rounds = if finding.is_some() { rounds + 1 } else { 0 };
-            if let Some(error) = finding.as_ref().filter(|_| rounds == ROUNDS_MIN) {
-                tracing::error!(node = %node.name(), %error, "this node cannot use the cluster's saved states and locks");
+            if let Some(error) = finding.as_ref().filter(|_| rounds >= ROUNDS_MIN) {
+                let problem = Problem::error("StoreUnusable", "store", error);
+                starlings_runtime::report_error!(node, problem, is_logged: rounds == ROUNDS_MIN,
+                    "this node cannot use the cluster's saved states and locks", node = %node.name(), %error);
             }
             self.peers.lock().finding = finding.filter(|_| rounds >= ROUNDS_MIN);
         }
@@ -124,8 +127,10 @@ pub(crate) fn look_for_stores(tables: &Tables) {
     tables.driver().spawn(async move {
         for peer in node.nodes() {
             if matches!(store_of(&node, &peer).await, PeerStore::Up { .. }) {
-                tracing::error!(node = %node.name(), %peer,
-                    "this node keeps its saved states and locks to itself, but the peer keeps them in a database: call `store` on this node's builder");
+                let problem = Problem::error("StoreMissing", peer.as_str(), &"");
+                starlings_runtime::report_error!(node, problem.lasting(Lasting::UntilRestart),
+                    "this node keeps its saved states and locks to itself, but the peer keeps them in a database: call `store` on this node's builder",
+                    node = %node.name(), %peer);
                 let _ = node.extension(PeerWithStore::default).0.set(peer);
                 return;
             }

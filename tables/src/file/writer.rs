@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use starlings_runtime::service::Problem;
 use starlings_runtime::{
     ChildSpec, Cx, ExitReason, Node, RegisterError, Shutdown, Timeout, actor, spec,
 };
@@ -105,13 +106,15 @@ impl Writer {
         let node = cx.node().name();
         let path = self.file.path.display();
         match (std::mem::replace(&mut *self.file.failure.lock(), failure.clone()), &failure) {
-            (None, Some(why)) => {
-                tracing::error!(%node, %path, why, "the tables cannot be saved to their file; this node retries every second");
+            (before, Some(why)) => {
+                starlings_runtime::report_error!(cx.node(), Problem::error("TablesNotSaved", &path.to_string(), why),
+                    is_logged: before.is_none(),
+                    "the tables cannot be saved to their file; this node retries every second", %node, %path, why);
             }
             (Some(_), None) => {
                 tracing::info!(%node, %path, "the tables can be saved to their file again");
             }
-            (None, None) | (Some(_), Some(_)) => {}
+            (None, None) => {}
         }
         cx.node().state_waiters().wake();
         self.retry = failure.is_some().then(|| cx.timeout(RETRY, Due));

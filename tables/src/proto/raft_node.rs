@@ -302,6 +302,12 @@ impl RaftNode {
             .compact(self.leader_state.as_ref().and_then(LeaderState::oldest_needed), sizes);
     }
 
+    /// If this member leads: how many entries of its log another member is not known to have.
+    pub(super) fn lag_of(&self, id: MemberId) -> Option<u64> {
+        let leader = self.leader_state.as_ref().filter(|_| id != self.replica.log.me())?;
+        Some(self.replica.log.last().index.saturating_sub(leader.match_index(id)))
+    }
+
     fn as_leader(&mut self, act: impl FnOnce(&mut LeaderState, &Replica)) {
         if let Some(leader_state) = &mut self.leader_state {
             act(leader_state, &self.replica);

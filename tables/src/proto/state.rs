@@ -302,6 +302,11 @@ impl State {
         }
     }
 
+    /// If this node leads: how many entries of its log another member is not known to have.
+    pub(crate) fn lag_of(&self, id: MemberId) -> Option<u64> {
+        self.raft.as_ref()?.lag_of(id)
+    }
+
     /// Its group.
     #[must_use]
     pub fn group(&self) -> Option<Group> {

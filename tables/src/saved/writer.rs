@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use serde::de::DeserializeOwned;
 use starlings_runtime::BoxFuture;
-use starlings_runtime::service::AskGate;
+use starlings_runtime::service::{AskGate, Problem, Timing};
 use tokio::sync::oneshot;
 use tokio::time::sleep;
 
@@ -171,7 +171,9 @@ impl Instance {
     }
 
     async fn drive_writer(self: Arc<Self>) {
+        let timing = self.tables.node().timing("save");
         while let Some(bytes) = self.bytes_to_write() {
+            let sample = timing.sample();
             let _turn = self.turn.lock().await;
             let room = Room::wait(&self.tables, &self.pid, bytes).await;
             // Taken only here, so that changes are also coalesced during the wait for room.
@@ -181,6 +183,12 @@ impl Instance {
                 Ok(room) => self.write(room, &change).await,
                 Err(error) => Err(error),
             };
+            if let Some(sample) = sample {
+                sample.finish();
+            }
+            if let Err(error) = &outcome {
+                self.report_failed_save(&timing, error);
+            }
             if self.must_retry(persisted, &outcome) {
                 self.put_back(Waiting { change, callers, persisted });
                 if matches!(outcome, Err(TableError::Database(_))) {
@@ -295,6 +303,15 @@ impl Instance {
             }
         }
         self.release_replies();
+    }
+
+    /// An instance that was replaced or has exited is refused in ordinary operation, which is no failure of the store.
+    fn report_failed_save(&self, timing: &Timing, error: &TableError) {
+        if !matches!(error, TableError::Replaced | TableError::NoProc) {
+            timing.note_failure();
+            let problem = Problem::error("SaveFailed", "saved state", error).of(&self.pid);
+            self.tables.node().report_problem(problem.described("an actor's state could not be saved"));
+        }
     }
 
     fn answer(&self, mut callers: Vec<Caller>, outcome: Result<(), TableError>) {

@@ -17,6 +17,7 @@ use crate::actor::info::{Down, Event, Info, MonitorRef, NodeEvent};
 use crate::actor::tasks::{Request, TaskRef, Tasks};
 use crate::actor::timing::{self, ActorTimers, Timeout, TimerRef};
 use crate::bond::signal::Signal;
+use crate::life::activity::Activity;
 use crate::life::cell::{ActorCell, AnyCell};
 use crate::life::draining::{CheckDrained, DeferredReplies, DrainMarker};
 use crate::life::gate::{AskGate, Gate};
@@ -90,6 +91,10 @@ impl<A: Actor> Cx<A> {
 
     pub(crate) fn cell(&self) -> Arc<ActorCell<A>> {
         Arc::clone(&self.cell)
+    }
+
+    pub(crate) fn activity(&self) -> &Activity {
+        &self.cell.activity
     }
 
     /// The actor's own pid.

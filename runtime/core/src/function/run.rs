@@ -16,6 +16,7 @@ use crate::identity::NodeId;
 use crate::life::spawn::Spawn;
 use crate::message::call::{CALL_TIMEOUT_DEFAULT, decode_reply};
 use crate::node::Node;
+use crate::node::problems::Problem;
 use crate::panics::send_answer;
 use crate::remote::carrier::BoxFuture;
 use crate::remote::decoding::{self, Source};
@@ -122,7 +123,14 @@ impl<F: RemoteFunction> IntoFuture for Run<F> {
     type IntoFuture = BoxFuture<'static, Self::Output>;
 
     fn into_future(self) -> Self::IntoFuture {
-        Box::pin(self.execute())
+        let node = self.node.clone();
+        Box::pin(async move {
+            let outcome = self.execute().await;
+            if let Err(error) = &outcome {
+                node.report_problem(Problem::failed_call(error.kind(), F::NAME, error));
+            }
+            outcome
+        })
     }
 }
 

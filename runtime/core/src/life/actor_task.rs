@@ -22,7 +22,7 @@ use crate::message::mailbox::Item;
 use crate::message::queue::Queue;
 use crate::message::trace;
 use crate::node::Node;
-use crate::node::counters::Counters;
+use crate::node::problems::Loss;
 use crate::panics::{catch_panic, caught};
 use crate::reason::ExitReason;
 use crate::remote::carrier::BoxFuture;
@@ -214,22 +214,35 @@ fn serve<'a, A: Actor>(
             match next(actor, taken.cx, &counter.cell, &mut taken.batch, &mut taken.postponed) {
                 Next::First => {
                     if let Some(Item::Message(message)) = taken.batch.pop_front() {
+                        counter.cell.activity.begin(A::method_index(&message));
                         actor.handle(message, taken.cx).await?;
                     }
                 }
-                Next::Item(Item::Message(message)) => actor.handle(message, taken.cx).await?,
+                Next::Item(Item::Message(message)) => {
+                    counter.cell.activity.begin(A::method_index(&message));
+                    actor.handle(message, taken.cx).await?;
+                }
                 Next::Item(Item::Traced(traced)) => {
+                    counter.cell.activity.begin(A::method_index(&traced.1));
                     trace::within(traced.0, counter.cell.core(), actor.handle(traced.1, taken.cx))
                         .await?;
                 }
                 Next::Item(Item::Info(info)) if trace::is_wanted() => {
+                    counter.cell.activity.begin(A::METHOD_NAMES.len());
                     let trace = trace::of_event(counter.node, info.follows());
                     trace::within(trace, counter.cell.core(), actor.info(info, taken.cx)).await?;
                 }
-                Next::Item(Item::Info(info)) => actor.info(info, taken.cx).await?,
+                Next::Item(Item::Info(info)) => {
+                    counter.cell.activity.begin(A::METHOD_NAMES.len());
+                    actor.info(info, taken.cx).await?;
+                }
                 Next::Nothing => {}
-                Next::Gate => on_gate(taken.cx, Gate::changed).await,
+                Next::Gate => {
+                    counter.cell.activity.note_at_gate();
+                    on_gate(taken.cx, Gate::changed).await;
+                }
                 Next::Wait => {
+                    counter.cell.activity.note_idle();
                     counter.report(COUNTED_AT_ONCE);
                     // Keep the time slice after the first messages. A spawner that makes a single call often continues
                     // immediately, while another thread handles the actor's exit.
@@ -249,6 +262,7 @@ fn serve<'a, A: Actor>(
                     continue;
                 }
             }
+            counter.cell.activity.finish();
             // Messages do not arrive through a tokio channel, so nothing else spends the budget that keeps a busy actor
             // from starving the others on its thread.
             since_last_unit += 1;
@@ -309,6 +323,7 @@ impl<A: Actor> Drop for TakenMessages<'_, A> {
 /// Changes the exit reason of a replaced instance: a handler that propagates the error of a refused save has not
 /// crashed. Then decides whether the exit counts towards the restart limit.
 fn note_exit<A: Actor>(cx: &Cx<A>, reason: &mut ExitReason) {
+    cx.activity().note_terminating();
     if matches!(reason, ExitReason::Error(_)) && cx.any_gate().is_some_and(|it| it.is_replaced()) {
         *reason = gate::replaced();
     }
@@ -546,7 +561,7 @@ fn unless_given_up<A: Actor>(cell: &ActorCell<A>, item: Item<A::Message>) -> Nex
 }
 
 fn refuse_given_up<A: Actor>(cell: &ActorCell<A>, item: Item<A::Message>) {
-    cell.core().count(Counters::note_given_up);
+    cell.report_loss(Loss::GivenUp, 1, &"");
     if let Some(call) = item.into_message() {
         cell.refuse(call, CallError::Timeout);
     }

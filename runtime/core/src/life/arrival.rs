@@ -4,12 +4,12 @@ use std::sync::Arc;
 
 use crate::actor::{Actor, Method, Wire};
 use crate::error::CallError;
-use crate::life::cell::ActorCell;
+use crate::life::cell::{ActorCell, AnyCell};
 use crate::message::mailbox::{Arrival, Item, Overflow, Verdict};
 use crate::message::queue::Queue;
 use crate::message::reply::{RemoteCall, RemoteReply, ReplyTo};
 use crate::node::Node;
-use crate::pid::AnyPid;
+use crate::node::problems::Loss;
 use crate::remote::decoding::{self, Source};
 use crate::remote::fingerprint::Checks;
 use crate::remote::pause::ReceiverKey;
@@ -100,10 +100,13 @@ impl<A: Actor> ActorCell<A> {
             Ok(Ok(verdict)) => Some(verdict),
             Ok(Err(CallError::NoProc)) => None,
             Ok(Err(error)) | Err(error) => {
-                self.note_refused(source, &error);
-                if let (CallError::BadMessage(why), Some(handoff)) = (error, self.core().handoff())
+                if let (CallError::BadMessage(why), Some(handoff)) = (&error, self.core().handoff())
                 {
-                    handoff.report_dead_letter(source.node, "", &DeadLetterReason::BadMessage(why));
+                    source.node.counters().note_refused();
+                    let reason = DeadLetterReason::BadMessage(why.clone());
+                    handoff.report_dead_letter(source.node, "", &reason);
+                } else {
+                    self.note_refused(source, &error);
                 }
                 Some(Verdict::Go)
             }
@@ -140,8 +143,9 @@ impl<A: Actor> ActorCell<A> {
         }
     }
 
+    #[cold]
     fn note_refused(&self, source: Source<'_>, error: &CallError) {
-        note_refused(source, self.core().pid(), error);
+        note_refused(source, self, error);
     }
 }
 
@@ -177,8 +181,16 @@ fn decode<A: Actor, T>(
 }
 
 #[cold]
-fn note_refused(source: Source<'_>, pid: &AnyPid, error: &CallError) {
+fn note_refused(source: Source<'_>, cell: &dyn AnyCell, error: &CallError) {
     source.node.counters().note_refused();
+    let peer = &source.from.instance().node;
+    // A full mailbox has reported the loss itself.
+    if *error == CallError::NoProc {
+        cell.report_loss(Loss::Exiting, 1, &format_args!("sent by {peer}"));
+    } else if *error != CallError::Overloaded {
+        cell.report_loss(Loss::BadMessage, 1, &format_args!("sent by {peer}: {error}"));
+    }
+    let pid = cell.core().pid();
     tracing::debug!(node = %source.node.name(), %pid, %error, "dropped a cast from another node");
 }
 

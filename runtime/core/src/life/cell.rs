@@ -12,6 +12,7 @@ use crate::actor::Actor;
 use crate::actor::info::Info;
 use crate::bond::signal::Signal;
 use crate::error::{CallError, CastError};
+use crate::life::activity::Activity;
 use crate::life::arrival::Cast;
 use crate::life::backlog::{self, Part};
 use crate::life::core::Core;
@@ -21,7 +22,7 @@ use crate::message::mailbox::{Dropped, Fill, Item, Mailbox, Overflow, Refused, V
 use crate::message::reply::RemoteCall;
 use crate::message::trace::{self, TraceContext};
 use crate::node::Node;
-use crate::node::counters::Counters;
+use crate::node::problems::Loss;
 use crate::panics::{catch_panic, discard};
 use crate::pid::AnyPid;
 use crate::proto::bonds::{Bonds, Effect};
@@ -31,6 +32,23 @@ use crate::remote::decoding::Source;
 use crate::remote::limits::too_many_bonds;
 use crate::remote::pause::ReceiverKey;
 use crate::remote::peer::Peer;
+
+/// The prefix of the wire names of the library's own actor types.
+pub(crate) const BUILT_IN_PREFIX: &str = "starlings.";
+
+/// The crates whose actor types all belong to the library. The runtime is not among them, because its types run the
+/// program's functions and ractor actors.
+const BUILT_IN_CRATES: [&str; 9] = [
+    "starlings",
+    "starlings_cache",
+    "starlings_core",
+    "starlings_discovery",
+    "starlings_jobs",
+    "starlings_keyed",
+    "starlings_registry",
+    "starlings_replication",
+    "starlings_tables",
+];
 
 /// The record of an actor, with the actor type erased.
 pub(crate) trait AnyCell: Send + Sync + fmt::Debug {
@@ -96,6 +114,23 @@ pub(crate) trait AnyCell: Send + Sync + fmt::Debug {
     /// Whether this is an actor rather than another kind of endpoint.
     fn is_actor(&self) -> bool {
         true
+    }
+
+    /// What the actor is doing. `None` for other kinds of endpoint.
+    fn activity(&self) -> Option<&Activity> {
+        None
+    }
+
+    /// Reports messages to this actor that will not be handled.
+    #[cold]
+    fn report_loss(&self, loss: Loss, count: u64, why: &dyn fmt::Display) {
+        let core = self.core();
+        if let Some(node) = core.pid().home().owner() {
+            let problem = loss.problem(core.type_name(), why).of(core.pid()).times(count);
+            node.report_problem(
+                problem.internal_if(self.activity().is_some_and(Activity::is_built_in)),
+            );
+        }
     }
 
     /// Closes the mailbox. The casts of a keyed or named actor go to its backlog, and other messages are dropped.
@@ -205,17 +240,30 @@ pub(crate) fn type_name<A: Actor>() -> &'static str {
     A::wire().map_or_else(std::any::type_name::<A>, |wire| wire.name)
 }
 
+/// Whether this is one of the library's own actor types.
+pub(crate) fn is_built_in<A: Actor>() -> bool {
+    let path = std::any::type_name::<A>().split_once("::");
+    type_name::<A>().starts_with(BUILT_IN_PREFIX)
+        || path.is_some_and(|(name, _)| BUILT_IN_CRATES.contains(&name))
+}
+
 /// The record of an actor of type `A`.
+///
+/// The actor writes `activity` for each message. It therefore follows the mailbox's count of handled messages, away from
+/// the fields that senders write.
+#[repr(C)]
 pub(crate) struct ActorCell<A: Actor> {
     core: Core,
     pub(crate) mailbox: Mailbox<A::Message>,
+    pub(crate) activity: Activity,
 }
 
 impl<A: Actor> ActorCell<A> {
-    pub(crate) fn new(pid: AnyPid, options: &Options) -> Self {
+    pub(crate) fn new(node: &Node, pid: AnyPid, options: &Options) -> Self {
         let capacity = options.capacity.unwrap_or(A::CAPACITY);
         let core = Core::new(pid, type_name::<A>(), options);
-        Self { core, mailbox: Mailbox::new(capacity, A::OVERFLOW).guarded(A::guarded) }
+        let mailbox = Mailbox::new(capacity, A::OVERFLOW).guarded(A::guarded);
+        Self { core, mailbox, activity: Activity::new(node.timings_of::<A>()) }
     }
 
     pub(crate) fn downcast(cell: Arc<dyn AnyCell>) -> Option<Arc<Self>> {
@@ -255,7 +303,7 @@ impl<A: Actor> ActorCell<A> {
     /// Counts a dropped message, and answers it if it is a call. This runs in the sender's task, so a panic in
     /// application code must not propagate.
     pub(crate) fn drop_message(&self, message: A::Message) {
-        self.note_overflow();
+        self.report_loss(Loss::Dropped, 1, &"");
         self.refuse(message, CallError::Overloaded);
     }
 
@@ -285,7 +333,7 @@ impl<A: Actor> ActorCell<A> {
     fn refused(&self, refused: Refused<A::Message>) -> CastError {
         match refused {
             Refused::Full(message) => {
-                self.note_overflow();
+                self.report_loss(Loss::MailboxFull, 1, &"");
                 discard(message);
                 CastError::Overloaded
             }
@@ -326,10 +374,6 @@ impl<A: Actor> ActorCell<A> {
             return None;
         }
         trace::outgoing_to(self.core.pid())
-    }
-
-    fn note_overflow(&self) {
-        self.core.count(Counters::note_overflow);
     }
 }
 
@@ -392,7 +436,7 @@ impl<A: Actor> AnyCell for ActorCell<A> {
     fn push_unasked(&self, info: Info) -> bool {
         let is_taken = self.mailbox.push_unasked(info);
         if !is_taken {
-            self.note_overflow();
+            self.report_loss(Loss::MailboxFull, 1, &"an event or an exit signal");
         }
         is_taken
     }
@@ -407,6 +451,10 @@ impl<A: Actor> AnyCell for ActorCell<A> {
         } else if !self.core.intercept_stop(&reason) {
             self.mailbox.stop(reason);
         }
+    }
+
+    fn activity(&self) -> Option<&Activity> {
+        Some(&self.activity)
     }
 
     fn close_mailbox(&self) {

@@ -14,7 +14,6 @@ use crate::actor::tasks::TasksStopped;
 use crate::life::handoff::{Busy, Handoff};
 use crate::life::hosting::KillSwitch;
 use crate::life::spawn::Options;
-use crate::node::counters::Counters;
 use crate::panics::send_answer;
 use crate::pid::AnyPid;
 use crate::proto::bonds::{Bonds, ExitNotifications};
@@ -163,14 +162,6 @@ impl Core {
     /// Keeps a keyed actor from being passivated until the result is dropped.
     pub(crate) fn busy(&self) -> Option<Busy> {
         self.handoff().map(|handoff| handoff.busy())
-    }
-
-    /// Updates a counter of the actor's node.
-    #[cold]
-    pub(crate) fn count(&self, note: fn(&Counters)) {
-        if let Some(node) = self.pid.home().owner() {
-            note(node.counters());
-        }
     }
 
     pub(crate) fn set_kill_switch(&self, switch: KillSwitch) {

@@ -480,6 +480,11 @@ impl Handoff {
         self.0.lock().name.clone()
     }
 
+    /// Returns `kind/key` for a keyed actor, and the cluster name for a singleton.
+    pub(crate) fn address(&self) -> String {
+        self.with_recipient(|to| to.to_string())
+    }
+
     pub(crate) fn add_pending_reply(&self) -> Busy {
         self.0.lock().pending_replies.add()
     }
@@ -645,9 +650,9 @@ impl Handoff {
         self.with_recipient(|to| node.report_dead_letter(to, method, reason));
     }
 
-    fn with_recipient(&self, act: impl FnOnce(Recipient<'_>)) {
+    fn with_recipient<T>(&self, act: impl FnOnce(Recipient<'_>) -> T) -> T {
         let (kind, name) = self.name().unwrap_or_default();
-        act(Recipient { kind: Some(&*kind).filter(|kind| !kind.is_empty()), name: &name });
+        act(Recipient { kind: Some(&*kind).filter(|kind| !kind.is_empty()), name: &name })
     }
 }
 

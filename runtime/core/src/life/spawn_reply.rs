@@ -319,7 +319,7 @@ mod tests {
     #[test]
     fn the_task_of_an_actor_without_state_fits_into_seven_cache_lines() {
         fn size_of_output<T, F>(_: fn(T) -> F) -> usize {
-            size_of::<crate::remote::sender::AsActor<F>>()
+            size_of::<crate::remote::sender::AsActor<crate::life::awaiting::Observed<Empty, F>>>()
         }
         let bytes = size_of_output(ActorTask::<Empty>::live);
         assert!(bytes <= 7 * 64, "{bytes}");

@@ -28,7 +28,7 @@ impl Node {
         receive: impl FnMut(A::Message) -> Result<()> + Send + 'static,
     ) -> Pid<A> {
         let spawn_reply = SpawnReply { options: Box::default(), answer: Answer::Returned };
-        let cell = self.add_endpoint(|pid| ActorCell::<A>::new(pid, &spawn_reply.options));
+        let cell = self.add_endpoint(|pid| ActorCell::<A>::new(self, pid, &spawn_reply.options));
         self.counters().note_spawned();
         let mut ending = ExitReporter::new(self.clone(), Arc::clone(&cell) as _, spawn_reply);
         let started =

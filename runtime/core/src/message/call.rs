@@ -4,6 +4,7 @@
 //! now and await the [`PendingCall`] later. [`Reply`] is the callee's side.
 
 mod forward;
+pub(crate) mod tracking;
 
 use std::fmt;
 use std::future::{Future, IntoFuture};
@@ -16,9 +17,11 @@ use std::time::Duration;
 use serde::de::DeserializeOwned;
 use tokio::sync::oneshot;
 use tokio::task::coop::poll_proceed;
+use tracking::{CalledMethod, Counted, Tracking};
 
 use crate::actor::Actor;
 use crate::error::{CallError, CastError};
+use crate::life::awaiting;
 use crate::life::cell::{ActorCell, AnyCell};
 use crate::message::reply::Reply;
 use crate::message::sending::local_only;
@@ -65,6 +68,7 @@ pub struct Call<A: Actor, R> {
     answer: Option<oneshot::Receiver<Answer<R>>>,
     decode: DecodeReply<R>,
     timeout: Duration,
+    counted: Counted,
 }
 
 impl<A: Actor, R: Send + 'static> Call<A, R> {
@@ -83,7 +87,7 @@ impl<A: Actor, R: Send + 'static> Call<A, R> {
         };
         let message = make(reply);
         let pid = pid.clone();
-        Self { message, pid, answer, decode, timeout: CALL_TIMEOUT_DEFAULT }
+        Self { message, pid, answer, decode, timeout: CALL_TIMEOUT_DEFAULT, counted: Counted::All }
     }
 
     /// Sets how long to wait for the reply. The remaining time is sent with the call, and a call that expires in the
@@ -100,6 +104,13 @@ impl<A: Actor, R: Send + 'static> Call<A, R> {
         self.timeout.min(CALL_TIMEOUT_MAX)
     }
 
+    /// Marks a call that is sent to another instance if it fails with `NoProc`, so that this failure is not counted.
+    #[doc(hidden)]
+    pub fn retried_after_no_proc(mut self) -> Self {
+        self.counted = Counted::UnlessNoProc;
+        self
+    }
+
     /// Sends the call now, and returns a future for its reply, so that several calls can be in progress at once.
     ///
     /// This method does not fail itself: an error in sending becomes the result of the [`PendingCall`].
@@ -111,18 +122,21 @@ impl<A: Actor, R: Send + 'static> Call<A, R> {
     }
 
     fn send_until(self, deadline: Deadline) -> PendingCall<R> {
-        let Self { message, pid, answer, decode, timeout } = self;
+        let Self { message, pid, answer, decode, timeout, counted } = self;
+        let mut tracking = Tracking::new(CalledMethod::of::<A>(&message), counted);
         let state = match (pid.into_locality(), answer) {
-            (Locality::Local(cell), Some(answer)) => send_local(cell, message, answer),
-            (Locality::Remote(any), _) => {
-                match send_remote::<A, R>(any.home(), any.serial(), &message, decode, timeout) {
-                    Ok(pending) => pending,
-                    Err(error) => Pending::Failed(error.into()),
-                }
+            (Locality::Local(cell), Some(answer)) => {
+                send_local(cell, message, answer, &mut tracking)
             }
-            (Locality::Local(_), None) => Pending::Failed(CallError::NoProc),
+            (Locality::Remote(any), _) => {
+                let sent = send_remote::<A, R>(&any, &message, decode, timeout, &mut tracking);
+                sent.unwrap_or_else(|error| Pending::failed(&any, error, &mut tracking))
+            }
+            (Locality::Local(cell), None) => {
+                Pending::failed(cell.core().pid(), CastError::NoProc, &mut tracking)
+            }
         };
-        PendingCall { state, deadline, detach: None }
+        PendingCall { state, deadline, detach: None, tracking }
     }
 }
 
@@ -131,44 +145,50 @@ fn send_local<A: Actor, R>(
     cell: Arc<ActorCell<A>>,
     message: A::Message,
     answer: oneshot::Receiver<Answer<R>>,
+    tracking: &mut Tracking,
 ) -> Pending<R> {
+    tracking.on_local_send(&*cell, cell.activity.methods());
     match cell.push_call(message) {
         Ok(None) => Pending::Local { answer, callee: cell },
         Ok(Some(pushing)) => Pending::Pushing { pushing, answer: Some(answer), callee: cell },
-        Err(error) => Pending::Failed(error.into()),
+        Err(error) => Pending::failed(cell.core().pid(), error, tracking),
     }
 }
 
 fn send_remote<A: Actor, R: Send + 'static>(
-    peer: &Arc<Peer>,
-    to: u64,
+    to: &AnyPid,
     message: &A::Message,
     decode: DecodeReply<R>,
     timeout: Duration,
+    tracking: &mut Tracking,
 ) -> Result<Pending<R>, CastError> {
+    let peer = to.home();
     if peer.is_own() {
         return Err(CastError::NoProc);
     }
     let (wire, decode) = A::wire().zip(decode).ok_or_else(local_only::<A>)?;
     let method = wire.identify(message).ok_or_else(local_only::<A>)?;
-    let is_apart = peer.apart.load(Ordering::Relaxed) == to;
+    let is_apart = peer.apart.load(Ordering::Relaxed) == to.serial();
     let lane = LaneKey::of_sender().to::<A>().for_services(is_apart);
     let mut payload = |out: &mut Envelope| (wire.encode)(message, out);
-    send_encoded(peer, to, lane, method, &mut payload, decode, timeout)
+    send_encoded(to, lane, method, &mut payload, decode, timeout, tracking)
 }
 
 #[inline]
 fn send_encoded<R: Send + 'static>(
-    peer: &Arc<Peer>,
-    to: u64,
+    to: &AnyPid,
     lane: LaneKey,
     method: MethodId,
     payload: PutPayload<'_>,
     decode: fn(&[u8]) -> Result<R, postcard::Error>,
     timeout: Duration,
+    tracking: &mut Tracking,
 ) -> Result<Pending<R>, CastError> {
+    let peer = to.home();
+    let to = to.serial();
     let no_connection = || CastError::NoConnection(peer.instance().node.clone());
     let node = peer.owner().ok_or_else(no_connection)?;
+    tracking.on_remote_send(&node);
     let call = lane.number(node.next_call());
     let answer = Arc::new(AnswerCell::new());
     peer.wait_for(call, Box::new(Slot { answer: Arc::clone(&answer), decode }));
@@ -180,7 +200,7 @@ fn send_encoded<R: Send + 'static>(
         drop(peer.take_slot(call));
         return Err(error);
     }
-    Ok(Pending::Remote { answer, call, peer: Arc::clone(peer) })
+    Ok(Pending::Remote { answer, call, peer: Arc::clone(peer), serial: to })
 }
 
 /// The slot in which the session reader puts the answer to a remote call.
@@ -216,10 +236,11 @@ pub struct PendingCall<R> {
     deadline: Deadline,
     /// The function that runs if this is dropped before its first poll.
     detach: Option<fn(&mut Self)>,
+    tracking: Tracking,
 }
 
 impl<R: Send + 'static> PendingCall<R> {
-    /// Sends a call to a local actor. The message holds the other end of `answer`.
+    /// Sends one attempt of a call through a `Ref` to a local actor. The message holds the other end of `answer`.
     pub(crate) fn local<A: Actor>(
         cell: Arc<ActorCell<A>>,
         message: A::Message,
@@ -227,10 +248,12 @@ impl<R: Send + 'static> PendingCall<R> {
         timeout: Duration,
     ) -> Self {
         let deadline = Deadline::from_first_poll(timeout);
-        Self { state: send_local(cell, message, answer), deadline, detach: None }
+        let mut tracking = Tracking::new(CalledMethod::of::<A>(&message), Counted::Never);
+        let state = send_local(cell, message, answer, &mut tracking);
+        Self { state, deadline, detach: None, tracking }
     }
 
-    /// Sends a call to another node. If this fails, nothing was sent.
+    /// Like [`PendingCall::local`], for an actor on another node. If this fails, nothing was sent.
     pub(crate) fn remote<A: Actor>(
         to: &AnyPid,
         message: &A::Message,
@@ -238,8 +261,9 @@ impl<R: Send + 'static> PendingCall<R> {
         timeout: Duration,
     ) -> Result<Self, CallError> {
         let deadline = Deadline::from_first_poll(timeout);
-        let state = send_remote::<A, R>(to.home(), to.serial(), message, decode, timeout)?;
-        Ok(Self { state, deadline, detach: None })
+        let mut tracking = Tracking::new(CalledMethod::of::<A>(message), Counted::Never);
+        let state = send_remote::<A, R>(to, message, decode, timeout, &mut tracking)?;
+        Ok(Self { state, deadline, detach: None, tracking })
     }
 
     /// Like [`PendingCall::remote`], for a message that is already encoded.
@@ -250,10 +274,11 @@ impl<R: Send + 'static> PendingCall<R> {
         payload: PutPayload<'_>,
         decode: fn(&[u8]) -> Result<R, postcard::Error>,
         timeout: Duration,
+        mut tracking: Tracking,
     ) -> Result<Self, CastError> {
         let deadline = Deadline::from_first_poll(timeout);
-        let state = send_encoded(to.home(), to.serial(), lane, method, payload, decode, timeout)?;
-        Ok(Self { state, deadline, detach: None })
+        let state = send_encoded(to, lane, method, payload, decode, timeout, &mut tracking)?;
+        Ok(Self { state, deadline, detach: None, tracking })
     }
 
     /// Moves the wait for a local call into a task, so that the actor does not treat the call as abandoned.
@@ -265,7 +290,7 @@ impl<R: Send + 'static> PendingCall<R> {
             let state = std::mem::replace(&mut self.state, Pending::Failed(CallError::Timeout));
             let deadline =
                 std::mem::replace(&mut self.deadline, Deadline::from_first_poll(CALL_TIMEOUT_MAX));
-            node.run(Self { state, deadline, detach: None });
+            node.run(Self { state, deadline, detach: None, tracking: self.tracking.take() });
         }
     }
 }
@@ -285,6 +310,7 @@ enum Pending<R> {
         answer: Arc<AnswerCell<Answer<R>>>,
         call: CallRef,
         peer: Arc<Peer>,
+        serial: u64,
     },
     /// The actor dropped the reply without sending it, so it is either exiting or will never answer.
     Unanswered {
@@ -295,6 +321,24 @@ enum Pending<R> {
 }
 
 impl<R> Pending<R> {
+    /// The state of a call that could not be sent.
+    #[cold]
+    fn failed(callee: &AnyPid, error: CastError, tracking: &mut Tracking) -> Self {
+        let error = error.into();
+        tracking.on_failure(Some(callee), &error);
+        Self::Failed(error)
+    }
+
+    fn callee(&self) -> Option<AnyPid> {
+        match self {
+            Self::Pushing { callee, .. }
+            | Self::Local { callee, .. }
+            | Self::Unanswered { callee, .. } => Some(callee.core().pid().clone()),
+            Self::Remote { peer, serial, .. } => Some(AnyPid::new(Arc::clone(peer), *serial)),
+            Self::Failed(_) => None,
+        }
+    }
+
     /// The error for a caller whose timeout has expired.
     fn overdue(&self) -> CallError {
         match self {
@@ -340,7 +384,11 @@ impl<R> PendingCall<R> {
                             let callee = Arc::clone(callee);
                             self.state = Pending::Local { answer, callee };
                         }
-                        (true | false, _) => self.state = Pending::Failed(CallError::NoProc),
+                        (true | false, _) => {
+                            let callee = callee.core().pid();
+                            self.state =
+                                Pending::failed(callee, CastError::NoProc, &mut self.tracking);
+                        }
                     }
                 }
                 Pending::Local { answer, callee } => match Pin::new(answer).poll(cx) {
@@ -366,6 +414,21 @@ impl<R> PendingCall<R> {
             }
         }
     }
+
+    fn poll_until_deadline(&mut self, cx: &mut Context<'_>) -> Poll<Answer<R>> {
+        if let Poll::Ready(answer) = self.poll_answer(cx) {
+            return Poll::Ready(answer);
+        }
+        if awaiting::is_in_actor() {
+            self.tracking.on_awaited(&self.state)?;
+        }
+        match self.state.timers() {
+            Some(timers) => self.deadline.poll(timers, cx).map(|()| Err(self.state.overdue())),
+            // The call has failed, and is only waiting for its task to be scheduled again.
+            None if matches!(self.state, Pending::Failed(_)) => Poll::Pending,
+            None => Poll::Ready(Err(CallError::NoProc)),
+        }
+    }
 }
 
 impl<R> Future for PendingCall<R> {
@@ -374,20 +437,18 @@ impl<R> Future for PendingCall<R> {
     fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Answer<R>> {
         let this = self.get_mut();
         this.detach = None;
-        if let Poll::Ready(answer) = this.poll_answer(cx) {
-            return Poll::Ready(answer);
+        let answer = ready!(this.poll_until_deadline(cx));
+        if let Err(error) = &answer {
+            this.tracking.on_failure(this.state.callee().as_ref(), error);
         }
-        match this.state.timers() {
-            Some(timers) => this.deadline.poll(timers, cx).map(|()| Err(this.state.overdue())),
-            // The call has failed, and is only waiting for its task to be scheduled again.
-            None if matches!(this.state, Pending::Failed(_)) => Poll::Pending,
-            None => Poll::Ready(Err(CallError::NoProc)),
-        }
+        this.tracking.on_answer();
+        Poll::Ready(answer)
     }
 }
 
 impl<R> Drop for PendingCall<R> {
     fn drop(&mut self) {
+        self.tracking.stop_waiting();
         if let Some(detach) = self.detach {
             detach(self);
         }
@@ -396,7 +457,7 @@ impl<R> Drop for PendingCall<R> {
         }
         match &self.state {
             // An answered call has no slot, so it need not take the lock that all callers share.
-            Pending::Remote { answer, call, peer } if answer.is_open() => {
+            Pending::Remote { answer, call, peer, .. } if answer.is_open() => {
                 drop(peer.take_slot(*call));
             }
             Pending::Remote { .. }

@@ -13,6 +13,7 @@ use crate::bond::monitor::Monitor;
 use crate::bond::signal::Signal;
 use crate::error::SpawnError;
 use crate::life::actor_task::ActorTask;
+use crate::life::awaiting::Observed;
 use crate::life::cell::{ActorCell, AnyCell};
 use crate::life::core::{Core, ExitCleanup};
 use crate::life::draining::SKIP_PENDING_REPLIES;
@@ -21,7 +22,9 @@ use crate::life::handoff::Handoff;
 use crate::life::hosting;
 use crate::life::spawn::Options;
 use crate::life::spawn_reply::{SpawnReceiver, SpawnReply};
+use crate::message::mailbox::Fill;
 use crate::message::trace::CapturedTrace;
+use crate::node::problems::{Loss, Problem};
 use crate::node::timers::{TimerAction, TimerKey, saturating_add};
 use crate::panics::discard;
 use crate::pid::{AnyPid, Pid};
@@ -269,7 +272,7 @@ impl Node {
             spawn_reply.fail(SpawnError::ShuttingDown);
             return Started { cell: None, later };
         }
-        let cell = self.add_endpoint(|pid| ActorCell::<A>::new(pid, &spawn_reply.options));
+        let cell = self.add_endpoint(|pid| ActorCell::<A>::new(self, pid, &spawn_reply.options));
         self.0.counters.note_spawned();
         let prepared = self.prepare(&*cell, &spawn_reply.options);
         let runs_inline = spawn_reply.is_awaited() && !A::ON_THREAD && self.is_entered();
@@ -290,7 +293,8 @@ impl Node {
             return Started { cell: None, later };
         }
         let later = actor_task.ending.defer();
-        let task = Box::pin(AsActor::new(serial, actor_task.live()));
+        let task =
+            Box::pin(AsActor::new(serial, Observed::new(Arc::clone(&cell), actor_task.live())));
         let threads = Threads { on_thread: A::ON_THREAD, on_service_thread: A::ON_SERVICE_THREAD };
         self.host(cell.core(), task, threads);
         Started { cell: Some(cell), later }
@@ -328,7 +332,8 @@ impl Node {
             Err(error) => {
                 let node = self.name();
                 let pid = core.pid();
-                tracing::error!(%node, %pid, %error, "cannot start a thread for an actor");
+                let problem = Problem::error("NoThread", core.type_name(), &error).of(pid);
+                crate::report_error!(self, problem, "cannot start a thread for an actor", %node, %pid, %error);
             }
         }
     }
@@ -365,9 +370,10 @@ impl Node {
             return false;
         };
         if cell.is_actor() {
-            self.journal().note_end(cell.core().type_name(), pid, &end.reason);
+            self.journal().note_end(cell, &end.reason);
         }
         cell.close_mailbox();
+        report_discarded(cell, &end.reason);
         if end.is_listed {
             self.0.names.forget(pid.serial());
             self.unsubscribe_nodes(pid.serial());
@@ -418,6 +424,17 @@ impl Node {
         for other in &farewell.bonded {
             other.home().unbond(pid.serial());
         }
+    }
+}
+
+/// Reports the messages that an exited actor had accepted, and had not begun to handle.
+///
+/// They are found by subtraction, so it does not matter where they were dropped. A keyed actor or a singleton has passed
+/// them to its [backlog](crate::life::backlog), which reports its own losses.
+fn report_discarded(cell: &dyn AnyCell, reason: &ExitReason) {
+    let Fill { len, postponed, .. } = cell.fill();
+    if len + postponed > 0 && cell.core().handoff().is_none() {
+        cell.report_loss(Loss::Discarded, len + postponed, &format_args!("exit reason: {reason}"));
     }
 }
 

@@ -3,6 +3,8 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 
+use crate::node::problems::Loss;
+
 /// A node's counters, which accumulate from its start.
 #[derive(Debug, Default)]
 pub struct Counters {
@@ -14,6 +16,7 @@ pub struct Counters {
     overflows: AtomicU64,
     given_up: AtomicU64,
     over_limit: AtomicU64,
+    discarded: AtomicU64,
     /// Shared with the transport, if there is one.
     refused_connections: OnceLock<Arc<AtomicU64>>,
 }
@@ -28,7 +31,7 @@ pub struct Counts {
     pub exited: u64,
     /// Casts from other nodes that could not be decoded, or arrived at a full mailbox.
     pub refused: u64,
-    /// Casts from other nodes to actors that did not exist, and [dead letters](crate::Node::dead_letters).
+    /// Casts from other nodes to actors that did not exist, casts that waited in vain for a connection, and [dead letters](crate::Node::dead_letters).
     pub undeliverable: u64,
     /// Messages that were handled. Each actor updates this count after every 64 messages, and when it exits.
     pub messages: u64,
@@ -41,6 +44,9 @@ pub struct Counts {
     /// Remote function calls, spawns, links and monitors that were refused because a peer had reached its
     /// [`PeerLimits`](crate::PeerLimits).
     pub over_limit: u64,
+    /// Messages that were still in the mailbox when their actor exited. A keyed actor or a singleton passes such messages
+    /// to its next instance instead.
+    pub discarded: u64,
 }
 
 impl Counters {
@@ -52,24 +58,26 @@ impl Counters {
         self.exited.fetch_add(1, Ordering::Relaxed);
     }
 
+    /// Only [`Node::report_problem`](crate::Node::report_problem) calls this.
+    pub(super) fn note_loss(&self, loss: Loss, count: u64) {
+        let counter = match loss {
+            Loss::MailboxFull | Loss::Dropped => &self.overflows,
+            Loss::Discarded => &self.discarded,
+            Loss::NoActor | Loss::NoConnection | Loss::DeadLetter => &self.undeliverable,
+            Loss::GivenUp => &self.given_up,
+            // These are counted in `refused`, together with the other casts that `note_refused` covers.
+            Loss::BadMessage | Loss::Exiting => return,
+        };
+        counter.fetch_add(count, Ordering::Relaxed);
+    }
+
+    /// Counts a cast from another node that an existing actor did not accept, for any reason.
     pub(crate) fn note_refused(&self) {
         self.refused.fetch_add(1, Ordering::Relaxed);
     }
 
-    pub(crate) fn note_undeliverable(&self) {
-        self.undeliverable.fetch_add(1, Ordering::Relaxed);
-    }
-
     pub(crate) fn note_messages(&self, count: u64) {
         self.messages.fetch_add(count, Ordering::Relaxed);
-    }
-
-    pub(crate) fn note_overflow(&self) {
-        self.overflows.fetch_add(1, Ordering::Relaxed);
-    }
-
-    pub(crate) fn note_given_up(&self) {
-        self.given_up.fetch_add(1, Ordering::Relaxed);
     }
 
     /// Returns the new count.
@@ -94,6 +102,7 @@ impl Counters {
             messages: self.messages.load(Ordering::Relaxed),
             overflows: self.overflows.load(Ordering::Relaxed),
             given_up: self.given_up.load(Ordering::Relaxed),
+            discarded: self.discarded.load(Ordering::Relaxed),
             over_limit: self.over_limit.load(Ordering::Relaxed),
             refused_connections: self
                 .refused_connections

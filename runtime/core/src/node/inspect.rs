@@ -6,6 +6,8 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use crate::identity::NodeId;
+use crate::life::activity::Activity;
+use crate::life::awaiting::Callee;
 use crate::life::cell::AnyCell;
 use crate::node::Node;
 use crate::pid::AnyPid;
@@ -66,12 +68,77 @@ pub struct Seen<'a> {
     cell: &'a dyn AnyCell,
 }
 
+/// A call that an actor awaits in its handler.
+#[derive(Debug, Clone)]
+pub struct AwaitedCall {
+    /// The callee, unless only its key is known.
+    pub pid: Option<AnyPid>,
+    /// The callee's `kind/key` or cluster name, if it has one and the caller's node knows it.
+    pub key: Option<String>,
+    /// The method that was called.
+    pub method: Option<&'static str>,
+    /// How long the actor has waited.
+    pub time: Duration,
+}
+
 impl Seen<'_> {
+    /// The actor's pid.
+    #[must_use]
+    pub fn pid(&self) -> &AnyPid {
+        self.cell.core().pid()
+    }
+
+    /// The `kind/key` of a keyed actor, or the cluster name of a singleton.
+    #[must_use]
+    pub fn key(&self) -> Option<String> {
+        key_of(self.cell)
+    }
+
+    /// Whether the actor's type is one of the library's own.
+    #[must_use]
+    pub fn is_built_in(&self) -> bool {
+        self.cell.activity().is_some_and(Activity::is_built_in)
+    }
+
+    /// The method that a busy actor is in.
+    #[must_use]
+    pub fn method(&self) -> Option<&'static str> {
+        self.activity()?.method()
+    }
+
+    /// How long a busy actor has been in its handler at least. It is known if the handler is sampled, or awaits a call.
+    #[must_use]
+    pub fn busy_at_least(&self) -> Option<Duration> {
+        let activity = self.activity()?;
+        activity.sampled_time().or_else(|| Some(activity.wait()?.since.elapsed().into()))
+    }
+
+    /// The call that a busy actor awaits.
+    #[must_use]
+    pub fn awaited_call(&self) -> Option<AwaitedCall> {
+        let wait = self.activity()?.wait()?;
+        let (pid, key) = match wait.callee {
+            Callee::Local(cell) => (Some(cell.core().pid().clone()), key_of(&*cell)),
+            Callee::Remote(pid) => (Some(pid), None),
+            Callee::Key(key) => (None, Some(key.to_string())),
+        };
+        let method = wait.method.name(self.node);
+        Some(AwaitedCall { pid, key, method, time: wait.since.elapsed().into() })
+    }
+
+    fn activity(&self) -> Option<&Activity> {
+        self.cell.activity().filter(|_| self.is_busy)
+    }
+
     /// Returns the full snapshot of the actor, or `None` if it has exited.
     #[must_use]
     pub fn info(&self) -> Option<ActorInfo> {
         self.node.info_of(self.cell)
     }
+}
+
+fn key_of(cell: &dyn AnyCell) -> Option<String> {
+    cell.core().handoff().map(|handoff| handoff.address())
 }
 
 impl Node {
@@ -89,20 +156,30 @@ impl Node {
         let mut actors = Vec::new();
         self.each_cell(|cell| actors.extend(cell.is_actor().then(|| Arc::clone(cell))));
         for cell in actors {
-            let core = cell.core();
-            let fill = cell.fill();
-            visit(Seen {
-                serial: core.pid().serial(),
-                type_name: core.type_name(),
-                mailbox_len: fill.len,
-                bytes: fill.bytes,
-                oldest: fill.oldest,
-                handled: fill.handled,
-                dropped: fill.dropped,
-                is_busy: !fill.is_waiting && !self.is_service(&cell),
-                node: self,
-                cell: &*cell,
-            });
+            visit(self.see(&cell));
+        }
+    }
+
+    /// Visits one actor of this node, if it exists.
+    #[doc(hidden)]
+    pub fn visit_actor<T>(&self, serial: u64, visit: impl FnOnce(Seen<'_>) -> T) -> Option<T> {
+        self.cell(serial).filter(|cell| cell.is_actor()).map(|cell| visit(self.see(&cell)))
+    }
+
+    fn see<'a>(&'a self, cell: &'a Arc<dyn AnyCell>) -> Seen<'a> {
+        let core = cell.core();
+        let fill = cell.fill();
+        Seen {
+            serial: core.pid().serial(),
+            type_name: core.type_name(),
+            mailbox_len: fill.len,
+            bytes: fill.bytes,
+            oldest: fill.oldest,
+            handled: fill.handled,
+            dropped: fill.dropped,
+            is_busy: !fill.is_waiting && !self.is_service(cell),
+            node: self,
+            cell: &**cell,
         }
     }
 

@@ -9,6 +9,8 @@ use std::fmt::{self, Write as _};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
+use crate::life::activity::Activity;
+use crate::life::cell::AnyCell;
 use crate::node::Node;
 use crate::pid::AnyPid;
 use crate::reason::ExitReason;
@@ -33,6 +35,14 @@ pub enum Topic {
     Names,
     /// Leader changes and halts of the tables.
     Tables,
+    /// Messages that were lost.
+    Losses,
+    /// Calls that failed.
+    Calls,
+    /// Parts of the node that failed.
+    Errors,
+    /// Lost messages and failed calls of the library's own actors, which retry them.
+    Internal,
 }
 
 /// One event in the journal.
@@ -48,6 +58,21 @@ pub struct Entry {
     pub serial: Option<u64>,
     /// The reason; may be empty.
     pub why: String,
+    /// Further facts, which only some topics have.
+    pub details: Details,
+}
+
+/// The facts of an [`Entry`] that only some topics have.
+#[derive(Debug, Clone, Default)]
+pub struct Details {
+    /// For a problem: the number of occurrences since its previous entry. Otherwise 0.
+    pub count: u64,
+    /// For a failure: the actor's `kind/key` or cluster name.
+    pub key: Option<String>,
+    /// For a failure: the method in which the actor failed.
+    pub method: Option<&'static str>,
+    /// For a failure: whether a supervisor is told of it.
+    pub is_supervised: Option<bool>,
 }
 
 /// The ring buffers of one node.
@@ -92,6 +117,10 @@ impl Topic {
             Self::Children => "children",
             Self::Names => "names",
             Self::Tables => "tables",
+            Self::Losses => "losses",
+            Self::Calls => "calls",
+            Self::Errors => "errors",
+            Self::Internal => "internal",
         }
     }
 }
@@ -110,15 +139,29 @@ impl Journal {
     /// Adds an entry. The texts are formatted under the journal's lock.
     pub fn note(
         &self,
-        (topic, kind): (Topic, &'static str),
+        kind: (Topic, &'static str),
         about: &dyn fmt::Display,
         actor: Option<&AnyPid>,
         why: &dyn fmt::Display,
     ) {
+        self.push(kind, about, actor, why, Details::default());
+    }
+
+    pub(super) fn push(
+        &self,
+        (topic, kind): (Topic, &'static str),
+        about: &dyn fmt::Display,
+        actor: Option<&AnyPid>,
+        why: &dyn fmt::Display,
+        details: Details,
+    ) {
         let serial = actor.filter(|pid| pid.is_local()).map(AnyPid::serial);
         let mut rings = self.rings.lock();
         let ring = entry_of(&mut rings, topic);
-        *entry_of(&mut ring.counts, kind) += 1;
+        // Problems are counted where they are reported, because most of them get no entry.
+        if details.count == 0 {
+            *entry_of(&mut ring.counts, kind) += 1;
+        }
         let dropped = match ring.entries.len() {
             ENTRIES_MAX if topic == Topic::Sessions => {
                 ring.evict_session_entry();
@@ -132,11 +175,11 @@ impl Journal {
             dropped.map(|entry| (entry.about, entry.why)).unwrap_or_default();
         let about = format_truncated(about_buffer, about);
         let why = format_truncated(why_buffer, why);
-        ring.entries.push_back(Entry { at: Instant::now(), kind, about, serial, why });
+        ring.entries.push_back(Entry { at: Instant::now(), kind, about, serial, why, details });
     }
 
     /// Records the exit of an actor, unless it was a normal one.
-    pub(crate) fn note_end(&self, type_name: &str, pid: &AnyPid, reason: &ExitReason) {
+    pub(crate) fn note_end(&self, actor: &dyn AnyCell, reason: &ExitReason) {
         let kind = match reason {
             ExitReason::Normal | ExitReason::Shutdown => return,
             // `Idle` is a passivated keyed actor, and `Stopped` is a ractor actor that was stopped with a reason.
@@ -149,7 +192,14 @@ impl Journal {
             ExitReason::Error(_) => "Error",
             ExitReason::Custom { .. } => "Custom",
         };
-        self.note((Topic::Failures, kind), &type_name, Some(pid), reason);
+        let core = actor.core();
+        let details = Details {
+            count: 0,
+            key: core.handoff().map(|it| format_truncated(String::new(), &it.address())),
+            method: actor.activity().and_then(Activity::note_failure),
+            is_supervised: Some(core.is_supervised() && core.parent().is_some()),
+        };
+        self.push((Topic::Failures, kind), &core.type_name(), Some(core.pid()), reason, details);
     }
 
     /// Returns the entries of all topics, newest first.
@@ -195,7 +245,7 @@ fn entry_of<K: Ord, V: Default>(list: &mut Vec<(K, V)>, key: K) -> &mut V {
 }
 
 /// Formats `text` into a reused buffer, truncated to [`TEXT_BYTES_MAX`]. Formatting stops at the limit.
-fn format_truncated(mut buffer: String, text: &dyn fmt::Display) -> String {
+pub(super) fn format_truncated(mut buffer: String, text: &dyn fmt::Display) -> String {
     struct Bounded(String);
 
     impl fmt::Write for Bounded {

@@ -16,7 +16,9 @@ use crate::node::journal::Journal;
 use crate::node::leaving::Progress;
 use crate::node::names::NameTable;
 use crate::node::others::PEERS_PRUNE_MIN;
+use crate::node::problems::Problems;
 use crate::node::timers::Timers;
+use crate::node::timings::Timings;
 use crate::node::types::{DuplicateType, TypeTable};
 use crate::node::waiters::Waiters;
 use crate::platform::Platform;
@@ -128,6 +130,8 @@ impl NodeParts {
             extensions: Table::default(),
             counters: Counters::default(),
             journal: Journal::new(),
+            problems: Problems::default(),
+            timings: Timings::default(),
             peer_limits: self.peer_limits,
             drain_time: self.drain_time,
             has_named_values: self.has_named_values,

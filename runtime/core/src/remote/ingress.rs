@@ -19,6 +19,7 @@ use crate::life::spawn::encoded::start_encoded;
 use crate::life::spawn_reply::{Answer, RemoteSpawner, SpawnReply};
 use crate::message::reply::RemoteCall;
 use crate::node::Node;
+use crate::node::problems::Problem;
 use crate::node::registry::SpawnName;
 use crate::node::types::PeerSchemas;
 use crate::pid::AnyPid;
@@ -71,6 +72,12 @@ impl Ingress {
         self.node.state_waiters()
     }
 
+    /// See `Node::report_problem`.
+    #[doc(hidden)]
+    pub fn report_problem(&self, problem: Problem<'_>) {
+        self.node.report_problem(problem);
+    }
+
     /// Returns the opaque bytes that the transport sends to the other side when a session opens. Every build can read
     /// them.
     #[must_use]
@@ -89,7 +96,8 @@ impl Ingress {
     fn encoded(&self, greeting: &impl Serialize) -> Vec<u8> {
         let mut bytes = Vec::new();
         if let Err(error) = wire::append(greeting, &mut bytes) {
-            tracing::error!(node = %self.node.name(), %error, "cannot encode the list of actor types for the handshake");
+            crate::report_error!(self.node, Problem::error("GreetingNotEncoded", "handshake", &error),
+                "cannot encode the list of actor types for the handshake", node = %self.node.name(), %error);
         }
         bytes
     }
@@ -158,9 +166,7 @@ impl SessionIngress {
                 self.peer.on_verdict(&self.node, &**cell, verdict);
             }
             None => {
-                for _ in casts {
-                    self.node.counters().note_undeliverable();
-                }
+                self.peer.report_casts_without_actor(&self.node, casts.len() as u64);
                 let node = self.node.name();
                 let to = to.0;
                 tracing::trace!(%node, to, "casts from another node: no such actor");
@@ -272,6 +278,15 @@ impl SessionIngress {
         key.ok_or_else(|| ProtocolViolation(format!("{method:?} is not a method on this node")))
     }
 
+    /// Logs a signal from a hidden node. Such a node is usually an operator's shell, whose actions should leave a trace.
+    fn log_operator(&self, signal: &str, to: u64) {
+        if self.hidden {
+            let peer = &self.peer.instance().node;
+            let pid = self.node.own_pid(to);
+            tracing::info!(node = %self.node.name(), %peer, signal, %pid, "a hidden node has sent a signal to an actor");
+        }
+    }
+
     fn on_signal(&self, header: Header) {
         let remote = |serial| AnyPid::new(Arc::clone(&self.peer), serial);
         let (to, signal) = match header {
@@ -285,12 +300,20 @@ impl SessionIngress {
             Header::Exit { from, to, reason, linked } => {
                 if linked {
                     self.ended(from, &reason);
+                } else {
+                    self.log_operator("exit", to);
                 }
                 (to, Signal::Exit { from: remote(from), reason: reason.bounded(), linked })
             }
-            Header::Stop { to, reason } => (to, Signal::Stop { reason: reason.bounded() }),
+            Header::Stop { to, reason } => {
+                self.log_operator("stop", to);
+                (to, Signal::Stop { reason: reason.bounded() })
+            }
             Header::Drain { to, reason } => (to, Signal::Drain { reason: reason.bounded() }),
-            Header::Kill { to } => (to, Signal::Kill),
+            Header::Kill { to } => {
+                self.log_operator("kill", to);
+                (to, Signal::Kill)
+            }
             Header::Monitor { watcher, monitor, to } => {
                 (to, Signal::Monitor { watcher: remote(watcher), monitor })
             }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use crate::node::Node;
+use crate::node::problems::Problem;
 use crate::reason::ExitReason;
 use crate::remote::peer::Peer;
 
@@ -108,9 +109,15 @@ impl Peer {
     /// Counts a refusal. Logs the node's first refusal, and then each time that the count has doubled.
     pub(crate) fn note_over_limit(&self, node: &Node, limit: &str) {
         let refused = node.counters().note_over_limit();
+        let peer = &self.instance().node;
+        let problem = Problem::error("PeerLimit", peer.as_str(), &limit);
+        node.report_problem(
+            problem.described(
+                "refused a request from a peer that has reached one of the `peer_limits`",
+            ),
+        );
         if refused.is_power_of_two() {
             let node = node.name();
-            let peer = &self.instance().node;
             tracing::warn!(%node, %peer, limit, refused, "refused a request from a peer that has reached one of the `peer_limits`");
         }
     }

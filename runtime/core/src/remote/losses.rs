@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use crate::node::Node;
+use crate::node::problems::Loss;
 use crate::reason::{DownReason, ExitReason};
 use crate::remote::peer::Peer;
 use crate::remote::route::Route;
@@ -100,6 +101,10 @@ impl Peer {
 
     /// Closes the route, and returns the epoch that has ended.
     fn end_epoch(&self, route: &mut Route) -> u64 {
+        if let Some(node) = self.owner() {
+            let lost = Loss::NoConnection.problem(self.instance().node.as_str(), &"");
+            node.report_problem(lost.times(route.count_casts()));
+        }
         *route = Route::Down;
         self.flushes.on_session_lost();
         self.epoch.fetch_add(1, Ordering::SeqCst)
@@ -110,6 +115,12 @@ impl Peer {
         for cell in self.bonded_serials().into_iter().filter_map(|serial| node.cell(serial)) {
             cell.on_loss(node, self, epoch, reason);
         }
+    }
+
+    /// Reports casts between this peer and the local node whose actor has exited, so that its type is unknown.
+    pub(crate) fn report_casts_without_actor(&self, node: &Node, count: u64) {
+        let why = format_args!("exchanged with {}", self.instance().node);
+        node.report_problem(Loss::NoActor.problem("an exited actor", &why).times(count));
     }
 
     /// Returns the serials of the local actors that have or had a link or monitor to an actor of this peer.

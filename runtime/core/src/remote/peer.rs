@@ -13,7 +13,7 @@ use parking_lot::Mutex;
 use crate::bond::signal::Signal;
 use crate::error::CastError;
 use crate::identity::NodeInstance;
-use crate::life::cell::AnyCell;
+use crate::life::cell::{AnyCell, BUILT_IN_PREFIX};
 use crate::message::trace;
 use crate::node::timers::Timers;
 use crate::node::{Node, NodeInner};
@@ -163,7 +163,8 @@ impl Peer {
         header: impl FnOnce(MethodRef) -> Header,
         payload: PutPayload<'_>,
     ) -> Result<(), CastError> {
-        let options = SendOptions { lane, urgency, dials: false, outlives_session: true };
+        let options =
+            SendOptions { lane, urgency, dials: false, outlives_session: true, is_cast: false };
         self.send_method_by(options, ReceiverKey::of_name(name), method, header, payload)
     }
 
@@ -198,7 +199,12 @@ impl Peer {
             MethodRef::Listed(_) => Check::default(),
             MethodRef::Keyed(_) => method.check,
         };
-        self.send_traced(open.as_deref(), options, check, &header(found), payload)
+        let header = header(found);
+        let is_cast = options.dials
+            && !matches!(header, Header::Call { .. })
+            && !method.type_name.starts_with(BUILT_IN_PREFIX);
+        let options = SendOptions { is_cast, ..options };
+        self.send_traced(open.as_deref(), options, check, &header, payload)
     }
 
     /// Sends a request to spawn an actor or to run a function.
@@ -270,8 +276,13 @@ impl Peer {
         // `Spawned` is still useful in a later session: if the requester has given up, its node kills the child when
         // this answer arrives.
         let outlives_session = matches!(header, Header::Spawned { .. });
-        let options =
-            SendOptions { lane, urgency: Urgency::Forced, dials: false, outlives_session };
+        let options = SendOptions {
+            lane,
+            urgency: Urgency::Forced,
+            dials: false,
+            outlives_session,
+            is_cast: false,
+        };
         self.send(options, header, payload).map(drop)
     }
 
@@ -281,8 +292,13 @@ impl Peer {
         lane: LaneKey,
         header: &Header,
     ) -> Result<(), CastError> {
-        let options =
-            SendOptions { lane, urgency: Urgency::Forced, dials: false, outlives_session: true };
+        let options = SendOptions {
+            lane,
+            urgency: Urgency::Forced,
+            dials: false,
+            outlives_session: true,
+            is_cast: false,
+        };
         self.send(options, header, &mut |_| Ok(())).map(drop)
     }
 
@@ -306,6 +322,7 @@ impl Peer {
             urgency: Urgency::Forced,
             dials: signal.connects(),
             outlives_session: true,
+            is_cast: false,
         };
         let sent = self.send(options, &signal.header(to), &mut |_| Ok(()));
         sent.map_err(|error| {

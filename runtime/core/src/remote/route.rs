@@ -99,6 +99,8 @@ pub(super) struct SendOptions {
     /// Whether the envelope is still meaningful in the next session. An answer is not, because its request failed with
     /// the session that carried it.
     pub(super) outlives_session: bool,
+    /// Whether this is a cast of the program. Its sender is not told if it is dropped from the buffer, so it is counted.
+    pub(super) is_cast: bool,
 }
 
 impl SendOptions {
@@ -111,7 +113,13 @@ impl SendOptions {
     /// Like [`SendOptions::message`], on the given lane.
     #[inline]
     pub(super) const fn message_by(lane: LaneKey) -> Self {
-        Self { lane, urgency: Urgency::Refusable, dials: true, outlives_session: true }
+        Self {
+            lane,
+            urgency: Urgency::Refusable,
+            dials: true,
+            outlives_session: true,
+            is_cast: false,
+        }
     }
 
     /// Whether this is a signal that may create a link or a monitor.
@@ -279,6 +287,16 @@ impl Route {
         }
     }
 
+    /// Returns the number of the program's casts that are buffered.
+    pub(super) fn count_casts(&self) -> u64 {
+        match self {
+            Self::Connecting(_, buffer) | Self::Holding(_, buffer) => {
+                buffer.envelopes.iter().filter(|buffered| buffered.options.is_cast).count() as u64
+            }
+            Self::Down | Self::Up(_) => 0,
+        }
+    }
+
     /// Takes the route, and leaves `Down`.
     pub(super) fn take(&mut self) -> Self {
         std::mem::replace(self, Self::Down)
@@ -317,7 +335,7 @@ mod tests {
     }
 
     fn options(urgency: Urgency) -> SendOptions {
-        SendOptions { lane: LaneKey(1), urgency, dials: true, outlives_session: true }
+        SendOptions { urgency, ..SendOptions::message_by(LaneKey(1)) }
     }
 
     /// Goal: if the buffer has no room for a signal, both sides see the session close.

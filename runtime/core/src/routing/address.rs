@@ -17,6 +17,7 @@ use super::router::{AnyRouter, Router};
 use crate::actor::Actor;
 use crate::error::CastError;
 use crate::node::Node;
+use crate::node::timings::TypeTimings;
 use crate::pid::{AnyPid, Pid};
 use crate::remote::sender::current_actor;
 
@@ -43,6 +44,7 @@ pub(super) struct Context {
     pub(super) node: Node,
     pub(super) locator: Arc<dyn Locator>,
     pub(super) budget: Arc<Budget>,
+    pub(super) timings: TypeTimings,
     namespace: Namespace,
     casting: Arc<CastingRouters>,
 }
@@ -96,11 +98,20 @@ impl Context {
     }
 
     pub(super) fn report_dead_letter(&self, name: &str, method: &str, reason: &DeadLetterReason) {
+        self.node.report_dead_letter(self.recipient(name), method, reason);
+    }
+
+    /// Returns `kind/key` for a key, and a cluster name unchanged.
+    pub(super) fn address_of(&self, name: &str) -> String {
+        self.recipient(name).to_string()
+    }
+
+    fn recipient<'a>(&'a self, name: &'a str) -> Recipient<'a> {
         let kind = match &self.namespace {
             Namespace::Kind(kind) => Some(kind.as_str()),
             Namespace::Scope(_) => None,
         };
-        self.node.report_dead_letter(Recipient { kind, name }, method, reason);
+        Recipient { kind, name }
     }
 }
 
@@ -121,6 +132,7 @@ impl Node {
             node: self.clone(),
             locator: locator(),
             budget: Arc::default(),
+            timings: self.timings_of::<A>(),
             namespace: id.1.clone(),
             casting: Arc::clone(&routing.casting),
         });

@@ -10,6 +10,7 @@ use tokio::time::Instant;
 
 use crate::escaped::Escaped;
 use crate::node::Node;
+use crate::node::problems::Loss;
 
 /// How many dead letters a subscriber may fall behind before it misses some.
 const UNREAD_MAX: usize = 4096;
@@ -83,7 +84,8 @@ impl Node {
         method: &str,
         reason: &DeadLetterReason,
     ) {
-        self.counters().note_undeliverable();
+        let why = format_args!("{to}: {reason}");
+        self.report_problem(Loss::DeadLetter.problem(to.kind.unwrap_or(to.name), &why));
         let all = self.extension(DeadLetters::default);
         let now = Instant::now();
         let mut warned_at = all.warned_at.lock();
@@ -104,6 +106,16 @@ impl Node {
                 method: method.to_owned(),
                 reason: reason.clone(),
             });
+        }
+    }
+}
+
+/// Prints `kind/key` for a keyed actor, and the name for a cluster name. Nothing is escaped.
+impl fmt::Display for Recipient<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.kind {
+            Some(kind) => write!(f, "{kind}/{}", self.name),
+            None => f.write_str(self.name),
         }
     }
 }

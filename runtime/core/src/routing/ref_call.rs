@@ -14,6 +14,7 @@ use super::reference::Target;
 use super::router::Router;
 use crate::actor::Actor;
 use crate::error::CallError;
+use crate::message::call::tracking::{CalledMethod, Counted, Tracking, failure_kind};
 use crate::message::call::{CALL_TIMEOUT_MAX, DecodeReply, PendingCall};
 use crate::message::reply::{Reply, ReturnSlot};
 use crate::pid::{Locality, Pid};
@@ -59,8 +60,24 @@ impl<A: Actor, R> RefCall<A, R> {
 
 impl<A: Actor, R: Send + 'static> RefCall<A, R> {
     async fn run(self) -> Result<R, RefError> {
+        let router = self.target.router::<A>()?;
+        let method = CalledMethod::of::<A>(&self.message);
+        let sample = method.sample(&router.context.timings);
+        let answer = self.send(&router).await;
+        if let Some(sample) = sample {
+            sample.finish();
+        }
+        if let Err(error) = &answer {
+            let kind =
+                if let RefError::Call(error) = error { failure_kind(error) } else { error.kind() };
+            let why = format_args!("{}: {error}", router.context.address_of(&router.key));
+            method.report_failure(&router.context.node, kind, None, &why);
+        }
+        answer
+    }
+
+    async fn send(self, router: &Arc<Router<A>>) -> Result<R, RefError> {
         let Self { target, mut message, decode, timeout } = self;
-        let router = target.router::<A>()?;
         let until = Instant::now() + timeout;
         let unavailable = |_| RefError::Unavailable(target.to_string());
         let mut retry = Retry::default();
@@ -72,7 +89,7 @@ impl<A: Actor, R: Send + 'static> RefCall<A, R> {
         let mut bound = router.pid_now(need);
         if bound.is_none()
             && need == Need::Mailbox
-            && let Some(pending) = router.relay(&message).and_then(|it| it.send(decode, timeout))
+            && let Some(pending) = relay(router, &message, decode, timeout)
         {
             match pending.await {
                 Err(CallError::NoProc) => {}
@@ -92,11 +109,24 @@ impl<A: Actor, R: Send + 'static> RefCall<A, R> {
                 Attempt::Finished(answer) => return Ok(answer?),
                 Attempt::Refused(message) => message,
             };
-            if !Box::pin(wait_to_retry(&router, &pid, &mut retry, found_by)).await {
+            if !Box::pin(wait_to_retry(router, &pid, &mut retry, found_by)).await {
                 return Err(RefError::Unavailable(target.to_string()));
             }
         }
     }
+}
+
+/// Sends the first call to a key through the key's host. Returns `None` if nothing was sent.
+fn relay<A: Actor, R: Send + 'static>(
+    router: &Router<A>,
+    message: &A::Message,
+    decode: DecodeReply<R>,
+    timeout: Duration,
+) -> Option<PendingCall<R>> {
+    let request = router.relay(message)?;
+    let tracking = Tracking::new(CalledMethod::of::<A>(message), Counted::Never);
+    let key = || router.context.address_of(&router.key);
+    request.send(decode, timeout, tracking.through_host_of(key))
 }
 
 /// Returns `false` if the deadline has passed.

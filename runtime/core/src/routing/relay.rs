@@ -13,6 +13,7 @@ use serde::{Deserialize, Serialize};
 use crate::actor::Actor;
 use crate::error::CallError;
 use crate::life::arrival::Cast;
+use crate::message::call::tracking::Tracking;
 use crate::message::call::{DecodeReply, PendingCall};
 use crate::message::reply::Reply;
 use crate::message::sending::method;
@@ -83,9 +84,11 @@ impl HostRequest {
         &self,
         decode: DecodeReply<R>,
         timeout: Duration,
+        tracking: Tracking,
     ) -> Option<PendingCall<R>> {
         let lane = LaneKey::of_sender();
         let payload = &mut copied(&self.payload);
-        PendingCall::encoded(&self.host, lane, self.method, payload, decode?, timeout).ok()
+        PendingCall::encoded(&self.host, lane, self.method, payload, decode?, timeout, tracking)
+            .ok()
     }
 }

@@ -19,9 +19,11 @@ use super::wait_clock::{Stamp, WaitClock};
 use crate::actor::Actor;
 use crate::error::CastError;
 use crate::life::arrival::{Cast, decode_cast};
+use crate::life::cell::type_name;
 use crate::message::mailbox::Refused;
 use crate::message::sending::{Redirect, method};
 use crate::message::trace::CapturedTrace;
+use crate::node::problems::Loss;
 use crate::panics::discard;
 use crate::pid::{AnyPid, Locality, Pid};
 use crate::proto::routing::Route;
@@ -262,7 +264,10 @@ impl<A: Actor> Router<A> {
         self.try_cast(message).map_err(|unsent| {
             let (message, error) = match unsent {
                 Unsent::Full(message) | Unsent::QueueFull(message) => {
-                    self.context.node.counters().note_overflow();
+                    let address = self.context.address_of(&self.key);
+                    self.context
+                        .node
+                        .report_problem(Loss::MailboxFull.problem(type_name::<A>(), &address));
                     (message, CastError::Overloaded)
                 }
                 Unsent::Closed(message) => (message, CastError::NoProc),

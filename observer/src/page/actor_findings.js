@@ -1,0 +1,120 @@
+// What is wrong with actors, messages and calls, in sentences. Each finder gets the cluster from `survey`.
+
+/** From these values on, something is worth a look. Times are in milliseconds, sizes in bytes, and rates per second. */
+const LIMITS = { lag: 250, oldest: 1000, busy: 2000, queued: 256 << 10, jobLag: 6e4, mailboxBytes: 64 << 20, memoryShare: 0.85, followerLag: 1e4, hotRate: 50 };
+/** For how long a past event is a warning, and a node that was lost is shown as missing. */
+const NEWS_FOR = 10 * 6e4, MISSED_FOR = 60 * 6e4;
+/** For how long all calls of a cycle must have waited at the same time. The nodes answer at slightly different times. */
+const CYCLE_OVERLAP_MIN = 250;
+
+/** The counters of the report `node`, which are all that a node without the report `problems` knows about losses. */
+const LOSSES = {
+  overflows: 'found a full mailbox',
+  refused: 'came from other nodes, and could not be decoded or found a full mailbox',
+  undeliverable: 'came from other nodes for actors that had exited',
+  given_up: 'were calls whose callers had given up',
+};
+
+const nodesOf = rows => [...new Set(rows.map(row => row.from))].sort(byName);
+const sentence = text => text ? `${text[0].toUpperCase()}${text.slice(1)}. ` : '';
+
+const slow = ({ types, waits }) => types.filter(type => type.busy >= LIMITS.busy || type.oldest >= LIMITS.oldest).sort(descending('oldest')).map(type => {
+  const isStuck = type.busy >= LIMITS.busy, wait = waits.find(row => row.pid === type.slowest);
+  const waiting = type.mailbox ? `${counted(type.mailbox, 'message')} waiting for actors of this type, the oldest for ${span(type.oldest ?? 0)}.` : 'No other message is waiting.';
+  const slowest = type.slowest && `The slowest actor is ${type.slowest_key ?? type.slowest}${type.slowest_method ? `, in the method ${type.slowest_method}` : ''}${wait ? `, where it awaits ${wait.called} of ${wait.waits_for_key ?? wait.waits_for}` : ''}. `;
+  return {
+    level: 'warn', state: isStuck ? 'stuck actor' : 'backlog', nodes: [type.from], detail: `${slowest ?? ''}${waiting}`,
+    title: isStuck ? `${type.type} on ${type.from} has been stuck on one message for ${span(type.busy)}` : `${type.type} on ${type.from} is falling behind`,
+    place: { view: 'actors', node: type.from, q: type.type, sort: isStuck ? 'busy' : 'oldest' },
+  };
+});
+
+/** Returns the cycles among the rows of the report `waits`. Each actor awaits one other, so it is in at most one cycle. */
+function cyclesIn(waits) {
+  const byPid = new Map(waits.map(row => [row.pid, row])), byKey = new Map(waits.filter(row => row.key).map(row => [row.key, row]));
+  const visited = new Set(), cycles = [];
+  for (let row of waits) {
+    const path = [];
+    for (; row && !visited.has(row); row = row.waits_for ? byPid.get(row.waits_for) : byKey.get(row.waits_for_key)) {
+      visited.add(row);
+      path.push(row);
+    }
+    if (path.includes(row)) cycles.push(path.slice(path.indexOf(row)));
+  }
+  const overlap = cycle => Math.min(...cycle.map(row => row.at)) - Math.max(...cycle.map(row => row.at - row.waited));
+  return cycles.filter(cycle => overlap(cycle) >= CYCLE_OVERLAP_MIN);
+}
+
+/** The cycles that were seen recently. A cycle ends when one of its calls times out, and often forms again. */
+const recentCycles = new Map();
+
+function cycles({ waits }) {
+  const at = now();
+  for (const rows of cyclesIn(waits)) recentCycles.set(rows.map(row => `${row.type} ${row.method}`).sort().join(), { rows, at });
+  for (const [id, cycle] of recentCycles) if (at - cycle.at > NEWS_FOR) recentCycles.delete(id);
+  const step = row => `${row.key ?? row.type} ${row.pid}, in the method ${row.method}, awaits ${row.called} of`;
+  return [...recentCycles.values()].map(({ rows, at: seenAt }) => ({
+    level: seenAt === at ? 'bad' : 'warn', state: 'call cycle', nodes: nodesOf(rows), place: { view: 'actors', sort: 'busy' },
+    title: `A call cycle (deadlock) of ${counted(rows.length, 'actor')} on ${some(nodesOf(rows))}${seenAt === at ? '' : ` was last seen at ${clock(seenAt, at)}`}`,
+    detail: `${rows.slice(0, 6).map(step).join(' ')} ${rows.length > 6 ? 'another actor, and so on' : 'the first actor'}. None can answer until a call times out: use a cast or cx.task for one of the calls.`,
+  }));
+}
+
+/** A key is hot if it gets most of the messages of a type that has other keys too. */
+const hotKeys = ({ types }) => [...groupBy(types, row => row.type).values()].flatMap(all => {
+  const [{ from, type, busiest_key, busiest_rate }] = [...all].sort(descending('busiest_rate')), share = busiest_rate / sum(all, 'rate');
+  return busiest_rate >= LIMITS.hotRate && share > 0.5 && sum(all, 'actors') >= 5 ? [{
+    level: 'soft', title: `The key ${busiest_key} on ${from} is hot: it gets ${FORMATS.percent(Math.min(1, share))} of the messages of ${type}`, place: { view: 'keyed' },
+    detail: `It handles ${counted(busiest_rate, 'message')} per second. One actor handles one message at a time, so more nodes do not make it faster.`,
+  }] : [];
+});
+
+const largeMailboxes = ({ types }) => types.filter(type => type.bytes >= LIMITS.mailboxBytes).map(type => ({
+  level: 'warn', state: 'backlog', nodes: [type.from], title: `The mailboxes of ${type.type} on ${type.from} hold ${bytes(type.bytes)}`,
+  detail: `${counted(type.mailbox, 'message')} waiting.`, place: { view: 'actors', node: type.from, q: type.type, sort: 'mailbox' },
+}));
+
+/** One or two failures are what supervision is for, so they are shown without a warning. */
+const levelOfFailures = all => all.length >= 3 ? 'warn' : 'soft';
+
+function restarting({ events }) {
+  const recent = events.filter(event => event.topic === 'children' && event.kind !== 'Restarted' && now() - event.at < NEWS_FOR);
+  return [...groupBy(recent, event => `${event.pid} ${event.about}`).values()].map(all => {
+    const { from, about, pid, kind, why, at } = all[0], hasGivenUp = kind === 'GaveUp', place = { view: hasGivenUp ? 'events' : 'supervision', node: from };
+    const title = hasGivenUp ? `The supervisor ${pid} has given up` : `${about} on ${from} has failed ${all.length > 1 ? `${all.length} times since` : 'at'} ${clock(all.at(-1).at, now())}`;
+    return { level: hasGivenUp ? 'warn' : levelOfFailures(all), state: 'restarts', nodes: [from], title, detail: `Last at ${clock(at, now())}: ${why}`, place };
+  });
+}
+
+/** Failures that no supervisor has seen: those of keyed actors, and of actors on their own. */
+function failing({ events }) {
+  const failures = events.filter(event => event.topic === 'failures' && ['Panic', 'Error'].includes(event.kind) && !event.is_supervised && now() - event.at < NEWS_FOR);
+  return [...groupBy(failures, event => `${event.from} ${event.about}`).values()].map(all => {
+    const { from, about, key, method, why, at } = all[0];
+    return {
+      level: levelOfFailures(all), state: 'failures', nodes: [from], place: { view: 'events', node: from, q: 'failures' },
+      title: `${counted(all.length, 'actor')} of type ${about} ${all.length > 1 ? 'have' : 'has'} failed on ${from} since ${clock(all.at(-1).at, now())}`,
+      detail: `Last at ${clock(at, now())}${key ? `, with the key ${key}` : ''}${method ? `, in the method ${method}` : ''}: ${why}`,
+    };
+  });
+}
+
+/** The findings for one topic of the report `problems`. They know no kinds, so a new kind needs no change here. */
+const problemsOf = (topic, state, titleOf) => ({ problems }) => [...groupBy(problems.filter(row => row.topic === topic), row => `${topic} ${row.kind} ${row.about}`)].map(([id, all]) => {
+  const latest = all.sort(descending('lastAt'))[0], isActive = all.some(row => row.is_active), isDismissed = !isActive && latest.lastAt < dismissals.get(id);
+  const isNews = isActive || (!isDismissed && now() - latest.lastAt < NEWS_FOR), nodes = nodesOf(isActive ? all.filter(row => row.is_active) : all);
+  return {
+    level: !isNews ? 'soft' : isActive && topic === 'errors' ? 'bad' : 'warn', state, nodes, at: latest.lastAt, place: { view: 'losses', q: latest.kind },
+    title: titleOf({ ...latest, count: sum(all, 'count') }, some(topic === 'errors' ? nodes : nodesOf(all))), action: !isActive && (isNews || isDismissed) && dismissLink([id], isDismissed),
+    detail: `${sentence(latest.description)}Last at ${clock(latest.lastAt, now())}${latest.why ? `: ${latest.why}` : ''}.`,
+  };
+}).sort(descending('at'));
+
+const errors = problemsOf('errors', 'error', (row, nodes) => `${row.kind} on ${nodes}: ${row.about}`);
+const lostMessages = problemsOf('losses', 'losing messages', (row, nodes) => `${counted(row.count, 'message')} to ${row.about} ${row.count > 1 ? 'were' : 'was'} not handled on ${nodes} (${row.kind})`);
+const failedCalls = problemsOf('calls', 'calls fail', (row, nodes) => `${counted(row.count, 'call')} from ${nodes} to ${row.about} failed with ${row.kind}`);
+
+const lostOnOlderNodes = ({ nodes }) => [...nodes.values()].filter(node => node.lost && !node.hasProblems).map(node => ({
+  level: 'warn', state: 'losing messages', nodes: [node.name], place: { view: 'losses', node: node.name }, title: `${node.name} has lost ${counted(node.lost, 'message')} since it started`,
+  detail: `${Object.entries(LOSSES).filter(([column]) => node[column]).map(([column, why]) => `${count(node[column])} ${why}`).join('; ')}.`,
+}));

@@ -1,0 +1,70 @@
+// The tabs about keyed actors, tables and jobs. Only the nodes that use these have their reports.
+
+const counter = (key, title, more) => ({ key, title, as: 'count', ...more });
+
+/** Like `listing`, for a report that some nodes lack without being out of date. */
+const listingOfSome = (columns, report, rows, empty) => listing(columns, { ...report, heads: report.heads.filter(head => head.late != null || head.error) }, rows, empty);
+
+const keyed = {
+  title: 'Keyed',
+  queries: ({ node, q, sort = 'rate' }) => ({ kinds: { name: 'keyed', node, limit: 256 }, keys: { name: 'keys', node, filter: q, sort, limit: 50 } }),
+  draw({ kinds, keys }, place) {
+    const KIND = { key: 'kind', title: 'Keyed actor type', long: true, show: row => link({ ...place, q: `${row.kind}/` }, row.kind) };
+    const figures = [counter('shards', 'Shards'), counter('moving', 'Moving'), counter('actors', 'Actors'), counter('starts', 'Starts'), counter('passivations', 'Passivations'), counter('moves', 'Shards given up'),
+      counter('failed_starts', 'Failed starts', { warn: 1 }), counter('refused', 'Refused as full', { warn: 1 }), counter('crashes', 'Crashes', { warn: 1 })];
+    const rows = kinds.rows.sort((one, other) => byName(one.kind, other.kind) || byName(one.from, other.from));
+    return [card('kinds', 'Keyed actor types', 'counted since each node declared the type', listingOfSome([KIND, NODE, ...figures], kinds, rows, 'No node hosts keyed actors.')),
+      card('keys', 'Keys and singletons', 'the busiest first; click a column heading to sort', listing([KEY, PID, ...DOING, ...[...MAILBOX.slice(0, 4), counter('handled', 'Handled')].map(sortedBy(place, 'rate'))],
+        keys, keys.rows, 'No keyed actor or singleton matches.'))];
+  },
+};
+
+const tables = {
+  title: 'Tables',
+  queries: ({ node }) => ({ raft: { name: 'raft' }, voters: { name: 'voters' }, tables: { name: 'tables', node, sort: 'bytes' }, store: { name: 'store', node }, timings: { name: 'timings', node, filter: 'save' } }),
+  draw({ raft, voters, tables, store, timings }, place) {
+    // Only the leader knows how far each member is behind.
+    const leader = raft.rows.find(row => row.leader === row.from), viewer = place.node ?? leader?.from ?? voters.rows[0]?.from;
+    const members = voters.rows.filter(row => row.from === viewer).map(row => ({ ...raft.rows.find(own => own.from === row.node), ...row }));
+    const roleOf = row => row.leads ? 'leader' : row.votes ? 'voter' : row.is_listed ? 'listed, but not voting' : 'learner';
+    const level = row => row.votes && !row.is_up ? 'bad' : !row.is_up || (row.is_listed && !row.votes) ? 'warn' : 'good';
+    const others = raft.rows.filter(row => !members.some(member => member.node === row.from));
+    const REPLICA = [counter('term', 'Term'), { key: 'leader', title: 'Follows' }, counter('version', 'Version'), { key: 'file_bytes', title: 'File', as: 'bytes' }];
+    const distinct = [...groupBy(tables.rows, row => `${row.table} ${row.version}`).values()].map(all => ({ ...all[0], seen: some(nodesOf(all)) }));
+    const saves = timings.rows.filter(row => row.operation === 'save').map(row => ({ ...row, mean: row.count ? row.sum / row.count : null }));
+    return [card('members', 'Raft group', viewer && `as ${viewer} sees it`, listingOfSome([{ key: 'node', title: 'Node', show: row => [mark(level(row)), row.node ?? 'a node that was replaced'] }, { key: 'role', title: 'Role', show: roleOf },
+      { key: 'is_up', title: 'Up' }, counter('lag', 'Entries behind', { warn: LIMITS.followerLag }), ...REPLICA], { ...voters, total: voters.rows.length }, members, 'No node uses tables.')),
+    others.length > 0 && card('others', 'Nodes outside this Raft group', 'they have no replica, or tables of their own', table([NODE, ...REPLICA], others)),
+    distinct.length > 0 && card('tables', 'Tables', 'a table has several rows while its replicas differ', listingOfSome([{ key: 'table', title: 'Table', long: true }, counter('rows', 'Rows'), { key: 'bytes', title: 'Size', as: 'bytes' },
+      counter('version', 'Version'), { key: 'seen', title: 'On', long: true }], tables, distinct)),
+    store.rows.length > 0 && card('store', 'Database', null, table([{ ...NODE, show: row => [mark(row.is_up ? 'good' : 'bad'), row.from] }, { key: 'name', title: 'Name' }, { key: 'latency', title: 'Latency', as: 'span' },
+      counter('operations', 'Operations'), counter('failures', 'Failures', { warn: 1 }), { key: 'error', title: 'Error', long: true }], store.rows)),
+    saves.length > 0 && card('saves', 'Saves of actor state', 'since each node started', table([NODE, counter('count', 'Saves'), { key: 'mean', title: 'Mean time', as: 'span' }, counter('failures', 'Failed', { warn: 1 })], saves))];
+  },
+};
+
+const jobs = {
+  title: 'Jobs',
+  queries: ({ node }) => ({ queues: { name: 'queues', node, limit: 256 }, dispatchers: { name: 'dispatchers', limit: 256 }, workers: { name: 'workers', sort: 'running' }, dead: { name: 'dead_jobs', node, limit: 100 } }),
+  draw({ queues, dispatchers, workers, dead }) {
+    // Every node that runs a queue reports the same rows, and the other nodes have none of these reports.
+    const distinct = (report, keyOf) => [...groupBy(report.rows, keyOf).values()].map(([row]) => row);
+    const list = (columns, report, rows, empty) => listingOfSome(columns, { ...report, total: report.rows.length }, rows, empty);
+    const NAME = { key: 'name', title: 'Name', long: true };
+    const TOTALS = [counter('workers', 'Workers'), counter('slots', 'Slots'), counter('succeeded', 'Succeeded'), counter('failed', 'Failed')];
+    const withDispatcher = queue => {
+      const dispatcher = dispatchers.rows.find(row => row.kind === 'queue' && row.name === queue.queue && row.from === queue.dispatcher);
+      const fault = !dispatcher ? 'no dispatcher' : queue.is_paused ? 'paused' : !dispatcher.workers && 'no workers';
+      return { ...dispatcher, ...queue, name: queue.queue, state: [mark(fault ? 'warn' : 'good'), fault || 'running'] };
+    };
+    const all = distinct(queues, row => row.queue).map(withDispatcher), pools = dispatchers.rows.filter(row => row.kind === 'pool');
+    const deaths = distinct(dead, row => row.id).sort(descending('age')).reverse();
+    return [card('queues', 'Queues', 'successes and failures are counted since the dispatcher started', list([NAME, { key: 'state', title: 'State', show: row => row.state }, counter('waiting', 'Waiting'),
+      { key: 'lag', title: 'Lag', as: 'span', warn: LIMITS.jobLag, hint: 'How long the oldest due job has waited' }, counter('running', 'Running'), counter('dead', 'Dead', { warn: 1 }), ...TOTALS, { key: 'dispatcher', title: 'Dispatcher' }], queues, all, 'No node runs a queue.')),
+      pools.length > 0 && card('pools', 'Pools', null, table([NAME, counter('waiting', 'Waiting'), counter('running', 'Running'), ...TOTALS, { ...NODE, title: 'Dispatcher' }], pools)),
+      card('workers', 'Workers', null, list([{ key: 'node', title: 'Node', show: row => [mark(row.is_connected ? 'good' : 'warn'), row.node] }, { ...NAME, title: 'Works for' },
+        { key: 'is_connected', title: 'Connected' }, { key: 'is_remote', title: 'Through a gateway' }, counter('slots', 'Slots'), counter('running', 'Running')], workers, workers.rows, 'No worker is attached.')),
+      card('dead', 'Dead jobs', 'the latest; `job retry QUEUE ID` in the shell runs one again', list([{ key: 'queue', title: 'Queue' }, { key: 'id', title: 'Id', show: row => el('code', null, row.id) }, { key: 'function', title: 'Function' },
+        counter('failures', 'Failures'), { key: 'age', title: 'Dead for', as: 'span' }, { key: 'error', title: 'Last error', long: true }], dead, deaths))];
+  },
+};
