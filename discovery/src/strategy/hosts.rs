@@ -1,12 +1,15 @@
 //! Discovers nodes from a list or a file.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use starlings_runtime::BoxFuture;
 
 use super::{DiscoveryError, DiscoveryStrategy, INTERVAL_LOCAL, LocalNode, read};
 use crate::proto::places::DiscoveredNode;
+
+/// The characters that end a line, and with it a comment: those of Unix, Windows, classic Mac OS and Unicode.
+const LINE_ENDS: [char; 7] = ['\n', '\r', '\u{b}', '\u{c}', '\u{85}', '\u{2028}', '\u{2029}'];
 
 /// Discovers nodes from a fixed list, or from a file.
 ///
@@ -33,6 +36,7 @@ impl Hosts {
     }
 
     pub(super) fn parse(text: &str) -> Result<Self, String> {
+        let text = text.trim();
         if text.is_empty() {
             return Err(
                 "`hosts:` must be followed by a list of addresses or the path of a file".to_owned()
@@ -42,18 +46,22 @@ impl Hosts {
         if let (Some(path), Some(home)) = (text.strip_prefix("~/"), std::env::home_dir()) {
             return Ok(Self::file(home.join(path)));
         }
-        if text.starts_with(['/', '.', '~']) {
+        // Any other text may be an address of a custom transport, so it is a path only if the file exists.
+        if text.starts_with(['/', '.', '~']) || Path::new(text).is_file() {
             return Ok(Self::file(text));
         }
-        words(text).try_for_each(|word| place(word).map(drop)).map_err(|error| error.0)?;
+        words(text).try_for_each(|word| place(&word).map(drop)).map_err(|error| error.0)?;
         Ok(Self::list(text))
     }
 }
 
-fn words(text: &str) -> impl Iterator<Item = &str> {
-    let lines = text.lines().map(|line| line.split('#').next().unwrap_or_default());
-    let words = lines.flat_map(|line| line.split(|at: char| at.is_whitespace() || at == ','));
-    words.filter(|word| !word.is_empty())
+fn words(text: &str) -> impl Iterator<Item = String> {
+    text.split(LINE_ENDS).flat_map(|line| {
+        let line = line.split('#').next().unwrap_or_default();
+        let line = line.split('=').map(str::trim).collect::<Vec<_>>().join("=");
+        let words = line.split(|at: char| at.is_whitespace() || at == ',');
+        words.filter(|word| !word.is_empty()).map(ToOwned::to_owned).collect::<Vec<_>>()
+    })
 }
 
 fn place(word: &str) -> Result<DiscoveredNode, DiscoveryError> {
@@ -78,14 +86,14 @@ impl DiscoveryStrategy for Hosts {
         let from = self.0.clone();
         Box::pin(async move {
             match from {
-                Source::List(text) => words(&text).map(place).collect(),
+                Source::List(text) => words(&text).map(|word| place(&word)).collect(),
                 Source::File(path) => {
                     let text = read(&path).await?;
                     // An entry with an invalid name is reported as an invalid address. The other entries are used.
                     let wrong =
                         |word: &str| DiscoveredNode { address: word.to_owned(), node: None };
                     Ok(words(&text)
-                        .map(|word| place(word).unwrap_or_else(|_| wrong(word)))
+                        .map(|word| place(&word).unwrap_or_else(|_| wrong(&word)))
                         .collect())
                 }
             }

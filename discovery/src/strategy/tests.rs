@@ -20,6 +20,9 @@ async fn a_file_of_hosts_is_read() {
         [b"\xef\xbb\xbf", text.as_bytes()].concat(),
         [0xff, 0xfe].into_iter().chain(utf16).collect(),
         text.replace("\r\n", "\n").into_bytes(),
+        text.replace("\r\n", "\r").into_bytes(),
+        text.replace("\r\n", "\u{2028}").into_bytes(),
+        text.replace("\r\n", ",\t\r\n").replace('=', " = ").into_bytes(),
     ];
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("hosts");
