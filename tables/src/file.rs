@@ -40,6 +40,9 @@ pub(crate) use writer::child;
 /// What to do about a damaged file. A backup lacks what the voter has promised, and the others may not notice.
 const DAMAGED: &str = "move the file away, and the node will copy the rows from the other nodes; restore a backup only if no other node has a tables file";
 
+/// What to do about the damaged file of a node without a list of voters.
+const DAMAGED_ALONE: &str = "this node has no list of voters, so no other node has its rows: move the file away and restore a backup, or the node will start with empty tables";
+
 /// How long a node that ends without a graceful shutdown waits for a save in progress. 1 s: a healthy disk takes
 /// milliseconds. After that, the file is closed with the last handle of the tables.
 const CLOSE_WAIT_MAX: Duration = Duration::from_secs(1);
@@ -96,7 +99,10 @@ impl File {
             let file = Kept::open_on(&platform, &place, &layout::prefix())?;
             Open::load(file, &name, is_alone).map_err(|refusal| match refusal {
                 Refusal::Unfit(why) => why,
-                Refusal::Damaged(why) => format!("the file is damaged ({why}): {DAMAGED}").into(),
+                Refusal::Damaged(why) => {
+                    let advice = if is_alone { DAMAGED_ALONE } else { DAMAGED };
+                    format!("the file is damaged ({why}): {advice}").into()
+                }
             })
         };
         let loaded =
