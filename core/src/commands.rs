@@ -14,7 +14,9 @@ use serde::Serialize;
 use starlings_runtime::{BoxFuture, Node, NodeId, Origin, Remote, StartChildError, spec};
 
 #[doc(hidden)]
-pub use server::{COMMANDS, CommandServer, CommandServerMethods, Listed, Refusal, Typed};
+pub use server::{
+    COMMANDS, CommandServer, CommandServerMethods, Listed, Refusal, SIGNAL_NOTICE, Typed,
+};
 
 /// The result of a command as JSON, or the reason why it failed.
 type Answer = Result<String, Refusal>;

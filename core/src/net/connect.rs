@@ -1,8 +1,8 @@
-//! Connecting to another node whose name is given as text.
+//! Connecting to another node whose name is given as text, or is not known yet.
 
 use std::future::IntoFuture;
 
-use starlings_runtime::{BoxFuture, ConnectError, Node};
+use starlings_runtime::{BoxFuture, ConnectError, Node, NodeId};
 
 /// A request to connect to a node, created by [`NodeExt::connect_to`](crate::NodeExt::connect_to). Await it to connect.
 #[derive(Debug)]
@@ -34,4 +34,13 @@ impl IntoFuture for ConnectTo {
         let connect = async move { node.connect(&peer.parse()?, address.as_deref()).await };
         Box::pin(tokio::task::coop::cooperative(connect))
     }
+}
+
+/// Asks which node listens at an address, for the shell. The answer is not authenticated: only a session proves it.
+///
+/// # Errors
+/// Returns the reason why no answer was received.
+pub async fn node_at(node: &Node, address: &str) -> Result<NodeId, String> {
+    let transport = super::transport(node).ok_or_else(|| ConnectError::NoTransport.to_string())?;
+    transport.identify(address.to_owned()).await
 }
