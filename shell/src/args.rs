@@ -1,66 +1,30 @@
-//! The command line.
+//! Turns the command line into the action that it asks for.
+
+mod grammar;
 
 use std::ffi::OsString;
 use std::hash::{BuildHasher as _, RandomState};
+use std::net::IpAddr;
 use std::path::PathBuf;
 
+use clap::error::ErrorKind;
+use clap::{ArgMatches, Error};
+use serde_json::Value;
+use starlings::NodeId;
 use starlings::tables::TablesConfig;
 
-use crate::backups::{self, BackupArgs};
+use crate::backups::{BackupArgs, Restore};
+use crate::peers::Peer;
+use crate::words::split_commands;
 
-/// What `starlings --help` prints.
-pub(crate) const HELP: &str = "\
-An interactive shell and tools for Starlings clusters.
-
-usage: starlings shell --name NAME@HOST [options]
-                                         starts a node with a prompt
-       starlings attach NODE[=ADDRESS] [options]
-                                         opens a prompt on a running node
-       starlings observe --connect NODE[=ADDRESS] [options]
-                                         serves a web page that shows a cluster
-       starlings names [HOST[:PORT]]     lists the nodes on a machine
-       starlings verify BACKUP [--json]  checks a backup of tables
-       starlings restore BACKUP --name NAME@HOST --tables-file FILE
-                 [--tables NODE,NODE,NODE] [--other-cluster] [--json]
-                                         creates a node's tables file from a backup;
-                                         --other-cluster accepts one with other voters
-
-options, with their defaults in brackets:
-  --name NAME@HOST          the name of this node; required for shell
-  --listen HOST:PORT        the address to listen on [127.0.0.1:0, any free port]
-  --connect NODE[=ADDRESS]  connects to a node; with an address, keeps retrying and
-                            reconnecting; can be repeated
-  --discover URL            finds other nodes and connects to them; can be repeated:
-                            hosts:ADDRESS,…  hosts:/FILE  dns:NAME:PORT  multicast:  machine:
-                            [the variable STARLINGS_DISCOVER]
-  --cookie-file FILE        the file with the cluster's shared secret
-                            [the variable STARLINGS_COOKIE, or else ~/.starlings.cookie,
-                            which is created on first use]
-  --tables NODE,NODE,NODE   the voters for tables, locks and strong names; must be the
-                            same on all nodes [this node alone]
-  --tables-file FILE        stores the tables in this file [in memory]
-  --observer HOST:PORT      serves the web page, metrics and health probes; the token is
-                            STARLINGS_OBSERVER_TOKEN or random [127.0.0.1:9911 for observe]
-  --hidden                  connects without sharing groups, names or caches
-  --json                    prints one JSON object per command, and no prompt
-  --eval 'COMMAND; …'       runs these commands first
-
-  -h, --help                prints this help
-  -V, --version             prints the version
-
-For the shell's commands, run `starlings shell --help`, or type `help` at the prompt.
-RUST_LOG sets the level of the log on standard error [error].
-The exit status is 2 for invalid options, and 1 if the node does not start. With --eval
-and no prompt, it is also 1 if a command fails. It is 1 if verify or restore fails.
-";
+/// What `--version` prints, after any subcommand.
+const VERSION: &str = concat!("starlings ", env!("CARGO_PKG_VERSION"), "\n");
 
 /// What the command line asks for.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Action {
-    Help,
-    /// Like `Help`, but also lists the shell's commands.
-    ShellHelp,
-    Version,
+    /// Prints help, the version or a completion script.
+    Print(String),
     /// Lists the nodes of a machine: see `starlings names`.
     Names(String),
     Shell(Args),
@@ -70,164 +34,218 @@ pub(crate) enum Action {
     Backup(BackupArgs),
 }
 
-/// The options of `starlings shell`.
-#[derive(Debug, Default, PartialEq, Eq)]
+/// The options of `shell`, `attach` and `observe`.
+#[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Args {
     pub(crate) name: String,
     pub(crate) listen: Option<String>,
-    pub(crate) connect: Vec<(String, Option<String>)>,
+    /// The node that commands apply to.
+    pub(crate) attach: Option<Peer>,
+    pub(crate) connect: Vec<Peer>,
     pub(crate) discover: Vec<String>,
     pub(crate) cookie_file: Option<PathBuf>,
-    pub(crate) tables: Option<String>,
-    pub(crate) tables_file: Option<PathBuf>,
+    pub(crate) tables: TablesArgs,
     pub(crate) observer: Option<String>,
-    /// Whether commands apply to the first node of `connect`.
-    pub(crate) is_attached: bool,
     pub(crate) hidden: bool,
     pub(crate) json: bool,
-    pub(crate) eval: Option<String>,
+    /// The commands of `--eval`, followed by those after the attached node. `None` if there are neither.
+    pub(crate) script: Option<Vec<String>>,
+    /// Whether the shell exits after `script`, without reading standard input.
+    pub(crate) is_one_shot: bool,
 }
 
-impl Args {
+/// The options `--tables` and `--tables-file`.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct TablesArgs {
+    /// The list of each `--tables`.
+    lists: Vec<Vec<String>>,
+    file: Option<PathBuf>,
+}
+
+impl TablesArgs {
     /// Returns the tables configuration, if the options specify one.
-    pub(crate) fn tables(&self) -> Option<TablesConfig> {
-        let voters = self.tables.as_ref().map(|list| TablesConfig::voters(list.split(',')));
-        let Some(file) = &self.tables_file else { return voters };
+    pub(crate) fn config(&self) -> Option<TablesConfig> {
+        let voters = self.voters().map(TablesConfig::voters);
+        let Some(file) = &self.file else { return voters };
         Some(voters.unwrap_or_else(TablesConfig::alone).stored_in(file))
+    }
+
+    /// Returns the last list. Merging the lists would change the voters of a script that overrides a default.
+    pub(crate) fn voters(&self) -> Option<&Vec<String>> {
+        self.lists.last()
+    }
+
+    /// Returns a warning if the last list has replaced a different one.
+    pub(crate) fn warning(&self) -> Option<String> {
+        let voters = self.voters()?;
+        self.lists.iter().any(|list| list != voters).then(|| {
+            format!(
+                "--tables was given more than once, and only the last list applies ({}): name all voters in one list",
+                voters.join(",")
+            )
+        })
+    }
+
+    fn read(matches: &ArgMatches) -> Self {
+        let lists = texts(matches, "tables").iter().map(|list| entries(list)).collect();
+        Self { lists, file: path(matches, "tables-file") }
     }
 }
 
 /// Parses the command line, without the name of the program.
-pub(crate) fn parse(args: impl IntoIterator<Item = OsString>) -> Result<Action, String> {
-    let args: Result<Vec<_>, _> = args.into_iter().map(OsString::into_string).collect();
-    let not_utf8 = |arg: OsString| {
-        format!("an argument must be UTF-8, but {:?} is not", arg.to_string_lossy())
+pub(crate) fn parse(args: impl IntoIterator<Item = OsString>) -> Result<Action, Error> {
+    let mut program = grammar::program();
+    let args = std::iter::once("starlings".into()).chain(args);
+    let matches = match program.try_get_matches_from_mut(args) {
+        Err(help) if help.kind() == ErrorKind::DisplayHelp => {
+            return Ok(Action::Print(help.to_string()));
+        }
+        Err(version) if version.kind() == ErrorKind::DisplayVersion => {
+            return Ok(Action::Print(VERSION.to_owned()));
+        }
+        matches => matches?,
     };
-    let mut args = args.map_err(not_utf8)?.into_iter();
-    match args.next().as_deref() {
-        Some(mode @ ("shell" | "attach" | "observe")) => shell(mode, args),
-        Some(mode @ ("verify" | "restore")) => Ok(backups::parse(mode, args)?.map_or(Action::Help, Action::Backup)),
-        Some("names") => Ok(Action::Names(args.next().unwrap_or_else(|| "localhost".to_owned()))),
-        Some("-h" | "--help" | "help") => Ok(Action::Help),
-        Some("-V" | "--version" | "version") => Ok(Action::Version),
-        Some(other) => Err(format!(
-            "unknown subcommand {other:?}: use `shell`, `attach`, `observe`, `names`, `verify` or `restore`"
-        )),
-        None => {
-            Err("a subcommand is missing: use `shell`, `attach`, `observe`, `names`, `verify` or `restore`".to_owned())
+    let Some((name, matches)) = matches.subcommand() else {
+        return Err(program.error(ErrorKind::MissingSubcommand, "a subcommand is missing"));
+    };
+    match name {
+        "shell" | "attach" => node_args(name, matches).map(Action::Shell),
+        "observe" => node_args(name, matches).map(Action::Observe),
+        "names" => Ok(Action::Names(text(matches, "host").unwrap_or_default())),
+        "verify" => Ok(Action::Backup(backup_args(matches, None))),
+        "restore" => Ok(Action::Backup(backup_args(matches, Some(restore(matches))))),
+        "completions" => Ok(Action::Print(completion_script(matches))),
+        "version" => Ok(Action::Print(VERSION.to_owned())),
+        _ => {
+            let about =
+                text(matches, "subcommand").filter(|it| program.find_subcommand(it).is_some());
+            return parse(about.into_iter().chain(["--help".to_owned()]).map(Into::into));
         }
     }
-}
-
-/// Turns each `--option=value` into `--option value`.
-pub(crate) fn split_options(args: impl Iterator<Item = String>) -> impl Iterator<Item = String> {
-    args.flat_map(|arg| match arg.split_once('=') {
-        Some((option, value)) if option.starts_with("--") => {
-            vec![option.to_owned(), value.to_owned()]
-        }
-        _ => vec![arg],
+    .map_err(|why| match program.find_subcommand_mut(name) {
+        Some(subcommand) => subcommand.error(ErrorKind::ValueValidation, why),
+        None => program.error(ErrorKind::ValueValidation, why),
     })
 }
 
-fn shell(mode: &str, args: impl Iterator<Item = String>) -> Result<Action, String> {
-    let mut words = split_options(args);
-    let mut parsed = Args { hidden: mode != "shell", ..Args::default() };
-    while let Some(word) = words.next() {
-        let mut value = || words.next().ok_or_else(|| format!("{word} needs a value"));
-        match word.as_str() {
-            "--name" => parsed.name = value()?,
-            "--listen" => parsed.listen = Some(value()?),
-            "--connect" => parsed.connect.push(peer(&value()?)),
-            "--discover" => parsed.discover.push(value()?),
-            "--cookie-file" => parsed.cookie_file = Some(value()?.into()),
-            "--tables" => parsed.tables = Some(value()?),
-            "--tables-file" => parsed.tables_file = Some(value()?.into()),
-            "--eval" => parsed.eval = Some(value()?),
-            "--observer" => parsed.observer = Some(value()?),
-            "--hidden" => parsed.hidden = true,
-            "--json" => parsed.json = true,
-            "-h" | "--help" => return Ok(Action::ShellHelp),
-            "-V" | "--version" => return Ok(Action::Version),
-            node if mode == "attach" && !parsed.is_attached && !node.starts_with('-') => {
-                parsed.connect.insert(0, peer(node));
-                parsed.is_attached = true;
-            }
-            _ if word.starts_with('-') => return Err(format!("unknown option {word:?}")),
-            _ => return Err(format!("unexpected argument {word:?}")),
-        }
+fn node_args(mode: &str, matches: &ArgMatches) -> Result<Args, &'static str> {
+    let (attach, words) = match mode {
+        "attach" => (text(matches, "node").map(|it| Peer::new(&it)), texts(matches, "command")),
+        _ => (None, Vec::new()),
+    };
+    let mut connect = Vec::new();
+    for list in texts(matches, "connect") {
+        let peers = entries(&list);
+        // An empty list is usually a variable that is not set. It fails like any other invalid name.
+        connect.extend(peers.is_empty().then(|| Peer::new(&list)));
+        connect.extend(peers.iter().map(|peer| Peer::new(peer)));
     }
-    if mode == "attach" && !parsed.is_attached {
-        return Err("`attach` needs a node, as in `starlings attach shop@h1=h1:4040`".to_owned());
-    }
-    if mode == "observe" && parsed.connect.is_empty() && parsed.discover.is_empty() {
+    let name = match text(matches, "name").filter(|name| !name.is_empty()) {
+        Some(name) => name,
+        None if mode == "shell" => return Err("--name must not be empty"),
+        None => random_name(mode, attach.as_ref().or_else(|| connect.first())),
+    };
+    let hidden = mode != "shell" || matches.get_flag("hidden");
+    let tables = TablesArgs::read(matches);
+    if hidden && tables.voters().is_some() {
         return Err(
-            "`observe` needs --connect or --discover, as in --connect shop@h1=h1:4040".to_owned()
+            "a hidden node cannot share tables: use --tables only with `starlings shell`, and without --hidden",
         );
     }
-    if parsed.name.is_empty() && mode != "shell" {
-        // Use a random suffix, since process ids repeat across containers.
-        parsed.name = format!("{mode}-{:08x}@localhost", RandomState::new().hash_one(()) >> 32);
-    }
-    if parsed.name.is_empty() {
-        return Err("`shell` needs --name, as in --name node1@localhost".to_owned());
-    }
-    if parsed.hidden && parsed.tables.is_some() {
-        return Err("a hidden shell cannot share tables: remove --hidden or --tables".to_owned());
-    }
-    Ok(if mode == "observe" { Action::Observe(parsed) } else { Action::Shell(parsed) })
+    let eval = text(matches, "eval");
+    let is_one_shot = !words.is_empty();
+    let script = (eval.is_some() || is_one_shot)
+        .then(|| [commands_in(&eval.unwrap_or_default()), one_shot(&words)].concat());
+    Ok(Args {
+        name,
+        listen: text(matches, "listen"),
+        attach,
+        connect,
+        discover: texts(matches, "discover"),
+        cookie_file: path(matches, "cookie-file"),
+        tables,
+        observer: text(matches, "observer"),
+        hidden,
+        json: matches.get_flag("json"),
+        script,
+        is_one_shot,
+    })
 }
 
-fn peer(text: &str) -> (String, Option<String>) {
-    match text.split_once('=') {
-        Some((node, address)) => (node.to_owned(), Some(address.to_owned())),
-        None => (text.to_owned(), None),
+/// Names a node that was started without `--name`. The suffix is random, since process ids repeat across containers.
+///
+/// The port mapper finds only nodes whose host is local or the same as that of the node that asks. So if the first peer
+/// has no address, the name takes that peer's host.
+fn random_name(mode: &str, first: Option<&Peer>) -> String {
+    let first: Option<NodeId> = match first {
+        Some(Peer::Named { node, address: None }) => node.parse().ok(),
+        Some(Peer::Named { .. } | Peer::At(_)) | None => None,
+    };
+    let is_loopback = |host: &str| host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback());
+    let host = first.as_ref().map(NodeId::host).filter(|host| !is_loopback(host));
+    let suffix = RandomState::new().hash_one(()) >> 32;
+    format!("{mode}-{suffix:08x}@{}", host.unwrap_or("localhost"))
+}
+
+/// Returns the commands in the arguments after the attached node. A single argument is read like `--eval`. Several are
+/// the words of one command, so the quotes that the user's shell has removed are put back.
+fn one_shot(words: &[String]) -> Vec<String> {
+    if let [commands] = words {
+        return commands_in(commands);
     }
+    let quote = |word: &String| {
+        let is_one_word = !word.is_empty() && !word.contains(char::is_whitespace);
+        if is_one_word || serde_json::from_str::<Value>(word).is_ok() {
+            return word.clone();
+        }
+        Value::from(word.as_str()).to_string()
+    };
+    vec![words.iter().map(quote).collect::<Vec<_>>().join(" ")]
+}
+
+fn commands_in(text: &str) -> Vec<String> {
+    split_commands(text).into_iter().map(ToOwned::to_owned).collect()
+}
+
+/// Splits a list of nodes at commas and white space, except for white space around `=`.
+fn entries(list: &str) -> Vec<String> {
+    let list = list.split('=').map(str::trim).collect::<Vec<_>>().join("=");
+    let entries = list.split(|at: char| at == ',' || at.is_whitespace());
+    entries.filter(|entry| !entry.is_empty()).map(ToOwned::to_owned).collect()
+}
+
+fn backup_args(matches: &ArgMatches, restore: Option<Restore>) -> BackupArgs {
+    let backup = path(matches, "backup").unwrap_or_default();
+    BackupArgs { backup, restore, json: matches.get_flag("json") }
+}
+
+fn restore(matches: &ArgMatches) -> Restore {
+    Restore {
+        name: text(matches, "name").unwrap_or_default(),
+        tables: TablesArgs::read(matches),
+        allows_other_cluster: matches.get_flag("other-cluster"),
+    }
+}
+
+fn completion_script(matches: &ArgMatches) -> String {
+    let mut script = Vec::new();
+    if let Some(shell) = matches.get_one::<clap_complete::Shell>("shell") {
+        clap_complete::generate(*shell, &mut grammar::program(), "starlings", &mut script);
+    }
+    String::from_utf8_lossy(&script).into_owned()
+}
+
+fn text(matches: &ArgMatches, id: &str) -> Option<String> {
+    matches.get_one(id).cloned()
+}
+
+fn texts(matches: &ArgMatches, id: &str) -> Vec<String> {
+    matches.get_many(id).into_iter().flatten().cloned().collect()
+}
+
+fn path(matches: &ArgMatches, id: &str) -> Option<PathBuf> {
+    matches.get_one::<OsString>(id).map(PathBuf::from)
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn parsed(line: &str) -> Result<Action, String> {
-        parse(line.split_whitespace().map(OsString::from))
-    }
-
-    #[cfg(unix)]
-    #[test]
-    fn an_argument_that_is_not_utf8_is_refused() {
-        let path = std::os::unix::ffi::OsStringExt::from_vec(vec![0xff]);
-        assert!(parse(["verify".into(), path]).unwrap_err().contains("UTF-8"));
-    }
-
-    #[test]
-    fn options_come_in_both_forms() {
-        let line = "shell --name=a@h --connect b@h=1.2.3.4:5 --connect=c@h=:6 --json --connect d@h";
-        let Ok(Action::Shell(args)) = parsed(line) else { panic!("not a shell") };
-        assert_eq!((&*args.name, args.json), ("a@h", true));
-        let connect = [
-            ("b@h".to_owned(), Some("1.2.3.4:5".to_owned())),
-            ("c@h".to_owned(), Some(":6".to_owned())),
-            ("d@h".to_owned(), None),
-        ];
-        assert_eq!(args.connect, connect);
-    }
-
-    #[test]
-    fn what_is_wrong_is_named() {
-        assert!(parsed("shell --name a@h --loud").unwrap_err().contains("--loud"));
-        assert!(parsed("shell --name").unwrap_err().contains("--name"));
-        assert!(parsed("shell").unwrap_err().contains("--name"));
-        assert!(parsed("sing").unwrap_err().contains("sing"));
-        assert!(parsed("").is_err());
-        assert!(parsed("verify").unwrap_err().contains("path"));
-        assert!(parsed("verify b --name a@h").unwrap_err().contains("--name"));
-        assert!(parsed("restore b --name=a@h").unwrap_err().contains("--tables-file"));
-        assert!(parsed("verify a b").unwrap_err().contains("unexpected argument \"b\""));
-        assert!(parsed("shell b").unwrap_err().contains("unexpected argument \"b\""));
-        let no_file = parsed("restore b --name a@h --tables-file --json");
-        assert_eq!(no_file.unwrap_err(), "--tables-file needs a value");
-        assert_eq!(parsed("--help"), Ok(Action::Help));
-        assert_eq!(parsed("shell --help"), Ok(Action::ShellHelp));
-        assert_eq!(parsed("-V"), Ok(Action::Version));
-    }
-}
+mod tests;

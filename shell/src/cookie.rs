@@ -12,6 +12,8 @@ use rand::TryRng as _;
 use rand::rngs::SysRng;
 use starlings::Cookie;
 
+use crate::output::print_error;
+
 /// The file in the home directory.
 const FILE: &str = ".starlings.cookie";
 
@@ -42,6 +44,11 @@ pub(crate) enum CookieError {
     /// The file cannot be created.
     #[error("the cookie file {path} cannot be created: {why}")]
     NotCreated { path: PathBuf, why: io::Error },
+    /// The default file does not exist, and a new cookie would not match that of the node to attach to.
+    #[error(
+        "the node's cookie is needed, but {0} does not exist: pass --cookie-file or set STARLINGS_COOKIE"
+    )]
+    Missing(PathBuf),
     /// The home directory is not known.
     #[error(
         "cannot find the default cookie file, because HOME is not set: pass --cookie-file or set STARLINGS_COOKIE"
@@ -49,11 +56,19 @@ pub(crate) enum CookieError {
     NoHome,
 }
 
+/// What to do if the file in the home directory is needed and does not exist.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum IfMissing {
+    Create,
+    Fail,
+}
+
 /// The cookie in `file`, or else in `variable`, or else in the home directory.
 pub(crate) fn find(
     file: Option<&Path>,
     variable: Option<OsString>,
     home: Option<PathBuf>,
+    if_missing: IfMissing,
 ) -> Result<Vec<u8>, CookieError> {
     if let Some(file) = file {
         return read(file);
@@ -63,7 +78,14 @@ pub(crate) fn find(
     }
     let file = home.ok_or(CookieError::NoHome)?.join(FILE);
     if !file.exists() {
-        create(&file)?;
+        match if_missing {
+            IfMissing::Create => create(&file)?,
+            IfMissing::Fail => return Err(CookieError::Missing(file)),
+        }
+        print_error(format_args!(
+            "created a new cookie in {}; only nodes with the same cookie can connect",
+            file.display()
+        ));
     }
     read(&file)
 }
@@ -126,6 +148,14 @@ fn write_new(path: &Path) -> io::Result<()> {
 #[cfg(unix)]
 mod tests {
     use super::*;
+
+    fn find(
+        file: Option<&Path>,
+        variable: Option<OsString>,
+        home: Option<PathBuf>,
+    ) -> Result<Vec<u8>, CookieError> {
+        super::find(file, variable, home, IfMissing::Create)
+    }
 
     fn home(test: &str) -> PathBuf {
         let name = format!("starlings-cookie-{test}-{}", std::process::id());

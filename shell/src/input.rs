@@ -16,8 +16,7 @@ use rustyline::history::FileHistory;
 use rustyline::{CompletionType, Config, Context, Editor, Helper};
 use tokio::sync::mpsc;
 
-use crate::commands::COMMANDS;
-use crate::types::TYPES;
+use crate::completion::Cluster;
 
 /// Longest command that is read from a pipe, in bytes. The rest of a longer line is read as another command.
 const LINE_BYTES_MAX: u64 = 1 << 24;
@@ -63,7 +62,7 @@ impl Drop for Terminal {
 
 impl Input {
     /// Reads standard input, with a prompt if it is a terminal and `prompts` is set.
-    pub(crate) fn start(prompts: bool) -> Self {
+    pub(crate) fn start(prompts: bool, cluster: Cluster) -> Self {
         let (sender, lines) = mpsc::channel(READ_AHEAD);
         if !prompts || !io::stdin().is_terminal() {
             std::thread::spawn(move || read_pipe(&sender));
@@ -72,7 +71,7 @@ impl Input {
         #[cfg(unix)]
         let settings = tcgetattr(io::stdin()).ok();
         let (prompts, asked) = sync_channel(1);
-        std::thread::spawn(move || read_terminal(&sender, &asked));
+        std::thread::spawn(move || read_terminal(&sender, &asked, cluster));
         let terminal = Terminal {
             prompts,
             is_prompting: false,
@@ -80,6 +79,11 @@ impl Input {
             settings,
         };
         Self { lines, terminal: Some(terminal) }
+    }
+
+    /// An input that has already ended, which leaves standard input to the calling script.
+    pub(crate) fn empty() -> Self {
+        Self { lines: mpsc::channel(1).1, terminal: None }
     }
 
     pub(crate) fn is_terminal(&self) -> bool {
@@ -113,13 +117,13 @@ fn read_pipe(lines: &mpsc::Sender<Vec<u8>>) {
     }
 }
 
-fn read_terminal(lines: &mpsc::Sender<Vec<u8>>, prompts: &Receiver<String>) {
+fn read_terminal(lines: &mpsc::Sender<Vec<u8>>, prompts: &Receiver<String>, cluster: Cluster) {
     let config =
         Config::builder().auto_add_history(true).completion_type(CompletionType::List).build();
     let Ok(mut editor) = Editor::<CommandCompleter, FileHistory>::with_config(config) else {
         return read_pipe(lines);
     };
-    editor.set_helper(Some(CommandCompleter));
+    editor.set_helper(Some(CommandCompleter(cluster)));
     let history = history();
     if let Some(history) = &history {
         let _ = editor.load_history(history);
@@ -143,9 +147,9 @@ fn history() -> Option<PathBuf> {
     std::env::home_dir().map(|home| home.join(".starlings_history"))
 }
 
-/// Completes the words of commands, the names of types, and the options of `spawn`.
-#[derive(Debug, Clone, Copy)]
-struct CommandCompleter;
+/// Completes commands and their arguments.
+#[derive(Debug)]
+struct CommandCompleter(Cluster);
 
 impl Completer for CommandCompleter {
     type Candidate = String;
@@ -156,7 +160,7 @@ impl Completer for CommandCompleter {
         at: usize,
         _: &Context<'_>,
     ) -> rustyline::Result<(usize, Vec<String>)> {
-        Ok(candidates(line.get(..at).unwrap_or(line)))
+        Ok(self.0.complete(line.get(..at).unwrap_or(line)))
     }
 }
 
@@ -173,43 +177,3 @@ impl rustyline::highlight::Highlighter for CommandCompleter {
 impl rustyline::validate::Validator for CommandCompleter {}
 
 impl Helper for CommandCompleter {}
-
-/// Where the completed part starts, and the possible completions.
-fn candidates(line: &str) -> (usize, Vec<String>) {
-    let indent = line.len() - line.trim_start().len();
-    let (start, typed) = match line.trim_start().strip_prefix("help ") {
-        Some(typed) => (line.len() - typed.len(), typed),
-        None => (indent, line.trim_start()),
-    };
-    let commands = COMMANDS.iter().map(|command| command.name);
-    let mut found: Vec<_> = commands.filter(|name| name.starts_with(typed)).collect();
-    if !found.is_empty() {
-        found.sort_unstable();
-        return (start, found.into_iter().map(|name| format!("{name} ")).collect());
-    }
-    let Some(words) = typed.strip_prefix("spawn ") else {
-        return (line.len(), Vec::new());
-    };
-    let start = line.rfind(' ').map_or(0, |space| space + 1);
-    let word = line.get(start..).unwrap_or_default();
-    let types = TYPES.iter().map(|known| known.name);
-    let options = ["on", "link", "monitor", "name", "timeout"].into_iter();
-    let names: Vec<_> = if words.contains(' ') { options.collect() } else { types.collect() };
-    let found = names.into_iter().filter(|name| name.starts_with(word));
-    (start, found.map(|name| format!("{name} ")).collect())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn commands_types_and_options_are_completed() {
-        assert_eq!(candidates("discon"), (0, vec!["disconnect ".to_owned()]));
-        assert_eq!(candidates("group jo"), (0, vec!["group join ".to_owned()]));
-        assert_eq!(candidates("help glo").1.len(), 4);
-        assert_eq!(candidates("spawn cou"), (6, vec!["counter ".to_owned()]));
-        assert_eq!(candidates("spawn counter 1 li"), (16, vec!["link ".to_owned()]));
-        assert!(candidates("call <0.1> x").1.is_empty());
-    }
-}

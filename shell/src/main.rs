@@ -10,11 +10,13 @@
 mod args;
 mod backups;
 mod commands;
+mod completion;
 mod cookie;
 mod events;
 mod failure;
 mod input;
 mod output;
+mod peers;
 mod pids;
 mod relay;
 mod session;
@@ -30,15 +32,18 @@ use std::process::ExitCode;
 
 use starlings::discovery::{NAMES_PORT, names_at};
 use starlings::inspection::Escaped;
-use starlings::{Node, NodeExt as _, NodeId, StartNode as _};
+use starlings::{Node, NodeId, StartNode as _};
 use starlings_observer::Observer;
 use tracing_subscriber::EnvFilter;
 
 use args::{Action, Args};
 use commands::nodes::Whoami;
+use completion::Cluster;
+use cookie::IfMissing;
 use failure::Failure;
 use input::Input;
-use output::{Output, print, print_error};
+use output::{Output, print, print_aside, print_error};
+use peers::Peer;
 use session::Session;
 use signals::{Interrupt, Terminate};
 
@@ -48,21 +53,20 @@ const LISTEN: &str = "127.0.0.1:0";
 /// Where `starlings observe` serves the page by default.
 const OBSERVER: &str = "127.0.0.1:9911";
 
+/// What is logged without `RUST_LOG`. A node whose discovery fails would otherwise stay alone without a word.
+const LOG_FILTER: &str = "error,starlings_discovery::finder=warn";
+
 fn main() -> ExitCode {
     let printed = match args::parse(std::env::args_os().skip(1)) {
         Ok(Action::Shell(args)) => return on_runtime(run(args)),
         Ok(Action::Observe(args)) => return on_runtime(observe(args)),
         Ok(Action::Backup(args)) => return on_runtime(backups::run(args)),
-        Ok(Action::Help) => print(args::HELP),
-        Ok(Action::ShellHelp) => {
-            let commands = commands::help_text("").unwrap_or_default();
-            print(&format!("{}\ncommands:\n{commands}", args::HELP))
-        }
         Ok(Action::Names(host)) => return names(&host),
-        Ok(Action::Version) => print(concat!("starlings ", env!("CARGO_PKG_VERSION"), "\n")),
-        Err(why) => {
-            print_error(why);
-            print_error("try `starlings --help`");
+        Ok(Action::Print(text)) => print(&text),
+        Err(error) => {
+            for line in error.to_string().lines() {
+                print_aside(&format!("{}\n", Escaped(line)));
+            }
             return ExitCode::from(2);
         }
     };
@@ -70,7 +74,7 @@ fn main() -> ExitCode {
 }
 
 fn on_runtime(main: impl Future<Output = Result<ExitCode, Box<dyn Error>>>) -> ExitCode {
-    let filter = EnvFilter::try_from_default_env().unwrap_or_else(|_| EnvFilter::new("error"));
+    let filter = EnvFilter::try_from_default_env().unwrap_or_else(|_| EnvFilter::new(LOG_FILTER));
     let log = tracing_subscriber::fmt().with_env_filter(filter);
     // A failed write would be reported by `eprintln!`, which panics in the actor that logged.
     log.with_writer(std::io::stderr).log_internal_errors(false).init();
@@ -146,10 +150,13 @@ async fn observe(args: Args) -> Result<ExitCode, Box<dyn Error>> {
 
 /// Connects to the nodes on the command line. A failure is reported, but does not stop the program.
 async fn connect(node: &Node, args: &Args) -> Result<(), Box<dyn Error>> {
-    for (peer, address) in &args.connect {
-        if let Err(error) = node.connect_to(peer.parse::<NodeId>()?).await {
-            let goes_on = if address.is_some() { "; the shell keeps trying" } else { "" };
-            print_error(format_args!("{error}{goes_on}"));
+    for peer in &args.connect {
+        if let Peer::Named { node, .. } = peer {
+            node.parse::<NodeId>()?;
+        }
+        if let Err(Failure { message, .. }) = peer.connect(node).await {
+            let goes_on = if peer.address().is_some() { "; the shell keeps trying" } else { "" };
+            print_error(format_args!("{message}{goes_on}"));
         }
     }
     Ok(())
@@ -158,18 +165,21 @@ async fn connect(node: &Node, args: &Args) -> Result<(), Box<dyn Error>> {
 async fn run(args: Args) -> Result<ExitCode, Box<dyn Error>> {
     let node = start(&args).await?;
     let mut session = Session::start(node.clone(), args.hidden).await?;
-    session.tables.is_configured = args.tables().is_some();
-    session.tables.has_voters = args.tables.is_some();
-    if let Some((there, _)) = args.connect.first().filter(|_| args.is_attached) {
-        node.connect_to(there).await?;
-        session.attached_to = Some(there.parse()?);
+    session.tables.is_configured = args.tables.config().is_some();
+    session.tables.has_voters = args.tables.voters().is_some();
+    if let Some(there) = &args.attach {
+        session.attached_to = Some(there.connect(&node).await.map_err(|it| it.message)?);
     }
     if let Some(address) = &args.observer {
         let observer = Observer::new(address);
         let observer = if args.hidden { observer.outside() } else { observer };
         print_error(format_args!("the observer is at {}", observer.start(&node).await?.url()));
     }
-    let input = Input::start(!args.json);
+    let input = if args.is_one_shot {
+        Input::empty()
+    } else {
+        Input::start(!args.json, Cluster::new(node.clone(), session.attached_to.clone()))
+    };
     // On a terminal, catch SIGHUP: closing the terminal then ends the input, and the node shuts down gracefully instead
     // of appearing to crash. Without a terminal, as under `nohup`, the signal is left alone.
     #[cfg(unix)]
@@ -180,19 +190,23 @@ async fn run(args: Args) -> Result<ExitCode, Box<dyn Error>> {
     let output = Output { json: args.json };
     let hint =
         if input.is_terminal() { "Type help for the commands, Ctrl-D to leave.\n" } else { "" };
-    output.greet(&Whoami::of(&node), hint)?;
+    if !args.is_one_shot {
+        // A script that starts a plain node learns the node's port from the greeting.
+        let is_result = args.attach.is_none() && args.script.is_none();
+        output.greet(&Whoami::of(&node), hint, is_result)?;
+    }
     connect(&node, &args).await?;
     let terminate = signals::terminate()?;
     let interrupt = signals::interrupt()?;
     let mut shell = Shell { session, input, output, n: 0, succeeded: 0, terminate, interrupt };
     // An error means that nobody reads the output. The node must still shut down gracefully.
-    let eval = args.eval.as_deref();
+    let eval = args.script.as_deref();
     let continues =
         matches!(shell.eval(eval.unwrap_or_default()).await, Ok(ControlFlow::Continue(())));
     if continues {
         let _ = shell.serve().await;
     }
-    // Only `--eval` without a prompt affects the exit status. A user at the prompt, or a program on the pipes, has seen
+    // Only a script without a prompt affects the exit status. A user at the prompt, or a program on the pipes, has seen
     // each answer.
     let is_script = eval.is_some() && !(continues && shell.input.is_terminal());
     let has_failed = is_script && shell.succeeded < shell.n;
@@ -204,22 +218,26 @@ async fn run(args: Args) -> Result<ExitCode, Box<dyn Error>> {
 
 async fn start(args: &Args) -> Result<Node, Box<dyn Error>> {
     let variable = std::env::var_os("STARLINGS_COOKIE");
-    let cookie = cookie::find(args.cookie_file.as_deref(), variable, std::env::home_dir())?;
+    let if_missing = if args.attach.is_some() { IfMissing::Fail } else { IfMissing::Create };
+    let cookie =
+        cookie::find(args.cookie_file.as_deref(), variable, std::env::home_dir(), if_missing)?;
     let listen = args.listen.as_deref().unwrap_or(LISTEN);
     let mut builder = Node::builder(&args.name).listen(listen).cookie(cookie);
     if args.hidden {
         builder = builder.hidden();
     }
-    if let Some(tables) = args.tables() {
+    args.tables.warning().into_iter().for_each(print_error);
+    if let Some(tables) = args.tables.config() {
         builder = builder.tables(tables);
     }
-    for url in &args.discover {
+    // A peer without a name adds a strategy, which would keep the node from reading the variable itself.
+    let variable = std::env::var("STARLINGS_DISCOVER").unwrap_or_default();
+    let defaults = variable.split_whitespace().filter(|_| args.discover.is_empty());
+    for url in args.discover.iter().map(String::as_str).chain(defaults) {
         builder = builder.discover(url);
     }
-    for (node, address) in &args.connect {
-        if let Some(address) = address {
-            builder = builder.keep_connected(node, address);
-        }
+    for peer in args.attach.iter().chain(&args.connect) {
+        builder = peer.keep_connected(builder);
     }
     Ok(types::add_to(builder).start().await?)
 }
@@ -239,9 +257,9 @@ struct Shell {
 }
 
 impl Shell {
-    /// Runs the commands of `--eval`. Returns `Break` if the shell should exit.
-    async fn eval(&mut self, eval: &str) -> std::io::Result<ControlFlow<()>> {
-        for command in words::split_commands(eval) {
+    /// Runs the commands from the command line. Returns `Break` if the shell should exit.
+    async fn eval(&mut self, script: &[String]) -> std::io::Result<ControlFlow<()>> {
+        for command in script {
             if self.command(command.as_bytes()).await?.is_break() {
                 return Ok(ControlFlow::Break(()));
             }

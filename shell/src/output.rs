@@ -34,26 +34,33 @@ struct Line<'a, T> {
 }
 
 impl Output {
-    /// Prints the identity of the node.
-    pub(crate) fn greet(&self, whoami: &Whoami, hint: &str) -> io::Result<()> {
+    /// Prints the identity of the node. As text, it goes to standard error unless a script may need it as a result.
+    pub(crate) fn greet(&self, whoami: &Whoami, hint: &str, is_result: bool) -> io::Result<()> {
         if self.json {
             return print_json(0, Ok(whoami), None);
         }
-        print(&format!("{whoami}\n{hint}"))
+        let greeting = format!("{whoami}\n{hint}");
+        if is_result {
+            return print(&greeting);
+        }
+        print_aside(&greeting);
+        Ok(())
     }
 
-    /// Prints the answer to the command with this number, followed by a note if there is one.
+    /// Prints the answer to the command with this number, followed by a note if there is one. As text, a failure goes to
+    /// standard error.
     pub(crate) fn answer(&self, n: u64, outcome: &Outcome, note: Option<&str>) -> io::Result<()> {
+        if self.json {
+            return print_json(n, outcome.as_ref().map(|answer| &answer.value), note);
+        }
+        let note = note.map(|note| format!("note: {}\n", Escaped(note))).unwrap_or_default();
         match outcome {
-            Ok(answer) if self.json => return print_json(n, Ok(&answer.value), note),
-            Err(failure) if self.json => return print_json::<Value>(n, Err(failure), note),
-            Ok(answer) => print(&for_people(answer))?,
-            Err(failure) => {
-                let message = Escaped(&failure.message);
-                print(&format!("error {}: {message}\n", Escaped(&failure.kind)))?;
+            Ok(answer) => print(&(for_people(answer) + &note)),
+            Err(Failure { kind, message, .. }) => {
+                print_aside(&format!("error {}: {}\n{note}", Escaped(kind), Escaped(message)));
+                Ok(())
             }
         }
-        note.map_or(Ok(()), |note| print(&format!("note: {}\n", Escaped(note))))
     }
 }
 
@@ -72,9 +79,14 @@ pub(crate) fn print(text: &str) -> io::Result<()> {
     stdout.flush()
 }
 
-/// Prints an error that is not the answer of a command. If that fails, there is nothing left to do.
+/// Prints an error or a warning that is not the answer of a command.
 pub(crate) fn print_error(text: impl Display) {
-    let _ = writeln!(io::stderr().lock(), "starlings: {}", Escaped(text));
+    print_aside(&format!("starlings: {}\n", Escaped(text)));
+}
+
+/// Prints to standard error. If that fails, there is nothing left to do.
+pub(crate) fn print_aside(text: &str) {
+    let _ = io::stderr().lock().write_all(text.as_bytes());
 }
 
 fn for_people(answer: &Answer) -> String {

@@ -2,6 +2,7 @@
 
 use starlings::{ExitReason, MonitorRef};
 
+use super::attached::announce_signal;
 use crate::events;
 use crate::failure::Failure;
 use crate::relay::{Relay, RelayMethods as _};
@@ -55,7 +56,9 @@ pub(super) async fn demonitor(session: &mut Session, mut words: Words<'_>) -> Ou
 
 pub(super) async fn exit(session: &mut Session, mut words: Words<'_>) -> Outcome {
     let pid = session.pid(&mut words).await?;
-    let reason = match &*words.text("REASON")? {
+    let reason = words.text("REASON")?;
+    announce_signal(&session.node, "exit", &pid).await;
+    let reason = match &*reason {
         "kill" => {
             session.node.kill(&pid);
             return Ok(true.into());
@@ -74,6 +77,7 @@ pub(super) async fn exit(session: &mut Session, mut words: Words<'_>) -> Outcome
 pub(super) async fn kill(session: &mut Session, mut words: Words<'_>) -> Outcome {
     let pid = session.pid(&mut words).await?;
     words.end()?;
+    announce_signal(&session.node, "kill", &pid).await;
     session.node.kill(&pid);
     Ok(true.into())
 }

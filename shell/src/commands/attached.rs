@@ -7,10 +7,10 @@ use std::time::Duration;
 use serde_json::Value;
 use starlings::by_hand::Origin;
 use starlings::commands::{
-    COMMANDS, CommandServer, CommandServerMethods as _, Listed, Refusal, Typed,
+    COMMANDS, CommandServer, CommandServerMethods as _, Listed, Refusal, SIGNAL_NOTICE, Typed,
 };
 use starlings::inspection::{Cell, Escaped, Query, ReportError};
-use starlings::{AnyPid, CallError, DEFAULT_SCOPE, NodeExt as _, NodeId, Pid};
+use starlings::{AnyPid, CallError, DEFAULT_SCOPE, Node, NodeExt as _, NodeId, Pid};
 
 use super::control::{two_columns, usage};
 use super::find;
@@ -32,6 +32,7 @@ const BUILT_IN: &[&str] = &[
     "holdings",
     "report",
     "types",
+    "placed",
     "call",
     "cast",
     "monitor",
@@ -67,6 +68,9 @@ const RUN_TIMEOUT: Duration = Duration::from_secs(30);
 /// How much longer than the call's timeout the shell waits, so that it receives the other node's error.
 const MARGIN: Duration = Duration::from_secs(1);
 
+/// How long `kill` and `exit` wait for the actor's node to log them. A node with blocked threads must not delay them long.
+const NOTICE_WAIT_MAX: Duration = Duration::from_millis(500);
+
 /// Most rows that are searched for a name.
 const NAMES_MAX: usize = 100_000;
 
@@ -88,9 +92,10 @@ pub(crate) async fn run(session: &mut Session, there: &NodeId, line: &str) -> Ou
             reformed.map(|()| true.into()).map_err(|error| Failure::new(&error.kind, error.message))
         }
         // Programs may have had commands of these names before the shell did.
-        "backup" | "job retry" | "job cancel" | "queue pause" | "queue resume"
+        "backup" | "placed" | "job retry" | "job cancel" | "queue pause" | "queue resume"
             if offers(session, there, line).await? => run_custom(session, there, line).await,
         "backup" => backup(session, there, words).await,
+        "placed" => super::attached_placed::placed(session, there, words).await,
         "kill" | "exit" => {
             let line = with_exact_pid(session, words).await?;
             command.call(session, Words::new(&line)).await
@@ -180,12 +185,42 @@ fn outcome(answer: Result<String, Refusal>) -> Outcome {
     Ok(value.into())
 }
 
-async fn help(session: &Session, there: &NodeId) -> Answer {
+/// Asks a remote actor's node to log `kill` or `exit` with this shell's name. The signal does not depend on the answer.
+pub(super) async fn announce_signal(node: &Node, command: &str, pid: &AnyPid) {
+    if node.connected_instance(pid.node()).is_none() {
+        return;
+    }
+    let announced = async {
+        let server = node.on(pid.node()).named::<CommandServer>(COMMANDS).await?;
+        let words = vec![SIGNAL_NOTICE.to_owned(), command.to_owned(), pid.to_string()];
+        server.run(Origin::of(node), words).await
+    };
+    let _ = tokio::time::timeout(NOTICE_WAIT_MAX, announced).await;
+}
+
+/// Whether a built-in command works while attached.
+pub(crate) fn is_available(name: &str) -> bool {
+    BUILT_IN.contains(&name) || name == "global whereis" || REPORTS.iter().any(|it| it.0 == name)
+}
+
+/// Returns the names of a program's custom commands, or none if its node does not answer.
+pub(crate) async fn custom_commands(node: &Node, there: &NodeId) -> Vec<String> {
+    let listed = async { node.on(there).named::<CommandServer>(COMMANDS).await?.list().await };
+    listed.await.unwrap_or_default().commands.into_iter().map(|(name, ..)| name).collect()
+}
+
+/// The help for the built-in commands that work while attached.
+pub(crate) fn built_in_help() -> String {
     let mut text = super::control::help_of(BUILT_IN);
     text += "\nShortcuts for reports:\n";
     for (name, report) in REPORTS {
         text += &two_columns(name, &format!("the same as `report {report}`"));
     }
+    text
+}
+
+async fn help(session: &Session, there: &NodeId) -> Answer {
+    let mut text = built_in_help();
     let listed = async { server(session, there).await.ok()??.list().await.ok() };
     match tokio::time::timeout(MARGIN, listed).await {
         Ok(Some(Listed { commands, types })) => {

@@ -9,6 +9,7 @@ use starlings::nodes::NodeExt as _;
 use starlings::{Node, NodeId, SpawnError};
 
 use crate::failure::Failure;
+use crate::peers::Peer;
 use crate::session::{Outcome, Session};
 use crate::words::Words;
 
@@ -68,10 +69,13 @@ pub(super) fn nodes(session: &mut Session, mut words: Words<'_>) -> Outcome {
 }
 
 pub(super) async fn connect(session: &mut Session, mut words: Words<'_>) -> Outcome {
-    let node: NodeId = words.need("NODE")?.parse()?;
-    let address = words.take()?;
+    let node = words.need("NODE")?;
+    let peer = match words.take()? {
+        Some(address) => Peer::Named { node: node.into(), address: Some(address.into()) },
+        None => Peer::new(&node),
+    };
     words.end()?;
-    session.node.connect(&node, address.as_deref()).await?;
+    peer.connect(&session.node).await?;
     Ok(true.into())
 }
 

@@ -45,7 +45,7 @@ pub(super) async fn named(session: &mut Session, name: &str, mut words: Words<'_
 }
 
 /// Adds the likely cause to the error for a missing report that belongs to an optional part of a node.
-fn explain(error: ReportError, target: &NodeId, name: &str) -> Failure {
+pub(super) fn explain(error: ReportError, target: &NodeId, name: &str) -> Failure {
     let feature = if let ReportError::NoReport { known } = &error {
         missing_feature(name, known)
     } else {

@@ -26,7 +26,7 @@ pub(crate) const COMMANDS: &[Command] = commands! {
     ["Nodes"]
     now nodes::node: "node" "" "shows this node's name, incarnation and address";
     now nodes::nodes: "nodes" "[hidden|all]" "lists the connected nodes";
-    later nodes::connect: "connect" "NODE [ADDR]" "connects to a node at host:port; a node on this machine needs no address";
+    later nodes::connect: "connect" "NODE [ADDR]" "connects to a node at host:port; the address alone is enough, and a node on this machine needs no address";
     now nodes::disconnect: "disconnect" "NODE" "closes the session with a node";
     now nodes::discovery: "discovery" "" "shows what each --discover strategy has found, and its last error";
     later nodes::ready: "ready" "[MS]" "waits until this node has the names, groups and cache entries of all peers";
@@ -129,5 +129,5 @@ pub(crate) const COMMANDS: &[Command] = commands! {
     now control::help: "help" "[COMMAND]" "lists the commands, or explains one";
     later control::sleep: "sleep" "MS" "waits for MS milliseconds";
     later control::wait: "await" "MS COMMAND == JSON" "repeats COMMAND until its result equals JSON; fails after MS milliseconds";
-    now control::quit: "quit" "" "shuts this shell's node down gracefully";
+    now control::quit: "quit" "" "exits, and gracefully shuts down only the shell's own node";
 };

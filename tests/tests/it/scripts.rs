@@ -47,7 +47,7 @@ fn a_script_that_quits_has_its_status_at_a_terminal_too() {
 fn a_script_that_is_ended_early_has_failed() {
     let mut child = shell(&["--eval", "self; await 60000 nodes == 1"]).spawn().unwrap();
     let mut lines = BufReader::new(child.stdout.take().unwrap()).lines();
-    lines.nth(1).unwrap().unwrap();
+    lines.next().unwrap().unwrap();
     assert!(Command::new("kill").arg(child.id().to_string()).status().unwrap().success());
     assert_eq!(child.wait().unwrap().code(), Some(1));
 }

@@ -41,12 +41,12 @@ fn people_read_plain_lines() {
     let ended = command.env("STARLINGS_COOKIE", COOKIE).stdin(Stdio::null()).output().unwrap();
     let printed = String::from_utf8(ended.stdout).unwrap();
     let lines: Vec<_> = printed.lines().collect();
-    assert!(lines[0].starts_with("starlings node plain@localhost, incarnation "), "{printed}");
-    assert!(lines[0].contains("listening on 127.0.0.1:"), "{printed}");
-    assert!(lines[1].starts_with("<0.") && lines[2].starts_with("<0."), "{printed}");
-    assert_eq!(lines[3..5], ["null", "true"], "{printed}");
-    assert!(lines[5].starts_with("error BadCommand: "), "{printed}");
-    assert_eq!(lines[6], "true");
+    assert!(lines[0].starts_with("<0.") && lines[1].starts_with("<0."), "{printed}");
+    assert_eq!(lines[2..], ["null", "true", "true"], "{printed}");
+    let said = String::from_utf8(ended.stderr).unwrap();
+    assert!(said.starts_with("starlings node plain@localhost, incarnation "), "{said}");
+    assert!(said.contains("listening on 127.0.0.1:"), "{said}");
+    assert!(said.contains("\nerror BadCommand: "), "{said}");
     assert_eq!(ended.status.code(), Some(1), "a failed command must set the exit code");
 }
 
