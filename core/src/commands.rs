@@ -14,9 +14,7 @@ use serde::Serialize;
 use starlings_runtime::{BoxFuture, Node, NodeId, Origin, Remote, StartChildError, spec};
 
 #[doc(hidden)]
-pub use server::{
-    COMMANDS, CommandServer, CommandServerMethods, Listed, Refusal, SIGNAL_NOTICE, Typed,
-};
+pub use server::{COMMANDS, CommandServer, CommandServerMethods, Listed, Refusal, Typed};
 
 /// The result of a command as JSON, or the reason why it failed.
 type Answer = Result<String, Refusal>;

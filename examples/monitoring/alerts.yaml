@@ -3,14 +3,16 @@ groups:
   - name: starlings
     rules:
       - alert: StarlingsNodeDown
-        # A node that is dead or frozen does not answer the scrape.
-        expr: up == 0 and on(job) count by (job) (last_over_time(starlings_build_info[1d]))
+        # A node that is dead or frozen does not answer the scrape. Other programs may share its job.
+        expr: up == 0 and on(job, instance) last_over_time(starlings_build_info[1d])
         for: 2m
         labels: {severity: critical}
         annotations: {summary: "{{ $labels.instance }} is not responding: try `why` in the shell"}
       - alert: StarlingsNodeLacksPeers
-        # For a full mesh, with one job for each cluster.
-        expr: starlings_peers < on(job) group_left count by (job) (starlings_peers) - 1
+        # For a full mesh. The nodes of one cluster must agree in these labels, and different clusters must not.
+        expr: >-
+          starlings_peers < on(job, namespace, kubernetes_namespace, app, app_kubernetes_io_name) group_left
+          count by (job, namespace, kubernetes_namespace, app, app_kubernetes_io_name) (starlings_peers) - 1
         for: 2m
         labels: {severity: critical}
         annotations: {summary: "{{ $labels.node }} is not connected to all running nodes: try `why` in the shell"}
@@ -19,20 +21,49 @@ groups:
         labels: {severity: critical}
         annotations: {summary: "Threads are blocked or overloaded on {{ $labels.node }}: try `top` in the shell"}
       - alert: StarlingsActorFallsBehind
-        # Calls time out after 5 s.
-        expr: starlings_mailbox_oldest_seconds > 3
-        for: 2m
+        # Calls time out after 5 s, so in a call cycle the age keeps rising to 5 s and falling back.
+        expr: max_over_time(starlings_mailbox_oldest_seconds[2m]) > 3
+        for: 3m
         labels: {severity: warning}
         annotations: {summary: "An actor is falling behind its mailbox on {{ $labels.node }}: try `top` in the shell"}
+      - alert: StarlingsActorStuck
+        expr: starlings_actor_busy_seconds > 120
+        labels: {severity: warning}
+        annotations: {summary: "An actor has been in one handler for minutes on {{ $labels.node }}: try `top` in the shell"}
       - alert: StarlingsChildKeepsFailing
-        expr: increase(starlings_child_events_total{kind=~"Restarted|NotStarted"}[5m]) > 10 or increase(starlings_actors_failed_total{kind="Panic"}[5m]) > 10 or increase(starlings_child_events_total{kind="GaveUp"}[5m]) > 0
+        expr: increase(starlings_child_events_total{kind=~"Restarted|NotStarted"}[5m]) > 10 or increase(starlings_actors_failed_total{kind=~"Panic|Error"}[5m]) > 10 or increase(starlings_child_events_total{kind="GaveUp"}[5m]) > 0
         labels: {severity: warning}
         annotations: {summary: "Actors are failing repeatedly on {{ $labels.node }}: try `events` in the shell"}
       - alert: StarlingsMessagesLost
         expr: rate(starlings_mailbox_overflows_total[2m]) > 0 or rate(starlings_messages_refused_total[2m]) > 0
         for: 5m
         labels: {severity: warning}
-        annotations: {summary: "{{ $labels.node }} is refusing or dropping messages: see Losses on its observer page"}
+        annotations: {summary: "{{ $labels.node }} is refusing or dropping messages: see Problems on its observer page"}
+      - alert: StarlingsAcceptedMessagesLost
+        # The sender of such a cast is not told, so a single loss is worth an alert.
+        expr: increase(starlings_messages_lost_total{kind!~"MailboxFull|Dropped|GivenUp"}[10m]) > 0
+        labels: {severity: warning}
+        annotations: {summary: "{{ $labels.node }} has lost accepted messages ({{ $labels.kind }}): try `report problems` in the shell"}
+      - alert: StarlingsCallsFail
+        expr: sum without (kind) (rate(starlings_calls_failed_total[2m])) > 0 or rate(starlings_calls_given_up_total[2m]) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations: {summary: "Calls keep failing on {{ $labels.node }}: try `report problems` in the shell"}
+      - alert: StarlingsError
+        # The series of a kind begins with its first error, which `increase` does not see.
+        expr: increase(starlings_errors_total[10m]) > 0 or (starlings_errors_total unless last_over_time(starlings_errors_total[1d] offset 10m))
+        labels: {severity: warning}
+        annotations: {summary: "{{ $labels.node }} has reported the error {{ $labels.kind }}: try `report problems` in the shell"}
+      - alert: StarlingsErrorPersists
+        expr: starlings_errors_active > 0
+        for: 2m
+        labels: {severity: critical}
+        annotations: {summary: "The error {{ $labels.kind }} persists on {{ $labels.node }}: try `report problems` in the shell"}
+      - alert: StarlingsMemoryNearLimit
+        expr: starlings_process_resident_memory_bytes > 0.85 * starlings_process_memory_limit_bytes
+        for: 2m
+        labels: {severity: warning}
+        annotations: {summary: "{{ $labels.node }} is near its container's memory limit: see Memory on its observer page"}
       - alert: StarlingsTablesWithoutLeader
         expr: starlings_tables_leaders == 0
         for: 1m

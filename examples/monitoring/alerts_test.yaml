@@ -51,7 +51,7 @@ tests:
         eval_time: 20m
         exp_alerts:
           - exp_labels: {severity: warning, job: shop, node: a@h}
-            exp_annotations: {summary: "a@h is refusing or dropping messages: see Losses on its observer page"}
+            exp_annotations: {summary: "a@h is refusing or dropping messages: see Problems on its observer page"}
       - {alertname: StarlingsTablesWithoutLeader, eval_time: 10m}
       - alertname: StarlingsTablesWithoutLeader
         eval_time: 20m
@@ -76,3 +76,69 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, job: shop, node: a@h}
             exp_annotations: {summary: "a@h cannot use its database, so saves and locks fail: try `report store` in the shell"}
+  - interval: 1m
+    input_series:
+      - {series: 'starlings_actor_busy_seconds{node="a@h"}', values: 0x10 0+60x10}
+      - {series: 'starlings_actors_failed_total{node="a@h",kind="Error"}', values: 0x10 0+100x10}
+      - {series: 'starlings_messages_lost_total{node="a@h",kind="Discarded"}', values: 0x14 5000x6}
+      - {series: 'starlings_calls_failed_total{node="a@h",kind="Timeout"}', values: 0x10 0+12x10}
+      - {series: 'starlings_errors_total{node="a@h",kind="TablesSplit"}', values: _x14 1x6}
+      - {series: 'starlings_errors_active{node="a@h",kind="TablesSplit"}', values: _x14 1x6}
+      - {series: 'starlings_process_resident_memory_bytes{node="a@h"}', values: 500x10 900x10}
+      - {series: 'starlings_process_memory_limit_bytes{node="a@h"}', values: 1000x21}
+    alert_rule_test:
+      - {alertname: StarlingsActorStuck, eval_time: 10m}
+      - alertname: StarlingsActorStuck
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {severity: warning, node: a@h}
+            exp_annotations: {summary: "An actor has been in one handler for minutes on a@h: try `top` in the shell"}
+      - {alertname: StarlingsChildKeepsFailing, eval_time: 10m}
+      - alertname: StarlingsChildKeepsFailing
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {severity: warning, node: a@h, kind: Error}
+            exp_annotations: {summary: "Actors are failing repeatedly on a@h: try `events` in the shell"}
+      - {alertname: StarlingsAcceptedMessagesLost, eval_time: 10m}
+      - alertname: StarlingsAcceptedMessagesLost
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {severity: warning, node: a@h, kind: Discarded}
+            exp_annotations: {summary: "a@h has lost accepted messages (Discarded): try `report problems` in the shell"}
+      - {alertname: StarlingsCallsFail, eval_time: 10m}
+      - alertname: StarlingsCallsFail
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {severity: warning, node: a@h}
+            exp_annotations: {summary: "Calls keep failing on a@h: try `report problems` in the shell"}
+      - {alertname: StarlingsError, eval_time: 10m}
+      - alertname: StarlingsError
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {severity: warning, node: a@h, kind: TablesSplit}
+            exp_annotations: {summary: "a@h has reported the error TablesSplit: try `report problems` in the shell"}
+      - {alertname: StarlingsErrorPersists, eval_time: 10m}
+      - alertname: StarlingsErrorPersists
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {severity: critical, node: a@h, kind: TablesSplit}
+            exp_annotations: {summary: "The error TablesSplit persists on a@h: try `report problems` in the shell"}
+      - {alertname: StarlingsMemoryNearLimit, eval_time: 10m}
+      - alertname: StarlingsMemoryNearLimit
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {severity: warning, node: a@h}
+            exp_annotations: {summary: "a@h is near its container's memory limit: see Memory on its observer page"}
+  # One job scrapes the pods of two healthy clusters, and an unrelated pod that is down.
+  - interval: 1m
+    input_series:
+      - {series: 'starlings_peers{job="pods",namespace="shop",app="shop",node="a@h"}', values: 1x10}
+      - {series: 'starlings_peers{job="pods",namespace="shop",app="shop",node="b@h"}', values: 1x10}
+      - {series: 'starlings_peers{job="pods",namespace="staging",app="shop",node="c@h"}', values: 0x10}
+      - {series: 'starlings_peers{job="pods",namespace="shop",app="mail",node="d@h"}', values: 0x10}
+      - {series: 'starlings_build_info{job="pods",instance="a:9911"}', values: 1x10}
+      - {series: 'up{job="pods",instance="a:9911"}', values: 1x10}
+      - {series: 'up{job="pods",instance="neighbour:80"}', values: 0x10}
+    alert_rule_test:
+      - {alertname: StarlingsNodeDown, eval_time: 10m}
+      - {alertname: StarlingsNodeLacksPeers, eval_time: 10m}

@@ -214,11 +214,12 @@ async fn the_node_logs_kill_and_exit_with_the_name_of_the_shell() {
     let log = Log::default();
     let _guard = log.capture();
     let shop = shop().await;
-    Commands::new().allow(|_, _| false).serve(&shop).await.unwrap();
     for (name, line, command) in [("a", "kill a", "kill"), ("b", "exit b Shutdown", "exit")] {
         shop.spawn::<Idle>(()).name(name).await.unwrap();
         attach(&shop, line).await;
-        let logged = format!("peer=me@h command={command} pid=<shop@h1.");
-        assert!(log.text().contains(&logged), "{}", log.text());
+        let logged = format!("peer=me@h signal={command} pid=");
+        let is_logged = async || log.text().contains(&logged);
+        let waited = starlings::until(std::time::Duration::from_secs(30), is_logged).await;
+        assert!(waited.is_ok(), "{}", log.text());
     }
 }

@@ -184,6 +184,22 @@ fn proto_is_pure() {
     report(&complaints);
 }
 
+/// An error that is only logged would be missing from the metrics and from the observer's page.
+#[test]
+fn errors_are_logged_only_through_report_error() {
+    let mut complaints = Vec::new();
+    for (path, text) in sources(&product()) {
+        let is_exempt = path.starts_with("shell/") || path == "runtime/core/src/node/problems.rs";
+        for (number, line) in code_lines(&text).filter(|_| !is_exempt) {
+            let logs = |(at, _)| !line.get(..at).is_some_and(|before| before.ends_with('_'));
+            if line.match_indices("error!(").any(logs) || line.contains("Level::ERROR") {
+                complaints.push(format!("{path}:{number}: use `report_error!`"));
+            }
+        }
+    }
+    report(&complaints);
+}
+
 #[test]
 fn nothing_is_static() {
     let mut complaints = Vec::new();

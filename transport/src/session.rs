@@ -428,14 +428,14 @@ pub(crate) async fn drive_session<R: Receiver>(
     let confirmations = Box::pin(drive_confirmations(session.clone()));
     tasks.spawn_on(threads.own().adopt(confirmations), threads.own().runtime());
     session.drive(&mut tasks, |error| report_panic(&delivery, error)).await;
+    // The tasks are not awaited, because the program may block their threads. A task that is in the middle of a
+    // delivery keeps the `Delivery` alive.
+    tasks.abort_all();
+    session.bulk.clear();
 }
 
 fn report_panic<R: Receiver>(delivery: &Delivery<R>, error: &JoinError) {
     let problem = Problem::error("SessionFailed", delivery.peer.node.as_str(), error);
     starlings_runtime::report_error!(delivery.hub.receiver(), problem,
         "a task that serves a connection to a peer has failed", %error);
-    // The tasks are not awaited, because the program may block their threads. A task that is in the middle of a
-    // delivery keeps the `Delivery` alive.
-    tasks.abort_all();
-    session.bulk.clear();
 }

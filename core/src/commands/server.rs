@@ -17,10 +17,6 @@ const LOG_TARGET: &str = "starlings::commands::server";
 /// The local name of the command server.
 pub const COMMANDS: &str = "starlings.commands";
 
-/// The first of the words with which a shell announces `kill` or `exit`, so that the node logs it. The command and the pid
-/// follow. No command's name has a word with a space, so a node that does not know the notice answers `BadCommand`.
-pub const SIGNAL_NOTICE: &str = "starlings signal";
-
 /// Most commands and calls that run concurrently; further ones fail with `Overloaded`. The limit is low because people
 /// type them.
 const RUNNING_MAX: usize = 64;
@@ -147,13 +143,6 @@ impl CommandServer {
 
 impl Commands {
     async fn run(&self, node: Node, from: &Origin, words: &[String]) -> Answer {
-        if let [notice, command, pid] = words
-            && notice == SIGNAL_NOTICE
-        {
-            let (peer, command, pid) = (shell_name(&node, from), Escaped(command), Escaped(pid));
-            tracing::info!(target: LOG_TARGET, node = %node.name(), %peer, %command, %pid, "running a shell command");
-            return Ok("true".to_owned());
-        }
         let named = self.commands.iter().filter_map(|(name, command)| {
             let (begin, rest) = words.split_at_checked(name.split(' ').count())?;
             name.split(' ').eq(begin).then_some((name, command, rest))
@@ -188,7 +177,7 @@ impl Commands {
 
     /// Checks the program's `allow` rule, and logs the decision.
     fn admit(&self, node: &Node, from: &Origin, what: &str) -> Result<(), Refusal> {
-        let peer = shell_name(node, from);
+        let peer: &NodeId = from.instance().map_or_else(|| node.name(), |it| &it.node);
         let node = node.name();
         let command = Escaped(what);
         if self.rule.as_ref().is_some_and(|allows| !allows(peer, what)) {
@@ -201,8 +190,4 @@ impl Commands {
         tracing::info!(target: LOG_TARGET, %node, %peer, %command, "running a shell command");
         Ok(())
     }
-}
-
-fn shell_name<'a>(node: &'a Node, from: &'a Origin) -> &'a NodeId {
-    from.instance().map_or_else(|| node.name(), |it| &it.node)
 }

@@ -61,24 +61,41 @@ struct Figures {
 }
 
 pub(super) fn encode(encoder: &mut DescriptorEncoder<'_>, report: &Report) -> fmt::Result {
-    let bound = |column: &String| Some((column.clone(), column.strip_prefix("le_")?.parse().ok()?));
-    let (columns, bounds): (Vec<String>, Vec<f64>) = report.columns.iter().filter_map(bound).unzip();
+    let bound =
+        |column: &String| Some((column.clone(), column.strip_prefix("le_")?.parse::<f64>().ok()?));
+    let (columns, bounds): (Vec<String>, Vec<f64>) =
+        report.columns.iter().filter_map(bound).unzip();
     for family in &FAMILIES {
         let series = read(report, family.operation, &columns);
         if series.is_empty() {
             continue;
         }
-        let mut histograms =
-            encoder.encode_descriptor(family.histogram, family.histogram_help, None, MetricType::Histogram)?;
+        let mut histograms = encoder.encode_descriptor(
+            family.histogram,
+            family.histogram_help,
+            None,
+            MetricType::Histogram,
+        )?;
         for (labels, figures) in series.iter().filter(|(_, figures)| figures.count > 0.0) {
             let buckets = figures.buckets(&bounds);
             let mut histogram = histograms.encode_family(labels)?;
-            histogram.encode_histogram::<NoLabelSet>(figures.seconds, figures.count as u64, &buckets, None)?;
+            histogram.encode_histogram::<NoLabelSet>(
+                figures.seconds,
+                figures.count as u64,
+                &buckets,
+                None,
+            )?;
         }
-        let mut failures =
-            encoder.encode_descriptor(family.failures, family.failures_help, None, MetricType::Counter)?;
+        let mut failures = encoder.encode_descriptor(
+            family.failures,
+            family.failures_help,
+            None,
+            MetricType::Counter,
+        )?;
         for (labels, figures) in &series {
-            failures.encode_family(labels)?.encode_counter::<NoLabelSet, _, f64>(&figures.failures, None)?;
+            failures
+                .encode_family(labels)?
+                .encode_counter::<NoLabelSet, _, f64>(&figures.failures, None)?;
         }
     }
     Ok(())
@@ -97,7 +114,8 @@ fn read(report: &Report, operation: &str, buckets: &[String]) -> BTreeMap<Labels
             let text = text(row, column)?;
             Some((column, label_value(if place < METHODS_MAX { text } else { "other" })))
         };
-        let figures = series.entry(["type", "method"].into_iter().filter_map(label).collect()).or_default();
+        let figures =
+            series.entry(["type", "method"].into_iter().filter_map(label).collect()).or_default();
         figures.count += value(row, "count");
         figures.failures += value(row, "failures");
         figures.seconds += value(row, "sum");

@@ -62,8 +62,8 @@ function matrix({ nodes, links, cuts }) {
 
 function levelOf({ topic, kind }) {
   if (['Up', 'Leader'].includes(kind)) return 'good';
-  if (['Shutdown', 'Restarted', 'Taken', 'Moved'].includes(kind)) return 'soft';
-  return topic === 'sessions' || topic === 'tables' || kind === 'GaveUp' ? 'bad' : 'warn';
+  if (['Shutdown', 'Restarted', 'Taken', 'Moved'].includes(kind) || topic === 'internal') return 'soft';
+  return ['sessions', 'tables', 'errors'].includes(topic) || kind === 'GaveUp' ? 'bad' : 'warn';
 }
 
 /** A crash loop is a dotted line, a partition a column. */

@@ -97,7 +97,8 @@ pub enum CallError {
     )]
     Overloaded,
     /// The call or its reply could not be encoded or decoded, or the two nodes have different schemas for the method.
-    /// If the call itself was refused, it was not handled.
+    /// If the call itself was refused, it was not handled. A call that an actor awaits from itself is also refused with
+    /// this error.
     #[error("bad message: {}", Escaped(.0))]
     BadMessage(String),
     /// The encoded call is larger than the limit for messages between nodes, and was not handled. Only the caller's own

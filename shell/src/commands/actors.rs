@@ -2,7 +2,6 @@
 
 use starlings::{ExitReason, MonitorRef};
 
-use super::attached::announce_signal;
 use crate::events;
 use crate::failure::Failure;
 use crate::relay::{Relay, RelayMethods as _};
@@ -56,9 +55,7 @@ pub(super) async fn demonitor(session: &mut Session, mut words: Words<'_>) -> Ou
 
 pub(super) async fn exit(session: &mut Session, mut words: Words<'_>) -> Outcome {
     let pid = session.pid(&mut words).await?;
-    let reason = words.text("REASON")?;
-    announce_signal(&session.node, "exit", &pid).await;
-    let reason = match &*reason {
+    let reason = match &*words.text("REASON")? {
         "kill" => {
             session.node.kill(&pid);
             return Ok(true.into());
@@ -77,7 +74,6 @@ pub(super) async fn exit(session: &mut Session, mut words: Words<'_>) -> Outcome
 pub(super) async fn kill(session: &mut Session, mut words: Words<'_>) -> Outcome {
     let pid = session.pid(&mut words).await?;
     words.end()?;
-    announce_signal(&session.node, "kill", &pid).await;
     session.node.kill(&pid);
     Ok(true.into())
 }

@@ -7,7 +7,7 @@ use std::time::Duration;
 use serde_json::Value;
 use starlings::by_hand::Origin;
 use starlings::commands::{
-    COMMANDS, CommandServer, CommandServerMethods as _, Listed, Refusal, SIGNAL_NOTICE, Typed,
+    COMMANDS, CommandServer, CommandServerMethods as _, Listed, Refusal, Typed,
 };
 use starlings::inspection::{Cell, Escaped, Query, ReportError};
 use starlings::{AnyPid, CallError, DEFAULT_SCOPE, Node, NodeExt as _, NodeId, Pid};
@@ -67,9 +67,6 @@ const RUN_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// How much longer than the call's timeout the shell waits, so that it receives the other node's error.
 const MARGIN: Duration = Duration::from_secs(1);
-
-/// How long `kill` and `exit` wait for the actor's node to log them. A node with blocked threads must not delay them long.
-const NOTICE_WAIT_MAX: Duration = Duration::from_millis(500);
 
 /// Most rows that are searched for a name.
 const NAMES_MAX: usize = 100_000;
@@ -183,19 +180,6 @@ fn outcome(answer: Result<String, Refusal>) -> Outcome {
     let value: Value =
         serde_json::from_str(&json).map_err(|error| Failure::new("BadValue", error))?;
     Ok(value.into())
-}
-
-/// Asks a remote actor's node to log `kill` or `exit` with this shell's name. The signal does not depend on the answer.
-pub(super) async fn announce_signal(node: &Node, command: &str, pid: &AnyPid) {
-    if node.connected_instance(pid.node()).is_none() {
-        return;
-    }
-    let announced = async {
-        let server = node.on(pid.node()).named::<CommandServer>(COMMANDS).await?;
-        let words = vec![SIGNAL_NOTICE.to_owned(), command.to_owned(), pid.to_string()];
-        server.run(Origin::of(node), words).await
-    };
-    let _ = tokio::time::timeout(NOTICE_WAIT_MAX, announced).await;
 }
 
 /// Whether a built-in command works while attached.

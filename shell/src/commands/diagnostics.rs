@@ -35,7 +35,19 @@ pub(super) async fn top(session: &mut Session, mut words: Words<'_>) -> Outcome 
         |column| session.node.report(&target, Query::new("actors").sort_by(column).limit(TOP_LEN));
     sample("busy").await?;
     tokio::time::sleep(SAMPLE_INTERVAL).await;
-    let columns = ["pid", "type", "names", "mailbox", "oldest", "busy", "rate", "handled"];
+    let columns = [
+        "pid",
+        "type",
+        "names",
+        "mailbox",
+        "oldest",
+        "busy",
+        "rate",
+        "handled",
+        "key",
+        "method",
+        "waits_for",
+    ];
     let mut top = with_columns(&columns);
     let mut pids = BTreeSet::new();
     for rank_column in RANK_COLUMNS {

@@ -73,6 +73,10 @@ pub(super) async fn info(session: &mut Session, mut words: Words<'_>) -> Outcome
     let pids = &mut session.pids;
     let mut info = to_object(&actor, 0, &["pid", "type", "mailbox", "monitors", "watchers"], pids);
     info.insert("node".to_owned(), pid.node().as_str().into());
+    let doing = ["key", "method", "busy", "waits_for", "waits_for_key", "called", "waited"];
+    info.extend(
+        to_object(&actor, 0, &doing, pids).into_iter().filter(|(_, value)| !value.is_null()),
+    );
     for (key, column) in [("links", "link"), ("names", "name")] {
         let cells = actor.column(column).filter(|cell| **cell != Cell::Empty);
         info.insert(key.to_owned(), cells.map(|cell| to_json(cell, pids)).collect());

@@ -12,16 +12,21 @@ mod attach;
 #[path = "../it/binary.rs"]
 mod binary;
 mod browser;
+mod causes;
+mod diagnosed;
 mod guards;
 mod http;
 mod jobs;
 mod page;
 mod pods;
 mod probes;
+mod problems;
 mod prometheus;
 mod questions;
 mod readiness;
 mod shop;
+mod timings;
+mod waits;
 
 use std::fmt::Debug;
 use std::process::Command;

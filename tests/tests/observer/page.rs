@@ -10,16 +10,19 @@ use starlings::prelude::*;
 use starlings_observer::Observer;
 
 use crate::browser::Browser;
+use crate::prometheus::value;
 use crate::shop::{Process, Shop, shell};
 use crate::{DEADLINE, until};
 
 const MARKUP: &str = "</script><img src=x onerror=window.hit=1>$&";
-const TABS: [(&str, &str); 10] = [
+const TABS: [(&str, &str); 12] = [
     ("Actors", "#actors"),
     ("Supervision", "#tree"),
     ("Names", "#names"),
     ("Memory", "#memory"),
-    ("Losses", "#losses"),
+    ("Keyed", "#keys"),
+    ("Tables", "#members"),
+    ("Problems", "#losses"),
     ("Sessions", "#sessions"),
     ("Events", "#events"),
     ("Jobs", "#queues"),
@@ -123,6 +126,16 @@ fn observe_finds_all_nodes_by_one_and_sees_both_sides_of_a_partition() {
 }
 
 #[test]
+fn observe_finds_the_other_nodes_while_a_page_keeps_their_sessions_cached() {
+    let a = Shop::start("shop@a", None);
+    let (_observe, url) = observe(&[&a]);
+    let Some(page) = Browser::open(&url) else { return };
+    page.shows("#summary", &["Connected and healthy", "1\nnodes"]);
+    let _b = Shop::start("shop@b", Some(&a));
+    page.shows("#summary", &["Connected and healthy", "2\nnodes"]);
+}
+
+#[test]
 fn parts_that_have_started_apart_are_not_whole() {
     let (a, x) = (Shop::start("shop@a", None), Shop::start("shop@x", None));
     let _b = Shop::start("shop@b", Some(&a));
@@ -170,7 +183,7 @@ fn a_shop_at_work_has_its_picture_taken() {
     b.ok("make load shop@c 100; make cache 1500");
     (0..5).for_each(|_| b.fail_prices("no rate for CHF"));
     c.ok("make backlog 8000; make drops");
-    page.shows("#findings", &["is falling behind", "has failed 5 times", "has lost"]);
+    page.shows("#findings", &["is falling behind", "has failed 5 times", "were not handled"]);
     until(
         || page.run("return document.querySelector('.spark polyline').points.length"),
         |it| it.as_u64() > Some(4),
@@ -270,8 +283,9 @@ fn keyed_actors_that_panic_and_a_voter_that_has_left_are_findings_and_idle_ones_
         }
         (node.clone(), Observer::new("127.0.0.1:0").start(&node).await.unwrap())
     });
-    let metrics =
-        until(|| runtime.block_on(observing.metrics()), |metrics| !metrics.contains("page.cart"));
+    let are_passivated =
+        |metrics: &String| value(metrics, "starlings_keyed_actors", "carts") == 0.0;
+    let metrics = until(|| runtime.block_on(observing.metrics()), are_passivated);
     assert!(metrics.contains("kind=\"Panic\"} 3") && !metrics.contains("Custom"), "{metrics}");
     assert!(metrics.contains("starlings_tables_voters_down{node=\"a@h\"} 1"), "{metrics}");
     let Some(page) = Browser::open(&observing.url()) else { return };

@@ -80,3 +80,22 @@ fn a_node_is_ready_once_it_has_what_its_peers_share() {
     until(|| statuses(&address), |seen| *seen == [200; 3]);
     assert_eq!(cache.len(), 300);
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn probes_that_overlap_share_one_call_of_a_check() {
+    let node = Node::builder("a@h").start().await.unwrap();
+    let check = || {
+        std::thread::park_timeout(Duration::from_millis(100));
+        true
+    };
+    let observer = Observer::new("127.0.0.1:0").ready("database", check);
+    let address = observer.start(&node).await.unwrap().address().to_string();
+    // One after another, twelve calls would take more than twice the timeout of a check.
+    let probe = || get(&address, "/health/ready").0;
+    let probe_all = || {
+        std::thread::scope(|threads| {
+            [(); 12].map(|()| threads.spawn(probe)).map(|it| it.join().unwrap())
+        })
+    };
+    until(probe_all, |statuses| *statuses == [200; 12]);
+}

@@ -10,6 +10,7 @@ use serde_json::Value;
 use starlings::prelude::*;
 use starlings_observer::Observer;
 
+use crate::diagnosed::{KIND, Till, host_tills};
 use crate::http::{get, send};
 use crate::shop::{Process, Shop};
 use crate::{has, until};
@@ -61,6 +62,11 @@ async fn prometheus_takes_the_metrics_the_rules_and_the_queries_of_the_dashboard
         node.open_cache(&name).await.unwrap().put("key", &name).unwrap();
     }
     node.open_table::<u64, u64>("orders").await.unwrap().put(&1, &1).await.unwrap();
+    host_tills(std::slice::from_ref(&node)).await;
+    node.keyed::<Till>(KIND).get("one").total().await.unwrap();
+    // The series of errors exist only after the first one.
+    let error = starlings_runtime::service::Problem::error("Example", "a test", &"");
+    node.report_problem(error);
     let observing = Observer::new("127.0.0.1:0").start(&node).await.unwrap();
     let metrics = observing.metrics().await;
     assert_eq!(
@@ -73,7 +79,10 @@ async fn prometheus_takes_the_metrics_the_rules_and_the_queries_of_the_dashboard
     let words = [&rules, &dashboard]
         .into_iter()
         .flat_map(|it| it.split(|one: char| !one.is_ascii_lowercase() && one != '_'));
-    for name in words.filter(|word| word.starts_with("starlings_")).collect::<BTreeSet<_>>() {
+    // Only a process in a container has a memory limit.
+    let is_expected =
+        |word: &&str| word.starts_with("starlings_") && !word.contains("memory_limit");
+    for name in words.filter(is_expected).collect::<BTreeSet<_>>() {
         assert!(!value(&metrics, name, "").is_nan(), "there is no metric {name}");
     }
     if !has("promtool") {
@@ -126,7 +135,7 @@ fn query_in_a_server(target: SocketAddr, dashboard: &str) {
         || query("rate(starlings_lag_seconds_count[1m])"),
         |answer| !answer["data"]["result"][0].is_null(),
     );
-    assert_eq!(get(&address, "/api/v1/rules").1.matches("\"type\":\"alerting\"").count(), 9);
+    assert_eq!(get(&address, "/api/v1/rules").1.matches("\"type\":\"alerting\"").count(), 15);
     for panel in serde_json::from_str::<Value>(dashboard).unwrap()["panels"].as_array().unwrap() {
         for target in panel["targets"].as_array().unwrap() {
             let expr =

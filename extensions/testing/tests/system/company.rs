@@ -9,7 +9,7 @@ use starlings_testing::World;
 
 use crate::history::History;
 use crate::plan::Plan;
-use crate::{Fallible, accounts, bank, cached, jobs, services};
+use crate::{Fallible, accounts, bank, cached, jobs, losses, services};
 
 #[derive(Debug, Clone)]
 pub(crate) struct Company {
@@ -68,6 +68,7 @@ impl Company {
             .child(accounts::kind(self))
             .child(jobs::children(node, self))
             .child(bank::watcher())
+            .child(losses::scribe(&self.history))
             .child(services::leader(&self.history))
             .child(services::workers());
         supervisor.start(node).await

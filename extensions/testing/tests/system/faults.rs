@@ -221,9 +221,11 @@ impl Faults {
 
     async fn shut_down(&self, node: &Node) -> Fallible<()> {
         self.world.note(format_args!("shut down {}", node.name()));
-        Ok(timeout(SHUTDOWN_MAX, node.shutdown())
+        timeout(SHUTDOWN_MAX, node.shutdown())
             .await
-            .map_err(|_| format!("the shutdown of {} is stuck", node.name()))?)
+            .map_err(|_| format!("the shutdown of {} is stuck", node.name()))?;
+        crate::losses::check(node, &self.company.history);
+        Ok(())
     }
 
     /// Heals the network, and waits until all nodes that were paused or crashed run again.

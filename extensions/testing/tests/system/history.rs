@@ -6,7 +6,7 @@ use std::sync::Arc;
 use parking_lot::{Mutex, MutexGuard};
 use starlings::{Node, NodeInstance};
 
-use crate::{Fallible, accounts, cached, counters, jobs, locks};
+use crate::{Fallible, accounts, cached, counters, jobs, locks, losses};
 
 /// Requests are numbered from 0.
 pub(crate) type RequestId = usize;
@@ -32,6 +32,7 @@ pub(crate) enum Action {
     CachePut,
     Work,
     Job,
+    Burst,
     Remind(u32),
 }
 
@@ -48,6 +49,7 @@ pub(crate) struct Records {
     pub(crate) accounts: accounts::Records,
     pub(crate) jobs: jobs::Records,
     pub(crate) locks: locks::Records,
+    pub(crate) losses: losses::Records,
     pub(crate) counters: counters::Records,
     pub(crate) cached: cached::Records,
     /// Whether a fault may have cost a node or a session.

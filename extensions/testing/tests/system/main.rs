@@ -16,6 +16,7 @@ mod history;
 mod jobs;
 mod load;
 mod locks;
+mod losses;
 mod plan;
 mod services;
 
@@ -104,6 +105,7 @@ async fn check(nodes: &[Node], company: &Company) -> Fallible<()> {
     let history = &company.history;
 
     history.check_none_stuck(nodes)?;
+    nodes.iter().for_each(|node| losses::check(node, history));
     accounts::check(nodes, history).await?;
     bank::check(nodes, history).await?;
     bank::check_watchers(nodes).await?;

@@ -283,7 +283,7 @@ impl SessionIngress {
         if self.hidden {
             let peer = &self.peer.instance().node;
             let pid = self.node.own_pid(to);
-            tracing::info!(node = %self.node.name(), %peer, signal, %pid, "a hidden node has sent a signal to an actor");
+            tracing::info!(node = %self.node.name(), %peer, %signal, %pid, "a hidden node has sent a signal to an actor");
         }
     }
 

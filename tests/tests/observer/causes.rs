@@ -1,0 +1,158 @@
+//! The page leads from a symptom to its cause, and does not call a cluster healthy that has a fault.
+
+use std::time::Duration;
+
+use serde_json::json;
+use starlings::prelude::*;
+use starlings_observer::Observer;
+use tokio::runtime::Runtime;
+
+use crate::DEADLINE;
+use crate::browser::Browser;
+use crate::diagnosed::{KIND, Till, TillMethods as _, host_tills, key_on, two_nodes};
+use crate::shop::Shop;
+
+fn open(runtime: &Runtime, node: &Node) -> Option<Browser> {
+    Browser::open(&runtime.block_on(Observer::new("127.0.0.1:0").start(node)).unwrap().url())
+}
+
+/// Runs a test on two nodes that host tills, once the page shows a healthy cluster.
+fn with_tills(test: impl FnOnce(&Browser, &Runtime, [Node; 2])) {
+    let runtime = Runtime::new().unwrap();
+    let nodes = runtime.block_on(two_nodes());
+    runtime.block_on(host_tills(&nodes));
+    let Some(page) = open(&runtime, &nodes[0]) else { return };
+    page.shows("#findings", &["No message was lost"]);
+    test(&page, &runtime, nodes);
+    assert_eq!(page.errors(), json!([]));
+}
+
+#[test]
+fn a_call_cycle_over_two_nodes_is_named_with_its_keys_and_methods() {
+    with_tills(|page, runtime, [a, b]| {
+        let [on_a, on_b] = [&a, &b].map(|node| runtime.block_on(key_on(node)));
+        let first = a.keyed::<Till>(KIND).get(&on_a);
+        runtime
+            .spawn(first.settle(vec![on_b.clone(), on_a.clone()]).timeout(DEADLINE).into_future());
+        let [step_a, step_b] = [on_a, on_b].map(|key| format!("tills/{key} <"));
+        page.shows(
+            "#findings",
+            &["A call cycle (deadlock) of 2 actors on a@h, b@h", &step_a, &step_b],
+        );
+        page.shows("#summary", &["Degraded: call cycle"]);
+        page.picture("cycle");
+        page.click("A call cycle");
+        page.shows("#actors tbody tr", &["tills/k", "settle of "]);
+        page.picture("waits");
+    });
+}
+
+#[test]
+fn a_hot_key_is_named_and_stays_text() {
+    with_tills(|page, runtime, [a, _b]| {
+        let hot = "<img src=x onerror=window.hit=1>\n";
+        runtime.spawn(async move {
+            let mut turns = tokio::time::interval(Duration::from_millis(20));
+            for cold in (0..10).cycle() {
+                let tills = a.keyed::<Till>(KIND);
+                tills.get(cold.to_string()).ring().unwrap();
+                (0..20).for_each(|_| tills.get(hot).ring().unwrap());
+                turns.tick().await;
+            }
+        });
+        page.click("The key tills/<img src=x");
+        page.shows("#keys tbody tr", &["tills/<img src=x onerror=window.hit=1>\\u{a}"]);
+        assert_eq!(page.run("return [window.hit, document.images.length]"), json!([null, 0]));
+        page.picture("keyed");
+    });
+}
+
+#[test]
+fn lost_messages_and_timeouts_are_warnings() {
+    with_tills(|page, runtime, [a, b]| {
+        runtime.block_on(async {
+            let till = b.spawn::<Till>(()).await.unwrap();
+            till.hang().unwrap();
+            (0..4999).for_each(|_| till.ring().unwrap());
+            till.total().timeout(Duration::from_millis(100)).await.unwrap_err();
+            b.kill(&till);
+            drop(a);
+        });
+        page.shows("#summary", &["Connected, with 2 warnings"]);
+        page.shows("#findings", &["5,000 messages to shop.till were not handled on b@h", "Killed"]);
+        page.click("1 call from b@h to shop.till::total failed with Timeout");
+        page.shows("#calls tbody tr", &["shop.till::total", "no answer within the timeout"]);
+    });
+}
+
+#[test]
+fn a_supervised_failure_does_not_hide_keyed_actors_that_fail_alike() {
+    with_tills(|page, runtime, [a, _b]| {
+        runtime.block_on(async {
+            let billing = spec::<Till>(()).name("billing");
+            Supervisor::one_for_one().child(billing).start(&a).await.unwrap();
+            a.named::<Till>("billing").unwrap().jam("out of paper".into()).unwrap();
+            let till = a.keyed::<Till>(KIND).get(key_on(&a).await);
+            till.jam("out of paper".into()).unwrap();
+        });
+        page.shows(
+            "#findings",
+            &[
+                "1 actor of type shop.till has failed",
+                "key tills/k",
+                "method jam: Error: out of paper",
+            ],
+        );
+    });
+}
+
+#[test]
+fn tables_that_cannot_be_saved_are_a_finding_with_the_cause() {
+    let runtime = Runtime::new().unwrap();
+    let folder = tempfile::tempdir().unwrap();
+    let file = folder.path().join("rows");
+    let builder = Node::builder("a@h").tables(TablesConfig::alone().stored_in(&file));
+    let node = runtime.block_on(builder.start()).unwrap();
+    let table = runtime.block_on(async { node.open_table::<u32, u32>("stock").await }).unwrap();
+    runtime.block_on(table.put(&1, &1)).unwrap();
+    let Some(page) = open(&runtime, &node) else { return };
+    page.click("Tables");
+    page.shows("#members", &["a@h\tleader"]);
+    page.shows("#tables", &["stock\t1"]);
+    page.picture("tables");
+
+    std::fs::remove_file(file).unwrap();
+    runtime.spawn(async move { table.put(&1, &2).await });
+    page.click("Cluster");
+    page.shows("#findings", &["TablesNotSaved on a@h", "moved or removed"]);
+    page.shows("#summary", &["Degraded"]);
+    assert_eq!(page.errors(), json!([]));
+}
+
+#[test]
+fn a_lost_node_can_be_dismissed_and_restored() {
+    let [a, _b, c] = Shop::three();
+    let Some(page) = Browser::open(&a.url) else { return };
+    page.shows("#summary", &["Connected and healthy", "3\nnodes"]);
+    drop(c);
+    page.shows("#findings", &["shop@c has been gone"]);
+    page.click("Dismiss");
+    page.shows("#summary", &["Connected and healthy", "2\nnodes"]);
+    page.post("/refresh", &json!({}));
+    page.shows("#findings", &["Dismissed: shop@c"]);
+    page.click("Restore");
+    page.shows("#summary", &["Degraded: 1 of 3"]);
+}
+
+#[test]
+fn a_report_that_fails_is_not_shown_as_a_passed_check() {
+    let runtime = Runtime::new().unwrap();
+    let node = runtime.block_on(Node::builder("a@h").start()).unwrap();
+    starlings::inspection::Reports::of(&node).add_blocking("queues", &["queue"], |_, _| {
+        panic!("a panic requested by the test");
+    });
+    let Some(page) = open(&runtime, &node) else { return };
+    page.shows("#summary", &["Unknown: 1 node cannot be checked"]);
+    let findings = page.shows("#findings", &["The report queues has failed"]);
+    assert!(!findings.contains("No message was lost"), "{findings}");
+}

@@ -1,0 +1,123 @@
+//! Lost messages, failed calls and errors are counted, become events, and appear in the metrics.
+
+use std::time::Duration;
+
+use starlings::prelude::*;
+use starlings_observer::Observer;
+
+use crate::diagnosed::{
+    KIND, Till, TillMethods as _, host_tills, own_problems, problem, row_where, text, two_nodes,
+};
+use crate::prometheus::value;
+
+// promise: observer.problems
+#[tokio::test]
+async fn the_messages_of_a_killed_actor_are_counted_wherever_they_waited() {
+    let node = Node::builder("a@h").start().await.unwrap();
+    let till = node.spawn::<Till>(()).await.unwrap();
+    // 20 messages are postponed, 300 are in the batch that the actor has taken, and 4,000 in its mailbox.
+    (0..20).for_each(|_| till.refund().unwrap());
+    till.hang().unwrap();
+    (0..300).for_each(|_| till.ring().unwrap());
+    row_where(&node, "actors", |row| text(row, "method") == "hang").await;
+    (0..4000).for_each(|_| till.ring().unwrap());
+    node.kill(&till);
+
+    let lost = problem(&node, "Discarded", 4320).await;
+    assert_eq!([text(&lost, "about"), text(&lost, "why")], ["shop.till", "exit reason: Killed"]);
+    assert_eq!(node.counters().read().discarded, 4320);
+    row_where(&node, "events", |row| row["count"] == 4320_u64.into()).await;
+    let failure = row_where(&node, "events", |row| text(row, "kind") == "Killed").await;
+    assert_eq!(text(&failure, "method"), "hang");
+    let metrics = Observer::new("127.0.0.1:0").start(&node).await.unwrap().metrics().await;
+    assert_eq!(value(&metrics, "starlings_messages_lost_total", "Discarded"), 4320.0);
+    assert_eq!(value(&metrics, "starlings_method_crashes_total", "\"hang\""), 1.0);
+}
+
+#[tokio::test]
+async fn failed_calls_are_counted_once_on_the_node_of_the_caller() {
+    let [a, b] = two_nodes().await;
+    let till = b.spawn::<Till>(()).await.unwrap();
+    let remote = a.pid::<Till>(till.any());
+    till.hang().unwrap();
+    let soon = Duration::from_millis(10);
+    assert_eq!(remote.total().timeout(soon).await, Err(CallError::Timeout));
+    assert_eq!(text(&problem(&a, "Timeout", 1).await, "about"), "shop.till::total");
+
+    let waiting = till.total().send();
+    b.kill(&till);
+    assert!(matches!(waiting.await, Err(CallError::Down(_))));
+    assert_eq!(till.total().await, Err(CallError::NoProc));
+    problem(&b, "Down", 1).await;
+    problem(&b, "NoProc", 1).await;
+    assert_eq!(own_problems(&a).await.len(), 1);
+
+    let nobody = a.names().get::<Till>("nobody").total().timeout(soon).await;
+    assert!(matches!(nobody, Err(RefError::Unavailable(_))));
+    assert!(text(&problem(&a, "Unavailable", 1).await, "why").starts_with("nobody: "));
+}
+
+#[tokio::test]
+async fn casts_that_never_reach_their_actor_are_counted() {
+    let [a, b] = two_nodes().await;
+    let till = b.spawn::<Till>(()).await.unwrap();
+    let remote = a.pid::<Till>(till.any());
+    let exited = b.monitor(&till);
+    b.kill(&till);
+    exited.await;
+    (0..3).for_each(|_| remote.ring().unwrap());
+    problem(&b, "NoActor", 3).await;
+
+    b.shutdown().await;
+    row_where(&a, "node", |row| row["peers"] == 0_u64.into()).await;
+    let accepted = (0..5).filter(|_| remote.ring().is_ok()).count();
+    assert_eq!(text(&problem(&a, "NoConnection", accepted as u64).await, "about"), "b@h");
+}
+
+#[tokio::test]
+async fn calls_that_follow_their_key_to_another_instance_are_no_problem() {
+    let nodes = two_nodes().await;
+    host_tills(&nodes).await;
+    let [a, b] = nodes;
+    let tills = a.keyed::<Till>(KIND);
+    let call_all = async || {
+        for key in (0..40).map(|number| number.to_string()) {
+            tills.get(&key).total().await.unwrap();
+            tills.passivate(&key).await.unwrap();
+            tills.via(&key).call(Pid::total).await.unwrap();
+            tills.get(&key).ring().unwrap();
+        }
+    };
+    call_all().await;
+    tokio::join!(b.shutdown(), call_all());
+    assert_eq!(own_problems(&a).await, []);
+}
+
+#[tokio::test]
+async fn a_file_that_cannot_be_saved_is_an_active_error_with_its_cause() {
+    let folder = tempfile::tempdir().unwrap();
+    let [rows, entries] = ["rows", "entries"].map(|name| folder.path().join(name));
+    let tables = TablesConfig::alone().stored_in(&rows);
+    let node = Node::builder("a@h").tables(tables).start().await.unwrap();
+    let table = node.open_table::<u32, u32>("stock").await.unwrap();
+    let cache = node.open_cache("prices").stored_in(&entries).await.unwrap();
+    table.put(&1, &7).await.unwrap();
+    let observing = Observer::new("127.0.0.1:0").start(&node).await.unwrap();
+
+    std::fs::remove_file(&rows).unwrap();
+    std::fs::remove_file(&entries).unwrap();
+    std::fs::write(&entries, "another file").unwrap();
+    cache.put("tea", &7).unwrap();
+    node.task(async move { table.put(&1, &8).await });
+
+    for (kind, cause) in [("TablesNotSaved", "moved or removed"), ("CacheNotSaved", "another file")]
+    {
+        let error = row_where(&node, "problems", |row| text(row, "kind") == kind).await;
+        assert!(text(&error, "why").contains(cause), "{error:?}");
+        let event = row_where(&node, "events", |row| text(row, "kind") == kind).await;
+        assert!(text(&event, "why").contains(cause), "{event:?}");
+    }
+    let metrics = observing.metrics().await;
+    assert_eq!(value(&metrics, "starlings_errors_active", "TablesNotSaved"), 1.0);
+    assert_eq!(value(&metrics, "starlings_cache_unsaved_changes", "prices"), 1.0);
+}
