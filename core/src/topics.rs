@@ -268,7 +268,7 @@ pub mod discovery {
     pub use starlings_runtime::BoxFuture;
 
     #[doc(hidden)]
-    pub use crate::net::connect::node_at;
+    pub use crate::net::connect::{keep_connected, node_at};
     #[doc(hidden)]
     #[expect(deprecated, reason = "programs import them from here")]
     pub use crate::renamed::{Here, LookError, Looking, Named, Place, Strategy};

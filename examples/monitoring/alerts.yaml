@@ -35,13 +35,13 @@ groups:
         labels: {severity: warning}
         annotations: {summary: "Actors are failing repeatedly on {{ $labels.node }}: try `events` in the shell"}
       - alert: StarlingsMessagesLost
-        expr: rate(starlings_mailbox_overflows_total[2m]) > 0 or rate(starlings_messages_refused_total[2m]) > 0
+        expr: rate(starlings_mailbox_overflows_total[2m]) > 0 or rate(starlings_messages_refused_total[2m]) > 0 or rate(starlings_messages_lost_total{kind="SendQueueFull"}[2m]) > 0
         for: 5m
         labels: {severity: warning}
         annotations: {summary: "{{ $labels.node }} is refusing or dropping messages: see Problems on its observer page"}
       - alert: StarlingsAcceptedMessagesLost
         # The sender of such a cast is not told, so a single loss is worth an alert.
-        expr: increase(starlings_messages_lost_total{kind!~"MailboxFull|Dropped|GivenUp"}[10m]) > 0
+        expr: increase(starlings_messages_lost_total{kind!~"MailboxFull|SendQueueFull|Dropped|GivenUp"}[10m]) > 0
         labels: {severity: warning}
         annotations: {summary: "{{ $labels.node }} has lost accepted messages ({{ $labels.kind }}): try `report problems` in the shell"}
       - alert: StarlingsCallsFail
@@ -50,8 +50,7 @@ groups:
         labels: {severity: warning}
         annotations: {summary: "Calls keep failing on {{ $labels.node }}: try `report problems` in the shell"}
       - alert: StarlingsError
-        # The series of a kind begins with its first error, which `increase` does not see.
-        expr: increase(starlings_errors_total[10m]) > 0 or (starlings_errors_total unless last_over_time(starlings_errors_total[1d] offset 10m))
+        expr: starlings_errors_recent > 0
         labels: {severity: warning}
         annotations: {summary: "{{ $labels.node }} has reported the error {{ $labels.kind }}: try `report problems` in the shell"}
       - alert: StarlingsErrorPersists
@@ -80,3 +79,13 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations: {summary: "{{ $labels.node }} reports that a voter of the tables is down or missing: try `voters` in the shell"}
+      - alert: StarlingsJobsPileUp
+        # Every node that runs a queue reports the same jobs.
+        expr: max without (node, instance, pod) (starlings_jobs_lag_seconds > 600 or delta(starlings_jobs_dead[10m]) > 0)
+        labels: {severity: warning}
+        annotations: {summary: "Jobs of the queue {{ $labels.queue }} are overdue or have died: see Jobs on the observer page"}
+      - alert: StarlingsMetricsMissing
+        expr: starlings_reports_failed > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations: {summary: "{{ $labels.node }} cannot collect all its metrics, so other alerts may not fire"}

@@ -82,11 +82,25 @@ tests:
       - {series: 'starlings_actors_failed_total{node="a@h",kind="Error"}', values: 0x10 0+100x10}
       - {series: 'starlings_messages_lost_total{node="a@h",kind="Discarded"}', values: 0x14 5000x6}
       - {series: 'starlings_calls_failed_total{node="a@h",kind="Timeout"}', values: 0x10 0+12x10}
-      - {series: 'starlings_errors_total{node="a@h",kind="TablesSplit"}', values: _x14 1x6}
+      - {series: 'starlings_errors_recent{node="a@h",kind="TablesSplit"}', values: _x14 1x6}
       - {series: 'starlings_errors_active{node="a@h",kind="TablesSplit"}', values: _x14 1x6}
       - {series: 'starlings_process_resident_memory_bytes{node="a@h"}', values: 500x10 900x10}
       - {series: 'starlings_process_memory_limit_bytes{node="a@h"}', values: 1000x21}
+      - {series: 'starlings_jobs_dead{node="a@h",queue="mail"}', values: 3x14 4x6}
+      - {series: 'starlings_reports_failed{node="a@h"}', values: 0x10 1x10}
     alert_rule_test:
+      - {alertname: StarlingsJobsPileUp, eval_time: 10m}
+      - alertname: StarlingsJobsPileUp
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {severity: warning, queue: mail}
+            exp_annotations: {summary: "Jobs of the queue mail are overdue or have died: see Jobs on the observer page"}
+      - {alertname: StarlingsMetricsMissing, eval_time: 10m}
+      - alertname: StarlingsMetricsMissing
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {severity: warning, node: a@h}
+            exp_annotations: {summary: "a@h cannot collect all its metrics, so other alerts may not fire"}
       - {alertname: StarlingsActorStuck, eval_time: 10m}
       - alertname: StarlingsActorStuck
         eval_time: 20m

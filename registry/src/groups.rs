@@ -16,6 +16,7 @@ use std::sync::Arc;
 use dashmap::DashMap;
 use starlings_replication::proto::Output;
 use starlings_replication::{Closed, Driver, Effects, Scoped};
+use starlings_runtime::service::Problem;
 use starlings_runtime::service::check_of;
 use starlings_runtime::{
     Actor, AnyPid, Call, CallError, CastError, ChildSpec, Node, PendingCall, Pid, Remote,
@@ -350,7 +351,7 @@ impl Groups {
     ///
     /// One message goes to each node that has members, instead of one to each member. The broadcast is not ordered with
     /// casts to individual members. A node misses it if that node is unreachable or the send queue to it is full. A member
-    /// misses it if its mailbox is full, which its node counts.
+    /// misses it if its mailbox is full. Both are counted as lost messages.
     ///
     /// # Errors
     /// Fails if the message cannot be encoded; nothing is sent.
@@ -369,7 +370,14 @@ impl Groups {
             payload: &payload,
         };
         let members = self.snapshot(group);
-        let sent = members.nodes().filter(|node| cast.send(self.0.node(), node).is_ok());
+        let report = |to, error: &CastError| {
+            let why = format_args!("group {group}: {error}");
+            let problem = Problem::lost_message("BroadcastMissed", A::NAME, &why)
+                .described("a broadcast could not be sent to the node of these members");
+            self.0.node().report_problem(problem.times(members.on(to).len() as u64));
+        };
+        let send = |to| cast.send(self.0.node(), to).inspect_err(|error| report(to, error));
+        let sent = members.nodes().map(send).filter(Result::is_ok);
         Ok(sent.count())
     }
 

@@ -75,9 +75,17 @@ impl TablesArgs {
         self.lists.last()
     }
 
-    /// Returns a warning if the last list has replaced a different one.
+    /// Returns a warning if a voter's name looks like an address, or if the last list has replaced a different one.
     pub(crate) fn warning(&self) -> Option<String> {
         let voters = self.voters()?;
+        let has_port = |name: &&String| {
+            name.rsplit_once(':').is_some_and(|(_, port)| port.parse::<u16>().is_ok())
+        };
+        if let Some(name) = voters.iter().find(has_port) {
+            return Some(format!(
+                "--tables takes the names of nodes, but {name} ends in a port: only a node with exactly that name will vote"
+            ));
+        }
         self.lists.iter().any(|list| list != voters).then(|| {
             format!(
                 "--tables was given more than once, and only the last list applies ({}): name all voters in one list",
@@ -154,6 +162,9 @@ fn node_args(mode: &str, matches: &ArgMatches) -> Result<Args, &'static str> {
     }
     let eval = text(matches, "eval");
     let is_one_shot = !words.is_empty();
+    if is_one_shot && words.iter().all(|word| word.trim().is_empty()) {
+        return Err("the command after the node must not be empty");
+    }
     let script = (eval.is_some() || is_one_shot)
         .then(|| [commands_in(&eval.unwrap_or_default()), one_shot(&words)].concat());
     Ok(Args {

@@ -109,7 +109,12 @@ fn read_pipe(lines: &mpsc::Sender<Vec<u8>>) {
     loop {
         let mut line = Vec::new();
         let mut limited = (&mut stdin).take(LINE_BYTES_MAX);
-        match limited.read_until(b'\n', &mut line) {
+        let read = limited.read_until(b'\n', &mut line);
+        // Editors on Windows begin a script with a byte order mark.
+        if let Some(rest) = line.strip_prefix("\u{feff}".as_bytes()) {
+            line = rest.to_vec();
+        }
+        match read {
             Ok(0) | Err(_) => return,
             Ok(_) if lines.blocking_send(line).is_err() => return,
             Ok(_) => {}

@@ -74,7 +74,9 @@ fn main() -> ExitCode {
 }
 
 fn on_runtime(main: impl Future<Output = Result<ExitCode, Box<dyn Error>>>) -> ExitCode {
-    let filter = EnvFilter::try_from_default_env().unwrap_or_else(|_| EnvFilter::new(LOG_FILTER));
+    let chosen = std::env::var("RUST_LOG").ok().filter(|text| !text.trim().is_empty());
+    let filter = chosen.and_then(|text| EnvFilter::try_new(text).ok());
+    let filter = filter.unwrap_or_else(|| EnvFilter::new(LOG_FILTER));
     let log = tracing_subscriber::fmt().with_env_filter(filter);
     // A failed write would be reported by `eprintln!`, which panics in the actor that logged.
     log.with_writer(std::io::stderr).log_internal_errors(false).init();
@@ -154,7 +156,7 @@ async fn connect(node: &Node, args: &Args) -> Result<(), Box<dyn Error>> {
         if let Peer::Named { node, .. } = peer {
             node.parse::<NodeId>()?;
         }
-        if let Err(Failure { message, .. }) = peer.connect(node).await {
+        if let Err(Failure { message, .. }) = peer.connect_and_keep(node).await {
             let goes_on = if peer.address().is_some() { "; the shell keeps trying" } else { "" };
             print_error(format_args!("{message}{goes_on}"));
         }

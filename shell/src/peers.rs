@@ -1,7 +1,7 @@
 //! Connects to the nodes that the user gives by name, by address, or by both.
 
-use starlings::discovery::node_at;
-use starlings::{Node, NodeBuilder, NodeId};
+use starlings::discovery::{keep_connected, node_at};
+use starlings::{ConnectError, Node, NodeBuilder, NodeId};
 
 use crate::failure::Failure;
 
@@ -16,6 +16,7 @@ pub(crate) enum Peer {
 
 impl Peer {
     pub(crate) fn new(text: &str) -> Self {
+        let text = text.trim();
         match text.split_once('=') {
             Some((node, at)) => Self::Named { node: node.to_owned(), address: Some(at.to_owned()) },
             None if text.contains(':') && !text.contains('@') => Self::At(text.to_owned()),
@@ -47,7 +48,24 @@ impl Peer {
                 Failure::new("Unreachable", format!("no node answers at {address}: {why}"))
             })?,
         };
-        node.connect(&name, self.address()).await?;
-        Ok(name)
+        match node.connect(&name, self.address()).await {
+            Err(ConnectError::NoAddress(_)) => {
+                let why = format!(
+                    "no address of {name} is known: write NAME@HOST=HOST:PORT, or HOST:PORT alone"
+                );
+                Err(Failure::new("NoAddress", why))
+            }
+            connected => Ok(connected.map(|_| name)?),
+        }
+    }
+
+    /// Like [`Peer::connect`], and reconnects to a peer that was given by its address as promptly as to a named one.
+    /// Discovery alone would wait 30 s after the peer's graceful shutdown.
+    pub(crate) async fn connect_and_keep(&self, node: &Node) -> Result<(), Failure> {
+        let name = self.connect(node).await?;
+        if let Self::At(address) = self {
+            keep_connected(node, name, address)?;
+        }
+        Ok(())
     }
 }

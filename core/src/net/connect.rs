@@ -36,6 +36,15 @@ impl IntoFuture for ConnectTo {
     }
 }
 
+/// Keeps a running node connected to a peer, as `keep_connected` on the builder does, for the shell.
+///
+/// # Errors
+/// Fails if the node has no transport, or if the peer is the node itself.
+pub fn keep_connected(node: &Node, peer: NodeId, address: &str) -> Result<(), ConnectError> {
+    let transport = super::transport(node).ok_or(ConnectError::NoTransport)?;
+    transport.keep(peer, address.to_owned(), super::reconnect())
+}
+
 /// Asks which node listens at an address, for the shell. The answer is not authenticated: only a session proves it.
 ///
 /// # Errors

@@ -6,24 +6,34 @@ use starlings_runtime::service::{AwaitedCall, Seen};
 const WAITS: &[&str] =
     &["pid", "type", "key", "method", "waits_for", "waits_for_key", "called", "waited"];
 
+/// Most calls of one actor that the report `waits` lists.
+const WAITS_PER_ACTOR_MAX: usize = 8;
+
 pub(super) fn add(reports: &Reports) {
     reports.add_blocking("waits", WAITS, |node, rows| {
         node.each_actor(|seen| {
-            if seen.awaited_call().is_some() {
+            for call in seen.awaited_calls(WAITS_PER_ACTOR_MAX) {
                 let mut row = vec![seen.pid().clone().into(), seen.type_name.into()];
-                row.extend(cells(&seen));
+                row.extend(cells_with(&seen, Some(call)));
                 rows.push(row);
             }
         });
     });
 }
 
-/// The cells `key`, `method`, `waits_for`, `waits_for_key`, `called` and `waited`.
+/// The cells `key`, `method`, `waits_for`, `waits_for_key`, `called` and `waited`, for the call that the actor has awaited
+/// for longest.
 pub(super) fn cells(seen: &Seen<'_>) -> Vec<Cell> {
+    cells_with(seen, seen.awaited_calls(1).pop())
+}
+
+fn cells_with(seen: &Seen<'_>, call: Option<AwaitedCall>) -> Vec<Cell> {
     let mut cells = vec![seen.key().into(), seen.method().into()];
-    if let Some(AwaitedCall { pid, key, method, time }) = seen.awaited_call() {
-        cells.extend([pid.into(), key.into(), method.into(), time.into()]);
+    match call {
+        Some(AwaitedCall { pid, key, method, time }) => {
+            cells.extend([pid.into(), key.into(), method.into(), time.into()]);
+        }
+        None => cells.extend([const { Cell::Empty }; 4]),
     }
-    cells.resize(6, Cell::Empty);
     cells
 }

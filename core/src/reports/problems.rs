@@ -11,8 +11,22 @@ use super::text_cell;
 /// least every 10 s.
 const ACTIVE_FOR: Duration = Duration::from_secs(30);
 
-const PROBLEMS: &[&str] =
-    &["topic", "kind", "about", "count", "is_active", "ago", "since", "pid", "why", "description"];
+/// How long after its latest occurrence a problem counts as recent. Even a slow scraper of metrics sees it in that time.
+const RECENT_FOR: Duration = Duration::from_secs(10 * 60);
+
+const PROBLEMS: &[&str] = &[
+    "topic",
+    "kind",
+    "about",
+    "count",
+    "is_active",
+    "is_recent",
+    "ago",
+    "since",
+    "pid",
+    "why",
+    "description",
+];
 
 pub(super) fn add(reports: &Reports) {
     reports.add("problems", PROBLEMS, async |node, mut rows| {
@@ -27,6 +41,7 @@ pub(super) fn add(reports: &Reports) {
                 problem.about.into(),
                 problem.count.into(),
                 (problem.is_lasting || ago < ACTIVE_FOR).into(),
+                (problem.is_lasting || ago < RECENT_FOR).into(),
                 ago.into(),
                 problem.first_at.elapsed().into(),
                 problem.serial.map(|serial| home.sibling(serial)).into(),

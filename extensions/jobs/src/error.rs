@@ -154,6 +154,20 @@ impl PoolError {
         matches!(self, Self::Unavailable(_) | Self::Overloaded | Self::BadArguments(_))
     }
 
+    /// The name of the variant.
+    #[must_use]
+    pub const fn kind(&self) -> &'static str {
+        match self {
+            Self::Unavailable(_) => "Unavailable",
+            Self::Overloaded => "Overloaded",
+            Self::BadArguments(_) => "BadArguments",
+            Self::Panicked(_) => "Panicked",
+            Self::Timeout => "Timeout",
+            Self::Lost(_) => "Lost",
+            Self::BadOutput(_) => "BadOutput",
+        }
+    }
+
     pub(crate) fn of(failure: Failure) -> Self {
         match failure {
             Failure::NoWorker(why) => Self::Unavailable(why),

@@ -7,6 +7,7 @@ use std::future::IntoFuture;
 use std::marker::PhantomData;
 use std::time::Duration;
 
+use starlings_runtime::service::Problem;
 use starlings_runtime::service::{StoreError, backoff_delay};
 use starlings_runtime::{
     BoxFuture, CALL_TIMEOUT_MAX, CallError, ChildSpec, Node, RemoteFunction, Shutdown, Supervisor,
@@ -160,8 +161,15 @@ impl<F: RemoteFunction> IntoFuture for PoolRun<F> {
 
     fn into_future(self) -> Self::IntoFuture {
         Box::pin(async move {
-            let Payload { form, bytes } = self.pool.call(F::NAME, self.args, self.timeout).await?;
-            self.pool.node.read_kept(&bytes, form).map_err(PoolError::BadOutput)
+            let PoolHandle { node, name, .. } = &self.pool;
+            let decode = |Payload { form, bytes }| {
+                node.read_kept(&bytes, form).map_err(PoolError::BadOutput)
+            };
+            let outcome = self.pool.call(F::NAME, self.args, self.timeout).await.and_then(decode);
+            outcome.inspect_err(|error| {
+                let why = format_args!("pool {name}: {error}");
+                node.report_problem(Problem::failed_call(error.kind(), F::NAME, &why));
+            })
         })
     }
 }

@@ -20,7 +20,10 @@ pub(super) enum Aggregation {
     /// One series for each distinct text in this column. The column's name is the label.
     By(&'static str),
     /// Like `By`, with a label that is named differently from the column. Rows without a value have no series.
-    Labelled { column: &'static str, label: &'static str },
+    Labelled {
+        column: &'static str,
+        label: &'static str,
+    },
     /// For the reports `totals` and `problems`: one series for each kind of this topic, with the label `kind`.
     Topic(&'static str),
 }
@@ -49,6 +52,7 @@ pub(super) const METRICS: &[Metric] = metrics! {
     "starlings_messages_lost_total" = "totals" "count" Topic("losses"), "Messages to the program's actors that were refused, dropped or skipped, by kind.";
     "starlings_calls_failed_total" = "totals" "count" Topic("calls"), "Calls from this node to the program's actors and functions that have failed, by kind of error.";
     "starlings_errors_total" = "totals" "count" Topic("errors"), "Failures of parts of the node, by kind. This includes everything that Starlings logs at the level error.";
+    "starlings_errors_recent" = "problems" "is_recent" Topic("errors"), "Errors that are still in effect, or have occurred within the last 10 minutes, by kind.";
     "starlings_errors_active" = "problems" "is_active" Topic("errors"), "Errors that are still in effect, or have occurred within the last 30 s, by kind.";
     "starlings_messages_refused_total" = "node" "refused" Sum, "Casts from other nodes that were dropped because they could not be decoded or the mailbox was full.";
     "starlings_messages_undeliverable_total" = "node" "undeliverable" Sum, "Casts that were dropped because their actor had exited, its node could not be reached, or they became dead letters.";
@@ -117,7 +121,34 @@ pub(super) const KINDS: &[(&str, &[&str])] = &[
     ("children", &["Failed", "Restarted", "NotStarted", "GaveUp"]),
     ("sessions", &["Up", "Shutdown", "Closed", "HeartbeatTimeout", "Overflow", "ProtocolError"]),
     ("names", &["Taken", "Moved", "Conflict", "NotGranted"]),
-    ("losses", &["MailboxFull", "Dropped", "Discarded", "BadMessage", "NoActor", "Exiting", "NoConnection", "DeadLetter", "GivenUp"]),
-    ("calls", &["Timeout", "NoProc", "Down", "NoConnection", "Overloaded", "BadMessage", "Unavailable"]),
+    (
+        "losses",
+        &[
+            "MailboxFull",
+            "SendQueueFull",
+            "BroadcastMissed",
+            "Dropped",
+            "Discarded",
+            "BadMessage",
+            "NoActor",
+            "Exiting",
+            "NoConnection",
+            "DeadLetter",
+            "GivenUp",
+        ],
+    ),
+    (
+        "calls",
+        &[
+            "Timeout",
+            "NoProc",
+            "Down",
+            "NoConnection",
+            "Overloaded",
+            "BadMessage",
+            "Unavailable",
+            "Abandoned",
+        ],
+    ),
     ("tables", &["Leader", "NoLeader"]),
 ];

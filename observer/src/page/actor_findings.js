@@ -29,18 +29,23 @@ const slow = ({ types, waits }) => types.filter(type => type.busy >= LIMITS.busy
   };
 });
 
-/** Returns the cycles among the rows of the report `waits`. Each actor awaits one other, so it is in at most one cycle. */
+/** Returns cycles among the rows of the report `waits`, which has a row for each call that an actor awaits. */
 function cyclesIn(waits) {
-  const byPid = new Map(waits.map(row => [row.pid, row])), byKey = new Map(waits.filter(row => row.key).map(row => [row.key, row]));
-  const visited = new Set(), cycles = [];
-  for (let row of waits) {
-    const path = [];
-    for (; row && !visited.has(row); row = row.waits_for ? byPid.get(row.waits_for) : byKey.get(row.waits_for_key)) {
-      visited.add(row);
+  const byPid = groupBy(waits, row => row.pid), pidOfKey = new Map(waits.filter(row => row.key).map(row => [row.key, row.pid]));
+  const finished = new Set(), path = [], cycles = [];
+  // A depth-first search. `path` holds the calls that have led to this actor.
+  const visit = pid => {
+    const start = path.findIndex(row => row.pid === pid);
+    if (start >= 0) return cycles.push(path.slice(start));
+    if (finished.has(pid)) return;
+    for (const row of byPid.get(pid) ?? []) {
       path.push(row);
+      visit(row.waits_for ?? pidOfKey.get(row.waits_for_key));
+      path.pop();
     }
-    if (path.includes(row)) cycles.push(path.slice(path.indexOf(row)));
-  }
+    finished.add(pid);
+  };
+  [...byPid.keys()].forEach(visit);
   const overlap = cycle => Math.min(...cycle.map(row => row.at)) - Math.max(...cycle.map(row => row.at - row.waited));
   return cycles.filter(cycle => overlap(cycle) >= CYCLE_OVERLAP_MIN);
 }
@@ -52,11 +57,12 @@ function cycles({ waits }) {
   const at = now();
   for (const rows of cyclesIn(waits)) recentCycles.set(rows.map(row => `${row.type} ${row.method}`).sort().join(), { rows, at });
   for (const [id, cycle] of recentCycles) if (at - cycle.at > NEWS_FOR) recentCycles.delete(id);
-  const step = row => `${row.key ?? row.type} ${row.pid}, in the method ${row.method}, awaits ${row.called} of`;
+  const nameOf = row => `${row.key ?? row.type} ${row.pid}`;
+  const step = (row, at, rows) => `${nameOf(row)} is in ${row.method}, and awaits ${row.called} of ${nameOf(rows[(at + 1) % rows.length])}.`;
   return [...recentCycles.values()].map(({ rows, at: seenAt }) => ({
     level: seenAt === at ? 'bad' : 'warn', state: 'call cycle', nodes: nodesOf(rows), place: { view: 'actors', sort: 'busy' },
     title: `A call cycle (deadlock) of ${counted(rows.length, 'actor')} on ${some(nodesOf(rows))}${seenAt === at ? '' : ` was last seen at ${clock(seenAt, at)}`}`,
-    detail: `${rows.slice(0, 6).map(step).join(' ')} ${rows.length > 6 ? 'another actor, and so on' : 'the first actor'}. None can answer until a call times out: use a cast or cx.task for one of the calls.`,
+    detail: `${rows.map(step).slice(0, 6).join(' ')}${rows.length > 6 ? ' …' : ''} None can answer until a call times out: use a cast or cx.task for one of the calls.`,
   }));
 }
 
@@ -110,7 +116,9 @@ const problemsOf = (topic, state, titleOf) => ({ problems }) => [...groupBy(prob
   };
 }).sort(descending('at'));
 
-const errors = problemsOf('errors', 'error', (row, nodes) => `${row.kind} on ${nodes}: ${row.about}`);
+const allErrors = problemsOf('errors', 'error', (row, nodes) => `${row.kind} on ${nodes}: ${row.about}`);
+/** An active split of the tables has a finding of its own. */
+const errors = ({ problems }) => allErrors({ problems: problems.filter(row => row.kind !== 'TablesSplit' || !row.is_active) });
 const lostMessages = problemsOf('losses', 'losing messages', (row, nodes) => `${counted(row.count, 'message')} to ${row.about} ${row.count > 1 ? 'were' : 'was'} not handled on ${nodes} (${row.kind})`);
 const failedCalls = problemsOf('calls', 'calls fail', (row, nodes) => `${counted(row.count, 'call')} from ${nodes} to ${row.about} failed with ${row.kind}`);
 

@@ -53,7 +53,7 @@ function gapsIn({ types, sessions, events, problems, waits, voters, store, queue
 
 /** The state of the cluster, from the reports that the tab Cluster asks for. */
 function survey(reports) {
-  const { node, types, sessions, events, ends: ofSessions, failures, children, problems, waits, voters, store, queues } = reports;
+  const { node, types, sessions, events, ends: ofSessions, failures, children, problems, waits, voters, raft, store, queues } = reports;
   const [rowsOf, typesOf, problemsOf] = [node, types, problems].map(report => groupBy(report.rows, row => row.from));
   for (const head of problems.heads) if (head.isKnown && !problemsOf.has(head.node)) problemsOf.set(head.node, []);
   const nodes = new Map(node.heads.map(head => [head.node, member(head, rowsOf.get(head.node)?.[0], typesOf.get(head.node), problemsOf.get(head.node))]));
@@ -81,7 +81,7 @@ function survey(reports) {
   }
   const gaps = gapsIn(reports, nodes);
   const cluster = {
-    gaps, unchecked: [...gaps.keys()], nodes, dismissed, links, downs, events: happened, types: types.rows, waits: waits.rows, voters: voters.rows, store: store.rows, queues: queues.rows,
+    gaps, unchecked: [...gaps.keys()], nodes, dismissed, links, downs, events: happened, types: types.rows, waits: waits.rows, voters: voters.rows, raft: raft.rows, store: store.rows, queues: queues.rows,
     problems: problems.rows.map(row => ({ ...row, lastAt: row.at - row.ago })), observer: node.observer, unasked: node.nodes.length - node.heads.length, age: most(types.heads, 'age'),
   };
   cluster.cuts = downs.filter(event => event.kind !== 'Shutdown' && nodes.has(event.about));
@@ -115,7 +115,7 @@ function gone({ nodes, cuts }) {
 
 function unseen({ nodes, observer }) {
   const far = [...nodes.values()].filter(node => node.isFar), names = far.map(node => node.name), isMissed = far.some(node => node.isMissed);
-  if (!nodes.size) return [{ level: 'bad', title: `${observer} cannot reach any node`, detail: 'Check the address, node name and cookie. The cause is printed on its standard error.', place: {} }];
+  if (!nodes.size) return [{ level: 'bad', title: `${observer} cannot reach any node`, detail: 'Check the address, node name and cookie. Start it with RUST_LOG=debug to see why each attempt fails.', place: {} }];
   return far.length ? [{
     level: isMissed ? 'bad' : 'warn', state: 'unreachable', nodes: names, title: `${some(names)} cannot be reached from this observer`, place: { view: 'sessions' },
     action: isMissed && dismissLink(far.filter(node => node.isMissed).map(node => idOfNode(node.name))),
@@ -199,6 +199,20 @@ function leaderless({ voters, events }) {
   }));
 }
 
+const isSplit = ({ problems }) => problems.some(row => row.kind === 'TablesSplit' && row.is_active);
+
+/** Each Raft group takes the members of the other for missing voters, so this replaces those findings. */
+function split(cluster) {
+  const groups = [...groupBy(cluster.raft, row => row.leader).values()];
+  const describe = rows => `${some(nodesOf(rows))}: ${rows[0].leader ? `led by ${rows[0].leader}` : 'no leader'}, version ${count(most(rows, 'version'))}.`;
+  return isSplit(cluster) ? [{
+    level: 'bad', state: 'tables split', nodes: nodesOf(cluster.raft), title: 'The tables are split into different Raft groups, which hold different rows', place: { view: 'tables' },
+    detail: `${groups.slice(0, 4).map(describe).join(' ')} Decide which group's rows to keep, and restart the other nodes without their tables files.`,
+  }] : [];
+}
+
+const unlessSplit = find => cluster => isSplit(cluster) ? [] : find(cluster);
+
 /** The list of voters outlives the events, which end with their nodes. */
 function votersDown({ voters }) {
   const down = voters.filter(row => row.votes && !row.is_up), names = [...new Set(down.map(row => row.node ?? 'a node that was replaced'))].sort(byName);
@@ -243,7 +257,7 @@ const left = ({ downs, nodes }) => [...groupBy(downs, event => event.about)].fil
   level: 'soft', title: `${name} left at ${clock(said[0].at, now())}`, detail: says(said), place: { view: 'events', q: name },
 }));
 
-const FINDERS = [gone, cut, apart, silent, unseen, errors, cycles, blind, lagging, leaderless, votersDown, votersMissing, followersBehind, storeDown, nearMemoryLimit, slow, largeMailboxes,
+const FINDERS = [gone, cut, apart, silent, unseen, split, errors, cycles, blind, lagging, leaderless, unlessSplit(votersDown), unlessSplit(votersMissing), followersBehind, storeDown, nearMemoryLimit, slow, largeMailboxes,
   restarting, failing, backedUp, lostMessages, lostOnOlderNodes, failedCalls, stuckJobs, hotKeys, conflicts, interrupted, left, dismissedNodes];
 
 /** The health of the cluster, as a level and a sentence. */

@@ -80,7 +80,7 @@ const cluster = {
   queries: () => ({ node: { name: 'node' }, types: { name: 'types', sort: 'oldest', limit: 200 }, sessions: { name: 'sessions', limit: 500 }, events: { name: 'events', limit: 120 },
     // These topics are asked for separately, so that the events of one cannot hide those of another.
     ends: { name: 'events', filter: 'sessions', sort: 'topic', limit: 256 }, failures: { name: 'events', filter: 'failures', limit: 256 }, children: { name: 'events', filter: 'children', limit: 120 },
-    problems: { name: 'problems', limit: 500 }, waits: { name: 'waits', sort: 'waited', limit: 200 }, voters: { name: 'voters' }, store: { name: 'store' }, queues: { name: 'queues', limit: 256 } }),
+    problems: { name: 'problems', limit: 500 }, waits: { name: 'waits', sort: 'waited', limit: 200 }, voters: { name: 'voters' }, raft: { name: 'raft' }, store: { name: 'store' }, queues: { name: 'queues', limit: 256 } }),
   draw(reports) {
     const state = survey(reports), isRing = state.nodes.size <= RING_MAX;
     return [summary(state),

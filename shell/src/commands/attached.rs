@@ -136,7 +136,7 @@ async fn with_exact_pid(session: &Session, mut words: Words<'_>) -> Result<Strin
     let pid = session.pid_or_name(&mut words).await?;
     if typed.starts_with('<') && !typed.contains('#') && !session.pids.has_shown(&pid) {
         let why = format!(
-            "{pid} may now refer to a different actor if its node has restarted: run `info {pid}` first to confirm the actor"
+            "{pid} may now refer to a different actor if its node has restarted: run `info {pid}` first in the same shell to confirm the actor, or give the actor's name"
         );
         return Err(Failure::new("NotSeen", why));
     }

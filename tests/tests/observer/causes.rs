@@ -156,3 +156,36 @@ fn a_report_that_fails_is_not_shown_as_a_passed_check() {
     let findings = page.shows("#findings", &["The report queues has failed"]);
     assert!(!findings.contains("No message was lost"), "{findings}");
 }
+
+#[test]
+fn two_raft_groups_are_one_finding_and_a_listed_voter_that_is_absent_is_another() {
+    let runtime = Runtime::new().unwrap();
+    let network = starlings::pipe::MemoryNetwork::default();
+    let start = |name: &str, voters: &[&str]| {
+        let builder = Node::builder(&format!("{name}@h")).cookie("it").pipe(network.pipe(name));
+        let builder = builder.listen(format!("memory:{name}")).port_mapper(None);
+        let folder = tempfile::tempdir().unwrap();
+        let file = folder.path().join("rows");
+        // Each node creates a Raft group of its own, and then restarts with the longer list.
+        runtime.block_on(async {
+            let own = TablesConfig::voters([format!("{name}@h")]).stored_in(&file);
+            let alone = Node::builder(&format!("{name}@h")).tables(own).start().await.unwrap();
+            alone.tables().ready().await.unwrap();
+            alone.shutdown().await;
+            let tables = TablesConfig::voters(voters.iter().copied()).stored_in(&file);
+            (builder.tables(tables).start().await.unwrap(), folder)
+        })
+    };
+    let (a, _folder) = start("a", &["a@h", "b@h"]);
+    let Some(page) = open(&runtime, &a) else { return };
+    page.shows(
+        "#findings",
+        &["listed voters of the tables do not vote: b@h", "lose 0 more voters"],
+    );
+
+    let (b, _folder) = start("b", &["a@h", "b@h"]);
+    runtime.block_on(b.connect_to("a@h").at("memory:a").into_future()).unwrap();
+    page.shows("#summary", &["Degraded: tables split on a@h, b@h"]);
+    let findings = page.shows("#findings", &["a@h: led by a@h", "b@h: led by b@h"]);
+    assert!(!findings.contains("do not vote"), "{findings}");
+}

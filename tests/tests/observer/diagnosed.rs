@@ -32,6 +32,11 @@ impl Till {
     #[cast]
     fn ring(&self) {}
 
+    #[cast]
+    fn print(&self, text: String) {
+        drop(text);
+    }
+
     #[cast(when = is_open)]
     fn refund(&self) {}
 

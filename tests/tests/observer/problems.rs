@@ -6,7 +6,8 @@ use starlings::prelude::*;
 use starlings_observer::Observer;
 
 use crate::diagnosed::{
-    KIND, Till, TillMethods as _, host_tills, own_problems, problem, row_where, text, two_nodes,
+    KIND, Till, TillMessage, TillMethods as _, host_tills, own_problems, problem, row_where, text,
+    two_nodes,
 };
 use crate::prometheus::value;
 
@@ -120,4 +121,52 @@ async fn a_file_that_cannot_be_saved_is_an_active_error_with_its_cause() {
     let metrics = observing.metrics().await;
     assert_eq!(value(&metrics, "starlings_errors_active", "TablesNotSaved"), 1.0);
     assert_eq!(value(&metrics, "starlings_cache_unsaved_changes", "prices"), 1.0);
+}
+
+#[tokio::test]
+async fn calls_that_end_by_a_timeout_of_the_caller_are_counted_and_timed() {
+    let node = Node::builder("a@h").start().await.unwrap();
+    host_tills(std::slice::from_ref(&node)).await;
+    let till = node.spawn::<Till>(()).await.unwrap();
+    let soon = Duration::from_millis(10);
+    tokio::time::timeout(soon, till.count(crate::DEADLINE)).await.unwrap_err();
+    let by_key = node.keyed::<Till>(KIND).get("one").count(crate::DEADLINE);
+    tokio::time::timeout(soon, by_key).await.unwrap_err();
+    drop(till.count(soon).timeout(crate::DEADLINE).send());
+
+    assert_eq!(text(&problem(&node, "Abandoned", 2).await, "about"), "shop.till::count");
+    row_where(&node, "timings", |row| {
+        text(row, "operation") == "call" && row["count"] == 2_u64.into()
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn casts_and_broadcasts_that_the_send_queue_refuses_are_counted() {
+    let [a, b] = two_nodes().await;
+    let till = b.spawn::<Till>(()).group("tills").await.unwrap();
+    row_where(&a, "groups", |row| text(row, "group") == "tills").await;
+    let long = || "x".repeat(500_000);
+    // This thread does not yield, so the queue can only grow.
+    let remote = a.pid::<Till>(till.any());
+    let refused = (0..200).filter(|_| remote.print(long()).is_err()).count();
+    let broadcast = || a.groups().cast_all::<Till>("tills", &TillMessage::Print { text: long() });
+    let missed = (0..200).filter(|_| broadcast() == Ok(0)).count();
+    problem(&a, "SendQueueFull", refused as u64).await;
+    problem(&a, "BroadcastMissed", missed as u64).await;
+}
+
+#[remote(name = "shop.render")]
+fn render() {}
+
+#[tokio::test]
+async fn failed_calls_of_functions_and_pools_and_to_invalid_keys_are_counted() {
+    let [a, b] = two_nodes().await;
+    a.on(b.name()).run(render, ()).await.unwrap_err();
+    assert_eq!(text(&problem(&a, "NotRunnable", 1).await, "about"), "shop.render");
+    let pool = starlings_jobs::Jobs::pool(&a, "nowhere");
+    let error = pool.run(render, ()).timeout(Duration::from_millis(10)).await.unwrap_err();
+    assert!(text(&problem(&a, error.kind(), 1).await, "why").starts_with("pool nowhere: "));
+    a.keyed::<Till>(KIND).get("k".repeat(5000)).total().await.unwrap_err();
+    problem(&a, "BadAddress", 1).await;
 }

@@ -79,9 +79,10 @@ async fn prometheus_takes_the_metrics_the_rules_and_the_queries_of_the_dashboard
     let words = [&rules, &dashboard]
         .into_iter()
         .flat_map(|it| it.split(|one: char| !one.is_ascii_lowercase() && one != '_'));
-    // Only a process in a container has a memory limit.
-    let is_expected =
-        |word: &&str| word.starts_with("starlings_") && !word.contains("memory_limit");
+    // Only a process in a container has a memory limit, and this node runs no jobs.
+    let is_expected = |word: &&str| {
+        word.starts_with("starlings_") && !word.contains("memory_limit") && !word.contains("_jobs_")
+    };
     for name in words.filter(is_expected).collect::<BTreeSet<_>>() {
         assert!(!value(&metrics, name, "").is_nan(), "there is no metric {name}");
     }
@@ -135,7 +136,7 @@ fn query_in_a_server(target: SocketAddr, dashboard: &str) {
         || query("rate(starlings_lag_seconds_count[1m])"),
         |answer| !answer["data"]["result"][0].is_null(),
     );
-    assert_eq!(get(&address, "/api/v1/rules").1.matches("\"type\":\"alerting\"").count(), 15);
+    assert_eq!(get(&address, "/api/v1/rules").1.matches("\"type\":\"alerting\"").count(), 17);
     for panel in serde_json::from_str::<Value>(dashboard).unwrap()["panels"].as_array().unwrap() {
         for target in panel["targets"].as_array().unwrap() {
             let expr =

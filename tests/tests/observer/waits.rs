@@ -1,5 +1,7 @@
 //! What an actor is doing and whom it awaits, and calls of an actor to itself.
 
+use futures_util::StreamExt as _;
+use futures_util::stream::FuturesUnordered;
 use starlings::inspection::{Cell, Query};
 use starlings::prelude::*;
 
@@ -57,37 +59,73 @@ async fn an_actor_with_the_same_serial_on_another_node_is_not_the_caller() {
     assert_eq!(caller.ask(callee).await, Ok(Ok(7)));
 }
 
-struct Planner(Option<starlings::actors::PendingCall<()>>);
+struct Replica(u64);
 
 #[actor]
-impl Planner {
-    fn init() -> Self {
-        Self(None)
+impl Replica {
+    /// Calls `asked`, if there is one, and then never finishes.
+    async fn init(asked: Option<Pid<Till>>, cx: &mut Cx<Self>) -> Self {
+        assert!(matches!(cx.pid().add().await, Err(CallError::BadMessage(_))));
+        if let Some(asked) = asked {
+            asked.total().await.unwrap();
+            std::future::pending::<()>().await;
+        }
+        Self(0)
     }
 
     #[call]
-    fn plan(&mut self, cx: &mut Cx<Self>) {
-        self.0 = Some(cx.pid().later().send());
+    fn add(&mut self) -> u64 {
+        self.0 += 1;
+        self.0
     }
 
+    /// Polls its own call once, as a quorum write does, and leaves it to a task.
     #[call]
-    fn later(&self, reply: Reply<()>, cx: &mut Cx<Self>) {
-        cx.task(async move {
-            tokio::time::sleep(std::time::Duration::from_secs(1)).await;
-            reply.send(());
-        });
+    fn write(&self, cx: &mut Cx<Self>) {
+        let mut own = cx.pid().add().send();
+        assert!(futures_util::FutureExt::now_or_never(&mut own).is_none());
+        cx.task(own);
     }
 
-    #[call]
-    async fn collect(&mut self) -> Result<(), CallError> {
-        self.0.take().unwrap().await
+    #[cast]
+    async fn gather(&self, tills: Vec<Pid<Till>>) {
+        let calls = tills.iter().map(|till| till.total().timeout(DEADLINE).into_future());
+        calls.collect::<FuturesUnordered<_>>().count().await;
+    }
+
+    #[cast]
+    async fn adopt(&self, asked: Pid<Till>, cx: &mut Cx<Self>) {
+        let _ = cx.spawn::<Self>(Some(asked)).timeout(DEADLINE).await;
     }
 }
 
-#[tokio::test(start_paused = true)]
-async fn an_actor_may_await_its_own_call_once_it_has_begun_to_handle_it() {
+#[tokio::test]
+async fn a_call_that_an_actor_has_sent_to_itself_is_still_handled() {
     let node = Node::builder("a@h").start().await.unwrap();
-    let planner = node.spawn::<Planner>(()).await.unwrap();
-    planner.plan().await.unwrap();
-    assert_eq!(planner.collect().await, Ok(Ok(())));
+    let replica = node.spawn::<Replica>(None).await.unwrap();
+    replica.write().await.unwrap();
+    assert_eq!(replica.add().await, Ok(2));
+}
+
+#[tokio::test]
+async fn the_call_that_remains_of_many_is_shown() {
+    let node = Node::builder("a@h").start().await.unwrap();
+    let quick = node.spawn::<Till>(()).await.unwrap();
+    let stuck = node.spawn::<Till>(()).await.unwrap();
+    stuck.hang().unwrap();
+    let mut tills = vec![quick; 100];
+    tills.insert(70, stuck.clone());
+    node.spawn::<Replica>(None).await.unwrap().gather(tills).unwrap();
+    row_where(&node, "actors", |row| row["waits_for"] == Cell::Pid(stuck.any().clone())).await;
+    assert_eq!(rows(&node, "waits").await.len(), 1);
+}
+
+#[tokio::test]
+async fn a_call_in_the_init_of_a_child_is_not_shown_as_the_parents() {
+    let node = Node::builder("a@h").start().await.unwrap();
+    let stuck = node.spawn::<Till>(()).await.unwrap();
+    stuck.hang().unwrap();
+    node.spawn::<Replica>(None).await.unwrap().adopt(stuck).unwrap();
+    row_where(&node, "waits", |row| text(row, "method") == "init").await;
+    assert_eq!(rows(&node, "waits").await.len(), 1);
 }

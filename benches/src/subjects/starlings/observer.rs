@@ -14,8 +14,12 @@ use crate::child::{self, check};
 
 const TOKEN: &str = "the-token-of-the-benchmarks";
 
-/// The queries of the two most expensive tabs: the cluster and the actors.
-const QUERIES: [&str; 6] = [
+/// The queries of the two most expensive tabs: the cluster and the actors. Reading `timings` restores the sampled share of
+/// each method, as a scrape of the metrics does.
+const QUERIES: [&str; 9] = [
+    "problems&limit=500",
+    "waits&sort=waited&limit=200",
+    "timings&sort=count&limit=300",
     "node",
     "types&sort=oldest&limit=200",
     "sessions&limit=500",

@@ -17,6 +17,8 @@ const SCRIBE: &str = "company.scribe";
 /// The number of casts in one request, which is enough to fill the mailbox.
 const BURST: usize = 12;
 
+const REMOTE_PAIRS_MAX: usize = 3;
+
 #[derive(Debug, Default)]
 pub(crate) struct Records(BTreeMap<NodeInstance, Counts>);
 
@@ -69,23 +71,60 @@ pub(crate) fn scribe(history: &History) -> ChildSpec {
 /// Sends a burst to the node's scribe. Some requests then make it fail, stop it or kill it.
 pub(crate) async fn send(node: &Node, history: &History, id: RequestId) -> Answer {
     let Some(scribe) = node.named::<Scribe>(SCRIBE) else { return Answer::NotDone };
+    send_to(node, &scribe, history, id).await;
+    Answer::Done
+}
+
+async fn send_to(node: &Node, scribe: &Pid<Scribe>, history: &History, id: RequestId) {
     let cast = |number| match number % 3 {
         0 => scribe.file(),
         _ => scribe.write(number == 7 && id.is_multiple_of(5)),
     };
     let accepted = (0..BURST).filter(|number| cast(*number).is_ok()).count() as u64;
-    history.records().losses.0.entry(node.instance().clone()).or_default().accepted += accepted;
+    history.records().losses.0.entry(scribe.any().instance().clone()).or_default().accepted +=
+        accepted;
     tokio::time::sleep(Duration::from_millis(250)).await;
     match id % 5 {
-        1 => node.kill(&scribe),
-        2 => node.stop(&scribe, ExitReason::Normal),
+        1 => node.kill(scribe),
+        2 => node.stop(scribe, ExitReason::Normal),
         _ => {}
     }
-    Answer::Done
+}
+
+/// Sends bursts between the nodes, also to scribes that have exited, and checks each node. Casts that are in flight when a
+/// session breaks cannot be counted, so this runs after the faults have stopped.
+pub(crate) async fn check_between(nodes: &[Node], history: &History) {
+    nodes.iter().for_each(|node| check(node, history));
+    let without_actor = |node: &Node| -> u64 {
+        node.problems().iter().filter(|it| it.kind == "NoActor").map(|it| it.count).sum()
+    };
+    for (from, to) in nodes.iter().zip(nodes.iter().cycle().skip(1)).take(REMOTE_PAIRS_MAX) {
+        let before = without_actor(to);
+        let scribe = from.pid::<Scribe>(&to.whereis(SCRIBE).unwrap());
+        for id in 0..3 {
+            send_to(from, &scribe, history, id).await;
+        }
+        tokio::time::sleep(Duration::from_secs(5)).await;
+        check_with(to, history, without_actor(to) - before);
+    }
 }
 
 /// Checks a node that is running or has shut down.
 pub(crate) fn check(node: &Node, history: &History) {
+    check_with(node, history, 0);
+    // Without a crash or a lost session, the page must not warn of a loss or an error that did not happen.
+    let is_alarm = |topic| matches!(topic, Topic::Losses | Topic::Errors);
+    let mut alarms = node.problems();
+    alarms.retain(|problem| is_alarm(problem.topic) && problem.about != SCRIBE);
+    assert!(
+        history.records().has_losses || alarms.is_empty(),
+        "{} has reported {alarms:#?}",
+        node.name()
+    );
+}
+
+/// `without_actor` is the number of casts that the node has counted after their scribe was gone.
+fn check_with(node: &Node, history: &History, without_actor: u64) {
     let problems = node.problems();
     let of_scribe = problems.iter().filter(|it| it.topic == Topic::Losses && it.about == SCRIBE);
     let lost: u64 = of_scribe.map(|problem| problem.count).sum();
@@ -94,11 +133,10 @@ pub(crate) fn check(node: &Node, history: &History) {
     let records = history.records();
     let Counts { accepted, handled } =
         records.losses.0.get(node.instance()).copied().unwrap_or_default();
-    assert_eq!(accepted, handled + lost + waiting, "{} has miscounted: {problems:#?}", node.name());
-
-    // Without a crash or a lost session, the page must not warn of a loss or an error that did not happen.
-    let is_alarm = |topic| matches!(topic, Topic::Losses | Topic::Errors);
-    let alarms: Vec<_> =
-        problems.iter().filter(|it| is_alarm(it.topic) && it.about != SCRIBE).collect();
-    assert!(records.has_losses || alarms.is_empty(), "{} has reported {alarms:#?}", node.name());
+    assert_eq!(
+        accepted,
+        handled + lost + without_actor + waiting,
+        "{} has miscounted: {problems:#?}",
+        node.name()
+    );
 }

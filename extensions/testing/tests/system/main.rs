@@ -105,7 +105,6 @@ async fn check(nodes: &[Node], company: &Company) -> Fallible<()> {
     let history = &company.history;
 
     history.check_none_stuck(nodes)?;
-    nodes.iter().for_each(|node| losses::check(node, history));
     accounts::check(nodes, history).await?;
     bank::check(nodes, history).await?;
     bank::check_watchers(nodes).await?;
@@ -113,5 +112,7 @@ async fn check(nodes: &[Node], company: &Company) -> Fallible<()> {
     jobs::check(nodes, company).await?;
     locks::check(nodes, history).await?;
     cached::check(nodes, history).await?;
-    services::check(nodes).await
+    services::check(nodes).await?;
+    losses::check_between(nodes, history).await;
+    Ok(())
 }

@@ -1,9 +1,10 @@
-//! What an actor is doing: the method that it is in, since when, and the call that it awaits.
+//! What an actor is doing: the method that it is in, since when, and the calls that it awaits.
 //!
 //! Only the actor's own task writes these facts, and reports read them. A message costs one store and one comparison,
 //! unless it is [sampled](crate::node::timings).
 
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering::Relaxed};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -16,23 +17,27 @@ const IDLE: u32 = u32::MAX;
 const INIT: u32 = u32::MAX - 1;
 const GATE: u32 = u32::MAX - 2;
 
+/// The number of waits for which an actor keeps room between its handlers.
+const IDLE_WAITS_MAX: usize = 4;
+
 #[derive(Debug)]
 pub(crate) struct Activity {
     methods: TypeTimings,
     /// The index of the method that is running, or that ran last in the current batch.
     handler: AtomicU32,
     is_terminating: AtomicBool,
-    /// Whether `details` has a sample, and whether it has a wait. They let the actor skip the lock.
-    has_sample: AtomicBool,
-    has_wait: AtomicBool,
+    /// Whether `details` holds anything, so that the actor can usually skip the lock.
+    has_details: AtomicBool,
     /// Allocated on first use, because most actors of a large node never need it.
     details: Mutex<Option<Box<Details>>>,
 }
 
+/// The facts about the running handler.
 #[derive(Debug, Default)]
 struct Details {
     sample: Option<Sample>,
-    wait: Option<Wait>,
+    /// The oldest first. Some may have ended.
+    waits: Vec<Weak<Wait>>,
 }
 
 /// Methods that the actor's task calls.
@@ -42,8 +47,7 @@ impl Activity {
             methods,
             handler: INIT.into(),
             is_terminating: false.into(),
-            has_sample: false.into(),
-            has_wait: false.into(),
+            has_details: false.into(),
             details: Mutex::default(),
         }
     }
@@ -62,8 +66,8 @@ impl Activity {
     /// Records that the handler has returned.
     #[inline]
     pub(crate) fn finish(&self) {
-        if self.has_sample.load(Relaxed) {
-            self.finish_sample();
+        if self.has_details.load(Relaxed) {
+            self.finish_details();
         }
     }
 
@@ -82,12 +86,18 @@ impl Activity {
         self.is_terminating.store(true, Relaxed);
     }
 
-    /// Records the call that the actor awaits after a poll of its task, if any.
-    #[inline]
-    pub(crate) fn set_wait(&self, wait: Option<Wait>) {
-        if wait.is_some() || self.has_wait.load(Relaxed) {
-            self.replace_wait(wait);
+    /// Records calls that the running handler has begun to await.
+    pub(crate) fn add_waits(&self, begun: impl Iterator<Item = Weak<Wait>>) {
+        let mut details = self.details.lock();
+        let waits = &mut details.get_or_insert_default().waits;
+        for wait in begun {
+            if waits.len() == waits.capacity() {
+                waits.retain(|wait| wait.strong_count() > 0);
+                waits.reserve(waits.len());
+            }
+            waits.push(wait);
         }
+        self.has_details.store(true, Relaxed);
     }
 
     /// Records that the actor has failed. Returns the method in which it failed, if it was in one.
@@ -102,24 +112,19 @@ impl Activity {
     #[cold]
     fn begin_sample(&self, method: &MethodTimings) {
         self.details.lock().get_or_insert_default().sample = Some(method.handlers.begin());
-        self.has_sample.store(true, Relaxed);
-    }
-
-    #[cold]
-    fn finish_sample(&self) {
-        self.has_sample.store(false, Relaxed);
-        let sample = self.details.lock().as_mut().and_then(|details| details.sample.take());
-        if let Some(sample) = sample {
-            sample.finish();
-        }
+        self.has_details.store(true, Relaxed);
     }
 
     #[inline(never)]
-    fn replace_wait(&self, wait: Option<Wait>) {
-        self.has_wait.store(wait.is_some(), Relaxed);
-        let before = std::mem::replace(&mut self.details.lock().get_or_insert_default().wait, wait);
-        // This may be the last reference to the callee's record, so it is dropped outside of the lock.
-        drop(before);
+    fn finish_details(&self) {
+        self.has_details.store(false, Relaxed);
+        let mut details = self.details.lock();
+        let Some(Details { sample, waits }) = details.as_deref_mut() else { return };
+        waits.clear();
+        waits.shrink_to(IDLE_WAITS_MAX);
+        if let Some(sample) = sample.take() {
+            sample.finish();
+        }
     }
 }
 
@@ -135,19 +140,27 @@ impl Activity {
 
     /// The method that the actor is in, which may be `init` or `terminate`.
     pub(crate) fn method(&self) -> Option<&'static str> {
-        if self.is_terminating.load(Relaxed) { Some("terminate") } else { self.handler_name() }
+        if self.is_terminating() { Some("terminate") } else { self.handler_name() }
     }
 
     /// How long the running handler has taken so far, if it is sampled.
     pub(crate) fn sampled_time(&self) -> Option<Duration> {
-        self.has_sample.load(Relaxed).then_some(())?;
+        self.has_details.load(Relaxed).then_some(())?;
         self.details.lock().as_ref()?.sample.as_ref().map(Sample::elapsed)
     }
 
-    /// The call that the actor awaits.
-    pub(crate) fn wait(&self) -> Option<Wait> {
-        self.has_wait.load(Relaxed).then_some(())?;
-        self.details.lock().as_ref()?.wait.clone()
+    /// The calls that the actor has awaited for longest, at most `count_max` of them.
+    pub(crate) fn waits(&self, count_max: usize) -> Vec<Arc<Wait>> {
+        if !self.has_details.load(Relaxed) {
+            return Vec::new();
+        }
+        let details = self.details.lock();
+        let waits = details.iter().flat_map(|details| &details.waits);
+        waits.filter_map(Weak::upgrade).take(count_max).collect()
+    }
+
+    pub(crate) fn is_terminating(&self) -> bool {
+        self.is_terminating.load(Relaxed)
     }
 
     fn handler_name(&self) -> Option<&'static str> {

@@ -1,96 +1,135 @@
-//! Finds out which call an actor awaits.
+//! Finds out which calls an actor awaits.
 //!
-//! A call does not know its caller. When an actor's code polls a call that is not ready, the call leaves a [`Wait`] on
-//! the thread. After each poll of the actor's task, [`Observed`] moves that wait to the actor's record, or clears the
-//! record. The wait is therefore never older than the last poll. If a handler awaits several calls, it is the call that
-//! was polled last.
+//! A call does not know its caller. When an actor's code polls a call that is not ready, the call creates a [`Waiting`],
+//! and leaves a weak reference to it on the thread. After each poll of the actor, [`observe`] moves those references to
+//! the actor's record. A wait ends when its call is dropped, so nothing has to remove it.
 
 use std::cell::{Cell, RefCell};
 use std::pin::Pin;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::task::{Context, Poll};
 
 use pin_project_lite::pin_project;
 
 use crate::actor::Actor;
+use crate::life::activity::Activity;
 use crate::life::cell::{ActorCell, AnyCell};
 use crate::message::call::tracking::CalledMethod;
 use crate::pid::AnyPid;
 
 thread_local! {
-    /// The address of the record of the actor whose task this thread is polling, or 0.
+    /// The address of the [`Activity`] of the actor that this thread is polling, or 0.
     static POLLED: Cell<usize> = const { Cell::new(0) };
-    /// Whether `WAIT` is set. This is cheaper to read, because it has no destructor.
-    static HAS_WAIT: Cell<bool> = const { Cell::new(false) };
-    static WAIT: RefCell<Option<Wait>> = const { RefCell::new(None) };
+    /// The waits that have begun in the current poll. A child's `init` may be polled within its parent's poll, and its
+    /// waits then follow the parent's.
+    static BEGUN: RefCell<Vec<Weak<Wait>>> = const { RefCell::new(Vec::new()) };
+    /// The length of `BEGUN`. This is cheaper to read, because it has no destructor.
+    static BEGUN_LEN: Cell<usize> = const { Cell::new(0) };
 }
 
 /// A call that an actor awaits.
-#[derive(Debug, Clone)]
+#[derive(Debug)]
 pub(crate) struct Wait {
     pub(crate) callee: Callee,
     pub(crate) method: CalledMethod,
     pub(crate) since: coarsetime::Instant,
-    /// The address of the call's future, which tells it apart from other calls of the same handler.
-    pub(crate) call: usize,
 }
 
-#[derive(Debug, Clone)]
+#[derive(Debug)]
 pub(crate) enum Callee {
     Local(Arc<dyn AnyCell>),
     Remote(AnyPid),
-    /// A keyed actor whose pid the caller does not know yet, as `kind/key`.
-    Key(Arc<str>),
+    /// A `kind/key` or a cluster name whose pid the caller does not know yet.
+    Key(String),
 }
 
-/// Whether this thread is polling an actor's task.
+/// While this exists, the actor that has created it is shown as awaiting a call.
+#[derive(Debug)]
+pub(crate) struct Waiting(Arc<Wait>);
+
+impl Waiting {
+    /// Returns `None` if this thread is not polling an actor.
+    #[inline]
+    pub(crate) fn begin(
+        method: CalledMethod,
+        callee: impl FnOnce() -> Option<Callee>,
+    ) -> Option<Self> {
+        if POLLED.get() == 0 {
+            return None;
+        }
+        Some(Self::record(method, callee()?))
+    }
+
+    /// Whether the actor's record still has this wait. It forgets its waits when a handler returns.
+    pub(crate) fn is_recorded(&self) -> bool {
+        Arc::weak_count(&self.0) > 0
+    }
+
+    fn record(method: CalledMethod, callee: Callee) -> Self {
+        let since = coarsetime::Instant::now_without_cache_update();
+        let wait = Arc::new(Wait { callee, method, since });
+        // The thread may be exiting.
+        let _ = BEGUN.try_with(|begun| {
+            let mut begun = begun.borrow_mut();
+            begun.push(Arc::downgrade(&wait));
+            BEGUN_LEN.set(begun.len());
+        });
+        Self(wait)
+    }
+}
+
+/// Whether this thread is polling any actor.
 #[inline]
 pub(crate) fn is_in_actor() -> bool {
     POLLED.get() != 0
 }
 
-/// Whether this thread is polling the task of this actor.
-pub(crate) fn is_polling(cell: &dyn AnyCell) -> bool {
-    POLLED.get() == std::ptr::from_ref(cell).addr()
-}
-
-/// Records that the actor whose task is being polled awaits a call.
-pub(crate) fn note_wait(wait: Wait) {
-    HAS_WAIT.set(true);
-    // The thread may be exiting.
-    drop(WAIT.try_with(|slot| slot.replace(Some(wait))));
-}
-
-/// Records that a call was dropped, so that nobody awaits it.
+/// Whether this thread is polling this actor.
 #[inline]
-pub(crate) fn forget_wait(call: usize) {
-    if HAS_WAIT.get() {
-        drop(WAIT.try_with(|slot| slot.borrow_mut().take_if(|wait| wait.call == call)));
+pub(crate) fn is_polling(actor: &Activity) -> bool {
+    POLLED.get() == std::ptr::from_ref(actor).addr()
+}
+
+/// Runs one poll of an actor, and records the waits that begin in it.
+#[inline]
+pub(crate) fn observe<T>(actor: &Activity, poll: impl FnOnce() -> T) -> T {
+    let outer = POLLED.replace(std::ptr::from_ref(actor).addr());
+    let _observation = Observation { actor, outer, outer_len: BEGUN_LEN.get() };
+    poll()
+}
+
+/// Ends an [`observe`] when it is dropped.
+struct Observation<'a> {
+    actor: &'a Activity,
+    outer: usize,
+    outer_len: usize,
+}
+
+impl Observation<'_> {
+    #[inline(never)]
+    fn move_waits(&self) {
+        BEGUN_LEN.set(self.outer_len);
+        let _ = BEGUN
+            .try_with(|begun| self.actor.add_waits(begun.borrow_mut().drain(self.outer_len..)));
     }
 }
 
-#[inline]
-fn take_wait() -> Option<Wait> {
-    if !HAS_WAIT.get() {
-        return None;
+impl Drop for Observation<'_> {
+    #[inline]
+    fn drop(&mut self) {
+        POLLED.set(self.outer);
+        if BEGUN_LEN.get() > self.outer_len {
+            self.move_waits();
+        }
     }
-    HAS_WAIT.set(false);
-    WAIT.try_with(RefCell::take).ok().flatten()
 }
 
 pin_project! {
-    /// Wraps an actor's future, and records the call that it awaits after each poll.
+    /// Wraps an actor's future, and [observes](observe) each poll.
     pub(crate) struct Observed<A: Actor, F> {
         cell: Arc<ActorCell<A>>,
         #[pin]
         future: F,
-    }
-
-    impl<A: Actor, F> PinnedDrop for Observed<A, F> {
-        /// The records of two actors that await each other refer to each other, and would never be freed.
-        fn drop(this: Pin<&mut Self>) {
-            this.cell.activity.set_wait(None);
-        }
     }
 }
 
@@ -105,19 +144,6 @@ impl<A: Actor, F: Future> Future for Observed<A, F> {
 
     fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<F::Output> {
         let this = self.project();
-        let _entered = Entered(POLLED.replace(Arc::as_ptr(this.cell).addr()));
-        let polled = this.future.poll(cx);
-        this.cell.activity.set_wait(take_wait());
-        polled
-    }
-}
-
-/// Restores [`POLLED`] when it is dropped.
-struct Entered(usize);
-
-impl Drop for Entered {
-    #[inline]
-    fn drop(&mut self) {
-        POLLED.set(self.0);
+        observe(&this.cell.activity, || this.future.poll(cx))
     }
 }

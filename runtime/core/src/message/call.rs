@@ -17,7 +17,7 @@ use std::time::Duration;
 use serde::de::DeserializeOwned;
 use tokio::sync::oneshot;
 use tokio::task::coop::poll_proceed;
-use tracking::{CalledMethod, Counted, Tracking};
+use tracking::{CalledMethod, Failure, Recorded, Tracking, self_call_error};
 
 use crate::actor::Actor;
 use crate::error::{CallError, CastError};
@@ -68,7 +68,7 @@ pub struct Call<A: Actor, R> {
     answer: Option<oneshot::Receiver<Answer<R>>>,
     decode: DecodeReply<R>,
     timeout: Duration,
-    counted: Counted,
+    recorded: Recorded,
 }
 
 impl<A: Actor, R: Send + 'static> Call<A, R> {
@@ -87,7 +87,14 @@ impl<A: Actor, R: Send + 'static> Call<A, R> {
         };
         let message = make(reply);
         let pid = pid.clone();
-        Self { message, pid, answer, decode, timeout: CALL_TIMEOUT_DEFAULT, counted: Counted::All }
+        Self {
+            message,
+            pid,
+            answer,
+            decode,
+            timeout: CALL_TIMEOUT_DEFAULT,
+            recorded: Recorded::Everything,
+        }
     }
 
     /// Sets how long to wait for the reply. The remaining time is sent with the call, and a call that expires in the
@@ -107,7 +114,7 @@ impl<A: Actor, R: Send + 'static> Call<A, R> {
     /// Marks a call that is sent to another instance if it fails with `NoProc`, so that this failure is not counted.
     #[doc(hidden)]
     pub fn retried_after_no_proc(mut self) -> Self {
-        self.counted = Counted::UnlessNoProc;
+        self.recorded = Recorded::UnlessNoProc;
         self
     }
 
@@ -116,15 +123,21 @@ impl<A: Actor, R: Send + 'static> Call<A, R> {
     /// This method does not fail itself: an error in sending becomes the result of the [`PendingCall`].
     pub fn send(self) -> PendingCall<R> {
         let deadline = Deadline::after(self.time_limit());
-        let mut pending = self.send_until(deadline);
+        let mut pending = self.send_until(deadline, false);
         pending.detach = Some(PendingCall::detach);
         pending
     }
 
-    fn send_until(self, deadline: Deadline) -> PendingCall<R> {
-        let Self { message, pid, answer, decode, timeout, counted } = self;
-        let mut tracking = Tracking::new(CalledMethod::of::<A>(&message), counted);
+    #[inline]
+    fn send_until(self, deadline: Deadline, is_awaited: bool) -> PendingCall<R> {
+        let Self { message, pid, answer, decode, timeout, recorded } = self;
+        let mut tracking = Tracking::new(CalledMethod::of::<A>(&message), recorded);
         let state = match (pid.into_locality(), answer) {
+            (Locality::Local(cell), Some(answer))
+                if is_awaited && awaiting::is_polling(&cell.activity) =>
+            {
+                send_to_self(cell, message, answer)
+            }
             (Locality::Local(cell), Some(answer)) => {
                 send_local(cell, message, answer, &mut tracking)
             }
@@ -147,12 +160,27 @@ fn send_local<A: Actor, R>(
     answer: oneshot::Receiver<Answer<R>>,
     tracking: &mut Tracking,
 ) -> Pending<R> {
-    tracking.on_local_send(&*cell, cell.activity.methods());
+    tracking.on_local_send(cell.activity.methods());
     match cell.push_call(message) {
         Ok(None) => Pending::Local { answer, callee: cell },
         Ok(Some(pushing)) => Pending::Pushing { pushing, answer: Some(answer), callee: cell },
         Err(error) => Pending::failed(cell.core().pid(), error, tracking),
     }
+}
+
+/// Delays a call that an actor makes to itself until it is polled, because the actor may pass the future to a task.
+#[cold]
+fn send_to_self<A: Actor, R: Send + 'static>(
+    cell: Arc<ActorCell<A>>,
+    message: A::Message,
+    answer: oneshot::Receiver<Answer<R>>,
+) -> Pending<R> {
+    Pending::ToSelf(Some(Box::new(move |tracking| {
+        if awaiting::is_polling(&cell.activity) {
+            return Pending::failed(cell.core().pid(), self_call_error(), tracking);
+        }
+        send_local(cell, message, answer, tracking)
+    })))
 }
 
 fn send_remote<A: Actor, R: Send + 'static>(
@@ -248,7 +276,7 @@ impl<R: Send + 'static> PendingCall<R> {
         timeout: Duration,
     ) -> Self {
         let deadline = Deadline::from_first_poll(timeout);
-        let mut tracking = Tracking::new(CalledMethod::of::<A>(&message), Counted::Never);
+        let mut tracking = Tracking::new(CalledMethod::of::<A>(&message), Recorded::WaitOnly);
         let state = send_local(cell, message, answer, &mut tracking);
         Self { state, deadline, detach: None, tracking }
     }
@@ -261,7 +289,7 @@ impl<R: Send + 'static> PendingCall<R> {
         timeout: Duration,
     ) -> Result<Self, CallError> {
         let deadline = Deadline::from_first_poll(timeout);
-        let mut tracking = Tracking::new(CalledMethod::of::<A>(message), Counted::Never);
+        let mut tracking = Tracking::new(CalledMethod::of::<A>(message), Recorded::WaitOnly);
         let state = send_remote::<A, R>(to, message, decode, timeout, &mut tracking)?;
         Ok(Self { state, deadline, detach: None, tracking })
     }
@@ -317,15 +345,19 @@ enum Pending<R> {
         ended: oneshot::Receiver<ExitReason>,
         callee: Arc<dyn AnyCell>,
     },
+    /// The callee has made the call itself. It is sent only if another task awaits it.
+    ToSelf(Option<SendToSelf<R>>),
     Failed(CallError),
 }
+
+type SendToSelf<R> = Box<dyn FnOnce(&mut Tracking) -> Pending<R> + Send>;
 
 impl<R> Pending<R> {
     /// The state of a call that could not be sent.
     #[cold]
-    fn failed(callee: &AnyPid, error: CastError, tracking: &mut Tracking) -> Self {
+    fn failed(callee: &AnyPid, error: impl Into<CallError>, tracking: &mut Tracking) -> Self {
         let error = error.into();
-        tracking.on_failure(Some(callee), &error);
+        tracking.on_failure(Some(callee), Failure::of(&error));
         Self::Failed(error)
     }
 
@@ -335,7 +367,16 @@ impl<R> Pending<R> {
             | Self::Local { callee, .. }
             | Self::Unanswered { callee, .. } => Some(callee.core().pid().clone()),
             Self::Remote { peer, serial, .. } => Some(AnyPid::new(Arc::clone(peer), *serial)),
-            Self::Failed(_) => None,
+            Self::ToSelf(_) | Self::Failed(_) => None,
+        }
+    }
+
+    fn is_unanswered(&self) -> bool {
+        match self {
+            Self::Local { answer, .. } => answer.is_empty(),
+            Self::Remote { answer, .. } => answer.is_open(),
+            Self::Pushing { .. } | Self::Unanswered { .. } => true,
+            Self::ToSelf(_) | Self::Failed(_) => false,
         }
     }
 
@@ -346,6 +387,7 @@ impl<R> Pending<R> {
             Self::Local { .. }
             | Self::Remote { .. }
             | Self::Unanswered { .. }
+            | Self::ToSelf(_)
             | Self::Failed(_) => CallError::Timeout,
         }
     }
@@ -357,7 +399,7 @@ impl<R> Pending<R> {
             | Self::Local { callee, .. }
             | Self::Unanswered { callee, .. } => callee.core().pid().home().timers(),
             Self::Remote { peer, .. } => peer.timers(),
-            Self::Failed(_) => None,
+            Self::ToSelf(_) | Self::Failed(_) => None,
         };
         timers.map(Arc::as_ref)
     }
@@ -371,6 +413,7 @@ impl<R> PendingCall<R> {
             Pending::Local { .. }
             | Pending::Remote { .. }
             | Pending::Pushing { .. }
+            | Pending::ToSelf(_)
             | Pending::Unanswered { .. } => None,
         }
     }
@@ -406,6 +449,10 @@ impl<R> PendingCall<R> {
                         .poll(cx)
                         .map(|reason| Err(reason.map_or(CallError::NoProc, CallError::Down)));
                 }
+                Pending::ToSelf(send) => {
+                    let sent = send.take().map(|send| send(&mut self.tracking));
+                    self.state = sent.unwrap_or(Pending::Failed(CallError::NoProc));
+                }
                 Pending::Failed(error) => {
                     // Spend budget, or a retry loop would keep the callee's supervisor from running.
                     ready!(poll_proceed(cx)).made_progress();
@@ -419,9 +466,7 @@ impl<R> PendingCall<R> {
         if let Poll::Ready(answer) = self.poll_answer(cx) {
             return Poll::Ready(answer);
         }
-        if awaiting::is_in_actor() {
-            self.tracking.on_awaited(&self.state)?;
-        }
+        self.tracking.on_pending(&self.state);
         match self.state.timers() {
             Some(timers) => self.deadline.poll(timers, cx).map(|()| Err(self.state.overdue())),
             // The call has failed, and is only waiting for its task to be scheduled again.
@@ -438,19 +483,22 @@ impl<R> Future for PendingCall<R> {
         let this = self.get_mut();
         this.detach = None;
         let answer = ready!(this.poll_until_deadline(cx));
-        if let Err(error) = &answer {
-            this.tracking.on_failure(this.state.callee().as_ref(), error);
+        match &answer {
+            Ok(_) => this.tracking.on_end(),
+            Err(error) => {
+                this.tracking.on_failure(this.state.callee().as_ref(), Failure::of(error))
+            }
         }
-        this.tracking.on_answer();
         Poll::Ready(answer)
     }
 }
 
 impl<R> Drop for PendingCall<R> {
     fn drop(&mut self) {
-        self.tracking.stop_waiting();
         if let Some(detach) = self.detach {
             detach(self);
+        } else if self.tracking.is_open() && self.state.is_unanswered() {
+            self.tracking.on_failure(self.state.callee().as_ref(), Failure::ABANDONED);
         }
         if let Some(timers) = self.state.timers() {
             self.deadline.cancel(timers);
@@ -464,6 +512,7 @@ impl<R> Drop for PendingCall<R> {
             | Pending::Local { .. }
             | Pending::Pushing { .. }
             | Pending::Unanswered { .. }
+            | Pending::ToSelf(_)
             | Pending::Failed(_) => {}
         }
     }
@@ -483,7 +532,7 @@ impl<A: Actor, R: Send + 'static> IntoFuture for Call<A, R> {
 
     fn into_future(self) -> PendingCall<R> {
         let deadline = Deadline::from_first_poll(self.time_limit());
-        self.send_until(deadline)
+        self.send_until(deadline, true)
     }
 }
 

@@ -6,9 +6,11 @@ use tokio::task::coop::consume_budget;
 
 use crate::actor::{Actor, Wire};
 use crate::error::CastError;
+use crate::life::cell::{is_built_in, type_name};
 use crate::message::call::Call;
 use crate::message::reply::Reply;
-use crate::pid::{Locality, Pid};
+use crate::node::problems::Loss;
+use crate::pid::{AnyPid, Locality, Pid};
 use crate::remote::carrier::LaneKey;
 use crate::remote::envelope::Envelope;
 use crate::remote::pause::ReceiverKey;
@@ -36,7 +38,11 @@ impl<A: Actor> Pid<A> {
         }
         match self.locality() {
             Locality::Local(cell) => cell.push(message),
-            Locality::Remote(_) => self.cast_remote(&message),
+            Locality::Remote(_) => self.cast_remote(&message).inspect_err(|error| {
+                if *error == CastError::Overloaded {
+                    report_full_queue(self.any(), type_name::<A>(), is_built_in::<A>);
+                }
+            }),
         }
     }
 
@@ -88,6 +94,16 @@ impl<A: Actor> Pid<A> {
         let receiver = ReceiverKey::of_actor(to);
         let lane = LaneKey::of_sender().to::<A>();
         any.home().send_method(lane, receiver, method, header, &mut payload)
+    }
+}
+
+#[cold]
+fn report_full_queue(to: &AnyPid, type_name: &str, is_built_in: fn() -> bool) {
+    if let Some(node) = to.home().owner() {
+        let why = format_args!("sent to {}", to.node());
+        node.report_problem(
+            Loss::SendQueueFull.problem(type_name, &why).internal_if(is_built_in()),
+        );
     }
 }
 

@@ -13,7 +13,7 @@ use crate::bond::monitor::Monitor;
 use crate::bond::signal::Signal;
 use crate::error::SpawnError;
 use crate::life::actor_task::ActorTask;
-use crate::life::awaiting::Observed;
+use crate::life::awaiting::{Observed, observe};
 use crate::life::cell::{ActorCell, AnyCell};
 use crate::life::core::{Core, ExitCleanup};
 use crate::life::draining::SKIP_PENDING_REPLIES;
@@ -288,7 +288,10 @@ impl Node {
             }
         };
         let serial = cell.core().pid().serial();
-        let begin = || actor_task.begin().map_err(|failed| actor_task.ending.fail(failed));
+        let begin = || {
+            let begun = observe(&cell.activity, || actor_task.begin());
+            begun.map_err(|failed| actor_task.ending.fail(failed))
+        };
         if runs_inline && let Some(Err(later)) = sender::begin(serial, begin) {
             return Started { cell: None, later };
         }

@@ -65,8 +65,8 @@ impl Counters {
             Loss::Discarded => &self.discarded,
             Loss::NoActor | Loss::NoConnection | Loss::DeadLetter => &self.undeliverable,
             Loss::GivenUp => &self.given_up,
-            // These are counted in `refused`, together with the other casts that `note_refused` covers.
-            Loss::BadMessage | Loss::Exiting => return,
+            // `note_refused` counts the first two, and `overflows` counts only on the node of the mailbox.
+            Loss::BadMessage | Loss::Exiting | Loss::SendQueueFull => return,
         };
         counter.fetch_add(count, Ordering::Relaxed);
     }

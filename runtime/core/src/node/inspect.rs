@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::identity::NodeId;
 use crate::life::activity::Activity;
-use crate::life::awaiting::Callee;
+use crate::life::awaiting::{Callee, Wait};
 use crate::life::cell::AnyCell;
 use crate::node::Node;
 use crate::pid::AnyPid;
@@ -94,12 +94,6 @@ impl Seen<'_> {
         key_of(self.cell)
     }
 
-    /// Whether the actor's type is one of the library's own.
-    #[must_use]
-    pub fn is_built_in(&self) -> bool {
-        self.cell.activity().is_some_and(Activity::is_built_in)
-    }
-
     /// The method that a busy actor is in.
     #[must_use]
     pub fn method(&self) -> Option<&'static str> {
@@ -110,20 +104,23 @@ impl Seen<'_> {
     #[must_use]
     pub fn busy_at_least(&self) -> Option<Duration> {
         let activity = self.activity()?;
-        activity.sampled_time().or_else(|| Some(activity.wait()?.since.elapsed().into()))
+        activity.sampled_time().or_else(|| Some(activity.waits(1).first()?.since.elapsed().into()))
     }
 
-    /// The call that a busy actor awaits.
+    /// The calls that a busy actor has awaited for longest, at most `count_max` of them.
     #[must_use]
-    pub fn awaited_call(&self) -> Option<AwaitedCall> {
-        let wait = self.activity()?.wait()?;
-        let (pid, key) = match wait.callee {
-            Callee::Local(cell) => (Some(cell.core().pid().clone()), key_of(&*cell)),
-            Callee::Remote(pid) => (Some(pid), None),
-            Callee::Key(key) => (None, Some(key.to_string())),
+    pub fn awaited_calls(&self, count_max: usize) -> Vec<AwaitedCall> {
+        let describe = |wait: &Arc<Wait>| {
+            let (pid, key) = match &wait.callee {
+                Callee::Local(cell) => (Some(cell.core().pid().clone()), key_of(&**cell)),
+                Callee::Remote(pid) => (Some(pid.clone()), None),
+                Callee::Key(key) => (None, Some(key.clone())),
+            };
+            let method = wait.method.name(self.node);
+            AwaitedCall { pid, key, method, time: wait.since.elapsed().into() }
         };
-        let method = wait.method.name(self.node);
-        Some(AwaitedCall { pid, key, method, time: wait.since.elapsed().into() })
+        let waits = self.activity().map(|activity| activity.waits(count_max));
+        waits.iter().flatten().map(describe).collect()
     }
 
     fn activity(&self) -> Option<&Activity> {

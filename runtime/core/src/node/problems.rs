@@ -21,8 +21,8 @@ use crate::node::Node;
 use crate::node::journal::{Details, Topic, format_truncated};
 use crate::pid::AnyPid;
 
-/// The number of subjects that are counted separately for one kind. Beyond it, the subject that was reported least
-/// recently is added to [`OTHER_SUBJECTS`].
+/// The number of subjects that are counted separately for one kind. Beyond it, a subject that has been quiet for a
+/// while, or else the new one, is added to [`OTHER_SUBJECTS`].
 const SUBJECTS_MAX: usize = 64;
 
 /// The subject under which evicted subjects are counted.
@@ -98,6 +98,11 @@ impl<'a> Problem<'a> {
     /// Report a condition that continues each time that it is noticed, or mark it as [`lasting`](Self::lasting).
     pub fn error(kind: &'static str, about: &'a str, why: &'a dyn fmt::Display) -> Self {
         Self::new(Topic::Errors, kind, about, why)
+    }
+
+    /// A message of the program that a service has dropped. `about` is the receiver's type, or what else it was sent to.
+    pub fn lost_message(kind: &'static str, about: &'a str, why: &'a dyn fmt::Display) -> Self {
+        Self::new(Topic::Losses, kind, about, why)
     }
 
     /// A call that has failed for its caller. `about` is the callee's type, and its method if that is known.
@@ -235,12 +240,15 @@ fn subject_of<'a>(
     if let Some(index) = position(subjects, problem.about) {
         return subjects.get_mut(index);
     }
-    let about = format_truncated(String::new(), &problem.about);
+    let mut about = format_truncated(String::new(), &problem.about);
+    if position(subjects, &about).is_none()
+        && subjects.len() >= SUBJECTS_MAX
+        && !evict_quiet(subjects, now)
+    {
+        OTHER_SUBJECTS.clone_into(&mut about);
+    }
     if let Some(index) = position(subjects, &about) {
         return subjects.get_mut(index);
-    }
-    if subjects.len() >= SUBJECTS_MAX {
-        evict_least_recent(subjects);
     }
     let summary = ProblemSummary {
         topic: problem.topic,
@@ -259,18 +267,28 @@ fn subject_of<'a>(
 }
 
 /// Adds the count of the least recently reported subject to [`OTHER_SUBJECTS`], so that the kind's total never falls.
-fn evict_least_recent(subjects: &mut Vec<Subject>) {
+///
+/// Returns `false` if all subjects are recent or lasting. Evicting a recent one would let it write another event at once.
+fn evict_quiet(subjects: &mut Vec<Subject>, now: Instant) -> bool {
     let is_other = |subject: &Subject| subject.summary.about == OTHER_SUBJECTS;
-    let named = subjects.iter().enumerate().filter(|(_, subject)| !is_other(subject));
-    let Some((index, _)) = named.min_by_key(|(_, subject)| subject.summary.last_at) else { return };
+    let is_quiet = |subject: &Subject| {
+        subject.summary.last_at + EVENT_INTERVAL <= now
+            && subject.lasting.is_none()
+            && !is_other(subject)
+    };
+    let quiet = subjects.iter().enumerate().filter(|(_, subject)| is_quiet(subject));
+    let Some((index, _)) = quiet.min_by_key(|(_, subject)| subject.summary.last_at) else {
+        return false;
+    };
     let mut evicted = subjects.remove(index);
-    if let Some(index) = subjects.iter().position(is_other) {
-        let other = subjects.remove(index).summary;
-        evicted.summary.count += other.count;
-        evicted.summary.first_at = evicted.summary.first_at.min(other.first_at);
+    if let Some(other) = subjects.iter_mut().find(|subject| is_other(subject)) {
+        other.summary.count += evicted.summary.count;
+        other.summary.first_at = other.summary.first_at.min(evicted.summary.first_at);
+    } else {
+        OTHER_SUBJECTS.clone_into(&mut evicted.summary.about);
+        subjects.push(evicted);
     }
-    OTHER_SUBJECTS.clone_into(&mut evicted.summary.about);
-    subjects.push(evicted);
+    true
 }
 
 /// The text of a problem's event: what its kind means, and its cause.

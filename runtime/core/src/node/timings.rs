@@ -10,16 +10,19 @@ mod tests;
 
 use std::any::TypeId;
 use std::cell::Cell;
+use std::hash::BuildHasher as _;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
+use foldhash::fast::FixedState;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::{Node, Table};
 use crate::actor::Actor;
 use crate::life::cell::{is_built_in, type_name};
+use crate::proto::splitmix::splitmix64;
 
 /// The upper bounds of the histogram's buckets. A last bucket holds the longer durations.
 pub const BUCKET_BOUNDS: [Duration; 11] = [
@@ -124,11 +127,20 @@ pub(crate) struct Timings {
     by_name: Mutex<Vec<(&'static str, Arc<Timing>)>>,
 }
 
+/// Each thread begins at another point of the sequence, or threads that handle few messages would all skip the same ones.
+#[cold]
+fn first_draw() -> u32 {
+    splitmix64(&mut FixedState::default().hash_one(std::thread::current().id())) as u32
+}
+
 impl Timing {
     /// Decides whether the operation that begins now is sampled.
     #[inline]
     pub(crate) fn is_due(&self) -> bool {
-        let drawn = DRAWN.get().wrapping_add(GOLDEN_STEP);
+        let drawn = match DRAWN.get() {
+            0 => first_draw(),
+            last => last.wrapping_add(GOLDEN_STEP),
+        };
         DRAWN.set(drawn);
         drawn <= u32::MAX >> self.halvings.load(Relaxed)
     }

@@ -14,9 +14,11 @@ use super::reference::Target;
 use super::router::Router;
 use crate::actor::Actor;
 use crate::error::CallError;
-use crate::message::call::tracking::{CalledMethod, Counted, Tracking, failure_kind};
+use crate::life::awaiting::{self, Callee, Waiting};
+use crate::message::call::tracking::{CalledMethod, Failure, self_call_error};
 use crate::message::call::{CALL_TIMEOUT_MAX, DecodeReply, PendingCall};
 use crate::message::reply::{Reply, ReturnSlot};
+use crate::node::timings::Sample;
 use crate::pid::{Locality, Pid};
 use crate::remote::carrier::BoxFuture;
 
@@ -60,23 +62,29 @@ impl<A: Actor, R> RefCall<A, R> {
 
 impl<A: Actor, R: Send + 'static> RefCall<A, R> {
     async fn run(self) -> Result<R, RefError> {
-        let router = self.target.router::<A>()?;
         let method = CalledMethod::of::<A>(&self.message);
+        let router = self.target.router::<A>().inspect_err(|error| {
+            if let Some(node) = self.target.node() {
+                method.report_failure(
+                    node,
+                    &self.target,
+                    Failure { kind: error.kind(), why: error },
+                );
+            }
+        })?;
         let sample = method.sample(&router.context.timings);
-        let answer = self.send(&router).await;
-        if let Some(sample) = sample {
-            sample.finish();
-        }
-        if let Err(error) = &answer {
-            let kind =
-                if let RefError::Call(error) = error { failure_kind(error) } else { error.kind() };
-            let why = format_args!("{}: {error}", router.context.address_of(&router.key));
-            method.report_failure(&router.context.node, kind, None, &why);
+        let mut outcome = Outcome { router: &router, method, sample, is_known: false };
+        let answer = self.send(&router, method).await;
+        outcome.is_known = true;
+        match &answer {
+            Ok(_) => {}
+            Err(RefError::Call(error)) => outcome.report(Failure::of(error)),
+            Err(error) => outcome.report(Failure { kind: error.kind(), why: error }),
         }
         answer
     }
 
-    async fn send(self, router: &Arc<Router<A>>) -> Result<R, RefError> {
+    async fn send(self, router: &Arc<Router<A>>, method: CalledMethod) -> Result<R, RefError> {
         let Self { target, mut message, decode, timeout } = self;
         let until = Instant::now() + timeout;
         let unavailable = |_| RefError::Unavailable(target.to_string());
@@ -86,11 +94,15 @@ impl<A: Actor, R: Send + 'static> RefCall<A, R> {
         let start_wait_max = router.context.node.start_wait_max();
         let need = if start_wait_max.is_some() { Need::Started } else { Need::Mailbox };
         let found_by = start_wait_max.map_or(until, |max| until - timeout.saturating_sub(max));
+        let key = || Some(Callee::Key(router.context.address_of(&router.key)));
+        let wait_for_key = || Waiting::begin(method, key);
         let mut bound = router.pid_now(need);
         if bound.is_none()
             && need == Need::Mailbox
-            && let Some(pending) = relay(router, &message, decode, timeout)
+            && let Some(pending) =
+                router.relay(&message).and_then(|it| it.send(decode, timeout, method))
         {
+            let _waiting = wait_for_key();
             match pending.await {
                 Err(CallError::NoProc) => {}
                 answer => return Ok(answer?),
@@ -100,6 +112,7 @@ impl<A: Actor, R: Send + 'static> RefCall<A, R> {
             let pid = if let Some(pid) = bound.take() {
                 pid
             } else {
+                let _waiting = wait_for_key();
                 // Boxed, so that the future of a call to a known instance stays small.
                 let found = Box::pin(timeout_at(found_by, router.pid(need))).await;
                 left = until.saturating_duration_since(Instant::now());
@@ -116,17 +129,30 @@ impl<A: Actor, R: Send + 'static> RefCall<A, R> {
     }
 }
 
-/// Sends the first call to a key through the key's host. Returns `None` if nothing was sent.
-fn relay<A: Actor, R: Send + 'static>(
-    router: &Router<A>,
-    message: &A::Message,
-    decode: DecodeReply<R>,
-    timeout: Duration,
-) -> Option<PendingCall<R>> {
-    let request = router.relay(message)?;
-    let tracking = Tracking::new(CalledMethod::of::<A>(message), Counted::Never);
-    let key = || router.context.address_of(&router.key);
-    request.send(decode, timeout, tracking.through_host_of(key))
+/// Records the duration of a call when it is dropped, and counts the call as abandoned unless its outcome is known.
+struct Outcome<'a, A: Actor> {
+    router: &'a Router<A>,
+    method: CalledMethod,
+    sample: Option<Box<Sample>>,
+    is_known: bool,
+}
+
+impl<A: Actor> Outcome<'_, A> {
+    fn report(&self, failure: Failure<'_>) {
+        let Router { context, key, .. } = self.router;
+        self.method.report_failure(&context.node, &context.address_of(key), failure);
+    }
+}
+
+impl<A: Actor> Drop for Outcome<'_, A> {
+    fn drop(&mut self) {
+        if let Some(sample) = self.sample.take() {
+            sample.finish();
+        }
+        if !self.is_known {
+            self.report(Failure::ABANDONED);
+        }
+    }
 }
 
 /// Returns `false` if the deadline has passed.
@@ -147,6 +173,12 @@ async fn attempt<A: Actor, R: Send + 'static>(
     timeout: Duration,
 ) -> Attempt<A::Message, R> {
     match pid.locality() {
+        // From `terminate`, the call is meant for the next instance.
+        Locality::Local(cell)
+            if awaiting::is_polling(&cell.activity) && !cell.activity.is_terminating() =>
+        {
+            Attempt::Finished(Err(self_call_error()))
+        }
         Locality::Local(cell) => {
             // The message moves into the mailbox, and comes back through the slot if the actor does not handle it.
             let slot = ReturnSlot::new(pid.any().serial());

@@ -98,6 +98,13 @@ impl Target {
         RefCall::new(self.clone(), make(Reply::nowhere()), decode)
     }
 
+    pub(super) fn node(&self) -> Option<&Node> {
+        match &self.0 {
+            Place::Bound(address) => Some(&address.context().node),
+            Place::Unbound(_) => None,
+        }
+    }
+
     pub(super) fn router<A: Actor>(&self) -> Result<Arc<Router<A>>, RefError> {
         match &self.0 {
             Place::Bound(address) => address.router(),

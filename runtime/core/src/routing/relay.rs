@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 use crate::actor::Actor;
 use crate::error::CallError;
 use crate::life::arrival::Cast;
-use crate::message::call::tracking::Tracking;
+use crate::message::call::tracking::{CalledMethod, Recorded, Tracking};
 use crate::message::call::{DecodeReply, PendingCall};
 use crate::message::reply::Reply;
 use crate::message::sending::method;
@@ -84,8 +84,9 @@ impl HostRequest {
         &self,
         decode: DecodeReply<R>,
         timeout: Duration,
-        tracking: Tracking,
+        method: CalledMethod,
     ) -> Option<PendingCall<R>> {
+        let tracking = Tracking::new(method, Recorded::Nothing);
         let lane = LaneKey::of_sender();
         let payload = &mut copied(&self.payload);
         PendingCall::encoded(&self.host, lane, self.method, payload, decode?, timeout, tracking)

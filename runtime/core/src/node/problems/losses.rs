@@ -10,11 +10,13 @@ use crate::node::journal::Topic;
 pub(crate) enum Loss {
     /// The mailbox was full, so the message was refused.
     MailboxFull,
+    /// The send queue to the actor's node was full, or that node had applied backpressure, so the cast was refused.
+    SendQueueFull,
     /// The mailbox was full, and its overflow policy dropped a message.
     Dropped,
     /// The actor exited before it had begun to handle the message.
     Discarded,
-    /// A cast from another node could not be decoded.
+    /// A cast from another node, or a broadcast, could not be decoded.
     BadMessage,
     /// A cast from another node was for an actor that had exited.
     NoActor,
@@ -32,6 +34,7 @@ impl Loss {
     const fn kind(self) -> &'static str {
         match self {
             Self::MailboxFull => "MailboxFull",
+            Self::SendQueueFull => "SendQueueFull",
             Self::Dropped => "Dropped",
             Self::Discarded => "Discarded",
             Self::BadMessage => "BadMessage",
@@ -46,11 +49,14 @@ impl Loss {
     const fn description(self) -> &'static str {
         match self {
             Self::MailboxFull => "the messages found a full mailbox, and were refused",
+            Self::SendQueueFull => {
+                "the casts were refused, because the send queue or the remote mailbox was full"
+            }
             Self::Dropped => {
                 "the messages found a full mailbox, and the overflow policy dropped them"
             }
             Self::Discarded => "the messages were still in the mailbox when the actor exited",
-            Self::BadMessage => "the casts came from another node, and could not be decoded",
+            Self::BadMessage => "the casts could not be decoded as messages of this actor",
             Self::NoActor => "the casts came from another node, and their actor had exited",
             Self::Exiting => {
                 "the casts came from another node, and their actor had stopped accepting messages"

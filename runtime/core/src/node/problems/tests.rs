@@ -19,11 +19,13 @@ fn many_subjects_take_bounded_space_and_keep_the_total() {
     let problems = Problems::default();
     let start = Instant::now();
     let long = "x".repeat(1000);
+    let mut events = 0;
     for number in 0..10_000 {
-        let now = start + Duration::from_millis(number);
-        problems.add(&timeout(&number.to_string()), now);
+        let now = start + Duration::from_millis(3 * number);
         problems.add(&timeout(&long), now);
+        events += usize::from(problems.add(&timeout(&number.to_string()), now).is_some());
     }
+    assert!(events <= 3 * (SUBJECTS_MAX + 1), "{events} events in three intervals");
     let all = problems.0.lock();
     let counts: Vec<_> = all.values().flatten().map(|subject| subject.summary.count).collect();
     assert!(counts.len() <= SUBJECTS_MAX + 1, "{}", counts.len());

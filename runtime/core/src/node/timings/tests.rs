@@ -51,3 +51,13 @@ async fn a_duration_at_a_bound_is_in_that_bucket() {
     assert_eq!(summary.buckets, [0, 0, 1, 0, 0, 0, 0, 0, 0, 0, 0, 1]);
     assert_eq!(summary.sum, Duration::from_millis(11_005));
 }
+
+#[test]
+fn threads_that_run_one_operation_each_are_sampled_too() {
+    let timing = Timing::default();
+    for _ in 0..2000 {
+        std::thread::scope(|threads| drop(threads.spawn(|| run(&timing, 1))));
+    }
+    let estimate = total(&timing);
+    assert!(estimate.abs_diff(2000) < 600, "{estimate}");
+}
