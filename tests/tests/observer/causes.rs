@@ -168,9 +168,9 @@ fn two_raft_groups_are_one_finding_and_a_listed_voter_that_is_absent_is_another(
         let file = folder.path().join("rows");
         // Each node creates a Raft group of its own, and then restarts with the longer list.
         runtime.block_on(async {
-            let own = TablesConfig::voters([format!("{name}@h")]).stored_in(&file);
+            let own = TablesConfig::alone().stored_in(&file);
             let alone = Node::builder(&format!("{name}@h")).tables(own).start().await.unwrap();
-            alone.tables().ready().await.unwrap();
+            alone.open_table::<u32, u32>("stock").await.unwrap().put(&1, &1).await.unwrap();
             alone.shutdown().await;
             let tables = TablesConfig::voters(voters.iter().copied()).stored_in(&file);
             (builder.tables(tables).start().await.unwrap(), folder)

@@ -79,12 +79,19 @@ impl Replica {
         self.0
     }
 
-    /// Polls its own call once, as a quorum write does, and leaves it to a task.
+    /// Polls two calls to itself once, as a quorum write does, and leaves them to tasks.
     #[call]
-    fn write(&self, cx: &mut Cx<Self>) {
+    async fn write(&self, cx: &mut Cx<Self>) {
         let mut own = cx.pid().add().send();
         assert!(futures_util::FutureExt::now_or_never(&mut own).is_none());
         cx.task(own);
+        let mut all = FuturesUnordered::from_iter([cx.pid().add().into_future()]);
+        tokio::select! {
+            biased;
+            answer = all.next() => panic!("{answer:?}"),
+            () = std::future::ready(()) => {}
+        }
+        cx.task(all.count());
     }
 
     #[cast]
@@ -104,7 +111,7 @@ async fn a_call_that_an_actor_has_sent_to_itself_is_still_handled() {
     let node = Node::builder("a@h").start().await.unwrap();
     let replica = node.spawn::<Replica>(None).await.unwrap();
     replica.write().await.unwrap();
-    assert_eq!(replica.add().await, Ok(2));
+    assert_eq!(replica.add().await, Ok(3));
 }
 
 #[tokio::test]

@@ -140,7 +140,7 @@ impl Activity {
 
     /// The method that the actor is in, which may be `init` or `terminate`.
     pub(crate) fn method(&self) -> Option<&'static str> {
-        if self.is_terminating() { Some("terminate") } else { self.handler_name() }
+        if self.is_terminating.load(Relaxed) { Some("terminate") } else { self.handler_name() }
     }
 
     /// How long the running handler has taken so far, if it is sampled.
@@ -157,10 +157,6 @@ impl Activity {
         let details = self.details.lock();
         let waits = details.iter().flat_map(|details| &details.waits);
         waits.filter_map(Weak::upgrade).take(count_max).collect()
-    }
-
-    pub(crate) fn is_terminating(&self) -> bool {
-        self.is_terminating.load(Relaxed)
     }
 
     fn handler_name(&self) -> Option<&'static str> {

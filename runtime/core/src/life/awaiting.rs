@@ -7,7 +7,7 @@
 use std::cell::{Cell, RefCell};
 use std::pin::Pin;
 use std::sync::{Arc, Weak};
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, Waker};
 
 use pin_project_lite::pin_project;
 
@@ -18,13 +18,26 @@ use crate::message::call::tracking::CalledMethod;
 use crate::pid::AnyPid;
 
 thread_local! {
-    /// The address of the [`Activity`] of the actor that this thread is polling, or 0.
-    static POLLED: Cell<usize> = const { Cell::new(0) };
+    static POLLED: Cell<Polled> = const { Cell::new(Polled { activity: 0, waker: 0 }) };
     /// The waits that have begun in the current poll. A child's `init` may be polled within its parent's poll, and its
     /// waits then follow the parent's.
     static BEGUN: RefCell<Vec<Weak<Wait>>> = const { RefCell::new(Vec::new()) };
     /// The length of `BEGUN`. This is cheaper to read, because it has no destructor.
     static BEGUN_LEN: Cell<usize> = const { Cell::new(0) };
+}
+
+/// The actor that a thread is polling: the addresses of its [`Activity`] and of its waker's data, or 0 if there is none.
+#[derive(Clone, Copy, PartialEq, Eq)]
+struct Polled {
+    activity: usize,
+    waker: usize,
+}
+
+impl Polled {
+    #[inline]
+    fn of(actor: &Activity, waker: &Waker) -> Self {
+        Self { activity: std::ptr::from_ref(actor).addr(), waker: waker.data().addr() }
+    }
 }
 
 /// A call that an actor awaits.
@@ -54,7 +67,7 @@ impl Waiting {
         method: CalledMethod,
         callee: impl FnOnce() -> Option<Callee>,
     ) -> Option<Self> {
-        if POLLED.get() == 0 {
+        if !is_in_actor() {
             return None;
         }
         Some(Self::record(method, callee()?))
@@ -81,19 +94,24 @@ impl Waiting {
 /// Whether this thread is polling any actor.
 #[inline]
 pub(crate) fn is_in_actor() -> bool {
-    POLLED.get() != 0
+    POLLED.get().activity != 0
 }
 
 /// Whether this thread is polling this actor.
 #[inline]
 pub(crate) fn is_polling(actor: &Activity) -> bool {
-    POLLED.get() == std::ptr::from_ref(actor).addr()
+    POLLED.get().activity == std::ptr::from_ref(actor).addr()
+}
+
+/// Whether this thread is polling this actor, and `waker` is that of the actor's task.
+pub(crate) fn awaits_directly(actor: &Activity, waker: &Waker) -> bool {
+    POLLED.get() == Polled::of(actor, waker)
 }
 
 /// Runs one poll of an actor, and records the waits that begin in it.
 #[inline]
-pub(crate) fn observe<T>(actor: &Activity, poll: impl FnOnce() -> T) -> T {
-    let outer = POLLED.replace(std::ptr::from_ref(actor).addr());
+pub(crate) fn observe<T>(actor: &Activity, waker: &Waker, poll: impl FnOnce() -> T) -> T {
+    let outer = POLLED.replace(Polled::of(actor, waker));
     let _observation = Observation { actor, outer, outer_len: BEGUN_LEN.get() };
     poll()
 }
@@ -101,7 +119,7 @@ pub(crate) fn observe<T>(actor: &Activity, poll: impl FnOnce() -> T) -> T {
 /// Ends an [`observe`] when it is dropped.
 struct Observation<'a> {
     actor: &'a Activity,
-    outer: usize,
+    outer: Polled,
     outer_len: usize,
 }
 
@@ -144,6 +162,6 @@ impl<A: Actor, F: Future> Future for Observed<A, F> {
 
     fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<F::Output> {
         let this = self.project();
-        observe(&this.cell.activity, || this.future.poll(cx))
+        observe(&this.cell.activity, cx.waker(), || this.future.poll(cx))
     }
 }

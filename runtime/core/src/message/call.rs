@@ -17,11 +17,10 @@ use std::time::Duration;
 use serde::de::DeserializeOwned;
 use tokio::sync::oneshot;
 use tokio::task::coop::poll_proceed;
-use tracking::{CalledMethod, Failure, Recorded, Tracking, self_call_error};
+use tracking::{CalledMethod, Failure, Recorded, Tracking};
 
 use crate::actor::Actor;
 use crate::error::{CallError, CastError};
-use crate::life::awaiting;
 use crate::life::cell::{ActorCell, AnyCell};
 use crate::message::reply::Reply;
 use crate::message::sending::local_only;
@@ -133,12 +132,10 @@ impl<A: Actor, R: Send + 'static> Call<A, R> {
         let Self { message, pid, answer, decode, timeout, recorded } = self;
         let mut tracking = Tracking::new(CalledMethod::of::<A>(&message), recorded);
         let state = match (pid.into_locality(), answer) {
-            (Locality::Local(cell), Some(answer))
-                if is_awaited && awaiting::is_polling(&cell.activity) =>
-            {
-                send_to_self(cell, message, answer)
-            }
             (Locality::Local(cell), Some(answer)) => {
+                if is_awaited {
+                    tracking.note_if_self_call(&cell);
+                }
                 send_local(cell, message, answer, &mut tracking)
             }
             (Locality::Remote(any), _) => {
@@ -166,21 +163,6 @@ fn send_local<A: Actor, R>(
         Ok(Some(pushing)) => Pending::Pushing { pushing, answer: Some(answer), callee: cell },
         Err(error) => Pending::failed(cell.core().pid(), error, tracking),
     }
-}
-
-/// Delays a call that an actor makes to itself until it is polled, because the actor may pass the future to a task.
-#[cold]
-fn send_to_self<A: Actor, R: Send + 'static>(
-    cell: Arc<ActorCell<A>>,
-    message: A::Message,
-    answer: oneshot::Receiver<Answer<R>>,
-) -> Pending<R> {
-    Pending::ToSelf(Some(Box::new(move |tracking| {
-        if awaiting::is_polling(&cell.activity) {
-            return Pending::failed(cell.core().pid(), self_call_error(), tracking);
-        }
-        send_local(cell, message, answer, tracking)
-    })))
 }
 
 fn send_remote<A: Actor, R: Send + 'static>(
@@ -277,6 +259,7 @@ impl<R: Send + 'static> PendingCall<R> {
     ) -> Self {
         let deadline = Deadline::from_first_poll(timeout);
         let mut tracking = Tracking::new(CalledMethod::of::<A>(&message), Recorded::WaitOnly);
+        tracking.note_if_self_call(&cell);
         let state = send_local(cell, message, answer, &mut tracking);
         Self { state, deadline, detach: None, tracking }
     }
@@ -345,17 +328,13 @@ enum Pending<R> {
         ended: oneshot::Receiver<ExitReason>,
         callee: Arc<dyn AnyCell>,
     },
-    /// The callee has made the call itself. It is sent only if another task awaits it.
-    ToSelf(Option<SendToSelf<R>>),
     Failed(CallError),
 }
-
-type SendToSelf<R> = Box<dyn FnOnce(&mut Tracking) -> Pending<R> + Send>;
 
 impl<R> Pending<R> {
     /// The state of a call that could not be sent.
     #[cold]
-    fn failed(callee: &AnyPid, error: impl Into<CallError>, tracking: &mut Tracking) -> Self {
+    fn failed(callee: &AnyPid, error: CastError, tracking: &mut Tracking) -> Self {
         let error = error.into();
         tracking.on_failure(Some(callee), Failure::of(&error));
         Self::Failed(error)
@@ -367,7 +346,7 @@ impl<R> Pending<R> {
             | Self::Local { callee, .. }
             | Self::Unanswered { callee, .. } => Some(callee.core().pid().clone()),
             Self::Remote { peer, serial, .. } => Some(AnyPid::new(Arc::clone(peer), *serial)),
-            Self::ToSelf(_) | Self::Failed(_) => None,
+            Self::Failed(_) => None,
         }
     }
 
@@ -376,7 +355,7 @@ impl<R> Pending<R> {
             Self::Local { answer, .. } => answer.is_empty(),
             Self::Remote { answer, .. } => answer.is_open(),
             Self::Pushing { .. } | Self::Unanswered { .. } => true,
-            Self::ToSelf(_) | Self::Failed(_) => false,
+            Self::Failed(_) => false,
         }
     }
 
@@ -387,7 +366,6 @@ impl<R> Pending<R> {
             Self::Local { .. }
             | Self::Remote { .. }
             | Self::Unanswered { .. }
-            | Self::ToSelf(_)
             | Self::Failed(_) => CallError::Timeout,
         }
     }
@@ -399,7 +377,7 @@ impl<R> Pending<R> {
             | Self::Local { callee, .. }
             | Self::Unanswered { callee, .. } => callee.core().pid().home().timers(),
             Self::Remote { peer, .. } => peer.timers(),
-            Self::ToSelf(_) | Self::Failed(_) => None,
+            Self::Failed(_) => None,
         };
         timers.map(Arc::as_ref)
     }
@@ -413,7 +391,6 @@ impl<R> PendingCall<R> {
             Pending::Local { .. }
             | Pending::Remote { .. }
             | Pending::Pushing { .. }
-            | Pending::ToSelf(_)
             | Pending::Unanswered { .. } => None,
         }
     }
@@ -449,10 +426,6 @@ impl<R> PendingCall<R> {
                         .poll(cx)
                         .map(|reason| Err(reason.map_or(CallError::NoProc, CallError::Down)));
                 }
-                Pending::ToSelf(send) => {
-                    let sent = send.take().map(|send| send(&mut self.tracking));
-                    self.state = sent.unwrap_or(Pending::Failed(CallError::NoProc));
-                }
                 Pending::Failed(error) => {
                     // Spend budget, or a retry loop would keep the callee's supervisor from running.
                     ready!(poll_proceed(cx)).made_progress();
@@ -465,6 +438,11 @@ impl<R> PendingCall<R> {
     fn poll_until_deadline(&mut self, cx: &mut Context<'_>) -> Poll<Answer<R>> {
         if let Poll::Ready(answer) = self.poll_answer(cx) {
             return Poll::Ready(answer);
+        }
+        if let Some(error) = self.tracking.refuse_self_call(&self.state, cx.waker()) {
+            // This drops the receiver of the answer, so the actor will skip the call.
+            self.state = Pending::Failed(error.clone());
+            return Poll::Ready(Err(error));
         }
         self.tracking.on_pending(&self.state);
         match self.state.timers() {
@@ -512,7 +490,6 @@ impl<R> Drop for PendingCall<R> {
             | Pending::Local { .. }
             | Pending::Pushing { .. }
             | Pending::Unanswered { .. }
-            | Pending::ToSelf(_)
             | Pending::Failed(_) => {}
         }
     }

@@ -289,7 +289,7 @@ impl Node {
         };
         let serial = cell.core().pid().serial();
         let begin = || {
-            let begun = observe(&cell.activity, || actor_task.begin());
+            let begun = observe(&cell.activity, std::task::Waker::noop(), || actor_task.begin());
             begun.map_err(|failed| actor_task.ending.fail(failed))
         };
         if runs_inline && let Some(Err(later)) = sender::begin(serial, begin) {

@@ -127,6 +127,11 @@ pub(crate) struct Timings {
     by_name: Mutex<Vec<(&'static str, Arc<Timing>)>>,
 }
 
+/// Makes this thread's samples repeatable, for a simulation.
+pub(crate) fn restart_draws() {
+    DRAWN.set(GOLDEN_STEP);
+}
+
 /// Each thread begins at another point of the sequence, or threads that handle few messages would all skip the same ones.
 #[cold]
 fn first_draw() -> u32 {

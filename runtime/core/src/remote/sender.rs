@@ -146,6 +146,7 @@ impl NumberedSenders {
     #[must_use]
     pub fn begin() -> Self {
         NUMBERS.set(Some(HashMap::new()));
+        crate::node::timings::restart_draws();
         Self(PhantomData)
     }
 

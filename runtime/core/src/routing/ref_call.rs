@@ -14,8 +14,8 @@ use super::reference::Target;
 use super::router::Router;
 use crate::actor::Actor;
 use crate::error::CallError;
-use crate::life::awaiting::{self, Callee, Waiting};
-use crate::message::call::tracking::{CalledMethod, Failure, self_call_error};
+use crate::life::awaiting::{Callee, Waiting};
+use crate::message::call::tracking::{CalledMethod, Failure};
 use crate::message::call::{CALL_TIMEOUT_MAX, DecodeReply, PendingCall};
 use crate::message::reply::{Reply, ReturnSlot};
 use crate::node::timings::Sample;
@@ -173,12 +173,6 @@ async fn attempt<A: Actor, R: Send + 'static>(
     timeout: Duration,
 ) -> Attempt<A::Message, R> {
     match pid.locality() {
-        // From `terminate`, the call is meant for the next instance.
-        Locality::Local(cell)
-            if awaiting::is_polling(&cell.activity) && !cell.activity.is_terminating() =>
-        {
-            Attempt::Finished(Err(self_call_error()))
-        }
         Locality::Local(cell) => {
             // The message moves into the mailbox, and comes back through the slot if the actor does not handle it.
             let slot = ReturnSlot::new(pid.any().serial());

@@ -2,11 +2,13 @@
 
 use std::fmt;
 use std::sync::Arc;
+use std::task::Waker;
 
 use super::Pending;
 use crate::actor::Actor;
 use crate::error::CallError;
 use crate::life::awaiting::{self, Callee, Waiting};
+use crate::life::cell::ActorCell;
 use crate::node::Node;
 use crate::node::problems::Problem;
 use crate::node::timings::{MethodTimings, Sample, TypeTimings};
@@ -51,6 +53,16 @@ pub(crate) struct Tracking {
     waiting: Option<Waiting>,
     /// Boxed, because most calls have none.
     sample: Option<Box<Sample>>,
+    self_call: Option<Box<SelfCall>>,
+}
+
+/// A call that its callee has made itself.
+#[derive(Debug)]
+struct SelfCall {
+    /// The number of messages that the actor had taken when it made the call.
+    taken: u64,
+    /// Whether the actor skips a call whose caller has gone. One that is written by hand may not.
+    can_be_skipped: bool,
 }
 
 impl CalledMethod {
@@ -100,15 +112,10 @@ impl<'a> Failure<'a> {
     }
 }
 
-/// The error for a call that an actor awaits from itself.
-pub(crate) fn self_call_error() -> CallError {
-    CallError::BadMessage(CALLS_ITSELF.to_owned())
-}
-
 impl Tracking {
     #[inline]
     pub(crate) const fn new(method: CalledMethod, recorded: Recorded) -> Self {
-        Self { method, recorded, waiting: None, sample: None }
+        Self { method, recorded, waiting: None, sample: None, self_call: None }
     }
 
     /// Moves the tracking to another future that awaits the same answer.
@@ -128,6 +135,38 @@ impl Tracking {
         if self.is_open() {
             self.sample = self.method.sample(methods);
         }
+    }
+
+    /// Called before a call that is about to be awaited is put into the mailbox of a local actor.
+    #[inline]
+    pub(super) fn note_if_self_call<A: Actor>(&mut self, callee: &ActorCell<A>) {
+        if awaiting::is_polling(&callee.activity) {
+            let taken = callee.mailbox.handled();
+            self.self_call = Some(Box::new(SelfCall { taken, can_be_skipped: A::EXPOSES_REPLIES }));
+        }
+    }
+
+    /// Returns an error if the callee itself awaits the call, and has taken no message since it made the call.
+    ///
+    /// A poll with another waker is not such a wait: a handler may put the call into a `FuturesUnordered`, take the first
+    /// few answers, and leave the rest to a task.
+    #[inline]
+    pub(super) fn refuse_self_call<R>(
+        &mut self,
+        state: &Pending<R>,
+        waker: &Waker,
+    ) -> Option<CallError> {
+        let SelfCall { taken, can_be_skipped } = **self.self_call.as_ref()?;
+        let (Pending::Local { callee, .. } | Pending::Pushing { callee, .. }) = state else {
+            return None;
+        };
+        if !awaiting::awaits_directly(callee.activity()?, waker) || callee.fill().handled != taken {
+            return None;
+        }
+        let error = CallError::BadMessage(CALLS_ITSELF.to_owned());
+        self.on_failure(Some(callee.core().pid()), Failure::of(&error));
+        // Unlike `BadMessage`, `Timeout` says that the call may still be handled.
+        Some(if can_be_skipped { error } else { CallError::Timeout })
     }
 
     /// Called before the call is sent to another node.
@@ -151,7 +190,7 @@ impl Tracking {
                 | Pending::Local { callee, .. }
                 | Pending::Unanswered { callee, .. } => Some(Callee::Local(Arc::clone(callee))),
                 Pending::Remote { .. } => state.callee().map(Callee::Remote),
-                Pending::ToSelf(_) | Pending::Failed(_) => None,
+                Pending::Failed(_) => None,
             });
         }
     }
