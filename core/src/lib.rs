@@ -22,6 +22,7 @@
 //! | `tables` | tables, locks, strong names and saved state | `registry` |
 //! | `reports` | the reports in [`inspection`] | |
 //! | `ractor` | the module `interop`, which hosts ractor actors | |
+//! | `streams` | `Cx::stream`; `cache` and `tables` enable it | |
 //! | `tls`, `quic`, `websocket` | other transports than TCP | `net` |
 //! | `lz4` | compression of large frames | `net` |
 //! | `dns`, `kubernetes` | more discovery strategies | `net` |

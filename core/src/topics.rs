@@ -47,8 +47,8 @@ pub mod actors {
         CallError, CastError, Cx, DeadLetter, DeadLetterReason, Down, Event, Exit, ExitReason,
         HAND_ON_BYTES_MAX, HandOnError, HandedOn, Info, Monitor, MonitorRef, Overflow, PendingCall,
         Pid, PidParseError, PidText, PidTextError, REASON_BYTES_MAX, REF_TIMEOUT_DEFAULT,
-        REMOTE_BYTES_MAX, Ref, RefCall, RefError, RegisterError, Remote, Reply, Result, Spawnable,
-        TRACE_TARGET, Trace, TraceContext, TraceContextError,
+        REMOTE_BYTES_MAX, Recipient, Ref, RefCall, RefError, RegisterError, Remote, Reply, Result,
+        Spawnable, TRACE_TARGET, Trace, TraceContext, TraceContextError,
     };
 }
 

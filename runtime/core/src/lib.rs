@@ -67,6 +67,7 @@ pub use message::call::{
     CALL_TIMEOUT_DEFAULT, CALL_TIMEOUT_MAX, Call, DecodeReply, PendingCall, decode_reply,
 };
 pub use message::mailbox::{CAPACITY_DEFAULT, Overflow, REMOTE_BYTES_MAX};
+pub use message::recipient::Recipient;
 pub use message::reply::{Reply, ReplyTo};
 pub use message::trace::{TRACE_TARGET, Trace, TraceContext, TraceContextError};
 pub use node::actors::DelayedCast;

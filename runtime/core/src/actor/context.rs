@@ -386,6 +386,20 @@ impl<A: Actor> Cx<A> {
         self.tasks.start(&self.node, Arc::clone(&self.cell) as Arc<dyn AnyCell>, work)
     }
 
+    /// Delivers each item of a stream to this actor as an event, for an `#[info]` method that takes the item's type.
+    ///
+    /// The actor polls the stream itself, one item at a time and in turn with its messages, so a slow actor applies
+    /// backpressure to the stream. The end of the stream, or a panic in it, arrives as a
+    /// [`TaskDone<()>`](crate::TaskDone). [`Cx::cancel_task`] drops the stream, and so does the actor's exit. Unlike a
+    /// task, a stream does not keep a keyed actor from being passivated.
+    #[cfg(feature = "streams")]
+    pub fn stream(
+        &self,
+        stream: impl futures_core::Stream<Item: Send + fmt::Debug + 'static> + Send + 'static,
+    ) -> TaskRef {
+        self.tasks.start_stream(&self.node, &(Arc::clone(&self.cell) as Arc<dyn AnyCell>), stream)
+    }
+
     /// Runs a spawn as a task.
     pub(crate) fn task_of_spawn<B: Actor>(
         &self,
@@ -531,6 +545,11 @@ impl<A: Actor> Cx<A> {
             Err(info) => info,
         };
         let info = match timing::unwrap_fired(info, self.timers.get()) {
+            Ok(event) => return event,
+            Err(info) => info,
+        };
+        #[cfg(feature = "streams")]
+        let info = match self.tasks.unwrap_item(&self.node, info) {
             Ok(event) => return event,
             Err(info) => info,
         };

@@ -6,6 +6,8 @@
 //! `Task.Supervisor.async_nolink`.
 
 mod request;
+#[cfg(feature = "streams")]
+mod streams;
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -53,6 +55,9 @@ struct TaskSet {
     alive: mpsc::Sender<Infallible>,
     /// Closes when all clones of `alive` are dropped.
     stopped: TasksStopped,
+    /// Neither a drain nor passivation waits for these, because a stream may never end.
+    #[cfg(feature = "streams")]
+    streams: streams::Streams,
 }
 
 struct Running {
@@ -147,6 +152,10 @@ impl Tasks {
 
     /// Cancels a task. Returns `false` if the actor has already seen its result.
     pub(crate) fn cancel(&self, task: TaskRef) -> bool {
+        #[cfg(feature = "streams")]
+        if self.0.get().is_some_and(|set| set.streams.cancel(task)) {
+            return true;
+        }
         let task = self.0.get().and_then(|set| set.running.lock().remove(&task));
         task.map(Running::cancel).is_some()
     }
@@ -158,7 +167,7 @@ impl Tasks {
 
     /// Cancels all tasks. If any is still running, returns a channel that closes when all have stopped.
     pub(crate) fn cancel_all(&mut self) -> Option<TasksStopped> {
-        let TaskSet { running, alive, stopped } = *self.0.take()?;
+        let TaskSet { running, alive, stopped, .. } = *self.0.take()?;
         for task in running.into_inner().into_values() {
             task.cancel();
         }
@@ -182,7 +191,13 @@ impl Tasks {
     fn set(&self) -> &TaskSet {
         self.0.get_or_init(|| {
             let (alive, stopped) = mpsc::channel(1);
-            Box::new(TaskSet { running: Mutex::default(), alive, stopped })
+            Box::new(TaskSet {
+                running: Mutex::default(),
+                alive,
+                stopped,
+                #[cfg(feature = "streams")]
+                streams: streams::Streams::default(),
+            })
         })
     }
 }

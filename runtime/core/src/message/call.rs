@@ -5,6 +5,7 @@
 
 mod forward;
 pub(crate) mod tracking;
+mod wait;
 
 use std::fmt;
 use std::future::{Future, IntoFuture};

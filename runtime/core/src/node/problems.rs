@@ -100,6 +100,11 @@ impl<'a> Problem<'a> {
         Self::new(Topic::Errors, kind, about, why)
     }
 
+    /// Messages or events that a service has lost. `about` is their type, or the node that they came from.
+    pub fn loss(kind: &'static str, about: &'a str, why: &'a dyn fmt::Display) -> Self {
+        Self::new(Topic::Losses, kind, about, why)
+    }
+
     /// A call that has failed for its caller. `about` is the callee's type, and its method if that is known.
     pub fn failed_call(kind: &'static str, about: &'a str, why: &'a dyn fmt::Display) -> Self {
         Self::new(Topic::Calls, kind, about, why)

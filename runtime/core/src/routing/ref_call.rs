@@ -59,6 +59,18 @@ impl<A: Actor, R> RefCall<A, R> {
 }
 
 impl<A: Actor, R: Send + 'static> RefCall<A, R> {
+    /// Sends the call, and blocks the thread until it is answered, like [`Call::wait`](crate::Call::wait).
+    ///
+    /// # Errors
+    /// The same as awaiting the call.
+    ///
+    /// # Panics
+    /// In async code; the call is then not sent.
+    #[track_caller]
+    pub fn wait(self) -> Result<R, RefError> {
+        self.target.router::<A>()?.context.node.platform().runtime().block_on(self.run())
+    }
+
     async fn run(self) -> Result<R, RefError> {
         let router = self.target.router::<A>()?;
         let method = CalledMethod::of::<A>(&self.message);
