@@ -66,6 +66,7 @@ const LAYERS: &[(&str, &[&str])] = &[
         "extensions/postgres",
         &["starlings-discovery", "starlings-jobs", "starlings-runtime-core", "starlings-tables"],
     ),
+    ("extensions/pubsub", &["starlings-core", "starlings-replication", "starlings-runtime-core"]),
     ("extensions/redis", &["starlings-discovery", "starlings-runtime-core", "starlings-tables"]),
     ("extensions/conformance", &["starlings", "starlings-jobs"]),
     ("extensions/testing", &["starlings", "starlings-runtime-core"]),
@@ -86,6 +87,7 @@ const LIBRARIES: &[&str] = &[
     "observer",
     "extensions/jobs/src",
     "extensions/postgres/src",
+    "extensions/pubsub/src",
     "extensions/redis/src",
     "extensions/conformance/src",
     "extensions/testing/src",
@@ -368,7 +370,7 @@ fn product() -> Vec<&'static str> {
 
 /// The folders of the shipped code and of the tests.
 fn with_tests() -> Vec<&'static str> {
-    [LIBRARIES, &["shell", "tests", "extensions/jobs/tests"]].concat()
+    [LIBRARIES, &["shell", "tests", "extensions/jobs/tests", "extensions/pubsub/tests"]].concat()
 }
 
 /// Returns all Rust and Markdown files below these folders of the workspace, by path.

@@ -12,6 +12,7 @@ const SAMPLE_LISTS: &[&str] = &[
     "observer/src/manual.rs",
     "extensions/jobs/src/manual.rs",
     "extensions/postgres/src/manual.rs",
+    "extensions/pubsub/src/manual.rs",
     "extensions/testing/src/manual.rs",
     "tests/tutorial/build.rs",
 ];

@@ -1,0 +1,106 @@
+//! Presence entries, as the program reads them.
+
+use std::fmt;
+use std::marker::PhantomData;
+use std::sync::Arc;
+
+use serde::de::DeserializeOwned;
+use starlings_runtime::{Node, NodeId};
+
+use crate::TopicError;
+pub use crate::proto::presence::EntryId;
+use crate::proto::presence::{Record, Records};
+
+/// An immutable list of presence entries, sorted by key. Clones share their memory.
+pub struct PresenceList<M> {
+    node: Node,
+    records: Records,
+    meta: PhantomData<fn() -> M>,
+}
+
+/// One entry of a [`PresenceList`].
+pub struct PresenceEntry<'a, M> {
+    list: &'a PresenceList<M>,
+    record: &'a Record,
+}
+
+impl<M> PresenceList<M> {
+    pub(super) fn new(node: Node, records: Records) -> Self {
+        Self { node, records, meta: PhantomData }
+    }
+
+    /// Returns the number of entries, which exceeds the number of keys if a key has several.
+    #[must_use]
+    pub fn len(&self) -> usize {
+        self.records.len()
+    }
+
+    /// Whether there are no entries.
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        self.records.is_empty()
+    }
+
+    /// Returns all entries.
+    pub fn iter(&self) -> impl ExactSizeIterator<Item = PresenceEntry<'_, M>> {
+        self.records.iter().map(|record| PresenceEntry { list: self, record })
+    }
+
+    /// Returns the entries with one key.
+    pub fn get(&self, key: &str) -> impl ExactSizeIterator<Item = PresenceEntry<'_, M>> {
+        let start = self.records.partition_point(|record| record.value.key.as_str() < key);
+        let end = self.records.partition_point(|record| record.value.key.as_str() <= key);
+        let records = self.records.get(start..end).unwrap_or_default();
+        records.iter().map(|record| PresenceEntry { list: self, record })
+    }
+}
+
+impl<'a, M> PresenceEntry<'a, M> {
+    /// Returns the identity of the entry, which tells the entries of one key apart.
+    #[must_use]
+    pub const fn id(&self) -> &'a EntryId {
+        &self.record.id
+    }
+
+    /// Returns the key with which the entry is tracked.
+    #[must_use]
+    pub fn key(&self) -> &'a str {
+        self.record.value.key.as_str()
+    }
+
+    /// Returns the node that tracks the entry.
+    #[must_use]
+    pub const fn node(&self) -> &'a NodeId {
+        &self.record.id.node.node
+    }
+
+    /// Decodes the entry's metadata.
+    ///
+    /// # Errors
+    /// `BadValue` if the entry's node uses a type that cannot be read as `M`.
+    pub fn meta(&self) -> Result<M, TopicError>
+    where
+        M: DeserializeOwned,
+    {
+        let meta = &self.record.value.meta;
+        self.list.node.read_kept(&meta.bytes, meta.form).map_err(TopicError::BadValue)
+    }
+}
+
+impl<M> Clone for PresenceList<M> {
+    fn clone(&self) -> Self {
+        Self::new(self.node.clone(), Arc::clone(&self.records))
+    }
+}
+
+impl<M> fmt::Debug for PresenceList<M> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_list().entries(self.iter()).finish()
+    }
+}
+
+impl<M> fmt::Debug for PresenceEntry<'_, M> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("PresenceEntry").field(&self.key()).field(self.node()).finish()
+    }
+}

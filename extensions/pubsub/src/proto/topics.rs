@@ -1,0 +1,268 @@
+//! The machine of the topics service: which nodes get an event, and when subscribers must be told of a gap.
+//!
+//! Each subscribed topic is one fact. Events travel on a [`Link`] for each peer.
+//!
+//! Invariant: once [`State::is_known`] holds for a subscription, each event of a peer either arrives, or is covered by a gap
+//! that is reported before the peer's next event.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use starlings_replication::Holding;
+use starlings_replication::proto::batch::Message;
+use starlings_replication::proto::facts::{Facts, TooManyFacts};
+use starlings_replication::proto::{Input, Machine, Output};
+use starlings_runtime::{AnyPid, NodeId, NodeInstance};
+
+use super::link::{Link, Relation};
+use super::name::Name;
+use super::wire::{ACK, Ack, Encoded, Epochs, ITEMS, Item, Items};
+
+/// What the machine reports to its node.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum Event {
+    Received {
+        topic: Name,
+        event: Encoded,
+    },
+    /// A peer has dropped events for this node.
+    Dropped {
+        topic: Name,
+        count: u64,
+    },
+    /// Events of any topic may be missing, because a session or a count was lost.
+    Lost(NodeId),
+    /// A peer published events before its link to this node existed.
+    JoinedLate(NodeId),
+}
+
+type Outbox = Vec<Output<Event>>;
+
+#[derive(Debug)]
+pub(crate) struct State {
+    facts: Facts<Name, ()>,
+    /// For each subscribed topic, the position of its fact in this node's feed.
+    positions: BTreeMap<Name, u64>,
+    peers: BTreeMap<NodeInstance, Peer>,
+    last_epoch: u64,
+    has_published: bool,
+    is_leaving: bool,
+}
+
+#[derive(Debug)]
+struct Peer {
+    home: AnyPid,
+    link: Link,
+    /// Whether the peer has said that it publishes nothing more.
+    has_closed: bool,
+}
+
+impl State {
+    pub(crate) fn new(me: AnyPid) -> Self {
+        let (positions, peers) = Default::default();
+        let facts = Facts::new(me);
+        Self { facts, positions, peers, last_epoch: 0, has_published: false, is_leaving: false }
+    }
+
+    /// Asks all nodes for the events of a topic, unless this node already does. Returns the position for
+    /// [`State::is_known`].
+    pub(crate) fn subscribe(&mut self, topic: &Name) -> Result<u64, TooManyFacts> {
+        self.facts.put(topic.clone(), Some(()))?;
+        Ok(*self.positions.entry(topic.clone()).or_insert(self.facts.own().position()))
+    }
+
+    pub(crate) fn unsubscribe(&mut self, topic: &Name) {
+        self.positions.remove(topic);
+        // A removal is never refused.
+        let _ = self.facts.put(topic.clone(), None);
+    }
+
+    /// Whether all peers know this node's subscriptions up to a position.
+    pub(crate) fn is_known(&self, position: u64) -> bool {
+        let later = self.facts.own().position() - position;
+        self.peers.values().all(|peer| peer.link.is_open())
+            && self.facts.own().lacking().all(|(_, lacking)| lacking <= later)
+    }
+
+    /// Queues an event for the peers that may want it. Returns the number of peers whose queue was full.
+    pub(crate) fn publish(&mut self, topic: &Name, event: &Encoded) -> u64 {
+        self.has_published = true;
+        let mut dropped = 0;
+        for (instance, peer) in &mut self.peers {
+            // Until a peer's subscriptions have arrived, it gets the events of all topics.
+            let is_wanted = !peer.link.is_open()
+                || self.facts.lacks(instance)
+                || self.facts.keys_of(instance, topic..=topic).next().is_some();
+            dropped += u64::from(is_wanted && !peer.link.queue.offer(topic, event));
+        }
+        dropped
+    }
+
+    /// The number of other nodes that are known to subscribe to each topic.
+    pub(crate) fn remote_subscriptions(&self) -> BTreeMap<Name, usize> {
+        let mut counts = BTreeMap::new();
+        for topic in self.peers.keys().flat_map(|peer| self.facts.keys_of(peer, ..)) {
+            *counts.entry(topic.clone()).or_default() += 1;
+        }
+        counts
+    }
+
+    fn on_up(&mut self, now: Duration, home: AnyPid, outbox: &mut Outbox) {
+        let same_name = self.peers.keys().find(|peer| peer.node == *home.node()).cloned();
+        if let Some(earlier) = same_name {
+            if earlier > *home.instance() {
+                return;
+            }
+            self.on_down(now, &earlier, outbox);
+        }
+        self.last_epoch += 1;
+        self.add_peer(home, self.last_epoch);
+    }
+
+    fn add_peer(&mut self, home: AnyPid, epoch: u64) {
+        let mut link = Link::new(home.instance().clone(), epoch, self.has_published);
+        if self.is_leaving {
+            link.queue.push(Item::Closed);
+        }
+        self.peers.insert(home.instance().clone(), Peer { home, link, has_closed: false });
+    }
+
+    fn on_down(&mut self, now: Duration, instance: &NodeInstance, outbox: &mut Outbox) {
+        self.facts.changes(now, &Input::Down(instance), outbox);
+        if self.peers.remove(instance).is_some_and(|peer| !peer.has_closed) && !self.is_leaving {
+            outbox.push(Output::Event(Event::Lost(instance.node.clone())));
+        }
+    }
+
+    /// Returns the peer if a message belongs to its current link.
+    fn current(
+        &mut self,
+        now: Duration,
+        from: &NodeInstance,
+        epochs: Epochs,
+        outbox: &mut Outbox,
+    ) -> Option<&mut Peer> {
+        let peer = self.peers.get_mut(from)?;
+        if peer.link.relate(epochs) == Relation::Newer {
+            // This end keeps its epoch. Otherwise each end would replace its link in answer to the other, for ever.
+            let (home, epoch) = (peer.home.clone(), peer.link.epoch());
+            self.on_down(now, from, outbox);
+            self.add_peer(home, epoch);
+        }
+        let peer = self.peers.get_mut(from)?;
+        (peer.link.relate(epochs) == Relation::Current).then_some(peer)
+    }
+
+    fn on_items(&mut self, now: Duration, from: &NodeInstance, items: Items, outbox: &mut Outbox) {
+        let peer = self.current(now, from, items.epochs, outbox);
+        let accepted = peer.map(|peer| peer.link.accept(items)).unwrap_or_default();
+        let Some(peer) = self.peers.get_mut(from) else { return };
+        peer.link.owe_ack();
+        for item in accepted {
+            let event = match item {
+                Item::Opened { has_published } => {
+                    // Facts are exchanged only from here on, so that none from an earlier session can pass as complete.
+                    let up = Input::Up { home: peer.home.clone(), version: 1 };
+                    self.facts.changes(now, &up, outbox);
+                    has_published.then(|| Event::JoinedLate(from.node.clone()))
+                }
+                Item::Event { topic, event } => Some(Event::Received { topic, event }),
+                Item::Dropped { topic, count } => Some(Event::Dropped { topic, count }),
+                Item::DroppedUncounted => Some(Event::Lost(from.node.clone())),
+                Item::Closed => {
+                    peer.has_closed = true;
+                    None
+                }
+            };
+            outbox.extend(event.map(Output::Event));
+        }
+    }
+
+    fn on_message(
+        &mut self,
+        now: Duration,
+        from: &NodeInstance,
+        message: Message<'_>,
+        outbox: &mut Outbox,
+    ) {
+        let malformed = || Output::refusal(from, &message, "the message about topics is malformed");
+        match message.number {
+            ITEMS => match message.read::<Items>() {
+                Some((items, _)) => self.on_items(now, from, items, outbox),
+                None => outbox.push(malformed()),
+            },
+            ACK => match message.read::<Ack>() {
+                Some((ack, _)) => {
+                    if let Some(peer) = self.current(now, from, ack.epochs, outbox) {
+                        peer.link.on_ack(now, ack.received);
+                    }
+                }
+                None => outbox.push(malformed()),
+            },
+            _ => {
+                let before = self.facts.home(from).cloned();
+                self.facts.changes(now, &Input::Received { from, message }, outbox);
+                if let Some(before) = before.filter(|it| it.is_gone()) {
+                    // The copy of the peer's subscriptions has started over, and is incomplete as in a new session.
+                    self.on_up(now, before.pid(0), outbox);
+                }
+            }
+        }
+    }
+}
+
+impl Machine for State {
+    type Event = Event;
+
+    fn handle(&mut self, now: Duration, input: Input<'_>, outbox: &mut Outbox) {
+        match input {
+            Input::Up { home, .. } => self.on_up(now, home, outbox),
+            Input::Down(peer) => self.on_down(now, peer, outbox),
+            Input::Received { from, message } => self.on_message(now, from, message, outbox),
+            Input::Refused(instance) => {
+                self.facts.changes(now, &input, outbox);
+                if let Some(peer) = self.peers.get_mut(instance) {
+                    peer.link.on_refused(now);
+                }
+            }
+            Input::Leaving => {
+                self.is_leaving = true;
+                self.peers.values_mut().for_each(|peer| peer.link.queue.push(Item::Closed));
+            }
+            Input::Elapsed => {
+                for (instance, peer) in &mut self.peers {
+                    if let Some(bytes) = peer.link.take_batch(now) {
+                        outbox.push(Output::Send { to: vec![instance.clone()], bytes });
+                    }
+                }
+                self.facts.changes(now, &input, outbox);
+            }
+            Input::Ended(_) => {}
+        }
+    }
+
+    fn deadline(&self) -> Option<Duration> {
+        let links = self.peers.values().filter_map(|peer| peer.link.deadline());
+        links.chain(self.facts.deadline()).min()
+    }
+
+    fn has_left(&self) -> bool {
+        self.peers.values().all(|peer| peer.link.unacked() == 0 || peer.has_closed)
+    }
+
+    fn taken(&self) -> u64 {
+        self.peers.values().map(|peer| peer.link.queue.acked()).sum()
+    }
+
+    fn holding(&self) -> Holding {
+        self.facts.holding()
+    }
+
+    fn needs(&self, instance: &NodeInstance) -> bool {
+        let is_busy = |peer: &Peer| !peer.link.is_open() || peer.link.unacked() > 0;
+        self.facts.needs(instance) || self.peers.get(instance).is_some_and(is_busy)
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,223 @@
+//! Two machines on a network that loses, repeats and delays batches, also beyond the end of a session.
+
+use std::collections::VecDeque;
+
+use bytes::Bytes;
+use starlings_replication::proto::batch::{self, Batch, Need};
+use starlings_runtime::Incarnation;
+use starlings_runtime::service::splitmix64;
+
+use super::*;
+
+fn home(node: &str) -> AnyPid {
+    AnyPid::unbound(NodeInstance { node: node.parse().unwrap(), incarnation: Incarnation(1) }, 0)
+}
+
+fn topic() -> Name {
+    Name::new("t").unwrap()
+}
+
+const PUBLISHER: usize = 0;
+const SUBSCRIBER: usize = 1;
+
+struct Pair {
+    seed: u64,
+    random: u64,
+    now: Duration,
+    homes: [AnyPid; 2],
+    states: [State; 2],
+    /// The batches on their way to each end.
+    batches: [VecDeque<Bytes>; 2],
+    published: u64,
+    /// The position of the subscription.
+    position: Option<u64>,
+    /// Once the subscription is known: the event that must come next, unless a gap comes first.
+    expected: Option<u64>,
+    has_gap: bool,
+    last_received: Option<u64>,
+}
+
+impl Pair {
+    fn new(seed: u64) -> Self {
+        let homes = [home("p@h"), home("s@h")];
+        let states = homes.clone().map(State::new);
+        let (now, batches, position, expected, last_received) = Default::default();
+        let mut pair = Self {
+            seed,
+            random: seed,
+            now,
+            homes,
+            states,
+            batches,
+            published: 0,
+            position,
+            expected,
+            has_gap: false,
+            last_received,
+        };
+        pair.up(PUBLISHER);
+        pair.up(SUBSCRIBER);
+        pair
+    }
+
+    fn draw(&mut self, below: u64) -> u64 {
+        splitmix64(&mut self.random) % below
+    }
+
+    fn handle(&mut self, end: usize, input: Input<'_>) {
+        let mut outbox = Vec::new();
+        self.states[end].handle(self.now, input, &mut outbox);
+        for output in outbox {
+            match output {
+                Output::Send { bytes, .. } => self.batches[1 - end].push_back(bytes),
+                Output::Event(event) if end == SUBSCRIBER => self.check(event),
+                Output::Event(_) => {}
+                Output::Refuse { why, .. } => panic!("seed {}: {why}", self.seed),
+            }
+        }
+        let is_known = self.position.is_some_and(|it| self.states[SUBSCRIBER].is_known(it));
+        if is_known && self.expected.is_none() {
+            (self.expected, self.has_gap) = (Some(self.published), false);
+        }
+    }
+
+    fn check(&mut self, event: Event) {
+        let Event::Received { event, .. } = event else {
+            self.has_gap = true;
+            return;
+        };
+        let (number, seed) = (event.form.into(), self.seed);
+        assert!(self.last_received < Some(number), "seed {seed}: {number} is repeated or late");
+        self.last_received = Some(number);
+        if let Some(expected) = self.expected.filter(|expected| number >= *expected) {
+            assert!(number == expected || self.has_gap, "seed {seed}: {expected} is missing");
+            (self.expected, self.has_gap) = (Some(number + 1), false);
+        }
+    }
+
+    fn up(&mut self, end: usize) {
+        self.handle(end, Input::Up { home: self.homes[1 - end].clone(), version: 1 });
+    }
+
+    fn receive(&mut self, end: usize, bytes: &[u8]) {
+        let from = self.homes[1 - end].instance().clone();
+        for message in batch::read(bytes).unwrap() {
+            self.handle(end, Input::Received { from: &from, message });
+        }
+    }
+
+    fn publish(&mut self) {
+        // The form carries the number of the event.
+        let event = Encoded { form: self.published.try_into().unwrap(), bytes: Bytes::new() };
+        self.states[PUBLISHER].publish(&topic(), &event);
+        self.published += 1;
+    }
+
+    fn toggle_subscription(&mut self) {
+        self.expected = None;
+        match self.position.take() {
+            Some(_) => self.states[SUBSCRIBER].unsubscribe(&topic()),
+            None => self.position = self.states[SUBSCRIBER].subscribe(&topic()).ok(),
+        }
+    }
+
+    fn step(&mut self) {
+        let end = usize::from(self.draw(2) == 0);
+        let peer = self.homes[1 - end].instance().clone();
+        match self.draw(200) {
+            0..40 => self.publish(),
+            40..110 => {
+                self.batches[end].pop_front().into_iter().for_each(|it| self.receive(end, &it))
+            }
+            110..115 => {
+                self.batches[end].front().cloned().into_iter().for_each(|it| self.receive(end, &it))
+            }
+            115..121 => drop(self.batches[end].pop_front()),
+            121..124 => self.handle(end, Input::Refused(&peer)),
+            124..127 => self.toggle_subscription(),
+            127 => self.handle(end, Input::Down(&peer)),
+            128 => self.up(end),
+            129..140 if self.states[end].peers.is_empty() => self.up(end),
+            _ => {
+                let elapsed = Duration::from_millis(self.draw(300));
+                self.now += elapsed;
+                self.handle(end, Input::Elapsed);
+            }
+        }
+    }
+
+    /// Runs without faults until neither machine has anything to do.
+    fn settle(&mut self) {
+        for _ in 0..1000 {
+            for end in [PUBLISHER, SUBSCRIBER] {
+                if self.states[end].peers.is_empty() {
+                    self.up(end);
+                }
+                while let Some(bytes) = self.batches[end].pop_front() {
+                    self.receive(end, &bytes);
+                }
+                self.handle(end, Input::Elapsed);
+            }
+            if self.batches.iter().all(VecDeque::is_empty) {
+                let Some(due) = self.states.iter().filter_map(State::deadline).min() else {
+                    return;
+                };
+                self.now = self.now.max(due);
+            }
+        }
+        panic!("seed {}: the machines never come to rest", self.seed);
+    }
+}
+
+// promise: topic.order
+// promise: topic.gap
+#[test]
+fn no_event_is_repeated_reordered_or_lost_without_a_gap() {
+    for seed in 0..1000 {
+        let mut pair = Pair::new(seed);
+        (0..400).for_each(|_| pair.step());
+        if pair.position.is_none() {
+            pair.toggle_subscription();
+        }
+        pair.settle();
+        assert!(pair.expected == Some(pair.published) || pair.has_gap, "seed {seed}: silent loss");
+        pair.publish();
+        pair.settle();
+        assert_eq!(pair.last_received, Some(pair.published - 1), "seed {seed}");
+    }
+}
+
+#[test]
+fn a_node_without_subscribers_is_sent_no_events() {
+    let mut pair = Pair::new(0);
+    pair.settle();
+    pair.publish();
+    assert_eq!(pair.states[PUBLISHER].deadline(), None);
+}
+
+#[test]
+fn malformed_messages_are_refused_and_impossible_numbers_are_ignored() {
+    let mut pair = Pair::new(0);
+    pair.toggle_subscription();
+    pair.settle();
+    let from = pair.homes[SUBSCRIBER].instance().clone();
+    for number in [ITEMS, ACK, 99] {
+        let mut outbox = Vec::new();
+        let message = Message { number, is_required: true, body: b"\xff" };
+        pair.states[PUBLISHER].handle(
+            pair.now,
+            Input::Received { from: &from, message },
+            &mut outbox,
+        );
+        assert!(matches!(outbox[..], [Output::Refuse { .. }]));
+    }
+    pair.publish();
+    let epochs = Epochs { sender: 1, receiver: 1 };
+    for received in [0, u64::MAX] {
+        pair.receive(PUBLISHER, &Batch::of(ACK, Need::Required, &Ack { epochs, received }));
+    }
+    let items = Items { epochs, after: u64::MAX, items: vec![Item::DroppedUncounted] };
+    pair.receive(SUBSCRIBER, &Batch::of(ITEMS, Need::Required, &items));
+    pair.settle();
+    assert_eq!((pair.last_received, pair.has_gap), (Some(0), false));
+}

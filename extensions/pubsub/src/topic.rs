@@ -1,0 +1,162 @@
+//! The handle of a topic, and the effects of the topics service.
+
+pub(crate) mod subscription;
+
+use std::fmt;
+use std::marker::PhantomData;
+use std::sync::{Arc, OnceLock};
+
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use starlings_replication::{Driver, Effects, home};
+use starlings_runtime::Node;
+use starlings_runtime::service::{Problem, encode_kept};
+
+use crate::hub::{Hub, Kind, RemoteEvent, RingKey, Value};
+use crate::proto::gap::Gap;
+use crate::proto::name::Name;
+use crate::proto::topics::{Event, State};
+use crate::proto::wire::Encoded;
+use crate::types::{Claim, Types};
+use crate::{Subscription, TopicError, starting};
+
+/// The maximum size of an encoded event, in bytes. A larger one would delay the events of all topics behind it for too long.
+pub const EVENT_BYTES_MAX: usize = 1 << 20;
+
+/// Publishes events of type `T` to the subscribers on all nodes, and creates subscriptions.
+///
+/// Get one with [`PubSub::topic`](crate::PubSub::topic). Clones are cheap, and refer to the same topic.
+#[doc(alias("broadcast", "channel"))]
+pub struct Topic<T> {
+    driver: Arc<Driver<State, Delivery>>,
+    claim: Arc<Claim>,
+    events: PhantomData<fn(T) -> T>,
+}
+
+/// Passes what the machine has received to the local subscribers.
+#[derive(Debug)]
+pub(crate) struct Delivery {
+    hub: Arc<Hub>,
+    types: Arc<Types>,
+}
+
+impl<T: Serialize + DeserializeOwned + Send + Sync + 'static> Topic<T> {
+    pub(crate) fn open(node: &Node, name: &str) -> Result<Self, TopicError> {
+        let name = Name::new(name)?;
+        let driver = starting::driver_of(node, "topics", || {
+            (State::new(home(node)), Delivery { hub: Hub::of(node), types: Arc::default() })
+        });
+        let claim = Arc::new(driver.effects().types.claim::<T>(name)?);
+        Ok(Self { driver, claim, events: PhantomData })
+    }
+
+    /// Sends an event to all subscribers, without waiting for any. It succeeds even if there are none.
+    ///
+    /// Delivery is at most once. The events of one publisher arrive in order, and a subscriber that misses some gets
+    /// [`TopicEvent::Missed`](crate::TopicEvent::Missed) in their place.
+    ///
+    /// # Errors
+    /// `TooLarge`, `BadValue` or `Closed`; no subscriber gets the event.
+    pub fn publish(&self, event: T) -> Result<(), TopicError> {
+        let encoded = encode(&event, EVENT_BYTES_MAX)?;
+        let event = Arc::new(event);
+        let hub = self.hub();
+        let published = self.driver.command(|state, _, _| {
+            // A clone, so that the event is not dropped under the lock if there are no local subscribers.
+            let value = Value::Local(Arc::clone(&event) as _);
+            hub.push(&self.key(), Ok(value), encoded.bytes.len());
+            state.publish(&self.claim.topic, &encoded)
+        });
+        hub.drop_spent();
+        let dropped = published.map_err(|_| TopicError::Closed)?;
+        let description = "the events did not fit into the queue for another node";
+        self.report_loss("TopicOverloaded", description, dropped, "");
+        Ok(())
+    }
+
+    /// Subscribes to the events that are published from now on. Dropping the subscription unsubscribes.
+    ///
+    /// The subscription takes effect on this node at once, and on others a moment later; see [`Subscription::ready`].
+    ///
+    /// # Errors
+    /// `Full` or `Closed`.
+    pub fn subscribe(&self) -> Result<Subscription<T>, TopicError> {
+        Subscription::new(self.clone())
+    }
+}
+
+impl<T> Topic<T> {
+    /// Returns the name of the topic.
+    #[must_use]
+    pub fn name(&self) -> &str {
+        self.claim.topic.as_str()
+    }
+
+    fn hub(&self) -> &Hub {
+        &self.driver.effects().hub
+    }
+
+    fn key(&self) -> RingKey {
+        RingKey { kind: Kind::Events, topic: self.claim.topic.clone() }
+    }
+
+    /// Counts lost events by their type, because a program can have millions of topics.
+    fn report_loss(&self, kind: &'static str, description: &'static str, count: u64, cause: &str) {
+        if count > 0 {
+            let separator = if cause.is_empty() { "" } else { ": " };
+            let why = format_args!("topic {}{separator}{cause}", self.name());
+            let problem = Problem::loss(kind, self.claim.type_name, &why);
+            self.driver.node().report_problem(problem.described(description).times(count));
+        }
+    }
+}
+
+impl<T> Clone for Topic<T> {
+    fn clone(&self) -> Self {
+        let (driver, claim) = (Arc::clone(&self.driver), Arc::clone(&self.claim));
+        Self { driver, claim, events: PhantomData }
+    }
+}
+
+impl<T> fmt::Debug for Topic<T> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("Topic").field(&self.name()).finish()
+    }
+}
+
+/// Encodes an event or presence metadata.
+pub(crate) fn encode(value: &impl Serialize, bytes_max: usize) -> Result<Encoded, TopicError> {
+    let (bytes, form) = encode_kept(value).map_err(TopicError::BadValue)?;
+    if bytes.len() > bytes_max {
+        return Err(TopicError::TooLarge { bytes: bytes.len(), bytes_max });
+    }
+    // Without spare capacity, which the limits of queues would not count.
+    Ok(Encoded { form, bytes: bytes.into_boxed_slice().into() })
+}
+
+impl Effects<State> for Delivery {
+    fn on_event(&self, node: &Node, _: &mut State, event: Event) {
+        let key = |topic| RingKey { kind: Kind::Events, topic };
+        match event {
+            Event::Received { topic, event } => {
+                let bytes = event.bytes.len();
+                let event = RemoteEvent { encoded: event, decoded: OnceLock::new() };
+                self.hub.push(&key(topic), Ok(Value::Remote(Arc::new(event))), bytes);
+            }
+            Event::Dropped { topic, count } => {
+                self.hub.push(&key(topic), Err(Gap::Overloaded(count)), 0);
+            }
+            Event::Lost(peer) => {
+                if self.hub.push_to_all_topics(&Gap::Node(peer.clone())) {
+                    let description = "subscribers may have missed events from another node";
+                    let problem = Problem::loss("TopicGap", peer.as_str(), &"");
+                    node.report_problem(problem.described(description));
+                }
+            }
+            // Either the loss of the earlier session was counted, or the two nodes have only just met.
+            Event::JoinedLate(peer) => {
+                self.hub.push_to_all_topics(&Gap::Node(peer));
+            }
+        }
+    }
+}

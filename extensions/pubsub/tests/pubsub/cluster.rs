@@ -1,0 +1,146 @@
+//! Topics across simulated nodes, one fault at a time.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use starlings::until;
+use starlings_pubsub::prelude::*;
+use starlings_testing::World;
+use tokio::time::sleep;
+
+use crate::common::{DEADLINE, counted, lost, next, plain, published, rest, rows};
+
+/// Source: akka/akka-core#31035, where events are lost just after subscribing.
+// promise: topic.ready
+#[test]
+fn an_event_right_after_ready_arrives_even_from_a_node_that_never_used_topics() {
+    World::seeds(5).run(async |world| {
+        let [a, b, _without_topics] = world.start(["a", "b", "c"], plain).await?;
+        world.delay(&a, &b, Duration::from_millis(20)..=Duration::from_millis(80));
+        for name in ["first", "second", "third"] {
+            let mut events = a.topic::<u8>(name)?.subscribe()?;
+            events.ready().await;
+            b.topic::<u8>(name)?.publish(1)?;
+            assert_eq!(rest(&mut events).await, [published(1)]);
+        }
+        Ok(())
+    });
+}
+
+#[test]
+fn subscribers_of_one_node_share_one_fact_and_one_decoded_event() {
+    World::seeds(1).run(async |world| {
+        let [a, b] = world.start(["a", "b"], plain).await?;
+        let (topic, remote) = (a.topic::<u8>("t")?, b.topic::<u8>("t")?);
+        remote.publish(0)?;
+        sleep(Duration::from_secs(1)).await;
+        let [mut one, mut other] = [topic.subscribe()?, topic.subscribe()?];
+        one.ready().await;
+        assert_eq!(rows(&b, "topics").await, ["t 0 1 0 0"]);
+        remote.publish(1)?;
+        let events = [next(&mut one).await, next(&mut other).await];
+        let [TopicEvent::Published(first), TopicEvent::Published(second)] = &events else {
+            panic!("{events:?}")
+        };
+        assert!(Arc::ptr_eq(first, second));
+        drop([one, other]);
+        until(DEADLINE, async || rows(&b, "topics").await.is_empty()).await?;
+        Ok(())
+    });
+}
+
+#[test]
+fn an_event_of_another_type_is_a_gap() {
+    World::seeds(1).run(async |world| {
+        let [a, b] = world.start(["a", "b"], plain).await?;
+        let mut events = a.topic::<u8>("t")?.subscribe()?;
+        events.ready().await;
+        b.topic("t")?.publish("text".to_owned())?;
+        b.topic::<u8>("t")?.publish(1)?;
+        assert_eq!(rest(&mut events).await, [TopicEvent::Missed(Gap::BadEvent), published(1)]);
+        assert_eq!(counted(&a, "TopicBadEvent"), 1);
+        Ok(())
+    });
+}
+
+// promise: topic.gap
+#[test]
+fn a_partition_is_a_gap_when_it_begins_and_when_it_heals() {
+    World::seeds(3).run(async |world| {
+        let [a, b] = world.start(["a", "b"], plain).await?;
+        let (mut events, topic) = (a.topic::<u8>("t")?.subscribe()?, b.topic::<u8>("t")?);
+        events.ready().await;
+        world.partition(&[&a], &[&b]);
+        topic.publish(1)?;
+        assert_eq!(next(&mut events).await, lost(&b));
+        until(DEADLINE, async || b.nodes().is_empty()).await?;
+        topic.publish(2)?;
+        world.heal();
+        assert_eq!(next(&mut events).await, lost(&b));
+        topic.publish(3)?;
+        assert_eq!(rest(&mut events).await, [published(3)]);
+        assert_eq!(counted(&a, "TopicGap"), 1);
+        Ok(())
+    });
+}
+
+#[test]
+fn a_full_queue_is_a_gap_with_the_exact_count() {
+    World::seeds(1).allow_nondeterminism().run(async |world| {
+        let [a, b] = world.start(["a", "b"], plain).await?;
+        let (mut events, topic) = (a.topic::<Bytes>("t")?.subscribe()?, b.topic::<Bytes>("t")?);
+        events.ready().await;
+        (0..20).try_for_each(|_| topic.publish(vec![0; 1_000_000].into()))?;
+        let events = rest(&mut events).await;
+        assert_eq!(events.len(), 16);
+        assert!(events[15] == TopicEvent::Missed(Gap::Overloaded(5)));
+        assert_eq!(counted(&b, "TopicOverloaded"), 5);
+        Ok(())
+    });
+}
+
+#[test]
+fn a_crash_of_either_server_loses_nothing() {
+    World::seeds(5).run(async |world| {
+        let nodes = world.start(["a", "b"], plain).await?;
+        let (mut events, topic) = (nodes[0].topic::<u8>("t")?.subscribe()?, nodes[1].topic("t")?);
+        events.ready().await;
+        for (node, number) in nodes.iter().zip(0_u8..) {
+            topic.publish(number)?;
+            sleep(Duration::from_millis(world.random(0..3))).await;
+            node.kill(&node.whereis("starlings.topics").unwrap());
+            assert_eq!(rest(&mut events).await, [published(number)]);
+        }
+        Ok(())
+    });
+}
+
+// promise: topic.shutdown
+#[test]
+fn a_node_that_publishes_and_shuts_down_at_once_leaves_no_gap() {
+    World::seeds(5).run(async |world| {
+        let [a, b] = world.start(["a", "b"], plain).await?;
+        let mut events = a.topic::<u32>("t")?.subscribe()?;
+        events.ready().await;
+        let topic = b.topic::<u32>("t")?;
+        (0..500).try_for_each(|number| topic.publish(number))?;
+        b.shutdown().await;
+        assert_eq!(rest(&mut events).await, (0..500).map(published).collect::<Vec<_>>());
+        assert_eq!(counted(&a, "TopicGap"), 0);
+        Ok(())
+    });
+}
+
+#[test]
+fn a_new_subscriber_is_not_told_of_what_was_published_before_it_was_ready() {
+    World::seeds(3).run(async |world| {
+        let [a, b] = world.start(["a", "b"], plain).await?;
+        b.topic::<u8>("t")?.publish(0)?;
+        let mut events = a.topic::<u8>("t")?.subscribe()?;
+        events.ready().await;
+        b.topic::<u8>("t")?.publish(1)?;
+        assert_eq!(rest(&mut events).await, [published(1)]);
+        Ok(())
+    });
+}

@@ -1,0 +1,11 @@
+//! Topics and presence on whole nodes, and the runtime's support for them.
+
+#![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test fails by panicking")]
+
+mod actors;
+mod cluster;
+mod common;
+mod faults;
+mod local;
+mod presence;
+mod threads;
