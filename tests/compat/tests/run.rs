@@ -55,6 +55,7 @@ programs! {
     timers
     #[cfg(feature = "tls")]
     tls
+    topics
     voters
 }
 

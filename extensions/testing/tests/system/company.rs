@@ -9,7 +9,7 @@ use starlings_testing::World;
 
 use crate::history::History;
 use crate::plan::Plan;
-use crate::{Fallible, accounts, bank, cached, jobs, losses, services};
+use crate::{Fallible, accounts, bank, cached, jobs, losses, services, topics};
 
 #[derive(Debug, Clone)]
 pub(crate) struct Company {
@@ -48,6 +48,7 @@ impl Company {
         let node = builder.tables(tables).spawnable::<services::Worker>().start().await?;
         node.ready().await;
         cached::open(&node).await?;
+        topics::start(&node, &self.history)?;
         if self.plan.starts_in_background {
             let (company, own) = (self.clone(), node.clone());
             node.task(async move {

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use parking_lot::{Mutex, MutexGuard};
 use starlings::{Node, NodeInstance};
 
-use crate::{Fallible, accounts, cached, counters, jobs, locks, losses};
+use crate::{Fallible, accounts, cached, counters, jobs, locks, losses, topics};
 
 /// Requests are numbered from 0.
 pub(crate) type RequestId = usize;
@@ -33,6 +33,7 @@ pub(crate) enum Action {
     Work,
     Job,
     Burst,
+    Publish,
     Remind(u32),
 }
 
@@ -52,6 +53,7 @@ pub(crate) struct Records {
     pub(crate) losses: losses::Records,
     pub(crate) counters: counters::Records,
     pub(crate) cached: cached::Records,
+    pub(crate) topics: topics::Records,
     /// Whether a fault may have cost a node or a session.
     pub(crate) has_losses: bool,
     /// The terms that leaders have begun.

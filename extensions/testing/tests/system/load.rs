@@ -10,7 +10,7 @@ use crate::accounts::{self, Book};
 use crate::company::Company;
 use crate::counters::Counter;
 use crate::history::Action;
-use crate::{bank, cached, counters, jobs, locks, losses, services};
+use crate::{bank, cached, counters, jobs, locks, losses, services, topics};
 
 /// Sends requests to random running nodes, without waiting for the answers, until it is aborted.
 pub(crate) async fn generate(world: World, company: Company) {
@@ -37,7 +37,7 @@ pub(crate) async fn generate(world: World, company: Company) {
 fn draw(world: &World, keys: u32) -> Action {
     let book =
         if world.random(0..5) == 0 { Book::Ledger } else { Book::Account(world.random(0..keys)) };
-    match world.random(0..120) {
+    match world.random(0..135) {
         0..40 => Action::Deposit(book),
         40..55 => Action::Read(book),
         55..60 => Action::Count(Counter::Added),
@@ -52,6 +52,7 @@ fn draw(world: &World, keys: u32) -> Action {
         95..100 => Action::Work,
         100..108 => Action::Job,
         108..113 => Action::Burst,
+        113..128 => Action::Publish,
         _ => Action::Remind(world.random(0..keys)),
     }
 }
@@ -73,6 +74,7 @@ fn send(node: &Node, company: &Company, action: Action) {
             Action::Job => jobs::add(&client, id).await,
             Action::Remind(key) => jobs::remind(&client, id, key).await,
             Action::Burst => losses::send(&client, history, id).await,
+            Action::Publish => topics::publish(&client, history),
             Action::Work => services::work(&client).await,
         };
         history.records().requests[id].answer = answer;

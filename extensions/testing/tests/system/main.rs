@@ -19,6 +19,7 @@ mod locks;
 mod losses;
 mod plan;
 mod services;
+mod topics;
 
 use std::cell::Cell;
 use std::error::Error;
@@ -113,5 +114,6 @@ async fn check(nodes: &[Node], company: &Company) -> Fallible<()> {
     jobs::check(nodes, company).await?;
     locks::check(nodes, history).await?;
     cached::check(nodes, history).await?;
+    topics::check(nodes, history).await?;
     services::check(nodes).await
 }
