@@ -33,7 +33,7 @@ async fn main() -> Fallible {
     }
     match WORKLOADS.into_iter().find(|name| has(name)) {
         Some("fanout") => {
-            tokio::spawn(async move { fanout(size).await.map_err(|it| it.to_string()) }).await??
+            tokio::spawn(async move { fanout(size).await.map_err(|it| it.to_string()) }).await??;
         }
         Some("topics") => topics(size).await?,
         Some("throughput") => throughput(20 * size, &arguments).await?,

@@ -170,7 +170,7 @@ impl State {
                 match (before, entries.and_then(|it| it.by_id.get(&id)).cloned()) {
                     (None, Some(after)) => joined.push(after),
                     (Some(before), Some(after)) if before.value != after.value => {
-                        updated.push(after)
+                        updated.push(after);
                     }
                     (Some(before), None) => left.push(before),
                     (Some(_), Some(_)) | (None, None) => {}

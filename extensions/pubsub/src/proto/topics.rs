@@ -68,7 +68,7 @@ impl State {
     /// [`State::is_known`].
     pub(crate) fn subscribe(&mut self, topic: &Name) -> Result<u64, TooManyFacts> {
         self.facts.put(topic.clone(), Some(()))?;
-        Ok(*self.positions.entry(topic.clone()).or_insert(self.facts.own().position()))
+        Ok(*self.positions.entry(topic.clone()).or_insert_with(|| self.facts.own().position()))
     }
 
     pub(crate) fn unsubscribe(&mut self, topic: &Name) {

@@ -115,9 +115,9 @@ fn nodes_that_have_left_or_crashed_leave_nothing_behind() {
             let _entry = b.presence::<u64>("room")?.track("ada", &round)?;
             until(DEADLINE, async || View::of(&room.list()).0.into_values().eq([round])).await?;
             if round % 2 == 0 {
-                world.kill(&b)
+                world.kill(&b);
             } else {
-                b.shutdown().await
+                b.shutdown().await;
             }
             b = world.restart(&b).await?;
         }

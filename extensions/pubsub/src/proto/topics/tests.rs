@@ -4,6 +4,7 @@ use std::collections::VecDeque;
 
 use bytes::Bytes;
 use starlings_replication::proto::batch::{self, Batch, Need};
+use starlings_replication::proto::feed::{CHANGES, Span};
 use starlings_runtime::Incarnation;
 use starlings_runtime::service::splitmix64;
 
@@ -86,7 +87,7 @@ impl Pair {
             self.has_gap = true;
             return;
         };
-        let (number, seed) = (event.form.into(), self.seed);
+        let (number, seed) = (event.form, self.seed);
         assert!(self.last_received < Some(number), "seed {seed}: {number} is repeated or late");
         self.last_received = Some(number);
         if let Some(expected) = self.expected.filter(|expected| number >= *expected) {
@@ -108,7 +109,7 @@ impl Pair {
 
     fn publish(&mut self) {
         // The form carries the number of the event.
-        let event = Encoded { form: self.published.try_into().unwrap(), bytes: Bytes::new() };
+        let event = Encoded { form: self.published, bytes: Bytes::new() };
         self.states[PUBLISHER].publish(&topic(), &event);
         self.published += 1;
     }
@@ -127,10 +128,14 @@ impl Pair {
         match self.draw(200) {
             0..40 => self.publish(),
             40..110 => {
-                self.batches[end].pop_front().into_iter().for_each(|it| self.receive(end, &it))
+                self.batches[end].pop_front().into_iter().for_each(|it| self.receive(end, &it));
             }
             110..115 => {
-                self.batches[end].front().cloned().into_iter().for_each(|it| self.receive(end, &it))
+                self.batches[end]
+                    .front()
+                    .cloned()
+                    .into_iter()
+                    .for_each(|it| self.receive(end, &it));
             }
             115..121 => drop(self.batches[end].pop_front()),
             121..124 => self.handle(end, Input::Refused(&peer)),
@@ -220,4 +225,51 @@ fn malformed_messages_are_refused_and_impossible_numbers_are_ignored() {
     pair.receive(SUBSCRIBER, &Batch::of(ITEMS, Need::Required, &items));
     pair.settle();
     assert_eq!((pair.last_received, pair.has_gap), (Some(0), false));
+}
+
+#[test]
+fn a_subscription_is_not_known_while_a_link_is_opening() {
+    let mut pair = Pair::new(0);
+    pair.toggle_subscription();
+    assert!(!pair.states[SUBSCRIBER].is_known(pair.position.unwrap()));
+}
+
+/// A batch of the subscriber's facts that has none.
+fn no_facts(span: Span) -> Bytes {
+    let (mut body, mut batch) = (Vec::new(), Batch::default());
+    batch::put_bytes(&mut body, &batch::encode(&span));
+    batch.push(CHANGES, Need::Required, &body);
+    batch.into_bytes()
+}
+
+/// Sequence: the empty list of subscriptions from an earlier session arrives late, and the current list is delayed.
+#[test]
+fn facts_from_an_earlier_session_do_not_hide_a_subscription() {
+    let mut pair = Pair::new(0);
+    pair.toggle_subscription();
+    pair.receive(PUBLISHER, &no_facts(Span { from: 0, to: 0, last: 0, floor: 0 }));
+    for end in [PUBLISHER, SUBSCRIBER].repeat(3) {
+        while let Some(bytes) = pair.batches[end].pop_front() {
+            if batch::read(&bytes).unwrap()[0].number == ACK {
+                pair.receive(end, &bytes);
+            }
+        }
+        pair.handle(end, Input::Elapsed);
+    }
+    assert!(pair.states[PUBLISHER].peers.values().all(|peer| peer.link.is_open()));
+    pair.publish();
+    pair.settle();
+    assert_eq!(pair.last_received, Some(0));
+}
+
+/// Sequence: the subscriber has forgotten removals that the publisher lacks, so the publisher's copy starts from nothing.
+#[test]
+fn a_copy_that_starts_over_loses_no_event_silently() {
+    let mut pair = Pair::new(0);
+    pair.toggle_subscription();
+    pair.settle();
+    pair.receive(PUBLISHER, &no_facts(Span { from: 0, to: 5, last: 9, floor: 7 }));
+    pair.publish();
+    pair.settle();
+    assert_eq!(pair.last_received, Some(0));
 }
