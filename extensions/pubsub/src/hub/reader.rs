@@ -9,6 +9,10 @@ use tokio::task::coop::poll_proceed;
 use super::{Channel, Hub, RingKey, Value, Waiter};
 use crate::proto::ring::{Cursor, Item};
 
+/// How many items are read for one unit of tokio's cooperative budget. A task has 128 units, so a reader can empty a full ring
+/// before it must yield. Otherwise the server would add more in each turn than the reader takes.
+const ITEMS_PER_BUDGET_UNIT: u64 = 16;
+
 /// A reader. Its owner must pass it to [`Hub::leave`].
 #[derive(Debug)]
 pub(crate) struct Reader {
@@ -95,7 +99,9 @@ impl Hub {
             channel.waiting.insert(waiter, context.waker().clone());
             return Poll::Pending;
         }
-        budget.made_progress();
+        if item.is_none() || reader.cursor.index.is_multiple_of(ITEMS_PER_BUDGET_UNIT) {
+            budget.made_progress();
+        }
         Poll::Ready(item)
     }
 }

@@ -16,6 +16,10 @@ use starlings_runtime::NodeInstance;
 use super::queue::Queue;
 use super::wire::{ACK, Ack, Epochs, ITEMS, Item, Items};
 
+/// The least that an item counts towards the window, so that fewer items are in flight than a ring holds. The peer's server
+/// may handle all of them before a subscriber gets to run.
+const ITEM_WEIGHT_BYTES: usize = 448;
+
 #[derive(Debug)]
 pub(crate) struct Link {
     peer: NodeInstance,
@@ -125,8 +129,9 @@ impl Link {
             let after = sent.unwrap_or(0).max(self.queue.acked());
             let items = self.queue.batch(after);
             let last = after + items.len() as u64;
+            let weight = items.len() * ITEM_WEIGHT_BYTES;
             let body = encode(&Items { epochs, after, items });
-            self.window.note_sent(now, &readers, last, body.len());
+            self.window.note_sent(now, &readers, last, body.len().max(weight));
             batch.push(ITEMS, Need::Required, &body);
         }
         Some(batch.into_bytes())

@@ -144,3 +144,15 @@ fn a_new_subscriber_is_not_told_of_what_was_published_before_it_was_ready() {
         Ok(())
     });
 }
+
+#[test]
+fn a_burst_from_another_node_does_not_overrun_a_subscriber_that_keeps_reading() {
+    World::seeds(2).run(async |world| {
+        let [a, b] = world.start(["a", "b"], plain).await?;
+        let (mut events, topic) = (a.topic::<u32>("t")?.subscribe()?, b.topic::<u32>("t")?);
+        events.ready().await;
+        (0..5000).try_for_each(|number| topic.publish(number))?;
+        assert!(rest(&mut events).await.into_iter().eq((0..5000).map(published)));
+        Ok(())
+    });
+}
