@@ -372,7 +372,7 @@ impl Groups {
         let members = self.snapshot(group);
         let report = |to, error: &CastError| {
             let why = format_args!("group {group}: {error}");
-            let problem = Problem::lost_message("BroadcastMissed", A::NAME, &why)
+            let problem = Problem::loss("BroadcastMissed", A::NAME, &why)
                 .described("a broadcast could not be sent to the node of these members");
             self.0.node().report_problem(problem.times(members.on(to).len() as u64));
         };

@@ -158,9 +158,12 @@ fn type_row(node: &Node, name: &str, sums: &Sums) -> Vec<Cell> {
         sums.bytes.into(),
         sums.dropped.into(),
     ];
-    let describe = |seen: Seen<'_>| [seen.pid().clone().into(), seen.key().into(), seen.method().into()];
+    let describe = |seen: Seen<'_>| {
+        let name = seen.info().and_then(|info| info.names.into_iter().next());
+        [seen.pid().clone().into(), seen.key().into(), name.into(), seen.method().into()]
+    };
     let slowest = sums.slowest.and_then(|(_, serial)| node.visit_actor(serial, describe));
-    row.extend(slowest.unwrap_or([const { Cell::Empty }; 3]));
+    row.extend(slowest.unwrap_or([const { Cell::Empty }; 4]));
     if let Some((rate, serial)) = sums.busiest
         && let Some(key) = node.visit_actor(serial, |seen| seen.key()).flatten()
     {

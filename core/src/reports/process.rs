@@ -15,6 +15,9 @@ use crate::node_ext::listen_address;
 /// How long the report waits for the program's threads. If they take longer, the next report shows by how much.
 const LAG_WAIT_MAX: Duration = Duration::from_millis(100);
 
+/// For how long such a delay is still reported after it has ended. The page polls every 2 s.
+const LONG_LAG_SHOWN_FOR: Duration = Duration::from_secs(5);
+
 /// The unit of the times in `/proc`, on every platform that Linux supports.
 const TICK: Duration = Duration::from_millis(10);
 
@@ -44,9 +47,16 @@ pub(super) const NODE: &[&str] = &[
     "memory_limit",
 ];
 
-/// The last probe task that was spawned on the program's threads: when it was spawned and, once it has run, its delay.
+/// Holds the last probe task that was spawned on the program's threads.
 #[derive(Default)]
-struct Probe(Mutex<Option<(Instant, watch::Receiver<Option<Duration>>)>>);
+struct Probe(Mutex<Option<ProbeTask>>);
+
+#[derive(Clone)]
+struct ProbeTask {
+    spawned_at: Instant,
+    /// Its delay, once it has run.
+    delay: watch::Receiver<Option<Duration>>,
+}
 
 pub(super) fn add(reports: &Reports) {
     let probe = Arc::new(Probe::default());
@@ -83,19 +93,29 @@ fn row(node: &Node, lag: Duration) -> Vec<Cell> {
 impl Probe {
     /// Measures how long a new task waits for one of the program's threads. At most one probe task is pending.
     async fn lag(&self, node: &Node) -> Duration {
-        let (since, mut waited) = {
+        let (ended, ProbeTask { spawned_at, mut delay }) = {
             let mut last = self.0.lock();
-            last.take_if(|(_, waited)| waited.has_changed().is_err());
-            let begin = || {
-                let since = Instant::now();
-                let (done, waited) = watch::channel(None);
-                node.run(async move { done.send_replace(Some(since.elapsed())) });
-                (since, waited)
-            };
-            last.get_or_insert_with(begin).clone()
+            let ended = last.take_if(|task| task.delay.has_changed().is_err());
+            (ended, last.get_or_insert_with(|| ProbeTask::spawn(node)).clone())
         };
-        let waited = timeout(LAG_WAIT_MAX, waited.wait_for(Option::is_some)).await;
-        waited.ok().and_then(|it| *it.ok()?).unwrap_or_else(|| since.elapsed())
+        let waited = timeout(LAG_WAIT_MAX, delay.wait_for(Option::is_some)).await;
+        let lag = waited.ok().and_then(|it| *it.ok()?).unwrap_or_else(|| spawned_at.elapsed());
+        lag.max(ended.and_then(|task| task.recent_long_delay()).unwrap_or_default())
+    }
+}
+
+impl ProbeTask {
+    fn spawn(node: &Node) -> Self {
+        let spawned_at = Instant::now();
+        let (done, delay) = watch::channel(None);
+        node.run(async move { done.send_replace(Some(spawned_at.elapsed())) });
+        Self { spawned_at, delay }
+    }
+
+    /// Returns the delay if it was too long for the report that spawned the task.
+    fn recent_long_delay(&self) -> Option<Duration> {
+        let delay = (*self.delay.borrow())?;
+        (delay > LAG_WAIT_MAX && self.spawned_at.elapsed() < delay + LONG_LAG_SHOWN_FOR).then_some(delay)
     }
 }
 

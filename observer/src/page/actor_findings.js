@@ -1,7 +1,7 @@
 // What is wrong with actors, messages and calls, in sentences. Each finder gets the cluster from `survey`.
 
 /** From these values on, something is worth a look. Times are in milliseconds, sizes in bytes, and rates per second. */
-const LIMITS = { lag: 250, oldest: 1000, busy: 2000, queued: 256 << 10, jobLag: 6e4, mailboxBytes: 64 << 20, memoryShare: 0.85, followerLag: 1e4, hotRate: 50 };
+const LIMITS = { lag: 250, oldest: 1000, busy: 2000, queued: 256 << 10, jobLag: 6e4, mailboxBytes: 64 << 20, memoryShare: 0.85, followerLag: 1e4, hotRate: 50, growth: 64 << 20 };
 /** For how long a past event is a warning, and a node that was lost is shown as missing. */
 const NEWS_FOR = 10 * 6e4, MISSED_FOR = 60 * 6e4;
 /** For how long all calls of a cycle must have waited at the same time. The nodes answer at slightly different times. */
@@ -18,16 +18,22 @@ const LOSSES = {
 const nodesOf = rows => [...new Set(rows.map(row => row.from))].sort(byName);
 const sentence = text => text ? `${text[0].toUpperCase()}${text.slice(1)}. ` : '';
 
-const slow = ({ types, waits }) => types.filter(type => type.busy >= LIMITS.busy || type.oldest >= LIMITS.oldest).sort(descending('oldest')).map(type => {
-  const isStuck = type.busy >= LIMITS.busy, wait = waits.find(row => row.pid === type.slowest);
-  const waiting = type.mailbox ? `${counted(type.mailbox, 'message')} waiting for actors of this type, the oldest for ${span(type.oldest ?? 0)}.` : 'No other message is waiting.';
-  const slowest = type.slowest && `The slowest actor is ${type.slowest_key ?? type.slowest}${type.slowest_method ? `, in the method ${type.slowest_method}` : ''}${wait ? `, where it awaits ${wait.called} of ${wait.waits_for_key ?? wait.waits_for}` : ''}. `;
-  return {
-    level: 'warn', state: isStuck ? 'stuck actor' : 'backlog', nodes: [type.from], detail: `${slowest ?? ''}${waiting}`,
-    title: isStuck ? `${type.type} on ${type.from} has been stuck on one message for ${span(type.busy)}` : `${type.type} on ${type.from} is falling behind`,
-    place: { view: 'actors', node: type.from, q: type.type, sort: isStuck ? 'busy' : 'oldest' },
-  };
-});
+/** An actor that awaits another is usually a victim, so those that await nobody come first. */
+function slow({ types, waits }) {
+  const names = new Map([...waits.map(row => [row.pid, row.key]), ...types.map(type => [type.slowest, type.slowest_key ?? type.slowest_name])].filter(([, name]) => name));
+  const nameOf = pid => names.has(pid) ? `${names.get(pid)} ${pid}` : pid, waitOf = type => waits.find(row => row.pid === type.slowest);
+  const all = types.filter(type => type.busy >= LIMITS.busy || type.oldest >= LIMITS.oldest).sort(descending('oldest'));
+  return all.sort((one, other) => !!waitOf(one) - !!waitOf(other)).map(type => {
+    const isStuck = type.busy >= LIMITS.busy, wait = waitOf(type);
+    const waiting = type.mailbox ? `${counted(type.mailbox, 'message')} waiting for actors of this type, the oldest for ${span(type.oldest ?? 0)}.` : 'No other message is waiting.';
+    const method = type.slowest_method ? `, in the method ${type.slowest_method}` : '', callee = wait ? `, where it awaits ${wait.called} of ${wait.waits_for_key ?? nameOf(wait.waits_for)}` : '';
+    return {
+      level: 'warn', state: isStuck ? 'stuck actor' : 'backlog', nodes: [type.from], detail: type.slowest ? `The slowest actor is ${nameOf(type.slowest)}${method}${callee}. ${waiting}` : waiting,
+      title: isStuck ? `${type.type} on ${type.from} has been stuck on one message for ${span(type.busy)}` : `${type.type} on ${type.from} is falling behind`,
+      place: { view: 'actors', node: type.from, q: type.type, sort: isStuck ? 'busy' : 'oldest' },
+    };
+  });
+}
 
 /** Returns cycles among the rows of the report `waits`, which has a row for each call that an actor awaits. */
 function cyclesIn(waits) {
@@ -88,7 +94,8 @@ function restarting({ events }) {
   return [...groupBy(recent, event => `${event.pid} ${event.about}`).values()].map(all => {
     const { from, about, pid, kind, why, at } = all[0], hasGivenUp = kind === 'GaveUp', place = { view: hasGivenUp ? 'events' : 'supervision', node: from };
     const title = hasGivenUp ? `The supervisor ${pid} has given up` : `${about} on ${from} has failed ${all.length > 1 ? `${all.length} times since` : 'at'} ${clock(all.at(-1).at, now())}`;
-    return { level: hasGivenUp ? 'warn' : levelOfFailures(all), state: 'restarts', nodes: [from], title, detail: `Last at ${clock(at, now())}: ${why}`, place };
+    const method = events.find(event => event.is_supervised && event.why === why && Math.abs(event.at - at) < 100)?.method;
+    return { level: hasGivenUp ? 'warn' : levelOfFailures(all), state: 'restarts', nodes: [from], title, detail: `Last at ${clock(at, now())}${method ? `, in the method ${method}` : ''}: ${why}`, place };
   });
 }
 

@@ -30,7 +30,7 @@ function member(head, row = {}, types = [], problems) {
   return {
     ...row, name, isSilent, lost, error: head.error, took: head.took, messages,
     oldest: most(types, 'oldest') || null, load: load == null ? null : load / 1e3,
-    hasProblems: !!problems, trend: trend(name, messages, types[0]?.at),
+    hasProblems: !!problems, memoryTrend: trend(`memory ${name}`, row.resident, row.at), trend: trend(name, messages, types[0]?.at),
   };
 }
 
@@ -142,6 +142,11 @@ function interrupted({ events, cuts, nodes }) {
   }] : [];
 }
 
+/** The trend covers the last two minutes in which the page was open. */
+const growing = ({ nodes }) => [...nodes.values()].filter(({ resident, memoryTrend = [] }) => resident - memoryTrend[0] >= Math.max(LIMITS.growth, memoryTrend[0] / 4)).map(node => ({
+  level: 'soft', title: `The memory of ${node.name} is growing fast`, detail: `It has grown from ${bytes(node.memoryTrend[0])} to ${bytes(node.resident)} within the last two minutes.`, place: { view: 'memory', node: node.name },
+}));
+
 const nearMemoryLimit = ({ nodes }) => [...nodes.values()].filter(node => node.memory_limit && node.resident >= LIMITS.memoryShare * node.memory_limit).map(node => ({
   level: 'warn', state: 'low on memory', nodes: [node.name], title: `${node.name} uses ${bytes(node.resident)} of its ${bytes(node.memory_limit)} of memory`,
   detail: 'The process is killed when its container reaches the limit.', place: { view: 'memory', node: node.name },
@@ -215,7 +220,9 @@ const unlessSplit = find => cluster => isSplit(cluster) ? [] : find(cluster);
 
 /** The list of voters outlives the events, which end with their nodes. */
 function votersDown({ voters }) {
-  const down = voters.filter(row => row.votes && !row.is_up), names = [...new Set(down.map(row => row.node ?? 'a node that was replaced'))].sort(byName);
+  // While there is a leader, a voter that only another follower cannot reach still counts towards the quorum.
+  const leaders = voters.filter(row => row.leads && row.node === row.from).map(row => row.from);
+  const down = voters.filter(row => row.votes && !row.is_up && (!leaders.length || leaders.includes(row.from))), names = [...new Set(down.map(row => row.node ?? 'a node that was replaced'))].sort(byName);
   return down.length ? [{
     level: 'bad', state: 'voter down', nodes: names, title: `Some voters of the tables are down: ${some(names)}`, place: { view: 'tables' },
     detail: `Seen on ${some([...new Set(down.map(row => row.from))])}. Writes and locks need a majority of the voters.`,
@@ -258,7 +265,7 @@ const left = ({ downs, nodes }) => [...groupBy(downs, event => event.about)].fil
 }));
 
 const FINDERS = [gone, cut, apart, silent, unseen, split, errors, cycles, blind, lagging, leaderless, unlessSplit(votersDown), unlessSplit(votersMissing), followersBehind, storeDown, nearMemoryLimit, slow, largeMailboxes,
-  restarting, failing, backedUp, lostMessages, lostOnOlderNodes, failedCalls, stuckJobs, hotKeys, conflicts, interrupted, left, dismissedNodes];
+  restarting, failing, backedUp, lostMessages, lostOnOlderNodes, failedCalls, stuckJobs, hotKeys, growing, conflicts, interrupted, left, dismissedNodes];
 
 /** The health of the cluster, as a level and a sentence. */
 function verdict({ nodes, cuts, findings, unasked, unchecked }) {

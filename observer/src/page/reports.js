@@ -60,7 +60,7 @@ async function ask(query, token) {
 function rate(key, value, at) {
   const before = counters.get(key);
   if (value == null) return null;
-  if (before && Math.abs(at - before.at) < 900) return before.rate;
+  if (before && (saved || Math.abs(at - before.at) < 900)) return before.rate;
   const rate = before && at > before.at && value >= before.value ? 1e3 * (value - before.value) / (at - before.at) : null;
   counters.set(key, { value, at, rate });
   return rate;

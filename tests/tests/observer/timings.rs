@@ -104,3 +104,20 @@ async fn the_tables_show_their_term_their_file_their_followers_and_their_saves()
     assert!(value(&metrics, "starlings_tables_file_bytes", "") >= 4096.0);
     assert_eq!(value(&metrics, "starlings_save_duration_seconds_count", ""), 1.0);
 }
+
+#[tokio::test]
+async fn a_block_that_has_ended_between_two_reports_is_still_shown_as_lag() {
+    let [a, _b] = crate::diagnosed::two_nodes().await;
+    let reports = starlings::inspection::Reports::of(&a);
+    // The report is made on another thread, while this one, the program's only thread, is blocked.
+    let blocked = std::thread::spawn(move || {
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap();
+        runtime.block_on(async {
+            reports.make("node".into()).await.unwrap();
+            tokio::time::interval_at(tokio::time::Instant::now() + Duration::from_millis(400), crate::DEADLINE).tick().await;
+        });
+    });
+    blocked.join().unwrap();
+    let lag = crate::diagnosed::rows(&a, "node").await.remove(0).remove("lag");
+    assert!(lag >= Some(Duration::from_millis(400).into()), "{lag:?}");
+}

@@ -100,8 +100,8 @@ impl<'a> Problem<'a> {
         Self::new(Topic::Errors, kind, about, why)
     }
 
-    /// A message of the program that a service has dropped. `about` is the receiver's type, or what else it was sent to.
-    pub fn lost_message(kind: &'static str, about: &'a str, why: &'a dyn fmt::Display) -> Self {
+    /// Messages or events that a service has lost. `about` is their type, or the node that they came from.
+    pub fn loss(kind: &'static str, about: &'a str, why: &'a dyn fmt::Display) -> Self {
         Self::new(Topic::Losses, kind, about, why)
     }
 
