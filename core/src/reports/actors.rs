@@ -41,7 +41,22 @@ const ACTORS: &[&str] = &[
     "called",
     "waited",
 ];
-const TYPES: &[&str] = &["type", "actors", "mailbox", "oldest", "busy", "rate", "bytes", "dropped", "slowest", "slowest_key", "slowest_method", "busiest_key", "busiest_rate"];
+const TYPES: &[&str] = &[
+    "type",
+    "actors",
+    "mailbox",
+    "oldest",
+    "busy",
+    "rate",
+    "bytes",
+    "dropped",
+    "slowest",
+    "slowest_key",
+    "slowest_name",
+    "slowest_method",
+    "busiest_key",
+    "busiest_rate",
+];
 
 /// Holds a node's last sample. The lock also serializes sampling, so that it uses at most one core.
 #[derive(Default)]

@@ -3,38 +3,41 @@
 //! Only the actor's own task writes these facts, and reports read them. A message costs one store and one comparison,
 //! unless it is [sampled](crate::node::timings).
 
-use std::sync::atomic::{AtomicBool, AtomicU32, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, AtomicU16, AtomicU32, AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, Weak};
+use std::task::Waker;
 use std::time::Duration;
 
 use parking_lot::Mutex;
 
 use crate::life::awaiting::Wait;
-use crate::node::timings::{MethodTimings, Sample, TypeTimings};
+use crate::node::timings::{GOLDEN_STEP, MethodTimings, Sample, TypeTimings};
+use crate::proto::splitmix::splitmix64;
 
 /// The values of [`Activity::handler`] that are not the index of a method.
-const IDLE: u32 = u32::MAX;
-const INIT: u32 = u32::MAX - 1;
-const GATE: u32 = u32::MAX - 2;
-
-/// The number of waits for which an actor keeps room between its handlers.
-const IDLE_WAITS_MAX: usize = 4;
+const IDLE: u16 = u16::MAX;
+const INIT: u16 = u16::MAX - 1;
+const GATE: u16 = u16::MAX - 2;
 
 #[derive(Debug)]
 pub(crate) struct Activity {
     methods: TypeTimings,
+    /// The number that was drawn last, to decide whether to sample a handler.
+    drawn: AtomicU32,
     /// The index of the method that is running, or that ran last in the current batch.
-    handler: AtomicU32,
+    handler: AtomicU16,
     is_terminating: AtomicBool,
-    /// Whether `details` holds anything, so that the actor can usually skip the lock.
-    has_details: AtomicBool,
+    /// Whether `details` has a sample, so that the actor can usually skip the lock.
+    is_sampled: AtomicBool,
+    /// The address of the data of the waker of the actor's task, or 0 before that task runs.
+    waker: AtomicUsize,
     /// Allocated on first use, because most actors of a large node never need it.
     details: Mutex<Option<Box<Details>>>,
 }
 
-/// The facts about the running handler.
 #[derive(Debug, Default)]
 struct Details {
+    /// The sample of the running handler.
     sample: Option<Sample>,
     /// The oldest first. Some may have ended.
     waits: Vec<Weak<Wait>>,
@@ -42,22 +45,31 @@ struct Details {
 
 /// Methods that the actor's task calls.
 impl Activity {
-    pub(crate) fn new(methods: TypeTimings) -> Self {
+    pub(crate) fn new(methods: TypeTimings, mut serial: u64) -> Self {
         Self {
             methods,
+            // Each actor begins at another point, or actors that handle few messages would all skip the same ones.
+            drawn: (splitmix64(&mut serial) as u32).into(),
             handler: INIT.into(),
             is_terminating: false.into(),
-            has_details: false.into(),
+            is_sampled: false.into(),
+            waker: 0.into(),
             details: Mutex::default(),
         }
     }
 
-    /// Records that the handler of the method with this index begins.
+    pub(crate) fn set_waker(&self, waker: &Waker) {
+        self.waker.store(waker.data().addr(), Relaxed);
+    }
+
+    /// Records that the handler of the method with this index is about to run.
     #[inline]
     pub(crate) fn begin(&self, method: usize) {
-        self.handler.store(method as u32, Relaxed);
+        self.handler.store(method as u16, Relaxed);
+        let drawn = self.drawn.load(Relaxed).wrapping_add(GOLDEN_STEP);
+        self.drawn.store(drawn, Relaxed);
         if let Some(method) = self.methods.get(method)
-            && method.handlers.is_due()
+            && method.handlers.is_due(drawn)
         {
             self.begin_sample(method);
         }
@@ -66,8 +78,25 @@ impl Activity {
     /// Records that the handler has returned.
     #[inline]
     pub(crate) fn finish(&self) {
-        if self.has_details.load(Relaxed) {
-            self.finish_details();
+        if self.is_sampled.load(Relaxed) {
+            self.finish_sample();
+        }
+    }
+
+    #[cold]
+    #[inline(never)]
+    fn begin_sample(&self, method: &MethodTimings) {
+        self.details.lock().get_or_insert_default().sample = Some(method.handlers.begin());
+        self.is_sampled.store(true, Relaxed);
+    }
+
+    #[cold]
+    #[inline(never)]
+    fn finish_sample(&self) {
+        self.is_sampled.store(false, Relaxed);
+        let sample = self.details.lock().as_mut().and_then(|details| details.sample.take());
+        if let Some(sample) = sample {
+            sample.finish();
         }
     }
 
@@ -86,45 +115,27 @@ impl Activity {
         self.is_terminating.store(true, Relaxed);
     }
 
-    /// Records calls that the running handler has begun to await.
+    /// Records calls that the actor has begun to await.
     pub(crate) fn add_waits(&self, begun: impl Iterator<Item = Weak<Wait>>) {
         let mut details = self.details.lock();
-        let waits = &mut details.get_or_insert_default().waits;
         for wait in begun {
+            let waits = &mut details.get_or_insert_default().waits;
             if waits.len() == waits.capacity() {
                 waits.retain(|wait| wait.strong_count() > 0);
+                waits.shrink_to(2 * waits.len() + 4);
                 waits.reserve(waits.len());
             }
             waits.push(wait);
         }
-        self.has_details.store(true, Relaxed);
     }
 
     /// Records that the actor has failed. Returns the method in which it failed, if it was in one.
     pub(crate) fn note_failure(&self) -> Option<&'static str> {
         self.finish();
-        if let Some(method) = self.methods.get(self.handler.load(Relaxed) as usize) {
+        if let Some(method) = self.running() {
             method.handlers.note_failure();
         }
         self.handler_name().or_else(|| self.method())
-    }
-
-    #[cold]
-    fn begin_sample(&self, method: &MethodTimings) {
-        self.details.lock().get_or_insert_default().sample = Some(method.handlers.begin());
-        self.has_details.store(true, Relaxed);
-    }
-
-    #[inline(never)]
-    fn finish_details(&self) {
-        self.has_details.store(false, Relaxed);
-        let mut details = self.details.lock();
-        let Some(Details { sample, waits }) = details.as_deref_mut() else { return };
-        waits.clear();
-        waits.shrink_to(IDLE_WAITS_MAX);
-        if let Some(sample) = sample.take() {
-            sample.finish();
-        }
     }
 }
 
@@ -138,6 +149,11 @@ impl Activity {
         self.methods.first().is_some_and(|method| method.is_built_in)
     }
 
+    /// Whether this is the waker of the actor's own task.
+    pub(crate) fn is_woken_by(&self, waker: &Waker) -> bool {
+        !waker.data().is_null() && self.waker.load(Relaxed) == waker.data().addr()
+    }
+
     /// The method that the actor is in, which may be `init` or `terminate`.
     pub(crate) fn method(&self) -> Option<&'static str> {
         if self.is_terminating.load(Relaxed) { Some("terminate") } else { self.handler_name() }
@@ -145,25 +161,25 @@ impl Activity {
 
     /// How long the running handler has taken so far, if it is sampled.
     pub(crate) fn sampled_time(&self) -> Option<Duration> {
-        self.has_details.load(Relaxed).then_some(())?;
         self.details.lock().as_ref()?.sample.as_ref().map(Sample::elapsed)
     }
 
     /// The calls that the actor has awaited for longest, at most `count_max` of them.
     pub(crate) fn waits(&self, count_max: usize) -> Vec<Arc<Wait>> {
-        if !self.has_details.load(Relaxed) {
-            return Vec::new();
-        }
         let details = self.details.lock();
         let waits = details.iter().flat_map(|details| &details.waits);
         waits.filter_map(Weak::upgrade).take(count_max).collect()
+    }
+
+    fn running(&self) -> Option<&MethodTimings> {
+        self.methods.get(usize::from(self.handler.load(Relaxed)))
     }
 
     fn handler_name(&self) -> Option<&'static str> {
         match self.handler.load(Relaxed) {
             INIT => Some("init"),
             GATE => Some("(waiting for its store)"),
-            index => self.methods.get(index as usize).map(|method| method.name),
+            _ => self.running().map(|method| method.name),
         }
     }
 }

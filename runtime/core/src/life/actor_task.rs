@@ -1,7 +1,7 @@
 //! The future that an actor's task runs: `init`, the message loop, and the exit.
 
 use std::convert::Infallible;
-use std::future::Future;
+use std::future::{Future, poll_fn};
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
@@ -100,6 +100,13 @@ impl<A: Actor> ActorTask<A> {
     pub(crate) fn live(mut self) -> impl Future<Output = ()> + Send {
         async move {
             let this = &mut self;
+            poll_fn(|task| {
+                if let Some(activity) = this.ending.cell.activity() {
+                    activity.set_waker(task.waker());
+                }
+                Poll::Ready(())
+            })
+            .await;
             if let Stage::Starting(init) = &mut this.stage {
                 let started = match this.ending.wait_for(init).await {
                     Some(result) => this.finish_init(result),
@@ -214,28 +221,19 @@ fn serve<'a, A: Actor>(
             match next(actor, taken.cx, &counter.cell, &mut taken.batch, &mut taken.postponed) {
                 Next::First => {
                     if let Some(Item::Message(message)) = taken.batch.pop_front() {
-                        counter.cell.activity.begin(A::method_index(&message));
                         actor.handle(message, taken.cx).await?;
                     }
                 }
-                Next::Item(Item::Message(message)) => {
-                    counter.cell.activity.begin(A::method_index(&message));
-                    actor.handle(message, taken.cx).await?;
-                }
+                Next::Item(Item::Message(message)) => actor.handle(message, taken.cx).await?,
                 Next::Item(Item::Traced(traced)) => {
-                    counter.cell.activity.begin(A::method_index(&traced.1));
                     trace::within(traced.0, counter.cell.core(), actor.handle(traced.1, taken.cx))
                         .await?;
                 }
                 Next::Item(Item::Info(info)) if trace::is_wanted() => {
-                    counter.cell.activity.begin(A::METHOD_NAMES.len());
                     let trace = trace::of_event(counter.node, info.follows());
                     trace::within(trace, counter.cell.core(), actor.info(info, taken.cx)).await?;
                 }
-                Next::Item(Item::Info(info)) => {
-                    counter.cell.activity.begin(A::METHOD_NAMES.len());
-                    actor.info(info, taken.cx).await?;
-                }
+                Next::Item(Item::Info(info)) => actor.info(info, taken.cx).await?,
                 Next::Nothing => {}
                 Next::Gate => {
                     counter.cell.activity.note_at_gate();
@@ -368,12 +366,12 @@ fn next<A: Actor>(
     postponed: &mut AnyPostponed<A>,
 ) -> Next<A::Message> {
     if cell.mailbox.needs_attention() || cx.checks_messages() {
-        return next_slow_path(actor, cx, cell, batch, postponed);
+        return begin(cell, next_slow_path(actor, cx, cell, batch, postponed));
     }
     if (cx.has_next() || postponed.as_ref().is_some_and(|it| !it.is_empty()))
         && let Some(item) = take_priority_item(actor, cx, cell, postponed)
     {
-        return unless_given_up(cell, item);
+        return begin(cell, unless_given_up(cell, item));
     }
     // This is the fast path for nearly all messages. Going through `next_from_batch` would cost a third more.
     if let Some(Item::Message(message)) = batch.front()
@@ -381,9 +379,22 @@ fn next<A: Actor>(
         && !A::is_given_up(message)
     {
         cell.mailbox.note_handled();
+        cell.activity.begin(A::method_index(message));
         return Next::First;
     }
-    next_from_batch(actor, cx, cell, batch, postponed)
+    if batch.is_empty() {
+        return Next::Wait;
+    }
+    begin(cell, next_from_batch(actor, cx, cell, batch, postponed))
+}
+
+/// Records which handler is about to run.
+#[inline]
+fn begin<A: Actor>(cell: &ActorCell<A>, next: Next<A::Message>) -> Next<A::Message> {
+    if let Next::Item(item) = &next {
+        cell.activity.begin(item.message().map_or(A::METHOD_NAMES.len(), A::method_index));
+    }
+    next
 }
 
 /// The slow path of [`next`]. It is used if the actor has a gate or is exiting, or if the mailbox needs attention because the actor

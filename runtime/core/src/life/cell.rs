@@ -249,21 +249,22 @@ pub(crate) fn is_built_in<A: Actor>() -> bool {
 
 /// The record of an actor of type `A`.
 ///
-/// The actor writes `activity` for each message. It therefore follows the mailbox's count of handled messages, away from
-/// the fields that senders write.
+/// The fields that senders write come first, so that they share one cache line. The actor writes `activity` for each message,
+/// so it follows the mailbox's count of handled messages.
 #[repr(C)]
 pub(crate) struct ActorCell<A: Actor> {
-    core: Core,
     pub(crate) mailbox: Mailbox<A::Message>,
     pub(crate) activity: Activity,
+    core: Core,
 }
 
 impl<A: Actor> ActorCell<A> {
     pub(crate) fn new(node: &Node, pid: AnyPid, options: &Options) -> Self {
         let capacity = options.capacity.unwrap_or(A::CAPACITY);
+        let activity = Activity::new(node.timings_of::<A>(), pid.serial());
         let core = Core::new(pid, type_name::<A>(), options);
         let mailbox = Mailbox::new(capacity, A::OVERFLOW).guarded(A::guarded);
-        Self { core, mailbox, activity: Activity::new(node.timings_of::<A>()) }
+        Self { mailbox, activity, core }
     }
 
     pub(crate) fn downcast(cell: Arc<dyn AnyCell>) -> Option<Arc<Self>> {

@@ -22,7 +22,7 @@ use crate::remote::carrier::LaneKey;
 use crate::supervisor::handover::LentSlot;
 
 /// Waiters that have given up are removed only once the list of exit waiters has at least this many entries.
-const END_WAITERS_SWEEP: usize = 64;
+const END_WAITERS_SWEEP: u32 = 64;
 
 pub(crate) struct Core {
     pid: AnyPid,
@@ -44,7 +44,7 @@ struct Lifecycle {
     /// Signals about links that wait to be sent; `None` if there are none.
     outgoing: Option<Box<Outgoing>>,
     exit_waiters: Vec<ExitWaiter>,
-    sweep_at: usize,
+    sweep_at: u32,
     exit_state: ExitState,
     /// Set while the actor runs, unless it was killed.
     kill: Option<KillSwitch>,
@@ -363,9 +363,9 @@ impl Core {
 
 impl Lifecycle {
     fn add_waiter(&mut self, waiter: ExitWaiter) {
-        if self.exit_waiters.len() >= self.sweep_at {
+        if self.exit_waiters.len() >= self.sweep_at as usize {
             self.exit_waiters.retain(|waiter| !(waiter.gave_up)());
-            self.sweep_at = END_WAITERS_SWEEP.max(2 * self.exit_waiters.len());
+            self.sweep_at = END_WAITERS_SWEEP.max(2 * self.exit_waiters.len() as u32);
         }
         self.exit_waiters.push(waiter);
     }

@@ -131,23 +131,23 @@ impl<A: Actor, R: Send + 'static> Call<A, R> {
     #[inline]
     fn send_until(self, deadline: Deadline, is_awaited: bool) -> PendingCall<R> {
         let Self { message, pid, answer, decode, timeout, recorded } = self;
-        let mut tracking = Tracking::new(CalledMethod::of::<A>(&message), recorded);
-        let state = match (pid.into_locality(), answer) {
+        match (pid.into_locality(), answer) {
             (Locality::Local(cell), Some(answer)) => {
-                if is_awaited {
-                    tracking.note_if_self_call(&cell);
-                }
-                send_local(cell, message, answer, &mut tracking)
+                let tracking = Tracking::local(&cell, &message, recorded, is_awaited);
+                send_local(cell, message, answer, deadline, tracking)
             }
             (Locality::Remote(any), _) => {
-                let sent = send_remote::<A, R>(&any, &message, decode, timeout, &mut tracking);
-                sent.unwrap_or_else(|error| Pending::failed(&any, error, &mut tracking))
+                let mut tracking = Tracking::new(CalledMethod::of::<A>(&message), recorded);
+                match send_remote::<A, R>(&any, &message, decode, timeout, &mut tracking) {
+                    Ok(state) => PendingCall { state, deadline, detach: None, tracking },
+                    Err(error) => PendingCall::unsent(&any, error, deadline, tracking),
+                }
             }
             (Locality::Local(cell), None) => {
-                Pending::failed(cell.core().pid(), CastError::NoProc, &mut tracking)
+                let tracking = Tracking::new(CalledMethod::of::<A>(&message), recorded);
+                PendingCall::unsent(cell.core().pid(), CastError::NoProc, deadline, tracking)
             }
-        };
-        PendingCall { state, deadline, detach: None, tracking }
+        }
     }
 }
 
@@ -156,14 +156,15 @@ fn send_local<A: Actor, R>(
     cell: Arc<ActorCell<A>>,
     message: A::Message,
     answer: oneshot::Receiver<Answer<R>>,
-    tracking: &mut Tracking,
-) -> Pending<R> {
-    tracking.on_local_send(cell.activity.methods());
-    match cell.push_call(message) {
+    deadline: Deadline,
+    tracking: Tracking,
+) -> PendingCall<R> {
+    let state = match cell.push_call(message) {
         Ok(None) => Pending::Local { answer, callee: cell },
         Ok(Some(pushing)) => Pending::Pushing { pushing, answer: Some(answer), callee: cell },
-        Err(error) => Pending::failed(cell.core().pid(), error, tracking),
-    }
+        Err(error) => return PendingCall::unsent(cell.core().pid(), error, deadline, tracking),
+    };
+    PendingCall { state, deadline, detach: None, tracking }
 }
 
 fn send_remote<A: Actor, R: Send + 'static>(
@@ -259,10 +260,8 @@ impl<R: Send + 'static> PendingCall<R> {
         timeout: Duration,
     ) -> Self {
         let deadline = Deadline::from_first_poll(timeout);
-        let mut tracking = Tracking::new(CalledMethod::of::<A>(&message), Recorded::WaitOnly);
-        tracking.note_if_self_call(&cell);
-        let state = send_local(cell, message, answer, &mut tracking);
-        Self { state, deadline, detach: None, tracking }
+        let tracking = Tracking::local(&cell, &message, Recorded::WaitOnly, true);
+        send_local(cell, message, answer, deadline, tracking)
     }
 
     /// Like [`PendingCall::local`], for an actor on another node. If this fails, nothing was sent.
@@ -299,7 +298,8 @@ impl<R: Send + 'static> PendingCall<R> {
             && answer.is_empty()
             && let Some(node) = callee.core().pid().home().owner()
         {
-            let state = std::mem::replace(&mut self.state, Pending::Failed(CallError::Timeout));
+            let state =
+                std::mem::replace(&mut self.state, Pending::Failed(Box::new(CallError::Timeout)));
             let deadline =
                 std::mem::replace(&mut self.deadline, Deadline::from_first_poll(CALL_TIMEOUT_MAX));
             node.run(Self { state, deadline, detach: None, tracking: self.tracking.take() });
@@ -329,18 +329,11 @@ enum Pending<R> {
         ended: oneshot::Receiver<ExitReason>,
         callee: Arc<dyn AnyCell>,
     },
-    Failed(CallError),
+    /// Boxed to keep the future small enough to be moved without a call of `memcpy`.
+    Failed(Box<CallError>),
 }
 
 impl<R> Pending<R> {
-    /// The state of a call that could not be sent.
-    #[cold]
-    fn failed(callee: &AnyPid, error: CastError, tracking: &mut Tracking) -> Self {
-        let error = error.into();
-        tracking.on_failure(Some(callee), Failure::of(&error));
-        Self::Failed(error)
-    }
-
     fn callee(&self) -> Option<AnyPid> {
         match self {
             Self::Pushing { callee, .. }
@@ -388,7 +381,7 @@ impl<R> PendingCall<R> {
     /// The error, if the call could not be sent.
     fn failed(self) -> Option<CallError> {
         match &self.state {
-            Pending::Failed(error) => Some(error.clone()),
+            Pending::Failed(error) => Some(CallError::clone(error)),
             Pending::Local { .. }
             | Pending::Remote { .. }
             | Pending::Pushing { .. }
@@ -405,11 +398,7 @@ impl<R> PendingCall<R> {
                             let callee = Arc::clone(callee);
                             self.state = Pending::Local { answer, callee };
                         }
-                        (true | false, _) => {
-                            let callee = callee.core().pid();
-                            self.state =
-                                Pending::failed(callee, CastError::NoProc, &mut self.tracking);
-                        }
+                        (true | false, _) => return Poll::Ready(Err(CallError::NoProc)),
                     }
                 }
                 Pending::Local { answer, callee } => match Pin::new(answer).poll(cx) {
@@ -430,27 +419,55 @@ impl<R> PendingCall<R> {
                 Pending::Failed(error) => {
                     // Spend budget, or a retry loop would keep the callee's supervisor from running.
                     ready!(poll_proceed(cx)).made_progress();
-                    return Poll::Ready(Err(error.clone()));
+                    return Poll::Ready(Err(CallError::clone(error)));
                 }
             }
         }
     }
 
-    fn poll_until_deadline(&mut self, cx: &mut Context<'_>) -> Poll<Answer<R>> {
-        if let Poll::Ready(answer) = self.poll_answer(cx) {
-            return Poll::Ready(answer);
-        }
-        if let Some(error) = self.tracking.refuse_self_call(&self.state, cx.waker()) {
+    /// Polls the deadline of a call that has no answer yet.
+    #[inline]
+    fn poll_deadline(&mut self, cx: &mut Context<'_>) -> Poll<CallError> {
+        if self.tracking.watches_pending()
+            && let Some(error) = self.tracking.on_pending(&self.state, cx.waker())
+        {
             // This drops the receiver of the answer, so the actor will skip the call.
-            self.state = Pending::Failed(error.clone());
-            return Poll::Ready(Err(error));
+            self.state = Pending::Failed(Box::new(error.clone()));
+            return Poll::Ready(error);
         }
-        self.tracking.on_pending(&self.state);
         match self.state.timers() {
-            Some(timers) => self.deadline.poll(timers, cx).map(|()| Err(self.state.overdue())),
+            Some(timers) => self.deadline.poll(timers, cx).map(|()| self.state.overdue()),
             // The call has failed, and is only waiting for its task to be scheduled again.
             None if matches!(self.state, Pending::Failed(_)) => Poll::Pending,
-            None => Poll::Ready(Err(CallError::NoProc)),
+            None => Poll::Ready(CallError::NoProc),
+        }
+    }
+
+    #[cold]
+    #[inline(never)]
+    fn fail(&mut self, error: CallError) -> Poll<Answer<R>> {
+        self.tracking.on_failure(self.state.callee().as_ref(), Failure::of(&error));
+        Poll::Ready(Err(error))
+    }
+
+    #[cold]
+    #[inline(never)]
+    fn unsent(
+        callee: &AnyPid,
+        error: CastError,
+        deadline: Deadline,
+        mut tracking: Tracking,
+    ) -> Self {
+        let error = error.into();
+        tracking.on_failure(Some(callee), Failure::of(&error));
+        Self { state: Pending::Failed(Box::new(error)), deadline, detach: None, tracking }
+    }
+
+    #[cold]
+    #[inline(never)]
+    fn abandon(&mut self) {
+        if self.state.is_unanswered() {
+            self.tracking.on_failure(self.state.callee().as_ref(), Failure::ABANDONED);
         }
     }
 }
@@ -461,14 +478,17 @@ impl<R> Future for PendingCall<R> {
     fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Answer<R>> {
         let this = self.get_mut();
         this.detach = None;
-        let answer = ready!(this.poll_until_deadline(cx));
-        match &answer {
-            Ok(_) => this.tracking.on_end(),
-            Err(error) => {
-                this.tracking.on_failure(this.state.callee().as_ref(), Failure::of(error))
+        match this.poll_answer(cx) {
+            Poll::Ready(Ok(reply)) => {
+                this.tracking.on_end();
+                Poll::Ready(Ok(reply))
             }
+            Poll::Ready(Err(error)) => this.fail(error),
+            Poll::Pending => match this.poll_deadline(cx) {
+                Poll::Ready(error) => this.fail(error),
+                Poll::Pending => Poll::Pending,
+            },
         }
-        Poll::Ready(answer)
     }
 }
 
@@ -476,8 +496,8 @@ impl<R> Drop for PendingCall<R> {
     fn drop(&mut self) {
         if let Some(detach) = self.detach {
             detach(self);
-        } else if self.tracking.is_open() && self.state.is_unanswered() {
-            self.tracking.on_failure(self.state.callee().as_ref(), Failure::ABANDONED);
+        } else if self.tracking.is_open() {
+            self.abandon();
         }
         if let Some(timers) = self.state.timers() {
             self.deadline.cancel(timers);

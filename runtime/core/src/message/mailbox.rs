@@ -52,6 +52,7 @@ const IDLE_SLOTS_MAX: usize = 32;
 pub(crate) struct Mailbox<M> {
     state: Mutex<State<M>>,
     backoff: Backoff,
+    overflow: Overflow,
     /// The number of messages handled so far. Only the actor writes it, and senders read it when the queue looks full.
     handled: AtomicU64,
     /// The number of messages that wait for their guard. Only the actor writes it.
@@ -60,7 +61,6 @@ pub(crate) struct Mailbox<M> {
     /// senders. It is written under the lock, and the actor reads it without the lock.
     attention_at: AtomicU64,
     capacity: u64,
-    overflow: Overflow,
     /// Returns the method that a message is for, if that method has a guard.
     guarded: fn(&M) -> Option<usize>,
 }
@@ -71,11 +71,11 @@ impl<M> Mailbox<M> {
         Self {
             state: Mutex::new(State::new(capacity)),
             backoff: Backoff::new(),
+            overflow,
             handled: AtomicU64::new(0),
             postponed: AtomicU64::new(0),
             attention_at: AtomicU64::new(u64::MAX),
             capacity,
-            overflow,
             guarded: |_| None,
         }
     }
@@ -87,6 +87,7 @@ impl<M> Mailbox<M> {
 
     /// Appends a message. Returns the message that the overflow policy has dropped, if any, or fails with the refused
     /// message.
+    #[inline]
     pub(crate) fn push(
         &self,
         message: M,
@@ -96,6 +97,7 @@ impl<M> Mailbox<M> {
     }
 
     /// Like [`Mailbox::push`], for a message from another node. `bytes` is its encoded size.
+    #[inline]
     pub(crate) fn push_sized(
         &self,
         message: M,

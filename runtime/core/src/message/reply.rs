@@ -62,8 +62,13 @@ type Encode<R> = fn(&R, &mut Envelope) -> Result<(), postcard::Error>;
 
 impl<R> Reply<R> {
     /// Sends the reply. If the caller has stopped waiting, the reply is discarded.
-    pub fn send(self, value: R) {
-        self.answer(Ok(value));
+    #[inline]
+    pub fn send(mut self, value: R) {
+        // Most replies are local. Going through `answer` would move the larger `Result` once more.
+        match self.to.take() {
+            Some(Destination::Local(sender)) => send_answer(sender, Ok(value)),
+            to => Self { to }.answer(Ok(value)),
+        }
     }
 
     /// Sends the answer, which may be an error.

@@ -13,7 +13,7 @@ use crate::bond::monitor::Monitor;
 use crate::bond::signal::Signal;
 use crate::error::SpawnError;
 use crate::life::actor_task::ActorTask;
-use crate::life::awaiting::{Observed, observe};
+use crate::life::awaiting::{self, Observed};
 use crate::life::cell::{ActorCell, AnyCell};
 use crate::life::core::{Core, ExitCleanup};
 use crate::life::draining::SKIP_PENDING_REPLIES;
@@ -289,7 +289,8 @@ impl Node {
         };
         let serial = cell.core().pid().serial();
         let begin = || {
-            let begun = observe(&cell.activity, std::task::Waker::noop(), || actor_task.begin());
+            let begun = actor_task.begin();
+            awaiting::collect(&cell);
             begun.map_err(|failed| actor_task.ending.fail(failed))
         };
         if runs_inline && let Some(Err(later)) = sender::begin(serial, begin) {

@@ -48,7 +48,7 @@ const SAMPLES_PER_HALVING: u32 = 256;
 const HALVINGS_MAX: u32 = 10;
 
 /// 2^32 divided by the golden ratio. Its multiples are spread evenly, and do not resonate with periodic traffic.
-const GOLDEN_STEP: u32 = 0x9E37_79B9;
+pub(crate) const GOLDEN_STEP: u32 = 0x9E37_79B9;
 
 /// The method name under which an actor's events (`#[info]` methods) are timed.
 const EVENTS: &str = "(events)";
@@ -61,8 +61,8 @@ thread_local! {
 /// The durations and failures of one kind of operation.
 #[derive(Debug, Default)]
 pub struct Timing {
-    /// One operation in `2^halvings` is sampled.
-    halvings: AtomicU32,
+    /// An operation is sampled if the number that was drawn for it is at least this. Each halving sets one more leading bit.
+    threshold: AtomicU32,
     /// The number of samples since the timing was last read.
     samples: AtomicU32,
     failures: AtomicU64,
@@ -127,6 +127,17 @@ pub(crate) struct Timings {
     by_name: Mutex<Vec<(&'static str, Arc<Timing>)>>,
 }
 
+/// Draws the next number of this thread's sequence.
+#[inline]
+pub(crate) fn draw() -> u32 {
+    let drawn = match DRAWN.get() {
+        0 => first_draw(),
+        last => last.wrapping_add(GOLDEN_STEP),
+    };
+    DRAWN.set(drawn);
+    drawn
+}
+
 /// Makes this thread's samples repeatable, for a simulation.
 pub(crate) fn restart_draws() {
     DRAWN.set(GOLDEN_STEP);
@@ -139,25 +150,20 @@ fn first_draw() -> u32 {
 }
 
 impl Timing {
-    /// Decides whether the operation that begins now is sampled.
+    /// Whether the operation for which this number was drawn is sampled.
     #[inline]
-    pub(crate) fn is_due(&self) -> bool {
-        let drawn = match DRAWN.get() {
-            0 => first_draw(),
-            last => last.wrapping_add(GOLDEN_STEP),
-        };
-        DRAWN.set(drawn);
-        drawn <= u32::MAX >> self.halvings.load(Relaxed)
+    pub(crate) fn is_due(&self, drawn: u32) -> bool {
+        drawn >= self.threshold.load(Relaxed)
     }
 
     /// Begins a sample, after [`Timing::is_due`] has returned `true`.
     #[cold]
     pub(crate) fn begin(&self) -> Sample {
-        let halvings = self.halvings.load(Relaxed);
+        let halvings = self.threshold.load(Relaxed).leading_ones();
         if halvings < HALVINGS_MAX
             && (self.samples.fetch_add(1, Relaxed) + 1).is_multiple_of(SAMPLES_PER_HALVING)
         {
-            self.halvings.store(halvings + 1, Relaxed);
+            self.threshold.store(!(u32::MAX >> (halvings + 1)), Relaxed);
         }
         let histogram = Arc::clone(&self.histogram);
         Sample { histogram, began: Instant::now(), weight: 1 << halvings }
@@ -167,7 +173,7 @@ impl Timing {
     #[inline]
     #[must_use]
     pub fn sample(&self) -> Option<Sample> {
-        self.is_due().then(|| self.begin())
+        self.is_due(draw()).then(|| self.begin())
     }
 
     /// Counts an operation that has failed.
@@ -176,7 +182,7 @@ impl Timing {
     }
 
     fn read(&self, operation: &'static str, of: Option<&MethodTimings>) -> TimingSummary {
-        self.halvings.store(0, Relaxed);
+        self.threshold.store(0, Relaxed);
         self.samples.store(0, Relaxed);
         TimingSummary {
             operation,

@@ -145,7 +145,7 @@ impl<A: Actor, R: Send + 'static> RefCall<A, R> {
 struct Outcome<'a, A: Actor> {
     router: &'a Router<A>,
     method: CalledMethod,
-    sample: Option<Box<Sample>>,
+    sample: Option<Sample>,
     is_known: bool,
 }
 

@@ -7,12 +7,13 @@ use std::task::Waker;
 use super::Pending;
 use crate::actor::Actor;
 use crate::error::CallError;
-use crate::life::awaiting::{self, Callee, Waiting};
+use crate::life::awaiting::{Callee, Waiting};
 use crate::life::cell::ActorCell;
 use crate::node::Node;
 use crate::node::problems::Problem;
-use crate::node::timings::{MethodTimings, Sample, TypeTimings};
+use crate::node::timings::{MethodTimings, Sample, Timing, TypeTimings, draw};
 use crate::pid::AnyPid;
+use crate::remote::sender::current_actor;
 
 /// The text of the error for a call that an actor makes to itself. `CallError` cannot get a variant for this, because its
 /// variants are part of the schema of every method that returns one.
@@ -46,22 +47,29 @@ pub(crate) enum Recorded {
 }
 
 /// The part of a [`PendingCall`](super::PendingCall) that this module uses.
+///
+/// A call that is not sampled, succeeds, and is made outside of an actor reads only `extras` and `recorded`.
 #[derive(Debug)]
 pub(crate) struct Tracking {
-    method: CalledMethod,
+    timings: fn(&Node) -> TypeTimings,
+    extras: Option<Box<Extras>>,
+    method: u32,
     recorded: Recorded,
-    waiting: Option<Waiting>,
-    /// Boxed, because most calls have none.
-    sample: Option<Box<Sample>>,
-    self_call: Option<Box<SelfCall>>,
 }
 
-/// A call that its callee has made itself.
-#[derive(Debug)]
+#[derive(Debug, Default)]
+struct Extras {
+    sample: Option<Sample>,
+    waiting: Option<Waiting>,
+    self_call: Option<SelfCall>,
+}
+
+/// A call that its callee may have made itself.
+#[derive(Debug, Clone, Copy)]
 struct SelfCall {
-    /// The number of messages that the actor had taken when it made the call.
+    /// The number of messages that the callee had taken when the call was made.
     taken: u64,
-    /// Whether the actor skips a call whose caller has gone. One that is written by hand may not.
+    /// Whether the callee skips a call whose caller has gone. One that is written by hand may not.
     can_be_skipped: bool,
 }
 
@@ -78,8 +86,8 @@ impl CalledMethod {
 
     /// Begins to time a call, if it is sampled. `methods` are the timings of the method's type.
     #[inline]
-    pub(crate) fn sample(self, methods: &[MethodTimings]) -> Option<Box<Sample>> {
-        methods.get(self.index)?.calls.sample().map(Box::new)
+    pub(crate) fn sample(self, methods: &[MethodTimings]) -> Option<Sample> {
+        methods.get(self.index)?.calls.sample()
     }
 
     /// Counts a failed call, and reports it as a problem. `address` is the pid, key or name that was called.
@@ -115,12 +123,38 @@ impl<'a> Failure<'a> {
 impl Tracking {
     #[inline]
     pub(crate) const fn new(method: CalledMethod, recorded: Recorded) -> Self {
-        Self { method, recorded, waiting: None, sample: None, self_call: None }
+        Self { timings: method.timings, extras: None, method: method.index as u32, recorded }
+    }
+
+    /// Begins to track a call to a local actor. `is_awaited` is `false` if the caller uses `send`.
+    #[inline]
+    pub(super) fn local<A: Actor>(
+        callee: &ActorCell<A>,
+        message: &A::Message,
+        recorded: Recorded,
+        is_awaited: bool,
+    ) -> Self {
+        let method = CalledMethod::of::<A>(message);
+        let mut extras = None;
+        if recorded != Recorded::WaitOnly {
+            extras = Extras::if_sampled(callee.activity.methods(), method.index);
+        }
+        if is_awaited
+            && current_actor().is_some_and(|caller| caller == callee.core().pid().serial())
+        {
+            let taken = callee.mailbox.handled();
+            extras = Some(Extras::of_self_call(
+                extras,
+                SelfCall { taken, can_be_skipped: A::EXPOSES_REPLIES },
+            ));
+        }
+        Self { extras, ..Self::new(method, recorded) }
     }
 
     /// Moves the tracking to another future that awaits the same answer.
     pub(super) fn take(&mut self) -> Self {
-        std::mem::replace(self, Self::new(self.method, Recorded::Nothing))
+        let ended = Self::new(self.method(), Recorded::Nothing);
+        std::mem::replace(self, ended)
     }
 
     /// Whether the call's outcome is still to be recorded.
@@ -129,38 +163,76 @@ impl Tracking {
         matches!(self.recorded, Recorded::Everything | Recorded::UnlessNoProc)
     }
 
-    /// Called before the call is put into the mailbox of a local actor.
-    #[inline]
-    pub(super) fn on_local_send(&mut self, methods: &[MethodTimings]) {
+    /// Called before the call is sent to another node.
+    pub(super) fn on_remote_send(&mut self, node: &Node) {
         if self.is_open() {
-            self.sample = self.method.sample(methods);
+            self.extras = Extras::if_sampled(&(self.timings)(node), self.method as usize);
         }
     }
 
-    /// Called before a call that is about to be awaited is put into the mailbox of a local actor.
+    /// Whether [`Tracking::on_pending`] has anything to do.
     #[inline]
-    pub(super) fn note_if_self_call<A: Actor>(&mut self, callee: &ActorCell<A>) {
-        if awaiting::is_polling(&callee.activity) {
-            let taken = callee.mailbox.handled();
-            self.self_call = Some(Box::new(SelfCall { taken, can_be_skipped: A::EXPOSES_REPLIES }));
+    pub(super) fn watches_pending(&self) -> bool {
+        self.extras.is_some() || current_actor().is_some()
+    }
+
+    /// Called when a poll finds the call not ready. Returns an error if the call must fail.
+    #[inline(never)]
+    pub(super) fn on_pending<R>(&mut self, state: &Pending<R>, waker: &Waker) -> Option<CallError> {
+        if let Some(error) = self.refuse_self_call(state, waker) {
+            return Some(error);
         }
+        let method = self.method();
+        let waiting = &mut self.extras.get_or_insert_default().waiting;
+        if current_actor().is_none() {
+            // The actor may have passed the call to a task.
+            *waiting = None;
+        } else if waiting.is_none() && self.recorded != Recorded::Nothing {
+            *waiting = Waiting::begin(method, || match state {
+                Pending::Pushing { callee, .. }
+                | Pending::Local { callee, .. }
+                | Pending::Unanswered { callee, .. } => Some(Callee::Local(Arc::clone(callee))),
+                Pending::Remote { .. } => state.callee().map(Callee::Remote),
+                Pending::Failed(_) => None,
+            });
+        }
+        None
+    }
+
+    /// Called when the call has ended.
+    #[inline]
+    pub(super) fn on_end(&mut self) {
+        self.recorded = Recorded::Nothing;
+        if let Some(extras) = self.extras.take() {
+            extras.finish();
+        }
+    }
+
+    /// Called when the call has failed. `callee` is `None` if the failure was recorded before.
+    #[cold]
+    pub(super) fn on_failure(&mut self, callee: Option<&AnyPid>, failure: Failure<'_>) {
+        if self.recorded == Recorded::UnlessNoProc && failure.kind == CallError::NoProc.kind() {
+            self.extras = None;
+        } else if self.is_open()
+            && let Some(pid) = callee
+            && let Some(node) = pid.home().owner()
+        {
+            let address = format_args!("<{}.{}>", pid.node(), pid.serial());
+            self.method().report_failure(&node, &address, failure);
+        }
+        self.on_end();
     }
 
     /// Returns an error if the callee itself awaits the call, and has taken no message since it made the call.
     ///
-    /// A poll with another waker is not such a wait: a handler may put the call into a `FuturesUnordered`, take the first
-    /// few answers, and leave the rest to a task.
-    #[inline]
-    pub(super) fn refuse_self_call<R>(
-        &mut self,
-        state: &Pending<R>,
-        waker: &Waker,
-    ) -> Option<CallError> {
-        let SelfCall { taken, can_be_skipped } = **self.self_call.as_ref()?;
+    /// A poll with another waker than that of the callee's task is not such a wait: a handler may put the call into a
+    /// `FuturesUnordered`, take the first few answers, and leave the rest to a task.
+    fn refuse_self_call<R>(&mut self, state: &Pending<R>, waker: &Waker) -> Option<CallError> {
+        let SelfCall { taken, can_be_skipped } = self.extras.as_ref()?.self_call?;
         let (Pending::Local { callee, .. } | Pending::Pushing { callee, .. }) = state else {
             return None;
         };
-        if !awaiting::awaits_directly(callee.activity()?, waker) || callee.fill().handled != taken {
+        if !callee.activity()?.is_woken_by(waker) || callee.fill().handled != taken {
             return None;
         }
         let error = CallError::BadMessage(CALLS_ITSELF.to_owned());
@@ -169,57 +241,37 @@ impl Tracking {
         Some(if can_be_skipped { error } else { CallError::Timeout })
     }
 
-    /// Called before the call is sent to another node.
-    pub(super) fn on_remote_send(&mut self, node: &Node) {
-        if self.is_open() {
-            self.sample = self.method.sample(&(self.method.timings)(node));
-        }
+    const fn method(&self) -> CalledMethod {
+        CalledMethod { timings: self.timings, index: self.method as usize }
+    }
+}
+
+impl Extras {
+    #[inline]
+    fn if_sampled(methods: &[MethodTimings], index: usize) -> Option<Box<Self>> {
+        let calls = &methods.get(index)?.calls;
+        calls.is_due(draw()).then(|| Self::sampled(calls))
     }
 
-    /// Called when a poll finds the call not ready.
-    #[inline]
-    pub(super) fn on_pending<R>(&mut self, state: &Pending<R>) {
-        if !awaiting::is_in_actor() {
-            // The actor may have passed the call to a task.
-            self.waiting = None;
-        } else if self.recorded != Recorded::Nothing
-            && !self.waiting.as_ref().is_some_and(Waiting::is_recorded)
-        {
-            self.waiting = Waiting::begin(self.method, || match state {
-                Pending::Pushing { callee, .. }
-                | Pending::Local { callee, .. }
-                | Pending::Unanswered { callee, .. } => Some(Callee::Local(Arc::clone(callee))),
-                Pending::Remote { .. } => state.callee().map(Callee::Remote),
-                Pending::Failed(_) => None,
-            });
-        }
+    #[cold]
+    #[inline(never)]
+    fn sampled(calls: &Timing) -> Box<Self> {
+        Box::new(Self { sample: Some(calls.begin()), ..Self::default() })
     }
 
-    /// Called when the call has its reply.
-    #[inline]
-    pub(super) fn on_end(&mut self) {
-        self.recorded = Recorded::Nothing;
-        self.waiting = None;
-        if let Some(sample) = self.sample.take() {
+    #[cold]
+    #[inline(never)]
+    fn of_self_call(extras: Option<Box<Self>>, call: SelfCall) -> Box<Self> {
+        let mut extras = extras.unwrap_or_default();
+        extras.self_call = Some(call);
+        extras
+    }
+
+    #[inline(never)]
+    #[expect(clippy::boxed_local, reason = "freeing the box is kept out of the caller")]
+    fn finish(self: Box<Self>) {
+        if let Some(sample) = self.sample {
             sample.finish();
         }
-    }
-
-    /// Called when the call has failed. `callee` is `None` if the failure was recorded before.
-    #[cold]
-    pub(super) fn on_failure(&mut self, callee: Option<&AnyPid>, failure: Failure<'_>) {
-        if self.recorded == Recorded::UnlessNoProc && failure.kind == CallError::NoProc.kind() {
-            self.sample = None;
-        } else if self.is_open()
-            && let Some(pid) = callee
-            && let Some(node) = pid.home().owner()
-        {
-            self.method.report_failure(
-                &node,
-                &format_args!("<{}.{}>", pid.node(), pid.serial()),
-                failure,
-            );
-        }
-        self.on_end();
     }
 }

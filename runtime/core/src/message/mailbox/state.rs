@@ -26,6 +26,8 @@ pub(super) struct State<M> {
     /// Whether the mailbox has stopped accepting messages. It accepts events until it is closed.
     pub(super) is_shut: bool,
     pub(super) closed: bool,
+    /// Whether the actor is exiting because it has handled everything that was queued.
+    pub(super) is_drained: bool,
     pub(super) queue: Queue<Item<M>>,
     /// The value of `pushed` when the actor last took the queue. Later messages are still in the queue.
     pub(super) taken: u64,
@@ -46,8 +48,6 @@ pub(super) struct State<M> {
     /// `None` for nearly all actors.
     pub(super) guards: Option<Box<Guards>>,
     pub(super) stop_request: StopRequest,
-    /// Whether the actor is exiting because it has handled everything that was queued.
-    pub(super) is_drained: bool,
 }
 
 /// Whether, and when, the actor has been asked to stop.
@@ -70,6 +70,7 @@ impl<M> State<M> {
             actor_waker: None,
             is_shut: false,
             closed: false,
+            is_drained: false,
             queue: Queue::default(),
             taken: 0,
             contended_at: 0,
@@ -81,7 +82,6 @@ impl<M> State<M> {
             waiting: WaitList::default(),
             guards: None,
             stop_request: StopRequest::No,
-            is_drained: false,
         }
     }
 
@@ -177,6 +177,7 @@ impl<M> State<M> {
     }
 }
 
+#[inline]
 pub(super) fn append<M>(mut state: MutexGuard<'_, State<M>>, message: Item<M>) {
     state.note_pushed(1);
     state.queue.push_back(message);

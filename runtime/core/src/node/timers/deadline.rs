@@ -91,6 +91,7 @@ impl Deadline {
     }
 
     /// Cancels the timer.
+    #[inline]
     pub(crate) fn cancel(&mut self, timers: &Timers) {
         match self.set.take() {
             Some(Key::Timer(key)) => drop(timers.cancel(key)),
