@@ -326,7 +326,7 @@ mod tests {
     }
 
     /// Goal: neither crosses a size at which it costs more. Allocators round 641 bytes up to 768, and a move of more than
-    /// 128 bytes calls `memcpy`, which made a local call 5 % slower.
+    /// 128 bytes calls `memcpy`.
     #[test]
     fn the_record_of_an_actor_and_the_future_of_a_call_stay_small() {
         let record = 2 * size_of::<usize>() + size_of::<crate::life::cell::ActorCell<Empty>>();

@@ -87,7 +87,6 @@ impl<M> Mailbox<M> {
 
     /// Appends a message. Returns the message that the overflow policy has dropped, if any, or fails with the refused
     /// message.
-    #[inline]
     pub(crate) fn push(
         &self,
         message: M,
@@ -97,7 +96,6 @@ impl<M> Mailbox<M> {
     }
 
     /// Like [`Mailbox::push`], for a message from another node. `bytes` is its encoded size.
-    #[inline]
     pub(crate) fn push_sized(
         &self,
         message: M,

@@ -43,7 +43,6 @@ impl<T> Queue<T> {
         if slots < BLOCK_SLOTS_MIN { BLOCK_SLOTS_MIN } else { slots }
     };
 
-    #[inline]
     pub(crate) fn push_back(&mut self, item: T) {
         if self.tail.len() == self.tail.capacity() {
             self.grow();

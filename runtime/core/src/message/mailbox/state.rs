@@ -177,7 +177,6 @@ impl<M> State<M> {
     }
 }
 
-#[inline]
 pub(super) fn append<M>(mut state: MutexGuard<'_, State<M>>, message: Item<M>) {
     state.note_pushed(1);
     state.queue.push_back(message);
