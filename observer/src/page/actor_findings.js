@@ -126,7 +126,7 @@ const problemsOf = (topic, state, titleOf) => ({ problems }) => [...groupBy(prob
 const allErrors = problemsOf('errors', 'error', (row, nodes) => `${row.kind} on ${nodes}: ${row.about}`);
 /** An active split of the tables has a finding of its own. */
 const errors = ({ problems }) => allErrors({ problems: problems.filter(row => row.kind !== 'TablesSplit' || !row.is_active) });
-const lostMessages = problemsOf('losses', 'losing messages', (row, nodes) => `${counted(row.count, 'message')} to ${row.about} ${row.count > 1 ? 'were' : 'was'} not handled on ${nodes} (${row.kind})`);
+const lostMessages = problemsOf('losses', 'losing messages', (row, nodes) => `Messages not handled on ${nodes}: ${row.about} (${count(row.count)} × ${row.kind})`);
 const failedCalls = problemsOf('calls', 'calls fail', (row, nodes) => `${counted(row.count, 'call')} from ${nodes} to ${row.about} failed with ${row.kind}`);
 
 const lostOnOlderNodes = ({ nodes }) => [...nodes.values()].filter(node => node.lost && !node.hasProblems).map(node => ({

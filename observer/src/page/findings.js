@@ -115,7 +115,7 @@ function gone({ nodes, cuts }) {
 
 function unseen({ nodes, observer }) {
   const far = [...nodes.values()].filter(node => node.isFar), names = far.map(node => node.name), isMissed = far.some(node => node.isMissed);
-  if (!nodes.size) return [{ level: 'bad', title: `${observer} cannot reach any node`, detail: 'Check the address, node name and cookie. Start it with RUST_LOG=debug to see why each attempt fails.', place: {} }];
+  if (!nodes.size) return [{ level: 'bad', title: `${observer} cannot reach any node`, detail: 'Check the address, node name and cookie. Start the observer with RUST_LOG=debug to see why each attempt fails.', place: {} }];
   return far.length ? [{
     level: isMissed ? 'bad' : 'warn', state: 'unreachable', nodes: names, title: `${some(names)} cannot be reached from this observer`, place: { view: 'sessions' },
     action: isMissed && dismissLink(far.filter(node => node.isMissed).map(node => idOfNode(node.name))),
@@ -124,7 +124,7 @@ function unseen({ nodes, observer }) {
 }
 
 const dismissedNodes = ({ dismissed }) => dismissed.size ? [{
-  level: 'soft', title: `Dismissed: ${some([...dismissed].sort(byName))}`, detail: 'A lost node that was dismissed is not counted, in this browser.',
+  level: 'soft', title: `Dismissed: ${some([...dismissed].sort(byName))}`, detail: 'This browser ignores these lost nodes until they return.',
   action: dismissLink([...dismissed].map(idOfNode), true), place: { view: 'events', q: 'sessions' },
 }] : [];
 

@@ -94,7 +94,7 @@ const cluster = {
 const METHOD_FIGURES = [
   { key: 'handled', title: 'Messages', as: 'count' }, { key: 'handlerMean', title: 'Mean in handler', as: 'span' }, { key: 'crashes', title: 'Crashes', as: 'count', warn: 1 },
   { key: 'calls', title: 'Calls', as: 'count' }, { key: 'callMean', title: 'Mean call', as: 'span' },
-  { key: 'callP99', title: '99 % within', as: 'span', warn: LIMITS.oldest, hint: 'The upper bound of the bucket that holds the 99th percentile of the calls' },
+  { key: 'callP99', title: 'Call p99', as: 'span', warn: LIMITS.oldest, hint: 'The upper bound of the bucket that holds the 99th percentile of the calls' },
   { key: 'failedCalls', title: 'Failed calls', as: 'count', warn: 1 },
 ];
 
@@ -213,7 +213,7 @@ const losses = {
     };
     const titles = { overflows: 'Mailbox full', refused: 'Refused', undeliverable: 'Undeliverable', discarded: 'Discarded', given_up: 'Caller gave up', over_limit: 'Over a peer limit', refused_connections: 'Connections refused' };
     return [ofTopic('errors', 'Errors', 'parts of a node that have failed, since it started', 'About'),
-      ofTopic('losses', 'Messages that were not handled', 'counted on the node that had them last', 'Receiver', note('Casts that are in flight when a session breaks, or on a node that crashes, are not counted.')),
+      ofTopic('losses', 'Messages that were not handled', 'counted on the node that had them last', 'About', note('Casts that are in flight when a session breaks, or on a node that crashes, are not counted.')),
       ofTopic('calls', 'Failed calls', "counted on the caller's node", 'Callee'),
       dropping.length > 0 && card('dropping', 'Actors that drop messages', null, table([PID, TYPE, KEY, ...MAILBOX], dropping)),
       card('counters', 'Counters', "these include the library's own messages", listing([NODE, ...Object.entries(titles).map(([key, title]) => ({ key, title, as: 'count', hint: LOSSES[key] }))], node, node.rows.sort(descending('overflows')))),

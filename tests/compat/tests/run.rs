@@ -38,6 +38,7 @@ programs! {
     own_names
     paused_clock
     persist
+    problems
     proto_structs
     refs
     row_operations

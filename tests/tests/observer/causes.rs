@@ -79,7 +79,7 @@ fn lost_messages_and_timeouts_are_warnings() {
             drop(a);
         });
         page.shows("#summary", &["Connected, with 2 warnings"]);
-        page.shows("#findings", &["5,000 messages to shop.till were not handled on b@h", "Killed"]);
+        page.shows("#findings", &["not handled on b@h: shop.till (5,000 × Discarded)", "Killed"]);
         page.click("1 call from b@h to shop.till::total failed with Timeout");
         page.shows("#calls tbody tr", &["shop.till::total", "no answer within the timeout"]);
     });

@@ -183,7 +183,7 @@ fn a_shop_at_work_has_its_picture_taken() {
     b.ok("make load shop@c 100; make cache 1500");
     (0..5).for_each(|_| b.fail_prices("no rate for CHF"));
     c.ok("make backlog 8000; make drops");
-    page.shows("#findings", &["is falling behind", "has failed 5 times", "were not handled"]);
+    page.shows("#findings", &["is falling behind", "has failed 5 times", "Messages not handled"]);
     until(
         || page.run("return document.querySelector('.spark polyline').points.length"),
         |it| it.as_u64() > Some(4),

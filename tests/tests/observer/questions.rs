@@ -111,7 +111,7 @@ fn where_are_messages_lost() {
     asked(|page, [_a, _b, c]| {
         c.ok("make drops");
         page.shows("#findings", &["found a full mailbox"]);
-        page.click("to shop.ticker were not handled on shop@c");
+        page.click("not handled on shop@c: shop.ticker");
         page.shows("#dropping tbody tr", &["shop.ticker", "<shop@c."]);
         page.picture("losses");
     });

@@ -106,7 +106,7 @@ impl Saves {
         match self.file.is_in_place()? {
             Some(true) => return Ok(()),
             Some(false) => {
-                let why = "the cache's file was replaced by another file: move that file away, and the cache will write a new one";
+                let why = "another file lies in place of the cache's own: move that file away, and the cache will write a new one";
                 return Err(why.into());
             }
             None => {}
