@@ -132,3 +132,79 @@ fn a_keyed_subscriber_moves_and_is_passivated_with_its_subscription_and_its_entr
         Ok(())
     });
 }
+
+struct Worker {
+    events: u32,
+    reply: Option<Reply<u32>>,
+}
+
+#[actor(name = "test.worker")]
+impl Worker {
+    /// The stream ends after `len` events.
+    fn init(len: usize, cx: &mut Cx<Self>) -> Result<Self, TopicError> {
+        cx.stream(cx.node().topic::<u32>("t")?.subscribe()?.take(len));
+        Ok(Self { events: 0, reply: None })
+    }
+    #[info]
+    fn on_event(&mut self, event: TopicEvent<u32>) {
+        if let TopicEvent::Published(number) = event {
+            self.events += 1;
+            if let Some(reply) = self.reply.take_if(|_| *number > 0) {
+                reply.send(*number);
+            }
+        }
+    }
+    #[info]
+    fn ended(&mut self, done: TaskDone<()>) {
+        assert!(done.result.is_ok());
+    }
+    #[call]
+    async fn work(&mut self) -> u32 {
+        sleep(Duration::from_millis(1)).await;
+        self.events
+    }
+    /// Replies with the next event that is not 0.
+    #[call]
+    fn next_positive(&mut self, reply: Reply<u32>) {
+        self.reply = Some(reply);
+    }
+}
+
+// promise: task.stream
+#[tokio::test(start_paused = true)]
+async fn a_busy_actor_keeps_up_with_its_stream() {
+    let node = alone().await;
+    let worker = node.spawn::<Worker>(usize::MAX).await.unwrap();
+    for _ in 0..100 {
+        let worker = worker.clone();
+        node.task(async move { while worker.work().await.is_ok() {} });
+    }
+    let topic = node.topic::<u32>("t").unwrap();
+    for number in 0..500 {
+        topic.publish(number).unwrap();
+        sleep(Duration::from_millis(10)).await;
+    }
+    let events = worker.work().await.unwrap();
+    assert!(events > 450, "only {events} events were handled");
+}
+
+#[test]
+fn passivation_waits_for_a_deferred_reply_until_the_stream_has_ended() {
+    World::seeds(1).run(async |world| {
+        let [a] = world.start(["a"], plain).await?;
+        let kind = Keyed::<Worker>::by(|_: String| 1);
+        Supervisor::one_for_one().child(kind.into_child("workers")).start(&a).await?;
+        let workers = a.keyed::<Worker>("workers");
+        for number in [7, 0] {
+            let worker = workers.get("ada");
+            let call = world.spawn(async move { worker.next_positive().await });
+            sleep(Duration::from_millis(100)).await;
+            workers.passivate("ada").await?;
+            sleep(Duration::from_millis(100)).await;
+            a.topic::<u32>("t")?.publish(number)?;
+            let reply = tokio::time::timeout(Duration::from_millis(100), call).await??;
+            assert_eq!(reply.ok(), (number > 0).then_some(number));
+        }
+        Ok(())
+    });
+}

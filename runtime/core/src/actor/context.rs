@@ -391,7 +391,9 @@ impl<A: Actor> Cx<A> {
     /// The actor polls the stream itself, one item at a time and in turn with its messages, so a slow actor applies
     /// backpressure to the stream. The end of the stream, or a panic in it, arrives as a
     /// [`TaskDone<()>`](crate::TaskDone). [`Cx::cancel_task`] drops the stream, and so does the actor's exit. Unlike a
-    /// task, a stream does not keep a keyed actor from being passivated.
+    /// task, a stream does not keep a keyed actor from being passivated, unless the actor owes a deferred reply.
+    ///
+    /// A busy actor takes about as many items as messages, but at most 64 for each pass through its mailbox.
     #[cfg(feature = "streams")]
     pub fn stream(
         &self,
@@ -549,16 +551,18 @@ impl<A: Actor> Cx<A> {
             Err(info) => info,
         };
         #[cfg(feature = "streams")]
-        let info = match self.tasks.unwrap_item(&self.node, info) {
-            Ok(event) => return event,
+        let info = match self.tasks.unwrap_item(&self.node, info, self.cell.mailbox.handled()) {
+            Ok(event) => {
+                if event.as_ref().is_some_and(Info::is::<crate::TaskDone<()>>) {
+                    self.queue_drain_check();
+                }
+                return event;
+            }
             Err(info) => info,
         };
         let info = match self.tasks.unwrap_done(info) {
             Ok(event) => {
-                // Queue the check instead of running it now, because the handler of this result may start another task.
-                if self.extras.as_ref().is_some_and(|extras| extras.deferred.is_awaited) {
-                    self.cell.mailbox.push_info(Info::new(CheckDrained));
-                }
+                self.queue_drain_check();
                 return event;
             }
             Err(info) if info.is::<ValueReceived>() => {
@@ -582,8 +586,16 @@ impl<A: Actor> Cx<A> {
         }
     }
 
-    /// Whether the actor owes replies that a task or a timer may send. An exit does not wait for those that only a new
-    /// message could complete.
+    /// Makes a draining actor check whether it may exit, after a task or a stream has ended. The check is queued instead of
+    /// run at once, because the handler of that event may start another task.
+    fn queue_drain_check(&self) {
+        if self.extras.as_ref().is_some_and(|extras| extras.deferred.is_awaited) {
+            self.cell.mailbox.push_info(Info::new(CheckDrained));
+        }
+    }
+
+    /// Whether the actor owes replies that a task, a stream or a timer may send. An exit does not wait for those that
+    /// only a new message could complete.
     fn awaits_replies(&self) -> bool {
         self.extras.as_ref().is_some_and(|extras| extras.deferred.has_any())
             && (self.tasks.has_any() || self.timers.get().is_some_and(|it| it.has_any()))

@@ -55,7 +55,7 @@ struct TaskSet {
     alive: mpsc::Sender<Infallible>,
     /// Closes when all clones of `alive` are dropped.
     stopped: TasksStopped,
-    /// Neither a drain nor passivation waits for these, because a stream may never end.
+    /// These do not make an actor busy, because a stream may never end.
     #[cfg(feature = "streams")]
     streams: streams::Streams,
 }
@@ -160,8 +160,12 @@ impl Tasks {
         task.map(Running::cancel).is_some()
     }
 
-    /// Whether the result of a task is still to come.
+    /// Whether the result of a task, or the end of a stream, is still to come.
     pub(crate) fn has_any(&self) -> bool {
+        #[cfg(feature = "streams")]
+        if self.0.get().is_some_and(|set| set.streams.has_any()) {
+            return true;
+        }
         self.0.get().is_some_and(|set| !set.running.lock().is_empty())
     }
 

@@ -1,7 +1,8 @@
 //! The streams that one actor reads.
 //!
 //! A stream has no task of its own. Its waker puts a marker into the mailbox, and at that marker the actor polls one item
-//! and queues the marker again. The mailbox therefore holds at most one marker for each stream, and never an item.
+//! and queues the marker again. A busy actor would then take only one item for each pass through its mailbox, so it queues a
+//! batch of markers: one for each message that it has handled since the previous batch. The mailbox never holds an item.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -18,6 +19,9 @@ use crate::life::cell::AnyCell;
 use crate::node::Node;
 use crate::panics::catch_panic;
 
+/// The most items that an actor takes from a stream in one batch. It bounds the time that messages wait behind a stream.
+const BATCH_LEN_MAX: u64 = 64;
+
 /// The streams of one actor.
 #[derive(Default)]
 pub(super) struct Streams(Mutex<BTreeMap<TaskRef, Attached>>);
@@ -27,25 +31,37 @@ type PollItem = dyn FnMut(&mut Context<'_>) -> Poll<Option<Info>> + Send;
 struct Attached {
     poll_item: Box<PollItem>,
     waker: Arc<MailboxWaker>,
+    /// The number of messages that the actor had handled when it queued the latest batch.
+    handled: u64,
 }
 
 struct MailboxWaker {
     task: TaskRef,
     cell: Weak<dyn AnyCell>,
-    /// Whether the stream's marker is in the mailbox.
+    /// Whether the last marker of a batch is in the mailbox.
     is_queued: AtomicBool,
 }
 
 /// The mailbox entry for a stream that may have an item.
 #[derive(Debug)]
-struct StreamMarker(TaskRef);
+struct StreamMarker {
+    task: TaskRef,
+    /// Whether the marker ends its batch. Only such a marker queues another batch.
+    is_last: bool,
+}
+
+impl MailboxWaker {
+    fn push_marker(&self, is_last: bool) {
+        if let Some(cell) = self.cell.upgrade() {
+            cell.push_info(Info::new(StreamMarker { task: self.task, is_last }));
+        }
+    }
+}
 
 impl Wake for MailboxWaker {
     fn wake(self: Arc<Self>) {
-        if !self.is_queued.swap(true, Ordering::AcqRel)
-            && let Some(cell) = self.cell.upgrade()
-        {
-            cell.push_info(Info::new(StreamMarker(self.task)));
+        if !self.is_queued.swap(true, Ordering::AcqRel) {
+            self.push_marker(true);
         }
     }
 }
@@ -57,17 +73,28 @@ impl Streams {
         stream.is_some()
     }
 
+    pub(super) fn has_any(&self) -> bool {
+        !self.0.lock().is_empty()
+    }
+
     /// Polls a stream once, and returns its item or the event for its end.
-    fn poll(&mut self, node: &Node, task: TaskRef) -> Option<Info> {
+    fn poll(&mut self, node: &Node, marker: &StreamMarker, handled: u64) -> Option<Info> {
+        let StreamMarker { task, is_last } = *marker;
         let streams = self.0.get_mut();
         let stream = streams.get_mut(&task)?;
-        // Cleared before the poll, so that a wake-up during the poll queues a new marker.
-        stream.waker.is_queued.swap(false, Ordering::AcqRel);
+        if is_last {
+            // Cleared before the poll, so that a wake-up during the poll queues a new marker.
+            stream.waker.is_queued.swap(false, Ordering::AcqRel);
+        }
         let waker = Waker::from(Arc::clone(&stream.waker));
         let result = match catch_panic(|| (stream.poll_item)(&mut Context::from_waker(&waker))) {
             Ok(Poll::Pending) => return None,
             Ok(Poll::Ready(Some(item))) => {
-                waker.wake();
+                if is_last {
+                    let messages = handled - std::mem::replace(&mut stream.handled, handled);
+                    (1..messages.min(BATCH_LEN_MAX)).for_each(|_| stream.waker.push_marker(false));
+                    waker.wake();
+                }
                 return Some(item);
             }
             Ok(Poll::Ready(None)) => Ok(()),
@@ -97,14 +124,22 @@ impl Tasks {
         });
         let cell = Arc::downgrade(cell);
         let waker = Arc::new(MailboxWaker { task, cell, is_queued: AtomicBool::new(false) });
-        self.set().streams.0.lock().insert(task, Attached { poll_item, waker: Arc::clone(&waker) });
+        let stream = Attached { poll_item, waker: Arc::clone(&waker), handled: 0 };
+        self.set().streams.0.lock().insert(task, stream);
         waker.wake();
         task
     }
 
     /// Turns a stream's marker into the stream's next event, if it has one. Any other event is returned as the error.
-    pub(crate) fn unwrap_item(&mut self, node: &Node, info: Info) -> Result<Option<Info>, Info> {
-        let StreamMarker(task) = info.downcast()?;
-        Ok(self.0.get_mut().and_then(|set| set.streams.poll(node, task)))
+    ///
+    /// `handled` is the number of messages that the actor has handled.
+    pub(crate) fn unwrap_item(
+        &mut self,
+        node: &Node,
+        info: Info,
+        handled: u64,
+    ) -> Result<Option<Info>, Info> {
+        let marker = info.downcast::<StreamMarker>()?;
+        Ok(self.0.get_mut().and_then(|set| set.streams.poll(node, &marker, handled)))
     }
 }
