@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use starlings_replication::{Driver, Effects, home};
+use starlings_replication::{Driver, Effects, Services, home};
 use starlings_runtime::Node;
 
 use crate::error::flatten;
@@ -92,14 +92,16 @@ impl<M: Serialize + DeserializeOwned + 'static> Presence<M> {
         PresenceChanges::new(self.clone())
     }
 
-    /// Waits until the entries of all connected nodes have arrived, or those nodes have been silent for a few seconds.
+    /// Waits until the entries of all connected nodes have arrived, for about 5 s at most. Returns whether they have.
     ///
     /// A node starts to receive entries when it first uses presence, so an earlier [`Presence::list`] may be incomplete.
+    /// After `false`, entries or other shared state of the node are still on their way; call it again to wait longer.
     ///
     /// # Cancel safety
     /// Nothing is lost.
-    pub async fn ready(&self) {
+    pub async fn ready(&self) -> bool {
         self.driver.met().await;
+        Services::of(self.driver.node()).have_met()
     }
 }
 

@@ -2,6 +2,7 @@
 
 pub(crate) mod gap;
 pub(crate) mod link;
+pub(crate) mod lost;
 pub(crate) mod name;
 pub(crate) mod presence;
 pub(crate) mod queue;

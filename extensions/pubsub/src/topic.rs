@@ -1,10 +1,11 @@
 //! The handle of a topic, and the effects of the topics service.
 
+mod sessions;
 pub(crate) mod subscription;
 
 use std::fmt;
 use std::marker::PhantomData;
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, Once, OnceLock};
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -19,6 +20,7 @@ use crate::proto::topics::{Event, State};
 use crate::proto::wire::Encoded;
 use crate::types::{Claim, Types};
 use crate::{Subscription, TopicError, starting};
+use sessions::Sessions;
 
 /// The maximum size of an encoded event, in bytes. A larger one would delay the events of all topics behind it for too long.
 pub const EVENT_BYTES_MAX: usize = 1 << 20;
@@ -38,14 +40,18 @@ pub struct Topic<T> {
 pub(crate) struct Delivery {
     hub: Arc<Hub>,
     types: Arc<Types>,
+    follows_sessions: Once,
 }
 
 impl<T: Serialize + DeserializeOwned + Send + Sync + 'static> Topic<T> {
     pub(crate) fn open(node: &Node, name: &str) -> Result<Self, TopicError> {
         let name = Name::new(name)?;
         let driver = starting::driver_of(node, "topics", || {
-            (State::new(home(node)), Delivery { hub: Hub::of(node), types: Arc::default() })
+            let (hub, types) = (Hub::of(node), Arc::default());
+            (State::new(home(node)), Delivery { hub, types, follows_sessions: Once::new() })
         });
+        let follow = || node.follow(Arc::new(Sessions(Arc::downgrade(&driver))));
+        driver.effects().follows_sessions.call_once(follow);
         let claim = Arc::new(driver.effects().types.claim::<T>(name)?);
         Ok(Self { driver, claim, events: PhantomData })
     }
@@ -145,6 +151,9 @@ impl Effects<State> for Delivery {
             }
             Event::Dropped { topic, count } => {
                 self.hub.push(&key(topic), Err(Gap::Overloaded(count)), 0);
+            }
+            Event::AcknowledgedLate { topic, peer } => {
+                self.hub.push(&key(topic), Err(Gap::Node(peer)), 0);
             }
             Event::Lost(peer) => {
                 if self.hub.push_to_all_topics(&Gap::Node(peer.clone())) {

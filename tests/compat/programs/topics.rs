@@ -59,7 +59,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     assert_eq!(tokio::task::spawn_blocking(move || total.recipient().wait()).await??, 42);
 
     let room: Presence<bool> = node.presence("room")?;
-    room.ready().await;
+    assert!(room.ready().await);
     let ada: Tracked<bool> = room.track("ada", &false)?;
     let mut changes: PresenceChanges<bool> = room.changes()?;
     assert!(matches!(changes.next().await, Some(PresenceEvent::Snapshot(all)) if all.len() == 1));

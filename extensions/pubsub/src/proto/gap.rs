@@ -15,7 +15,8 @@ pub enum Gap {
     /// One event from another node could not be decoded as the topic's type.
     BadEvent,
     /// An unknown number of events from this node may be missing, usually because the session with it was lost or has just
-    /// been established. A subscriber that has also fallen behind gets one such gap for several nodes.
+    /// been established, or because it acknowledged the subscription late. A subscriber that has also fallen behind gets one
+    /// such gap for several nodes.
     Node(NodeId),
 }
 

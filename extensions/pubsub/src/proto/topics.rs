@@ -2,7 +2,7 @@
 //!
 //! Each subscribed topic is one fact. Events travel on a [`Link`] for each peer.
 //!
-//! Invariant: once [`State::is_known`] holds for a subscription, each event of a peer either arrives, or is covered by a gap
+//! Invariant: after [`State::stop_waiting`] for a topic, each event of a peer either arrives, or is covered by a gap
 //! that is reported before the peer's next event.
 
 use std::collections::BTreeMap;
@@ -15,6 +15,7 @@ use starlings_replication::proto::{Input, Machine, Output};
 use starlings_runtime::{AnyPid, NodeId, NodeInstance};
 
 use super::link::{Link, Relation};
+use super::lost::LostNodes;
 use super::name::Name;
 use super::wire::{ACK, Ack, Encoded, Epochs, ITEMS, Item, Items};
 
@@ -32,8 +33,13 @@ pub(crate) enum Event {
     },
     /// Events of any topic may be missing, because a session or a count was lost.
     Lost(NodeId),
-    /// A peer published events before its link to this node existed.
+    /// A peer may have published events before its link to this node existed.
     JoinedLate(NodeId),
+    /// A peer has acknowledged a subscription only after `ready` had returned.
+    AcknowledgedLate {
+        topic: Name,
+        peer: NodeId,
+    },
 }
 
 type Outbox = Vec<Output<Event>>;
@@ -44,6 +50,7 @@ pub(crate) struct State {
     /// For each subscribed topic, the position of its fact in this node's feed.
     positions: BTreeMap<Name, u64>,
     peers: BTreeMap<NodeInstance, Peer>,
+    lost: LostNodes,
     last_epoch: u64,
     has_published: bool,
     is_leaving: bool,
@@ -55,13 +62,24 @@ struct Peer {
     link: Link,
     /// Whether the peer has said that it publishes nothing more.
     has_closed: bool,
+    /// The subscriptions that are ready although the peer has not acknowledged them, by position. The peer's events for
+    /// them are discarded until then, so that none overtakes the gap.
+    late: BTreeMap<u64, Name>,
 }
 
 impl State {
     pub(crate) fn new(me: AnyPid) -> Self {
-        let (positions, peers) = Default::default();
+        let (positions, peers, lost) = Default::default();
         let facts = Facts::new(me);
-        Self { facts, positions, peers, last_epoch: 0, has_published: false, is_leaving: false }
+        Self {
+            facts,
+            positions,
+            peers,
+            lost,
+            last_epoch: 0,
+            has_published: false,
+            is_leaving: false,
+        }
     }
 
     /// Asks all nodes for the events of a topic, unless this node already does. Returns the position for
@@ -72,7 +90,9 @@ impl State {
     }
 
     pub(crate) fn unsubscribe(&mut self, topic: &Name) {
-        self.positions.remove(topic);
+        if let Some(position) = self.positions.remove(topic) {
+            self.peers.values_mut().for_each(|peer| drop(peer.late.remove(&position)));
+        }
         // A removal is never refused.
         let _ = self.facts.put(topic.clone(), None);
     }
@@ -82,6 +102,32 @@ impl State {
         let later = self.facts.own().position() - position;
         self.peers.values().all(|peer| peer.link.is_open())
             && self.facts.own().lacking().all(|(_, lacking)| lacking <= later)
+    }
+
+    /// Makes a subscription ready. Each peer that has not acknowledged it causes a gap when it does.
+    pub(crate) fn stop_waiting(&mut self, topic: &Name) {
+        let Some(&position) = self.positions.get(topic).filter(|it| !self.is_known(**it)) else {
+            return;
+        };
+        for (instance, peer) in &mut self.peers {
+            if acknowledged(&self.facts, instance) < position {
+                peer.late.insert(position, topic.clone());
+            }
+        }
+    }
+
+    /// Reports a gap for a failed session or an unclosed link. One failure usually ends both, and is reported once.
+    pub(crate) fn note_lost(&mut self, peer: &NodeInstance, outbox: &mut Outbox) {
+        if !self.is_leaving && self.lost.insert(peer) {
+            outbox.push(Output::Event(Event::Lost(peer.node.clone())));
+        }
+    }
+
+    /// Reports a gap if a new session or link is the return of a lost node.
+    pub(crate) fn note_connected(&mut self, node: &NodeId, outbox: &mut Outbox) {
+        if self.lost.remove(node) {
+            outbox.push(Output::Event(Event::JoinedLate(node.clone())));
+        }
     }
 
     /// Queues an event for the peers that may want it. Returns the number of peers whose queue was full.
@@ -113,8 +159,9 @@ impl State {
             if earlier > *home.instance() {
                 return;
             }
-            self.on_down(now, &earlier, outbox);
+            self.discard_replaced(now, &earlier, outbox);
         }
+        self.note_connected(home.node(), outbox);
         self.last_epoch += 1;
         self.add_peer(home, self.last_epoch);
     }
@@ -124,13 +171,35 @@ impl State {
         if self.is_leaving {
             link.queue.push(Item::Closed);
         }
-        self.peers.insert(home.instance().clone(), Peer { home, link, has_closed: false });
+        let peer = Peer { home, link, has_closed: false, late: BTreeMap::new() };
+        self.peers.insert(peer.home.instance().clone(), peer);
     }
 
     fn on_down(&mut self, now: Duration, instance: &NodeInstance, outbox: &mut Outbox) {
-        self.facts.changes(now, &Input::Down(instance), outbox);
-        if self.peers.remove(instance).is_some_and(|peer| !peer.has_closed) && !self.is_leaving {
+        if self.discard(now, instance, outbox) {
+            self.note_lost(instance, outbox);
+        }
+    }
+
+    /// Discards a link whose successor follows at once.
+    fn discard_replaced(&mut self, now: Duration, instance: &NodeInstance, outbox: &mut Outbox) {
+        if self.discard(now, instance, outbox) && !self.is_leaving {
             outbox.push(Output::Event(Event::Lost(instance.node.clone())));
+        }
+    }
+
+    /// Discards the link with a peer. Returns whether events of the peer may be missing.
+    fn discard(&mut self, now: Duration, instance: &NodeInstance, outbox: &mut Outbox) -> bool {
+        self.facts.changes(now, &Input::Down(instance), outbox);
+        self.peers.remove(instance).is_some_and(|peer| !peer.has_closed || !peer.late.is_empty())
+    }
+
+    /// Reports a gap for each late subscription that a peer has acknowledged.
+    fn report_late(&mut self, from: &NodeInstance, outbox: &mut Outbox) {
+        let Some(peer) = self.peers.get_mut(from).filter(|it| !it.late.is_empty()) else { return };
+        let still_late = peer.late.split_off(&(acknowledged(&self.facts, from) + 1));
+        for topic in std::mem::replace(&mut peer.late, still_late).into_values() {
+            outbox.push(Output::Event(Event::AcknowledgedLate { topic, peer: from.node.clone() }));
         }
     }
 
@@ -146,7 +215,7 @@ impl State {
         if peer.link.relate(epochs) == Relation::Newer {
             // This end keeps its epoch. Otherwise each end would replace its link in answer to the other, for ever.
             let (home, epoch) = (peer.home.clone(), peer.link.epoch());
-            self.on_down(now, from, outbox);
+            self.discard_replaced(now, from, outbox);
             self.add_peer(home, epoch);
         }
         let peer = self.peers.get_mut(from)?;
@@ -166,7 +235,11 @@ impl State {
                     self.facts.changes(now, &up, outbox);
                     has_published.then(|| Event::JoinedLate(from.node.clone()))
                 }
-                Item::Event { topic, event } => Some(Event::Received { topic, event }),
+                Item::Event { topic, event } => {
+                    let is_late = !peer.late.is_empty()
+                        && self.positions.get(&topic).is_some_and(|it| peer.late.contains_key(it));
+                    (!is_late).then_some(Event::Received { topic, event })
+                }
                 Item::Dropped { topic, count } => Some(Event::Dropped { topic, count }),
                 Item::DroppedUncounted => Some(Event::Lost(from.node.clone())),
                 Item::Closed => {
@@ -206,9 +279,16 @@ impl State {
                     // The copy of the peer's subscriptions has started over, and is incomplete as in a new session.
                     self.on_up(now, before.pid(0), outbox);
                 }
+                self.report_late(from, outbox);
             }
         }
     }
+}
+
+/// The position up to which a peer has acknowledged this node's subscriptions. It is 0 until their link is open.
+fn acknowledged(facts: &Facts<Name, ()>, peer: &NodeInstance) -> u64 {
+    let lacking = facts.own().lacking().find(|(reader, _)| *reader == peer);
+    lacking.map_or(0, |(_, lacking)| facts.own().position() - lacking)
 }
 
 impl Machine for State {

@@ -6,6 +6,7 @@ use std::future::poll_fn;
 use std::pin::Pin;
 use std::sync::{Arc, OnceLock};
 use std::task::{Context, Poll, ready};
+use std::time::Duration;
 
 use futures_core::Stream;
 use serde::de::DeserializeOwned;
@@ -17,6 +18,10 @@ use crate::error::flatten;
 use crate::hub::reader::Reader;
 use crate::hub::{Hub, RemoteEvent, Value};
 use crate::proto::gap::Gap;
+
+/// How long [`Subscription::ready`] waits. 1 s is enough for a loaded node to answer, and a silent one does not make an actor's
+/// `init` time out.
+const READY_WAIT_MAX: Duration = Duration::from_secs(1);
 
 /// What a subscriber receives.
 #[derive(Debug, PartialEq, Eq)]
@@ -49,27 +54,26 @@ impl<T: DeserializeOwned + Send + Sync + 'static> Subscription<T> {
         Ok(Self { topic, reader, position, ready_at: OnceLock::new() })
     }
 
-    /// Waits until the subscription is in effect on all connected nodes, normally for at most 200 ms. Every event that is
-    /// published afterwards either arrives or is reported as missed.
+    /// Waits until the subscription is in effect on all connected nodes, which normally takes at most 200 ms. Every event
+    /// that is published afterwards either arrives or is reported as missed.
     ///
     /// Call it before loading the state that the events change: a [`Gap::Node`] from before the first `ready` is not
-    /// reported. A node that does not answer delays this method until its session is closed.
+    /// reported. It waits for at most 1 s, and a node that answers later causes a [`Gap::Node`] when it does.
     ///
     /// # Cancel safety
     /// Nothing is lost.
     pub async fn ready(&self) {
         let driver = &self.topic.driver;
+        let end = driver.now() + READY_WAIT_MAX;
         Services::of(driver.node()).known().await;
-        driver
-            .until(|state| {
-                let is_ready = state.is_known(self.position) || driver.check_open().is_err();
-                if is_ready {
-                    // Under the machine's lock, so that no gap falls between the condition and this position.
-                    self.ready_at.get_or_init(|| self.reader.end());
-                }
-                is_ready
-            })
-            .await;
+        let is_over =
+            || driver.read(|state| state.is_known(self.position)) || driver.check_open().is_err();
+        driver.node().state_waiters().within(end.saturating_sub(driver.now()), is_over).await;
+        driver.apply(|state, _, _| {
+            state.stop_waiting(&self.topic.claim.topic);
+            // Under the machine's lock, so that the gap for a late node comes after this position.
+            self.ready_at.get_or_init(|| self.reader.end());
+        });
     }
 
     /// Waits for the next event or gap. Returns `None` after the node has shut down.

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use starlings::until;
 use starlings_pubsub::prelude::*;
 use starlings_testing::World;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 use crate::common::{DEADLINE, counted, lost, next, plain, published, rest, rows};
 
@@ -77,7 +77,8 @@ fn a_partition_is_a_gap_when_it_begins_and_when_it_heals() {
         until(DEADLINE, async || b.nodes().is_empty()).await?;
         topic.publish(2)?;
         world.heal();
-        assert_eq!(next(&mut events).await, lost(&b));
+        // One gap is for the return of the node, and one for the events that preceded the new link.
+        assert_eq!([next(&mut events).await, next(&mut events).await], [lost(&b), lost(&b)]);
         topic.publish(3)?;
         assert_eq!(rest(&mut events).await, [published(3)]);
         assert_eq!(counted(&a, "TopicGap"), 1);
@@ -153,6 +154,64 @@ fn a_burst_from_another_node_does_not_overrun_a_subscriber_that_keeps_reading() 
         events.ready().await;
         (0..5000).try_for_each(|number| topic.publish(number))?;
         assert!(rest(&mut events).await.into_iter().eq((0..5000).map(published)));
+        Ok(())
+    });
+}
+
+/// Sequence: the publisher uses topics for the first time, and crashes before the subscriber's node has learned of that.
+// promise: topic.gap
+#[test]
+fn a_crash_of_a_node_that_was_not_known_to_use_topics_is_a_gap() {
+    World::seeds(2).run(async |world| {
+        let [a, b] = world.start(["a", "b"], plain).await?;
+        let mut events = a.topic::<u8>("t")?.subscribe()?;
+        events.ready().await;
+        world.partition(&[&a], &[&b]);
+        b.topic::<u8>("t")?.publish(1)?;
+        world.crash(&b);
+        assert_eq!(next(&mut events).await, lost(&b));
+        assert_eq!(rest(&mut events).await, []);
+        Ok(())
+    });
+}
+
+/// Sequence: the publisher publishes after the gap of a partition, and crashes. Its next incarnation does not use topics.
+// promise: topic.gap
+#[test]
+fn a_lost_node_that_returns_as_a_new_incarnation_is_a_gap() {
+    World::seeds(2).run(async |world| {
+        let [a, b] = world.start(["a", "b"], plain).await?;
+        let (mut events, topic) = (a.topic::<u8>("t")?.subscribe()?, b.topic::<u8>("t")?);
+        events.ready().await;
+        world.partition(&[&a], &[&b]);
+        assert_eq!(next(&mut events).await, lost(&b));
+        topic.publish(1)?;
+        world.crash(&b);
+        world.heal();
+        world.restart(&b).await?;
+        assert_eq!(next(&mut events).await, lost(&b));
+        assert_eq!(rest(&mut events).await, []);
+        Ok(())
+    });
+}
+
+// promise: topic.ready
+#[test]
+fn ready_waits_one_second_for_a_silent_node_whose_late_answer_is_a_gap() {
+    World::seeds(3).run(async |world| {
+        let [a, b] = world.start(["a", "b"], plain).await?;
+        let (mut other, topic) = (a.topic::<u8>("other")?.subscribe()?, b.topic::<u8>("t")?);
+        other.ready().await;
+        world.pause(&b);
+        let mut events = a.topic::<u8>("t")?.subscribe()?;
+        let in_time = timeout(Duration::from_millis(1100), events.ready()).await;
+        topic.publish(1)?;
+        world.resume(&b);
+        in_time?;
+        assert_eq!(next(&mut events).await, lost(&b));
+        topic.publish(2)?;
+        assert_eq!(rest(&mut events).await, [published(2)]);
+        assert_eq!(rest(&mut other).await, []);
         Ok(())
     });
 }

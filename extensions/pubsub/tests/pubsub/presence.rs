@@ -158,3 +158,18 @@ fn metadata_of_another_type_is_an_entry_with_an_error() {
         Ok(())
     });
 }
+
+#[test]
+fn ready_says_whether_the_list_is_complete() {
+    World::seeds(1).run(async |world| {
+        let [a, b] = world.start(["a", "b"], plain).await?;
+        let (theirs, meta) = (b.presence::<String>("room")?, "x".repeat(4000));
+        let entries: Vec<_> = (0..1000).map(|_| theirs.track("ada", &meta).unwrap()).collect();
+        world.delay(&a, &b, Duration::from_millis(400)..=Duration::from_millis(400));
+        let room = a.presence::<String>("room")?;
+        assert!(!room.ready().await && room.list().len() < entries.len());
+        until(DEADLINE, async || room.ready().await).await?;
+        assert_eq!(room.list().len(), entries.len());
+        Ok(())
+    });
+}

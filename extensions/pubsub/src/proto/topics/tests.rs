@@ -140,6 +140,10 @@ impl Pair {
             115..121 => drop(self.batches[end].pop_front()),
             121..124 => self.handle(end, Input::Refused(&peer)),
             124..127 => self.toggle_subscription(),
+            140..143 if self.position.is_some() && self.expected.is_none() => {
+                self.states[SUBSCRIBER].stop_waiting(&topic());
+                (self.expected, self.has_gap) = (Some(self.published), false);
+            }
             127 => self.handle(end, Input::Down(&peer)),
             128 => self.up(end),
             129..140 if self.states[end].peers.is_empty() => self.up(end),
