@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-use starlings_runtime::service::Problem;
 use starlings_registry::proto::names::BACKLOGS_SINCE;
 use starlings_registry::{Key, log_dropped};
 use starlings_replication::{Driver, Effects, Service};
+use starlings_runtime::service::Problem;
 use starlings_runtime::service::Recipient;
 use starlings_runtime::{AnyPid, ChildSpec, Escaped, Node};
 

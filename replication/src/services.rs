@@ -9,8 +9,8 @@ use std::sync::{Arc, Once, OnceLock, Weak};
 use std::time::Duration;
 
 use parking_lot::{Mutex, RwLock};
-use starlings_runtime::service::{Lasting, Problem};
 use starlings_runtime::service::Follower;
+use starlings_runtime::service::{Lasting, Problem};
 use starlings_runtime::{AnyPid, CallError, Node, NodeEvent, NodeId, NodeInstance, NodeParts};
 use tokio::time::{Instant, timeout};
 

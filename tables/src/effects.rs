@@ -94,7 +94,8 @@ impl Effects<State> for Shared {
             Event::Halted(why) => {
                 self.watches.withdraw(node, &self.view);
                 self.waiters.wake_all();
-                let problem = Problem::error("TablesHalted", "tables", &why).lasting(Lasting::UntilRestart);
+                let problem =
+                    Problem::error("TablesHalted", "tables", &why).lasting(Lasting::UntilRestart);
                 report_error!(node, problem, "the tables of this node have halted", node = %node.name(), %why);
                 node.journal().note((Topic::Tables, "Halted"), node.name(), None, &why);
             }

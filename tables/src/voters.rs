@@ -142,7 +142,13 @@ fn voters(state: &State) -> Voters {
         let listed = || state.list().iter().find(|node| is_of(id, node));
         let node = state.node_of(id).or_else(listed).cloned();
         let is_listed = node.as_ref().is_some_and(|node| state.list().contains(node));
-        Member { node, votes: status.config.is_voter(id), is_up: state.is_up(id), is_listed, lag: state.lag_of(id) }
+        Member {
+            node,
+            votes: status.config.is_voter(id),
+            is_up: state.is_up(id),
+            is_listed,
+            lag: state.lag_of(id),
+        }
     };
     let mut members: Vec<_> = status.config.members().map(member).collect();
     let is_in_group = !members.is_empty();

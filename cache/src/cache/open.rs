@@ -65,7 +65,17 @@ pub fn install(node: &Node) -> ChildSpec {
 /// Adds the report `caches` to a node.
 #[doc(hidden)]
 pub fn add_reports(node: &Node) {
-    let columns = &["cache", "entries", "bytes", "replicas", "behind", "unsaved", "hits", "misses", "file_bytes"];
+    let columns = &[
+        "cache",
+        "entries",
+        "bytes",
+        "replicas",
+        "behind",
+        "unsaved",
+        "hits",
+        "misses",
+        "file_bytes",
+    ];
     Reports::of(node).add_blocking("caches", columns, |node, rows| {
         let open = node.find_extension::<Caches>().map(|caches| caches.open.lock().clone());
         for (name, open) in open.into_iter().flatten() {

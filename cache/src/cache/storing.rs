@@ -10,8 +10,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use starlings_runtime::service::Problem;
 use starlings_replication::disc::{self, Failure};
+use starlings_runtime::service::Problem;
 use starlings_runtime::service::backoff_delay;
 use starlings_runtime::{ChildSpec, Cx, Escaped, Node, Shutdown, Timeout, actor, spec};
 use tokio::sync::Mutex;

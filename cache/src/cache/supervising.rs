@@ -14,8 +14,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use starlings_runtime::service::{Lasting, Problem};
 use starlings_replication::{Service, detached_child};
+use starlings_runtime::service::{Lasting, Problem};
 use starlings_runtime::{
     Backoff, ChildError, ChildSpec, Cx, ExitReason, Node, Pid, StartChildError, Supervisor,
     SupervisorSpec, actor, spec,

@@ -115,7 +115,8 @@ impl ProbeTask {
     /// Returns the delay if it was too long for the report that spawned the task.
     fn recent_long_delay(&self) -> Option<Duration> {
         let delay = (*self.delay.borrow())?;
-        (delay > LAG_WAIT_MAX && self.spawned_at.elapsed() < delay + LONG_LAG_SHOWN_FOR).then_some(delay)
+        (delay > LAG_WAIT_MAX && self.spawned_at.elapsed() < delay + LONG_LAG_SHOWN_FOR)
+            .then_some(delay)
     }
 }
 

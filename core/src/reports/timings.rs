@@ -8,8 +8,23 @@ const FIGURES: usize = 6;
 
 /// A bucket's column is named after its upper bound in seconds, and includes the buckets before it.
 const TIMINGS: [&str; FIGURES + BUCKET_BOUNDS.len()] = [
-    "operation", "type", "method", "count", "failures", "sum",
-    "le_0.0001", "le_0.001", "le_0.005", "le_0.01", "le_0.025", "le_0.1", "le_0.25", "le_0.5", "le_1", "le_5", "le_10",
+    "operation",
+    "type",
+    "method",
+    "count",
+    "failures",
+    "sum",
+    "le_0.0001",
+    "le_0.001",
+    "le_0.005",
+    "le_0.01",
+    "le_0.025",
+    "le_0.1",
+    "le_0.25",
+    "le_0.5",
+    "le_1",
+    "le_5",
+    "le_10",
 ];
 
 pub(super) fn add(reports: &Reports) {

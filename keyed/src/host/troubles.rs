@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::time::Duration;
 
-use starlings_runtime::service::Problem;
 use starlings_registry::Key;
+use starlings_runtime::service::Problem;
 use starlings_runtime::{Escaped, Node};
 use tokio::time::Instant;
 use tracing::field::display;

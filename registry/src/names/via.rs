@@ -97,7 +97,8 @@ impl<A: Actor> Via<A> {
             let _ = Box::pin(timeout_at(end, self.address.on_refused::<A>(pid.any(), &mut retry)))
                 .await;
         }
-        let problem = Problem::failed_call("NoProc", self.address.key(), &"no actor has this cluster name");
+        let problem =
+            Problem::failed_call("NoProc", self.address.key(), &"no actor has this cluster name");
         self.names.0.node().report_problem(problem);
         Err(CallError::NoProc)
     }

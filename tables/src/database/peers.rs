@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::sync::OnceLock;
 
-use starlings_runtime::service::{Lasting, Problem};
 use starlings_replication::{Cell, Query, ReportError, Reports};
+use starlings_runtime::service::{Lasting, Problem};
 use starlings_runtime::{Node, NodeId, NodeInstance};
 use tokio::time::sleep;
 

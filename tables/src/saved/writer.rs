@@ -310,7 +310,9 @@ impl Instance {
         if !matches!(error, TableError::Replaced | TableError::NoProc) {
             timing.note_failure();
             let problem = Problem::error("SaveFailed", "saved state", error).of(&self.pid);
-            self.tables.node().report_problem(problem.described("an actor's state could not be saved"));
+            self.tables
+                .node()
+                .report_problem(problem.described("an actor's state could not be saved"));
         }
     }
 

@@ -63,7 +63,10 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     assert_eq!(lost.cell(0, "about"), Some(&Cell::from("compat.till")));
     for (name, columns) in COLUMNS {
         let report = node.report(node.name(), name).await?;
-        assert!(columns.split(' ').all(|column| report.columns.iter().any(|it| it == column)), "{name}");
+        assert!(
+            columns.split(' ').all(|column| report.columns.iter().any(|it| it == column)),
+            "{name}"
+        );
     }
     let metrics = Observer::new("127.0.0.1:0").start(&node).await?.metrics().await;
     assert!(METRICS.iter().all(|name| metrics.contains(&format!("\n{name}{{"))), "{metrics}");

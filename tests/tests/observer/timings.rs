@@ -114,7 +114,12 @@ async fn a_block_that_has_ended_between_two_reports_is_still_shown_as_lag() {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap();
         runtime.block_on(async {
             reports.make("node".into()).await.unwrap();
-            tokio::time::interval_at(tokio::time::Instant::now() + Duration::from_millis(400), crate::DEADLINE).tick().await;
+            tokio::time::interval_at(
+                tokio::time::Instant::now() + Duration::from_millis(400),
+                crate::DEADLINE,
+            )
+            .tick()
+            .await;
         });
     });
     blocked.join().unwrap();
