@@ -35,7 +35,7 @@ pub(super) fn add(reports: &Reports) {
     reports.add_blocking("actor", ACTOR, |node, rows| {
         let Some(pid) = take_pid(rows, node.instance()) else { return };
         node.visit_actor(pid.serial(), |seen| {
-            let mut doing = vec![seen.busy_at_least().into()];
+            let mut doing = vec![seen.time_in_handler().into()];
             doing.extend(doing::cells(&seen));
             if let Some(info) = seen.info() {
                 push(rows, info, doing);

@@ -1,7 +1,7 @@
 //! The reports `actors`, `keys` and `types`, which sample every actor and compare the result with the previous sample.
 //!
 //! An actor's message rate is therefore known only from the second sample on. So is the time that it has spent on its
-//! current message, unless that handler is being timed or awaits a call.
+//! current message, unless that handler is being timed.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, Weak};
@@ -209,7 +209,7 @@ impl Sampler {
                 actors.insert(seen.serial, progress);
             }
             let busy = since.map(|since| now.saturating_duration_since(since));
-            let busy = busy.max(seen.busy_at_least()).filter(|busy| *busy >= RATE_INTERVAL_MIN);
+            let busy = busy.max(seen.time_in_handler()).filter(|busy| *busy >= RATE_INTERVAL_MIN);
             visit(&seen, Activity { rate: passed.map(|_| progress.rate), busy });
         });
         if is_new && previous.replace(Sample { at: now, actors }).is_none() {

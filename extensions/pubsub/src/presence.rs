@@ -21,6 +21,9 @@ use crate::topic::encode;
 use crate::types::{Claim, Types};
 use crate::{PresenceChanges, PresenceList, TopicError, starting};
 
+/// How long [`Presence::ready`] waits.
+const READY_WAIT_MAX: std::time::Duration = std::time::Duration::from_secs(5);
+
 /// The maximum size of the encoded metadata of a presence entry, in bytes. Every node holds a copy of it.
 pub const META_BYTES_MAX: usize = 4 << 10;
 
@@ -92,7 +95,7 @@ impl<M: Serialize + DeserializeOwned + 'static> Presence<M> {
         PresenceChanges::new(self.clone())
     }
 
-    /// Waits until the entries of all connected nodes have arrived, for about 5 s at most. Returns whether they have.
+    /// Waits until the entries of all connected nodes have arrived, for 5 s at most. Returns whether they have.
     ///
     /// A node starts to receive entries when it first uses presence, so an earlier [`Presence::list`] may be incomplete.
     /// After `false`, entries or other shared state of the node are still on their way; call it again to wait longer.
@@ -100,7 +103,7 @@ impl<M: Serialize + DeserializeOwned + 'static> Presence<M> {
     /// # Cancel safety
     /// Nothing is lost.
     pub async fn ready(&self) -> bool {
-        self.driver.met().await;
+        let _ = tokio::time::timeout(READY_WAIT_MAX, self.driver.met()).await;
         Services::of(self.driver.node()).have_met()
     }
 }

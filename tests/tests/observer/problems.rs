@@ -170,3 +170,28 @@ async fn failed_calls_of_functions_and_pools_and_to_invalid_keys_are_counted() {
     a.keyed::<Till>(KIND).get("k".repeat(5000)).total().await.unwrap_err();
     problem(&a, "BadAddress", 1).await;
 }
+
+struct Narrow(u64);
+
+#[actor(capacity = 1, overflow = Wait)]
+impl Narrow {
+    fn init() -> Self {
+        Self(0)
+    }
+
+    #[call]
+    fn add(&mut self) -> u64 {
+        self.0 += 1;
+        self.0
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_call_that_is_sent_and_never_awaited_still_waits_for_room() {
+    let node = Node::builder("a@h").start().await.unwrap();
+    let narrow = node.spawn::<Narrow>(()).await.unwrap();
+    (0..3).for_each(|_| drop(narrow.add().send()));
+    // The paused clock advances only when no task has work left.
+    tokio::time::timeout(Duration::from_secs(1), std::future::pending::<()>()).await.unwrap_err();
+    assert_eq!(narrow.add().await, Ok(4));
+}

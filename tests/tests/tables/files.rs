@@ -293,7 +293,7 @@ async fn damage_to_the_last_write_before_a_kill_is_noticed() {
     bytes[at] ^= 1;
     std::fs::write(&image, bytes).unwrap();
     assert_fails!(alone_in(&image).await, StartNodeError::Tables(TableError::Storage { why, .. })
-        if why.contains("only if no other node has a tables file"));
+        if why.contains("no other node has its rows"));
 }
 
 /// Sequence: a copy of a file is opened by a node without a list of voters, which may have any name. That node then

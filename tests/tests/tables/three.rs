@@ -203,7 +203,7 @@ fn reports_show_voters_and_tables() {
         cut_off(&world, &gone).await;
         put(&leader, 2, 2).await;
         let voters = asker.report(leader.name(), "voters").await.unwrap();
-        assert_eq!(voters.columns, ["node", "votes", "is_up", "leads", "is_listed"]);
+        assert_eq!(voters.columns, ["node", "votes", "is_up", "leads", "is_listed", "lag"]);
         for (node, is_up, leads) in
             [(&leader, true, true), (&asker, true, false), (&gone, false, false)]
         {
@@ -214,7 +214,7 @@ fn reports_show_voters_and_tables() {
                 leads.into(),
                 true.into(),
             ];
-            assert!(voters.rows.contains(&row), "{voters:?}");
+            assert!(voters.rows.iter().any(|it| it.starts_with(&row)), "{voters:?}");
         }
         let tables = asker.report(leader.name(), "tables").await.unwrap();
         let row = tables.column("table").position(|it| *it == Cell::Text("numbers".to_owned()));

@@ -208,3 +208,34 @@ fn passivation_waits_for_a_deferred_reply_until_the_stream_has_ended() {
         Ok(())
     });
 }
+
+struct SlowReader;
+
+#[actor]
+impl SlowReader {
+    fn init(cx: &mut Cx<Self>) -> Result<Self, TopicError> {
+        cx.stream(cx.node().topic::<u32>("t")?.subscribe()?);
+        Ok(Self)
+    }
+
+    #[info]
+    async fn heard(&mut self, _event: TopicEvent<u32>) {
+        sleep(Duration::from_millis(100)).await;
+    }
+
+    #[call]
+    fn ping(&self) {}
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_batch_of_slow_items_does_not_hold_up_a_call() {
+    let node = alone().await;
+    let reader = node.spawn::<SlowReader>(()).await.unwrap();
+    for _ in 0..64 {
+        reader.ping().await.unwrap();
+    }
+    let topic = node.topic::<u32>("t").unwrap();
+    (0..200).for_each(|number| topic.publish(number).unwrap());
+    sleep(Duration::from_millis(50)).await;
+    reader.ping().timeout(Duration::from_millis(500)).await.unwrap();
+}

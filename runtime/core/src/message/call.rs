@@ -294,8 +294,8 @@ impl<R: Send + 'static> PendingCall<R> {
 
     /// Moves the wait for a local call into a task, so that the actor does not treat the call as abandoned.
     fn detach(&mut self) {
-        if let Pending::Local { answer, callee } = &self.state
-            && answer.is_empty()
+        if let Pending::Local { callee, .. } | Pending::Pushing { callee, .. } = &self.state
+            && self.state.is_unanswered()
             && let Some(node) = callee.core().pid().home().owner()
         {
             let state =

@@ -100,11 +100,10 @@ impl Seen<'_> {
         self.activity()?.method()
     }
 
-    /// How long a busy actor has been in its handler at least. It is known if the handler is sampled, or awaits a call.
+    /// How long a busy actor has been in its handler, if that handler is sampled.
     #[must_use]
-    pub fn busy_at_least(&self) -> Option<Duration> {
-        let activity = self.activity()?;
-        activity.sampled_time().or_else(|| Some(activity.waits(1).first()?.since.elapsed().into()))
+    pub fn time_in_handler(&self) -> Option<Duration> {
+        self.activity()?.sampled_time()
     }
 
     /// The calls that a busy actor has awaited for longest, at most `count_max` of them.

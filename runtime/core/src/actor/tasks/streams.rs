@@ -9,9 +9,11 @@ use std::fmt;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
 use std::task::{Context, Poll, Wake, Waker};
+use std::time::Duration;
 
 use futures_core::Stream;
 use parking_lot::Mutex;
+use tokio::time::Instant;
 
 use super::{TaskDone, TaskRef, Tasks};
 use crate::actor::info::Info;
@@ -19,8 +21,11 @@ use crate::life::cell::AnyCell;
 use crate::node::Node;
 use crate::panics::catch_panic;
 
-/// The most items that an actor takes from a stream in one batch. It bounds the time that messages wait behind a stream.
+/// The most items that an actor takes from a stream in one batch.
 const BATCH_LEN_MAX: u64 = 64;
+
+/// After this time, the actor skips the rest of a batch except its last item, so that slow items do not hold up messages.
+const BATCH_TIME_MAX: Duration = Duration::from_millis(10);
 
 /// The streams of one actor.
 #[derive(Default)]
@@ -33,6 +38,8 @@ struct Attached {
     waker: Arc<MailboxWaker>,
     /// The number of messages that the actor had handled when it queued the latest batch.
     handled: u64,
+    /// When the actor reached the first marker of the batch that it is working on.
+    batch_began: Option<Instant>,
 }
 
 struct MailboxWaker {
@@ -85,6 +92,9 @@ impl Streams {
         if is_last {
             // Cleared before the poll, so that a wake-up during the poll queues a new marker.
             stream.waker.is_queued.swap(false, Ordering::AcqRel);
+            stream.batch_began = None;
+        } else if stream.batch_began.get_or_insert_with(Instant::now).elapsed() >= BATCH_TIME_MAX {
+            return None;
         }
         let waker = Waker::from(Arc::clone(&stream.waker));
         let result = match catch_panic(|| (stream.poll_item)(&mut Context::from_waker(&waker))) {
@@ -124,7 +134,8 @@ impl Tasks {
         });
         let cell = Arc::downgrade(cell);
         let waker = Arc::new(MailboxWaker { task, cell, is_queued: AtomicBool::new(false) });
-        let stream = Attached { poll_item, waker: Arc::clone(&waker), handled: 0 };
+        let stream =
+            Attached { poll_item, waker: Arc::clone(&waker), handled: 0, batch_began: None };
         self.set().streams.0.lock().insert(task, stream);
         waker.wake();
         task
