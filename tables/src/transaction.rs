@@ -1,6 +1,7 @@
 //! Transactions: a closure runs on a snapshot, and what it writes is applied if what it has read is still so.
 
 mod detached;
+mod place;
 mod running;
 mod turns;
 
@@ -27,6 +28,7 @@ use crate::service::Tables;
 use crate::table::{Table, Untyped};
 use crate::write_window::WriteKind;
 pub(crate) use detached::Detached;
+use place::Place;
 pub(crate) use running::{Finished, Strategy};
 pub(crate) use turns::{Contested, Turns};
 
@@ -77,8 +79,7 @@ pub struct Tx<'a> {
     /// The reads that the excerpt did not cover. If there are any, the run is discarded.
     missed: Wanted,
     reads: ReadSet,
-    /// By table and key.
-    writes: BTreeMap<(Arc<str>, Vec<u8>), Option<Encoded>>,
+    writes: BTreeMap<Place, Option<Encoded>>,
     /// An encoded [`Command`].
     command: Option<Vec<u8>>,
     /// The row that the command adds to.
@@ -287,7 +288,11 @@ impl Tx<'_> {
         let described = self.described(table)?;
         let description = Description::read(described.as_ref(), &table.keys)?;
         let in_indexes = self.index_changes(table, &description, &key, value.as_ref())?;
-        let place = (Arc::clone(&table.name), key);
+        let in_indexes: Vec<_> = in_indexes
+            .into_iter()
+            .map(|((index, key), value)| (Place::new(index, key), value))
+            .collect();
+        let place = Place::new(Arc::clone(&table.name), key);
         let places = in_indexes.iter().map(|(place, _)| place).chain([&place]);
         let written = self.written + places.filter(|it| !self.writes.contains_key(it)).count();
         TableError::check_size(counted::WRITES, written, WRITES_MAX)?;
@@ -296,8 +301,8 @@ impl Tx<'_> {
             self.new_tables += 1;
             self.describe(table, &description);
         }
-        for ((table, key), value) in in_indexes.into_iter().chain([(place, value)]) {
-            self.write(&table, key, value);
+        for (place, value) in in_indexes.into_iter().chain([(place, value)]) {
+            self.write_at(place, value);
         }
         Ok(())
     }
@@ -325,20 +330,24 @@ impl Tx<'_> {
     }
 
     pub(crate) fn write(&mut self, table: &Arc<str>, key: Vec<u8>, value: Option<Encoded>) {
+        self.write_at(Place::new(Arc::clone(table), key), value);
+    }
+
+    fn write_at(&mut self, place: Place, value: Option<Encoded>) {
         if let Some(overlay) = &mut self.overlay {
-            overlay.set(0, table, &key, written_row(&key, value.as_ref()));
+            overlay.set(0, &place.table, &place.key, written_row(&place.key, value.as_ref()));
         }
-        self.writes.insert((Arc::clone(table), key), value);
+        self.writes.insert(place, value);
     }
 
     /// Reads one row.
     pub(crate) fn row(&mut self, table: &Arc<str>, key: Vec<u8>) -> Option<Row> {
-        let place = (Arc::clone(table), key);
+        let place = Place::new(Arc::clone(table), key);
         if let Some(written) = self.writes.get(&place) {
-            return written_row(&place.1, written.as_ref());
+            return written_row(&place.key, written.as_ref());
         }
-        let row = self.peek(table, &place.1);
-        self.reads.note_key(table, place.1, row.is_some());
+        let row = self.peek(table, &place.key);
+        self.reads.note_key(table, place.key, row.is_some());
         row
     }
 
@@ -362,12 +371,12 @@ impl Tx<'_> {
         direction: Direction,
         count: usize,
     ) -> Vec<Row> {
-        let written = self.writes.range((Arc::clone(table), span.from.clone())..).next();
+        let written = self.writes.range(Place::new(Arc::clone(table), span.from.clone())..).next();
         if self.overlay.is_none()
-            && written.is_some_and(|((name, key), _)| name == table && span.contains(key))
+            && written.is_some_and(|(place, _)| place.table == *table && span.contains(&place.key))
         {
             let overlay = self.overlay.insert(self.view.rows.clone());
-            for ((table, key), value) in &self.writes {
+            for (Place { table, key, .. }, value) in &self.writes {
                 overlay.set(0, table, key, written_row(key, value.as_ref()));
             }
         }
@@ -403,8 +412,8 @@ impl Tx<'_> {
     fn contested(&self) -> impl Iterator<Item = Contested> {
         let is_written = |read: &Read<'_>| {
             let from = if let Read::Key { key, .. } = read { key.to_vec() } else { Vec::new() };
-            let next = self.writes.range((Arc::from(read.table()), from)..).next();
-            next.is_some_and(|((table, written), _)| {
+            let next = self.writes.range(Place::new(read.table().into(), from)..).next();
+            next.is_some_and(|(Place { table, key: written, .. }, _)| {
                 **table == *read.table() && !matches!(read, Read::Key { key, .. } if key != written)
             })
         };
@@ -412,7 +421,7 @@ impl Tx<'_> {
     }
 
     fn written_rows(&self) -> impl Iterator<Item = Contested> {
-        let written = self.writes.keys().map(|(table, key)| Contested::row(table, key.clone()));
+        let written = self.writes.keys().map(|it| Contested::row(&it.table, it.key.clone()));
         written.chain(self.added_to.clone())
     }
 
@@ -425,7 +434,7 @@ impl Tx<'_> {
     }
 
     fn encode(&self, is_retry: bool) -> Result<bytes::Bytes, TableError> {
-        let writes = self.writes.iter().map(|((table, key), value)| {
+        let writes = self.writes.iter().map(|(Place { table, key, .. }, value)| {
             let form = value.as_ref().map_or(0, |(_, form)| *form);
             Write {
                 table,
@@ -440,7 +449,7 @@ impl Tx<'_> {
             reads: self.reads.iter().collect(),
             writes: writes.collect(),
         };
-        let mut bytes = postcard::to_extend(&change, Vec::with_capacity(256)).unwrap_or_default();
+        let mut bytes = postcard::to_io(&change, Vec::with_capacity(256)).unwrap_or_default();
         bytes.extend(self.command.iter().flatten());
         bytes.extend(is_retry.then_some(RETRY));
         TableError::check_size(counted::TRANSACTION_BYTES, bytes.len(), TRANSACTION_BYTES_MAX)?;

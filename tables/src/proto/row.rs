@@ -89,6 +89,7 @@ impl Row {
         self.0.get(self.value_at()..).unwrap_or_default()
     }
 
+    #[inline]
     fn field<const N: usize>(&self, at: usize) -> [u8; N] {
         self.0.get(at..).and_then(<[u8]>::first_chunk).copied().unwrap_or([0; N])
     }
@@ -97,6 +98,7 @@ impl Row {
         self.field(KEY_AT - 1) == [1]
     }
 
+    #[inline]
     fn key_end(&self) -> usize {
         KEY_AT + usize::from(u16::from_le_bytes(self.field(16)))
     }
@@ -107,6 +109,7 @@ impl Row {
 }
 
 impl Item for Row {
+    #[inline]
     fn key(&self) -> &[u8] {
         self.0.get(KEY_AT..self.key_end()).unwrap_or_default()
     }

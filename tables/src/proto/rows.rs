@@ -61,6 +61,25 @@ impl Item for Table {
     }
 }
 
+/// A table that is being written to.
+pub(super) struct TableMut<'a>(&'a mut Counted);
+
+impl TableMut<'_> {
+    /// Puts or removes a row. Returns the row that previously had the key.
+    pub(super) fn set(&mut self, key: &[u8], row: Option<Row>) -> Option<Row> {
+        let Counted { table, named } = &mut *self.0;
+        table.bytes += row.as_ref().map_or(0, |row| row.bytes().len());
+        *named += usize::from(row.as_ref().is_some_and(|row| row.form() == NAMED_FORM));
+        let before = match row {
+            Some(row) => table.rows.insert(row),
+            None => table.rows.remove(key),
+        };
+        table.bytes -= before.as_ref().map_or(0, |row| row.bytes().len());
+        *named -= usize::from(before.as_ref().is_some_and(|row| row.form() == NAMED_FORM));
+        before
+    }
+}
+
 impl Rows {
     /// A table, if it was ever written to.
     #[must_use]
@@ -87,16 +106,12 @@ impl Rows {
 
     /// Puts or removes a row on behalf of the entry at `index`. Returns the row that previously had the key.
     pub fn set(&mut self, index: u64, name: &str, key: &[u8], row: Option<Row>) -> Option<Row> {
-        let Counted { table, named } = self.mark_written(index, name)?;
-        table.bytes += row.as_ref().map_or(0, |row| row.bytes().len());
-        *named += usize::from(row.as_ref().is_some_and(|row| row.form() == NAMED_FORM));
-        let before = match row {
-            Some(row) => table.rows.insert(row),
-            None => table.rows.remove(key),
-        };
-        table.bytes -= before.as_ref().map_or(0, |row| row.bytes().len());
-        *named -= usize::from(before.as_ref().is_some_and(|row| row.form() == NAMED_FORM));
-        before
+        self.table_mut(index, name)?.set(key, row)
+    }
+
+    /// Opens a table for the writes of the entry at `index`, and creates it if it is new.
+    pub(super) fn table_mut(&mut self, index: u64, name: &str) -> Option<TableMut<'_>> {
+        self.mark_written(index, name).map(TableMut)
     }
 
     /// Notes that the entry at `index` has changed a table, which is made if it is new.

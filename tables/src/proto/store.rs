@@ -215,9 +215,7 @@ impl Store {
             Some(command) => self.run(index, request, command),
         };
         if outcome != Outcome::Conflict {
-            for write in change.writes {
-                self.write(index, request, write);
-            }
+            self.write(index, request, &change.writes);
         }
         outcome
     }
@@ -229,7 +227,7 @@ impl Store {
                     return Outcome::Conflict;
                 };
                 let write = Write { table, key, value: Some(&value), form, is_owned: false };
-                self.write(index, request, write);
+                self.write(index, request, &[write]);
                 return Outcome::Committed(sum.cast_unsigned());
             }
             Command::Clear(tables) => {
@@ -246,20 +244,27 @@ impl Store {
         Outcome::Committed(index)
     }
 
-    fn write(&mut self, index: u64, request: Request, write: Write<'_>) {
-        let owner = Owner { session: request.session, holder: request.number };
-        let owner = write.is_owned.then_some(owner);
-        let row = write.value.and_then(|it| Row::new(index, write.key, (write.form, it), owner));
-        let entry = |owner| (owner, write.table.to_owned(), write.key.to_vec());
-        let owner = row.as_ref().and(owner);
-        let bytes = row.as_ref().map_or(0, |row| row.bytes().len());
-        if let Some(before) = self.rows.set(index, write.table, write.key, row) {
-            self.journal.freed_bytes += before.bytes().len().saturating_sub(bytes) as u64;
-            if let Some(before) = before.owner() {
-                self.owned.remove(&entry(before));
+    fn write(&mut self, index: u64, request: Request, writes: &[Write<'_>]) {
+        let writer = Owner { session: request.session, holder: request.number };
+        for writes in writes.chunk_by(|one, next| one.table == next.table) {
+            let table = writes.first().and_then(|first| self.rows.table_mut(index, first.table));
+            let Some(mut table) = table else { continue };
+            for write in writes {
+                let owner = write.is_owned.then_some(writer);
+                let row =
+                    write.value.and_then(|it| Row::new(index, write.key, (write.form, it), owner));
+                let entry = |owner| (owner, write.table.to_owned(), write.key.to_vec());
+                let owner = row.as_ref().and(owner);
+                let bytes = row.as_ref().map_or(0, |row| row.bytes().len());
+                if let Some(before) = table.set(write.key, row) {
+                    self.journal.freed_bytes += before.bytes().len().saturating_sub(bytes) as u64;
+                    if let Some(before) = before.owner() {
+                        self.owned.remove(&entry(before));
+                    }
+                }
+                self.owned.extend(owner.map(entry));
             }
         }
-        self.owned.extend(owner.map(entry));
     }
 
     /// Removes the rows of the holders from `first` to `last` of a session.

@@ -60,7 +60,8 @@ struct Branch<T> {
 type Bound = Arc<[u8]>;
 
 /// The first eight bytes of a key. Most comparisons need no more, and so follow no pointer.
-fn head(key: &[u8]) -> u64 {
+#[inline]
+pub(crate) fn head(key: &[u8]) -> u64 {
     u64::from_be_bytes(key.first_chunk().copied().unwrap_or_else(|| {
         let mut first = [0; 8];
         first[..key.len()].copy_from_slice(key);

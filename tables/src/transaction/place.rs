@@ -1,0 +1,36 @@
+//! The key under which a transaction buffers a write.
+
+use std::cmp::Ordering;
+use std::sync::Arc;
+
+use crate::proto::tree::head;
+
+/// A table and a key, ordered by their bytes. Comparing two places of one table rarely has to read those.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct Place {
+    pub(super) table: Arc<str>,
+    pub(super) key: Vec<u8>,
+    key_head: u64,
+}
+
+impl Place {
+    pub(super) fn new(table: Arc<str>, key: Vec<u8>) -> Self {
+        Self { table, key_head: head(&key), key }
+    }
+}
+
+impl Ord for Place {
+    fn cmp(&self, other: &Self) -> Ordering {
+        let by_table = match Arc::ptr_eq(&self.table, &other.table) {
+            true => Ordering::Equal,
+            false => self.table.cmp(&other.table),
+        };
+        by_table.then(self.key_head.cmp(&other.key_head)).then_with(|| self.key.cmp(&other.key))
+    }
+}
+
+impl PartialOrd for Place {
+    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
+}
