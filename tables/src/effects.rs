@@ -86,7 +86,8 @@ impl Effects<State> for Shared {
             #[cfg(feature = "durable")]
             Event::Save(save) => {
                 if let Some(file) = &self.file {
-                    file.begin(node, (*save).clone());
+                    let may_defer_snapshot = state.may_defer_snapshot();
+                    file.begin(node, crate::file::DueSave { save: *save, may_defer_snapshot });
                 }
             }
             #[cfg(not(feature = "durable"))]

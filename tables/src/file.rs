@@ -1,19 +1,23 @@
-//! The file of a node's tables: a write-ahead log and a `redb` database.
+//! The file of a node's tables: write-ahead logs and a `redb` database.
 //!
-//! Most saves append one record to the log, with one sync. A *checkpoint* is a transaction of the database that takes over
-//! those records together with one more save, and so empties the log. It is made for a save that has a snapshot, that does not
-//! fit into the log, or that is the first since the start or since a failure.
+//! Most saves append one record to a log, with one sync. A *checkpoint* is a transaction of the database that takes over such
+//! records and the latest snapshot, and so empties a log. It usually runs in the background, while saves go to the other log.
+//! A *full* checkpoint makes a save itself. It is needed if the save depends on its snapshot, if it fits into no log, or if it is
+//! the first since the start or since a failure.
 //!
 //! | file | holds |
 //! |---|---|
 //! | `layout` | the formats, and where the parts lie |
-//! | `wal`, `database` | reading and writing each part |
+//! | `wal`, `database`, `removals` | reading and writing each part |
+//! | `backlog` | what the database lacks, and which log is in use |
 //! | `space`, `discarded` | giving space back |
 //! | `writer` | the actor that makes the saves |
 
+mod backlog;
 mod database;
 mod discarded;
 mod layout;
+mod removals;
 mod space;
 mod wal;
 mod writer;
@@ -32,9 +36,10 @@ use crate::proto::row::Row;
 use crate::proto::rows::Rows;
 use crate::proto::wire::Head;
 use crate::proto::{Identity, Save, Saved};
-use database::{About, Contents};
-use layout::Layout;
-use wal::{Appender, Changes, Seed};
+use backlog::{Backlog, Checkpoint};
+use database::{About, Contents, StoredRows};
+use layout::{Format, Layout};
+use wal::{EncodedRecord, Seed};
 pub(crate) use writer::child;
 
 /// What to do about a damaged file. A backup lacks what the voter has promised, and the others may not notice.
@@ -53,26 +58,41 @@ pub(crate) struct File {
     path: PathBuf,
     node: NodeId,
     /// The save that the machine waits for.
-    due: Mutex<Option<Arc<Save>>>,
+    due: Mutex<Option<Arc<DueSave>>>,
     /// Why it has failed so far.
     failure: Mutex<Option<String>>,
+    /// Locked for a whole transaction, and before `backlog`.
     open: Mutex<Option<Open>>,
+    backlog: Mutex<Backlog>,
 }
 
+/// A save that the machine waits for.
+#[derive(Debug)]
+pub(crate) struct DueSave {
+    pub(crate) save: Save,
+    pub(crate) may_defer_snapshot: bool,
+}
+
+/// The database.
 #[derive(Debug)]
 struct Open {
-    layout: Layout,
+    format: Format,
+    file: Kept,
     /// `None` before the first checkpoint, and after a transaction has failed.
     database: Option<Database>,
-    /// `None` if the next save must be a checkpoint.
-    appender: Option<Appender>,
-    /// The seed that the database has, unless a checkpoint has failed.
-    wal_seed: Seed,
-    changes: Changes,
     /// The rows that the database has.
     rows: Rows,
+    /// The rows that it may have instead, because a commit that has failed can still be in the file.
+    doubtful_rows: Option<Rows>,
     compactions: space::Schedule,
     deletion: Deletion,
+}
+
+/// What was read from a file.
+struct Loaded {
+    open: Open,
+    backlog: Backlog,
+    saved: Option<Saved>,
 }
 
 /// The state of the deletion of [`discarded`] tables.
@@ -97,7 +117,7 @@ impl File {
         let platform = node.platform().clone();
         let load = move || -> Result<_, Failure> {
             let file = Kept::open_on(&platform, &place, &layout::prefix())?;
-            Open::load(file, &name, is_alone).map_err(|refusal| match refusal {
+            Loaded::read(file, &name, is_alone).map_err(|refusal| match refusal {
                 Refusal::Unfit(why) => why,
                 Refusal::Damaged(why) => {
                     let advice = if is_alone { DAMAGED_ALONE } else { DAMAGED };
@@ -107,15 +127,21 @@ impl File {
         };
         let loaded =
             node.platform().spawn_blocking(load).await.unwrap_or_else(|error| Err(error.into()));
-        let (open, saved) = loaded
+        let Loaded { open, backlog, saved } = loaded
             .map_err(|why| TableError::Storage { path: path.clone(), why: why.to_string() })?;
-        let open = Mutex::new(Some(open));
-        let (due, failure) = Default::default();
-        Ok((Arc::new(Self { path, node: node.name().clone(), due, failure, open }), saved))
+        let file = Self {
+            path,
+            node: node.name().clone(),
+            due: Mutex::default(),
+            failure: Mutex::default(),
+            open: Mutex::new(Some(open)),
+            backlog: Mutex::new(backlog),
+        };
+        Ok((Arc::new(file), saved))
     }
 
     /// Has the actor make a save. Without an actor, its successor does.
-    pub(crate) fn begin(&self, node: &Node, save: Save) {
+    pub(crate) fn begin(&self, node: &Node, save: DueSave) {
         *self.due.lock() = Some(Arc::new(save));
         writer::wake(node);
     }
@@ -132,6 +158,9 @@ impl File {
 
     /// Closes and unlocks the file. Later saves fail.
     fn close(&self) {
+        if let Some(mut backlog) = self.backlog.try_lock_for(CLOSE_WAIT_MAX) {
+            backlog.close();
+        }
         let open = self.open.try_lock_for(CLOSE_WAIT_MAX).and_then(|mut open| open.take());
         if let Some(Open { database: Some(database), .. }) = open {
             disc::close(database);
@@ -139,35 +168,89 @@ impl File {
     }
 
     /// Makes a save. During a deletion, returns the rows that a snapshot has replaced, because freeing them may take long.
-    fn save(&self, save: &Save) -> Result<Option<Rows>, Failure> {
+    fn save(&self, due: &DueSave) -> Result<Option<Rows>, Failure> {
+        let DueSave { ref save, may_defer_snapshot } = *due;
+        let may_append =
+            save.snapshot.is_none() || (may_defer_snapshot && self.backlog.lock().has_two_logs());
+        if may_append && let Some(mut record) = EncodedRecord::of(save)? {
+            if self.backlog.lock().append(save, &mut record)? {
+                return Ok(None);
+            }
+            // Both logs are in use. This waits for the checkpoint of the other one, or makes it.
+            let replaced = self.checkpoint_with(Backlog::checkpoint_of_sealed_log);
+            if self.backlog.lock().append(save, &mut record)? {
+                return Ok(replaced);
+            }
+        }
         let mut open = self.open.lock();
         let open = open.as_mut().ok_or("the file is closed")?;
-        check_in_place(&open.layout.database)?;
-        open.changes.add(save.kept, &save.entries);
-        // After a failed sync, the state of the log is unknown, so the appender is not put back.
-        if let Some(mut appender) = open.appender.take()
-            && save.snapshot.is_none()
-            && open.database.is_some()
-            && appender.append(save)?
-        {
-            open.appender = Some(appender);
-            return Ok(None);
-        }
-        open.checkpoint(&self.node, save)
+        check_in_place(&open.file)?;
+        let checkpoint = self.backlog.lock().begin_full_checkpoint(save)?;
+        self.write(open, checkpoint, Backlog::on_full_checkpoint_done)
     }
 
-    /// Whether a deletion can make a step. After a failed save, it cannot until a save succeeds.
+    fn is_background_checkpoint_due(&self) -> bool {
+        self.backlog.lock().is_background_checkpoint_due()
+    }
+
+    /// Makes a checkpoint if one is due. Saves continue meanwhile. Returns the same as [`File::save`].
+    fn checkpoint_if_due(&self) -> Option<Rows> {
+        self.checkpoint_with(Backlog::begin_background_checkpoint)
+    }
+
+    fn checkpoint_with(&self, begin: fn(&mut Backlog) -> Option<Checkpoint>) -> Option<Rows> {
+        let mut open = self.open.lock();
+        let open = open.as_mut()?;
+        let checkpoint = begin(&mut self.backlog.lock())?;
+        self.write(open, checkpoint, Backlog::on_background_checkpoint_done).unwrap_or_else(|why| {
+            let (node, path) = (&self.node, self.path.display());
+            tracing::warn!(%node, %path, %why, "a checkpoint of the tables file has failed; no data was lost, and the next save tries again");
+            None
+        })
+    }
+
+    fn write(
+        &self,
+        open: &mut Open,
+        checkpoint: Checkpoint,
+        on_done: fn(&mut Backlog),
+    ) -> Result<Option<Rows>, Failure> {
+        let is_first = open.database.is_none();
+        let replaced = match open.checkpoint(&self.node, &checkpoint) {
+            Ok(replaced) => replaced,
+            Err(why) => {
+                self.backlog.lock().on_checkpoint_failed(checkpoint);
+                return Err(why);
+            }
+        };
+        on_done(&mut self.backlog.lock());
+        if is_first || checkpoint.snapshot.is_some() {
+            open.compact_if_due(&self.node);
+            self.require_checkpoint_if_closed(open);
+        }
+        Ok(replaced)
+    }
+
+    /// Has the next save open the database again after a failure, and report the error if that fails too.
+    fn require_checkpoint_if_closed(&self, open: &Open) {
+        if open.database.is_none() {
+            self.backlog.lock().require_checkpoint();
+        }
+    }
+
+    /// Whether a deletion can make a step. It cannot during a checkpoint, or after a failed save until a save succeeds.
     fn is_deleting(&self) -> bool {
         let is_running = |it: &Open| it.deletion == Deletion::Running && it.database.is_some();
-        self.failure.lock().is_none() && self.open.lock().as_ref().is_some_and(is_running)
+        self.failure.lock().is_none()
+            && self.open.try_lock().is_some_and(|open| open.as_ref().is_some_and(is_running))
     }
 
     /// Makes one step of a deletion. A failure loses nothing, so it is only logged.
     fn delete_step(&self) {
-        let mut open = self.open.lock();
+        let Some(mut open) = self.open.try_lock() else { return };
         let Some(open) = open.as_mut() else { return };
         let Some(database) = open.database.take() else { return };
-        let file = &open.layout.database;
+        let file = &open.file;
         match disc::caught(|| check_in_place(file).and_then(|()| discarded::step(&database))) {
             Ok(is_left) => {
                 open.database = Some(database);
@@ -183,89 +266,80 @@ impl File {
                 tracing::warn!(%node, %path, %why, "removed rows cannot be deleted from the tables file; no data was lost, and the node tries again after its next snapshot");
             }
         }
+        self.require_checkpoint_if_closed(open);
+    }
+}
+
+impl Loaded {
+    fn read(file: Kept, node: &NodeId, is_alone: bool) -> Result<Self, Refusal> {
+        let Layout { format, logs, database: file } = Layout::of(file)?;
+        let contents = disc::read(&file, database::read)?;
+        let mut open = Open {
+            format,
+            file,
+            database: None,
+            rows: Rows::default(),
+            doubtful_rows: None,
+            compactions: space::Schedule::default(),
+            deletion: Deletion::Idle,
+        };
+        let Some(Contents { node: owner, identity, snapshot, mut entries, wal_seed }) = contents
+        else {
+            return Ok(Self { open, backlog: Backlog::read(logs, None)?, saved: None });
+        };
+        // Two nodes with copies of one file would vote as one member. A node on its own may have another name at each start.
+        if owner != node.as_str() && !is_alone {
+            return Err(Refusal::Unfit(format!("the file belongs to the node {owner}").into()));
+        }
+        let backlog = Backlog::read(logs, wal_seed)?;
+        backlog.changes().apply_to(&mut entries);
+        // A checkpoint in the background may have a snapshot that is later than its log.
+        let first = snapshot.head.last.index.saturating_add(1);
+        let entries = entries.split_off(&first);
+        if !entries.keys().zip(first..).all(|(it, wanted)| *it == wanted) {
+            return Err(Refusal::Damaged("the Raft log has a gap".into()));
+        }
+        // A killed process may have left its last save unsynced, and this one is going to rely on it.
+        open.file.sync_data().map_err(layout::unreadable)?;
+        open.rows = snapshot.rows.clone();
+        let identity = backlog.identity().unwrap_or(identity);
+        let saved = Saved { identity, snapshot, entries: entries.into_values().collect() };
+        Ok(Self { open, backlog, saved: Some(saved) })
     }
 }
 
 impl Open {
-    fn load(file: Kept, node: &NodeId, is_alone: bool) -> Result<(Self, Option<Saved>), Refusal> {
-        let layout = Layout::of(file)?;
-        let contents = disc::read(&layout.database, database::read)?;
-        let mut open = Self {
-            layout,
-            database: None,
-            appender: None,
-            wal_seed: Seed::default(),
-            changes: Changes::default(),
-            rows: Rows::default(),
-            compactions: space::Schedule::default(),
-            deletion: Deletion::Idle,
-        };
-        let Some(contents) = contents else {
-            if let Some(parts) = &open.layout.wal {
-                wal::Mark::read(parts, Seed::default())?;
-            }
-            return Ok((open, None));
-        };
-        // Two nodes with copies of one file would vote as one member. A node on its own may have another name at each start.
-        if contents.node != node.as_str() && !is_alone {
-            let why = format!("the file belongs to the node {}", contents.node);
-            return Err(Refusal::Unfit(why.into()));
-        }
-        let saved = open.replay(contents)?;
-        // A killed process may have left its last save unsynced, and this one is going to rely on it.
-        open.layout.database.sync_data().map_err(layout::unreadable)?;
-        Ok((open, Some(saved)))
-    }
-
-    /// Adds the saves in the write-ahead log to the contents of the database.
-    fn replay(&mut self, contents: Contents) -> Result<Saved, Refusal> {
-        let Contents { mut identity, snapshot, mut entries, wal_seed, .. } = contents;
-        if let Some(seed) = wal_seed {
-            let missing = || Refusal::Damaged("the write-ahead log is missing".into());
-            self.wal_seed = seed;
-            for record in wal::read(self.layout.wal.as_ref().ok_or_else(missing)?, seed)? {
-                identity = record.identity;
-                self.changes.add(record.kept, &record.entries);
-            }
-        }
-        self.changes.apply_to(&mut entries);
-        if !entries.keys().zip(snapshot.head.last.index + 1..).all(|(it, wanted)| *it == wanted) {
-            return Err(Refusal::Damaged("the Raft log has a gap".into()));
-        }
-        self.rows = snapshot.rows.clone();
-        Ok(Saved { identity, snapshot, entries: entries.into_values().collect() })
-    }
-
-    /// Writes `changes` and the rest of a save to the database. Returns the same as [`File::save`].
-    fn checkpoint(&mut self, node: &NodeId, save: &Save) -> Result<Option<Rows>, Failure> {
-        let Layout { format, wal, database: file } = &self.layout;
-        let is_first = self.database.is_none();
-        let opened = self.database.take().map_or_else(|| disc::open(file), Ok)?;
-        self.wal_seed = self.wal_seed.next(&save.identity)?;
-        let wal_seed = wal.is_some().then_some(self.wal_seed);
-        let about = About { format: *format, node, identity: &save.identity, wal_seed };
-        let snapshot = save.snapshot.as_ref();
-        let write = || database::checkpoint(&opened, about, &self.changes, &self.rows, snapshot);
+    /// Returns the same as [`File::save`].
+    fn checkpoint(
+        &mut self,
+        node: &NodeId,
+        checkpoint: &Checkpoint,
+    ) -> Result<Option<Rows>, Failure> {
+        let Checkpoint { ref identity, wal_seed, ref changes, ref snapshot } = *checkpoint;
+        let opened = self.database.take().map_or_else(|| disc::open(&self.file), Ok)?;
+        let about = About { format: self.format, node, identity, wal_seed };
+        let snapshot = snapshot.as_ref();
+        let has = StoredRows { certain: &self.rows, doubtful: self.doubtful_rows.as_ref() };
+        let write = || database::checkpoint(&opened, about, changes, has, snapshot);
         let has_discarded = match disc::caught(write) {
             Ok(has_discarded) => has_discarded,
             Err(why) => {
                 disc::close(opened);
+                // Only the first failure has to be remembered: from then on, one save is repeated until it succeeds.
+                if self.doubtful_rows.is_none() {
+                    self.doubtful_rows = snapshot.map(|it| it.rows.clone());
+                }
                 return Err(why);
             }
         };
         self.database = Some(opened);
-        // The save is durable. If the log cannot be written, the next save is a checkpoint too.
-        self.appender = wal.clone().and_then(|wal| Appender::begin(wal, self.wal_seed).ok());
-        self.changes = Changes::default();
+        self.doubtful_rows.take_if(|_| snapshot.is_some());
         if !has_discarded {
             self.deletion = Deletion::Idle;
         } else if self.deletion == Deletion::Idle || snapshot.is_some() {
             self.deletion = Deletion::Running;
         }
         let replaced = snapshot.map(|it| std::mem::replace(&mut self.rows, it.rows.clone()));
-        if is_first || snapshot.is_some() {
-            self.compact_if_due(node);
-        }
         Ok(replaced.filter(|_| has_discarded))
     }
 
@@ -279,7 +353,7 @@ impl Open {
         else {
             return;
         };
-        let file = &self.layout.database;
+        let file = &self.file;
         let path = file.path().display();
         let bytes_before = file.len().ok();
         match disc::caught(|| space::compact(&mut database, file, row_bytes)) {

@@ -7,6 +7,7 @@ use std::io::{ErrorKind, Result};
 use std::ops::Bound;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use parking_lot::Mutex;
 use redb::backends::FileBackend;
@@ -18,14 +19,22 @@ use super::simulated::Backend;
 /// The maximum number of symbolic links that are followed to reach the file.
 const LINKS_MAX: usize = 40;
 
+/// The value of [`Kept::failed_syncs_at_write`] while all writes are synced.
+const NOTHING_UNSYNCED: u64 = u64::MAX;
+
 type Range = (Bound<u64>, Bound<u64>);
 type LockResult<T> = std::result::Result<T, BackendError>;
 
 /// An open file, or the part of it that begins at an offset.
+///
+/// Different threads may write and sync different parts. The system reports lost writes only to the first sync that follows, so
+/// a sync of a part also fails if any other sync has failed since that part was written.
 #[derive(Debug, Clone)]
 pub struct Kept {
     inner: Arc<Inner>,
     offset: u64,
+    /// The number of failed syncs before the first write to this part that is not synced yet.
+    failed_syncs_at_write: Arc<AtomicU64>,
 }
 
 #[derive(Debug)]
@@ -36,6 +45,9 @@ struct Inner {
     backend: Box<dyn StorageBackend>,
     /// The ranges that the database has locked. They are not released until the file is closed.
     locked: Mutex<HashSet<Range>>,
+    /// Held during a sync, so that a failure is counted before the next sync begins.
+    syncing: Mutex<()>,
+    failed_syncs: AtomicU64,
 }
 
 /// Returns the absolute path of a file with symbolic links resolved, so that it does not depend on the current directory.
@@ -112,14 +124,26 @@ impl Kept {
     }
 
     fn new(path: PathBuf, file: Option<File>, backend: Box<dyn StorageBackend>) -> Self {
-        Self { inner: Arc::new(Inner { path, file, backend, locked: Mutex::default() }), offset: 0 }
+        let inner = Inner {
+            path,
+            file,
+            backend,
+            locked: Mutex::default(),
+            syncing: Mutex::default(),
+            failed_syncs: AtomicU64::new(0),
+        };
+        Self::part(Arc::new(inner), 0)
+    }
+
+    fn part(inner: Arc<Inner>, offset: u64) -> Self {
+        Self { inner, offset, failed_syncs_at_write: Arc::new(AtomicU64::new(NOTHING_UNSYNCED)) }
     }
 
     /// Returns the same file without its first `bytes`. Locks still apply to the whole file.
     #[doc(hidden)]
     #[must_use]
     pub fn skip(&self, bytes: u64) -> Self {
-        Self { inner: Arc::clone(&self.inner), offset: self.offset + bytes }
+        Self::part(Arc::clone(&self.inner), self.offset + bytes)
     }
 
     /// The path at which the file was opened.
@@ -195,10 +219,21 @@ impl StorageBackend for Kept {
     }
 
     fn sync_data(&self) -> Result<()> {
-        self.inner.backend.sync_data()
+        let _syncing = self.inner.syncing.lock();
+        let at_write = self.failed_syncs_at_write.swap(NOTHING_UNSYNCED, Ordering::SeqCst);
+        if let Err(error) = self.inner.backend.sync_data() {
+            self.inner.failed_syncs.fetch_add(1, Ordering::SeqCst);
+            return Err(error);
+        }
+        if at_write < self.inner.failed_syncs.load(Ordering::SeqCst) {
+            return Err(std::io::Error::other("another sync of the file has failed"));
+        }
+        Ok(())
     }
 
     fn write(&self, offset: u64, data: &[u8]) -> Result<()> {
+        let failed_syncs = self.inner.failed_syncs.load(Ordering::SeqCst);
+        self.failed_syncs_at_write.fetch_min(failed_syncs, Ordering::SeqCst);
         self.inner.backend.write(self.offset.saturating_add(offset), data)
     }
 
@@ -233,6 +268,44 @@ impl StorageBackend for Kept {
 mod tests {
     use super::*;
     use crate::disc;
+
+    /// A file whose first sync fails.
+    #[derive(Debug, Default)]
+    struct FailsOnce(AtomicU64);
+
+    impl StorageBackend for FailsOnce {
+        fn len(&self) -> Result<u64> {
+            Ok(0)
+        }
+        fn read(&self, _offset: u64, _out: &mut [u8]) -> Result<()> {
+            Ok(())
+        }
+        fn set_len(&self, _len: u64) -> Result<()> {
+            Ok(())
+        }
+        fn sync_data(&self) -> Result<()> {
+            let is_first = self.0.fetch_add(1, Ordering::SeqCst) == 0;
+            if is_first { Err(ErrorKind::Other.into()) } else { Ok(()) }
+        }
+        fn write(&self, _offset: u64, _data: &[u8]) -> Result<()> {
+            Ok(())
+        }
+    }
+
+    #[test]
+    fn a_failed_sync_fails_each_part_that_had_unsynced_writes() {
+        let file = Kept::new(PathBuf::new(), None, Box::new(FailsOnce::default()));
+        let [written_before, written_after] = [1, 2].map(|offset| file.skip(offset));
+        written_before.write(0, b"x").unwrap();
+        assert!(file.sync_data().is_err());
+        for part in [&written_before, &written_after] {
+            part.write(0, b"x").unwrap();
+        }
+        assert!(written_after.sync_data().is_ok());
+        assert!(written_before.sync_data().is_err());
+        written_before.write(0, b"x").unwrap();
+        assert!(written_before.sync_data().is_ok());
+    }
 
     #[test]
     fn a_dropped_file_is_unlocked_while_a_copy_of_its_descriptor_is_open() {

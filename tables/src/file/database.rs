@@ -20,6 +20,7 @@ use starlings_replication::disc::{Failure, Refusal};
 use starlings_runtime::NodeId;
 
 use super::layout::{self, Format};
+use super::removals::Removals;
 use super::wal::{Changes, Seed};
 use super::{Insert, discarded, space};
 use crate::proto::Identity;
@@ -56,6 +57,15 @@ pub(super) struct About<'a> {
     pub(super) wal_seed: Option<Seed>,
 }
 
+/// The rows that a database has.
+#[derive(Clone, Copy)]
+pub(super) struct StoredRows<'a> {
+    /// Those of the last checkpoint that has succeeded.
+    pub(super) certain: &'a Rows,
+    /// Those of a later one that has failed, and may have been committed nevertheless.
+    pub(super) doubtful: Option<&'a Rows>,
+}
+
 /// Returns `None` if nothing has been saved yet.
 pub(super) fn read(database: &Database) -> Result<Option<Contents>, Refusal> {
     let reading = database.begin_read()?;
@@ -70,7 +80,9 @@ pub(super) fn read(database: &Database) -> Result<Option<Contents>, Refusal> {
     let node = String::from_utf8(field("node")?)?;
     let wal_seed = match layout::format_of(u32::from_le_bytes(field("format")?[..].try_into()?))? {
         Format::DatabaseOnly => None,
-        Format::WithLog => Some(Seed(u64::from_le_bytes(field(WAL_SEED)?[..].try_into()?))),
+        Format::WithLog | Format::WithTwoLogs => {
+            Some(Seed(u64::from_le_bytes(field(WAL_SEED)?[..].try_into()?)))
+        }
     };
     let identity = decode(&field("identity")?)?;
     let mut snapshot = Snapshot::of(decode(&field("head")?)?);
@@ -97,7 +109,7 @@ pub(super) fn checkpoint(
     database: &Database,
     about: About<'_>,
     changes: &Changes,
-    has: &Rows,
+    has: StoredRows<'_>,
     snapshot: Option<&Snapshot>,
 ) -> Result<bool, Failure> {
     let writing = begin(database, about)?;
@@ -111,7 +123,11 @@ pub(super) fn checkpoint(
     drop(log);
     if let Some(Snapshot { head, rows }) = snapshot {
         write_head(&writing, head)?;
-        write_rows(&writing, has, rows)?;
+        // Only differences are written, so the database must first have rows that are known.
+        if let Some(doubtful) = has.doubtful {
+            write_rows(&writing, has.certain, doubtful)?;
+        }
+        write_rows(&writing, has.doubtful.unwrap_or(has.certain), rows)?;
     }
     let has_discarded = !discarded::names(&writing)?.is_empty();
     writing.commit()?;
@@ -168,14 +184,16 @@ fn write_rows(writing: &WriteTransaction, has: &Rows, rows: &Rows) -> Result<(),
     let mut stored = writing.open_table(ROWS)?;
     let mut outcome = Ok(());
     let mut inserted_cost = 0;
+    let mut removals = Removals::new(rows);
     rows.changes_since(has, |table, old, new| match (&outcome, old, new) {
         (Ok(()), _, Some(row)) => {
             inserted_cost += space::cost(1, row.bytes().len());
             outcome = stored.insert((table, row.key()), row.bytes()).map(drop);
         }
-        (Ok(()), Some(row), None) => outcome = stored.remove((table, row.key())).map(drop),
+        (Ok(()), Some(row), None) => outcome = removals.add(&mut stored, table, row),
         _ => {}
     });
     outcome?;
+    removals.flush(&mut stored)?;
     discarded::delete(writing, &discarded_before, inserted_cost)
 }

@@ -3,33 +3,36 @@
 //! ```text
 //!   format 1   database
 //!   format 2   header (4 KiB) | write-ahead log (2 MiB) | database
+//!   format 3   header (4 KiB) | write-ahead log (2 MiB) | write-ahead log (2 MiB) | database
 //! ```
 //!
-//! All parts are in one file, so that nobody can copy, move or mount one of them without the others. A new file has format 2,
+//! All parts are in one file, so that nobody can copy, move or mount one of them without the others. A new file has format 3,
 //! and a file keeps its format.
 
 use redb::StorageBackend as _;
 use starlings_replication::disc::{Kept, Refusal};
 
-/// A header is these bytes, the format as a little-endian `u32`, the mark of the write-ahead log, and zeros.
+/// A header is these bytes, the format as a little-endian `u32`, the mark of each write-ahead log, and zeros.
 const MAGIC: &[u8; 16] = b"starlings tables";
-const MARK_OFFSET: u64 = 512;
+/// Each mark has a sector of its own.
+const MARK_OFFSETS: [usize; 2] = [512, 1024];
 const HEADER_BYTES: usize = 4096;
 
-/// The size of the write-ahead log. A snapshot, which empties the log, is due after 1 MiB of Raft entries.
+/// The size of a write-ahead log. A snapshot, which empties the log, is due after 1 MiB of Raft entries.
 pub(super) const WAL_BYTES: usize = 2 << 20;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Format {
     DatabaseOnly = 1,
     WithLog = 2,
+    WithTwoLogs = 3,
 }
 
 /// The parts of an open file.
 #[derive(Debug)]
 pub(super) struct Layout {
     pub(super) format: Format,
-    pub(super) wal: Option<WalParts>,
+    pub(super) logs: Vec<WalParts>,
     pub(super) database: Kept,
 }
 
@@ -46,10 +49,12 @@ pub(super) fn unreadable(error: std::io::Error) -> Refusal {
 
 /// Returns what precedes the database in a new file.
 pub(super) fn prefix() -> Vec<u8> {
-    let mut bytes = [&MAGIC[..], &(Format::WithLog as u32).to_le_bytes()].concat();
-    bytes.resize(MARK_OFFSET as usize, 0);
-    bytes.extend(super::wal::Mark::default().to_bytes());
-    bytes.extend_from_slice(&vec![0; HEADER_BYTES + WAL_BYTES - bytes.len()]);
+    let mut bytes = [&MAGIC[..], &(Format::WithTwoLogs as u32).to_le_bytes()].concat();
+    for offset in MARK_OFFSETS {
+        bytes.resize(offset, 0);
+        bytes.extend(super::wal::Mark::default().to_bytes());
+    }
+    bytes.extend_from_slice(&vec![0; HEADER_BYTES + 2 * WAL_BYTES - bytes.len()]);
     bytes
 }
 
@@ -58,8 +63,9 @@ pub(super) fn format_of(number: u32) -> Result<Format, Refusal> {
         0 => Err(Refusal::Damaged("the format is 0".into())),
         1 => Ok(Format::DatabaseOnly),
         2 => Ok(Format::WithLog),
+        3 => Ok(Format::WithTwoLogs),
         _ => Err(Refusal::Unfit(
-            format!("the file has format {number}, but this build reads only formats up to 2: use a newer release").into(),
+            format!("the file has format {number}, but this build reads only formats up to 3: use a newer release").into(),
         )),
     }
 }
@@ -73,19 +79,20 @@ impl Layout {
             file.read(MAGIC.len() as u64, &mut number).map_err(unreadable)?;
         }
         if magic != *MAGIC {
-            return Ok(Self { format: Format::DatabaseOnly, wal: None, database: file });
+            return Ok(Self { format: Format::DatabaseOnly, logs: Vec::new(), database: file });
         }
-        match format_of(u32::from_le_bytes(number))? {
-            Format::DatabaseOnly => Err(Refusal::Damaged("format 1 has no header".into())),
-            format @ Format::WithLog => {
-                let log = file.skip(HEADER_BYTES as u64);
-                let database = log.skip(WAL_BYTES as u64);
-                Ok(Self {
-                    format,
-                    database,
-                    wal: Some(WalParts { mark: file.skip(MARK_OFFSET), log }),
-                })
-            }
-        }
+        let format = format_of(u32::from_le_bytes(number))?;
+        let log_count = match format {
+            Format::DatabaseOnly => return Err(Refusal::Damaged("format 1 has no header".into())),
+            Format::WithLog => 1,
+            Format::WithTwoLogs => 2,
+        };
+        let after_logs = |count| file.skip((HEADER_BYTES + count * WAL_BYTES) as u64);
+        let parts = |(index, mark_offset)| WalParts {
+            mark: file.skip(mark_offset as u64),
+            log: after_logs(index),
+        };
+        let logs = MARK_OFFSETS.into_iter().take(log_count).enumerate().map(parts).collect();
+        Ok(Self { format, logs, database: after_logs(log_count) })
     }
 }

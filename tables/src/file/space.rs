@@ -1,6 +1,6 @@
 //! Gives the space of removed rows back to the file system.
 //!
-//! A compaction moves the pages that are in use, and no save can be made meanwhile. So a running node compacts only a file
+//! A compaction moves the pages that are in use, and no checkpoint can be made meanwhile. So a running node compacts only a file
 //! with few rows, and any other file at the first save after a start. Finding out how much is free reads the whole file, so
 //! that too is done only then, or after the rows have shrunk to half their size.
 

@@ -24,9 +24,10 @@ async fn load(folder: &Path) -> (Arc<File>, Option<Saved>) {
     File::load(folder.join("tables"), tables.node(), true).await.unwrap()
 }
 
-fn save_of(rows: Option<&Rows>) -> Save {
+fn save_of(rows: Option<&Rows>) -> DueSave {
     let snapshot = rows.map(|rows| Snapshot { head: Head::default(), rows: rows.clone() });
-    Save { identity: IDENTITY, kept: 0, entries: Vec::new(), snapshot }
+    let save = Save { identity: IDENTITY, kept: 0, entries: Vec::new(), snapshot };
+    DueSave { save, may_defer_snapshot: false }
 }
 
 /// Makes a save, and no step of a deletion.
@@ -102,6 +103,56 @@ fn rows_are_rewritten_only_if_that_is_cheaper() {
     assert!(space::is_rewrite_cheaper(&many, &few), "the size of removed rows counts too");
 }
 
+#[tokio::test]
+async fn rows_of_a_checkpoint_that_has_failed_after_its_commit_do_not_stay() {
+    let folder = tempfile::tempdir().unwrap();
+    let (file, _) = load(folder.path()).await;
+    let mut rows = Rows::default();
+    fill(&mut rows, "kept", 0..100, 1);
+    let mut with_more = rows.clone();
+    fill(&mut with_more, "kept", 100..103, 1);
+    save(&file, Some(&with_more));
+    {
+        let mut open = file.open.lock();
+        let open = open.as_mut().unwrap();
+        open.doubtful_rows = Some(std::mem::replace(&mut open.rows, rows.clone()));
+    }
+    save(&file, Some(&rows));
+    reopen(file, &rows).await;
+}
+
+/// A node that ends abruptly does not wait for a long checkpoint, so its database stays open.
+#[tokio::test]
+async fn no_save_succeeds_once_the_logs_are_closed() {
+    let folder = tempfile::tempdir().unwrap();
+    let (file, _) = load(folder.path()).await;
+    save(&file, Some(&Rows::default()));
+    file.backlog.lock().close();
+    assert!(file.save(&save_of(None)).is_err());
+}
+
+#[tokio::test]
+async fn runs_of_removed_rows_leave_the_rows_between_them() {
+    let folder = tempfile::tempdir().unwrap();
+    let (file, _) = load(folder.path()).await;
+    let (mut before, mut after) = (Rows::default(), Rows::default());
+    for table in ["a", "b", "c"] {
+        fill(&mut before, table, 0..400, 1);
+        fill(&mut before, table, 410..500, 1);
+    }
+    // The rows from 404 on are new, and lie between two runs.
+    for kept in [3..4, 5..6, 9..390, 404..406, 420..497] {
+        fill(&mut after, "a", kept.clone(), 1);
+        fill(&mut after, "b", kept, 1);
+    }
+    fill(&mut after, "z", 0..1000, 1);
+    fill(&mut before, "z", 0..1000, 1);
+    assert!(!space::is_rewrite_cheaper(&before, &after));
+    save(&file, Some(&before));
+    save(&file, Some(&after));
+    reopen(file, &after).await;
+}
+
 #[test]
 fn a_check_is_due_at_the_first_save_and_when_few_rows_have_halved() {
     let mut schedule = space::Schedule::default();
@@ -153,7 +204,7 @@ async fn a_failed_compaction_loses_nothing_and_waits_for_the_next_start() {
     save_only(&file, Some(&few));
     while with_database(&file, |database| discarded::step(database).unwrap()) {}
     // A checkpoint ends the deletion, which would otherwise postpone the compaction.
-    file.open.lock().as_mut().unwrap().appender = None;
+    file.backlog.lock().require_checkpoint();
     save(&file, None);
     {
         let mut open = file.open.lock();

@@ -1,11 +1,11 @@
-//! The write-ahead log: the saves since the last checkpoint, one record each.
+//! A write-ahead log: saves that the database lacks, one record each.
 //!
 //! ```text
 //!   checksum u64 | length u64 | identity, kept, entries (postcard)
 //! ```
 //!
-//! The log is never erased. Each checkpoint stores a new [`Seed`], on which the checksums depend, so older records no longer
-//! count, and the next record overwrites them from the start.
+//! A log is never erased. Each use of it has a new [`Seed`], on which the checksums depend, so older records no longer count,
+//! and the next record overwrites them from the start.
 //!
 //! Invariant: the [`Mark`] in the file's header claims only what is synced, and is written before a save is reported. So an
 //! invalid record before the mark is damaged, and one after it is taken for an interrupted write.
@@ -24,8 +24,7 @@ use crate::proto::{Identity, Save};
 
 const HEADER_BYTES: usize = 16;
 
-/// Distinguishes the records since one checkpoint from all earlier ones. It rises with each checkpoint, and is 0 before the
-/// first one.
+/// Distinguishes the records of one use of a log from all earlier ones. It only rises, and is 0 before the first checkpoint.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
 pub(super) struct Seed(pub(super) u64);
 
@@ -34,6 +33,15 @@ impl Seed {
     pub(super) fn next(self, identity: &Identity) -> Result<Self, Failure> {
         let random = xxh3_64_with_seed(&postcard::to_allocvec(identity)?, 0) >> 1;
         Ok(Self(if self.0 == 0 { random } else { self.0 }.saturating_add(1)))
+    }
+
+    pub(super) const fn plus(self, count: usize) -> Self {
+        Self(self.0.saturating_add(count as u64))
+    }
+
+    /// Returns the log for this seed's records. Consecutive seeds use the logs in turn.
+    pub(super) fn log_in(self, logs: &[WalParts]) -> Option<&WalParts> {
+        logs.get(usize::try_from(self.0.checked_rem(logs.len() as u64)?).ok()?)
     }
 
     fn checksum(self, offset: usize, payload: &[u8]) -> [u8; 8] {
@@ -58,7 +66,7 @@ impl Mark {
         Ok(parts.mark.write(0, &self.to_bytes())?)
     }
 
-    /// Fails if the mark is corrupt, or shows a later checkpoint than the database, which has `seed`.
+    /// Fails if the mark is corrupt, or has a later seed than the database expects in this log.
     pub(super) fn read(parts: &WalParts, seed: Seed) -> Result<Self, Refusal> {
         let mut bytes = [[0; 8]; 3];
         parts.mark.read(0, bytes.as_flattened_mut()).map_err(unreadable)?;
@@ -82,8 +90,28 @@ pub(super) struct Record<'a> {
     pub(super) entries: Cow<'a, [Entry]>,
 }
 
+/// A [`Record`] behind the space for its header.
+pub(super) struct EncodedRecord(Vec<u8>);
+
+impl EncodedRecord {
+    /// Returns `None` if the record would not fit into an empty log.
+    pub(super) fn of(save: &Save) -> Result<Option<Self>, Failure> {
+        let Save { identity, kept, ref entries, .. } = *save;
+        // The estimate avoids encoding a large save in vain.
+        let estimate: u64 = entries.iter().map(Entry::weight).sum();
+        if estimate > WAL_BYTES as u64 {
+            return Ok(None);
+        }
+        let mut bytes = Vec::with_capacity(estimate as usize + 128);
+        bytes.extend([0; HEADER_BYTES]);
+        let record = Record { identity, kept, entries: Cow::Borrowed(entries) };
+        let bytes = postcard::to_io(&record, bytes)?;
+        Ok((bytes.len() <= WAL_BYTES).then_some(Self(bytes)))
+    }
+}
+
 /// The changes of the Raft log that the database lacks.
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub(super) struct Changes {
     /// The database's entries from this index on are obsolete.
     first_replaced: Option<u64>,
@@ -94,11 +122,23 @@ impl Changes {
     /// Replaces the entries after `kept`.
     pub(super) fn add(&mut self, kept: u64, entries: &[Entry]) {
         let first = kept.saturating_add(1);
+        self.remove_from(first);
+        self.entries.extend((first..=u64::MAX).zip(entries.iter().cloned()));
+    }
+
+    /// Adds the changes that were made after these.
+    pub(super) fn append(&mut self, later: Self) {
+        if let Some(first) = later.first_replaced {
+            self.remove_from(first);
+        }
+        self.entries.extend(later.entries);
+    }
+
+    fn remove_from(&mut self, first: u64) {
         self.first_replaced = Some(self.first_replaced.map_or(first, |it| it.min(first)));
         while self.entries.last_key_value().is_some_and(|(index, _)| *index >= first) {
             self.entries.pop_last();
         }
-        self.entries.extend((first..=u64::MAX).zip(entries.iter().cloned()));
     }
 
     pub(super) const fn first_replaced(&self) -> Option<u64> {
@@ -125,42 +165,34 @@ pub(super) struct Appender {
 }
 
 impl Appender {
-    /// Call this once the checkpoint with `seed` is durable.
+    /// Call this once a durable checkpoint has made the earlier records of the log obsolete.
     pub(super) fn begin(parts: WalParts, seed: Seed) -> Result<Self, Failure> {
         let mark = Mark { seed, len: 0 };
         mark.write(&parts)?;
         Ok(Self { parts, mark })
     }
 
-    /// Makes a save without a snapshot durable. Returns `false`, and writes nothing, if the log has no room for it.
-    pub(super) fn append(&mut self, save: &Save) -> Result<bool, Failure> {
-        let Save { identity, kept, ref entries, .. } = *save;
+    pub(super) const fn has_room_for(&self, record: &EncodedRecord) -> bool {
+        self.mark.len + record.0.len() <= WAL_BYTES
+    }
+
+    /// Makes a record durable. The log must have room for it.
+    pub(super) fn append(
+        &mut self,
+        EncodedRecord(bytes): &mut EncodedRecord,
+    ) -> Result<(), Failure> {
         let offset = self.mark.len;
-        let room = WAL_BYTES - offset;
-        // The estimate avoids encoding a large save twice.
-        let estimate: u64 = entries.iter().map(Entry::weight).sum();
-        if estimate > room as u64 {
-            return Ok(false);
-        }
-        let mut bytes = Vec::with_capacity(estimate as usize + 128);
-        bytes.extend([0; HEADER_BYTES]);
-        let record = Record { identity, kept, entries: Cow::Borrowed(entries) };
-        let mut bytes = postcard::to_extend(&record, bytes)?;
-        if bytes.len() > room {
-            return Ok(false);
-        }
         let (header, payload) = bytes.split_at_mut(HEADER_BYTES);
         let length = (payload.len() as u64).to_le_bytes();
         header.copy_from_slice([self.mark.seed.checksum(offset, payload), length].as_flattened());
-        self.parts.log.write(offset as u64, &bytes)?;
+        self.parts.log.write(offset as u64, bytes)?;
         self.parts.log.sync_data()?;
         self.mark.len += bytes.len();
-        self.mark.write(&self.parts)?;
-        Ok(true)
+        self.mark.write(&self.parts)
     }
 }
 
-/// Returns the records since the checkpoint that has stored `seed`.
+/// Returns the records that have this seed.
 pub(super) fn read(parts: &WalParts, seed: Seed) -> Result<Vec<Record<'static>>, Refusal> {
     let mut log = vec![0; WAL_BYTES];
     parts.log.read(0, &mut log).map_err(unreadable)?;

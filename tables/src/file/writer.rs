@@ -1,15 +1,16 @@
-//! The actor that writes the file: it makes the saves that are due, and the steps of a deletion between them.
+//! The actor that writes the file: it makes the saves that are due and the steps of a deletion between them, and starts the
+//! checkpoints that run in the background.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use starlings_runtime::service::Problem;
 use starlings_runtime::{
-    ChildSpec, Cx, ExitReason, Node, RegisterError, Shutdown, Timeout, actor, spec,
+    ChildSpec, Cx, ExitReason, Node, RegisterError, Shutdown, TaskDone, Timeout, actor, spec,
 };
 
-use super::File;
-use crate::proto::{Save, State};
+use super::{DueSave, File};
+use crate::proto::State;
 use crate::service::Tables;
 
 /// The local name of the actor.
@@ -53,12 +54,17 @@ struct Due;
 #[derive(Debug)]
 struct StepDue;
 
+/// A checkpoint in the background has ended.
+#[derive(Debug)]
+struct Checkpointed;
+
 #[derive(Debug)]
 struct Writer {
     tables: Tables,
     file: Arc<File>,
     retry: Option<Timeout>,
     next_step: Option<Timeout>,
+    is_checkpointing: bool,
 }
 
 // With both options, it has a thread of its own unless the clock is paused.
@@ -67,7 +73,13 @@ impl Writer {
     fn init(args: (Tables, Arc<File>), cx: &mut Cx<Self>) -> Result<Self, RegisterError> {
         cx.node().register(WRITER, &cx.pid())?;
         cx.node().notify(cx.pid().any(), Due);
-        Ok(Self { tables: args.0, file: args.1, retry: None, next_step: None })
+        Ok(Self {
+            tables: args.0,
+            file: args.1,
+            retry: None,
+            next_step: None,
+            is_checkpointing: false,
+        })
     }
 
     #[info]
@@ -77,7 +89,13 @@ impl Writer {
             cx.node().platform().disk_latency().await;
             self.save(&save, cx);
         }
-        self.schedule_step(cx);
+        self.schedule_work(cx);
+    }
+
+    #[info]
+    fn checkpointed(&mut self, _done: TaskDone<Checkpointed>, cx: &mut Cx<Self>) {
+        self.is_checkpointing = false;
+        self.schedule_work(cx);
     }
 
     #[info]
@@ -89,18 +107,20 @@ impl Writer {
         }
         cx.node().platform().disk_latency().await;
         self.file.delete_step();
-        self.schedule_step(cx);
+        self.schedule_work(cx);
     }
 
     fn terminate(&mut self, reason: &ExitReason, cx: &mut Cx<Self>) {
         if *reason == ExitReason::Shutdown && cx.node().is_leaving() {
+            // This waits for a checkpoint in the background, which would keep the file locked.
+            self.file.checkpoint_if_due();
             self.file.close();
         }
     }
 }
 
 impl Writer {
-    fn save(&mut self, save: &Save, cx: &mut Cx<Self>) {
+    fn save(&mut self, save: &DueSave, cx: &mut Cx<Self>) {
         let saved = self.file.save(save);
         let failure = saved.as_ref().err().map(ToString::to_string);
         let node = cx.node().name();
@@ -127,7 +147,17 @@ impl Writer {
         }
     }
 
-    fn schedule_step(&mut self, cx: &mut Cx<Self>) {
+    /// Starts a checkpoint, and schedules a step of a deletion, if they are due.
+    fn schedule_work(&mut self, cx: &mut Cx<Self>) {
+        if !self.is_checkpointing && self.file.is_background_checkpoint_due() {
+            self.is_checkpointing = true;
+            let (file, platform) = (Arc::clone(&self.file), cx.node().platform().clone());
+            cx.task(async move {
+                platform.disk_latency().await;
+                let _ = platform.spawn_blocking(move || drop(file.checkpoint_if_due())).await;
+                Checkpointed
+            });
+        }
         if self.next_step.is_none() && self.file.is_deleting() {
             self.next_step = Some(cx.timeout(STEP_INTERVAL, StepDue));
         }

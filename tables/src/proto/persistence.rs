@@ -45,7 +45,8 @@ pub struct Saved {
     pub entries: Vec<Entry>,
 }
 
-/// One change of a file, to be made as a whole or not at all.
+/// One change of a file, to be made as a whole or not at all. Only its snapshot [may follow
+/// later](super::State::may_defer_snapshot).
 #[derive(Debug, Clone)]
 pub struct Save {
     /// Who the member is.
@@ -65,6 +66,8 @@ pub(super) struct Persistence {
     pub(super) saves: u64,
     /// When the save in progress began.
     began: Option<Duration>,
+    /// Whether that save is complete without its snapshot.
+    pub(super) may_defer_snapshot: bool,
     pause: Option<Pause>,
 }
 

@@ -257,6 +257,11 @@ impl Replica {
             || self.freed_since_snapshot > sizes.snapshot_after_bytes
     }
 
+    /// Whether the entries of the next save follow from those in the file, so that its snapshot only shortens the log.
+    pub(super) const fn may_defer_snapshot(&self) -> bool {
+        self.bytes_since_snapshot.is_some() && !self.log.has_skipped_entries()
+    }
+
     /// A save begins. Returns the snapshot for it, if one is due.
     pub(super) fn begin_save(&mut self, sizes: &Sizes) -> Option<Snapshot> {
         self.log.begin_save();

@@ -208,7 +208,7 @@ async fn a_full_disk_is_waited_for() {
     }
     let folder = tempdir().unwrap();
     // Blocks of 512 or 1024 bytes.
-    let limited = "trap '' XFSZ; ulimit -S -f 8000; exec \"$0\" --exact \"$1\"";
+    let limited = "trap '' XFSZ; ulimit -S -f 12000; exec \"$0\" --exact \"$1\"";
     let mut child = tokio::process::Command::new("sh");
     child.args(["-c", limited]).arg(std::env::current_exe().unwrap());
     child.arg("files::a_full_disk_is_waited_for").env(LIMITED, folder.path().join("a"));

@@ -16,6 +16,9 @@ const FORMAT_1: &[u8] = include_bytes!("format-1.redb");
 /// The same in format 2, as a kill left it. The rows of round 1 are only in its write-ahead log.
 const FORMAT_2: &[u8] = include_bytes!("format-2.tables");
 
+/// The same in format 3, as a kill before a checkpoint left it. Each of its write-ahead logs has half of the entries.
+const FORMAT_3: &[u8] = include_bytes!("format-3.tables");
+
 type Key = (u8, i64, String, (bool, Vec<u8>, [u8; 2]));
 
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
@@ -62,6 +65,12 @@ async fn format_1_is_read() {
 #[tokio::test(flavor = "multi_thread")]
 async fn format_2_is_read() {
     is_read(FORMAT_2).await;
+}
+
+// promise: table.stored
+#[tokio::test(flavor = "multi_thread")]
+async fn format_3_is_read() {
+    is_read(FORMAT_3).await;
 }
 
 async fn is_read(file: &[u8]) {

@@ -42,6 +42,13 @@ impl State {
         self.file.as_ref().is_some_and(Persistence::is_busy)
     }
 
+    /// Whether the save in progress counts as done before its snapshot is written, because the snapshot only replaces entries
+    /// that the file keeps until then.
+    #[must_use]
+    pub fn may_defer_snapshot(&self) -> bool {
+        self.file.as_ref().is_some_and(|file| file.may_defer_snapshot)
+    }
+
     pub(super) fn is_paused(&self) -> bool {
         self.file.as_ref().is_some_and(Persistence::is_paused)
     }
@@ -73,6 +80,7 @@ impl State {
             return;
         }
         file.begin(now);
+        file.may_defer_snapshot = raft.replica.may_defer_snapshot();
         let snapshot = raft.replica.begin_save(&self.sizes);
         let log = &raft.replica.log;
         let identity = Identity {

@@ -460,7 +460,10 @@ impl Node {
                     .into_iter()
                     .collect();
             }
-            proto::Event::Save(save) => {
+            proto::Event::Save(mut save) => {
+                // A snapshot that is deferred may never reach the disk.
+                let may_defer = self.state.as_ref().is_some_and(State::may_defer_snapshot);
+                save.snapshot.take_if(|_| may_defer && self.random.chance(500));
                 let takes =
                     self.random.between(Duration::from_micros(100), Duration::from_millis(30));
                 assert!(self.saving.is_none(), "one save at a time");
