@@ -24,7 +24,7 @@ pub use crate::proto::picking::{Lane, Pick, Ready};
 pub use crate::proto::roster::Ended;
 pub use crate::proto::wire::{AttemptId, Payload, WorkerId};
 pub use change::{Addition, Change, Changed, OnKeyTaken, Spec, Target};
-pub use step::{Claim, DEAD_MAX, DEAD_TIME, Plan, Step, Stepped};
+pub use step::{Claim, ClaimedJob, DEAD_MAX, DEAD_TIME, Plan, Step, Stepped};
 
 /// The future of an operation on a job store. After an error other than `Unknown` and `Forgotten`, nothing was written.
 pub type Answer<'a, T> = BoxFuture<'a, Result<T, TableError>>;
@@ -108,6 +108,12 @@ impl Head {
     #[must_use]
     pub fn encode(&self) -> Vec<u8> {
         encode(&(self, self.peer_count))
+    }
+
+    /// The bytes with which all encoded heads of this dispatcher begin, and none of another.
+    #[must_use]
+    pub fn encode_prefix(&self) -> Vec<u8> {
+        encode(&(self.epoch, &self.node, self.serial))
     }
 
     /// Decodes what `encode` has returned.
@@ -233,7 +239,8 @@ macro_rules! stored_as_bytes {
 stored_as_bytes!(Key, WorkerId);
 
 pub(crate) fn encode<T: Serialize>(value: &T) -> Vec<u8> {
-    starlings_replication::proto::batch::encode(value)
+    // Most rows fit, so the buffer does not have to grow.
+    postcard::to_io(value, Vec::with_capacity(96)).unwrap_or_default()
 }
 
 pub(crate) fn decode<T: serde::de::DeserializeOwned>(bytes: &[u8]) -> Result<T, TableError> {

@@ -131,7 +131,18 @@ impl QueueRows {
 
     fn delete(&self, tx: &mut Tx<'_>, id: JobId, status: &Status) -> Result<(), TableError> {
         let options = self.options(tx, id)?;
-        self.release_key(tx, id, &options)?;
+        self.delete_with(tx, id, status, &options)
+    }
+
+    /// Like `delete`, for a job whose options have been read already.
+    fn delete_with(
+        &self,
+        tx: &mut Tx<'_>,
+        id: JobId,
+        status: &Status,
+        options: &Options,
+    ) -> Result<(), TableError> {
+        self.release_key(tx, id, options)?;
         self.specs.set(tx, &id.to_bytes(), None)?;
         if matches!(status.phase, Phase::Running { decision: Some(Decision::Cancelled), .. }) {
             self.cancelled.set(tx, &id.to_bytes(), None)?;

@@ -53,6 +53,7 @@ pub(crate) struct Settings {
     pub(crate) handlers: BTreeMap<&'static str, Handler>,
     has_duplicate_function: bool,
     slots: usize,
+    prefetch: usize,
     shutdown: Duration,
     gateway: Option<String>,
     keeper: Option<AnyPid>,
@@ -88,6 +89,20 @@ impl Worker<Queue> {
                 })
             }),
         )
+    }
+
+    /// Lets a busy worker fetch up to this many jobs in advance: none by default.
+    ///
+    /// Without prefetching, a slot stays empty after each job until the queue has committed the claim of the next one. Use it
+    /// for jobs that take only milliseconds, or for a distant worker, and begin with the number of slots.
+    ///
+    /// A prefetched job counts as running: for the queue's `limit`, and if the worker is lost. It can start up to a second after
+    /// the queue was paused, or a job of a higher priority was added. If it gets no slot, it returns to the queue within two
+    /// seconds, without counting a failure. Nothing is prefetched while jobs take more than 250 ms, or from a queue with a `rate`.
+    #[doc(alias("local queue", "batching"))]
+    pub const fn prefetch(mut self, count: usize) -> Self {
+        self.settings.prefetch = count;
+        self
     }
 }
 
@@ -136,6 +151,7 @@ impl<Of> Worker<Of> {
             handlers: BTreeMap::new(),
             has_duplicate_function: false,
             slots: SLOTS_DEFAULT,
+            prefetch: 0,
             shutdown: SHUTDOWN_DEFAULT,
             gateway: None,
             keeper: None,
@@ -193,6 +209,8 @@ impl Settings {
         self.handlers.keys().try_for_each(|function| JobError::check_name(function))?;
         JobError::check_size("functions of a worker", self.handlers.len(), FUNCTIONS_MAX)?;
         JobError::check_size("slots of a worker", self.slots, SLOTS_MAX)?;
+        let held_max = self.slots.saturating_add(self.prefetch);
+        JobError::check_size("slots and prefetched jobs of a worker", held_max, SLOTS_MAX)?;
         if self.slots == 0 || self.handlers.is_empty() {
             return Err(JobError::BadSetting("a worker needs at least one slot and one function"));
         }
@@ -221,6 +239,7 @@ impl fmt::Debug for Settings {
             .field("source", &self.source)
             .field("functions", &self.handlers.keys())
             .field("slots", &self.slots)
+            .field("prefetch", &self.prefetch)
             .finish_non_exhaustive()
     }
 }

@@ -38,6 +38,7 @@ programs! {
     own_names
     paused_clock
     persist
+    prefetch
     problems
     proto_structs
     refs

@@ -239,7 +239,9 @@ impl Relay {
         let Body::Attach(attach) = &request.body else {
             return known.map(|session| session.endpoint.clone()).ok_or(Refusal::Detached);
         };
-        let moved = known.or_else(|| self.awaited.get(pid)).filter(|it| it.has_moved);
+        // A worker that still offers slots has missed the news of the move, and looks for the current dispatcher.
+        let has_moved = |it: &&Session| it.has_moved && attach.slots == 0;
+        let moved = known.or_else(|| self.awaited.get(pid)).filter(has_moved);
         let former = moved.map(|it| it.endpoint.clone());
         let has_moved = former.is_some();
         let Some(endpoint) = former.or_else(|| Endpoint::find(&self.inner, source)) else {

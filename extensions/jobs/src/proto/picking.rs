@@ -15,6 +15,8 @@ pub(crate) struct Offer {
     pub(crate) worker: WorkerId,
     pub(crate) functions: Arc<BTreeSet<String>>,
     pub(crate) free: usize,
+    /// Whether the jobs would wait in the worker, because these slots are for prefetching.
+    pub(crate) is_prefetch: bool,
 }
 
 /// A job that is due. Jobs start in the order of this type.
@@ -46,6 +48,13 @@ struct Slots<'a> {
     free: usize,
 }
 
+/// The offers that can run one function, as indexes, in the order of their turns.
+#[derive(Default)]
+struct Turns {
+    immediate: VecDeque<usize>,
+    prefetching: VecDeque<usize>,
+}
+
 /// Picks up to `count_max` jobs. `lanes_of` returns the due jobs of a function, and is called only for functions that a free
 /// worker can run, so the jobs of other functions block nothing.
 pub(crate) fn pick<'a>(
@@ -59,10 +68,11 @@ pub(crate) fn pick<'a>(
     slots.rotate_left((random as usize).checked_rem(offers.len()).unwrap_or(0));
     slots.sort_by_key(|slots| Reverse(slots.free));
     // The workers of each function take turns, beginning with the least busy one.
-    let mut turns: BTreeMap<&str, VecDeque<usize>> = BTreeMap::new();
+    let mut turns: BTreeMap<&str, Turns> = BTreeMap::new();
     for (index, offer) in slots.iter().map(|slots| slots.offer).enumerate() {
         for function in offer.functions.iter() {
-            turns.entry(function).or_default().push_back(index);
+            let Turns { immediate, prefetching } = turns.entry(function).or_default();
+            if offer.is_prefetch { prefetching } else { immediate }.push_back(index);
         }
     }
     let mut lanes = Vec::new();
@@ -78,13 +88,19 @@ pub(crate) fn pick<'a>(
         && let Some(Reverse((ready, index))) = first_jobs.pop()
     {
         if let Some((function, lane)) = lanes.get_mut(index)
-            && let Some(worker) = turns.get_mut(function).and_then(|it| take_slot(it, &mut slots))
+            && let Some(worker) = turns.get_mut(function).and_then(|it| it.take_slot(&mut slots))
         {
             picks.push(Pick { job: ready.job, worker: worker.clone() });
             first_jobs.extend(lane.next().map(|ready| Reverse((ready, index))));
         }
     }
     picks
+}
+
+impl Turns {
+    fn take_slot<'a>(&mut self, all: &mut [Slots<'a>]) -> Option<&'a WorkerId> {
+        take_slot(&mut self.immediate, all).or_else(|| take_slot(&mut self.prefetching, all))
+    }
 }
 
 fn take_slot<'a>(turn: &mut VecDeque<usize>, all: &mut [Slots<'a>]) -> Option<&'a WorkerId> {

@@ -49,6 +49,8 @@ struct Worker {
     lease_ends_at: Option<Duration>,
     functions: Arc<BTreeSet<String>>,
     slots: usize,
+    /// How many jobs it takes beyond its slots.
+    prefetch: usize,
     /// Whether its node or its gateway shuts down.
     is_leaving: bool,
     /// The attempts that occupy its slots, including stale ones that are being killed.
@@ -144,6 +146,7 @@ impl Roster {
             lease_ends_at: None,
             functions: Arc::new(functions.into_iter().collect()),
             slots: slots as usize,
+            prefetch: 0,
             is_leaving: false,
             held,
             orders: Orders { start: Vec::new(), kill },
@@ -183,7 +186,11 @@ impl Roster {
         }
         match (report.slots, self.workers.get_mut(id)) {
             (Some(0), _) => self.withdraw_offer(id),
-            (Some(slots), Some(worker)) => worker.slots = slots as usize,
+            // The slots of a pool's worker vary. A queue's worker has attached with its own, and reports more to prefetch.
+            (Some(slots), Some(worker)) if self.is_unfenced => worker.slots = slots as usize,
+            (Some(slots), Some(worker)) => {
+                worker.prefetch = (slots as usize).saturating_sub(worker.slots)
+            }
             (Some(_) | None, _) => {}
         }
     }
@@ -274,13 +281,26 @@ impl Roster {
             || self.workers.values().filter(|it| it.lease_ends_at.is_none() && !it.is_leaving);
         let is_unique =
             |function: &String| staying().all(|other| !other.functions.contains(function));
-        let is_wanted =
-            |(_, it): &(_, &Worker)| !it.is_leaving || it.functions.iter().any(is_unique);
-        let offer = |(id, worker): (&WorkerId, &Worker)| {
-            let free = worker.slots.checked_sub(worker.held.len()).filter(|free| *free > 0)?;
-            Some(Offer { worker: id.clone(), functions: Arc::clone(&worker.functions), free })
+        let is_wanted = |(_, it): &(_, &Worker)| {
+            it.slots > 0 && (!it.is_leaving || it.functions.iter().any(is_unique))
         };
-        self.workers.iter().filter(is_wanted).filter_map(offer).collect()
+        let offers = |(id, worker): (&WorkerId, &Worker)| {
+            let Worker { slots, prefetch, ref held, ref functions, .. } = *worker;
+            let offer = |free, is_prefetch| {
+                (free > 0).then(|| Offer {
+                    worker: id.clone(),
+                    functions: Arc::clone(functions),
+                    free,
+                    is_prefetch,
+                })
+            };
+            let waiting = held.len().saturating_sub(slots);
+            [
+                offer(slots.saturating_sub(held.len()), false),
+                offer(prefetch.saturating_sub(waiting), true),
+            ]
+        };
+        self.workers.iter().filter(is_wanted).flat_map(offers).flatten().collect()
     }
 
     /// Gives an attempt to a worker. If the worker takes no more jobs, the attempt ends at once.

@@ -266,7 +266,9 @@ impl Dispatcher {
         ended.extend(self.unrecorded.drain(..self.unrecorded.len().min(STEP_JOBS_MAX)));
         let room =
             self.settings.limit.saturating_sub(roster.unrecorded_len() + self.unrecorded.len());
-        let offers = if self.is_retiring { Vec::new() } else { roster.offers() };
+        let mut offers = if self.is_retiring { Vec::new() } else { roster.offers() };
+        // A prefetched job would start later than its token allows, or waste the token if it is given back.
+        offers.retain(|offer| !offer.is_prefetch || self.settings.rate.is_none());
         self.confirmable = self.workers.take_confirmable();
         let must_confirm =
             !self.confirmable.is_empty() || self.confirmed_at.elapsed() >= CHECK_INTERVAL;

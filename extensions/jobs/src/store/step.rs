@@ -11,7 +11,7 @@ use crate::proto::lifecycle::{Circumstances, Options, Phase, Recurrence, Status}
 use crate::proto::picking::{Lane, Offer, Pick, pick};
 use crate::proto::rate::Rate;
 use crate::proto::roster::{Ended, MESSAGE_BYTES};
-use crate::proto::wire::{Assignment, AttemptId, WorkerId};
+use crate::proto::wire::{Assignment, AttemptId, Payload, WorkerId};
 use crate::proto::{Micros, micros};
 
 /// How many dead jobs a queue keeps.
@@ -29,6 +29,9 @@ pub const DEAD_TIME: Duration = Duration::from_secs(7 * 24 * 60 * 60);
 /// 3. In one transaction, it checks that the head is still [the dispatcher's](Step::head), and fails with `Replaced`
 ///    otherwise. It writes the new statuses, claims the picked jobs unless the queue is paused, deletes expired dead jobs,
 ///    and writes the new head. It may leave this out if nothing would change.
+///
+/// A store may instead delete the jobs that [have succeeded](Ended::has_succeeded) in a transaction of their own, which
+/// checks [the beginning of the head](Head::encode_prefix). Such a job can then be added and claimed again within the step.
 #[derive(Debug)]
 pub struct Step {
     pub(crate) head: Head,
@@ -79,6 +82,20 @@ pub struct Stepped {
 pub struct Claim {
     pub(crate) worker: WorkerId,
     pub(crate) assignment: Assignment,
+}
+
+/// What a [`Claim`] needs of a job, for a store that does not read the rest. The fields are those of the job's [`Status`] and
+/// [`Spec`] after the claim.
+#[derive(Debug)]
+#[expect(missing_docs, reason = "`Status` and `Spec` describe the fields")]
+pub struct ClaimedJob {
+    pub attempt: AttemptId,
+    pub worker: WorkerId,
+    pub function: String,
+    pub failures: u32,
+    pub runs: u32,
+    pub timeout_ms: u64,
+    pub args: Payload,
 }
 
 impl Step {
@@ -206,14 +223,26 @@ impl Claim {
     #[must_use]
     pub fn new(job: JobId, status: Status, Spec { options, args }: Spec) -> Option<Self> {
         let Phase::Running { worker, .. } = status.phase else { return None };
-        let assignment = Assignment {
+        let claimed = ClaimedJob {
             attempt: AttemptId { job, number: status.attempt },
+            worker,
             function: status.function,
-            args,
-            run: status.runs.wrapping_add(1),
             failures: status.failures,
+            runs: status.runs,
             timeout_ms: options.timeout_ms,
+            args,
         };
-        Some(Self { worker, assignment })
+        Some(claimed.into())
+    }
+}
+
+impl From<ClaimedJob> for Claim {
+    fn from(job: ClaimedJob) -> Self {
+        let ClaimedJob { attempt, worker, function, failures, runs, timeout_ms, args } = job;
+        let run = runs.wrapping_add(1);
+        Self {
+            worker,
+            assignment: Assignment { attempt, function, args, run, failures, timeout_ms },
+        }
     }
 }

@@ -116,7 +116,7 @@ impl QueueRows {
             .as_ref()
             .map_or(Ok(false), |key| self.holder(tx, key).map(|it| it != Some(id)))?;
         let Some(after) = step.status_after(ended, now, &before, &options, is_replaced) else {
-            return self.delete(tx, id, &before).map(|()| None);
+            return self.delete_with(tx, id, &before, &options).map(|()| None);
         };
         if after.phase == Phase::Dead {
             self.release_key(tx, id, &options)?;

@@ -180,7 +180,7 @@ impl WorkerActor {
             Ok(Answer::Moved) => {
                 self.has_moved = true;
                 self.inform_keeper(cx);
-                self.is_draining = true;
+                self.drain();
                 self.stop_reason.get_or_insert(ExitReason::Normal);
                 // The report comes first, because the dispatcher refuses polls until it knows that the worker takes no more calls.
                 self.report(cx);
@@ -194,7 +194,9 @@ impl WorkerActor {
 
     #[info]
     fn attempt_ended(&mut self, done: TaskDone<Outcome>, cx: &mut Cx<Self>) {
-        self.attempts.on_ended(done);
+        let now = Instant::now();
+        self.attempts.on_ended(now, done);
+        self.attempts.fill_slots(now, &self.settings, cx);
         self.inform_keeper(cx);
         self.report(cx);
     }
@@ -219,6 +221,7 @@ impl WorkerActor {
             Timer::Attach => self.attach(cx),
             Timer::Progress => {
                 cx.send_after(PROGRESS_INTERVAL, Timer::Progress);
+                self.attempts.fill_slots(Instant::now(), &self.settings, cx);
                 if let Connection::Attached(session) = &mut self.connection {
                     session.is_progress_due = true;
                     self.report(cx);
@@ -241,13 +244,13 @@ impl WorkerActor {
 
     #[info]
     fn node_leaves(&mut self, _done: TaskDone<Leaving>, cx: &mut Cx<Self>) {
-        self.is_draining = true;
+        self.drain();
         self.report(cx);
     }
 
     #[info]
     fn asked_to_stop(&mut self, stop: Stop, cx: &mut Cx<Self>) {
-        self.is_draining = true;
+        self.drain();
         self.stop_reason = Some(stop.0);
         cx.send_after(self.settings.shutdown, Timer::Interrupt);
         self.report(cx);
@@ -274,12 +277,25 @@ impl WorkerActor {
         }
     }
 
+    fn drain(&mut self) {
+        self.is_draining = true;
+        self.attempts.refuse_prefetched();
+    }
+
     /// How many slots the worker offers.
     const fn slots(&self) -> u32 {
         if self.is_draining {
             0
         } else {
             self.settings.slots.saturating_sub(self.settings.slots_taken) as u32
+        }
+    }
+
+    /// The dispatcher takes what a report has beyond the slots of the attach for the number of jobs to prefetch.
+    fn slots_with_prefetch(&self) -> u32 {
+        match self.slots() {
+            0 => 0,
+            slots => slots + self.attempts.prefetch_count(&self.settings) as u32,
         }
     }
 
@@ -362,12 +378,12 @@ impl WorkerActor {
     }
 
     fn obey(&mut self, Orders { start, kill }: Orders, cx: &Cx<Self>) {
-        for assignment in start {
-            if self.is_draining {
+        if self.is_draining {
+            for assignment in start {
                 self.attempts.refuse(assignment.attempt);
-            } else {
-                self.attempts.start(assignment, &self.settings, cx);
             }
+        } else {
+            self.attempts.accept(start, &self.settings, cx);
         }
         for attempt in kill {
             self.attempts.stop(attempt);
@@ -376,7 +392,7 @@ impl WorkerActor {
 
     /// Sends what the dispatcher does not know yet, unless a report is under way. Exits if a stop has nothing left to wait for.
     fn report(&mut self, cx: &Cx<Self>) {
-        let slots = self.slots();
+        let slots = self.slots_with_prefetch();
         if let Connection::Attached(session) = &mut self.connection {
             if session.is_reporting {
                 return;

@@ -1,4 +1,4 @@
-//! The attempts of one worker, from their start until the dispatcher has acknowledged their outcomes.
+//! The attempts of one worker, from their arrival until the dispatcher has acknowledged their outcomes.
 //!
 //! Invariant: an outcome exists only once the attempt's task has ended.
 
@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use starlings_runtime::{Actor, Cx, TaskDone, TaskRef};
 use tokio::sync::oneshot;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 use super::Settings;
 use crate::job::{Job, Progress};
@@ -17,12 +17,35 @@ use crate::proto::wire::{Assignment, AttemptId, Failure, Outcome, truncated};
 /// The most outcomes in one report.
 pub(crate) const REPORTED_MAX: usize = 1024;
 
+/// How long a prefetched attempt may wait for a slot. The dispatcher counts this time towards the attempt's timeout, so it must
+/// be much shorter than the lease by which the dispatcher extends that timeout.
+const PREFETCH_TIME: Duration = Duration::from_secs(1);
+
+/// A worker prefetches only as many attempts as it expects to start within this time, so that it rarely has to give one back.
+const PREFETCH_HORIZON: Duration = Duration::from_millis(250);
+
 #[derive(Debug, Default)]
 pub(super) struct Attempts {
+    /// The attempts that wait for a slot, the oldest first.
+    prefetched: VecDeque<Prefetched>,
     running: BTreeMap<AttemptId, Running>,
     by_task: BTreeMap<TaskRef, AttemptId>,
     /// The oldest first.
     outcomes: VecDeque<(AttemptId, Outcome)>,
+    last_run: Option<LastRun>,
+}
+
+/// The attempt that has ended last.
+#[derive(Debug, Clone, Copy)]
+struct LastRun {
+    duration: Duration,
+    ended_at: Instant,
+}
+
+#[derive(Debug)]
+struct Prefetched {
+    assignment: Assignment,
+    arrived_at: Instant,
 }
 
 #[derive(Debug)]
@@ -30,11 +53,48 @@ struct Running {
     /// Dropping it stops the attempt.
     keep_running: Option<oneshot::Sender<()>>,
     progress: Progress,
+    began_at: Instant,
 }
 
 impl Attempts {
-    pub(super) fn start<A: Actor>(
+    /// Starts attempts, or keeps them until a slot is free.
+    pub(super) fn accept<A: Actor>(
         &mut self,
+        assignments: Vec<Assignment>,
+        settings: &Settings,
+        cx: &Cx<A>,
+    ) {
+        let arrived_at = Instant::now();
+        let prefetched = |assignment| Prefetched { assignment, arrived_at };
+        self.prefetched.extend(assignments.into_iter().map(prefetched));
+        self.fill_slots(arrived_at, settings, cx);
+    }
+
+    /// Gives back the prefetched attempts that have waited too long, and starts others in the free slots.
+    pub(super) fn fill_slots<A: Actor>(&mut self, now: Instant, settings: &Settings, cx: &Cx<A>) {
+        let is_expired = |it: &mut Prefetched| it.arrived_at + PREFETCH_TIME <= now;
+        while let Some(expired) = self.prefetched.pop_front_if(is_expired) {
+            self.refuse(expired.assignment.attempt);
+        }
+        while self.running.len() < settings.slots
+            && let Some(next) = self.prefetched.pop_front()
+        {
+            self.start(now, next.assignment, settings, cx);
+        }
+    }
+
+    /// How many attempts to prefetch, if the next ones take as long as the last one, and that has ended recently.
+    pub(super) fn prefetch_count(&self, settings: &Settings) -> usize {
+        let is_recent =
+            |it: &LastRun| settings.prefetch > 0 && it.ended_at.elapsed() < PREFETCH_TIME;
+        let Some(last_run) = self.last_run.filter(is_recent) else { return 0 };
+        let for_each_slot = PREFETCH_HORIZON.as_micros() / last_run.duration.as_micros().max(1);
+        settings.prefetch.min(settings.slots.saturating_mul(for_each_slot as usize))
+    }
+
+    fn start<A: Actor>(
+        &mut self,
+        now: Instant,
         assignment: Assignment,
         settings: &Settings,
         cx: &Cx<A>,
@@ -45,7 +105,11 @@ impl Attempts {
             return self.refuse(attempt);
         };
         let (keep_running, stopped) = oneshot::channel();
-        let running = Running { keep_running: Some(keep_running), progress: job.progress.clone() };
+        let running = Running {
+            keep_running: Some(keep_running),
+            progress: job.progress.clone(),
+            began_at: now,
+        };
         let work = handler(cx.node().clone(), job, args);
         let task = cx.task(async move {
             tokio::select! {
@@ -65,9 +129,20 @@ impl Attempts {
         self.outcomes.push_back((attempt, Outcome::NotStarted));
     }
 
+    pub(super) fn refuse_prefetched(&mut self) {
+        while let Some(prefetched) = self.prefetched.pop_front() {
+            self.refuse(prefetched.assignment.attempt);
+        }
+    }
+
     pub(super) fn stop(&mut self, attempt: AttemptId) {
         if let Some(running) = self.running.get_mut(&attempt) {
             running.keep_running = None;
+        } else if let Some(index) =
+            self.prefetched.iter().position(|it| it.assignment.attempt == attempt)
+        {
+            self.prefetched.remove(index);
+            self.refuse(attempt);
         }
     }
 
@@ -77,9 +152,10 @@ impl Attempts {
         }
     }
 
-    pub(super) fn on_ended(&mut self, TaskDone { task, result }: TaskDone<Outcome>) {
+    pub(super) fn on_ended(&mut self, now: Instant, TaskDone { task, result }: TaskDone<Outcome>) {
         let Some(attempt) = self.by_task.remove(&task) else { return };
-        self.running.remove(&attempt);
+        let last_run = |it: Running| LastRun { duration: now - it.began_at, ended_at: now };
+        self.last_run = self.running.remove(&attempt).map(last_run);
         let outcome = result.unwrap_or_else(|panic| {
             Outcome::Failed(Failure::Panic(truncated(&panic.message().unwrap_or_default())))
         });
@@ -88,7 +164,8 @@ impl Attempts {
 
     pub(super) fn ids(&self) -> Vec<AttemptId> {
         let ended = self.outcomes.iter().map(|(attempt, _)| *attempt);
-        self.running.keys().copied().chain(ended).collect()
+        let prefetched = self.prefetched.iter().map(|it| it.assignment.attempt);
+        self.running.keys().copied().chain(prefetched).chain(ended).collect()
     }
 
     pub(super) fn running_len(&self) -> usize {
@@ -96,7 +173,7 @@ impl Attempts {
     }
 
     pub(super) fn is_empty(&self) -> bool {
-        self.running.is_empty() && self.outcomes.is_empty()
+        self.prefetched.is_empty() && self.running.is_empty() && self.outcomes.is_empty()
     }
 
     /// The oldest outcomes that fit into one report. They stay until [`Attempts::acknowledge`].

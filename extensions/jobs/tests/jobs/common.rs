@@ -51,6 +51,11 @@ pub(crate) struct Run {
     pub(crate) ended: Option<Instant>,
 }
 
+pub(crate) fn most_at_once(runs: &[Run]) -> usize {
+    let at = |time| runs.iter().filter(|it| it.began <= time && time < it.ended.unwrap()).count();
+    runs.iter().map(|run| at(run.began)).max().unwrap()
+}
+
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Log(Arc<Mutex<Vec<Run>>>);
 

@@ -4,12 +4,7 @@ use starlings_jobs::prelude::*;
 use tokio::time::sleep;
 
 use crate::common::Task::{Sleep, Succeed};
-use crate::common::{Cluster, DAY, QUEUE, Run, secs, simulate};
-
-fn most_at_once(runs: &[Run]) -> usize {
-    let at = |time| runs.iter().filter(|it| it.began <= time && time < it.ended.unwrap()).count();
-    runs.iter().map(|run| at(run.began)).max().unwrap()
-}
+use crate::common::{Cluster, DAY, QUEUE, most_at_once, secs, simulate};
 
 // promise: job.limits
 #[test]

@@ -12,6 +12,7 @@ mod formats;
 mod gateway;
 mod limits;
 mod pools;
+mod prefetch;
 mod queues;
 mod reminders;
 mod retries;
