@@ -9,6 +9,7 @@ mod common;
 mod conformance;
 mod failover;
 mod formats;
+mod jobs;
 #[path = "../tables/lock_model.rs"]
 mod lock_model;
 mod operating;

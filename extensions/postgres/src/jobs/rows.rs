@@ -61,7 +61,7 @@ pub(super) fn json_of(queue: &str, change: &Change) -> String {
     json.to_string()
 }
 
-/// The new status of a job whose attempt has ended, for `starlings.step_queue`. A job without a status is deleted.
+/// The new status of a job whose attempt has ended, for `starlings.commit_step`. A job without a status is deleted.
 pub(super) fn outcome_of(id: JobId, revision: i64, status: Option<&Status>) -> Value {
     let Some(status) = status else { return json!({ "id": id.to_string(), "revision": revision }) };
     json!({

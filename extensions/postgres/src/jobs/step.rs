@@ -1,5 +1,5 @@
-//! A step of a dispatcher: one statement looks at the queue, and another commits. Only failures and cron jobs need a third,
-//! which reads their rows.
+//! A step of a dispatcher. One statement looks at the queue and another commits, while a third deletes the jobs that have
+//! succeeded. Only failures and cron jobs need their rows to be read.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -8,8 +8,8 @@ use std::time::Duration;
 use serde_json::Value;
 use starlings_jobs::JobId;
 use starlings_jobs::store::{
-    AttemptId, Claim, Controls, DEAD_MAX, DEAD_TIME, Ended, Head, Lane, Phase, Pick, Plan, Ready,
-    Spec, Step, Stepped, WorkerId,
+    AttemptId, ClaimedJob, Controls, DEAD_MAX, DEAD_TIME, Ended, Head, Lane, Phase, Pick, Plan,
+    Ready, Step, Stepped, WorkerId,
 };
 use starlings_tables::TableError;
 use tokio::time::Instant;
@@ -17,8 +17,8 @@ use tokio_postgres::Row;
 use tokio_postgres::types::{FromSql, Type};
 
 use super::rows::{
-    OPTIONS_COLUMNS, STATUS_COLUMNS, id_in, id_of, number_of, options_in, outcome_of, priority_of,
-    status_in,
+    OPTIONS_COLUMNS, STATUS_COLUMNS, count_in, id_in, id_of, number_of, options_in, outcome_of,
+    priority_of, status_in,
 };
 use super::{Queue, head_in};
 use crate::connection::{get, only};
@@ -28,9 +28,13 @@ use crate::store::unsigned;
 const DEAD_MICROS: i64 = DEAD_TIME.as_micros() as i64;
 
 const LOOK: &str = "
-    select clock, server_run, (queue_row).*, has_expired, cancelled, cron_jobs,
+    select clock, server_run, (queue_row).*, has_expired, cancelled,
         ready_functions, ready_priorities, ready_dues, ready_ids, ready_sizes
-    from starlings.look_at_queue($1, $2, $3, $4, $5, $6)";
+    from starlings.look_at_queue($1, $2, $3, $4, '{}', $5)";
+
+const COMMIT: &str = "
+    select id, attempt, worker, function, failures, runs, timeout_ms, form, args
+    from starlings.commit_step($1, $2, $3, $4, $5, $6, $7, $8, $9, $10) order by priority desc, due, id";
 
 /// How long a dispatcher passes over a job that it could not claim.
 const IGNORING_TIME: Duration = Duration::from_secs(1);
@@ -60,8 +64,6 @@ struct Look<'a> {
     controls: Controls,
     has_expired: bool,
     cancelled: Vec<JobId>,
-    /// Those of the jobs that have succeeded which come again.
-    cron_jobs: BTreeSet<JobId>,
     due_jobs: BTreeMap<JobId, DueJob<'a>>,
 }
 
@@ -80,10 +82,10 @@ struct Share<'a> {
 }
 
 struct Commit<'a> {
+    /// The head that must be stored.
+    before: &'a Head,
     /// The new head for no claim, for one claim, and so on, as far as they differ.
     heads: Vec<Head>,
-    /// The attempts whose jobs are deleted without having been read.
-    done: Vec<AttemptId>,
     outcomes: Vec<Value>,
     shares: BTreeMap<Share<'a>, i32>,
     deletes_dead_jobs: bool,
@@ -91,6 +93,54 @@ struct Commit<'a> {
 
 impl Queue {
     pub(super) async fn run_step(&self, step: &Step) -> Result<Stepped, TableError> {
+        let (succeeded, others): (Vec<_>, Vec<_>) =
+            step.ended().iter().partition(|it| it.has_succeeded());
+        let (mut stepped, not_deleted) = tokio::try_join!(
+            self.record_and_claim(step, &others),
+            self.delete_done(step.head(), succeeded)
+        )?;
+        let outcomes = self.outcomes(step, &not_deleted, &mut stepped).await?;
+        if !outcomes.is_empty() {
+            let commit = Commit {
+                before: &stepped.head,
+                heads: vec![stepped.head.clone()],
+                outcomes,
+                shares: BTreeMap::new(),
+                deletes_dead_jobs: !stepped.died.is_empty(),
+            };
+            let rows = self.commit(&commit).await?;
+            collect(&not_deleted, &rows, &mut stepped)?;
+        }
+        Ok(stepped)
+    }
+
+    /// Deletes the jobs of attempts that have succeeded. Returns the attempts whose jobs recur, or are locked.
+    async fn delete_done<'a>(
+        &self,
+        head: &Head,
+        mut succeeded: Vec<&'a Ended>,
+    ) -> Result<Vec<&'a Ended>, TableError> {
+        if succeeded.is_empty() {
+            return Ok(succeeded);
+        }
+        let ids = id_array(succeeded.iter().map(|it| it.attempt));
+        let numbers: Vec<_> = succeeded.iter().map(|it| i64::from(it.attempt.number)).collect();
+        let parameters: &Parameters<'_> = &[
+            (&self.name, Type::TEXT),
+            (&head.encode_prefix(), Type::BYTEA),
+            (&ids, Type::BYTEA_ARRAY),
+            (&numbers, Type::INT8_ARRAY),
+        ];
+        let rows = self
+            .postgres
+            .write("select id from starlings.delete_done_jobs($1, $2, $3, $4) id", parameters)
+            .await?;
+        let left = rows.iter().map(id_in).collect::<Result<BTreeSet<_>, _>>()?;
+        succeeded.retain(|it| left.contains(&it.attempt.job));
+        Ok(succeeded)
+    }
+
+    async fn record_and_claim(&self, step: &Step, ended: &[&Ended]) -> Result<Stepped, TableError> {
         let look = self.look(step).await?;
         let plan = step.plan(look.now, look.controls, |function| look.lanes(function));
         let shares = look.shares(&plan);
@@ -98,22 +148,20 @@ impl Queue {
         let mut stepped = Stepped::new(plan.head_after(0), look.now);
         stepped.cancelled.clone_from(&look.cancelled);
 
-        let is_done = |it: &&Ended| it.has_succeeded() && !look.cron_jobs.contains(&it.attempt.job);
-        let (done, others): (Vec<_>, Vec<_>) = step.ended().iter().partition(is_done);
-        let outcomes = self.outcomes(step, &others, &mut stepped).await?;
+        let outcomes = self.outcomes(step, ended, &mut stepped).await?;
         let is_rate_limited = plan.head_after(1) != stepped.head;
         let commit = Commit {
+            before: step.head(),
             heads: (0..=if is_rate_limited { claim_count } else { 0 })
                 .map(|count| plan.head_after(count))
                 .collect(),
-            done: done.iter().map(|it| it.attempt).collect(),
             outcomes,
             shares,
             deletes_dead_jobs: look.has_expired || !stepped.died.is_empty(),
         };
-        let has_changes = commit.done.len() + commit.outcomes.len() + commit.shares.len() > 0;
+        let has_changes = commit.outcomes.len() + commit.shares.len() > 0;
         if has_changes || commit.deletes_dead_jobs || stepped.head != *step.head() {
-            collect(step, &self.commit(step, &commit).await?, &mut stepped)?;
+            collect(ended, &self.commit(&commit).await?, &mut stepped)?;
             stepped.head = plan.head_after(stepped.claims.len());
             if stepped.claims.len() < claim_count {
                 // The step is committed, so an error must not hide its claims.
@@ -148,7 +196,6 @@ impl Queue {
         let (functions, counts): (Vec<_>, Vec<_>) =
             step.wanted().into_iter().map(|(name, count)| (name, as_count(count))).unzip();
         let ignored = self.memory.lock().ignored();
-        let succeeded = step.ended().iter().filter(|it| it.has_succeeded());
         let rows = self
             .postgres
             .read(
@@ -158,7 +205,6 @@ impl Queue {
                     (&functions, Type::TEXT_ARRAY),
                     (&counts, Type::INT4_ARRAY),
                     (&ignored, Type::BYTEA_ARRAY),
-                    (&id_array(succeeded.map(|it| it.attempt)), Type::BYTEA_ARRAY),
                     (&DEAD_MICROS, Type::INT8),
                 ],
             )
@@ -198,7 +244,6 @@ impl Queue {
             },
             has_expired: get(&row, "has_expired")?,
             cancelled: ids("cancelled")?,
-            cron_jobs: ids("cron_jobs")?.into_iter().collect(),
             due_jobs,
         })
     }
@@ -236,24 +281,15 @@ impl Queue {
         Ok(outcomes)
     }
 
-    async fn commit(&self, step: &Step, commit: &Commit<'_>) -> Result<Vec<Row>, TableError> {
-        let Commit { heads, done, outcomes, shares, deletes_dead_jobs } = commit;
-        let text = format!(
-            "select {STATUS_COLUMNS}, {OPTIONS_COLUMNS}, form, args
-            from starlings.step_queue($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12) order by priority desc, due, id"
-        );
+    async fn commit(&self, commit: &Commit<'_>) -> Result<Vec<Row>, TableError> {
+        let Commit { before, heads, outcomes, shares, deletes_dead_jobs } = commit;
         self.postgres
             .write(
-                &text,
+                COMMIT,
                 &[
                     (&self.name, Type::TEXT),
-                    (&step.head().encode(), Type::BYTEA),
+                    (&before.encode(), Type::BYTEA),
                     (&heads.iter().map(Head::encode).collect::<Vec<_>>(), Type::BYTEA_ARRAY),
-                    (&id_array(done.iter().copied()), Type::BYTEA_ARRAY),
-                    (
-                        &done.iter().map(|it| i64::from(it.number)).collect::<Vec<_>>(),
-                        Type::INT8_ARRAY,
-                    ),
                     (&Value::from(outcomes.clone()).to_string(), Type::TEXT),
                     (&shares.keys().map(|it| it.function).collect::<Vec<_>>(), Type::TEXT_ARRAY),
                     (&shares.keys().map(|it| it.priority).collect::<Vec<_>>(), Type::INT2_ARRAY),
@@ -302,21 +338,26 @@ impl<'a> Look<'a> {
     }
 }
 
-/// Sorts the rows that a commit has returned into claims and outcomes that were not recorded.
-fn collect(step: &Step, rows: &[Row], stepped: &mut Stepped) -> Result<(), TableError> {
-    let ended: BTreeMap<_, _> = step.ended().iter().map(|it| (it.attempt, it)).collect();
+/// Sorts the rows that a commit has returned into claims and outcomes that were not recorded. `ended` must have
+/// only the attempts that were in this commit, since a job that was deleted beside it may already have its next first attempt.
+fn collect(ended: &[&Ended], rows: &[Row], stepped: &mut Stepped) -> Result<(), TableError> {
+    let ended: BTreeMap<_, _> = ended.iter().map(|it| (it.attempt, *it)).collect();
     for row in rows {
-        let (job, status) = (id_in(row)?, status_in(row)?);
-        if let Some(ended) = ended.get(&AttemptId { job, number: status.attempt }) {
+        let attempt = AttemptId { job: id_in(row)?, number: count_in(row, "attempt")? };
+        if let Some(ended) = ended.get(&attempt) {
             stepped.unrecorded.push((*ended).clone());
-            stepped.died.retain(|(dead, _)| *dead != job);
-        } else {
-            let args = (get(row, "args")?, unsigned(row, "form")?).into();
-            stepped.claims.extend(Claim::new(
-                job,
-                status,
-                Spec { options: options_in(row)?, args },
-            ));
+            stepped.died.retain(|(dead, _)| *dead != attempt.job);
+        } else if let Some(worker) = get::<Option<&[u8]>>(row, "worker")? {
+            let claimed = ClaimedJob {
+                attempt,
+                worker: WorkerId::decode(worker)?,
+                function: get(row, "function")?,
+                failures: count_in(row, "failures")?,
+                runs: count_in(row, "runs")?,
+                timeout_ms: unsigned(row, "timeout_ms")?,
+                args: (get(row, "args")?, unsigned(row, "form")?).into(),
+            };
+            stepped.claims.push(claimed.into());
         }
     }
     Ok(())
