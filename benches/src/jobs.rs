@@ -36,11 +36,14 @@ pub struct Figures {
 
 type Measure = fn(&Folder) -> Result<Figures>;
 
-/// Prints the median of each figure, for the subjects whose names contain `filter`.
+/// Prints the median of each figure, for the subjects whose names contain one of the texts in `filter`, which `|` separates.
 pub fn run(filter: &str) -> Result<()> {
     let mut subjects: Vec<(&str, Measure)> = vec![
         ("Starlings, one node, file", |it| {
             queues::measure(it, Setup::File)
+        }),
+        ("the same, without prefetch", |it| {
+            queues::measure(it, Setup::FileWithoutPrefetch)
         }),
         ("the same, a million delayed jobs", |it| {
             queues::measure(it, Setup::FileWithDelayedJobs)
@@ -58,11 +61,12 @@ pub fn run(filter: &str) -> Result<()> {
             sidekiq::is_installed(),
             sidekiq::measure as Measure,
         ),
-        (
-            "Starlings on PostgreSQL",
-            has_postgres(),
-            queues::measure_on_postgres,
-        ),
+        ("Starlings on PostgreSQL", has_postgres(), |it| {
+            queues::measure_on_postgres(it, false)
+        }),
+        ("PostgreSQL, Starlings, no prefetch", has_postgres(), |it| {
+            queues::measure_on_postgres(it, true)
+        }),
         (
             "Graphile Worker on PostgreSQL",
             graphile::is_installed(),
@@ -84,7 +88,7 @@ pub fn run(filter: &str) -> Result<()> {
             false => eprintln!("{name} is not installed, and is left out"),
         }
     }
-    subjects.retain(|(name, _)| name.contains(filter));
+    subjects.retain(|(name, _)| filter.split('|').any(|text| name.contains(text)));
     let mut results = vec![Vec::new(); subjects.len()];
     for _ in 0..ROUNDS {
         for ((name, measure), rounds) in subjects.iter().zip(&mut results) {

@@ -73,7 +73,13 @@ impl<'a> PostgresServer<'a> {
     }
 
     pub fn sql(&self, text: &str) -> Result<String> {
-        output_of(self.command("psql").args(["-At", "-c", text]))
+        output_of(&mut self.sql_command(text))
+    }
+
+    pub fn sql_command(&self, text: &str) -> Command {
+        let mut command = self.command("psql");
+        command.args(["-At", "-c", text]);
+        command
     }
 
     pub fn url(&self) -> String {

@@ -1,5 +1,6 @@
 //! Starlings' side of the command `jobs`. The queue, the worker and the callers run on one voter.
 
+use std::process::Command;
 use std::time::{Duration, Instant};
 
 use starlings::NodeBuilder;
@@ -15,7 +16,7 @@ use super::tables::VOTERS;
 use crate::child::{self, by_all, check, rate};
 use crate::folder::Folder;
 use crate::jobs::{CALLERS, Figures, IDLE_JOBS, JOBS, SLOTS, median};
-use crate::servers::PostgresServer;
+use crate::servers::{PostgresServer, output_of};
 
 const QUEUE: &str = "work";
 const DELAYED_JOBS: u32 = 1_000_000;
@@ -24,8 +25,18 @@ const DELAYED_JOBS: u32 = 1_000_000;
 pub enum Setup {
     Memory,
     File,
+    FileWithoutPrefetch,
     FileWithDelayedJobs,
     ThreeVoters,
+}
+
+/// How the jobs of a node are measured.
+#[derive(Default)]
+struct Conditions {
+    delayed: u32,
+    lacks_prefetch: bool,
+    /// Runs before each drain on PostgreSQL, as it does for Graphile Worker.
+    vacuum: Option<Command>,
 }
 
 /// How many jobs have started on a node, and when the last one did.
@@ -42,7 +53,9 @@ fn empty(_job: Job, _number: u32, node: &Node) {
 
 #[remote(name = "bench.measure_queue")]
 async fn measure_remotely(node: &Node) -> Result<Figures, String> {
-    measure_on(node, 0).await.map_err(|error| error.to_string())
+    measure_on(node, Conditions::default())
+        .await
+        .map_err(|error| error.to_string())
 }
 
 pub fn register(builder: NodeBuilder) -> NodeBuilder {
@@ -69,14 +82,24 @@ pub fn measure(folder: &Folder, setup: Setup) -> child::Result<Figures> {
         } else {
             0
         };
-        let figures = measure_on(&node, delayed).await;
+        let conditions = Conditions {
+            delayed,
+            lacks_prefetch: setup == Setup::FileWithoutPrefetch,
+            vacuum: None,
+        };
+        let figures = measure_on(&node, conditions).await;
         node.shutdown().await;
         figures
     })
 }
 
-pub fn measure_on_postgres(folder: &Folder) -> child::Result<Figures> {
+pub fn measure_on_postgres(folder: &Folder, lacks_prefetch: bool) -> child::Result<Figures> {
     let server = PostgresServer::start(folder.path())?;
+    let conditions = Conditions {
+        delayed: 0,
+        lacks_prefetch,
+        vacuum: Some(server.sql_command("vacuum analyze starlings.jobs")),
+    };
     let pg = Postgres::new(&server.url())?;
     child::run(async move {
         pg.migrate().await?;
@@ -85,24 +108,27 @@ pub fn measure_on_postgres(folder: &Folder) -> child::Result<Figures> {
             .jobs_in(pg)
             .start()
             .await?;
-        let figures = measure_on(&node, 0).await;
+        let figures = measure_on(&node, conditions).await;
         node.shutdown().await;
         figures
     })
 }
 
-async fn measure_on(node: &Node, delayed: u32) -> child::Result<Figures> {
+async fn measure_on(node: &Node, mut conditions: Conditions) -> child::Result<Figures> {
     node.tables().all_voters_ready().await?;
     Supervisor::one_for_one()
         .child(Queue::new(QUEUE).into_child())
         .start(node)
         .await?;
-    add_delayed(node, delayed).await?;
+    add_delayed(node, conditions.delayed).await?;
 
     let added_per_s = add_singly(node).await?;
-    let with_few_slots = drain(node, SLOTS[0], delayed).await?;
+    let with_few_slots = drain(node, SLOTS[0], &mut conditions).await?;
     add_singly(node).await?;
-    let drained_per_s = [with_few_slots, drain(node, SLOTS[1], delayed).await?];
+    let drained_per_s = [
+        with_few_slots,
+        drain(node, SLOTS[1], &mut conditions).await?,
+    ];
     Ok(Figures {
         added_per_s,
         drained_per_s,
@@ -137,20 +163,25 @@ async fn add_delayed(node: &Node, count: u32) -> child::Result<()> {
     Ok(())
 }
 
-async fn start_worker(node: &Node, slots: u32) -> child::Result<Pid<Supervisor>> {
+async fn start_worker(node: &Node, slots: u32, prefetch: u32) -> child::Result<Pid<Supervisor>> {
     let worker = Worker::of(QUEUE)
         .job(empty)
         .slots(slots as usize)
+        .prefetch(prefetch as usize)
         .into_child();
     Ok(Supervisor::one_for_one().child(worker).start(node).await?)
 }
 
 /// Times the jobs from the start of the worker until their deletion has been committed.
-async fn drain(node: &Node, slots: u32, delayed: u32) -> child::Result<f64> {
+async fn drain(node: &Node, slots: u32, conditions: &mut Conditions) -> child::Result<f64> {
+    if let Some(vacuum) = &mut conditions.vacuum {
+        output_of(vacuum)?;
+    }
+    let prefetch = if conditions.lacks_prefetch { 0 } else { slots };
     let mut started = starts(node).subscribe();
     let expected = started.borrow().0 + JOBS;
     let start = Instant::now();
-    let supervisor = start_worker(node, slots).await?;
+    let supervisor = start_worker(node, slots, prefetch).await?;
     while started.borrow_and_update().0 < expected {
         sleep(Duration::from_millis(2)).await;
     }
@@ -159,7 +190,7 @@ async fn drain(node: &Node, slots: u32, delayed: u32) -> child::Result<f64> {
     node.monitor(&supervisor).await;
     let drained_per_s = rate(JOBS.into(), start);
     let report = node.report(node.name(), Query::new("queues")).await?;
-    for (column, count) in [("waiting", delayed), ("running", 0)] {
+    for (column, count) in [("waiting", conditions.delayed), ("running", 0)] {
         check(
             column,
             report.cell(0, column).unwrap_or(&Cell::Empty),
@@ -170,7 +201,7 @@ async fn drain(node: &Node, slots: u32, delayed: u32) -> child::Result<f64> {
 }
 
 async fn idle_ms(node: &Node) -> child::Result<Option<f64>> {
-    start_worker(node, SLOTS[0]).await?;
+    start_worker(node, SLOTS[0], 0).await?;
     let mut started = starts(node).subscribe();
     let mut times = Vec::new();
     for number in 0..IDLE_JOBS {
