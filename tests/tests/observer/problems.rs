@@ -67,7 +67,7 @@ async fn casts_that_never_reach_their_actor_are_counted() {
     b.kill(&till);
     exited.await;
     (0..3).for_each(|_| remote.ring().unwrap());
-    problem(&b, "NoActor", 3).await;
+    assert_eq!(text(&problem(&b, "NoActor", 3).await, "about"), "shop.till");
 
     b.shutdown().await;
     row_where(&a, "node", |row| row["peers"] == 0_u64.into()).await;

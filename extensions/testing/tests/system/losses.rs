@@ -95,23 +95,19 @@ async fn send_to(node: &Node, scribe: &Pid<Scribe>, history: &History, id: Reque
 /// session breaks cannot be counted, so this runs after the faults have stopped.
 pub(crate) async fn check_between(nodes: &[Node], history: &History) {
     nodes.iter().for_each(|node| check(node, history));
-    let without_actor = |node: &Node| -> u64 {
-        node.problems().iter().filter(|it| it.kind == "NoActor").map(|it| it.count).sum()
-    };
     for (from, to) in nodes.iter().zip(nodes.iter().cycle().skip(1)).take(REMOTE_PAIRS_MAX) {
-        let before = without_actor(to);
         let scribe = from.pid::<Scribe>(&to.whereis(SCRIBE).unwrap());
         for id in 0..3 {
             send_to(from, &scribe, history, id).await;
         }
         tokio::time::sleep(Duration::from_secs(5)).await;
-        check_with(to, history, without_actor(to) - before);
+        check_scribe(to, history);
     }
 }
 
 /// Checks a node that is running or has shut down.
 pub(crate) fn check(node: &Node, history: &History) {
-    check_with(node, history, 0);
+    check_scribe(node, history);
     // Without a crash or a lost session, the page must not warn of a loss or an error that did not happen.
     let is_alarm = |topic| matches!(topic, Topic::Losses | Topic::Errors);
     let mut alarms = node.problems();
@@ -123,8 +119,7 @@ pub(crate) fn check(node: &Node, history: &History) {
     );
 }
 
-/// `without_actor` is the number of casts that the node has counted after their scribe was gone.
-fn check_with(node: &Node, history: &History, without_actor: u64) {
+fn check_scribe(node: &Node, history: &History) {
     let problems = node.problems();
     let of_scribe = problems.iter().filter(|it| it.topic == Topic::Losses && it.about == SCRIBE);
     let lost: u64 = of_scribe.map(|problem| problem.count).sum();
@@ -133,10 +128,5 @@ fn check_with(node: &Node, history: &History, without_actor: u64) {
     let records = history.records();
     let Counts { accepted, handled } =
         records.losses.0.get(node.instance()).copied().unwrap_or_default();
-    assert_eq!(
-        accepted,
-        handled + lost + without_actor + waiting,
-        "{} has miscounted: {problems:#?}",
-        node.name()
-    );
+    assert_eq!(accepted, handled + lost + waiting, "{} has miscounted: {problems:#?}", node.name());
 }

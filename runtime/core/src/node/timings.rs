@@ -20,9 +20,10 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::{Node, Table};
-use crate::actor::Actor;
+use crate::actor::{Actor, Method};
 use crate::life::cell::{is_built_in, type_name};
 use crate::proto::splitmix::splitmix64;
+use crate::remote::wire::MethodKey;
 
 /// The upper bounds of the histogram's buckets. A last bucket holds the longer durations.
 pub const BUCKET_BOUNDS: [Duration; 11] = [
@@ -118,12 +119,15 @@ pub(crate) struct MethodTimings {
 /// The timings of each of an actor type's `METHOD_NAMES`, followed by those of its events.
 pub(crate) type TypeTimings = Arc<[MethodTimings]>;
 
+/// Returns the methods of an actor type that other nodes can reach.
+type WireMethods = fn() -> &'static [Method];
+
 /// The timings of one node. Their number is bounded by the program's code.
 #[derive(Debug, Default)]
 pub(crate) struct Timings {
     by_type: Table<TypeId, TypeTimings>,
     /// The values of `by_type`, in the order of their first use.
-    types: Mutex<Vec<TypeTimings>>,
+    types: Mutex<Vec<(TypeTimings, Option<WireMethods>)>>,
     by_name: Mutex<Vec<(&'static str, Arc<Timing>)>>,
 }
 
@@ -218,14 +222,14 @@ impl Timings {
     fn of_type(
         &self,
         id: TypeId,
-        describe: fn() -> (&'static str, bool),
+        describe: fn() -> (&'static str, bool, Option<WireMethods>),
         names: &[&'static str],
     ) -> TypeTimings {
         if let Some(known) = self.by_type.get(&id) {
             return Arc::clone(&known);
         }
         let add = || {
-            let (type_name, is_built_in) = describe();
+            let (type_name, is_built_in, wire_methods) = describe();
             let method = |name: &&'static str| MethodTimings {
                 type_name,
                 name,
@@ -234,7 +238,7 @@ impl Timings {
                 calls: Timing::default(),
             };
             let timings: TypeTimings = names.iter().chain([&EVENTS]).map(method).collect();
-            self.types.lock().push(Arc::clone(&timings));
+            self.types.lock().push((Arc::clone(&timings), wire_methods));
             timings
         };
         Arc::clone(&self.by_type.entry(id).or_insert_with(add))
@@ -243,8 +247,19 @@ impl Timings {
 
 impl Node {
     pub(crate) fn timings_of<A: Actor>(&self) -> TypeTimings {
-        let describe = || (type_name::<A>(), is_built_in::<A>());
+        let describe =
+            || (type_name::<A>(), is_built_in::<A>(), A::wire().map(|wire| wire.methods));
         self.0.timings.of_type(TypeId::of::<A>(), describe, A::METHOD_NAMES)
+    }
+
+    /// Finds the actor type that has this method, among the types that this node has run or called. Returns its name, and
+    /// whether it is built in.
+    pub(crate) fn type_with_method(&self, key: MethodKey) -> Option<(&'static str, bool)> {
+        // The first use of a type's methods runs the program's `Deserialize`, so the lock is released before.
+        let types = self.0.timings.types.lock().clone();
+        let has_method = |methods: WireMethods| methods().iter().any(|method| method.key == key);
+        let (timings, _) = types.iter().find(|(_, methods)| methods.is_some_and(has_method))?;
+        timings.first().map(|method| (method.type_name, method.is_built_in))
     }
 
     /// Returns the timing of one of a service's operations, such as `save`.
@@ -266,7 +281,7 @@ impl Node {
     pub fn read_timings(&self) -> Vec<TimingSummary> {
         let Timings { types, by_name, .. } = &self.0.timings;
         let mut all: Vec<_> = by_name.lock().iter().map(|(name, it)| it.read(name, None)).collect();
-        for method in types.lock().iter().flat_map(|methods| methods.iter()) {
+        for method in types.lock().iter().flat_map(|(methods, _)| methods.iter()) {
             all.push(method.handlers.read("handler", Some(method)));
             all.push(method.calls.read("call", Some(method)));
         }

@@ -166,7 +166,11 @@ impl SessionIngress {
                 self.peer.on_verdict(&self.node, &**cell, verdict);
             }
             None => {
-                self.peer.report_casts_without_actor(&self.node, casts.len() as u64);
+                for same in casts.chunk_by(|one, next| one.key == next.key) {
+                    if let Some(Cast { key, .. }) = same.first() {
+                        self.peer.report_casts_without_actor(&self.node, *key, same.len() as u64);
+                    }
+                }
                 let node = self.node.name();
                 let to = to.0;
                 tracing::trace!(%node, to, "casts from another node: no such actor");

@@ -13,6 +13,7 @@ use crate::node::problems::Loss;
 use crate::reason::{DownReason, ExitReason};
 use crate::remote::peer::Peer;
 use crate::remote::route::Route;
+use crate::remote::wire::MethodKey;
 
 impl Peer {
     /// Returns the number of the current epoch, starting at 1.
@@ -117,10 +118,14 @@ impl Peer {
         }
     }
 
-    /// Reports casts between this peer and the local node whose actor has exited, so that its type is unknown.
-    pub(crate) fn report_casts_without_actor(&self, node: &Node, count: u64) {
+    /// Reports casts between this peer and the local node whose actor has exited. The method identifies the actor's type.
+    pub(crate) fn report_casts_without_actor(&self, node: &Node, method: MethodKey, count: u64) {
+        let (about, is_built_in) =
+            node.type_with_method(method).unwrap_or(("an exited actor", false));
         let why = format_args!("exchanged with {}", self.instance().node);
-        node.report_problem(Loss::NoActor.problem("an exited actor", &why).times(count));
+        node.report_problem(
+            Loss::NoActor.problem(about, &why).times(count).internal_if(is_built_in),
+        );
     }
 
     /// Returns the serials of the local actors that have or had a link or monitor to an actor of this peer.

@@ -175,7 +175,7 @@ impl Peer {
         let router = node.find_extension::<Routing>().and_then(|all| all.router(back.router));
         match router {
             Some(router) => router.on_returned(self, back, method, payload),
-            None => self.report_casts_without_actor(node, 1),
+            None => self.report_casts_without_actor(node, method, 1),
         }
     }
 
@@ -202,7 +202,7 @@ impl Peer {
     pub(crate) fn return_cast(self: &Arc<Self>, node: &Node, back: ReturnAddress, cast: Cast<'_>) {
         let header = Header::Returned { back, method: cast.key };
         if self.answer(LaneKey::RETURNS, &header, &mut copied(cast.payload)).is_err() {
-            self.report_casts_without_actor(node, 1);
+            self.report_casts_without_actor(node, cast.key, 1);
         }
     }
 
