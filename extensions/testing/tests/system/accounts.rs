@@ -32,6 +32,13 @@ pub(crate) struct Records {
     casts_handled: BTreeSet<RequestId>,
 }
 
+impl Records {
+    /// The number of casts that were accepted, and not handled.
+    pub(crate) fn casts_missing(&self) -> u64 {
+        self.casts_accepted.difference(&self.casts_handled).count() as u64
+    }
+}
+
 #[derive(Clone)]
 struct Args {
     book: Book,

@@ -9,7 +9,7 @@ use starlings_testing::World;
 
 use crate::history::History;
 use crate::plan::Plan;
-use crate::{Fallible, accounts, bank, cached, jobs, losses, services, topics};
+use crate::{Fallible, accounts, bank, cached, deliveries, jobs, losses, services, topics};
 
 #[derive(Debug, Clone)]
 pub(crate) struct Company {
@@ -70,6 +70,7 @@ impl Company {
             .child(jobs::children(node, self))
             .child(bank::watcher())
             .child(losses::scribe(&self.history))
+            .child(deliveries::clerk(&self.history))
             .child(services::leader(&self.history))
             .child(services::workers());
         supervisor.start(node).await

@@ -11,7 +11,7 @@ use tokio::time::{sleep, timeout};
 
 use crate::company::Company;
 use crate::plan::NODES_MAX;
-use crate::{Fallible, RECOVERY};
+use crate::{Fallible, RECOVERY, deliveries};
 
 /// A graceful shutdown that takes longer is stuck.
 const SHUTDOWN_MAX: Duration = Duration::from_secs(120);
@@ -157,6 +157,7 @@ impl Faults {
 
     fn note_crashed(&self, node: &Node) {
         self.company.history.records().locks.crashed.insert(node.instance().clone());
+        deliveries::read_losses(node, &self.company.history);
     }
 
     async fn replace_disk(&mut self, name: &NodeId) -> Fallible<()> {
@@ -221,10 +222,12 @@ impl Faults {
 
     async fn shut_down(&self, node: &Node) -> Fallible<()> {
         self.world.note(format_args!("shut down {}", node.name()));
+        self.company.history.records().deliveries.leaving.insert(node.instance().clone());
         timeout(SHUTDOWN_MAX, node.shutdown())
             .await
             .map_err(|_| format!("the shutdown of {} is stuck", node.name()))?;
         crate::losses::check(node, &self.company.history);
+        deliveries::read_losses(node, &self.company.history);
         Ok(())
     }
 

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use parking_lot::{Mutex, MutexGuard};
 use starlings::{Node, NodeInstance};
 
-use crate::{Fallible, accounts, cached, counters, jobs, locks, losses, topics};
+use crate::{Fallible, accounts, cached, counters, deliveries, jobs, locks, losses, topics};
 
 /// Requests are numbered from 0.
 pub(crate) type RequestId = usize;
@@ -51,6 +51,7 @@ pub(crate) struct Records {
     pub(crate) jobs: jobs::Records,
     pub(crate) locks: locks::Records,
     pub(crate) losses: losses::Records,
+    pub(crate) deliveries: deliveries::Records,
     pub(crate) counters: counters::Records,
     pub(crate) cached: cached::Records,
     pub(crate) topics: topics::Records,

@@ -91,8 +91,8 @@ async fn send_to(node: &Node, scribe: &Pid<Scribe>, history: &History, id: Reque
     }
 }
 
-/// Sends bursts between the nodes, also to scribes that have exited, and checks each node. Casts that are in flight when a
-/// session breaks cannot be counted, so this runs after the faults have stopped.
+/// Sends bursts between the nodes, also to scribes that have exited, and checks each node. The counts are exact only while no
+/// session breaks, so this runs after the faults have stopped; `deliveries` checks casts during the faults.
 pub(crate) async fn check_between(nodes: &[Node], history: &History) {
     nodes.iter().for_each(|node| check(node, history));
     for (from, to) in nodes.iter().zip(nodes.iter().cycle().skip(1)).take(REMOTE_PAIRS_MAX) {

@@ -11,6 +11,7 @@ mod bank;
 mod cached;
 mod company;
 mod counters;
+mod deliveries;
 mod faults;
 mod history;
 mod jobs;
@@ -76,9 +77,11 @@ async fn run(world: World) -> Fallible<()> {
     bank::open_accounts(&world.nodes()[0]).await?;
 
     let load = world.spawn(load::generate(world.clone(), company.clone()));
+    let casts = world.spawn(deliveries::generate(world.clone(), company.history.clone()));
     let mut faults = Faults::new(world.clone(), company.clone());
     faults.inject_for(plan.duration).await?;
     load.abort();
+    casts.abort();
     faults.repair().await?;
     sleep(RECOVERY).await;
 
@@ -115,6 +118,7 @@ async fn check(nodes: &[Node], company: &Company) -> Fallible<()> {
     cached::check(nodes, history).await?;
     topics::check(nodes, history).await?;
     services::check(nodes).await?;
+    deliveries::check(nodes, history)?;
     losses::check_between(nodes, history).await;
     Ok(())
 }
