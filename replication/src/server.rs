@@ -126,7 +126,7 @@ pub const fn leaving() -> Shutdown {
 /// As [`On::cast_named`](starlings_runtime::On::cast_named).
 pub fn cast(node: &Node, to: &NodeId, service: &str, batch: Bytes) -> Result<(), CastError> {
     let message = ServerMessage::Receive { from: Origin::of(node), batch };
-    node.on(to).cast_named::<Server>(service, message)
+    node.on(to).relay_named::<Server>(service, message)
 }
 
 /// Sends a question to a service on another node, and returns the answer; both are batches.

@@ -13,6 +13,7 @@ use starlings_runtime::{Envelope, LaneKey, Urgency};
 use tokio::sync::Notify;
 
 use crate::frame::{self, FRAME_BYTES_FULL, FRAME_BYTES_MAX, HEADER_BYTES, VARINT_BYTES_MAX};
+use crate::proto::unconfirmed::UnconfirmedCasts;
 use crate::traffic::Meter;
 use crate::until::until;
 use crate::wire::FrameKind;
@@ -55,6 +56,7 @@ struct Buffer {
     /// The start of the last frame, if envelopes are still appended to it.
     open_frame: Option<usize>,
     senders: Senders,
+    casts: UnconfirmedCasts,
     /// Bytes that the writer has taken, but not written yet.
     in_flight: usize,
     /// The sequence number of the open frame, or of the next frame if none is open.
@@ -153,6 +155,7 @@ impl Lane {
         };
         frame::put_envelope(envelope, &mut buffer.bytes);
         buffer.senders.add(sender);
+        buffer.casts.add(envelope.is_cast());
         if buffer.bytes.len() - start >= FRAME_BYTES_FULL {
             buffer.end_frame();
         }
@@ -269,6 +272,16 @@ impl Lane {
         None
     }
 
+    /// Records that the peer has delivered this many frames, modulo 2^32.
+    pub(crate) fn acknowledge(&self, frames: u32) {
+        self.buffer.lock().casts.acknowledge(frames);
+    }
+
+    /// The number of accepted casts that the peer has not acknowledged.
+    pub(crate) fn unconfirmed_casts(&self) -> u64 {
+        self.buffer.lock().casts.count()
+    }
+
     /// The bytes that are not written yet.
     pub(crate) fn queued(&self) -> usize {
         let buffer = self.buffer.lock();
@@ -315,6 +328,7 @@ impl Buffer {
     fn end_frame(&mut self) {
         if let Some(start) = self.open_frame.take() {
             frame::finish(&mut self.bytes, start, self.seq, FrameKind::Envelopes);
+            self.casts.end_frame(self.seq);
             self.seq = self.seq.wrapping_add(1);
         }
     }

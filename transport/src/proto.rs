@@ -7,6 +7,7 @@
 //!   bulk        one per session: fragmentation and reassembly of long messages
 //!   places      one per listener: which handshake is evicted when too many clients connect
 //!   session     one per session: whether the peer is alive, and how the session ends
+//!   unconfirmed one per lane: how many casts the peer has not acknowledged
 //! ```
 //!
 //! The drivers pass inputs to these machines and perform their outputs. The simulator of `starlings-simulation` is
@@ -19,3 +20,4 @@ pub mod membership;
 pub mod peers;
 pub mod places;
 pub mod session;
+pub(crate) mod unconfirmed;

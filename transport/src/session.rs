@@ -11,7 +11,7 @@
 //! the driver and the readers share.
 
 use std::fmt;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
@@ -33,6 +33,7 @@ use crate::receiver::{Receiver, SessionReceiver};
 use crate::traffic::Traffic;
 use crate::wire::{CONTROL_LANE, FrameKind, SERVICE_LANE_SINCE, service_lanes};
 
+mod acknowledgements;
 mod bulk;
 mod confirmations;
 mod idle;
@@ -65,6 +66,8 @@ pub(crate) struct Session {
     bulk: Bulk,
     /// The number of delivered frames on each lane.
     progress: Vec<Progress>,
+    /// The value of `user_frames_delivered` at the last acknowledgement.
+    acknowledged: AtomicU32,
     confirmations: Confirmations,
     /// The goodbye of the bulk lane, held back until its long messages are written.
     goodbye: Mutex<Option<Vec<u8>>>,
@@ -115,6 +118,7 @@ impl Session {
             user_lanes_len: lanes.saturating_sub(2 + service_lanes(version)),
             bulk: Bulk::default(),
             progress: (0..lanes).map(|_| Progress::default()).collect(),
+            acknowledged: AtomicU32::new(0),
             confirmations: Confirmations::default(),
             goodbye: Mutex::default(),
             user: OnceLock::new(),
@@ -176,6 +180,7 @@ impl Session {
             }
             Output::Look | Output::Thaw => {}
             Output::Goodbye(goodbye) => {
+                self.acknowledge();
                 let body = postcard::to_allocvec(goodbye).unwrap_or_default();
                 if let Some((bulk, others)) = self.lanes.split_last() {
                     // Close the bulk lane first. A long message waits for all earlier frames of its user lane, so one
@@ -219,9 +224,10 @@ impl Session {
         }
     }
 
-    /// Appends a frame to the control lane.
+    /// Appends a frame to the control lane, after an acknowledgement if one is due.
     fn append_frame(&self, kind: FrameKind, body: &[u8]) -> Result<(), AppendError> {
         debug_assert!(kind.since() <= self.version, "{kind:?} in version {}", self.version);
+        self.acknowledge();
         let control = self.lanes.get(usize::from(CONTROL_LANE));
         control.map_or(Ok(()), |control| control.append_frame(kind, body))
     }

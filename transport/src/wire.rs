@@ -17,9 +17,12 @@ pub const VERSION_MIN: u16 = 3;
 /// The highest version of the protocol that this code speaks.
 ///
 /// Version 4 lets both ends agree to close an idle session. Version 5 binds each proof to its encrypted channel.
-/// Version 6 tells a process that a newer one has replaced it. Version 7 adds the service lane, and version 8 the
-/// checks of methods.
-pub const VERSION_MAX: u16 = 8;
+/// Version 6 tells a process that a newer one has replaced it. Version 7 adds the service lane, version 8 the checks
+/// of methods, and version 9 acknowledgements.
+pub const VERSION_MAX: u16 = 9;
+
+/// The first version in which heartbeats acknowledge the delivered frames of the user lanes.
+pub const ACKNOWLEDGEMENTS_SINCE: u16 = 9;
 
 /// The first version in which greetings and envelopes carry the checks of methods.
 pub const CHECKS_SINCE: u16 = 8;
@@ -122,7 +125,7 @@ impl Versions {
     }
 }
 
-/// Opens one lane of a session. Its layout is that of the lowest version that the dialler speaks; versions 3 to 8 share
+/// Opens one lane of a session. Its layout is that of the lowest version that the dialler speaks; versions 3 to 9 share
 /// one layout.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Hello {
@@ -336,7 +339,8 @@ pub fn decode<'a, M: Deserialize<'a>>(bytes: &'a [u8]) -> Option<M> {
 pub enum FrameKind {
     /// Envelopes of the runtime, each preceded by its length as a varint. Sent on user lanes.
     Envelopes,
-    /// A sign of life without a body. Sent on the control lane, accepted on every one.
+    /// A sign of life. Sent on the control lane, and accepted on every one if it has no body. Since version 9, the body may
+    /// be an acknowledgement: a list with the number of delivered frames of each user lane.
     Heartbeat,
     /// The last frame of a lane. The body is a [`Goodbye`].
     Goodbye,

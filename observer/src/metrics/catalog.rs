@@ -133,6 +133,7 @@ pub(super) const KINDS: &[(&str, &[&str])] = &[
             "NoActor",
             "Exiting",
             "NoConnection",
+            "Unconfirmed",
             "DeadLetter",
             "TopicSlow",
             "TopicOverloaded",

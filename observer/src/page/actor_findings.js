@@ -126,7 +126,9 @@ const problemsOf = (topic, state, titleOf) => ({ problems }) => [...groupBy(prob
 const allErrors = problemsOf('errors', 'error', (row, nodes) => `${row.kind} on ${nodes}: ${row.about}`);
 /** An active split of the tables has a finding of its own. */
 const errors = ({ problems }) => allErrors({ problems: problems.filter(row => row.kind !== 'TablesSplit' || !row.is_active) });
-const lostMessages = problemsOf('losses', 'losing messages', (row, nodes) => `Messages not handled on ${nodes}: ${row.about} (${count(row.count)} × ${row.kind})`);
+const lostMessages = problemsOf('losses', 'losing messages', (row, nodes) => row.kind === 'Unconfirmed'
+  ? `Up to ${counted(row.count, 'cast')} from ${nodes} to ${row.about} may be lost (${row.kind})`
+  : `Messages not handled on ${nodes}: ${row.about} (${count(row.count)} × ${row.kind})`);
 const failedCalls = problemsOf('calls', 'calls fail', (row, nodes) => `${counted(row.count, 'call')} from ${nodes} to ${row.about} failed with ${row.kind}`);
 
 const lostOnOlderNodes = ({ nodes }) => [...nodes.values()].filter(node => node.lost && !node.hasProblems).map(node => ({

@@ -133,12 +133,12 @@ const blind = ({ gaps, unasked }) => [...[...groupBy([...gaps], ([, why]) => why
   level: 'warn', state: 'not checked', nodes: all.map(([name]) => name), title: `Some checks could not be made on ${some(all.map(([name]) => name))}`, detail: sentence(why), place: { view: 'more' },
 })), ...unasked ? [{ level: 'warn', title: `${counted(unasked, 'node')} not checked`, detail: 'The page polls only the first 128 nodes. Use the alert rules for a cluster of this size.', place: { view: 'more' } }] : []];
 
-/** Nobody knows which casts were in flight when a session broke, so they are in no counter. */
+/** The sender counts the casts that were in flight as `Unconfirmed`, unless it has crashed or either node is an earlier release. */
 function interrupted({ events, cuts, nodes }) {
   const healed = events.filter(event => isOfSession(event) && !['Up', 'Shutdown'].includes(event.kind) && !cuts.includes(event) && nodes.has(event.about));
   return healed.length ? [{
     level: 'soft', title: `Sessions with ${some([...new Set(healed.map(event => event.about))].sort(byName))} were interrupted, last at ${clock(healed[0].at, now())}`,
-    detail: `Casts that were in flight may be lost, and are not counted. ${says(healed)}`, place: { view: 'events', q: 'sessions' },
+    detail: `Casts that were in flight may be lost. Their sender counts them as Unconfirmed, unless either node is an earlier release. ${says(healed)}`, place: { view: 'events', q: 'sessions' },
   }] : [];
 }
 

@@ -213,7 +213,7 @@ const losses = {
     };
     const titles = { overflows: 'Mailbox full', refused: 'Refused', undeliverable: 'Undeliverable', discarded: 'Discarded', given_up: 'Caller gave up', over_limit: 'Over a peer limit', refused_connections: 'Connections refused' };
     return [ofTopic('errors', 'Errors', 'parts of a node that have failed, since it started', 'About'),
-      ofTopic('losses', 'Messages that were not handled', 'counted on the node that had them last', 'About', note('Casts that are in flight when a session breaks, or on a node that crashes, are not counted.')),
+      ofTopic('losses', 'Messages that were not handled', 'counted on the node that had them last', 'About', note('Unconfirmed is an upper bound: those casts were in flight when a session ended, and some may have arrived. Messages on a node that crashes are not counted.')),
       ofTopic('calls', 'Failed calls', "counted on the caller's node", 'Callee'),
       dropping.length > 0 && card('dropping', 'Actors that drop messages', null, table([PID, TYPE, KEY, ...MAILBOX], dropping)),
       card('counters', 'Counters', "these include the library's own messages", listing([NODE, ...Object.entries(titles).map(([key, title]) => ({ key, title, as: 'count', hint: LOSSES[key] }))], node, node.rows.sort(descending('overflows')))),

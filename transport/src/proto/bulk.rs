@@ -81,8 +81,10 @@ pub struct Outgoing {
     streams: BTreeMap<u64, Stream>,
     /// Keys of the streams that have something to send, in round-robin order.
     round_robin: VecDeque<u64>,
-    /// The keys of messages that are sent, but not confirmed.
-    unconfirmed: BTreeMap<u32, u64>,
+    /// The messages that are sent, but not confirmed: the key of each, and whether it is a cast.
+    unconfirmed: BTreeMap<u32, (u64, bool)>,
+    /// The casts that are not confirmed, whether or not they are sent.
+    casts: u64,
     next_message: u32,
     /// The keys of messages that are partly sent.
     open: BTreeSet<u64>,
@@ -208,6 +210,11 @@ impl Outgoing {
         self.unconfirmed.len()
     }
 
+    /// How many of the pushed casts are not confirmed.
+    pub(crate) fn unconfirmed_casts(&self) -> u64 {
+        self.casts
+    }
+
     /// Appends a message to the stream of its key, and creates the stream if necessary. `after` says what the receiver
     /// has to deliver first.
     pub fn push(&mut self, key: u64, after: Option<After>, message: impl Into<Envelope>) {
@@ -215,6 +222,7 @@ impl Outgoing {
         let number = self.next_message;
         self.next_message = number.wrapping_add(1);
         self.bytes += bytes.len();
+        self.casts += u64::from(bytes.is_cast());
         let stream = self.streams.entry(key).or_default();
         if stream.messages.is_empty() {
             self.round_robin.push_back(key);
@@ -261,9 +269,10 @@ impl Outgoing {
     /// Handles the confirmation of a message. Returns `false` if no such message is unconfirmed.
     #[must_use]
     pub fn on_delivered(&mut self, number: u32) -> bool {
-        let Some(key) = self.unconfirmed.remove(&number) else {
+        let Some((key, is_cast)) = self.unconfirmed.remove(&number) else {
             return false;
         };
+        self.casts -= u64::from(is_cast);
         if let Some(stream) = self.streams.get_mut(&key) {
             stream.unconfirmed -= 1;
             if stream.unconfirmed == 0 && stream.messages.is_empty() {
@@ -311,7 +320,7 @@ impl Outgoing {
             self.open.remove(&key);
             self.open_bytes -= total;
         }
-        self.unconfirmed.insert(first.number, key);
+        self.unconfirmed.insert(first.number, (key, first.bytes.is_cast()));
         stream.unconfirmed += 1;
         stream.sent = 0;
         stream.messages.pop_front();

@@ -192,6 +192,11 @@ impl State {
         self.is_by_hand
     }
 
+    /// Whether this end has written its goodbye on all lanes, and the peer has ended all of them.
+    pub(crate) fn is_drained(&self) -> bool {
+        self.lanes.iter().all(|lane| lane.is_flushed && lane.has_ended)
+    }
+
     /// Whether envelopes may be delivered. After this end has been paused for the silent period, delivery is suspended
     /// until the peer is heard again. The peer may have ended the session meanwhile, and reported the failure to its
     /// callers long ago.
@@ -425,9 +430,8 @@ impl State {
     /// Completes a graceful close once nothing is left to write or to read.
     fn finish_if_drained(&mut self, outbox: &mut Vec<Output>) {
         let all_ended = self.lanes.iter().all(|lane| lane.has_ended);
-        let all_flushed = self.lanes.iter().all(|lane| lane.is_flushed);
         match &self.phase {
-            Phase::Closing { reason, .. } if all_ended && all_flushed => {
+            Phase::Closing { reason, .. } if self.is_drained() => {
                 self.finish(reason.clone(), outbox);
             }
             Phase::Leaving { reason, .. } if all_ended => self.finish(reason.clone(), outbox),

@@ -123,6 +123,11 @@ impl Bulk {
         self.outgoing.lock().is_empty()
     }
 
+    /// The number of accepted casts that the peer has not confirmed.
+    pub(super) fn unconfirmed_casts(&self) -> u64 {
+        self.outgoing.lock().unconfirmed_casts()
+    }
+
     /// The number of bytes that the writer has not taken yet.
     pub(super) fn queued(&self) -> usize {
         self.outgoing.lock().bytes()

@@ -122,4 +122,8 @@ impl Outlet for Session {
     fn is_in_doubt(&self) -> bool {
         !self.state.lock().allows_delivery(self.clock.now())
     }
+
+    fn unconfirmed_casts(&self) -> u64 {
+        self.count_unconfirmed_casts()
+    }
 }

@@ -231,7 +231,9 @@ fn deliver_some<R: Receiver>(
             }
             (FrameKind::Heartbeat, _) if body.is_empty() => {}
             (FrameKind::Heartbeat, _) => {
-                return Err("received a heartbeat frame that is not empty".to_owned());
+                if lane_kind != LaneKind::Control || !session.on_acknowledgement(body) {
+                    return Err("received a heartbeat frame that is not empty".to_owned());
+                }
             }
             (FrameKind::Goodbye, _) => return on_goodbye(session, lane, body),
             (

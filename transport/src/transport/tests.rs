@@ -1,5 +1,6 @@
 //! Sessions between nodes of this process, over every pipe.
 
+mod acknowledgements;
 mod addresses;
 mod bad_input;
 mod compression;

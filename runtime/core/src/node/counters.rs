@@ -66,7 +66,8 @@ impl Counters {
             Loss::NoActor | Loss::NoConnection | Loss::DeadLetter => &self.undeliverable,
             Loss::GivenUp => &self.given_up,
             // `note_refused` counts the first two, and `overflows` counts only on the node of the mailbox.
-            Loss::BadMessage | Loss::Exiting | Loss::SendQueueFull => return,
+            // An unconfirmed cast may have arrived.
+            Loss::BadMessage | Loss::Exiting | Loss::SendQueueFull | Loss::Unconfirmed => return,
         };
         counter.fetch_add(count, Ordering::Relaxed);
     }

@@ -117,6 +117,13 @@ pub trait Outlet: Send + Sync + fmt::Debug + 'static {
     fn is_in_doubt(&self) -> bool {
         false
     }
+
+    /// Returns how many of the accepted [casts](Envelope::is_cast) the peer has not acknowledged. The runtime asks after the
+    /// session has ended. A session without acknowledgements returns 0.
+    #[doc(hidden)]
+    fn unconfirmed_casts(&self) -> u64 {
+        0
+    }
 }
 
 /// Identifies the sender of an envelope (an encoded message), for ordering.

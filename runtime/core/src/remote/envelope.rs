@@ -33,6 +33,8 @@ pub struct Envelope {
     shared: Option<Shared>,
     /// Why a value could not be encoded, until the sender takes the text. postcard's error type cannot carry it.
     refusal: Option<Box<str>>,
+    /// See [`Envelope::is_cast`].
+    is_cast: bool,
 }
 
 /// Memory that belongs to the program. Dropping it may run the program's code.
@@ -61,6 +63,22 @@ impl Envelope {
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.len() == 0
+    }
+
+    /// Whether this is a cast of the program, which counts towards
+    /// [`Outlet::unconfirmed_casts`](crate::Outlet::unconfirmed_casts).
+    #[doc(hidden)]
+    #[must_use]
+    #[inline]
+    pub const fn is_cast(&self) -> bool {
+        self.is_cast
+    }
+
+    /// Marks this as a cast of the program, until it is cleared.
+    #[doc(hidden)]
+    #[inline]
+    pub const fn set_cast(&mut self, is_cast: bool) {
+        self.is_cast = is_cast;
     }
 
     /// Returns the buffer at the end of the envelope, to which you can append bytes.
@@ -132,13 +150,14 @@ impl Envelope {
         }
         let copied = self.copied.as_slice().to_vec();
         self.copied.clear();
-        Self { copied, shared: self.shared.take(), refusal: None }
+        Self { copied, shared: self.shared.take(), refusal: None, is_cast: self.is_cast }
     }
 
     /// Empties the envelope for reuse.
     #[inline]
     pub fn clear(&mut self) {
         self.copied.clear();
+        self.is_cast = false;
         if self.shared.is_some() || self.copied.capacity() > CAPACITY_BYTES_MAX {
             *self = Self::default();
         }

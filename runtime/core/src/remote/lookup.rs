@@ -62,6 +62,8 @@ impl ReplySlot for SerialSlot {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Purpose {
     Message,
+    /// A message to a service, which carries a cast of the program.
+    Relay,
     Background(Urgency),
 }
 
@@ -77,7 +79,7 @@ pub(super) fn cast_named<A: Remote>(
         return node.pid::<A>(&pid).cast(message);
     }
     let peer = match purpose {
-        Purpose::Message => node.last_peer(target),
+        Purpose::Message | Purpose::Relay => node.last_peer(target),
         Purpose::Background(_) => node.connected_peer(target),
     };
     let peer = peer.ok_or_else(|| CastError::NoConnection(target.clone()))?;
@@ -89,6 +91,12 @@ pub(super) fn cast_named<A: Remote>(
         Purpose::Message => {
             let lane = LaneKey::of_sender().to::<A>();
             peer.send_method(lane, ReceiverKey::of_name(name), method, header, &mut payload)
+        }
+        Purpose::Relay => {
+            let lane = LaneKey::of_sender().to::<A>();
+            let options = SendOptions { is_cast: true, ..SendOptions::message_by(lane) };
+            peer.note_used();
+            peer.send_method_by(options, ReceiverKey::of_name(name), method, header, &mut payload)
         }
         // Use the service's own lane key, so that its messages stay in order whichever task sends them.
         Purpose::Background(urgency) => peer.send_background(

@@ -37,6 +37,9 @@ impl Peer {
         if !matches!(reason, DownReason::Idle | DownReason::Shutdown) {
             self.breaks.fetch_add(1, Ordering::Relaxed);
         }
+        if let Some(session) = self.session() {
+            self.report_casts(Loss::Unconfirmed, session.outlet.unconfirmed_casts());
+        }
         if *reason == DownReason::Idle && self.redial_if_needed(node) {
             return;
         }
@@ -56,6 +59,7 @@ impl Peer {
                 }
             };
             let Some(dial) = node.dial(self) else {
+                self.report_casts(Loss::NoConnection, buffer.count_casts());
                 return false;
             };
             *route = Route::Connecting(dial, buffer);
@@ -102,10 +106,7 @@ impl Peer {
 
     /// Closes the route, and returns the epoch that has ended.
     fn end_epoch(&self, route: &mut Route) -> u64 {
-        if let Some(node) = self.owner() {
-            let lost = Loss::NoConnection.problem(self.instance().node.as_str(), &"");
-            node.report_problem(lost.times(route.count_casts()));
-        }
+        self.report_casts(Loss::NoConnection, route.count_casts());
         *route = Route::Down;
         self.flushes.on_session_lost();
         self.epoch.fetch_add(1, Ordering::SeqCst)
@@ -115,6 +116,13 @@ impl Peer {
         self.fail_slots(node, reason);
         for cell in self.bonded_serials().into_iter().filter_map(|serial| node.cell(serial)) {
             cell.on_loss(node, self, epoch, reason);
+        }
+    }
+
+    /// Reports casts that were lost on their way to this peer.
+    pub(super) fn report_casts(&self, loss: Loss, count: u64) {
+        if let Some(node) = self.owner() {
+            node.report_problem(loss.problem(self.instance().node.as_str(), &"").times(count));
         }
     }
 

@@ -55,6 +55,16 @@ impl On {
         lookup::cast_named::<A>(&self.node, &self.place, name, message, Purpose::Message)
     }
 
+    /// Like [`On::cast_named`], for a message to a service that carries a cast of the program. If the message is lost on its
+    /// way, it is counted like that cast.
+    ///
+    /// # Errors
+    /// The same as [`On::cast_named`].
+    #[doc(hidden)]
+    pub fn relay_named<A: Remote>(&self, name: &str, message: A::Message) -> Result<(), CastError> {
+        lookup::cast_named::<A>(&self.node, &self.place, name, message, Purpose::Relay)
+    }
+
     /// Like [`On::cast_named`], but for background traffic that keeps shared state up to date.
     ///
     /// It does not connect to the node, and does not keep an idle session open. A service that needs the session for

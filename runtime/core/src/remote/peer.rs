@@ -15,6 +15,7 @@ use crate::error::CastError;
 use crate::identity::NodeInstance;
 use crate::life::cell::{AnyCell, BUILT_IN_PREFIX};
 use crate::message::trace;
+use crate::node::problems::Loss;
 use crate::node::timers::Timers;
 use crate::node::{Node, NodeInner};
 use crate::reason::ExitReason;
@@ -23,7 +24,7 @@ use crate::remote::envelope::Envelope;
 use crate::remote::limits::Quota;
 use crate::remote::pause::{Pauses, ReceiverKey};
 pub(crate) use crate::remote::route::Session;
-use crate::remote::route::{CurrentRoute, Route, SendBuffer, SendOptions, copied};
+use crate::remote::route::{CurrentRoute, Route, SendBuffer, SendOptions};
 use crate::remote::slots::Slots;
 use crate::remote::wire::{self, Check, Header, MethodId, MethodKey, MethodRef};
 use crate::routing::returns::Flushes;
@@ -149,7 +150,9 @@ impl Peer {
         payload: PutPayload<'_>,
     ) -> Result<(), CastError> {
         self.note_used();
-        self.send_method_by(SendOptions::message_by(lane), to, method, header, payload)
+        let is_cast = !method.type_name.starts_with(BUILT_IN_PREFIX);
+        let options = SendOptions { is_cast, ..SendOptions::message_by(lane) };
+        self.send_method_by(options, to, method, header, payload)
     }
 
     /// Like [`Peer::send_method`], for background traffic of a service that has this name on both nodes. These messages
@@ -168,7 +171,7 @@ impl Peer {
         self.send_method_by(options, ReceiverKey::of_name(name), method, header, payload)
     }
 
-    fn send_method_by(
+    pub(super) fn send_method_by(
         self: &Arc<Self>,
         options: SendOptions,
         to: ReceiverKey,
@@ -200,9 +203,7 @@ impl Peer {
             MethodRef::Keyed(_) => method.check,
         };
         let header = header(found);
-        let is_cast = options.dials
-            && !matches!(header, Header::Call { .. })
-            && !method.type_name.starts_with(BUILT_IN_PREFIX);
+        let is_cast = options.is_cast && !matches!(header, Header::Call { .. });
         let options = SendOptions { is_cast, ..options };
         self.send_traced(open.as_deref(), options, check, &header, payload)
     }
@@ -281,7 +282,7 @@ impl Peer {
             urgency: Urgency::Forced,
             dials: false,
             outlives_session,
-            is_cast: false,
+            is_cast: matches!(header, Header::Returned { .. }),
         };
         self.send(options, header, payload).map(drop)
     }
@@ -343,6 +344,7 @@ impl Peer {
         let check = open.map_or(check, |session| session.schemas.sendable(check));
         let mut refusal = None;
         let mut encode = |out: &mut Envelope| {
+            out.set_cast(options.is_cast);
             check.put(out.end());
             put_envelope(header, payload, out)
                 .inspect_err(|error| refusal = Some(out.take_refusal(error)))
@@ -384,7 +386,11 @@ impl Peer {
                     // Send under the route's lock, so that if the outlet refuses, `resumed` runs only after the
                     // envelope is buffered.
                     let adapted = session.schemas.adapt(&envelope);
-                    match session.outlet.send(options.lane, options.urgency, &mut copied(adapted)) {
+                    match session.outlet.send(
+                        options.lane,
+                        options.urgency,
+                        &mut options.copied(adapted),
+                    ) {
                         Ok(()) => return Ok(session.epoch),
                         Err(OutletError::Closed) if options.makes_bond() => {
                             return Ok(session.epoch);
@@ -441,7 +447,7 @@ impl Peer {
             session.epoch = self.epoch();
             let session = Arc::new(session);
             *route = match route.take() {
-                Route::Connecting(_, buffer) => Self::flushed(session, buffer),
+                Route::Connecting(_, buffer) => self.flushed(session, buffer),
                 Route::Down | Route::Up(_) | Route::Holding(..) => Route::Up(session),
             };
         });
@@ -451,16 +457,20 @@ impl Peer {
     pub(crate) fn resumed(&self) {
         self.route.change(|route| {
             *route = match route.take() {
-                Route::Holding(session, buffer) => Self::flushed(session, buffer),
+                Route::Holding(session, buffer) => self.flushed(session, buffer),
                 other @ (Route::Down | Route::Connecting(..) | Route::Up(_)) => other,
             };
         });
     }
 
-    fn flushed(session: Arc<Session>, buffer: SendBuffer) -> Route {
-        match buffer.flush(&*session.outlet, &session.schemas) {
+    fn flushed(&self, session: Arc<Session>, buffer: SendBuffer) -> Route {
+        let (casts, mut sent_casts) = (buffer.count_casts(), 0);
+        match buffer.flush(&*session.outlet, &session.schemas, &mut sent_casts) {
             Some(left) => Route::Holding(session, left),
-            None => Route::Up(session),
+            None => {
+                self.report_casts(Loss::NoConnection, casts - sent_casts);
+                Route::Up(session)
+            }
         }
     }
 

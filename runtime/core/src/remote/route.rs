@@ -99,7 +99,7 @@ pub(super) struct SendOptions {
     /// Whether the envelope is still meaningful in the next session. An answer is not, because its request failed with
     /// the session that carried it.
     pub(super) outlives_session: bool,
-    /// Whether this is a cast of the program. Its sender is not told if it is dropped from the buffer, so it is counted.
+    /// Whether this is a cast of the program. Its sender is not told if it is lost on the way, so the loss is counted.
     pub(super) is_cast: bool,
 }
 
@@ -119,6 +119,17 @@ impl SendOptions {
             dials: true,
             outlives_session: true,
             is_cast: false,
+        }
+    }
+
+    /// Writes an envelope that is already encoded, and marks it if it is a cast.
+    pub(super) fn copied(
+        self,
+        envelope: &[u8],
+    ) -> impl FnMut(&mut Envelope) -> Result<(), postcard::Error> + '_ {
+        move |out| {
+            out.set_cast(self.is_cast);
+            copied(envelope)(out)
         }
     }
 
@@ -204,8 +215,19 @@ impl SendBuffer {
         self.envelopes.push(Buffered { options, envelope, since: Instant::now() });
     }
 
-    /// Sends all envelopes in order. Returns the remainder if the outlet stops accepting them.
-    pub(super) fn flush(self, outlet: &dyn Outlet, schemas: &PeerSchemas) -> Option<Self> {
+    /// Returns the number of the program's casts that are buffered.
+    pub(super) fn count_casts(&self) -> u64 {
+        self.envelopes.iter().filter(|buffered| buffered.options.is_cast).count() as u64
+    }
+
+    /// Sends all envelopes in order, and adds the casts that the outlet accepts to `sent_casts`. Returns the remainder if the
+    /// outlet holds envelopes back, and drops the remainder if the session closes.
+    pub(super) fn flush(
+        self,
+        outlet: &dyn Outlet,
+        schemas: &PeerSchemas,
+        sent_casts: &mut u64,
+    ) -> Option<Self> {
         if self.has_gap {
             // The refused signal may have revoked one that is buffered.
             outlet.close(DownReason::Overflow);
@@ -218,12 +240,12 @@ impl SendBuffer {
                 true => outlet.send(
                     options.lane,
                     Urgency::Forced,
-                    &mut copied(schemas.adapt(&envelope)),
+                    &mut options.copied(schemas.adapt(&envelope)),
                 ),
                 false => Err(OutletError::Idle),
             };
             match sent {
-                Ok(()) => {}
+                Ok(()) => *sent_casts += u64::from(options.is_cast),
                 Err(OutletError::Idle) => left.put(options, envelope),
                 // Everything that depends on the session fails when it closes.
                 Err(OutletError::Closed) => return None,
@@ -290,9 +312,7 @@ impl Route {
     /// Returns the number of the program's casts that are buffered.
     pub(super) fn count_casts(&self) -> u64 {
         match self {
-            Self::Connecting(_, buffer) | Self::Holding(_, buffer) => {
-                buffer.envelopes.iter().filter(|buffered| buffered.options.is_cast).count() as u64
-            }
+            Self::Connecting(_, buffer) | Self::Holding(_, buffer) => buffer.count_casts(),
             Self::Down | Self::Up(_) => 0,
         }
     }
@@ -347,7 +367,11 @@ mod tests {
             let mut keep = |bytes| buffer.keep(options(Urgency::Forced), vec![0; bytes]);
             assert_eq!(keep(KEPT_BYTES_HARD - 1), Ok(()));
             assert_eq!(keep(if has_room { 1 } else { 2 }).is_ok(), has_room);
-            assert!(buffer.flush(&outlet, &PeerSchemas::new(Schemas::default(), None)).is_none());
+            assert!(
+                buffer
+                    .flush(&outlet, &PeerSchemas::new(Schemas::default(), None), &mut 0)
+                    .is_none()
+            );
             assert_eq!(outlet.0.get(), (!has_room).then_some(&DownReason::Overflow));
         }
     }

@@ -17,7 +17,8 @@ use crate::proto::peers::{SessionKey, Side};
 use crate::testing::{DEADLINE, Event, Net, Node};
 use crate::wire::tests::instance;
 use crate::wire::{
-    self, CONTROL_LANE, ChannelBinding, Opening, Pulse, VERSION_MAX, VERSION_MIN, Versions,
+    self, ACKNOWLEDGEMENTS_SINCE, CONTROL_LANE, ChannelBinding, Opening, Pulse, VERSION_MAX,
+    VERSION_MIN, Versions,
 };
 
 mod answers;
@@ -27,6 +28,7 @@ mod version_5;
 mod version_6;
 mod version_7;
 mod version_8;
+mod version_9;
 
 /// The handshake of one lane: what the dialler sent, and what the listener answered.
 struct Lane {
@@ -157,7 +159,7 @@ async fn recorded_nodes_of_all_versions_are_understood_and_answered() {
     for recording in recordings {
         is_understood_and_answered(&recording).await;
     }
-    let with_service_lane = [version_7::RECORDING, version_8::RECORDING];
+    let with_service_lane = [version_7::RECORDING, version_8::RECORDING, version_9::RECORDING];
     assert!(with_service_lane.iter().map(|recording| recording.version).eq(7..=VERSION_MAX));
     for recording in with_service_lane {
         is_understood_and_answered(&recording).await;
@@ -182,11 +184,15 @@ async fn is_understood_and_answered<const N: usize>(recording: &Recording<N>) {
     // Send the long message first, although it must be delivered after the user lane's frame.
     says(&mut lanes[N - 1], FRAGMENTS).await;
     says(&mut lanes[1], ENVELOPES).await;
-    hears(&mut lanes[0], DELIVERED).await;
+    let [confirmation, pulse_answer] = match recording.version {
+        ..ACKNOWLEDGEMENTS_SINCE => [DELIVERED, PULSE_ANSWER],
+        _ => [version_9::DELIVERED, version_9::PULSE_ANSWER],
+    };
+    hears(&mut lanes[0], confirmation).await;
     let delivered = |envelope: &[u8]| Event::Delivered("a@h".parse().unwrap(), envelope.to_vec());
     assert_eq!(b.events()[1..], [b"one" as &[u8], b"two", b"longer"].map(delivered));
     says(&mut lanes[0], PULSE).await;
-    hears(&mut lanes[0], PULSE_ANSWER).await;
+    hears(&mut lanes[0], pulse_answer).await;
     if let Some([question, answer]) = recording.idle {
         says(&mut lanes[0], question).await;
         hears(&mut lanes[0], answer).await;
@@ -252,7 +258,7 @@ fn recorded_listeners_of_earlier_versions_are_agreed_with() {
 
 #[test]
 fn recorded_listeners_with_a_service_lane_are_agreed_with() {
-    for recording in [version_7::RECORDING, version_8::RECORDING] {
+    for recording in [version_7::RECORDING, version_8::RECORDING, version_9::RECORDING] {
         for (at, lane) in (0..).zip(&recording.lanes) {
             let agreement = dials(recording.version, at, lane, recording.channel);
             assert_eq!((agreement.version, agreement.lanes), (recording.version, 4));

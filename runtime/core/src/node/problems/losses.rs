@@ -24,6 +24,8 @@ pub(crate) enum Loss {
     Exiting,
     /// A cast was buffered for a session that could not be established.
     NoConnection,
+    /// A session ended before the peer had acknowledged a cast. Unlike the other kinds, the cast may have been handled.
+    Unconfirmed,
     /// A cast to a key or a cluster name could not be delivered.
     DeadLetter,
     /// A call was skipped, because its caller had stopped waiting.
@@ -41,6 +43,7 @@ impl Loss {
             Self::NoActor => "NoActor",
             Self::Exiting => "Exiting",
             Self::NoConnection => "NoConnection",
+            Self::Unconfirmed => "Unconfirmed",
             Self::DeadLetter => "DeadLetter",
             Self::GivenUp => "GivenUp",
         }
@@ -63,6 +66,9 @@ impl Loss {
             }
             Self::NoConnection => {
                 "the casts were waiting for a connection that could not be established"
+            }
+            Self::Unconfirmed => {
+                "the session ended before this peer had acknowledged the casts, so some of them may have arrived"
             }
             Self::DeadLetter => "the casts to a key or cluster name became dead letters",
             Self::GivenUp => "the calls were skipped, because their callers had stopped waiting",

@@ -1,0 +1,91 @@
+//! Which casts count as unconfirmed when a session ends. All of these tests use virtual time.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use starlings_runtime::{Envelope, LaneKey, Outlet, Urgency};
+use tokio::time::sleep;
+
+use crate::frame::ENVELOPE_BYTES_MAX;
+use crate::pipe::MemoryNetwork;
+use crate::testing::{Event, Net, Node};
+use crate::wire::{ACKNOWLEDGEMENTS_SINCE, VERSION_MAX};
+
+/// Longer than the heartbeat interval, and shorter than the silent period.
+const QUIET: Duration = Duration::from_millis(1500);
+
+/// Returns the network, `a`, `b`, and the outlet from `a` to `b`.
+async fn connected(version: u16) -> (MemoryNetwork, Node, Node, Arc<dyn Outlet>) {
+    let network = MemoryNetwork::default();
+    let net = Net::Memory(network.clone());
+    let a = Node::start(&net, "a").await;
+    let b = Node::start_as(&net, "b", 1, |config, _| config.version_max = version).await;
+    a.connect(&b).await.unwrap();
+    b.sees_up(&a).await;
+    let outlet = a.outlet(&b);
+    (network, a, b, outlet)
+}
+
+/// Sends three casts, of which one takes the bulk lane, and an envelope that is not a cast.
+fn send(outlet: &dyn Outlet) {
+    let envelopes = [(1, true), (1, false), (1, true), (ENVELOPE_BYTES_MAX + 1, true)];
+    for (key, (bytes, is_cast)) in (0..).zip(envelopes) {
+        let mut encode = |out: &mut Envelope| {
+            out.set_cast(is_cast);
+            out.end().resize(bytes, 0);
+            Ok(())
+        };
+        outlet.send(LaneKey(key), Urgency::Refusable, &mut encode).unwrap();
+    }
+}
+
+async fn sees_down(node: &Node) {
+    node.sees("a down", |events| events.iter().any(|it| matches!(it, Event::Down(..)))).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_broken_session_counts_only_the_casts_since_it_was_last_quiet() {
+    let (network, a, _b, outlet) = connected(VERSION_MAX).await;
+    send(&*outlet);
+    sleep(QUIET).await;
+    assert_eq!(outlet.unconfirmed_casts(), 0);
+    network.silence("a", "b");
+    send(&*outlet);
+    sees_down(&a).await;
+    assert_eq!(outlet.unconfirmed_casts(), 3);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_goodbye_confirms_all_casts_only_if_the_peer_answers_it() {
+    for is_answered in [true, false] {
+        let (network, a, b, outlet) = connected(VERSION_MAX).await;
+        if !is_answered {
+            network.silence("a", "b");
+        }
+        send(&*outlet);
+        assert!(a.disconnect(&b));
+        sees_down(&a).await;
+        assert_eq!(outlet.unconfirmed_casts(), if is_answered { 0 } else { 3 });
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_peer_that_shuts_down_acknowledges_what_it_has_delivered() {
+    let (_network, a, b, outlet) = connected(VERSION_MAX).await;
+    send(&*outlet);
+    sleep(Duration::from_millis(10)).await;
+    b.shut_down().await;
+    sees_down(&a).await;
+    assert_eq!(outlet.unconfirmed_casts(), 0);
+}
+
+#[tokio::test(start_paused = true)]
+async fn casts_to_an_earlier_version_are_not_counted() {
+    let (network, a, b, outlet) = connected(ACKNOWLEDGEMENTS_SINCE - 1).await;
+    send(&*outlet);
+    sleep(QUIET).await;
+    a.talks_to(&b, "still up").await;
+    network.cut("a", "b");
+    sees_down(&a).await;
+    assert_eq!(outlet.unconfirmed_casts(), 0);
+}

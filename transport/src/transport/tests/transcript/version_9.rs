@@ -1,0 +1,64 @@
+//! Version 9 adds acknowledgements. These bytes must not change.
+//!
+//! The proofs were computed with another program.
+
+use super::{Lane, Recording};
+
+pub(super) const RECORDING: Recording<4> = Recording {
+    version: 9,
+    channel: Some([5; 32]),
+    lanes: LANES,
+    idle: Some(["0a000000 02000000 07 00 03 01 00 02", "06000000 03000000 07 02"]),
+    goodbyes: [
+        "06000000 03000000 03 03",
+        "06000000 01000000 03 03",
+        "06000000 00000000 03 03",
+        "06000000 02000000 03 03",
+    ],
+};
+
+/// On the control lane: the acknowledgement of one frame of the user lane and none of the service lane, and then the
+/// confirmation of the bulk lane's message.
+pub(super) const DELIVERED: &str = "08000000 00000000 02 02 01 00  06000000 01000000 05 00";
+
+pub(super) const PULSE_ANSWER: &str = "0a000000 02000000 06 e807 8827 01";
+
+const LANES: [Lane; 4] = [
+    Lane {
+        hello: "5354524c0309 0361406807 03624068 00 ac02 00 00 03 e807 8827 00 \
+                0101010101010101010101010101010101010101010101010101010101010101",
+        challenge: "00 09 0362406809 00 03 e807 8827 00 \
+                    1010101010101010101010101010101010101010101010101010101010101010",
+        proof: "01 3fa70017f999e6bb578b122afadfeb598cb35e0bd7df173e66c27fe3c557e459",
+        welcome: "02 d92b6fff71782edecc8b1941670bc2ba235ca677822ab85960ff8e55d536815e \
+                  0d6772656574696e67206f662062",
+        ready: "03 0d6772656574696e67206f662061",
+    },
+    Lane {
+        hello: "5354524c0309 0361406807 03624068 00 ac02 00 01 03 e807 8827 00 \
+                0202020202020202020202020202020202020202020202020202020202020202",
+        challenge: "00 09 0362406809 00 03 e807 8827 00 \
+                    1111111111111111111111111111111111111111111111111111111111111111",
+        proof: "01 efeca4fb9f5b74e23fcdcb298ccbdcded885977febbb0578c1ecbe6b4f843d50",
+        welcome: "02 98b304786c9f0e020e454f0c57a626a19cb5325a856ef63dad03eac2ca80fa19 00",
+        ready: "03 00",
+    },
+    Lane {
+        hello: "5354524c0309 0361406807 03624068 00 ac02 00 02 03 e807 8827 00 \
+                0303030303030303030303030303030303030303030303030303030303030303",
+        challenge: "00 09 0362406809 00 03 e807 8827 00 \
+                    1212121212121212121212121212121212121212121212121212121212121212",
+        proof: "01 5c58364526686bfc1198da69a82ad43fbe2ae20cc9a01d37c9da1617eab03466",
+        welcome: "02 58b1f32a4e00bc429535db104186072e25ba6edffc4176ed41446d9584d33cd0 00",
+        ready: "03 00",
+    },
+    Lane {
+        hello: "5354524c0309 0361406807 03624068 00 ac02 00 03 03 e807 8827 00 \
+                0404040404040404040404040404040404040404040404040404040404040404",
+        challenge: "00 09 0362406809 00 03 e807 8827 00 \
+                    1313131313131313131313131313131313131313131313131313131313131313",
+        proof: "01 e0e23e9e9a12e5e5de3f608f9118e5fb062d9c9468dc6fd418446f5c83d89eac",
+        welcome: "02 93499af0348343891e15de695ff43ea8f0a9c3b51fef4cf298fcfb12a12d136c 00",
+        ready: "03 00",
+    },
+];
