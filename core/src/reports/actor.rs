@@ -7,7 +7,7 @@ use starlings_runtime::{ActorInfo, AnyPid, NodeInstance, PidText};
 
 use super::doing;
 
-pub(super) const ACTOR: &[&str] = &[
+pub(super) const ACTOR: &[&str] = doing::columns_after![
     "name",
     "link",
     "pid",
@@ -23,12 +23,6 @@ pub(super) const ACTOR: &[&str] = &[
     "monitors",
     "watchers",
     "busy",
-    "key",
-    "method",
-    "waits_for",
-    "waits_for_key",
-    "called",
-    "waited",
 ];
 
 pub(super) fn add(reports: &Reports) {

@@ -21,7 +21,7 @@ const RATE_INTERVAL_MIN: Duration = Duration::from_millis(500);
 /// How long a sample is kept. Five minutes is longer than the interval of a metrics scraper.
 const SAMPLE_TTL: Duration = Duration::from_secs(5 * 60);
 
-const ACTORS: &[&str] = &[
+const ACTORS: &[&str] = doing::columns_after![
     "pid",
     "type",
     "names",
@@ -34,12 +34,6 @@ const ACTORS: &[&str] = &[
     "busy",
     "rate",
     "bytes",
-    "key",
-    "method",
-    "waits_for",
-    "waits_for_key",
-    "called",
-    "waited",
 ];
 const TYPES: &[&str] = &[
     "type",

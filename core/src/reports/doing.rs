@@ -3,8 +3,15 @@
 use starlings_replication::{Cell, Reports};
 use starlings_runtime::service::{AwaitedCall, Seen};
 
-const WAITS: &[&str] =
-    &["pid", "type", "key", "method", "waits_for", "waits_for_key", "called", "waited"];
+/// The given column names, followed by those of [`cells`].
+macro_rules! columns_after {
+    ($($column:literal),+ $(,)?) => {
+        &[$($column,)+ "key", "method", "waits_for", "waits_for_key", "called", "waited"]
+    };
+}
+pub(super) use columns_after;
+
+const WAITS: &[&str] = columns_after!["pid", "type"];
 
 /// Most calls of one actor that the report `waits` lists.
 const WAITS_PER_ACTOR_MAX: usize = 8;
@@ -21,8 +28,7 @@ pub(super) fn add(reports: &Reports) {
     });
 }
 
-/// The cells `key`, `method`, `waits_for`, `waits_for_key`, `called` and `waited`, for the call that the actor has awaited
-/// for longest.
+/// The actor's key and method, and the call that it has awaited for longest.
 pub(super) fn cells(seen: &Seen<'_>) -> Vec<Cell> {
     cells_with(seen, seen.awaited_calls(1).pop())
 }

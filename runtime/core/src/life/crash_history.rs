@@ -15,6 +15,11 @@
 //! Invariant: a series of exempt exits ends. The backlog has shrunk before each of them, except for a bounded number of
 //! setbacks.
 
+#[cfg(test)]
+mod tests;
+
+use crate::reason::ExitReason;
+
 /// How a singleton continues after a crash on an inherited cast. Neither way counts towards the restart intensity.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Recovery {
@@ -23,10 +28,6 @@ pub(crate) enum Recovery {
     /// The supervisor yields to a standby, and restarts the singleton only if there is none.
     FailOver,
 }
-use crate::reason::ExitReason;
-
-#[cfg(test)]
-mod tests;
 
 /// After this many futile crashes in a row, a standby takes over. After as many again, the casts become dead letters.
 const FUTILE_CRASHES_MAX: u8 = 16;

@@ -31,7 +31,8 @@ pub struct Counts {
     pub exited: u64,
     /// Casts from other nodes that could not be decoded, or arrived at a full mailbox.
     pub refused: u64,
-    /// Casts from other nodes to actors that did not exist, casts that waited in vain for a connection, and [dead letters](crate::Node::dead_letters).
+    /// Casts from other nodes to actors that did not exist, casts that waited in vain for a connection, and
+    /// [dead letters](crate::Node::dead_letters).
     pub undeliverable: u64,
     /// Messages that were handled. Each actor updates this count after every 64 messages, and when it exits.
     pub messages: u64,
