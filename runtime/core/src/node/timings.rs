@@ -133,7 +133,7 @@ pub(crate) struct Timings {
 
 /// Draws the next number of this thread's sequence.
 #[inline]
-pub(crate) fn draw() -> u32 {
+fn draw() -> u32 {
     let drawn = match DRAWN.get() {
         0 => first_draw(),
         last => last.wrapping_add(GOLDEN_STEP),
@@ -177,7 +177,13 @@ impl Timing {
     #[inline]
     #[must_use]
     pub fn sample(&self) -> Option<Sample> {
-        self.is_due(draw()).then(|| self.begin())
+        self.due().map(Self::begin)
+    }
+
+    /// Returns this timing if the current thread is to sample its next operation.
+    #[inline]
+    pub(crate) fn due(&self) -> Option<&Self> {
+        self.is_due(draw()).then_some(self)
     }
 
     /// Counts an operation that has failed.

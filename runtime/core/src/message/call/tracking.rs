@@ -11,7 +11,7 @@ use crate::life::awaiting::{Callee, Waiting};
 use crate::life::cell::ActorCell;
 use crate::node::Node;
 use crate::node::problems::Problem;
-use crate::node::timings::{MethodTimings, Sample, Timing, TypeTimings, draw};
+use crate::node::timings::{MethodTimings, Sample, Timing, TypeTimings};
 use crate::pid::AnyPid;
 use crate::remote::sender::current_actor;
 
@@ -87,7 +87,13 @@ impl CalledMethod {
     /// Begins to time a call, if it is sampled. `methods` are the timings of the method's type.
     #[inline]
     pub(crate) fn sample(self, methods: &[MethodTimings]) -> Option<Sample> {
-        methods.get(self.index)?.calls.sample()
+        self.due(methods).map(Timing::begin)
+    }
+
+    /// Returns the timing of the method's calls, if this call is to be sampled.
+    #[inline]
+    fn due(self, methods: &[MethodTimings]) -> Option<&Timing> {
+        methods.get(self.index)?.calls.due()
     }
 
     /// Counts a failed call, and reports it as a problem. `address` is the pid, key or name that was called.
@@ -137,7 +143,7 @@ impl Tracking {
         let method = CalledMethod::of::<A>(message);
         let mut extras = None;
         if recorded != Recorded::WaitOnly {
-            extras = Extras::if_sampled(callee.activity.methods(), method.index);
+            extras = method.due(callee.activity.methods()).map(Extras::sampled);
         }
         if is_awaited
             && current_actor().is_some_and(|caller| caller == callee.core().pid().serial())
@@ -166,7 +172,7 @@ impl Tracking {
     /// Called before the call is sent to another node.
     pub(super) fn on_remote_send(&mut self, node: &Node) {
         if self.is_open() {
-            self.extras = Extras::if_sampled(&(self.timings)(node), self.method as usize);
+            self.extras = self.method().due(&(self.timings)(node)).map(Extras::sampled);
         }
     }
 
@@ -247,12 +253,6 @@ impl Tracking {
 }
 
 impl Extras {
-    #[inline]
-    fn if_sampled(methods: &[MethodTimings], index: usize) -> Option<Box<Self>> {
-        let calls = &methods.get(index)?.calls;
-        calls.is_due(draw()).then(|| Self::sampled(calls))
-    }
-
     #[cold]
     #[inline(never)]
     fn sampled(calls: &Timing) -> Box<Self> {
