@@ -325,12 +325,12 @@ mod tests {
         assert!(bytes <= 7 * 64, "{bytes}");
     }
 
-    /// Goal: neither crosses a size at which it costs more. Allocators round 641 bytes up to 768, and a move of more than
+    /// Goal: neither crosses a size at which it costs more. mimalloc rounds 640 bytes up to 768, and a move of more than
     /// 128 bytes calls `memcpy`.
     #[test]
     fn the_record_of_an_actor_and_the_future_of_a_call_stay_small() {
         let record = 2 * size_of::<usize>() + size_of::<crate::life::cell::ActorCell<Empty>>();
-        assert!(record <= 640, "{record}");
+        assert!(record < 640, "{record}");
         assert!(size_of::<crate::PendingCall<u64>>() <= 128);
     }
 }

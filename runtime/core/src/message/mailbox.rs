@@ -275,8 +275,8 @@ impl<M> Mailbox<M> {
             let ready = !state.queue.is_empty();
             state.batch_bytes_each = state.queue_bytes_each();
             state.queue_bytes = 0;
+            state.batch_queued_at = (state.queued() > 0).then_some(state.queued_at);
             state.taken = state.pushed;
-            state.batch_queued_at = state.queued_at.take();
             let wakeups =
                 (!state.waiting.is_empty()).then(|| self.take_waiters_for_batch(&mut state));
             if ready {
@@ -324,7 +324,7 @@ impl<M> Mailbox<M> {
         let handled = self.handled();
         let len = state.pushed.saturating_sub(handled);
         let in_batch = len.saturating_sub(state.queued());
-        let since = if in_batch > 0 { state.batch_queued_at } else { state.queued_at };
+        let since = if in_batch > 0 { state.batch_queued_at } else { Some(state.queued_at) };
         let oldest = since.filter(|_| len > 0).map(|since| since.elapsed().into());
         Fill {
             len,

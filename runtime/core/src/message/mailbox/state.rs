@@ -41,7 +41,8 @@ pub(super) struct State<M> {
     pub(super) batch_bytes_each: u64,
     /// When the first message of the queue arrived, and when that of the actor's current batch did. These use the
     /// system's coarse clock, because reading the exact one takes three times as long while others wait for the lock.
-    pub(super) queued_at: Option<Instant>,
+    /// `queued_at` has no meaning while the queue has no messages.
+    pub(super) queued_at: Instant,
     pub(super) batch_queued_at: Option<Instant>,
     /// Senders that wait for room.
     pub(super) waiting: WaitList,
@@ -77,7 +78,7 @@ impl<M> State<M> {
             dropped: 0,
             queue_bytes: 0,
             batch_bytes_each: 0,
-            queued_at: None,
+            queued_at: Instant::from_ticks(0),
             batch_queued_at: None,
             waiting: WaitList::default(),
             guards: None,
@@ -108,8 +109,10 @@ impl<M> State<M> {
 
     /// Records that `count` messages are added to the queue. `count` must be at least 1.
     pub(super) fn note_pushed(&mut self, count: usize) {
+        if self.queued() == 0 {
+            self.queued_at = Instant::now_without_cache_update();
+        }
         self.pushed += count as u64;
-        self.queued_at.get_or_insert_with(Instant::now_without_cache_update);
     }
 
     /// Returns the number of messages in the queue, not counting events.
