@@ -218,46 +218,47 @@ fn serve<'a, A: Actor>(
         let mut since_last_unit = 0;
         let mut waited = false;
         loop {
-            match next(actor, taken.cx, &counter.cell, &mut taken.batch, &mut taken.postponed) {
-                Next::First => {
-                    if let Some(Item::Message(message)) = taken.batch.pop_front() {
-                        actor.handle(message, taken.cx).await?;
-                    }
-                }
-                Next::Item(Item::Message(message)) => actor.handle(message, taken.cx).await?,
-                Next::Item(Item::Traced(traced)) => {
-                    trace::within(traced.0, counter.cell.core(), actor.handle(traced.1, taken.cx))
+            if let Some(message) = take_first(actor, &mut taken, &counter.cell) {
+                actor.handle(message, taken.cx).await?;
+            } else {
+                match next(actor, taken.cx, &counter.cell, &mut taken.batch, &mut taken.postponed) {
+                    Next::Item(Item::Message(message)) => actor.handle(message, taken.cx).await?,
+                    Next::Item(Item::Traced(traced)) => {
+                        trace::within(
+                            traced.0,
+                            counter.cell.core(),
+                            actor.handle(traced.1, taken.cx),
+                        )
                         .await?;
-                }
-                Next::Item(Item::Info(info)) if trace::is_wanted() => {
-                    let trace = trace::of_event(counter.node, info.follows());
-                    trace::within(trace, counter.cell.core(), actor.info(info, taken.cx)).await?;
-                }
-                Next::Item(Item::Info(info)) => actor.info(info, taken.cx).await?,
-                Next::Nothing => {}
-                Next::Gate => {
-                    counter.cell.activity.note_at_gate();
-                    on_gate(taken.cx, Gate::changed).await;
-                }
-                Next::Wait => {
-                    counter.cell.activity.note_idle();
-                    counter.report(COUNTED_AT_ONCE);
-                    // Keep the time slice after the first messages. A spawner that makes a single call often continues
-                    // immediately, while another thread handles the actor's exit.
-                    let gives_up = || {
-                        std::mem::replace(&mut waited, true) || counter.cell.mailbox.handled() == 0
-                    };
-                    let refilled =
-                        Last::new(counter.cell.mailbox.take(&mut taken.batch), gives_up).await;
-                    if refilled.is_err()
-                        && counter.node.is_draining()
-                        && taken.cx.handoff().is_none()
-                    {
-                        counter.cell.reject_unhandled(&mut || taken.take_oldest());
-                        counter.cell.reject_queued();
                     }
-                    refilled?;
-                    continue;
+                    Next::Item(Item::Info(info)) if trace::is_wanted() => {
+                        let trace = trace::of_event(counter.node, info.follows());
+                        trace::within(trace, counter.cell.core(), actor.info(info, taken.cx))
+                            .await?;
+                    }
+                    Next::Item(Item::Info(info)) => actor.info(info, taken.cx).await?,
+                    Next::Nothing => {}
+                    Next::Gate => {
+                        counter.cell.activity.note_at_gate();
+                        on_gate(taken.cx, Gate::changed).await;
+                    }
+                    Next::Wait => {
+                        counter.cell.activity.note_idle();
+                        counter.report(COUNTED_AT_ONCE);
+                        // Keep the time slice after the first messages. A spawner that makes a single call often continues
+                        // immediately, while another thread handles the actor's exit.
+                        let gives_up = || {
+                            std::mem::replace(&mut waited, true)
+                                || counter.cell.mailbox.handled() == 0
+                        };
+                        let refilled =
+                            Last::new(counter.cell.mailbox.take(&mut taken.batch), gives_up).await;
+                        if refilled.is_err() {
+                            taken.reject_if_draining(&counter.cell);
+                        }
+                        refilled?;
+                        continue;
+                    }
                 }
             }
             counter.cell.activity.finish();
@@ -283,6 +284,15 @@ impl<A: Actor> TakenMessages<'_, A> {
     fn take_oldest(&mut self) -> Option<Item<A::Message>> {
         let postponed = self.postponed.as_mut().and_then(|it| it.take_oldest());
         postponed.or_else(|| self.batch.pop_front())
+    }
+
+    /// Called when the actor stops. On a draining node, fails the unhandled calls, so that their callers can retry elsewhere.
+    #[cold]
+    fn reject_if_draining(&mut self, cell: &ActorCell<A>) {
+        if self.cx.node().is_draining() && self.cx.handoff().is_none() {
+            cell.reject_unhandled(&mut || self.take_oldest());
+            cell.reject_queued();
+        }
     }
 }
 
@@ -344,8 +354,6 @@ type AnyPostponed<A> = Option<Box<Postponed<<A as Actor>::Message>>>;
 
 /// What an actor's loop does next.
 enum Next<M> {
-    /// Handle the first message of the batch. It stays in the batch until then, which saves a move.
-    First,
     /// Handle this item. If it is an event, it is already in the form that the actor sees.
     Item(Item<M>),
     /// Handle nothing, because the item was postponed or is no longer wanted.
@@ -354,6 +362,33 @@ enum Next<M> {
     Gate,
     /// Wait for the mailbox: the batch is empty, or the actor has to stop.
     Wait,
+}
+
+/// The fast path for nearly all messages. Takes the first item of the batch if it is a message that can be handled at once.
+/// Going through [`next`] costs a third more.
+#[inline]
+fn take_first<A: Actor>(
+    actor: &A,
+    taken: &mut TakenMessages<'_, A>,
+    cell: &ActorCell<A>,
+) -> Option<A::Message> {
+    if cell.mailbox.needs_attention()
+        || taken.cx.checks_messages()
+        || has_priority_items(taken.cx, &taken.postponed)
+    {
+        return None;
+    }
+    let is_ready = |item: &Item<A::Message>| matches!(item, Item::Message(it) if waits_for(actor, it).is_none() && !A::is_given_up(it));
+    let Item::Message(message) = taken.batch.pop_front_if(is_ready)? else { return None };
+    cell.mailbox.note_handled();
+    cell.activity.begin(A::method_index(&message));
+    Some(message)
+}
+
+/// Whether there are events that a handler has scheduled to run next, or postponed messages.
+#[inline]
+fn has_priority_items<A: Actor>(cx: &mut Cx<A>, postponed: &AnyPostponed<A>) -> bool {
+    cx.has_next() || postponed.as_ref().is_some_and(|it| !it.is_empty())
 }
 
 /// Takes the next item, either from the batch or from the items that have priority over it.
@@ -368,19 +403,10 @@ fn next<A: Actor>(
     if cell.mailbox.needs_attention() || cx.checks_messages() {
         return begin(cell, next_slow_path(actor, cx, cell, batch, postponed));
     }
-    if (cx.has_next() || postponed.as_ref().is_some_and(|it| !it.is_empty()))
+    if has_priority_items(cx, postponed)
         && let Some(item) = take_priority_item(actor, cx, cell, postponed)
     {
         return begin(cell, unless_given_up(cell, item));
-    }
-    // This is the fast path for nearly all messages. Going through `next_from_batch` would cost a third more.
-    if let Some(Item::Message(message)) = batch.front()
-        && waits_for(actor, message).is_none()
-        && !A::is_given_up(message)
-    {
-        cell.mailbox.note_handled();
-        cell.activity.begin(A::method_index(message));
-        return Next::First;
     }
     if batch.is_empty() {
         return Next::Wait;
@@ -450,9 +476,8 @@ fn admission<A: Actor>(
         }
         Item::Message(_) | Item::Traced(_) => false,
     };
-    let has_work = batch.front().is_some_and(|item| !is_mark(item))
-        || cx.has_next()
-        || postponed.as_ref().is_some_and(|it| !it.is_empty());
+    let has_work =
+        batch.front().is_some_and(|item| !is_mark(item)) || has_priority_items(cx, postponed);
     if has_work { gate.admit() } else { Admission::Open }
 }
 

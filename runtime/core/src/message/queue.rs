@@ -43,6 +43,7 @@ impl<T> Queue<T> {
         if slots < BLOCK_SLOTS_MIN { BLOCK_SLOTS_MIN } else { slots }
     };
 
+    #[inline]
     pub(crate) fn push_back(&mut self, item: T) {
         if self.tail.len() == self.tail.capacity() {
             self.grow();
@@ -62,6 +63,18 @@ impl<T> Queue<T> {
                 self.head.pop_front()
             }
         }
+    }
+
+    /// Removes the first item if `is_wanted` holds for it.
+    #[inline]
+    pub(crate) fn pop_front_if(&mut self, is_wanted: impl FnOnce(&T) -> bool) -> Option<T> {
+        if self.head.is_empty() {
+            if self.tail.is_empty() && self.between.is_none() {
+                return None;
+            }
+            self.advance_head();
+        }
+        self.head.pop_front_if(|item| is_wanted(item))
     }
 
     /// Removes the first item for which `is_wanted` holds.

@@ -62,13 +62,10 @@ type Encode<R> = fn(&R, &mut Envelope) -> Result<(), postcard::Error>;
 
 impl<R> Reply<R> {
     /// Sends the reply. If the caller has stopped waiting, the reply is discarded.
-    #[inline]
-    pub fn send(mut self, value: R) {
-        // Most replies are local. Going through `answer` would move the larger `Result` once more.
-        match self.to.take() {
-            Some(Destination::Local(sender)) => send_answer(sender, Ok(value)),
-            to => Self { to }.answer(Ok(value)),
-        }
+    pub fn send(self, value: R) {
+        // Code that is added here is inlined into `Actor::handle`. That can keep `handle` out of the message loop, which
+        // costs each message about 40 instructions.
+        self.answer(Ok(value));
     }
 
     /// Sends the answer, which may be an error.
