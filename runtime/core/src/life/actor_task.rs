@@ -218,7 +218,8 @@ fn serve<'a, A: Actor>(
         let mut since_last_unit = 0;
         let mut waited = false;
         loop {
-            if let Some(message) = take_first(actor, &mut taken, &counter.cell) {
+            if begin_first(actor, &mut taken, &counter.cell) {
+                let Some(Item::Message(message)) = taken.batch.pop_front() else { continue };
                 actor.handle(message, taken.cx).await?;
             } else {
                 match next(actor, taken.cx, &counter.cell, &mut taken.batch, &mut taken.postponed) {
@@ -364,25 +365,25 @@ enum Next<M> {
     Wait,
 }
 
-/// The fast path for nearly all messages. Takes the first item of the batch if it is a message that can be handled at once.
-/// Going through [`next`] costs a third more.
+/// The fast path for nearly all messages. Returns whether the first item of the batch is a message that can be handled at
+/// once, and if so records that its handler begins.
+///
+/// The message stays in the batch until it is passed to the handler. Returning it would copy it piecewise and then as a whole,
+/// which stalls the processor for longer than a small handler takes.
 #[inline]
-fn take_first<A: Actor>(
-    actor: &A,
-    taken: &mut TakenMessages<'_, A>,
-    cell: &ActorCell<A>,
-) -> Option<A::Message> {
-    if cell.mailbox.needs_attention()
-        || taken.cx.checks_messages()
-        || has_priority_items(taken.cx, &taken.postponed)
+fn begin_first<A: Actor>(actor: &A, taken: &mut TakenMessages<'_, A>, cell: &ActorCell<A>) -> bool {
+    if !cell.mailbox.needs_attention()
+        && !taken.cx.checks_messages()
+        && !has_priority_items(taken.cx, &taken.postponed)
+        && let Some(Item::Message(message)) = taken.batch.front()
+        && waits_for(actor, message).is_none()
+        && !A::is_given_up(message)
     {
-        return None;
+        cell.mailbox.note_handled();
+        cell.activity.begin(A::method_index(message));
+        return true;
     }
-    let is_ready = |item: &Item<A::Message>| matches!(item, Item::Message(it) if waits_for(actor, it).is_none() && !A::is_given_up(it));
-    let Item::Message(message) = taken.batch.pop_front_if(is_ready)? else { return None };
-    cell.mailbox.note_handled();
-    cell.activity.begin(A::method_index(&message));
-    Some(message)
+    false
 }
 
 /// Whether there are events that a handler has scheduled to run next, or postponed messages.

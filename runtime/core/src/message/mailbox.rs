@@ -24,7 +24,7 @@ pub use item::Overflow;
 pub(crate) use item::{Dropped, Fill, Item, Refused};
 pub(crate) use remote::{Arrival, Verdict};
 use state::{State, StopRequest, append, wake};
-use sync::{AtomicU64, Mutex, Ordering};
+use sync::{AtomicU64, Mutex, MutexGuard, Ordering};
 
 use crate::actor::info::Info;
 use crate::message::queue::Queue;
@@ -106,26 +106,45 @@ impl<M> Mailbox<M> {
         if state.is_shut {
             return Err(Refused::Closed(message));
         }
-        let mut dropped = None;
         let bytes = bytes as u64;
         if bytes > 0 || state.pushed >= state.next_check_at {
             let has_bytes = state.has_bytes(bytes, self.handled());
             if !has_bytes || !self.has_room_for(&message, &mut state) {
-                match self.overflow {
-                    Overflow::DropOldest if has_bytes => dropped = state.take_oldest(),
-                    Overflow::Refuse | Overflow::Wait | Overflow::DropOldest => {
-                        return Err(Refused::Full(message));
-                    }
-                    Overflow::DropNewest => {
-                        state.dropped += 1;
-                        return Ok(Some(message));
-                    }
-                }
+                return self.push_when_full(state, message, trace, has_bytes.then_some(bytes));
             }
             state.queue_bytes += bytes;
         }
         append(state, Item::new(message, trace));
-        Ok(dropped)
+        Ok(None)
+    }
+
+    /// Applies the overflow policy. `bytes` is the encoded size of the message, or `None` if it exceeds the limit in bytes.
+    ///
+    /// This is a separate function, because copying a result that may hold a message would slow down every other push.
+    #[cold]
+    #[inline(never)]
+    fn push_when_full(
+        &self,
+        mut state: MutexGuard<'_, State<M>>,
+        message: M,
+        trace: Option<TraceContext>,
+        bytes: Option<u64>,
+    ) -> Result<Dropped<M>, Refused<M>> {
+        match (self.overflow, bytes) {
+            (Overflow::DropOldest, Some(bytes)) => {
+                let dropped = state.take_oldest();
+                state.queue_bytes += bytes;
+                append(state, Item::new(message, trace));
+                Ok(dropped)
+            }
+            (Overflow::Refuse | Overflow::Wait | Overflow::DropOldest, _) => {
+                Err(Refused::Full(message))
+            }
+            (Overflow::DropNewest, _) => {
+                state.dropped += 1;
+                Ok(Some(message))
+            }
+        }
     }
 
     /// Appends an event. A closed mailbox drops the event, because its actor has exited.

@@ -65,18 +65,6 @@ impl<T> Queue<T> {
         }
     }
 
-    /// Removes the first item if `is_wanted` holds for it.
-    #[inline]
-    pub(crate) fn pop_front_if(&mut self, is_wanted: impl FnOnce(&T) -> bool) -> Option<T> {
-        if self.head.is_empty() {
-            if self.tail.is_empty() && self.between.is_none() {
-                return None;
-            }
-            self.advance_head();
-        }
-        self.head.pop_front_if(|item| is_wanted(item))
-    }
-
     /// Removes the first item for which `is_wanted` holds.
     pub(crate) fn remove_first(&mut self, is_wanted: fn(&T) -> bool) -> Option<T> {
         if let Some(item) = remove(&mut self.head, is_wanted) {

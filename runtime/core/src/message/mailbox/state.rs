@@ -180,6 +180,8 @@ impl<M> State<M> {
     }
 }
 
+/// Always inlined, because a call would copy the message once more.
+#[inline(always)]
 pub(super) fn append<M>(mut state: MutexGuard<'_, State<M>>, message: Item<M>) {
     state.note_pushed(1);
     state.queue.push_back(message);
