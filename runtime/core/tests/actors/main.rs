@@ -30,6 +30,7 @@ mod link_races;
 mod link_threads;
 mod links;
 mod logs;
+mod lost_casts;
 mod messages;
 mod method_indices;
 mod monitor_races;
