@@ -31,7 +31,8 @@ pub struct Counts {
     pub exited: u64,
     /// Casts from other nodes that could not be decoded, or arrived at a full mailbox.
     pub refused: u64,
-    /// Casts from other nodes to actors that did not exist, casts that waited in vain for a connection, and [dead letters](crate::Node::dead_letters).
+    /// Casts from other nodes to actors that did not exist, casts that waited in vain for a connection, and
+    /// [dead letters](crate::Node::dead_letters).
     pub undeliverable: u64,
     /// Messages that were handled. Each actor updates this count after every 64 messages, and when it exits.
     pub messages: u64,
@@ -66,7 +67,8 @@ impl Counters {
             Loss::NoActor | Loss::NoConnection | Loss::DeadLetter => &self.undeliverable,
             Loss::GivenUp => &self.given_up,
             // `note_refused` counts the first two, and `overflows` counts only on the node of the mailbox.
-            Loss::BadMessage | Loss::Exiting | Loss::SendQueueFull => return,
+            // An unconfirmed cast may have arrived.
+            Loss::BadMessage | Loss::Exiting | Loss::SendQueueFull | Loss::Unconfirmed => return,
         };
         counter.fetch_add(count, Ordering::Relaxed);
     }

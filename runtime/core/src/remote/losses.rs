@@ -13,6 +13,7 @@ use crate::node::problems::Loss;
 use crate::reason::{DownReason, ExitReason};
 use crate::remote::peer::Peer;
 use crate::remote::route::Route;
+use crate::remote::wire::MethodKey;
 
 impl Peer {
     /// Returns the number of the current epoch, starting at 1.
@@ -36,6 +37,9 @@ impl Peer {
         if !matches!(reason, DownReason::Idle | DownReason::Shutdown) {
             self.breaks.fetch_add(1, Ordering::Relaxed);
         }
+        if let Some(session) = self.session() {
+            self.report_casts(Loss::Unconfirmed, session.outlet.unconfirmed_casts());
+        }
         if *reason == DownReason::Idle && self.redial_if_needed(node) {
             return;
         }
@@ -55,6 +59,7 @@ impl Peer {
                 }
             };
             let Some(dial) = node.dial(self) else {
+                self.report_casts(Loss::NoConnection, buffer.count_casts());
                 return false;
             };
             *route = Route::Connecting(dial, buffer);
@@ -101,10 +106,7 @@ impl Peer {
 
     /// Closes the route, and returns the epoch that has ended.
     fn end_epoch(&self, route: &mut Route) -> u64 {
-        if let Some(node) = self.owner() {
-            let lost = Loss::NoConnection.problem(self.instance().node.as_str(), &"");
-            node.report_problem(lost.times(route.count_casts()));
-        }
+        self.report_casts(Loss::NoConnection, route.count_casts());
         *route = Route::Down;
         self.flushes.on_session_lost();
         self.epoch.fetch_add(1, Ordering::SeqCst)
@@ -117,10 +119,21 @@ impl Peer {
         }
     }
 
-    /// Reports casts between this peer and the local node whose actor has exited, so that its type is unknown.
-    pub(crate) fn report_casts_without_actor(&self, node: &Node, count: u64) {
+    /// Reports casts that were lost on their way to this peer.
+    pub(super) fn report_casts(&self, loss: Loss, count: u64) {
+        if let Some(node) = self.owner() {
+            node.report_problem(loss.problem(self.instance().node.as_str(), &"").times(count));
+        }
+    }
+
+    /// Reports casts between this peer and the local node whose actor has exited. The method identifies the actor's type.
+    pub(crate) fn report_casts_without_actor(&self, node: &Node, method: MethodKey, count: u64) {
+        let (about, is_built_in) =
+            node.type_with_method(method).unwrap_or(("an exited actor", false));
         let why = format_args!("exchanged with {}", self.instance().node);
-        node.report_problem(Loss::NoActor.problem("an exited actor", &why).times(count));
+        node.report_problem(
+            Loss::NoActor.problem(about, &why).times(count).internal_if(is_built_in),
+        );
     }
 
     /// Returns the serials of the local actors that have or had a link or monitor to an actor of this peer.
