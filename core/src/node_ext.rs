@@ -1,6 +1,7 @@
 //! The methods that this crate adds to a running node.
 
 use std::future::Future;
+use std::time::Duration;
 
 #[cfg(feature = "registry")]
 use starlings_registry::{Groups, Names};
@@ -9,7 +10,7 @@ use starlings_runtime::Node;
 use {
     crate::net::{self, HeartbeatError, connect::ConnectTo},
     starlings_discovery::StrategyStatus,
-    std::{fmt, time::Duration},
+    std::fmt,
 };
 #[cfg(feature = "tables")]
 use {
@@ -61,6 +62,22 @@ pub trait NodeExt {
     /// The address at which other nodes can dial this one, as `host:port`, or `None` if it does not listen.
     #[must_use]
     fn address(&self) -> Option<String>;
+
+    /// Returns the time since the Unix epoch by this node's wall clock, which may jump in either direction.
+    ///
+    /// Use it instead of `SystemTime::now` for deadlines and timestamps. In a simulated `World`, it returns the node's virtual
+    /// time, so the program agrees with its jobs and reminders about what is due, and its runs repeat.
+    ///
+    /// ```
+    /// # use std::time::Duration;
+    /// # use starlings::prelude::*;
+    /// fn has_expired(node: &Node, expiry: Duration) -> bool {
+    ///     node.unix_time() >= expiry
+    /// }
+    /// ```
+    #[must_use]
+    #[doc(alias("now", "wall clock", "timestamp"))]
+    fn unix_time(&self) -> Duration;
 
     /// Waits until this node has found its peers, and has received their names and groups.
     ///
@@ -215,6 +232,10 @@ impl NodeExt for Node {
 
     fn address(&self) -> Option<String> {
         listen_address(self)
+    }
+
+    fn unix_time(&self) -> Duration {
+        self.platform().wall_clock()
     }
 
     #[cfg(feature = "net")]
