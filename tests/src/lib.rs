@@ -2,11 +2,10 @@
 
 pub mod faults;
 pub mod shop;
+mod skipping;
 pub mod teller;
 
-use std::fmt::Display;
-use std::io::Write as _;
-
+pub use skipping::skip;
 use starlings_testing::World;
 
 /// Runs a test in a simulated world with one seed, or with those that `STARLINGS_SEEDS` selects. It skips the second run
@@ -17,16 +16,4 @@ pub fn simulate(test: impl AsyncFn(World)) {
         test(world).await;
         Ok(())
     });
-}
-
-/// Reports that a test is skipped because the machine lacks something that it needs.
-///
-/// # Panics
-/// If `STARLINGS_NO_SKIP` is set, as it is in `.ci/run`.
-#[track_caller]
-pub fn skip(why: impl Display) {
-    assert!(std::env::var_os("STARLINGS_NO_SKIP").is_none(), "the test cannot run: {why}");
-    let thread = std::thread::current();
-    // The test harness would hide the output of `eprintln!`.
-    let _ = writeln!(std::io::stderr(), "skipped {}: {why}", thread.name().unwrap_or("a test"));
 }

@@ -2,7 +2,8 @@
 
 use serde_json::{Value, json};
 
-use crate::shop::{Process, Shop, shell};
+use crate::programs::Process;
+use crate::shop::{Shop, shell};
 use crate::until;
 
 #[test]

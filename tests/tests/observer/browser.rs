@@ -7,7 +7,7 @@ use std::process::{Command, Stdio};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use crate::shop::Process;
+use crate::programs::Process;
 use crate::{has, http, until};
 
 /// The key under which WebDriver names an element.
@@ -83,7 +83,7 @@ impl Browser {
 
     /// Acts on an element once it is there. The page replaces its elements every two seconds.
     #[track_caller]
-    fn act(&self, (using, value): (&str, &str), action: &str, body: &Value) {
+    pub(crate) fn act(&self, (using, value): (&str, &str), action: &str, body: &Value) {
         let act = || {
             let found = self.send(
                 "POST",
@@ -128,7 +128,7 @@ impl Browser {
         self.post("/se/log", &json!({"type": "browser"}))
     }
 
-    fn emulate(&self, what: &str, params: &Value) {
+    pub(crate) fn emulate(&self, what: &str, params: &Value) {
         self.post(
             "/goog/cdp/execute",
             &json!({"cmd": format!("Emulation.{what}"), "params": params}),

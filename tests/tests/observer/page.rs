@@ -10,8 +10,9 @@ use starlings::prelude::*;
 use starlings_observer::Observer;
 
 use crate::browser::Browser;
+use crate::programs::Process;
 use crate::prometheus::value;
-use crate::shop::{Process, Shop, shell};
+use crate::shop::{Shop, shell};
 use crate::{DEADLINE, until};
 
 const MARKUP: &str = "</script><img src=x onerror=window.hit=1>$&";

@@ -12,7 +12,7 @@ use std::time::Duration;
 use std::{io, thread};
 
 use crate::http::get;
-use crate::shop::Process;
+use crate::programs::Process;
 use crate::until;
 
 const SPEC: &str = include_str!("../../../examples/kubernetes/shop.yaml");

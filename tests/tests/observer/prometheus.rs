@@ -12,7 +12,8 @@ use starlings_observer::Observer;
 
 use crate::diagnosed::{KIND, Till, host_tills};
 use crate::http::{get, send};
-use crate::shop::{Process, Shop};
+use crate::programs::Process;
+use crate::shop::Shop;
 use crate::{has, until};
 
 const MONITORING: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../examples/monitoring");

@@ -1,17 +1,13 @@
 //! Processes of `observed-node`, and shells that are attached to them.
 
-use std::io::{BufRead as _, BufReader};
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 
 use serde_json::Value;
 use starlings_tests::shop::COOKIE;
 
 use crate::binary::starlings;
+use crate::programs::Process;
 use crate::until;
-
-/// A process that is killed when this is dropped.
-#[derive(Debug)]
-pub(crate) struct Process(pub(crate) Child);
 
 pub(crate) struct Shop {
     pub(crate) name: String,
@@ -19,29 +15,6 @@ pub(crate) struct Shop {
     /// The URL of its page, including the token.
     pub(crate) url: String,
     pub(crate) process: Process,
-}
-
-impl Process {
-    /// Starts a program, and returns it with the words of its first line of output.
-    pub(crate) fn start(command: &mut Command) -> (Self, Vec<String>) {
-        command.stdin(Stdio::piped()).stdout(Stdio::piped()).env_remove("STARLINGS_OBSERVER_TOKEN");
-        let (mut process, mut line) = (Self(command.spawn().unwrap()), String::new());
-        BufReader::new(process.0.stdout.as_mut().unwrap()).read_line(&mut line).unwrap();
-        (process, line.split_whitespace().map(ToOwned::to_owned).collect())
-    }
-
-    pub(crate) fn signal(&self, name: &str) {
-        assert!(
-            Command::new("kill").args([name, &self.0.id().to_string()]).status().unwrap().success()
-        );
-    }
-}
-
-impl Drop for Process {
-    fn drop(&mut self) {
-        let _ = self.0.kill();
-        let _ = self.0.wait();
-    }
 }
 
 /// The program `starlings`, with the cookie of the shops.

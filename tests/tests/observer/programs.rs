@@ -1,0 +1,61 @@
+//! Running other programs, and waiting for what they do. The tests of `examples/auction` use this file too.
+
+use std::fmt::Debug;
+use std::io::{BufRead as _, BufReader};
+use std::process::{Child, Command, Stdio};
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+/// How long anything may take before a test fails. Far above what it takes on a busy machine.
+pub(crate) const DEADLINE: Duration = Duration::from_secs(60);
+
+/// Polls `look` until its result satisfies `fits`, and returns that result.
+#[track_caller]
+pub(crate) fn until<T: Debug>(mut look: impl FnMut() -> T, fits: impl Fn(&T) -> bool) -> T {
+    let deadline = Instant::now() + DEADLINE;
+    loop {
+        let seen = look();
+        if fits(&seen) {
+            return seen;
+        }
+        assert!(Instant::now() < deadline, "the condition was never met; last value: {seen:#?}");
+        std::thread::park_timeout(Duration::from_millis(100));
+    }
+}
+
+/// Whether a program is installed. If not, reports the test as skipped.
+pub(crate) fn has(program: &str) -> bool {
+    let is_there = Command::new(program).arg("--version").output().is_ok();
+    if !is_there {
+        starlings_tests::skip(format!("there is no {program}"));
+    }
+    is_there
+}
+
+/// A process that is killed when this is dropped.
+#[derive(Debug)]
+pub(crate) struct Process(pub(crate) Child);
+
+impl Process {
+    /// Starts a program, and returns it with the words of its first line of output.
+    pub(crate) fn start(command: &mut Command) -> (Self, Vec<String>) {
+        command.stdin(Stdio::piped()).stdout(Stdio::piped()).env_remove("STARLINGS_OBSERVER_TOKEN");
+        let (mut process, mut line) = (Self(command.spawn().unwrap()), String::new());
+        BufReader::new(process.0.stdout.as_mut().unwrap()).read_line(&mut line).unwrap();
+        (process, line.split_whitespace().map(ToOwned::to_owned).collect())
+    }
+
+    pub(crate) fn signal(&self, name: &str) {
+        assert!(
+            Command::new("kill").args([name, &self.0.id().to_string()]).status().unwrap().success()
+        );
+    }
+}
+
+impl Drop for Process {
+    fn drop(&mut self) {
+        let _ = self.0.kill();
+        let _ = self.0.wait();
+    }
+}
