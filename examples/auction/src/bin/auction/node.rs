@@ -1,0 +1,109 @@
+//! One node of the cluster, from its configuration to its graceful shutdown.
+
+use std::fs;
+use std::io::{self, Write as _};
+use std::net::SocketAddr;
+use std::path::Path;
+use std::time::Duration;
+
+use anyhow::{Context as _, Result, anyhow};
+use auction::{house::House, web};
+use axum::serve::ListenerExt as _;
+use starlings::{nodes::NodeBuilder, prelude::*};
+use starlings_jobs::JobsIn as _;
+use starlings_observer::Observer;
+use starlings_postgres::Postgres;
+use tokio::net::TcpListener;
+use tokio::sync::watch;
+
+use crate::launcher;
+use crate::options::{NODES, Options};
+
+/// The time for requests in progress. It also ends the wait for a client that never reads.
+const REQUESTS_TIME: Duration = Duration::from_secs(3);
+const DRAIN_TIME: Duration = Duration::from_secs(5);
+const SHUTDOWN_TIME: Duration = Duration::from_secs(15);
+/// The kernel would otherwise buffer megabytes for each client that does not read.
+const SEND_BUFFER_BYTES: usize = 32 << 10;
+
+pub async fn run(options: &Options, index: usize, stop: impl Future<Output = ()>) -> Result<()> {
+    let node = builder(options, index).await?.start().await?;
+    let (stopper, stopping) = watch::channel(());
+    let mut serving = Box::pin(serve(&node, options, index, stopping));
+    let outcome = tokio::select! {
+        outcome = &mut serving => Some(outcome),
+        () = stop => None,
+        () = launcher::stopped(), if options.is_child => None,
+    };
+    // Finish the HTTP requests first, and then hand this node's actors to the other nodes.
+    drop(stopper);
+    if outcome.is_none() {
+        let _ = tokio::time::timeout(REQUESTS_TIME, &mut serving).await;
+    }
+    drop(serving);
+    node.shutdown_within(SHUTDOWN_TIME).await;
+    outcome.unwrap_or(Ok(()))
+}
+
+async fn builder(options: &Options, index: usize) -> Result<NodeBuilder> {
+    let names = NODES.map(|name| format!("{name}@localhost"));
+    let address = |index| format!("127.0.0.1:{}", options.port + 6 + index as u16);
+    let file = options.data.join(format!("{}.tables", NODES[index]));
+    let cookie = cookie(&options.data);
+    let mut builder = Node::builder(&names[index])
+        .cookie(cookie.with_context(|| format!("cannot use {}", options.data.display()))?)
+        .listen(address(index))
+        .port_mapper(None)
+        .tables(TablesConfig::voters(names.clone()).stored_in(file))
+        .named_values()
+        .drain_within(DRAIN_TIME);
+    for peer in (0..names.len()).filter(|peer| *peer != index) {
+        builder = builder.keep_connected(&names[peer], address(peer));
+    }
+    if let Some(url) = &options.postgres {
+        let postgres = Postgres::new(url)?;
+        postgres.migrate().await?;
+        builder = builder.store(postgres.clone()).jobs_in(postgres);
+    }
+    Ok(builder)
+}
+
+/// Returns the cluster's secret. The first node to start creates it, in a file that only this user can read.
+fn cookie(folder: &Path) -> io::Result<Vec<u8>> {
+    fs::create_dir_all(folder)?;
+    let (path, mut new) = (folder.join("cookie"), tempfile::NamedTempFile::new_in(folder)?);
+    write!(new, "{:032x}", rand::random::<u128>())?;
+    match new.persist_noclobber(&path) {
+        Err(failed) if failed.error.kind() != io::ErrorKind::AlreadyExists => Err(failed.error),
+        _ => fs::read(path),
+    }
+}
+
+async fn serve(
+    node: &Node,
+    options: &Options,
+    index: usize,
+    mut stopping: watch::Receiver<()>,
+) -> Result<()> {
+    let port = options.port + index as u16;
+    let is_open = |node: Node| move || node.whereis("house").is_some();
+    let observer = Observer::new(format!("127.0.0.1:{}", port + 3));
+    let observer = observer.ready("house", is_open(node.clone())).start(node).await?;
+    let gave_up = node.monitor(&House::start(node).await?);
+    let routes = web::routes(House::open(node).await?, stopping.clone());
+
+    let address = SocketAddr::new(options.host, port);
+    let listener = TcpListener::bind(address).await;
+    let listener = listener.with_context(|| format!("cannot listen on {address}"))?;
+    let listener = listener.tap_io(|stream| {
+        let _ = stream.set_nodelay(true);
+        let _ = socket2::SockRef::from(&*stream).set_send_buffer_size(SEND_BUFFER_BYTES);
+    });
+    let (name, pid) = (NODES[index], std::process::id());
+    println!("node {name}, process {pid}: http://{address}  observer: {}", observer.url());
+    let server = axum::serve(listener, routes.into_make_service_with_connect_info::<SocketAddr>());
+    tokio::select! {
+        served = server.with_graceful_shutdown(async move { drop(stopping.changed().await) }) => Ok(served?),
+        down = gave_up => Err(anyhow!("the supervisor has given up: {}", down.reason)),
+    }
+}

@@ -1,0 +1,50 @@
+//! The command line.
+
+use std::net::IpAddr;
+use std::path::PathBuf;
+
+use clap::{Arg, ArgAction, Command, value_parser};
+
+pub const NODES: [&str; 3] = ["a", "b", "c"];
+
+pub struct Options {
+    /// An index into `NODES`.
+    pub node: Option<usize>,
+    pub is_child: bool,
+    pub host: IpAddr,
+    pub port: u16,
+    pub data: PathBuf,
+    pub postgres: Option<String>,
+}
+
+impl Options {
+    pub fn parse() -> Self {
+        let option = |name, value, help| Arg::new(name).long(name).value_name(value).help(help);
+        let mut given = Command::new("auction")
+            .about("A live auction house on three Starlings nodes")
+            .args([
+                option("postgres", "URL", "Keep auctions, reminders, jobs and mail in Postgres"),
+                option("data", "FOLDER", "Where the cookie and the tables are stored")
+                    .value_parser(value_parser!(PathBuf))
+                    .default_value("auction-data"),
+                option("host", "IP", "The address that serves the pages")
+                    .value_parser(value_parser!(IpAddr))
+                    .default_value("127.0.0.1"),
+                option("port", "PORT", "The first of nine ports: pages, observers and nodes")
+                    .value_parser(value_parser!(u16).range(1..=65527))
+                    .default_value("3000"),
+                option("node", "NAME", "Run only this node").value_parser(NODES),
+                Arg::new("child").long("child").action(ArgAction::SetTrue).hide(true),
+            ])
+            .get_matches();
+        let node: Option<String> = given.remove_one("node");
+        Self {
+            node: NODES.iter().position(|name| Some(*name) == node.as_deref()),
+            is_child: given.get_flag("child"),
+            host: given.remove_one("host").expect("it has a default"),
+            port: given.remove_one("port").expect("it has a default"),
+            data: given.remove_one("data").expect("it has a default"),
+            postgres: given.remove_one("postgres"),
+        }
+    }
+}

@@ -1,0 +1,56 @@
+//! Why a request fails.
+
+use serde::{Deserialize, Serialize};
+use starlings::caches::CacheError;
+use starlings::prelude::*;
+use starlings_pubsub::TopicError;
+
+/// The error of an auction's actor, which may be sent to another node. Only `Store` can leave a change behind.
+#[derive(Debug, Serialize, Deserialize, thiserror::Error)]
+pub enum AuctionError {
+    #[error("there is no such auction")]
+    NotFound,
+    #[error("an auction with this id exists already")]
+    Exists,
+    #[error("the auction has closed")]
+    Closed,
+    #[error("a bid must be higher than {0}")]
+    TooLow(u32),
+    #[error("the auction may not have been saved: {0}")]
+    Store(#[from] TableError),
+}
+
+#[derive(Debug, thiserror::Error)]
+pub enum Error {
+    #[error("{0} must have 1 to {1} characters, no control characters and no spaces around it")]
+    BadText(&'static str, usize),
+    #[error("an auction's id must have only lower-case letters, digits and hyphens")]
+    BadId,
+    #[error("an auction must last between one second and a week")]
+    BadDuration,
+    #[error("this name is taken")]
+    NameTaken,
+    #[error("the token is missing or unknown: sign up first")]
+    NotSignedUp,
+    #[error("too many requests: try again in a minute")]
+    RateLimited,
+    #[error("there is no room for more {0}")]
+    Full(&'static str),
+    #[error(transparent)]
+    Auction(#[from] AuctionError),
+    #[error("the actor did not answer: {0}")]
+    Call(#[from] RefError),
+    #[error("the store is unavailable: {0}")]
+    Store(#[from] TableError),
+    #[error("the rate limit is unavailable: {0}")]
+    Cache(#[from] CacheError),
+    #[error("live updates are unavailable: {0}")]
+    Topic(#[from] TopicError),
+}
+
+/// Checks a text from a client. Markup is allowed, because the page shows every text as text.
+pub fn check_text(field: &'static str, text: &str, chars_max: usize) -> Result<(), Error> {
+    let fits = (1..=chars_max).contains(&text.chars().count());
+    let is_plain = text.trim() == text && !text.chars().any(char::is_control);
+    if fits && is_plain { Ok(()) } else { Err(Error::BadText(field, chars_max)) }
+}

@@ -1,0 +1,90 @@
+//! The live updates for one watcher of an auction: its bids from a topic, and who is watching from presence.
+//!
+//! A feed does nothing until it is read, so a client that stops reading only falls behind, and later gets a gap.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use serde::Serialize;
+use starlings::prelude::*;
+use starlings_pubsub::{PresenceChanges, Subscription, Tracked, prelude::*};
+use tokio::sync::OwnedSemaphorePermit;
+use tokio::time::sleep;
+
+use crate::auction::Auction;
+use crate::error::{AuctionError, Error};
+use crate::house::House;
+use crate::lot::View;
+
+/// A quiet feed reloads the auction this often, which repairs a failed reload and reveals a client that has gone.
+const RELOAD_INTERVAL: Duration = Duration::from_secs(5);
+const NAMES_SHOWN: usize = 50;
+
+#[derive(Debug, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Update {
+    View(View),
+    Watchers { count: usize, names: Vec<String> },
+}
+
+pub struct Feed {
+    auction: Ref<Auction>,
+    latest: View,
+    views: Subscription<View>,
+    presence: Presence<()>,
+    changes: PresenceChanges<()>,
+    /// The watcher is listed until the feed is dropped.
+    _entry: Tracked<()>,
+    _permit: OwnedSemaphorePermit,
+}
+
+impl Feed {
+    /// Returns the current view, and the feed of what follows it.
+    pub async fn open(house: &House, id: &str, name: &str) -> Result<(View, Self), Error> {
+        let auction = house.auction(id)?;
+        let _permit = house.feeds.clone().try_acquire_owned().or(Err(Error::Full("watchers")))?;
+        // Subscribe before loading, so that no bid falls between the two.
+        let views = house.node.topic(id)?.subscribe()?;
+        views.ready().await;
+        let latest = auction.view().await??;
+        let presence = house.node.presence(id)?;
+        let (_entry, changes) = (presence.track(name, &())?, presence.changes()?);
+        Ok((latest.clone(), Self { auction, latest, views, presence, changes, _entry, _permit }))
+    }
+
+    /// Returns `None` when the auction has been removed, or the node has shut down.
+    pub async fn next(&mut self) -> Option<Update> {
+        loop {
+            let published = tokio::select! {
+                biased;
+                change = self.changes.next() => return change.map(|_| self.watchers()),
+                event = self.views.next() => match event? {
+                    TopicEvent::Published(view) => Some(View::clone(&view)),
+                    TopicEvent::Missed(_) => None,
+                },
+                () = sleep(RELOAD_INTERVAL) => None,
+            };
+            let view = match published {
+                Some(view) => view,
+                None => match self.auction.view().await {
+                    Ok(Ok(view)) => view,
+                    Ok(Err(AuctionError::NotFound)) => return None,
+                    Ok(Err(_)) | Err(_) => continue,
+                },
+            };
+            // Events that were published before a reload can arrive after it.
+            if view.lot.version() >= self.latest.lot.version() {
+                self.latest = view.clone();
+                return Some(Update::View(view));
+            }
+        }
+    }
+
+    /// A watcher with several tabs counts once.
+    fn watchers(&self) -> Update {
+        let list = self.presence.list();
+        let all: BTreeSet<&str> = list.iter().map(|entry| entry.key()).collect();
+        let names = all.iter().take(NAMES_SHOWN).map(|name| name.to_string()).collect();
+        Update::Watchers { count: all.len(), names }
+    }
+}

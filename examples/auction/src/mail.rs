@@ -1,0 +1,70 @@
+//! The job that mails a winner, and the postboxes that take the place of a mail provider.
+
+use serde::{Deserialize, Serialize};
+use starlings::prelude::*;
+use starlings_jobs::prelude::*;
+
+use crate::accounts::Accounts;
+use crate::error::Error;
+use crate::lot::Bid;
+
+pub const QUEUE: &str = "mail";
+pub const POSTBOXES: &str = "postboxes";
+/// A postbox drops its oldest mail beyond this number.
+const MAILS_KEPT: usize = 500;
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct Win {
+    pub auction: String,
+    pub title: String,
+    pub bid: Bid,
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct Mail {
+    pub idempotency_key: String,
+    pub to: String,
+    pub text: String,
+}
+
+/// A job runs at least once. All its attempts have the same id, by which the postbox recognizes a repeated mail.
+#[remote(name = "auction.mail_winner")]
+pub async fn mail_winner(job: Job, win: Win, node: &Node) -> Result<(), String> {
+    send(node, job.id(), win).await.map_err(|error| error.to_string())
+}
+
+async fn send(node: &Node, job: JobId, win: Win) -> Result<(), Error> {
+    let Win { auction, title, bid } = win;
+    let mail = Mail {
+        idempotency_key: job.to_string(),
+        to: Accounts::open(node).await?.email(&bid.bidder).await?,
+        text: format!("You have won {title} ({auction}) for €{}.", bid.amount),
+    };
+    Ok(node.keyed::<Postbox>(POSTBOXES).get(&bid.bidder).deliver(mail).await??)
+}
+
+/// The mail of one account, newest first.
+pub struct Postbox(Vec<Mail>);
+
+#[actor(name = "auction.postbox")]
+impl Postbox {
+    async fn init(cx: &mut Cx<Self>) -> Result<Self, TableError> {
+        Ok(Self(cx.saved().await?.unwrap_or_default()))
+    }
+
+    /// `persist` holds back this reply and all later ones until the state is saved.
+    #[call]
+    fn deliver(&mut self, mail: Mail, cx: &mut Cx<Self>) -> Result<(), TableError> {
+        if self.0.iter().any(|known| known.idempotency_key == mail.idempotency_key) {
+            return Ok(());
+        }
+        self.0.insert(0, mail);
+        self.0.truncate(MAILS_KEPT);
+        cx.persist(&self.0)
+    }
+
+    #[call]
+    fn mails(&self) -> Vec<Mail> {
+        self.0.clone()
+    }
+}

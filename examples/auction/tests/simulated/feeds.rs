@@ -1,0 +1,54 @@
+//! What watchers receive.
+
+use auction::error::Error;
+use auction::feed::{Feed, Update};
+use auction::house::FEEDS_MAX;
+use auction::lot::{BIDS_KEPT, View};
+use starlings_testing::World;
+
+use crate::{MINUTE, bid, start_with_vase};
+
+async fn next_view(feed: &mut Feed) -> View {
+    loop {
+        if let Update::View(view) = feed.next().await.unwrap() {
+            return view;
+        }
+    }
+}
+
+#[test]
+fn a_feed_that_is_not_read_delays_no_other_and_later_skips_to_the_latest_bid() {
+    // More than the 1,024 events by which a subscriber may fall behind.
+    const BIDS: u32 = 1_100;
+    // This is the slowest test, so it skips the second run that checks for determinism.
+    World::seeds(1).allow_nondeterminism().run(async |world| {
+        let [a, b, _] = start_with_vase(&world, 10 * MINUTE).await?;
+        let (_, mut unread) = Feed::open(&b, "vase", "ada").await?;
+        let (_, mut read) = Feed::open(&b, "vase", "bob").await?;
+        let vase = a.auction("vase")?;
+        for amount in 1..=BIDS {
+            vase.bid(bid("ada", amount)).await??;
+            assert_eq!(next_view(&mut read).await.lot.bid_count, amount);
+        }
+        // The second view shows that the older events in the subscription do not take the feed back.
+        assert_eq!(next_view(&mut unread).await.lot.bid_count, BIDS);
+        assert_eq!(next_view(&mut unread).await.lot.bid_count, BIDS);
+        assert_eq!(vase.bids().await??.len(), BIDS_KEPT);
+        Ok(())
+    });
+}
+
+#[test]
+fn a_full_node_refuses_a_watcher_until_another_leaves() {
+    World::seeds(1).run(async |world| {
+        let [a, ..] = start_with_vase(&world, 10 * MINUTE).await?;
+        let mut feeds = Vec::new();
+        for _ in 0..FEEDS_MAX {
+            feeds.push(Feed::open(&a, "vase", "ada").await?);
+        }
+        assert!(matches!(Feed::open(&a, "vase", "bob").await, Err(Error::Full(_))));
+        feeds.pop();
+        Feed::open(&a, "vase", "bob").await?;
+        Ok(())
+    });
+}

@@ -1,0 +1,23 @@
+//! Whether this build can run beside the previous one, and read what that one has stored.
+
+use auction::accounts::{ACCOUNTS, Account, TOKENS};
+use auction::auction::{Auction, KIND};
+use auction::lot::{Lot, View};
+use auction::mail::{Mail, POSTBOXES, Postbox, QUEUE, Win};
+use starlings::prelude::*;
+use starlings_testing::Schemas;
+
+/// To accept a change, run this test with `STARLINGS_SCHEMAS=accept`, and commit the file.
+#[test]
+fn upgrades_are_safe() {
+    Schemas::of(&Node::builder("a@localhost").named_values())
+        .actor::<Auction>()
+        .actor::<Postbox>()
+        .table::<String, Account>(ACCOUNTS)
+        .table::<Vec<u8>, String>(TOKENS)
+        .saved::<Lot>(KIND)
+        .saved::<Vec<Mail>>(POSTBOXES)
+        .stored::<Win>(QUEUE)
+        .stored::<View>("topic of an auction")
+        .check("schemas.lock");
+}
