@@ -27,7 +27,7 @@ async function request(path, { body, signal }) {
     account.clear();
     show();
   }
-  if (!response.ok) throw new Error(await response.text());
+  if (!response.ok) throw new Error(await response.text(), { cause: response.status });
   return response;
 }
 
@@ -57,7 +57,12 @@ onSubmit("open", async ({ title, seconds }) => {
   location.hash = id;
 });
 
-onSubmit("bid", ({ amount }) => request(`${auctionPath()}/bids`, { body: { amount: Number(amount) } }));
+onSubmit("bid", async ({ amount }) => {
+  const path = `${auctionPath()}/bids`;
+  const bid = () => request(path, { body: { amount: Number(amount) } });
+  // The auction's node may have failed during the call. It is safe to repeat a bid.
+  await bid().catch((error) => (error.cause === 503 ? bid() : Promise.reject(error)));
+});
 
 async function loadLobby(signal, onLoaded) {
   const load = async (path) => (await request(path, { signal })).json();

@@ -84,7 +84,9 @@ fn two_tabs_see_each_other_and_their_bids_while_the_node_of_the_auction_is_kille
     for tab in [&ada, &bob, &eve] {
         assert_eq!(tab.select().run("return document.images.length"), 0);
     }
-    assert_eq!(browser.errors(), json!([]));
+    // The browser also logs a bid that had to be repeated.
+    let errors = browser.errors();
+    assert!(errors.as_array().unwrap().iter().all(|it| it["source"] == "network"), "{errors}");
 
     eve.select().go("about:blank");
     browser.run(&format!("document.write({})", Value::from(picture)));
