@@ -247,3 +247,15 @@ fn a_node_runs_requests_while_its_startup_function_is_still_running() {
         world.start(["a"], startup).await.map(drop)
     });
 }
+
+#[test]
+fn unix_time_follows_the_virtual_wall_clock_of_its_node() {
+    World::seeds(1).run(async |world| {
+        let [a, b] = world.start(["a", "b"], plain).await?;
+        world.set_clock(&a, world.now() + secs(3600));
+        sleep(secs(60)).await;
+        let now = world.now().duration_since(std::time::UNIX_EPOCH)?;
+        assert_eq!((a.unix_time(), b.unix_time()), (now + secs(3600), now));
+        Ok(())
+    });
+}
