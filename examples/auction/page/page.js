@@ -131,5 +131,7 @@ async function show() {
 }
 
 addEventListener("hashchange", show);
+addEventListener("pageshow", show);
+// A page that the browser keeps for its Back button would otherwise stay among the watchers.
+addEventListener("pagehide", () => screen.abort());
 setInterval(showState, 250);
-show();

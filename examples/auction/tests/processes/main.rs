@@ -28,6 +28,7 @@ mod launcher;
 mod load;
 mod page;
 mod requests;
+mod tab;
 
 use programs::{self as common, DEADLINE, has, until};
 use skipping::skip;
