@@ -59,9 +59,15 @@ onSubmit("open", async ({ title, seconds }) => {
 
 onSubmit("bid", async ({ amount }) => {
   const path = `${auctionPath()}/bids`;
-  const bid = () => request(path, { body: { amount: Number(amount) } });
-  // The auction's node may have failed during the call. It is safe to repeat a bid.
-  await bid().catch((error) => (error.cause === 503 ? bid() : Promise.reject(error)));
+  for (let attempt = 1; ; attempt++) {
+    try {
+      return await request(path, { body: { amount: Number(amount) } });
+    } catch (error) {
+      // The auction may be failing over to another node. It is safe to repeat a bid.
+      if (error.cause !== 503 || attempt === 10) throw error;
+      await sleep(1000);
+    }
+  }
 });
 
 async function loadLobby(signal, onLoaded) {

@@ -17,6 +17,8 @@ pub const WRITES_PER_MINUTE_MAX: i64 = 120;
 /// On each node.
 pub const FEEDS_MAX: usize = 500;
 const LISTED_MAX: usize = 100;
+/// Enough to balance a dozen nodes. All nodes must have the same number.
+const SHARDS: u16 = 128;
 
 #[derive(Clone)]
 pub struct House {
@@ -38,8 +40,8 @@ impl House {
             .name("house")
             .child(reminders.into_child())
             .child(Queue::new(mail::QUEUE).into_child())
-            .child(Keyed::<Postbox>::by(|_name| ()).into_child(mail::POSTBOXES))
-            .child(Keyed::<Auction>::by(|id| id).into_child(auction::KIND))
+            .child(Keyed::<Postbox>::by(|_name| ()).shards(SHARDS).into_child(mail::POSTBOXES))
+            .child(Keyed::<Auction>::by(|id| id).shards(SHARDS).into_child(auction::KIND))
             .child(Worker::of(mail::QUEUE).job(mail_winner).into_child());
         Ok(supervisor.start(node).await?)
     }

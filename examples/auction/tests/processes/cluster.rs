@@ -83,7 +83,7 @@ impl Cluster {
         lines.map(|line| line.rsplit(' ').next().unwrap().parse().unwrap()).collect()
     }
 
-    /// The number of the 1,024 shards of auctions that a node has.
+    /// The number of shards of auctions that a node has.
     pub fn shards(&self, node: usize) -> f64 {
         self.metric(node, "keyed_shards", "auctions").iter().sum()
     }

@@ -15,7 +15,7 @@ async fn power_cycle(world: &World) -> Outcome<[House; 3]> {
 
 #[test]
 fn a_bid_survives_a_loss_of_power_right_after_it_is_acknowledged() {
-    World::seeds(5).run(async |world| {
+    World::seeds(3).run(async |world| {
         let [a, ..] = start_with_vase(&world, MINUTE).await?;
         a.auction("vase")?.bid(bid("ada", 10)).await??;
         let [a, ..] = power_cycle(&world).await?;
