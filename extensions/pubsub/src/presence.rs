@@ -45,7 +45,7 @@ pub struct Presence<M> {
 #[must_use = "dropping this removes the entry"]
 pub struct Tracked<M> {
     presence: Presence<M>,
-    fact: EntryKey,
+    entry_key: EntryKey,
     key: Name,
 }
 
@@ -74,11 +74,11 @@ impl<M: Serialize + DeserializeOwned + 'static> Presence<M> {
     pub fn track(&self, key: &str, meta: &M) -> Result<Tracked<M>, TopicError> {
         let key = Name::new(key)?;
         let value = EntryValue { key: key.clone(), meta: encode(meta, META_BYTES_MAX)? };
-        let fact = flatten(self.driver.command(|state, now, _| {
-            let fact = state.new_key(&self.claim.topic);
-            state.put(now, fact.clone(), Some(value)).map(|()| fact)
+        let entry_key = flatten(self.driver.command(|state, now, _| {
+            let entry_key = state.new_key(&self.claim.topic);
+            state.put(now, entry_key.clone(), Some(value)).map(|()| entry_key)
         }))?;
-        Ok(Tracked { presence: self.clone(), fact, key })
+        Ok(Tracked { presence: self.clone(), entry_key, key })
     }
 
     /// Returns the entries that this node knows, without waiting for an actor or another node.
@@ -136,14 +136,17 @@ impl<M: Serialize> Tracked<M> {
     pub fn update(&self, meta: &M) -> Result<(), TopicError> {
         let value = EntryValue { key: self.key.clone(), meta: encode(meta, META_BYTES_MAX)? };
         let driver = &self.presence.driver;
-        flatten(driver.command(|state, now, _| state.put(now, self.fact.clone(), Some(value))))
+        flatten(driver.command(|state, now, _| state.put(now, self.entry_key.clone(), Some(value))))
     }
 }
 
 impl<M> Drop for Tracked<M> {
     fn drop(&mut self) {
         // A removal is never refused.
-        let _ = self.presence.driver.apply(|state, now, _| state.put(now, self.fact.clone(), None));
+        let _ = self
+            .presence
+            .driver
+            .apply(|state, now, _| state.put(now, self.entry_key.clone(), None));
     }
 }
 
