@@ -14,6 +14,7 @@ use starlings_runtime::Node;
 use starlings_runtime::service::{Problem, encode_kept};
 
 use crate::hub::{Hub, Kind, RemoteEvent, RingKey, Value};
+use crate::proto::backlog::Source;
 use crate::proto::gap::Gap;
 use crate::proto::name::Name;
 use crate::proto::topics::{Event, State};
@@ -71,12 +72,14 @@ impl<T: Serialize + DeserializeOwned + Send + Sync + 'static> Topic<T> {
             // A clone, so that the event is not dropped under the lock if there are no local subscribers.
             let value = Value::Local(Arc::clone(&event) as _);
             hub.push(&self.key(), Ok(value), encoded.bytes.len());
-            state.publish(&self.claim.topic, &encoded)
+            state.publish(&self.source(), &encoded)
         });
         hub.drop_spent();
-        let dropped = published.map_err(|_| TopicError::Closed)?;
+        let losses = published.map_err(|_| TopicError::Closed)?;
         let description = "the events did not fit into the queue for another node";
-        self.report_loss("TopicOverloaded", description, dropped, "");
+        for (source, count) in losses {
+            report_loss(self.driver.node(), &source, "TopicOverloaded", description, count, "");
+        }
         Ok(())
     }
 
@@ -106,13 +109,13 @@ impl<T> Topic<T> {
         RingKey { kind: Kind::Events, topic: self.claim.topic.clone() }
     }
 
-    /// Counts lost events by their type, because a program can have millions of topics.
+    fn source(&self) -> Source {
+        Source { topic: self.claim.topic.clone(), type_name: self.claim.type_name }
+    }
+
     fn report_loss(&self, kind: &'static str, description: &'static str, count: u64, cause: &str) {
         if count > 0 {
-            let separator = if cause.is_empty() { "" } else { ": " };
-            let why = format_args!("topic {}{separator}{cause}", self.name());
-            let problem = Problem::loss(kind, self.claim.type_name, &why);
-            self.driver.node().report_problem(problem.described(description).times(count));
+            report_loss(self.driver.node(), &self.source(), kind, description, count, cause);
         }
     }
 }
@@ -128,6 +131,21 @@ impl<T> fmt::Debug for Topic<T> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_tuple("Topic").field(&self.name()).finish()
     }
+}
+
+/// Counts lost events by their type, because a program can have millions of topics.
+fn report_loss(
+    node: &Node,
+    source: &Source,
+    kind: &'static str,
+    description: &'static str,
+    count: u64,
+    cause: &str,
+) {
+    let separator = if cause.is_empty() { "" } else { ": " };
+    let why = format_args!("topic {}{separator}{cause}", source.topic.as_str());
+    let problem = Problem::loss(kind, source.type_name, &why);
+    node.report_problem(problem.described(description).times(count));
 }
 
 /// Encodes an event or presence metadata.
@@ -162,7 +180,7 @@ impl Effects<State> for Delivery {
                     node.report_problem(problem.described(description));
                 }
             }
-            // Either the loss of the earlier session was counted, or the two nodes have only just met.
+            // Either the loss of the earlier session was counted, or the two nodes have connected for the first time.
             Event::JoinedLate(peer) => {
                 self.hub.push_to_all_topics(&Gap::Node(peer));
             }

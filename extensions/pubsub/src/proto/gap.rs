@@ -10,7 +10,8 @@ use starlings_runtime::NodeId;
 pub enum Gap {
     /// The subscriber fell so far behind that its node discarded this many events.
     Slow(u64),
-    /// A publishing node dropped this many events, because its queue for the subscriber's node was full.
+    /// A publishing node dropped this many events, because its queue for the subscriber's node was full, and this topic
+    /// had the largest backlog in it.
     Overloaded(u64),
     /// One event from another node could not be decoded as the topic's type.
     BadEvent,

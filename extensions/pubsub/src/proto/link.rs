@@ -45,8 +45,7 @@ pub(crate) enum Relation {
 
 impl Link {
     pub(crate) fn new(peer: NodeInstance, epoch: u64, has_published: bool) -> Self {
-        let mut queue = Queue::default();
-        queue.push(Item::Opened { has_published });
+        let queue = Queue::new(Item::Opened { has_published });
         let mut window = Readers::default();
         window.add(peer.clone(), Some(0));
         let epochs = Epochs { sender: epoch, receiver: 0 };
@@ -62,9 +61,9 @@ impl Link {
         self.received > 0
     }
 
-    /// The number of items that the peer has not acknowledged.
-    pub(crate) fn unacked(&self) -> u64 {
-        self.queue.last() - self.queue.acked()
+    /// Whether the peer has acknowledged all that was queued.
+    pub(crate) fn is_drained(&self) -> bool {
+        self.queue.end() == self.queue.acked()
     }
 
     /// Classifies a message, and learns the peer's epoch from the first one.
@@ -109,16 +108,12 @@ impl Link {
     }
 
     pub(crate) fn deadline(&self) -> Option<Duration> {
-        if self.owes_ack {
-            Some(Duration::ZERO)
-        } else {
-            self.window.deadline(0, self.queue.last())
-        }
+        if self.owes_ack { Some(Duration::ZERO) } else { self.window.deadline(0, self.queue.end()) }
     }
 
     /// Returns the batch that is due, if any.
     pub(crate) fn take_batch(&mut self, now: Duration) -> Option<Bytes> {
-        let due = self.window.due(now, 0, self.queue.last()).pop_first();
+        let due = self.window.due(now, 0, self.queue.end()).pop_first();
         if !std::mem::take(&mut self.owes_ack) && due.is_none() {
             return None;
         }

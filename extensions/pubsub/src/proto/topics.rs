@@ -14,9 +14,11 @@ use starlings_replication::proto::facts::{Facts, TooManyFacts};
 use starlings_replication::proto::{Input, Machine, Output};
 use starlings_runtime::{AnyPid, NodeId, NodeInstance};
 
+use super::backlog::Source;
+use super::known::{Departure, KnownNodes};
 use super::link::{Link, Relation};
-use super::lost::LostNodes;
 use super::name::Name;
+use super::queue::Losses;
 use super::wire::{ACK, Ack, Encoded, Epochs, ITEMS, Item, Items};
 
 /// What the machine reports to its node.
@@ -50,7 +52,7 @@ pub(crate) struct State {
     /// For each subscribed topic, the position of its fact in this node's feed.
     positions: BTreeMap<Name, u64>,
     peers: BTreeMap<NodeInstance, Peer>,
-    lost: LostNodes,
+    known: KnownNodes,
     last_epoch: u64,
     has_published: bool,
     is_leaving: bool,
@@ -69,13 +71,13 @@ struct Peer {
 
 impl State {
     pub(crate) fn new(me: AnyPid) -> Self {
-        let (positions, peers, lost) = Default::default();
+        let (positions, peers, known) = Default::default();
         let facts = Facts::new(me);
         Self {
             facts,
             positions,
             peers,
-            lost,
+            known,
             last_epoch: 0,
             has_published: false,
             is_leaving: false,
@@ -118,30 +120,37 @@ impl State {
 
     /// Reports a gap for a failed session or an unclosed link. One failure usually ends both, and is reported once.
     pub(crate) fn note_lost(&mut self, peer: &NodeInstance, outbox: &mut Outbox) {
-        if !self.is_leaving && self.lost.insert(peer) {
+        if self.known.forget(peer) && !self.is_leaving {
             outbox.push(Output::Event(Event::Lost(peer.node.clone())));
         }
     }
 
-    /// Reports a gap if a new session or link is the return of a lost node.
-    pub(crate) fn note_connected(&mut self, node: &NodeId, outbox: &mut Outbox) {
-        if self.lost.remove(node) {
-            outbox.push(Output::Event(Event::JoinedLate(node.clone())));
+    /// Reports a gap for a new session or link, unless the node's earlier events are accounted for.
+    pub(crate) fn note_connected(&mut self, peer: &NodeInstance, outbox: &mut Outbox) {
+        if !self.known.connect(peer) {
+            outbox.push(Output::Event(Event::JoinedLate(peer.node.clone())));
         }
     }
 
-    /// Queues an event for the peers that may want it. Returns the number of peers whose queue was full.
-    pub(crate) fn publish(&mut self, topic: &Name, event: &Encoded) -> u64 {
+    /// Remembers that a session has ended cleanly, so that the node's return is no gap.
+    pub(crate) fn note_departed(&mut self, peer: &NodeInstance, departure: Departure) {
+        self.known.depart(peer, departure);
+    }
+
+    /// Queues an event for the peers that may want it. Returns the events of any topic that full queues have dropped.
+    pub(crate) fn publish(&mut self, source: &Source, event: &Encoded) -> Losses {
         self.has_published = true;
-        let mut dropped = 0;
+        let (topic, mut losses) = (&source.topic, Losses::new());
         for (instance, peer) in &mut self.peers {
             // Until a peer's subscriptions have arrived, it gets the events of all topics.
             let is_wanted = !peer.link.is_open()
                 || self.facts.lacks(instance)
                 || self.facts.keys_of(instance, topic..=topic).next().is_some();
-            dropped += u64::from(is_wanted && !peer.link.queue.offer(topic, event));
+            if is_wanted {
+                peer.link.queue.offer(source, event, &mut losses);
+            }
         }
-        dropped
+        losses
     }
 
     /// The number of other nodes that are known to subscribe to each topic.
@@ -161,7 +170,7 @@ impl State {
             }
             self.discard_replaced(now, &earlier, outbox);
         }
-        self.note_connected(home.node(), outbox);
+        self.note_connected(home.instance(), outbox);
         self.last_epoch += 1;
         self.add_peer(home, self.last_epoch);
     }
@@ -169,7 +178,7 @@ impl State {
     fn add_peer(&mut self, home: AnyPid, epoch: u64) {
         let mut link = Link::new(home.instance().clone(), epoch, self.has_published);
         if self.is_leaving {
-            link.queue.push(Item::Closed);
+            link.queue.close();
         }
         let peer = Peer { home, link, has_closed: false, late: BTreeMap::new() };
         self.peers.insert(peer.home.instance().clone(), peer);
@@ -307,7 +316,7 @@ impl Machine for State {
             }
             Input::Leaving => {
                 self.is_leaving = true;
-                self.peers.values_mut().for_each(|peer| peer.link.queue.push(Item::Closed));
+                self.peers.values_mut().for_each(|peer| peer.link.queue.close());
             }
             Input::Elapsed => {
                 for (instance, peer) in &mut self.peers {
@@ -327,7 +336,7 @@ impl Machine for State {
     }
 
     fn has_left(&self) -> bool {
-        self.peers.values().all(|peer| peer.link.unacked() == 0 || peer.has_closed)
+        self.peers.values().all(|peer| peer.link.is_drained() || peer.has_closed)
     }
 
     fn taken(&self) -> u64 {
@@ -339,7 +348,7 @@ impl Machine for State {
     }
 
     fn needs(&self, instance: &NodeInstance) -> bool {
-        let is_busy = |peer: &Peer| !peer.link.is_open() || peer.link.unacked() > 0;
+        let is_busy = |peer: &Peer| !peer.link.is_open() || !peer.link.is_drained();
         self.facts.needs(instance) || self.peers.get(instance).is_some_and(is_busy)
     }
 }

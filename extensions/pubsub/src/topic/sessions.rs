@@ -1,13 +1,14 @@
 //! Tells the topics service of all sessions. Its driver reports only the nodes that are known to use topics, but any other node
-//! may have started to publish just before its session failed.
+//! may have started to publish just before its session failed, or while it had none.
 
 use std::sync::Weak;
 
 use starlings_replication::Driver;
 use starlings_runtime::service::Follower;
-use starlings_runtime::{AnyPid, NodeEvent, NodeInstance};
+use starlings_runtime::{AnyPid, DownReason, NodeEvent, NodeInstance};
 
 use super::Delivery;
+use crate::proto::known::Departure;
 use crate::proto::topics::State;
 
 /// The reference is weak, because the node holds its followers, and the driver holds the node.
@@ -18,9 +19,15 @@ impl Follower for Sessions {
         let Some(driver) = self.0.upgrade() else { return };
         match event {
             NodeEvent::Up { peer, hidden: false } => {
-                driver.apply(|state, _, outbox| state.note_connected(&peer.node, outbox));
+                driver.apply(|state, _, outbox| state.note_connected(peer, outbox));
             }
-            NodeEvent::Down { peer, hidden: false, reason } if reason.is_failure() => {
+            NodeEvent::Down { peer, hidden: false, reason: DownReason::Shutdown } => {
+                driver.apply(|state, _, _| state.note_departed(peer, Departure::Shutdown));
+            }
+            NodeEvent::Down { peer, hidden: false, reason: DownReason::Idle } => {
+                driver.apply(|state, _, _| state.note_departed(peer, Departure::Idle));
+            }
+            NodeEvent::Down { peer, hidden: false, .. } => {
                 driver.apply(|state, _, outbox| state.note_lost(peer, outbox));
             }
             NodeEvent::Up { .. } | NodeEvent::Down { .. } => {}

@@ -215,3 +215,91 @@ fn ready_waits_one_second_for_a_silent_node_whose_late_answer_is_a_gap() {
         Ok(())
     });
 }
+
+// promise: topic.fair
+#[test]
+fn a_quiet_topic_loses_nothing_when_a_hot_one_has_filled_the_queue() {
+    World::seeds(1).allow_nondeterminism().run(async |world| {
+        let [a, b] = world.start(["a", "b"], plain).await?;
+        let mut hot = a.topic::<Bytes>("hot")?.subscribe()?;
+        let mut quiet = a.topic::<String>("quiet")?.subscribe()?;
+        quiet.ready().await;
+        (0..200).try_for_each(|_| b.topic::<Bytes>("hot")?.publish(vec![0; 100_000].into()))?;
+        b.topic("quiet")?.publish("x".repeat(200_000))?;
+        let (hot, quiet) = tokio::join!(rest(&mut hot), rest(&mut quiet));
+        assert!(quiet == [published("x".repeat(200_000))], "the quiet topic lost its event");
+
+        let dropped = 200 - (hot.len() as u64 - 1);
+        assert!(hot.last() == Some(&TopicEvent::Missed(Gap::Overloaded(dropped))));
+        assert_eq!(counted(&b, "TopicOverloaded"), dropped);
+        assert!(!format!("{:?}", b.problems()).contains("quiet"));
+        Ok(())
+    });
+}
+
+// promise: topic.fair
+#[test]
+fn a_quiet_topic_does_not_wait_for_the_backlog_of_a_hot_one() {
+    World::seeds(1).run(async |world| {
+        let [a, b] = world.start(["a", "b"], plain).await?;
+        let _hot = a.topic::<u32>("hot")?.subscribe()?;
+        let mut quiet = a.topic::<u32>("quiet")?.subscribe()?;
+        quiet.ready().await;
+        world.delay(&a, &b, Duration::from_millis(50)..=Duration::from_millis(50));
+        let hot = b.topic::<u32>("hot")?;
+        (0..20_000).try_for_each(|number| hot.publish(number))?;
+        sleep(Duration::from_millis(120)).await;
+        let start = world.elapsed();
+        b.topic::<u32>("quiet")?.publish(1)?;
+        assert_eq!(next(&mut quiet).await, published(1));
+        let waited = world.elapsed().saturating_sub(start);
+        assert!(waited < Duration::from_millis(200), "{waited:?} is more than two round trips");
+        Ok(())
+    });
+}
+
+/// Sequence: the publisher is cut off, and only then does either node use topics. The publisher publishes and crashes. The
+/// subscriber's node has either lost a session with it, or has restarted and knows nothing of it.
+// promise: topic.gap
+#[test]
+fn a_node_that_was_cut_off_before_the_first_use_of_topics_and_restarts_is_a_gap() {
+    for subscriber_restarts in [false, true] {
+        World::seeds(2).run(async |world| {
+            let [mut a, b] = world.start(["a", "b"], plain).await?;
+            world.partition(&[&a], &[&b]);
+            until(DEADLINE, async || a.nodes().is_empty() && b.nodes().is_empty()).await?;
+            if subscriber_restarts {
+                world.crash(&a);
+                a = world.restart(&a).await?;
+            }
+            let mut events = a.topic::<u8>("t")?.subscribe()?;
+            events.ready().await;
+            b.topic::<u8>("t")?.publish(1)?;
+            world.crash(&b);
+            world.heal();
+            world.restart(&b).await?;
+            assert_eq!(next(&mut events).await, lost(&b));
+            assert_eq!(rest(&mut events).await, []);
+            Ok(())
+        });
+    }
+}
+
+// promise: topic.shutdown
+#[test]
+fn a_graceful_rolling_restart_is_no_gap() {
+    World::seeds(3).run(async |world| {
+        let [a, mut b, mut without_topics] = world.start(["a", "b", "c"], plain).await?;
+        let mut events = a.topic::<u8>("t")?.subscribe()?;
+        events.ready().await;
+        for round in 0..3 {
+            b.topic::<u8>("t")?.publish(round)?;
+            for node in [&mut b, &mut without_topics] {
+                node.shutdown().await;
+                *node = world.restart(node).await?;
+            }
+            assert_eq!(rest(&mut events).await, [published(round)]);
+        }
+        Ok(())
+    });
+}

@@ -36,6 +36,8 @@ struct Subscriber {
     received: BTreeMap<NodeInstance, u64>,
     /// The nodes with a gap since their latest event.
     gaps: BTreeSet<NodeId>,
+    /// For each publisher, the number of events that it had published at the latest gap for its node.
+    reported: BTreeMap<NodeInstance, u64>,
 }
 
 type Shared = Arc<Mutex<Records>>;
@@ -63,9 +65,16 @@ async fn subscribe(node: Node, records: Shared) {
     records.lock().subscribers.insert(node.instance().clone(), subscriber);
     while let Some(event) = events.next().await {
         let mut records = records.lock();
-        let subscriber = records.subscribers.get_mut(node.instance()).unwrap();
+        let Records { subscribers, published, .. } = &mut *records;
+        let subscriber = subscribers.get_mut(node.instance()).unwrap();
         match event {
-            TopicEvent::Missed(Gap::Node(node)) => drop(subscriber.gaps.insert(node)),
+            TopicEvent::Missed(Gap::Node(node)) => {
+                let incarnations = published.iter().filter(|(from, _)| from.node == node);
+                subscriber
+                    .reported
+                    .extend(incarnations.map(|(from, count)| (from.clone(), *count)));
+                subscriber.gaps.insert(node);
+            }
             TopicEvent::Missed(gap) => panic!("{gap}"),
             TopicEvent::Published(tick) => {
                 let before = subscriber.received.insert(tick.from.clone(), tick.number);
@@ -90,7 +99,7 @@ async fn inject_fault(world: &World) -> Result<(), Box<dyn std::error::Error>> {
     let mut others = world.nodes();
     let node = others.remove(world.random(0..others.len()));
     let while_it_lasts = sleep(Duration::from_millis(world.random(100..20_000)));
-    match world.random(0..7) {
+    match world.random(0..8) {
         0 => {
             world.partition(&[&node], &others.iter().collect::<Vec<_>>());
             while_it_lasts.await;
@@ -113,6 +122,17 @@ async fn inject_fault(world: &World) -> Result<(), Box<dyn std::error::Error>> {
         5 => {
             node.shutdown().await;
             world.restart(&node).await?;
+        }
+        6 => {
+            // The restarted node never meets the incarnation that publishes on the other side.
+            world.partition(&[&node], &others.iter().collect::<Vec<_>>());
+            world.crash(&node);
+            world.restart(&node).await?;
+            while_it_lasts.await;
+            sleep(Duration::from_secs(2)).await;
+            world.crash(&others[0]);
+            world.heal();
+            world.restart(&others[0]).await?;
         }
         _ => node.whereis("starlings.topics").iter().for_each(|server| node.kill(server)),
     }
@@ -149,6 +169,11 @@ fn no_fault_causes_a_duplicate_a_reordering_an_unreported_gap_or_a_ghost() {
             let list = node.presence::<u64>("room")?.list();
             assert_eq!(records.views[node.instance()], View::of(&list));
             assert_eq!(list.len(), nodes.len());
+            let Subscriber { expected, reported, .. } = &records.subscribers[node.instance()];
+            for (from, count) in &records.published {
+                let covered = expected.get(from).max(reported.get(from));
+                assert_eq!(covered, Some(count), "{} has no gap for {from:?}", node.name());
+            }
             for publisher in nodes.iter().map(Node::instance) {
                 let last = records.published[publisher] - 1;
                 assert_eq!(records.subscribers[node.instance()].received[publisher], last);

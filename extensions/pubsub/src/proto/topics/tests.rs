@@ -110,7 +110,7 @@ impl Pair {
     fn publish(&mut self) {
         // The form carries the number of the event.
         let event = Encoded { form: self.published, bytes: Bytes::new() };
-        self.states[PUBLISHER].publish(&topic(), &event);
+        self.states[PUBLISHER].publish(&Source { topic: topic(), type_name: "T" }, &event);
         self.published += 1;
     }
 
