@@ -69,6 +69,10 @@ impl Queue {
         Source::Queue(self.name.clone())
     }
 
+    const fn has_limits(&self) -> bool {
+        self.limit < usize::MAX || self.rate.is_some()
+    }
+
     fn check(&self) -> Result<(), JobError> {
         if self.limit == 0 || self.rate.is_some_and(|it| it.count == 0 || it.period.is_zero()) {
             return Err(JobError::BadSetting("`limit` and `rate` must not be zero"));

@@ -304,10 +304,14 @@ impl Roster {
     }
 
     /// Gives an attempt to a worker. If the worker takes no more jobs, the attempt ends at once.
+    ///
+    /// So it does if the worker still has an attempt with this id. That belongs to a job which was added again after it had
+    /// succeeded, and its outcome must not be taken for the new job's.
     pub(crate) fn assign(&mut self, now: Duration, id: &WorkerId, assignment: Assignment) {
         let attempt = assignment.attempt;
         self.add_attempt(now, id, attempt, assignment.timeout_ms);
-        let Some(worker) = self.workers.get_mut(id).filter(|worker| worker.slots > 0) else {
+        let takes_it = |worker: &&mut Worker| worker.slots > 0 && !worker.held.contains(&attempt);
+        let Some(worker) = self.workers.get_mut(id).filter(takes_it) else {
             self.end(id, attempt, Outcome::NotStarted);
             return;
         };

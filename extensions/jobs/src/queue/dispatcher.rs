@@ -267,8 +267,8 @@ impl Dispatcher {
         let room =
             self.settings.limit.saturating_sub(roster.unrecorded_len() + self.unrecorded.len());
         let mut offers = if self.is_retiring { Vec::new() } else { roster.offers() };
-        // A prefetched job would start later than its token allows, or waste the token if it is given back.
-        offers.retain(|offer| !offer.is_prefetch || self.settings.rate.is_none());
+        // A job that waits in a worker would use up a part of the limit that another job could run with.
+        offers.retain(|offer| !offer.is_prefetch || !self.settings.has_limits());
         self.confirmable = self.workers.take_confirmable();
         let must_confirm =
             !self.confirmable.is_empty() || self.confirmed_at.elapsed() >= CHECK_INTERVAL;

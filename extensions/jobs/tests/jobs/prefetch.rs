@@ -149,3 +149,18 @@ fn prefetching_wastes_no_tokens_of_a_rate_limit() {
         Ok(())
     });
 }
+
+#[test]
+fn nothing_is_prefetched_from_a_queue_with_a_limit() {
+    simulate(async |world| {
+        let cluster = Cluster::with(&world, Queue::new(QUEUE).limit(3)).await?;
+        for label in 0..4 {
+            cluster.add(label, if label == 0 { Succeed } else { Sleep(secs(60)) }).await?;
+        }
+        cluster.worker_of("w", Worker::of(QUEUE).job(work).slots(1).prefetch(4)).await?;
+        cluster.log.until(2).await;
+        sleep(millis(200)).await;
+        assert_eq!(cluster.cell("running").await, Some(Cell::Count(1)));
+        Ok(())
+    });
+}

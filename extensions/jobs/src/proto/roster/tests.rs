@@ -71,6 +71,16 @@ fn attaching_again_returns_what_never_arrived_and_kills_what_is_stale() {
 }
 
 #[test]
+fn a_repeated_outcome_does_not_end_a_job_that_was_added_again() {
+    let (mut roster, a) = (Roster::default(), worker("a"));
+    attach(&mut roster, &a, 1, &[1]).unwrap();
+    assign(&mut roster, &a, 1);
+    let outcomes = vec![(attempt(1), Outcome::Succeeded(Payload::default()))];
+    roster.report(&a, Report { outcomes, ..Report::default() });
+    assert_eq!(roster.take_ended(9), [Ended { attempt: attempt(1), outcome: Outcome::NotStarted }]);
+}
+
+#[test]
 fn a_cancellation_is_repeated_in_the_next_session() {
     let (mut roster, a) = busy();
     roster.cancel(attempt(1));
