@@ -41,9 +41,13 @@ groups:
         annotations: {summary: "{{ $labels.node }} is refusing or dropping messages: see Problems on its observer page"}
       - alert: StarlingsAcceptedMessagesLost
         # The sender of such a cast is not told, so a single loss is worth an alert.
-        expr: increase(starlings_messages_lost_total{kind!~"MailboxFull|SendQueueFull|Dropped|GivenUp"}[10m]) > 0
+        expr: increase(starlings_messages_lost_total{kind!~"MailboxFull|SendQueueFull|Dropped|GivenUp|Unconfirmed"}[10m]) > 0
         labels: {severity: warning}
         annotations: {summary: "{{ $labels.node }} has lost accepted messages ({{ $labels.kind }}): try `report problems` in the shell"}
+      - alert: StarlingsCastsUnconfirmed
+        expr: increase(starlings_messages_lost_total{kind="Unconfirmed"}[10m]) > 0
+        labels: {severity: info}
+        annotations: {summary: "{{ $labels.node }} may have lost casts that were in flight when a session ended: try `report problems` in the shell"}
       - alert: StarlingsCallsFail
         expr: sum without (kind) (rate(starlings_calls_failed_total[2m])) > 0 or rate(starlings_calls_given_up_total[2m]) > 0
         for: 5m

@@ -81,6 +81,7 @@ tests:
       - {series: 'starlings_actor_busy_seconds{node="a@h"}', values: 0x10 0+60x10}
       - {series: 'starlings_actors_failed_total{node="a@h",kind="Error"}', values: 0x10 0+100x10}
       - {series: 'starlings_messages_lost_total{node="a@h",kind="Discarded"}', values: 0x14 5000x6}
+      - {series: 'starlings_messages_lost_total{node="a@h",kind="Unconfirmed"}', values: 0x14 40x6}
       - {series: 'starlings_calls_failed_total{node="a@h",kind="Timeout"}', values: 0x10 0+12x10}
       - {series: 'starlings_errors_recent{node="a@h",kind="TablesSplit"}', values: _x14 1x6}
       - {series: 'starlings_errors_active{node="a@h",kind="TablesSplit"}', values: _x14 1x6}
@@ -119,6 +120,12 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, node: a@h, kind: Discarded}
             exp_annotations: {summary: "a@h has lost accepted messages (Discarded): try `report problems` in the shell"}
+      - {alertname: StarlingsCastsUnconfirmed, eval_time: 10m}
+      - alertname: StarlingsCastsUnconfirmed
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {severity: info, node: a@h, kind: Unconfirmed}
+            exp_annotations: {summary: "a@h may have lost casts that were in flight when a session ended: try `report problems` in the shell"}
       - {alertname: StarlingsCallsFail, eval_time: 10m}
       - alertname: StarlingsCallsFail
         eval_time: 20m
