@@ -8,6 +8,7 @@ const auctionPath = () => `/auctions/${encodeURIComponent(location.hash.slice(1)
 const account = sessionStorage;
 let screen = new AbortController();
 let lot;
+let newId;
 
 function element(tag, ...children) {
   const made = document.createElement(tag);
@@ -31,9 +32,24 @@ async function request(path, { body, signal }) {
   return response;
 }
 
+// Every write is safe to repeat, so retry while the node is unreachable or an actor is failing over.
+async function post(path, body) {
+  for (let attempt = 1; ; attempt++) {
+    try {
+      return await request(path, { body });
+    } catch (error) {
+      if (!(error instanceof TypeError || error.cause === 503) || attempt === 10) throw error;
+      await sleep(1000);
+    }
+  }
+}
+
 function onSubmit(id, action) {
+  const button = $(id).querySelector("button");
   $(id).onsubmit = async (event) => {
     event.preventDefault();
+    if (button.disabled) return;
+    button.disabled = true;
     $("problem").textContent = "";
     try {
       await action(Object.fromEntries(new FormData($(id))));
@@ -41,34 +57,30 @@ function onSubmit(id, action) {
     } catch (error) {
       $("problem").textContent = error.message;
     }
+    button.disabled = false;
   };
 }
 
-onSubmit("sign-up", async ({ name, email }) => {
-  account.token = await (await request("/accounts", { body: { name: name.trim(), email } })).json();
-  account.name = name.trim();
+onSubmit("sign-up", async (fields) => {
+  const name = fields.name.trim();
+  // The token is stored first, because a sign-up that fails may have created the account.
+  const token = (account[`token of ${name}`] ??= crypto.getRandomValues(new Uint8Array(32)).join("-"));
+  await post("/accounts", { name, email: fields.email, token });
+  Object.assign(account, { name, token });
   show();
 });
 
 onSubmit("open", async ({ title, seconds }) => {
-  // The server lists auctions by id, so an id that falls with time puts the newest first.
-  const id = (2 ** 45 - Date.now()).toString(36);
-  await request(`/auctions/${id}`, { body: { title: title.trim(), seconds: Number(seconds) } });
-  location.hash = id;
+  // The id is kept until it succeeds, so status 409 means that an earlier attempt has opened the auction.
+  newId ??= await (await request("/new-id", {})).json();
+  await post(`/auctions/${newId}`, { title: title.trim(), seconds: Number(seconds) }).catch((error) => {
+    if (error.cause !== 409) throw error;
+  });
+  location.hash = newId;
+  newId = undefined;
 });
 
-onSubmit("bid", async ({ amount }) => {
-  const path = `${auctionPath()}/bids`;
-  for (let attempt = 1; ; attempt++) {
-    try {
-      return await request(path, { body: { amount: Number(amount) } });
-    } catch (error) {
-      // The auction may be failing over to another node. It is safe to repeat a bid.
-      if (error.cause !== 503 || attempt === 10) throw error;
-      await sleep(1000);
-    }
-  }
-});
+onSubmit("bid", ({ amount }) => post(`${auctionPath()}/bids`, { amount: Number(amount) }));
 
 async function loadLobby(signal, onLoaded) {
   const load = async (path) => (await request(path, { signal })).json();
@@ -119,18 +131,17 @@ function showState() {
 async function show() {
   screen.abort();
   const { signal } = (screen = new AbortController());
-  $("problem").textContent = "";
+  $("problem").textContent = $("connection").textContent = "";
   $("user").textContent = account.token ? `${account.name} on ${location.host}` : "";
   $("sign-up").hidden = Boolean(account.token);
   $("lobby").hidden = !account.token || Boolean(location.hash);
   $("auction").hidden = true;
-  let failure;
-  const onLoaded = () => $("problem").textContent === failure && $("problem").replaceChildren();
+  const onLoaded = () => $("connection").replaceChildren();
   while (account.token && !signal.aborted) {
     try {
       await (location.hash ? followAuction : loadLobby)(signal, onLoaded);
     } catch (error) {
-      if (!signal.aborted) $("problem").textContent = failure = `${error.message}; trying again`;
+      if (!signal.aborted) $("connection").textContent = `${error.message}; trying again`;
     }
     await sleep(2000);
   }

@@ -12,6 +12,13 @@ pub const ACCOUNTS: &str = "accounts";
 pub const TOKENS: &str = "tokens";
 /// Every node holds all rows in memory.
 const ACCOUNTS_MAX: usize = 100_000;
+/// Unicode's default-ignorable code points and the blank Braille pattern, with which two names could look the same.
+#[rustfmt::skip]
+const INVISIBLE: [(u32, u32); 18] = [
+    (0xAD, 0xAD), (0x34F, 0x34F), (0x61C, 0x61C), (0x115F, 0x1160), (0x17B4, 0x17B5), (0x180B, 0x180F),
+    (0x200B, 0x200F), (0x202A, 0x202E), (0x2060, 0x206F), (0x2800, 0x2800), (0x3164, 0x3164), (0xFE00, 0xFE0F),
+    (0xFEFF, 0xFEFF), (0xFFA0, 0xFFA0), (0xFFF0, 0xFFF8), (0x1BCA0, 0x1BCA3), (0x1D173, 0x1D17A), (0xE0000, 0xE0FFF),
+];
 
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Account {
@@ -31,24 +38,32 @@ impl Accounts {
         Ok(Self { node: node.clone(), accounts, tokens })
     }
 
-    /// Creates an account, and returns its token.
-    pub async fn sign_up(&self, name: String, email: String) -> Result<String, Error> {
+    /// Creates an account. The client chooses the token, so that it can repeat a sign-up whose answer was lost.
+    pub async fn sign_up(&self, name: String, email: String, token: &str) -> Result<(), Error> {
         check_text("a name", &name, 40)?;
         check_text("an email address", &email, 254)?;
-        if self.accounts.snapshot()?.stats().rows >= ACCOUNTS_MAX {
-            return Err(Error::Full("accounts"));
+        if name.chars().any(|it| INVISIBLE.iter().any(|(a, b)| (*a..=*b).contains(&it.into()))) {
+            return Err(Error::BadName);
         }
-        let (account, token) = (Account { email }, format!("{:032x}", rand::random::<u128>()));
-        let tables = self.node.tables();
-        let signing_up = tables.try_transaction(|tx| {
-            if tx.get(&self.accounts, &name)?.is_some() {
-                return Err(Error::NameTaken);
+        if token.len() < 32 || !token.bytes().all(|byte| byte.is_ascii_graphic()) {
+            return Err(Error::BadToken);
+        }
+        let (account, tables) = (Account { email }, self.node.tables());
+        let signing_up = tables.try_transaction(|tx| match tx.get(&self.tokens, &hash(token))? {
+            Some(owner) if owner == name => Ok(()),
+            Some(_) => Err(Error::BadToken),
+            None if tx.get(&self.accounts, &name)?.is_some() => Err(Error::NameTaken),
+            None if self.count()? >= ACCOUNTS_MAX => Err(Error::Full("accounts")),
+            None => {
+                tx.put(&self.accounts, &name, &account)?;
+                Ok(tx.put(&self.tokens, &hash(token), &name)?)
             }
-            tx.put(&self.accounts, &name, &account)?;
-            Ok(tx.put(&self.tokens, &hash(&token), &name)?)
         });
-        signing_up.await?;
-        Ok(token)
+        signing_up.await
+    }
+
+    pub fn count(&self) -> Result<usize, TableError> {
+        Ok(self.accounts.snapshot()?.stats().rows)
     }
 
     /// Returns the name of the account that has this token.

@@ -40,7 +40,7 @@ impl Auction {
         self.commit(lot, &[cx.remind("close", time, &())], cx).await
     }
 
-    /// Repeating an accepted bid succeeds and changes nothing, so a client can retry after any failure.
+    /// Repeating a bid changes nothing, so a client can retry after any failure. It succeeds while the lot has the bid.
     #[call]
     async fn bid(&mut self, bid: Bid, cx: &mut Cx<Self>) -> Result<View, AuctionError> {
         let lot = self.lot(cx)?;

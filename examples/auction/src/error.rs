@@ -18,12 +18,20 @@ pub enum AuctionError {
     TooLow(u32),
     #[error("the auction may not have been saved: {0}")]
     Store(#[from] TableError),
+    #[error("a bid must be higher than {0}; if this bid was placed earlier, it has been outbid")]
+    BelowHistory(u32),
 }
 
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     #[error("{0} must have 1 to {1} characters, no control characters and no spaces around it")]
     BadText(&'static str, usize),
+    #[error("a name must have no invisible characters")]
+    BadName,
+    #[error("a token must be new, and have at least 32 ASCII characters without spaces")]
+    BadToken,
+    #[error("an auction's id must not sort before those that /new-id returns")]
+    EarlyId,
     #[error("an auction's id must have only lower-case letters, digits and hyphens")]
     BadId,
     #[error("an auction must last between one second and a week")]
@@ -34,6 +42,8 @@ pub enum Error {
     NotSignedUp,
     #[error("too many requests: try again in a minute")]
     RateLimited,
+    #[error("this account watches too many auctions: close a tab")]
+    TooManyFeeds,
     #[error("there is no room for more {0}")]
     Full(&'static str),
     #[error(transparent)]

@@ -3,12 +3,13 @@
 //! A feed does nothing until it is read, so a client that stops reading only falls behind, and later gets a gap.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::time::Duration;
 
 use serde::Serialize;
 use starlings::prelude::*;
 use starlings_pubsub::{PresenceChanges, Subscription, Tracked, prelude::*};
-use tokio::sync::OwnedSemaphorePermit;
+use tokio::sync::Mutex;
 use tokio::time::sleep;
 
 use crate::auction::Auction;
@@ -16,6 +17,9 @@ use crate::error::{AuctionError, Error};
 use crate::house::House;
 use crate::lot::View;
 
+/// Both limits apply to each node.
+pub const FEEDS_MAX: usize = 500;
+pub const FEEDS_PER_ACCOUNT_MAX: usize = 10;
 /// A quiet feed reloads the auction this often, which repairs a failed reload and reveals a client that has gone.
 const RELOAD_INTERVAL: Duration = Duration::from_secs(5);
 const NAMES_SHOWN: usize = 50;
@@ -35,14 +39,18 @@ pub struct Feed {
     changes: PresenceChanges<()>,
     /// The watcher is listed until the feed is dropped.
     _entry: Tracked<()>,
-    _permit: OwnedSemaphorePermit,
+    _permit: Arc<str>,
 }
+
+/// The account of each feed on this node.
+#[derive(Clone, Default)]
+pub(crate) struct FeedLimits(Arc<Mutex<Vec<Arc<str>>>>);
 
 impl Feed {
     /// Returns the current view, and the feed of what follows it.
     pub async fn open(house: &House, id: &str, name: &str) -> Result<(View, Self), Error> {
-        let auction = house.auction(id)?;
-        let _permit = house.feeds.clone().try_acquire_owned().or(Err(Error::Full("watchers")))?;
+        let auction = house.existing_auction(id).await?;
+        let _permit = house.feeds.admit(name).await?;
         // Subscribe before loading, so that no bid falls between the two.
         let views = house.node.topic(id)?.subscribe()?;
         views.ready().await;
@@ -86,5 +94,21 @@ impl Feed {
         let all: BTreeSet<&str> = list.iter().map(|entry| entry.key()).collect();
         let names = all.iter().take(NAMES_SHOWN).map(|name| name.to_string()).collect();
         Update::Watchers { count: all.len(), names }
+    }
+}
+
+impl FeedLimits {
+    /// Counts a feed until the returned permit is dropped.
+    async fn admit(&self, name: &str) -> Result<Arc<str>, Error> {
+        let (mut feeds, permit) = (self.0.lock().await, Arc::from(name));
+        feeds.retain(|feed| Arc::strong_count(feed) > 1);
+        if feeds.iter().filter(|feed| **feed == permit).count() >= FEEDS_PER_ACCOUNT_MAX {
+            return Err(Error::TooManyFeeds);
+        }
+        if feeds.len() >= FEEDS_MAX {
+            return Err(Error::Full("watchers"));
+        }
+        feeds.push(Arc::clone(&permit));
+        Ok(permit)
     }
 }

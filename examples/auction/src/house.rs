@@ -1,22 +1,21 @@
 //! The auction house on one node: its supervision tree, and the handles that requests use.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use starlings::prelude::*;
 use starlings_jobs::prelude::*;
-use tokio::sync::Semaphore;
 
 use crate::accounts::Accounts;
 use crate::auction::{self, Auction};
-use crate::error::{Error, check_text};
+use crate::error::{AuctionError, Error, check_text};
+use crate::feed::FeedLimits;
 use crate::lot::Lot;
-use crate::mail::{self, Postbox, mail_winner};
+use crate::mail::{self, MailLog, mail_winner};
 
 pub const WRITES_PER_MINUTE_MAX: i64 = 120;
-/// On each node.
-pub const FEEDS_MAX: usize = 500;
 const LISTED_MAX: usize = 100;
+/// How far the clock of the node that made an id may be ahead.
+const CLOCK_SKEW_MAX: Duration = Duration::from_secs(5);
 /// Enough to balance a dozen nodes. All nodes must have the same number.
 const SHARDS: u16 = 128;
 
@@ -24,15 +23,16 @@ const SHARDS: u16 = 128;
 pub struct House {
     pub node: Node,
     pub accounts: Accounts,
-    pub(crate) feeds: Arc<Semaphore>,
+    pub(crate) feeds: FeedLimits,
     writes: Cache,
 }
 
 impl House {
     /// Waits for the cluster and its store, and starts this node's actors and workers.
-    pub async fn start(node: &Node) -> anyhow::Result<Pid<Supervisor>> {
+    pub async fn start_actors(node: &Node) -> anyhow::Result<Pid<Supervisor>> {
         node.ready().await;
         node.tables().ready().await?;
+        crate::pairing::check(node).await?;
         let reminders = Reminders::new().deliver(|auction: Ref<Auction>, reminder| async move {
             if reminder.name() == "close" { auction.close().await } else { auction.remove().await }
         });
@@ -40,17 +40,18 @@ impl House {
             .name("house")
             .child(reminders.into_child())
             .child(Queue::new(mail::QUEUE).into_child())
-            .child(Keyed::<Postbox>::by(|_name| ()).shards(SHARDS).into_child(mail::POSTBOXES))
+            .child(Keyed::<MailLog>::by(|_name| ()).shards(SHARDS).into_child(mail::MAIL_LOGS))
             .child(Keyed::<Auction>::by(|id| id).shards(SHARDS).into_child(auction::KIND))
             .child(Worker::of(mail::QUEUE).job(mail_winner).into_child());
         Ok(supervisor.start(node).await?)
     }
 
-    pub async fn open(node: &Node) -> anyhow::Result<Self> {
+    /// Returns the handles for requests. Call `start_actors` first.
+    pub async fn new(node: &Node) -> anyhow::Result<Self> {
         Ok(Self {
             node: node.clone(),
             accounts: Accounts::open(node).await?,
-            feeds: Arc::new(Semaphore::new(FEEDS_MAX)),
+            feeds: FeedLimits::default(),
             writes: node.open_cache("writes").max_entries(100_000).await?,
         })
     }
@@ -63,8 +64,26 @@ impl House {
         Ok(self.node.keyed(auction::KIND).get(id))
     }
 
-    pub fn postbox(&self, name: &str) -> Ref<Postbox> {
-        self.node.keyed(mail::POSTBOXES).get(name)
+    /// Reads the saved state first, because starting an actor for an unknown id would write to the store.
+    pub async fn existing_auction(&self, id: &str) -> Result<Ref<Auction>, Error> {
+        let auction = self.auction(id)?;
+        let lot = self.node.keyed::<Auction>(auction::KIND).saved::<Lot>().get(id).await?;
+        Ok(lot.map(|_| auction).ok_or(AuctionError::NotFound)?)
+    }
+
+    /// Returns an id that sorts before all older ones, so that a list begins with the newest auction.
+    pub fn new_id(&self) -> String {
+        format!("{}-{:08x}", countdown(self.node.unix_time()), rand::random::<u32>())
+    }
+
+    /// Refuses an id that would stay ahead of newer auctions in the list.
+    pub fn check_new_id(&self, id: &str) -> Result<(), Error> {
+        let first = countdown(self.node.unix_time() + CLOCK_SKEW_MAX);
+        if id < first.as_str() { Err(Error::EarlyId) } else { Ok(()) }
+    }
+
+    pub fn mail_log(&self, name: &str) -> Ref<MailLog> {
+        self.node.keyed(mail::MAIL_LOGS).get(name)
     }
 
     /// Lists auctions from this id on. It reads their saved states, and so starts no actor.
@@ -79,4 +98,8 @@ impl House {
         let count = self.writes.increment_with_ttl(client, 1, Duration::from_secs(60))?;
         if count <= WRITES_PER_MINUTE_MAX { Ok(()) } else { Err(Error::RateLimited) }
     }
+}
+
+fn countdown(unix_time: Duration) -> String {
+    format!("{:013}", 9_999_999_999_999 - unix_time.as_millis())
 }

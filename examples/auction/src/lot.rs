@@ -1,4 +1,4 @@
-//! The saved state of one auction, and the rules of bidding.
+//! The lot, which is the item on sale with its bids and the saved state of its auction, and the rules of bidding.
 
 use serde::{Deserialize, Serialize};
 
@@ -40,6 +40,10 @@ impl Lot {
     /// Returns the state after this bid. The deadline applies even if the reminder that closes the auction is late.
     pub fn with_bid(&self, bid: Bid, now_ms: u64) -> Result<Self, AuctionError> {
         let price = self.bids.first().map_or(0, |highest| highest.amount);
+        let has_dropped_bids = self.bid_count as usize > self.bids.len();
+        if has_dropped_bids && self.bids.last().is_some_and(|oldest| bid.amount < oldest.amount) {
+            return Err(AuctionError::BelowHistory(price));
+        }
         if self.is_closed || now_ms >= self.closes_at_ms {
             return Err(AuctionError::Closed);
         }

@@ -1,4 +1,4 @@
-//! The job that mails a winner, and the postboxes that take the place of a mail provider.
+//! The job that mails a winner, and the mail logs that take the place of a mail provider.
 
 use serde::{Deserialize, Serialize};
 use starlings::prelude::*;
@@ -9,8 +9,8 @@ use crate::error::Error;
 use crate::lot::Bid;
 
 pub const QUEUE: &str = "mail";
-pub const POSTBOXES: &str = "postboxes";
-/// A postbox drops its oldest mail beyond this number.
+pub const MAIL_LOGS: &str = "mail_logs";
+/// A mail log drops its oldest mail beyond this number.
 const MAILS_KEPT: usize = 500;
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -27,7 +27,7 @@ pub struct Mail {
     pub text: String,
 }
 
-/// A job runs at least once. All its attempts have the same id, by which the postbox recognizes a repeated mail.
+/// A job runs at least once. All its attempts have the same id, by which the mail log recognizes a repeated mail.
 #[remote(name = "auction.mail_winner")]
 pub async fn mail_winner(job: Job, win: Win, node: &Node) -> Result<(), String> {
     send(node, job.id(), win).await.map_err(|error| error.to_string())
@@ -40,14 +40,14 @@ async fn send(node: &Node, job: JobId, win: Win) -> Result<(), Error> {
         to: Accounts::open(node).await?.email(&bid.bidder).await?,
         text: format!("You have won {title} ({auction}) for €{}.", bid.amount),
     };
-    Ok(node.keyed::<Postbox>(POSTBOXES).get(&bid.bidder).deliver(mail).await??)
+    Ok(node.keyed::<MailLog>(MAIL_LOGS).get(&bid.bidder).deliver(mail).await??)
 }
 
-/// The mail of one account, newest first.
-pub struct Postbox(Vec<Mail>);
+/// The mail that was sent to one account, newest first.
+pub struct MailLog(Vec<Mail>);
 
-#[actor(name = "auction.postbox")]
-impl Postbox {
+#[actor(name = "auction.mail_log")]
+impl MailLog {
     async fn init(cx: &mut Cx<Self>) -> Result<Self, TableError> {
         Ok(Self(cx.saved().await?.unwrap_or_default()))
     }

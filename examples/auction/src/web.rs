@@ -36,6 +36,7 @@ pub fn routes(house: House, stopping: watch::Receiver<()>) -> Router {
         .route("/page.css", file("text/css", include_str!("../page/page.css")))
         .route("/accounts", post(sign_up))
         .route("/mails", get(mails))
+        .route("/new-id", get(async |house: State<House>| Json(house.new_id())))
         .route("/auctions", get(list))
         .route("/auctions/{id}", get(view).post(open))
         .route("/auctions/{id}/bids", get(bids).post(bid))
@@ -49,13 +50,13 @@ async fn sign_up(
     house: State<House>,
     client: ConnectInfo<SocketAddr>,
     Json(new): Json<NewAccount>,
-) -> Reply<String> {
+) -> Reply<()> {
     house.count_write(&format!("address {}", client.ip()))?;
-    Ok(Json(house.accounts.sign_up(new.name, new.email).await?))
+    Ok(Json(house.accounts.sign_up(new.name, new.email, &new.token).await?))
 }
 
 async fn mails(house: State<House>, User(name): User) -> Reply<Vec<Mail>> {
-    Ok(Json(house.postbox(&name).mails().await?))
+    Ok(Json(house.mail_log(&name).mails().await?))
 }
 
 async fn list(house: State<House>, listing: Query<Listing>) -> Reply<Vec<(String, Lot)>> {
@@ -63,7 +64,7 @@ async fn list(house: State<House>, listing: Query<Listing>) -> Reply<Vec<(String
 }
 
 async fn view(house: State<House>, id: Path<String>) -> Reply<View> {
-    Ok(Json(house.auction(&id)?.view().await??))
+    Ok(Json(house.existing_auction(&id).await?.view().await??))
 }
 
 async fn open(
@@ -73,6 +74,7 @@ async fn open(
     Json(new): Json<NewAuction>,
 ) -> Reply<View> {
     house.count_write(&format!("account {name}"))?;
+    house.check_new_id(&id)?;
     check_text("a title", &new.title, 80)?;
     if !(1..=SECONDS_MAX).contains(&new.seconds) {
         return Err(Error::BadDuration);
@@ -81,7 +83,7 @@ async fn open(
 }
 
 async fn bids(house: State<House>, id: Path<String>) -> Reply<Vec<Bid>> {
-    Ok(Json(house.auction(&id)?.bids().await??))
+    Ok(Json(house.existing_auction(&id).await?.bids().await??))
 }
 
 async fn bid(

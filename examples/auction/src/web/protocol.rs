@@ -8,10 +8,14 @@ use serde::Deserialize;
 use crate::error::{AuctionError, Error};
 use crate::house::House;
 
+/// Replaces the text of an internal error, which can name nodes and the database.
+const UNAVAILABLE: &str = "the service is unavailable, and the request may have taken effect";
+
 #[derive(Deserialize)]
 pub struct NewAccount {
     pub name: String,
     pub email: String,
+    pub token: String,
 }
 
 #[derive(Deserialize)]
@@ -46,19 +50,24 @@ impl FromRequestParts<House> for User {
 
 impl IntoResponse for Error {
     fn into_response(self) -> Response {
-        use AuctionError::{Closed, Exists, NotFound, Store, TooLow};
+        use AuctionError::{BelowHistory, Closed, Exists, NotFound, Store, TooLow};
         let status = match self {
-            Self::BadText(..) | Self::BadId | Self::BadDuration => StatusCode::BAD_REQUEST,
+            Self::BadText(..) | Self::BadName | Self::BadToken => StatusCode::BAD_REQUEST,
+            Self::BadId | Self::EarlyId | Self::BadDuration => StatusCode::BAD_REQUEST,
             Self::NotSignedUp => StatusCode::UNAUTHORIZED,
             Self::Auction(NotFound) => StatusCode::NOT_FOUND,
             Self::NameTaken | Self::Auction(Exists | Closed | TooLow(_)) => StatusCode::CONFLICT,
-            Self::RateLimited => StatusCode::TOO_MANY_REQUESTS,
-            Self::Full(_)
-            | Self::Auction(Store(_))
+            Self::Auction(BelowHistory(_)) => StatusCode::GONE,
+            Self::RateLimited | Self::TooManyFeeds => StatusCode::TOO_MANY_REQUESTS,
+            Self::Full(_) => StatusCode::SERVICE_UNAVAILABLE,
+            Self::Auction(Store(_))
             | Self::Call(_)
             | Self::Store(_)
             | Self::Cache(_)
-            | Self::Topic(_) => StatusCode::SERVICE_UNAVAILABLE,
+            | Self::Topic(_) => {
+                eprintln!("a request has failed: {self}");
+                return (StatusCode::SERVICE_UNAVAILABLE, UNAVAILABLE).into_response();
+            }
         };
         (status, self.to_string()).into_response()
     }

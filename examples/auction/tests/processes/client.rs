@@ -16,10 +16,11 @@ pub struct Client {
 
 impl Client {
     pub fn sign_up(address: &str, name: &str) -> Self {
-        let account = json!({"name": name, "email": "bidder@example.org"});
+        let token = format!("{:032x}", rand::random::<u128>());
+        let account = json!({"name": name, "email": "bidder@example.org", "token": token});
         let (status, body) = Self::default().post(address, "/accounts", account);
         assert_eq!(status, 200, "{body}");
-        Self { name: name.into(), token: serde_json::from_str(&body).unwrap() }
+        Self { name: name.into(), token }
     }
 
     /// Returns the status and the body. The status is 0 if there is no response.

@@ -13,7 +13,7 @@ pub const NODES: [&str; 3] = ["a", "b", "c"];
 
 pub struct Cluster {
     pub processes: [Option<Process>; 3],
-    postgres: Option<String>,
+    pub postgres: Option<String>,
     port: u16,
     folder: TempDir,
 }
@@ -31,7 +31,7 @@ impl Cluster {
         let mut command = Command::new(env!("CARGO_BIN_EXE_auction"));
         command.current_dir(&self.folder).args(["--port", &self.port.to_string()]);
         command.args(self.postgres.iter().flat_map(|url| ["--postgres", url]));
-        command.stdout(Stdio::null()).stderr(log.unwrap());
+        command.env_remove("AUCTION_POSTGRES").stdout(Stdio::null()).stderr(log.unwrap());
         command
     }
 

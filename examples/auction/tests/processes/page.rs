@@ -56,6 +56,20 @@ fn two_tabs_see_each_other_and_their_bids_while_the_node_of_the_auction_is_kille
     tabs[0].select().click("Auction house");
     tabs[0].enter("title", MARKUP);
     browser.act(("css selector", "input[name=seconds]"), "clear", &json!({}));
-    tabs[0].enter("seconds", "1\n");
+    tabs[0].enter("seconds", "1");
+    // The form is submitted twice, and the answer to the first write is lost.
+    browser.run(
+        "const [send, form] = [fetch, document.getElementById('open')];
+        window.fetch = async (path, options) => {
+            const response = await send(path, options);
+            if (options.method === 'GET') return response;
+            window.fetch = send;
+            throw new TypeError('lost');
+        };
+        form.requestSubmit();
+        form.requestSubmit();",
+    );
     browser.shows("#auction", &[MARKUP, "Closed without a bid"]);
+    let lots: Vec<Value> = seller.get(&cluster.address((host + 1) % 3), "/auctions");
+    assert_eq!(lots.len(), 2);
 }

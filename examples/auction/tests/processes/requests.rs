@@ -14,9 +14,10 @@ fn bad_requests_are_refused_and_change_nothing() {
     cluster.start();
     let (a, b) = (&cluster.address(0), &cluster.address(1));
     let (ada, stranger) = (Client::sign_up(a, "ada"), Client::default());
-    let sign_up = |name: &str| stranger.post(b, "/accounts", json!({"name": name, "email": "x"})).0;
+    let account = |name: &str| json!({"name": name, "email": "x", "token": "1".repeat(32)});
+    let sign_up = |name: &str| stranger.post(b, "/accounts", account(name)).0;
     assert_eq!(sign_up("ada"), 409);
-    for name in ["", " ada", "a\nb", &"a".repeat(41)] {
+    for name in ["", " ada", "a\nb", "ada\u{200b}", "\u{3164}", &"a".repeat(41)] {
         assert_eq!(sign_up(name), 400, "{name:?}");
     }
     assert_eq!(sign_up(&"a".repeat(5_000)), 413);
@@ -24,6 +25,7 @@ fn bad_requests_are_refused_and_change_nothing() {
     assert_eq!(ada.open(b, "vase", "a vase", 600), 200);
     assert_eq!(ada.open(b, "vase", "another vase", 600), 409);
     assert_eq!(ada.open(b, "a%2Fb", "a jug", 600), 400);
+    assert_eq!(ada.open(b, "-0", "a jug", 600), 400);
     assert_eq!(ada.open(b, "jug", "", 600), 400);
     assert_eq!(ada.open(b, "jug", "a jug", 0), 400);
     assert_eq!(ada.open(b, "jug", "a jug", u64::MAX), 400);

@@ -22,11 +22,11 @@ fn the_highest_bidder_wins_and_the_auction_is_removed_a_week_later() {
         vase.bid(bid("ada", 10)).await??;
         assert_eq!(vase.bids().await??, [bid("bob", 11), bid("ada", 10)]);
 
-        until(MINUTE, async || !c.postbox("bob").mails().await.unwrap().is_empty()).await?;
-        let mail = c.postbox("bob").mails().await?.remove(0);
+        until(MINUTE, async || !c.mail_log("bob").mails().await.unwrap().is_empty()).await?;
+        let mail = c.mail_log("bob").mails().await?.remove(0);
         assert_eq!(mail.to, "bob@example.org");
         assert_eq!(mail.text, "You have won a vase (vase) for €11.");
-        assert!(c.postbox("ada").mails().await?.is_empty());
+        assert!(c.mail_log("ada").mails().await?.is_empty());
         assert!(c.list("").await?[0].1.is_closed);
 
         for house in [&a, &b, &c] {
@@ -61,5 +61,23 @@ fn the_rate_limit_applies_to_all_nodes_for_a_minute() {
         b.count_write("bob")?;
         sleep(MINUTE * 2 / 3).await;
         Ok(b.count_write("ada")?)
+    });
+}
+
+#[test]
+fn the_newest_auction_is_listed_first_and_no_id_can_stay_ahead_of_it() {
+    World::seeds(1).allow_nondeterminism().run(async |world| {
+        let [a, b, _] = start_with_vase(&world, MINUTE).await?;
+        for _ in 0..3 {
+            let id = a.new_id();
+            b.check_new_id(&id)?;
+            b.auction(&id)?.open("a jug".into(), MINUTE).await??;
+            assert_eq!(b.list("").await?[0].0, id);
+            sleep(MINUTE / 60).await;
+        }
+        assert!(matches!(b.check_new_id("-0"), Err(Error::EarlyId)));
+        let unknown = b.existing_auction("jug").await;
+        assert!(matches!(unknown, Err(Error::Auction(AuctionError::NotFound))));
+        Ok(())
     });
 }

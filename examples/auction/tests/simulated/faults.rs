@@ -33,13 +33,13 @@ fn a_repeated_job_and_a_repeated_reminder_send_no_second_mail() {
         for house in [&a, &b, &c] {
             world.slow_disk(&house.node, Duration::from_millis(100)..=Duration::from_millis(200));
         }
-        while a.postbox("ada").mails().await?.is_empty() {
+        while a.mail_log("ada").mails().await?.is_empty() {
             sleep(Duration::from_millis(10)).await;
         }
         let [a, ..] = power_cycle(&world).await?;
         a.auction("vase")?.close().await??;
         sleep(MINUTE).await;
-        assert_eq!(a.postbox("ada").mails().await?.len(), 1);
+        assert_eq!(a.mail_log("ada").mails().await?.len(), 1);
         Ok(())
     });
 }

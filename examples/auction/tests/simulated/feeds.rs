@@ -1,8 +1,7 @@
 //! What watchers receive.
 
-use auction::error::Error;
-use auction::feed::{Feed, Update};
-use auction::house::FEEDS_MAX;
+use auction::error::{AuctionError, Error};
+use auction::feed::{FEEDS_MAX, FEEDS_PER_ACCOUNT_MAX, Feed, Update};
 use auction::lot::{BIDS_KEPT, View};
 use starlings_testing::World;
 
@@ -34,6 +33,7 @@ fn a_feed_that_is_not_read_delays_no_other_and_later_skips_to_the_latest_bid() {
         assert_eq!(next_view(&mut unread).await.lot.bid_count, BIDS);
         assert_eq!(next_view(&mut unread).await.lot.bid_count, BIDS);
         assert_eq!(vase.bids().await??.len(), BIDS_KEPT);
+        assert!(matches!(vase.bid(bid("ada", 1)).await?, Err(AuctionError::BelowHistory(BIDS))));
         Ok(())
     });
 }
@@ -43,9 +43,11 @@ fn a_full_node_refuses_a_watcher_until_another_leaves() {
     World::seeds(1).run(async |world| {
         let [a, ..] = start_with_vase(&world, 10 * MINUTE).await?;
         let mut feeds = Vec::new();
-        for _ in 0..FEEDS_MAX {
-            feeds.push(Feed::open(&a, "vase", "ada").await?);
+        for index in 0..FEEDS_MAX {
+            let name = (index / FEEDS_PER_ACCOUNT_MAX).to_string();
+            feeds.push(Feed::open(&a, "vase", &name).await?);
         }
+        assert!(matches!(Feed::open(&a, "vase", "0").await, Err(Error::TooManyFeeds)));
         assert!(matches!(Feed::open(&a, "vase", "bob").await, Err(Error::Full(_))));
         feeds.pop();
         Feed::open(&a, "vase", "bob").await?;

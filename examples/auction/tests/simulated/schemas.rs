@@ -3,7 +3,8 @@
 use auction::accounts::{ACCOUNTS, Account, TOKENS};
 use auction::auction::{Auction, KIND};
 use auction::lot::{Lot, View};
-use auction::mail::{Mail, POSTBOXES, Postbox, QUEUE, Win};
+use auction::mail::{MAIL_LOGS, Mail, MailLog, QUEUE, Win};
+use auction::pairing::{PAIRING, Pairing};
 use starlings::prelude::*;
 use starlings_testing::Schemas;
 
@@ -12,11 +13,14 @@ use starlings_testing::Schemas;
 fn upgrades_are_safe() {
     Schemas::of(&Node::builder("a@localhost").named_values())
         .actor::<Auction>()
-        .actor::<Postbox>()
+        .actor::<MailLog>()
+        .actor::<Pairing>()
+        .table::<String, u64>(PAIRING)
+        .saved::<u64>(PAIRING)
         .table::<String, Account>(ACCOUNTS)
         .table::<Vec<u8>, String>(TOKENS)
         .saved::<Lot>(KIND)
-        .saved::<Vec<Mail>>(POSTBOXES)
+        .saved::<Vec<Mail>>(MAIL_LOGS)
         .stored::<Win>(QUEUE)
         .stored::<View>("topic of an auction")
         .check("schemas.lock");

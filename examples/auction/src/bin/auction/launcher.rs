@@ -5,18 +5,19 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use futures_util::future::join_all;
+use tokio::io::{AsyncBufReadExt as _, BufReader};
 use tokio::process::Command;
 use tokio::sync::{oneshot, watch};
 
-use crate::options::NODES;
+use crate::options::{NODES, Options, POSTGRES_VARIABLE};
 
 const RESTART_DELAY: Duration = Duration::from_secs(5);
 
-/// Runs all nodes until `stop` completes or one of them reports an error, and then waits for them to shut down.
-pub async fn run(stop: impl Future<Output = ()>) -> Result<()> {
+/// Runs all nodes until `stop` completes or the first start of one fails, and then waits for them to shut down.
+pub async fn run(options: &Options, stop: impl Future<Output = ()>) -> Result<()> {
     let stopping = watch::Sender::new(false);
     let nodes = join_all(NODES.map(async |name| {
-        let outcome = keep_running(name, stopping.subscribe()).await;
+        let outcome = keep_running(options, name, stopping.subscribe()).await;
         stopping.send_replace(true);
         outcome
     }));
@@ -31,14 +32,31 @@ pub async fn run(stop: impl Future<Output = ()>) -> Result<()> {
     outcomes.into_iter().collect()
 }
 
-async fn keep_running(name: &str, mut stopping: watch::Receiver<bool>) -> Result<()> {
+async fn keep_running(
+    options: &Options,
+    name: &str,
+    mut stopping: watch::Receiver<bool>,
+) -> Result<()> {
     let mut command = Command::new(std::env::current_exe()?);
-    command.args(std::env::args_os().skip(1)).args(["--child", "--node", name]);
+    command.args(["--child", "--node", name, "--data"]).arg(&options.data);
+    command.args(["--host", &options.host.to_string(), "--port", &options.port.to_string()]);
+    command.envs(options.postgres.iter().map(|url| (POSTGRES_VARIABLE, url)));
+    command.stdin(Stdio::piped()).stdout(Stdio::piped());
+    let mut has_served = false;
     loop {
-        let mut child = command.stdin(Stdio::piped()).spawn().context("cannot start a node")?;
+        let mut child = command.spawn().context("cannot start a node")?;
         let input = child.stdin.take();
+        let mut output = BufReader::new(child.stdout.take().expect("it is piped")).lines();
+        let running = async {
+            // A node prints its addresses when it begins to serve.
+            while let Some(line) = output.next_line().await? {
+                println!("{line}");
+                has_served = true;
+            }
+            child.wait().await
+        };
         let status = tokio::select! {
-            status = child.wait() => status?,
+            status = running => status?,
             _ = stopping.changed() => {
                 drop(input);
                 child.wait().await?;
@@ -46,7 +64,7 @@ async fn keep_running(name: &str, mut stopping: watch::Receiver<bool>) -> Result
             }
         };
         // A process that was killed by a signal has no code.
-        ensure!(status.code().is_none_or(|code| code == 0), "node {name} has failed");
+        ensure!(has_served || status.code().unwrap_or(0) == 0, "node {name} has failed to start");
         tokio::select! {
             () = tokio::time::sleep(RESTART_DELAY) => println!("restarting node {name}"),
             _ = stopping.changed() => return Ok(()),

@@ -17,7 +17,7 @@ async fn main() -> anyhow::Result<()> {
     let stop = stop_signal()?;
     match options.node {
         Some(index) => node::run(&options, index, stop).await,
-        None => launcher::run(stop).await,
+        None => launcher::run(&options, stop).await,
     }
 }
 

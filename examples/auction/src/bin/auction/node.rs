@@ -89,8 +89,8 @@ async fn serve(
     let is_open = |node: Node| move || node.whereis("house").is_some();
     let observer = Observer::new(format!("127.0.0.1:{}", port + 3));
     let observer = observer.ready("house", is_open(node.clone())).start(node).await?;
-    let gave_up = node.monitor(&House::start(node).await?);
-    let routes = web::routes(House::open(node).await?, stopping.clone());
+    let gave_up = node.monitor(&House::start_actors(node).await?);
+    let routes = web::routes(House::new(node).await?, stopping.clone());
 
     let address = SocketAddr::new(options.host, port);
     let listener = TcpListener::bind(address).await;

@@ -6,6 +6,8 @@ use std::path::PathBuf;
 use clap::{Arg, ArgAction, Command, value_parser};
 
 pub const NODES: [&str; 3] = ["a", "b", "c"];
+/// Holds the URL of Postgres, because every user of a machine can read a command line.
+pub const POSTGRES_VARIABLE: &str = "AUCTION_POSTGRES";
 
 pub struct Options {
     /// An index into `NODES`.
@@ -23,7 +25,7 @@ impl Options {
         let mut given = Command::new("auction")
             .about("A live auction house on three Starlings nodes")
             .args([
-                option("postgres", "URL", "Keep auctions, reminders, jobs and mail in Postgres"),
+                option("postgres", "URL", "Use Postgres; for a password, set AUCTION_POSTGRES"),
                 option("data", "FOLDER", "Where the cookie and the tables are stored")
                     .value_parser(value_parser!(PathBuf))
                     .default_value("auction-data"),
@@ -33,7 +35,8 @@ impl Options {
                 option("port", "PORT", "The first of nine ports: pages, observers and nodes")
                     .value_parser(value_parser!(u16).range(1..=65527))
                     .default_value("3000"),
-                option("node", "NAME", "Run only this node").value_parser(NODES),
+                option("node", "NAME", "Run only this node; it needs a second for a quorum")
+                    .value_parser(NODES),
                 Arg::new("child").long("child").action(ArgAction::SetTrue).hide(true),
             ])
             .get_matches();
@@ -44,7 +47,7 @@ impl Options {
             host: given.remove_one("host").expect("it has a default"),
             port: given.remove_one("port").expect("it has a default"),
             data: given.remove_one("data").expect("it has a default"),
-            postgres: given.remove_one("postgres"),
+            postgres: given.remove_one("postgres").or(std::env::var(POSTGRES_VARIABLE).ok()),
         }
     }
 }

@@ -1,0 +1,46 @@
+//! Checks that the accounts and the saved states belong together, since Postgres can hold only the latter.
+//!
+//! Otherwise, a new account could read the mail of an old one with the same name. Both stores hold the same id.
+
+use starlings::prelude::*;
+
+use crate::accounts::Accounts;
+
+/// The name of the table, of the keyed actor type, and of the only key of each.
+pub const PAIRING: &str = "pairing";
+
+/// Writes the id, because only an actor can save a state.
+pub struct Pairing(Option<u64>);
+
+#[actor(name = "auction.pairing")]
+impl Pairing {
+    async fn init(cx: &mut Cx<Self>) -> Result<Self, TableError> {
+        Ok(Self(cx.saved().await?))
+    }
+
+    #[call]
+    fn save_if_absent(&mut self, id: u64, cx: &mut Cx<Self>) -> Result<(), TableError> {
+        cx.persist(&*self.0.get_or_insert(id))
+    }
+}
+
+pub async fn check(node: &Node) -> anyhow::Result<()> {
+    let table: Table<String, u64> = node.open_table(PAIRING).await?;
+    let (tables, new_id) = (node.tables(), node.unix_time().as_nanos() as u64);
+    let choosing = tables.transaction(|tx| {
+        let id = tx.get(&table, PAIRING)?.unwrap_or(new_id);
+        tx.put(&table, PAIRING, &id).map(|()| id)
+    });
+    let id = choosing.await?;
+    let child = Keyed::<Pairing>::by(|_key| ()).shards(1).into_child(PAIRING);
+    Supervisor::one_for_one().child(child).start(node).await?;
+    let kind = node.keyed::<Pairing>(PAIRING);
+    if Accounts::open(node).await?.count()? == 0 {
+        kind.get(PAIRING).save_if_absent(id).await??;
+    }
+    anyhow::ensure!(
+        kind.saved::<u64>().get(PAIRING).await? == Some(id),
+        "the data folder and the database must have been first used together: restore the earlier settings, or use a new folder and an empty database"
+    );
+    Ok(())
+}
