@@ -18,7 +18,11 @@ function element(tag, ...children) {
 
 function fill(id, rows) {
   const item = (cells) => element("li", ...cells.map((cell) => element("span", cell)));
-  $(id).replaceChildren(...rows.map(item));
+  const items = rows.map(item);
+  const shown = $(id).children;
+  // Replacing a link between the press and the release of the mouse button would lose the click.
+  if (items.length === shown.length && items.every((it, index) => it.isEqualNode(shown[index]))) return;
+  $(id).replaceChildren(...items);
 }
 
 async function request(path, { body, signal }) {
