@@ -31,8 +31,6 @@ pub(super) struct Log {
     saving_index: u64,
     /// Whether the term or the vote has changed since the last save began.
     has_unsaved_vote: bool,
-    /// Whether the snapshot has covered entries that the file lacks, since the last save began.
-    has_skipped_entries: bool,
     /// No later entry begins a term or changes the members.
     last_control_index: u64,
 }
@@ -69,7 +67,6 @@ impl Log {
             stable_index,
             saving_index: stable_index,
             has_unsaved_vote: false,
-            has_skipped_entries: false,
             last_control_index: 0,
         };
         for entry in entries {
@@ -171,10 +168,6 @@ impl Log {
         self.has_unsaved_vote
     }
 
-    pub(super) const fn has_skipped_entries(&self) -> bool {
-        self.has_skipped_entries
-    }
-
     pub(super) fn is_saved(&self) -> bool {
         !self.has_unsaved_vote && self.stable_index == self.last().index
     }
@@ -183,7 +176,6 @@ impl Log {
     pub(super) fn begin_save(&mut self) {
         self.saving_index = self.last().index;
         self.has_unsaved_vote = false;
-        self.has_skipped_entries = false;
     }
 
     pub(super) const fn finish_save(&mut self) {
@@ -295,7 +287,6 @@ impl Log {
         }
         self.compacted_weight =
             self.entries.drain(..covered).next_back().map_or(self.compacted_weight, |it| it.1);
-        self.has_skipped_entries |= !is_kept || last.index > self.saving_index;
         for index in [&mut self.stable_index, &mut self.saving_index] {
             *index = if is_kept { last.index.max(*index) } else { last.index };
         }

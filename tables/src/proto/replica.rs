@@ -257,9 +257,10 @@ impl Replica {
             || self.freed_since_snapshot > sizes.snapshot_after_bytes
     }
 
-    /// Whether the entries of the next save follow from those in the file, so that its snapshot only shortens the log.
+    /// Whether the next snapshot only shortens the log in the file. It does unless it came from elsewhere, because a member
+    /// applies only entries that it has saved.
     pub(super) const fn may_defer_snapshot(&self) -> bool {
-        self.bytes_since_snapshot.is_some() && !self.log.has_skipped_entries()
+        self.bytes_since_snapshot.is_some()
     }
 
     /// A save begins. Returns the snapshot for it, if one is due.

@@ -274,28 +274,21 @@ fn a_reform_does_not_wait_for_survivors_that_cannot_acknowledge_it() {
     assert_eq!(voter.state.reform_by_agreement(2 * LEADERLESS_MAX, &mut voter.outbox), Ok(true));
 }
 
-/// Goal: a file never has a gap in its log while it waits for a snapshot.
-/// Method: a follower applies committed entries while its disk is busy. If they are many, it drops some from memory unsaved.
+/// Goal: a file has no gap in its log while it waits for a deferred snapshot.
+/// Method: while its disk is busy, a follower receives more committed entries than it would keep in memory once applied.
 #[test]
-fn a_snapshot_is_deferred_only_if_the_file_gets_the_entries_that_it_covers() {
-    for (mebibytes, may_defer) in [(3, true), (20, false)] {
-        let mut voter = Restarted::new();
-        voter.sent_after_saves(B);
-        for index in LAST.index..LAST.index + mebibytes {
-            let entries = vec![Entry::Ops(vec![vec![0xff; 1 << 20].into()])];
-            let before = Position { term: 1, index };
-            let append = Append {
-                term: 1,
-                commit: index + 1,
-                saved: index + 1,
-                echo: None,
-                before,
-                entries,
-            };
-            voter.tell(B, Body::Append(append));
-        }
-        voter.state.saved(voter.now, &mut voter.outbox);
-        assert!(voter.last_save().snapshot.is_some());
-        assert_eq!(voter.state.may_defer_snapshot(), may_defer, "{mebibytes} MiB");
+fn the_file_gets_all_entries_that_a_deferred_snapshot_covers() {
+    let mut voter = Restarted::new();
+    voter.sent_after_saves(B);
+    for index in LAST.index..LAST.index + 20 {
+        let entries = vec![Entry::Ops(vec![vec![0xff; 1 << 20].into()])];
+        let before = Position { term: 1, index };
+        let append =
+            Append { term: 1, commit: index + 1, saved: index + 1, echo: None, before, entries };
+        voter.tell(B, Body::Append(append));
     }
+    voter.state.saved(voter.now, &mut voter.outbox);
+    let save = voter.last_save();
+    assert!(save.snapshot.is_some() && voter.state.may_defer_snapshot());
+    assert_eq!((save.kept, save.entries.len()), (LAST.index + 1, 19));
 }
