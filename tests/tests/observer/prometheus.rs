@@ -137,7 +137,7 @@ fn query_in_a_server(target: SocketAddr, dashboard: &str) {
         || query("rate(starlings_lag_seconds_count[1m])"),
         |answer| !answer["data"]["result"][0].is_null(),
     );
-    assert_eq!(get(&address, "/api/v1/rules").1.matches("\"type\":\"alerting\"").count(), 17);
+    assert_eq!(get(&address, "/api/v1/rules").1.matches("\"type\":\"alerting\"").count(), 18);
     for panel in serde_json::from_str::<Value>(dashboard).unwrap()["panels"].as_array().unwrap() {
         for target in panel["targets"].as_array().unwrap() {
             let expr =
