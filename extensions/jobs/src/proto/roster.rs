@@ -189,7 +189,7 @@ impl Roster {
             // The slots of a pool's worker vary. A queue's worker has attached with its own, and reports more to prefetch.
             (Some(slots), Some(worker)) if self.is_unfenced => worker.slots = slots as usize,
             (Some(slots), Some(worker)) => {
-                worker.prefetch = (slots as usize).saturating_sub(worker.slots)
+                worker.prefetch = (slots as usize).saturating_sub(worker.slots);
             }
             (Some(_) | None, _) => {}
         }
