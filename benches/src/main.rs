@@ -25,7 +25,7 @@ use workload::{WORKLOADS, Workload};
 
 const USAGE: &str = "usage: starlings-benches [--only NAME,..] [--subjects NAME,..] [--before PROGRAM] [--rounds COUNT] [--json] [--quick]
        starlings-benches large-tables [--rows COUNT]
-       starlings-benches jobs [PART_OF_A_SUBJECT]
+       starlings-benches jobs [PART_OF_A_SUBJECT|..]
        starlings-benches databases";
 
 /// Precedes the names of all workloads in an error. `--before` finds the workloads of other builds by this text.
