@@ -257,8 +257,8 @@ impl Replica {
             || self.freed_since_snapshot > sizes.snapshot_after_bytes
     }
 
-    /// Whether the next snapshot only shortens the log in the file. It does unless it came from elsewhere, because a member
-    /// applies only entries that it has saved.
+    /// Whether the next snapshot only shortens the log in the file. That holds unless the snapshot comes from the leader or
+    /// from a reform, because a member otherwise applies only entries that it has saved.
     pub(super) const fn may_defer_snapshot(&self) -> bool {
         self.bytes_since_snapshot.is_some()
     }

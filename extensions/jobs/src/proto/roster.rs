@@ -305,8 +305,8 @@ impl Roster {
 
     /// Gives an attempt to a worker. If the worker takes no more jobs, the attempt ends at once.
     ///
-    /// So it does if the worker still has an attempt with this id. That belongs to a job which was added again after it had
-    /// succeeded, and its outcome must not be taken for the new job's.
+    /// It also ends at once if the worker still has an attempt with the same id, which happens when a job is added again after
+    /// it has succeeded. The outcome of the old attempt could otherwise be mistaken for that of the new one.
     pub(crate) fn assign(&mut self, now: Duration, id: &WorkerId, assignment: Assignment) {
         let attempt = assignment.attempt;
         self.add_attempt(now, id, attempt, assignment.timeout_ms);

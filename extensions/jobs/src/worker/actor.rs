@@ -291,7 +291,7 @@ impl WorkerActor {
         }
     }
 
-    /// The dispatcher takes what a report has beyond the slots of the attach for the number of jobs to prefetch.
+    /// The number of slots to report. The dispatcher subtracts those that the worker attached with, and prefetches the rest.
     fn slots_with_prefetch(&self) -> u32 {
         match self.slots() {
             0 => 0,

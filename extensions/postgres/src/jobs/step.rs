@@ -82,7 +82,7 @@ struct Share<'a> {
 }
 
 struct Commit<'a> {
-    /// The head that must be stored.
+    /// The commit fails unless the queue still has this head.
     before: &'a Head,
     /// The new head for no claim, for one claim, and so on, as far as they differ.
     heads: Vec<Head>,
