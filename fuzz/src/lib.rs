@@ -43,6 +43,8 @@ pub const TARGETS: &[Target] = &[
     Target { name: "names", run: targets::services::names, seeds: seeds::names },
     Target { name: "keyed", run: targets::services::keyed, seeds: seeds::keyed },
     Target { name: "cache", run: targets::services::cache, seeds: seeds::cache },
+    Target { name: "topics", run: targets::services::topics, seeds: seeds::topics },
+    Target { name: "presence", run: targets::services::presence, seeds: seeds::presence },
     Target { name: "tables_leader", run: targets::tables::leader, seeds: seeds::tables::leader },
     Target {
         name: "tables_follower",

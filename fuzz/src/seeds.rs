@@ -25,7 +25,7 @@ pub mod tables;
 
 pub use mesh::{inspector, mesh};
 pub use pipes::{certificates, proxy, upgrade, websocket};
-pub use services::{batches, cache, directory, feeds, groups, keyed, names};
+pub use services::{batches, cache, directory, feeds, groups, keyed, names, presence, topics};
 
 fn encoded(message: &impl serde::Serialize) -> Vec<u8> {
     let mut bytes = Vec::new();

@@ -20,6 +20,7 @@
 //! | `batch` | a batch of messages between services | it round-trips |
 //! | `feed` | a script of changes to two nodes' facts, and of message faults | the replicas converge, and both nodes stop sending |
 //! | `directory`, `groups`, `names`, `keyed` | batches from two peers that connect and disconnect, to the service's state machine | it sends only to its peers, never spins on a deadline, and keeps nothing of a departed node |
+//! | `topics`, `presence` | the same, to the state machines of `starlings-pubsub` | it sends only to its peers, never spins on a deadline, and has nothing left to do once they are gone |
 //! | `cache` | messages to a cache's state machine | the node reads its own write |
 //! | `tables_leader`, `tables_follower` | messages of two voters to a third | it sends only to its peers, never spins on a deadline, and a write has one outcome |
 

@@ -29,10 +29,6 @@ use crate::server::{self, Address, Poked};
 use crate::services::Services;
 use phase::{AtomicPhase, Phase};
 
-/// The minimum time between two runs of the server, so that changes in quick succession are sent together. A single
-/// change is sent at once.
-const BURST: Duration = Duration::from_millis(1);
-
 /// The maximum number of distinct refusals that a service remembers in order to log each only once. Further ones are not
 /// logged.
 const REPORTED_MAX: usize = 1024;
@@ -54,6 +50,10 @@ pub trait Effects<M: Machine>: Send + Sync + fmt::Debug + Sized + 'static {
     /// Whether a service on the service thread limits its own bytes in flight, to well below 64 MiB for each node. A full
     /// connection then queues its batches instead of refusing them.
     const HAS_FLOW_CONTROL: bool = false;
+
+    /// The minimum time between two runs of the server, so that changes in quick succession are sent together. A single
+    /// change is sent at once.
+    const RUN_INTERVAL_MIN: Duration = Duration::from_millis(1);
 
     /// Performs an event. The machine is locked, so this must not block.
     fn on_event(&self, node: &Node, machine: &mut M, event: M::Event);
@@ -410,6 +410,26 @@ impl<M: Machine, S: Effects<M>> Driver<M, S> {
         self.apply(|machine, now, outbox| self.check_open().map(|()| act(machine, now, outbox)))
     }
 
+    /// Like [`Driver::command`], but wakes the server only if the command has brought the machine's deadline forward. Use
+    /// it for frequent commands that often leave nothing to do.
+    ///
+    /// # Errors
+    /// [`Closed`]; the machine has not seen the command.
+    pub fn frequent_command<T>(&self, act: impl FnOnce(&mut M) -> T) -> Result<T, Closed> {
+        let deadline = |machine: &M| machine.deadline().unwrap_or(Duration::MAX);
+        let (result, is_due_earlier) = self.change(|machine, _| {
+            self.check_open()?;
+            let before = deadline(machine);
+            let result = act(machine);
+            self.effects.on_handled(&self.node, machine);
+            Ok((result, deadline(machine) < before))
+        })?;
+        if is_due_earlier {
+            self.poke();
+        }
+        Ok(result)
+    }
+
     /// Waits until the other nodes that run this service have sent their data, or have been silent for a few seconds.
     pub async fn met(&self) {
         let services = Services::of(&self.node);
@@ -507,7 +527,7 @@ impl<M: Machine, S: Effects<M>> Driver<M, S> {
         if self.is_poked.load(Ordering::Acquire) || self.is_poked.swap(true, Ordering::AcqRel) {
             return;
         }
-        let next = Duration::from_micros(self.ran_at.load(Ordering::Acquire)) + BURST;
+        let next = Duration::from_micros(self.ran_at.load(Ordering::Acquire)) + S::RUN_INTERVAL_MIN;
         if next <= self.started.elapsed() {
             return poke(&self.node, &self.name);
         }

@@ -18,7 +18,7 @@ use tokio::sync::Notify;
 use crate::proto::gap::Gap;
 use crate::proto::name::Name;
 use crate::proto::presence::Diff;
-use crate::proto::ring::{Item, Ring};
+use crate::proto::ring::{Item, Ring, Spent};
 use crate::proto::wire::Encoded;
 
 /// The maximum size of all rings of a node: that of 32 full ones.
@@ -135,22 +135,37 @@ impl Hub {
 
     /// Appends an item to a ring. Without readers, only drops the item.
     pub(crate) fn push(&self, key: &RingKey, item: Item<Value>, bytes: usize) {
+        self.defer_drop(self.push_and_evict(key, item, bytes));
+    }
+
+    /// Like [`Hub::push`], but returns the values that have made room. The caller must drop them outside of all locks.
+    #[must_use]
+    pub(crate) fn push_and_evict(
+        &self,
+        key: &RingKey,
+        item: Item<Value>,
+        bytes: usize,
+    ) -> Spent<Value> {
+        let mut spent = Spent::new();
         let rings = self.rings.lock();
         if let Some(channel) = rings.by_key.get(key) {
-            self.push_to(channel, item, bytes);
-            self.enforce_limit(&rings);
+            self.push_to(channel, item, bytes, &mut spent);
+            self.enforce_limit(&rings, &mut spent);
         }
+        spent
     }
 
     /// Reports a gap to the subscribers of all topics. Returns whether there are any.
     pub(crate) fn push_to_all_topics(&self, gap: &Gap) -> bool {
+        let mut spent = Spent::new();
         let rings = self.rings.lock();
         let mut has_subscribers = false;
         for (_, channel) in rings.by_key.iter().filter(|(key, _)| key.kind == Kind::Events) {
-            self.push_to(channel, Err(gap.clone()), 0);
+            self.push_to(channel, Err(gap.clone()), 0, &mut spent);
             has_subscribers = true;
         }
-        self.enforce_limit(&rings);
+        self.enforce_limit(&rings, &mut spent);
+        self.defer_drop(spent);
         has_subscribers
     }
 
@@ -170,11 +185,15 @@ impl Hub {
         rings.by_key.iter().filter(|(key, _)| key.kind == kind).map(usage).collect()
     }
 
-    fn push_to(&self, shared: &Arc<Mutex<Channel>>, item: Item<Value>, bytes: usize) {
+    fn push_to(
+        &self,
+        shared: &Arc<Mutex<Channel>>,
+        item: Item<Value>,
+        bytes: usize,
+        spent: &mut Spent<Value>,
+    ) {
         let mut channel = shared.lock();
-        let mut spent = Vec::new();
-        self.change(&mut channel, |ring| ring.push(item, bytes, &mut spent));
-        self.defer_drop(spent);
+        self.change(&mut channel, |ring| ring.push(item, bytes, spent));
         self.schedule(shared, &mut channel);
     }
 
@@ -190,25 +209,23 @@ impl Hub {
     }
 
     /// Halves the largest rings if all of them together are too large.
-    fn enforce_limit(&self, rings: &Rings) {
+    fn enforce_limit(&self, rings: &Rings, spent: &mut Spent<Value>) {
         if self.bytes.load(Ordering::Relaxed) <= RINGS_BYTES_MAX {
             return;
         }
         let mut largest: Vec<_> = rings.by_key.values().collect();
         largest.sort_by_cached_key(|channel| std::cmp::Reverse(channel.lock().ring.bytes()));
-        let mut spent = Vec::new();
         for channel in largest {
             if self.bytes.load(Ordering::Relaxed) <= RINGS_BYTES_TRIMMED {
                 break;
             }
-            self.change(&mut channel.lock(), |ring| ring.trim(ring.bytes() / 2, &mut spent));
+            self.change(&mut channel.lock(), |ring| ring.trim(ring.bytes() / 2, spent));
         }
-        self.defer_drop(spent);
     }
 
-    fn defer_drop(&self, mut spent: Vec<Value>) {
+    fn defer_drop(&self, spent: Spent<Value>) {
         if !spent.is_empty() {
-            self.work.lock().spent.append(&mut spent);
+            self.work.lock().spent.extend(spent);
             self.has_work.notify_one();
         }
     }

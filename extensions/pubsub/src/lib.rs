@@ -27,6 +27,9 @@
 //! | `starting`, `reports` | starting a service on first use; the reports `topics` and `presence` |
 
 mod error;
+#[cfg(starlings_fuzz)]
+#[doc(hidden)]
+pub mod fuzzing;
 mod hub;
 #[cfg(doctest)]
 mod manual;

@@ -6,6 +6,7 @@ pub(crate) mod subscription;
 use std::fmt;
 use std::marker::PhantomData;
 use std::sync::{Arc, Once, OnceLock};
+use std::time::Duration;
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -67,15 +68,13 @@ impl<T: Serialize + DeserializeOwned + Send + Sync + 'static> Topic<T> {
     pub fn publish(&self, event: T) -> Result<(), TopicError> {
         let encoded = encode(&event, EVENT_BYTES_MAX)?;
         let event = Arc::new(event);
-        let hub = self.hub();
-        let published = self.driver.command(|state, _, _| {
+        let published = self.driver.frequent_command(|state| {
             // A clone, so that the event is not dropped under the lock if there are no local subscribers.
             let value = Value::Local(Arc::clone(&event) as _);
-            hub.push(&self.key(), Ok(value), encoded.bytes.len());
-            state.publish(&self.source(), &encoded)
+            let evicted = self.hub().push_and_evict(&self.key(), Ok(value), encoded.bytes.len());
+            (state.publish(&self.source(), &encoded), evicted)
         });
-        hub.drop_spent();
-        let losses = published.map_err(|_| TopicError::Closed)?;
+        let (losses, _evicted) = published.map_err(|_| TopicError::Closed)?;
         let description = "the events did not fit into the queue for another node";
         for (source, count) in losses {
             report_loss(self.driver.node(), &source, "TopicOverloaded", description, count, "");
@@ -159,6 +158,9 @@ pub(crate) fn encode(value: &impl Serialize, bytes_max: usize) -> Result<Encoded
 }
 
 impl Effects<State> for Delivery {
+    /// A link has one window of events in flight, so each delay of a batch or an acknowledgement lowers its throughput.
+    const RUN_INTERVAL_MIN: Duration = Duration::ZERO;
+
     fn on_event(&self, node: &Node, _: &mut State, event: Event) {
         let key = |topic| RingKey { kind: Kind::Events, topic };
         match event {
@@ -180,7 +182,7 @@ impl Effects<State> for Delivery {
                     node.report_problem(problem.described(description));
                 }
             }
-            // Either the loss of the earlier session was counted, or the two nodes have connected for the first time.
+            // Either the loss of the earlier session was counted, or the peer has just started.
             Event::JoinedLate(peer) => {
                 self.hub.push_to_all_topics(&Gap::Node(peer));
             }

@@ -17,7 +17,7 @@ use starlings_runtime::service::Encoded;
 use super::encoded;
 use crate::joined;
 use crate::targets::handshake::instance;
-use crate::targets::services::{declared, refused};
+use crate::targets::services::{TOPIC, declared, refused};
 use crate::targets::story::home;
 
 /// The header of a step in which the first peer sends a batch; see `targets::story`.
@@ -142,6 +142,39 @@ pub fn keyed() -> Vec<Vec<u8>> {
     stories(&sent.chain([values, Batch::of(4, Need::Required, &1_u64)]).collect::<Vec<_>>())
 }
 
+/// A peer's events, acknowledgements and subscriptions.
+pub fn topics() -> Vec<Vec<u8>> {
+    /// The items of `starlings-pubsub`, whose wire types are private.
+    #[derive(Serialize)]
+    enum Item {
+        Opened { has_published: bool },
+        Event { topic: &'static str, form: u64, bytes: Vec<u8> },
+        Dropped { topic: &'static str, count: u64 },
+        DroppedUncounted,
+        Closed,
+    }
+    let epochs = (1_u64, 1_u64);
+    let items =
+        |after: u64, items: Vec<Item>| Batch::of(3, Need::Required, &(epochs, after, items));
+    let event = Item::Event { topic: TOPIC, form: 9, bytes: vec![1] };
+    let mut batches = vec![
+        items(0, vec![Item::Opened { has_published: true }, event]),
+        Batch::of(4, Need::Required, &(epochs, 1_u64)),
+        items(
+            2,
+            vec![Item::Dropped { topic: TOPIC, count: 7 }, Item::DroppedUncounted, Item::Closed],
+        ),
+    ];
+    batches.extend(batches_of([vec![(TOPIC, Some(())), ("other", Some(()))], vec![(TOPIC, None)]]));
+    stories(&batches)
+}
+
+/// A peer's presence entries.
+pub fn presence() -> Vec<Vec<u8>> {
+    let entry = |serial: u64, meta: u8| ((TOPIC, serial), Some(("ada", 9_u64, vec![meta])));
+    stories(&batches_of([vec![entry(1, 0), entry(2, 0)], vec![entry(1, 1), ((TOPIC, 2), None)]]))
+}
+
 /// The messages of a cache replica that starts ahead of a new one, writes, removes, and is asked for a full sync.
 pub fn cache() -> Vec<Vec<u8>> {
     let (a, b) = (instance("a@h"), instance("b@h"));
@@ -204,7 +237,8 @@ pub fn cache() -> Vec<Vec<u8>> {
 /// Checks that the state machines understand all messages except those of a later build.
 pub(super) fn check() {
     let all = [("directory", directory()), ("groups", groups()), ("names", names())];
-    for (name, seeds) in all.into_iter().chain([("keyed", keyed())]) {
+    let more = [("keyed", keyed()), ("topics", topics()), ("presence", presence())];
+    for (name, seeds) in all.into_iter().chain(more) {
         let refused: Vec<_> = seeds.iter().map(|story| refused(name, story)).collect();
         assert_eq!(refused, [0, 0, 1], "{name}");
     }

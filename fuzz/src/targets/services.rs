@@ -5,12 +5,17 @@ use std::time::Duration;
 
 use starlings_cache::proto::state::{Now, Put, State};
 use starlings_keyed::proto::{self as keyed, Shape};
+use starlings_pubsub::fuzzing as pubsub;
 use starlings_registry::proto::{groups, names};
 use starlings_registry::{Key, Metadata};
+use starlings_replication::proto::Machine as _;
 use starlings_replication::proto::batch::{self, Batch, Need};
 use starlings_replication::proto::directory::Directory;
 
 use super::story::{Lives, Story, home};
+
+/// The topic that the node under test uses.
+pub(crate) const TOPIC: &str = "t";
 
 /// The input is a batch. If it decodes, it must round-trip.
 pub fn batch(bytes: &[u8]) {
@@ -33,6 +38,8 @@ pub(crate) fn refused(service: &str, bytes: &[u8]) -> usize {
         "groups" => Story::of(bytes, groups::State::new(me)).refused,
         "cache" => Story::of(bytes, State::new(me.instance().clone(), 1)).refused,
         "keyed" => Story::of(bytes, declared("a@h")).refused,
+        "topics" => Story::of(bytes, pubsub::topics(me, TOPIC)).refused,
+        "presence" => Story::of(bytes, pubsub::presence(me, TOPIC)).refused,
         _ => Story::of(bytes, names::State::new(me)).refused,
     }
 }
@@ -112,4 +119,16 @@ pub fn cache(bytes: &[u8]) {
     put(&mut state, Duration::from_secs(1_000_000));
     let entry = state.table().get(b"key");
     assert!(entry.is_some_and(|entry| entry.value() == b"v"), "a write of this node's own is read");
+}
+
+/// Messages about subscriptions and events.
+pub fn topics(bytes: &[u8]) {
+    let story = Story::of(bytes, pubsub::topics(home("a@h"), TOPIC));
+    assert_eq!(story.machine.deadline(), None, "nothing is left to send to a node that is gone");
+}
+
+/// Messages about presence entries.
+pub fn presence(bytes: &[u8]) {
+    let story = Story::of(bytes, pubsub::presence(home("a@h"), TOPIC));
+    assert_eq!(story.machine.deadline(), None, "nothing is left to send to a node that is gone");
 }

@@ -123,7 +123,7 @@ impl<M: Machine> Story<M> {
                 Output::Refuse { .. } => self.refused += 1,
                 Output::Send { to, bytes } => {
                     assert!(to.iter().all(|to| self.connected.contains(to)), "{to:?} are no peers");
-                    assert_eq!(batch::read(&bytes).map(|messages| messages.len()), Ok(1));
+                    assert!(batch::read(&bytes).is_ok_and(|messages| !messages.is_empty()));
                 }
             }
         }

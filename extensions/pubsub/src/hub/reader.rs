@@ -7,7 +7,7 @@ use parking_lot::Mutex;
 use tokio::task::coop::poll_proceed;
 
 use super::{Channel, Hub, RingKey, Value, Waiter};
-use crate::proto::ring::{Cursor, Item};
+use crate::proto::ring::{Cursor, Item, Spent};
 
 /// How many items are read for one unit of tokio's cooperative budget. A task has 128 units, so a reader can empty a full ring
 /// before it must yield. Otherwise the server would add more in each turn than the reader takes.
@@ -19,6 +19,8 @@ pub(crate) struct Reader {
     channel: Arc<Mutex<Channel>>,
     id: u64,
     cursor: Cursor,
+    /// Whether its last poll has left a waker in the channel.
+    has_waited: bool,
 }
 
 impl Reader {
@@ -52,14 +54,15 @@ impl Hub {
         let mut channel = shared.lock();
         channel.is_closed = is_closed;
         channel.last_reader += 1;
-        Reader { channel: Arc::clone(shared), id: channel.last_reader, cursor: channel.ring.join() }
+        let cursor = channel.ring.join();
+        Reader { channel: Arc::clone(shared), id: channel.last_reader, cursor, has_waited: false }
     }
 
     /// Removes a reader. Returns whether it was the last one of its ring.
     pub(crate) fn leave(&self, key: &RingKey, reader: &Reader) -> bool {
         let mut rings = self.rings.lock();
         let mut channel = reader.channel.lock();
-        let mut spent = Vec::new();
+        let mut spent = Spent::new();
         self.change(&mut channel, |ring| ring.leave(reader.cursor, &mut spent));
         self.defer_drop(spent);
         channel.ring.readers() == 0 && rings.by_key.remove(key).is_some()
@@ -73,7 +76,7 @@ impl Hub {
 
     /// Moves a reader past all items.
     pub(crate) fn skip_all(&self, reader: &mut Reader) {
-        let mut spent = Vec::new();
+        let mut spent = Spent::new();
         reader.cursor = self.change(&mut reader.channel.lock(), |ring| {
             ring.leave(reader.cursor, &mut spent);
             ring.join()
@@ -92,11 +95,14 @@ impl Hub {
         let (mut spent, _earlier_waker);
         let waiter = reader.waiter();
         let mut channel = reader.channel.lock();
-        spent = Vec::new();
-        _earlier_waker = channel.waiting.remove(&waiter);
+        spent = Spent::new();
+        if std::mem::take(&mut reader.has_waited) {
+            _earlier_waker = channel.waiting.remove(&waiter);
+        }
         let item = self.change(&mut channel, |ring| ring.read(&mut reader.cursor, &mut spent));
         if item.is_none() && !channel.is_closed {
             channel.waiting.insert(waiter, context.waker().clone());
+            reader.has_waited = true;
             return Poll::Pending;
         }
         if item.is_none() || reader.cursor.index.is_multiple_of(ITEMS_PER_BUDGET_UNIT) {

@@ -1,7 +1,7 @@
-//! The nodes whose events are accounted for: those that are connected, and those that have left cleanly.
+//! The incarnations whose events are accounted for: those that are connected, and those whose session has ended cleanly.
 //!
-//! Any other node may have published while it was cut off, and a later incarnation does not know of that, so its arrival is a
-//! gap. Knowing less, after a late first use of topics or at the limit, therefore causes more gaps and never fewer.
+//! The arrival of any other is a gap, because it or an earlier incarnation may have published while it was cut off. Knowing
+//! less, after a late first use of topics or at the limit, therefore causes more gaps and never fewer.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -11,40 +11,28 @@ use starlings_runtime::{Incarnation, NodeId, NodeInstance};
 /// are never reused. The oldest is forgotten first.
 const DEPARTED_NODES_MAX: usize = 4096;
 
-/// How a session has ended without a failure.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Departure {
-    /// The node publishes nothing more, so its next incarnation is no gap.
-    Shutdown,
-    /// The node continues to run, and only the same incarnation can say whether it has published since.
-    Idle,
-}
-
 #[derive(Debug, Default)]
 pub(crate) struct KnownNodes {
     connected: BTreeMap<NodeId, Incarnation>,
     /// Oldest first.
-    departed: VecDeque<(NodeInstance, Departure)>,
+    departed: VecDeque<NodeInstance>,
 }
 
 impl KnownNodes {
     /// Records a session or a link. Returns whether the node's earlier events are accounted for.
     pub(crate) fn connect(&mut self, peer: &NodeInstance) -> bool {
         let before = self.connected.insert(peer.node.clone(), peer.incarnation);
-        match self.take_departed(|departed| departed.node == peer.node) {
-            Some((_, Departure::Shutdown)) => true,
-            Some((departed, Departure::Idle)) => departed == *peer,
-            None => before == Some(peer.incarnation),
-        }
+        let departed = self.take_departed(|departed| departed.node == peer.node);
+        departed.map(|it| it.incarnation).or(before) == Some(peer.incarnation)
     }
 
     /// Records the clean end of a session, unless the node has already been lost.
-    pub(crate) fn depart(&mut self, peer: &NodeInstance, departure: Departure) {
+    pub(crate) fn depart(&mut self, peer: &NodeInstance) {
         if self.disconnect(peer) {
             if self.departed.len() == DEPARTED_NODES_MAX {
                 self.departed.pop_front();
             }
-            self.departed.push_back((peer.clone(), departure));
+            self.departed.push_back(peer.clone());
         }
     }
 
@@ -58,11 +46,8 @@ impl KnownNodes {
             && self.connected.remove(&peer.node).is_some()
     }
 
-    fn take_departed(
-        &mut self,
-        matches: impl Fn(&NodeInstance) -> bool,
-    ) -> Option<(NodeInstance, Departure)> {
-        let index = self.departed.iter().position(|(departed, _)| matches(departed))?;
+    fn take_departed(&mut self, matches: impl Fn(&NodeInstance) -> bool) -> Option<NodeInstance> {
+        let index = self.departed.iter().position(matches)?;
         self.departed.remove(index)
     }
 }
@@ -81,17 +66,17 @@ mod tests {
         let mut known = KnownNodes::default();
         for number in 0..=DEPARTED_NODES_MAX {
             assert!(!known.connect(&peer(number, 1)));
-            known.depart(&peer(number, 1), Departure::Shutdown);
+            known.depart(&peer(number, 1));
         }
-        assert!(!known.connect(&peer(0, 2)) && known.connect(&peer(1, 2)));
+        assert!(!known.connect(&peer(0, 1)) && known.connect(&peer(1, 1)));
     }
 
     #[test]
-    fn an_idle_node_is_accounted_for_only_in_the_same_incarnation() {
+    fn a_departed_node_is_accounted_for_only_in_the_same_incarnation() {
         let mut known = KnownNodes::default();
         known.connect(&peer(0, 1));
         for incarnation in [1, 2] {
-            known.depart(&peer(0, 1), Departure::Idle);
+            known.depart(&peer(0, 1));
             assert_eq!(known.connect(&peer(0, incarnation)), incarnation == 1);
         }
     }
@@ -102,9 +87,9 @@ mod tests {
             let (mut known, first) = (KnownNodes::default(), peer(0, 1));
             known.connect(&first);
             assert!(!is_link_first || known.forget(&first));
-            known.depart(&first, Departure::Shutdown);
+            known.depart(&first);
             assert_eq!(known.forget(&first), !is_link_first);
-            assert!(!known.connect(&peer(0, 2)));
+            assert!(!known.connect(&first));
         }
     }
 }

@@ -4,6 +4,7 @@
 
 use std::collections::VecDeque;
 
+use smallvec::SmallVec;
 use starlings_runtime::NodeId;
 
 use super::gap::Gap;
@@ -22,6 +23,9 @@ const CAPACITY_KEPT: usize = 4;
 
 /// A value, or a gap in its place.
 pub(crate) type Item<V> = Result<V, Gap>;
+
+/// Values that were removed from a ring. Most operations remove at most one.
+pub(crate) type Spent<V> = SmallVec<[V; 1]>;
 
 /// A position in a ring.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -105,14 +109,14 @@ impl<V: Clone> Ring<V> {
         self.end
     }
 
-    pub(crate) fn leave(&mut self, cursor: Cursor, spent: &mut Vec<V>) {
+    pub(crate) fn leave(&mut self, cursor: Cursor, spent: &mut Spent<V>) {
         self.readers -= 1;
         let passed = self.offset(cursor);
         self.slots.iter_mut().skip(passed).for_each(|slot| slot.unread -= 1);
         self.remove_read(spent);
     }
 
-    pub(crate) fn push(&mut self, item: Item<V>, bytes: usize, spent: &mut Vec<V>) {
+    pub(crate) fn push(&mut self, item: Item<V>, bytes: usize, spent: &mut Spent<V>) {
         let bytes = bytes + SLOT_BYTES;
         self.end.pass(&item);
         self.bytes += bytes;
@@ -121,14 +125,14 @@ impl<V: Clone> Ring<V> {
     }
 
     /// Discards the oldest items until the rest fit into `bytes_max`.
-    pub(crate) fn trim(&mut self, bytes_max: usize, spent: &mut Vec<V>) {
+    pub(crate) fn trim(&mut self, bytes_max: usize, spent: &mut Spent<V>) {
         while self.slots.len() > RING_LEN_MAX || self.bytes > bytes_max {
             self.remove_first(spent);
         }
     }
 
     /// Returns the next item for a reader, and advances its cursor.
-    pub(crate) fn read(&mut self, cursor: &mut Cursor, spent: &mut Vec<V>) -> Option<Item<V>> {
+    pub(crate) fn read(&mut self, cursor: &mut Cursor, spent: &mut Spent<V>) -> Option<Item<V>> {
         if let Some(gap) = self.removed_gap.as_ref().filter(|gap| gap.index >= cursor.index) {
             let missed = self.missed(*cursor);
             if missed > 0 {
@@ -156,13 +160,13 @@ impl<V: Clone> Ring<V> {
         usize::try_from(cursor.index.saturating_sub(self.first.index)).unwrap_or(usize::MAX)
     }
 
-    fn remove_read(&mut self, spent: &mut Vec<V>) {
+    fn remove_read(&mut self, spent: &mut Spent<V>) {
         while self.slots.front().is_some_and(|slot| slot.unread == 0) {
             self.remove_first(spent);
         }
     }
 
-    fn remove_first(&mut self, spent: &mut Vec<V>) {
+    fn remove_first(&mut self, spent: &mut Spent<V>) {
         let Some(Slot { item, bytes, .. }) = self.slots.pop_front() else { return };
         let index = self.first.index;
         self.first.pass(&item);
@@ -183,26 +187,26 @@ mod tests {
     use super::*;
 
     fn read_all(ring: &mut Ring<usize>, cursor: &mut Cursor) -> Vec<Item<usize>> {
-        std::iter::from_fn(|| ring.read(cursor, &mut Vec::new())).collect()
+        std::iter::from_fn(|| ring.read(cursor, &mut Spent::new())).collect()
     }
 
     #[test]
     fn an_item_is_freed_when_the_last_reader_has_passed_it_or_left() {
-        let (mut ring, mut spent) = (Ring::default(), Vec::new());
+        let (mut ring, mut spent) = (Ring::default(), Spent::new());
         let (mut one, other) = (ring.join(), ring.join());
         ring.push(Ok(1), 0, &mut spent);
         let mut late = ring.join();
         ring.push(Ok(2), 0, &mut spent);
         assert_eq!(read_all(&mut ring, &mut one), [Ok(1), Ok(2)]);
         ring.leave(other, &mut spent);
-        assert_eq!(spent, [1]);
+        assert_eq!(spent[..], [1]);
         assert_eq!(read_all(&mut ring, &mut late), [Ok(2)]);
         assert_eq!((ring.len(), ring.bytes()), (0, 0));
     }
 
     #[test]
     fn discarded_gaps_are_still_reported() {
-        let (mut ring, mut spent) = (Ring::default(), Vec::new());
+        let (mut ring, mut spent) = (Ring::default(), Spent::new());
         let mut cursor = ring.join();
         let node = Gap::Node("a@h".parse().unwrap());
         for item in [Ok(0), Err(node.clone()), Err(Gap::Overloaded(5))] {

@@ -15,7 +15,7 @@ use starlings_replication::proto::{Input, Machine, Output};
 use starlings_runtime::{AnyPid, NodeId, NodeInstance};
 
 use super::backlog::Source;
-use super::known::{Departure, KnownNodes};
+use super::known::KnownNodes;
 use super::link::{Link, Relation};
 use super::name::Name;
 use super::queue::Losses;
@@ -132,9 +132,9 @@ impl State {
         }
     }
 
-    /// Remembers that a session has ended cleanly, so that the node's return is no gap.
-    pub(crate) fn note_departed(&mut self, peer: &NodeInstance, departure: Departure) {
-        self.known.depart(peer, departure);
+    /// Remembers that a session has ended cleanly, so that the return of the same incarnation is no gap.
+    pub(crate) fn note_departed(&mut self, peer: &NodeInstance) {
+        self.known.depart(peer);
     }
 
     /// Queues an event for the peers that may want it. Returns the events of any topic that full queues have dropped.

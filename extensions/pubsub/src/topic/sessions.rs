@@ -8,7 +8,6 @@ use starlings_runtime::service::Follower;
 use starlings_runtime::{AnyPid, DownReason, NodeEvent, NodeInstance};
 
 use super::Delivery;
-use crate::proto::known::Departure;
 use crate::proto::topics::State;
 
 /// The reference is weak, because the node holds its followers, and the driver holds the node.
@@ -21,11 +20,12 @@ impl Follower for Sessions {
             NodeEvent::Up { peer, hidden: false } => {
                 driver.apply(|state, _, outbox| state.note_connected(peer, outbox));
             }
-            NodeEvent::Down { peer, hidden: false, reason: DownReason::Shutdown } => {
-                driver.apply(|state, _, _| state.note_departed(peer, Departure::Shutdown));
-            }
-            NodeEvent::Down { peer, hidden: false, reason: DownReason::Idle } => {
-                driver.apply(|state, _, _| state.note_departed(peer, Departure::Idle));
+            NodeEvent::Down {
+                peer,
+                hidden: false,
+                reason: DownReason::Shutdown | DownReason::Idle,
+            } => {
+                driver.apply(|state, _, _| state.note_departed(peer));
             }
             NodeEvent::Down { peer, hidden: false, .. } => {
                 driver.apply(|state, _, outbox| state.note_lost(peer, outbox));

@@ -285,21 +285,28 @@ fn a_node_that_was_cut_off_before_the_first_use_of_topics_and_restarts_is_a_gap(
     }
 }
 
+/// Sequence: the publisher shuts down gracefully, restarts behind a partition, publishes, and stops again.
+// promise: topic.gap
 // promise: topic.shutdown
 #[test]
-fn a_graceful_rolling_restart_is_no_gap() {
+fn a_graceful_shutdown_is_no_gap_and_the_next_incarnation_that_connects_is_one() {
     World::seeds(3).run(async |world| {
-        let [a, mut b, mut without_topics] = world.start(["a", "b", "c"], plain).await?;
+        let [a, b] = world.start(["a", "b"], plain).await?;
         let mut events = a.topic::<u8>("t")?.subscribe()?;
         events.ready().await;
-        for round in 0..3 {
-            b.topic::<u8>("t")?.publish(round)?;
-            for node in [&mut b, &mut without_topics] {
-                node.shutdown().await;
-                *node = world.restart(node).await?;
-            }
-            assert_eq!(rest(&mut events).await, [published(round)]);
-        }
+        b.topic::<u8>("t")?.publish(1)?;
+        b.shutdown().await;
+        assert_eq!(rest(&mut events).await, [published(1)]);
+
+        world.partition(&[&a], &[&b]);
+        let b = world.restart(&b).await?;
+        b.topic::<u8>("t")?.publish(2)?;
+        b.shutdown().await;
+        world.heal();
+        world.restart(&b).await?;
+        assert_eq!(next(&mut events).await, lost(&b));
+        assert_eq!(rest(&mut events).await, []);
+        assert_eq!(counted(&a, "TopicGap"), 0);
         Ok(())
     });
 }

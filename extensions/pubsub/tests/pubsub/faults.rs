@@ -99,7 +99,7 @@ async fn inject_fault(world: &World) -> Result<(), Box<dyn std::error::Error>> {
     let mut others = world.nodes();
     let node = others.remove(world.random(0..others.len()));
     let while_it_lasts = sleep(Duration::from_millis(world.random(100..20_000)));
-    match world.random(0..8) {
+    match world.random(0..9) {
         0 => {
             world.partition(&[&node], &others.iter().collect::<Vec<_>>());
             while_it_lasts.await;
@@ -133,6 +133,16 @@ async fn inject_fault(world: &World) -> Result<(), Box<dyn std::error::Error>> {
             world.crash(&others[0]);
             world.heal();
             world.restart(&others[0]).await?;
+        }
+        7 => {
+            // One incarnation lives and publishes only behind the partition.
+            node.shutdown().await;
+            world.partition(&[&node], &others.iter().collect::<Vec<_>>());
+            let node = world.restart(&node).await?;
+            while_it_lasts.await;
+            node.shutdown().await;
+            world.heal();
+            world.restart(&node).await?;
         }
         _ => node.whereis("starlings.topics").iter().for_each(|server| node.kill(server)),
     }
