@@ -1,8 +1,8 @@
 //! Benchmarks that compare Starlings with other actor systems and with a bare tokio baseline, interleaved in one run.
 //!
 //! Without a command, the program runs all workloads. `large-tables` measures the maintenance of a large table,
-//! `jobs` compares job queues, and `databases` measures the stores in Postgres and Redis.
-//! `measure`, `serve` and `active-states` are for the processes that the program starts.
+//! `jobs` compares job queues, `databases` measures the stores in Postgres and Redis, and `topics` measures topics and presence.
+//! `measure`, `serve`, `active-states` and `topics-process` are for the processes that the program starts.
 
 mod child;
 mod cost;
@@ -14,6 +14,7 @@ mod jobs;
 mod report;
 mod servers;
 mod subjects;
+mod topics;
 mod under_bulk;
 mod workload;
 
@@ -26,7 +27,8 @@ use workload::{WORKLOADS, Workload};
 const USAGE: &str = "usage: starlings-benches [--only NAME,..] [--subjects NAME,..] [--before PROGRAM] [--rounds COUNT] [--json] [--quick]
        starlings-benches large-tables [--rows COUNT]
        starlings-benches jobs [PART_OF_A_SUBJECT|..]
-       starlings-benches databases";
+       starlings-benches databases
+       starlings-benches topics [NAME]";
 
 /// Precedes the names of all workloads in an error. `--before` finds the workloads of other builds by this text.
 const NO_SUCH_WORKLOAD: &str = "no such workload; there are: ";
@@ -42,6 +44,9 @@ fn main() -> ExitCode {
         ["jobs", filter] => jobs::run(filter).map(|()| true),
         ["databases"] => databases::run().map(|()| true),
         ["active-states", url] => databases::active_states(url).map(|()| true),
+        ["topics"] => topics::run(None).map(|()| true),
+        ["topics", name] => topics::run(Some(name)).map(|()| true),
+        ["topics-process", ref role @ ..] => topics::run_process(role).map(|()| true),
         ["large-tables"] => large_tables::run(large_tables::ROWS_DEFAULT).map(|()| true),
         ["large-tables", "--rows", count] => run_large_tables(count).map(|()| true),
         _ => Options::parse(&args).and_then(|options| run(&options)),
