@@ -19,6 +19,10 @@ use super::simulated::Backend;
 /// The maximum number of symbolic links that are followed to reach the file.
 const LINKS_MAX: usize = 40;
 
+/// The most bytes that are written between two syncs. A sync of any file on the same disk may have to wait for all unsynced
+/// bytes, so one large transaction would otherwise stall the saves of other services and nodes.
+const UNSYNCED_BYTES_MAX: u64 = 4 << 20;
+
 /// The value of [`Kept::failed_syncs_at_write`] while all writes are synced.
 const NOTHING_UNSYNCED: u64 = u64::MAX;
 
@@ -48,6 +52,20 @@ struct Inner {
     /// Held during a sync, so that a failure is counted before the next sync begins.
     syncing: Mutex<()>,
     failed_syncs: AtomicU64,
+    unsynced_bytes: AtomicU64,
+}
+
+impl Inner {
+    /// Syncs the whole file, and returns the number of syncs that have failed before.
+    fn sync(&self) -> Result<u64> {
+        let _syncing = self.syncing.lock();
+        self.unsynced_bytes.store(0, Ordering::Relaxed);
+        if let Err(error) = self.backend.sync_data() {
+            self.failed_syncs.fetch_add(1, Ordering::SeqCst);
+            return Err(error);
+        }
+        Ok(self.failed_syncs.load(Ordering::SeqCst))
+    }
 }
 
 /// Returns the absolute path of a file with symbolic links resolved, so that it does not depend on the current directory.
@@ -131,6 +149,7 @@ impl Kept {
             locked: Mutex::default(),
             syncing: Mutex::default(),
             failed_syncs: AtomicU64::new(0),
+            unsynced_bytes: AtomicU64::new(0),
         };
         Self::part(Arc::new(inner), 0)
     }
@@ -219,13 +238,8 @@ impl StorageBackend for Kept {
     }
 
     fn sync_data(&self) -> Result<()> {
-        let _syncing = self.inner.syncing.lock();
         let at_write = self.failed_syncs_at_write.swap(NOTHING_UNSYNCED, Ordering::SeqCst);
-        if let Err(error) = self.inner.backend.sync_data() {
-            self.inner.failed_syncs.fetch_add(1, Ordering::SeqCst);
-            return Err(error);
-        }
-        if at_write < self.inner.failed_syncs.load(Ordering::SeqCst) {
+        if at_write < self.inner.sync()? {
             return Err(std::io::Error::other("another sync of the file has failed"));
         }
         Ok(())
@@ -234,6 +248,10 @@ impl StorageBackend for Kept {
     fn write(&self, offset: u64, data: &[u8]) -> Result<()> {
         let failed_syncs = self.inner.failed_syncs.load(Ordering::SeqCst);
         self.failed_syncs_at_write.fetch_min(failed_syncs, Ordering::SeqCst);
+        if self.inner.unsynced_bytes.load(Ordering::Relaxed) >= UNSYNCED_BYTES_MAX {
+            self.inner.sync()?;
+        }
+        self.inner.unsynced_bytes.fetch_add(data.len() as u64, Ordering::Relaxed);
         self.inner.backend.write(self.offset.saturating_add(offset), data)
     }
 
@@ -305,6 +323,17 @@ mod tests {
         assert!(written_before.sync_data().is_err());
         written_before.write(0, b"x").unwrap();
         assert!(written_before.sync_data().is_ok());
+    }
+
+    #[test]
+    fn a_long_series_of_writes_is_synced_on_the_way() {
+        let file = Kept::new(PathBuf::new(), None, Box::new(FailsOnce::default()));
+        let mebibyte = vec![0; 1 << 20];
+        for _ in 0..UNSYNCED_BYTES_MAX >> 20 {
+            file.write(0, &mebibyte).unwrap();
+        }
+        assert!(file.write(0, b"x").is_err(), "the write must report that its sync has failed");
+        assert!(file.sync_data().is_err(), "the earlier writes may be lost");
     }
 
     #[test]

@@ -200,6 +200,9 @@ impl<T: Item> Tree<T> {
         earlier: &'a Self,
         mut visit: impl FnMut(Option<&'a T>, Option<&'a T>),
     ) {
+        if Arc::ptr_eq(&self.root, &earlier.root) {
+            return;
+        }
         let mut old = vec![Part::Node(&earlier.root)];
         let mut new = vec![Part::Node(&self.root)];
         loop {
