@@ -51,6 +51,7 @@ impl Job {
     }
 
     /// The number of this attempt, from 1. It rises with each attempt of the job, so it can serve as a fencing token.
+    /// A job that is added again after it was deleted begins with 1 again.
     #[must_use]
     pub const fn attempt(&self) -> u32 {
         self.attempt.number

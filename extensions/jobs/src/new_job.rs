@@ -234,6 +234,7 @@ impl NewJob {
             failures: 0,
             error: None,
             runs: 0,
+            token: 0,
         };
         let spec = Spec { options: self.options.clone(), args };
         Ok(Addition {

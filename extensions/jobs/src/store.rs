@@ -110,12 +110,6 @@ impl Head {
         encode(&(self, self.peer_count))
     }
 
-    /// The bytes with which all encoded heads of this dispatcher begin, and none of another.
-    #[must_use]
-    pub fn encode_prefix(&self) -> Vec<u8> {
-        encode(&(self.epoch, &self.node, self.serial))
-    }
-
     /// Decodes what `encode` has returned.
     ///
     /// # Errors
@@ -247,3 +241,6 @@ pub(crate) fn decode<T: serde::de::DeserializeOwned>(bytes: &[u8]) -> Result<T, 
     let bad = |error| TableError::BadValue(format!("cannot decode a row of a job queue: {error}"));
     postcard::take_from_bytes(bytes).map(|(value, _later_fields)| value).map_err(bad)
 }
+
+#[cfg(test)]
+mod tests;

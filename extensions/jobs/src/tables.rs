@@ -26,8 +26,8 @@ use crate::proto::lifecycle::{Decision, Key, Options, Phase, Priority, Status};
 use crate::store::{Controls, Spec, encode};
 pub(crate) use job_store::InTables;
 
-/// The format of the rows. A queue of a later format is refused.
-const FORMAT: u32 = 1;
+/// The format of the rows. A queue of a later format is refused. Format 2 adds a token to the end of each status.
+const FORMAT: u32 = 2;
 
 /// The keys in the table `meta`.
 const HEAD: &[u8] = b"head";
@@ -70,11 +70,11 @@ impl QueueRows {
         }
     }
 
-    /// Returns whether the queue exists.
-    pub(crate) fn check_format(&self, tx: &mut Tx<'_>) -> Result<bool, TableError> {
+    /// Returns the format of the queue, if it exists.
+    pub(crate) fn check_format(&self, tx: &mut Tx<'_>) -> Result<Option<u32>, TableError> {
         match read(&self.queues, tx, self.name.as_bytes())? {
             Some(format) if format > FORMAT => Err(JobError::NewerFormat(format).into()),
-            format => Ok(format.is_some()),
+            format => Ok(format),
         }
     }
 

@@ -13,8 +13,8 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 use starlings_jobs::store::{
-    Answer, AttemptId, Change, Changed, Head, Inheritance, Inherited, JobStore, QueueStore,
-    QueueSummary, Status, Step, Stepped, Takeover, WorkerId,
+    Answer, Change, Changed, Head, Inheritance, Inherited, JobStore, QueueStore, QueueSummary,
+    Status, Step, Stepped, Takeover, WorkerId,
 };
 use starlings_jobs::{Cancel, Job, JobError, JobId, NewJob};
 use starlings_tables::store::DatabaseError;
@@ -26,7 +26,7 @@ use crate::connection::{Failure, get, only};
 use crate::parameters::Parameters;
 use crate::store::{JobChange, unsigned};
 use crate::{Postgres, Sql};
-use rows::{STATUS_COLUMNS, id_in, json_of, status_in};
+use rows::{STATUS_COLUMNS, attempt_in, id_in, json_of, status_in};
 use step::Memory;
 
 /// The SQLSTATE of a dispatcher's statement if the queue has another dispatcher.
@@ -230,7 +230,7 @@ impl QueueStore for Queue {
             let before = self.head().await?;
             let Some(head) = takeover.head_after(before.as_ref()) else { return Ok(None) };
             let rows = self.postgres.write(
-                "select id, attempt, worker, timeout_ms from starlings.take_queue_over($1, $2, $3)",
+                "select id, attempt, token, worker, timeout_ms from starlings.take_queue_over($1, $2, $3)",
                 &[(&self.name, Type::TEXT), (&before.as_ref().map(Head::encode), Type::BYTEA), (&head.encode(), Type::BYTEA)],
             ).await;
             if matches!(rows, Err(TableError::Replaced)) {
@@ -238,10 +238,7 @@ impl QueueStore for Queue {
             }
             let inherited = |row: &Row| {
                 Ok(Inherited {
-                    attempt: AttemptId {
-                        job: id_in(row)?,
-                        number: rows::count_in(row, "attempt")?,
-                    },
+                    attempt: attempt_in(row)?,
                     worker: WorkerId::decode(get(row, "worker")?)?,
                     timeout_ms: unsigned(row, "timeout_ms")?,
                 })

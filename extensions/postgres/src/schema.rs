@@ -8,8 +8,11 @@ use crate::connection::{Connection, TIMEOUT, get, only};
 use crate::settings::Settings;
 
 /// Each script sets `starlings.meta.version` to its own number, from 1.
-pub(crate) const MIGRATIONS: &[&str] =
-    &[include_str!("../migrations/1.sql"), include_str!("../migrations/2.sql")];
+pub(crate) const MIGRATIONS: &[&str] = &[
+    include_str!("../migrations/1.sql"),
+    include_str!("../migrations/2.sql"),
+    include_str!("../migrations/3.sql"),
+];
 
 pub(crate) const READ_META: &str =
     "select version, oldest_client, starlings.micros() as clock from starlings.meta";

@@ -113,7 +113,8 @@ impl PoolDispatcher {
         self.bytes += args.bytes.len();
         let job = JobId::new(self.salt, self.call_count);
         self.waiting.entry(function.clone()).or_default().insert(job);
-        let attempt = AttemptId { job, number: 0 };
+        // A pool never reuses the id of a call, so its attempts need no tokens.
+        let attempt = AttemptId { job, number: 0, token: 0 };
         let assignment = Assignment { attempt, function, args, run: 1, failures: 0, timeout_ms };
         let _expiry = cx.timeout(Duration::from_millis(timeout_ms), Expired(job));
         self.calls.insert(job, Call { assignment, reply, _expiry, hold: None });

@@ -10,10 +10,11 @@
 
 use std::time::Duration;
 
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize};
 use starlings_runtime::service::backoff_delay;
 
-use super::wire::{Outcome, WorkerId, truncated};
+use super::id::JobId;
+use super::wire::{AttemptId, Outcome, WorkerId, truncated};
 use super::{Micros, micros};
 
 /// The delay after the first failure. It doubles with each further one.
@@ -97,6 +98,9 @@ pub struct Status {
     pub error: Option<String>,
     /// How many runs of a cron job are over.
     pub runs: u32,
+    /// The token of the latest attempt, or 0 if it has none.
+    #[serde(deserialize_with = "zero_if_absent")]
+    pub token: u64,
 }
 
 /// Whether a job is waiting, running or dead.
@@ -144,10 +148,18 @@ pub(crate) struct Circumstances {
 }
 
 impl Status {
-    pub(crate) fn claimed(&self, worker: WorkerId, now: Micros, is_cron: bool) -> Self {
+    /// Returns the attempt that is running, given the job's id. Only that attempt may end or finish the job.
+    #[must_use]
+    pub fn running_attempt(&self, job: JobId) -> Option<AttemptId> {
+        let attempt = AttemptId { job, number: self.attempt, token: self.token };
+        matches!(self.phase, Phase::Running { .. }).then_some(attempt)
+    }
+
+    pub(crate) fn claimed(&self, worker: WorkerId, token: u64, now: Micros, is_cron: bool) -> Self {
         Self {
             phase: Phase::Running { worker, decision: None },
             attempt: self.attempt.wrapping_add(1),
+            token,
             due: if is_cron { self.due.max(now) } else { self.due },
             ..self.clone()
         }
@@ -212,6 +224,12 @@ impl Status {
     fn waiting_until(&self, due: Micros) -> Self {
         Self { phase: Phase::Waiting, due, is_delayed: true, ..self.clone() }
     }
+}
+
+/// A status of format 1 ends before the token.
+#[expect(clippy::unnecessary_wraps, reason = "serde requires this signature")]
+fn zero_if_absent<'de, D: Deserializer<'de>>(deserializer: D) -> Result<u64, D::Error> {
+    Ok(u64::deserialize(deserializer).unwrap_or(0))
 }
 
 #[cfg(test)]

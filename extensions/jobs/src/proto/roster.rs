@@ -304,14 +304,10 @@ impl Roster {
     }
 
     /// Gives an attempt to a worker. If the worker takes no more jobs, the attempt ends at once.
-    ///
-    /// It also ends at once if the worker still has an attempt with the same id, which happens when a job is added again after
-    /// it has succeeded. The outcome of the old attempt could otherwise be mistaken for that of the new one.
     pub(crate) fn assign(&mut self, now: Duration, id: &WorkerId, assignment: Assignment) {
         let attempt = assignment.attempt;
         self.add_attempt(now, id, attempt, assignment.timeout_ms);
-        let takes_it = |worker: &&mut Worker| worker.slots > 0 && !worker.held.contains(&attempt);
-        let Some(worker) = self.workers.get_mut(id).filter(takes_it) else {
+        let Some(worker) = self.workers.get_mut(id).filter(|worker| worker.slots > 0) else {
             self.end(id, attempt, Outcome::NotStarted);
             return;
         };
@@ -349,8 +345,8 @@ impl Roster {
     }
 
     pub(crate) fn cancel_job(&mut self, job: JobId) {
-        if let Some((attempt, _)) = self.latest_attempt(job) {
-            self.cancel(*attempt);
+        for attempt in self.attempts_of(job).map(|(id, _)| *id).collect::<Vec<_>>() {
+            self.cancel(attempt);
         }
     }
 
@@ -426,12 +422,12 @@ impl Roster {
     }
 
     pub(crate) fn progress(&self, job: JobId) -> Option<f32> {
-        self.latest_attempt(job)?.1.progress
+        self.attempts_of(job).find_map(|(_, it)| it.progress)
     }
 
-    fn latest_attempt(&self, job: JobId) -> Option<(&AttemptId, &Attempt)> {
-        let all = AttemptId { job, number: 0 }..=AttemptId { job, number: u32::MAX };
-        self.attempts.range(all).next_back()
+    fn attempts_of(&self, job: JobId) -> impl Iterator<Item = (&AttemptId, &Attempt)> {
+        let first = AttemptId { job, number: 0, token: 0 };
+        self.attempts.range(first..).take_while(move |(id, _)| id.job == job)
     }
 
     pub(crate) fn knows_function(&self, function: &str) -> bool {

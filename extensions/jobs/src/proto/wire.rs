@@ -21,13 +21,15 @@ pub struct WorkerId {
     pub(crate) is_remote: bool,
 }
 
-/// One attempt of one job.
+/// One attempt of one job. No two attempts have the same id, even if their job was deleted and added again in between.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct AttemptId {
     /// The job.
     pub job: JobId,
     /// The number of the attempt, from 1.
     pub number: u32,
+    /// The [token](crate::store::Step::token) of the step that has claimed the job.
+    pub token: u64,
 }
 
 /// An encoded value of the program.

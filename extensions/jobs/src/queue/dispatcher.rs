@@ -167,11 +167,12 @@ impl Dispatcher {
         let mut stepped = done.result?.0.map_err(|error| self.resign(&error, cx.node()))?;
         let (now, roster) = (self.workers.now(), &mut self.workers.roster);
         let has_claimed = !stepped.claims.is_empty();
-        for Claim { worker, assignment } in stepped.claims.drain(..) {
-            roster.assign(now, &worker, assignment);
-        }
+        // A cancelled job may have been deleted, added again and claimed within this step, so the claims come second.
         for job in &stepped.cancelled {
             roster.cancel_job(*job);
+        }
+        for Claim { worker, assignment } in stepped.claims.drain(..) {
+            roster.assign(now, &worker, assignment);
         }
         self.unrecorded.append(&mut stepped.unrecorded);
         let has_more = roster.taken_count() < roster.ended_count()

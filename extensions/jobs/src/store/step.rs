@@ -25,13 +25,13 @@ pub const DEAD_TIME: Duration = Duration::from_secs(7 * 24 * 60 * 60);
 /// 1. It reads its clock, the controls, the first due jobs of each [wanted](Step::wanted) function, and the jobs whose
 ///    attempts have [ended](Step::ended).
 /// 2. It calls [`plan`](Step::plan), and [`status_after`](Step::status_after) for each attempt that is still its job's
-///    current one.
+///    [running one](Status::running_attempt).
 /// 3. In one transaction, it checks that the head is still [the dispatcher's](Step::head), and fails with `Replaced`
-///    otherwise. It writes the new statuses, claims the picked jobs unless the queue is paused, deletes expired dead jobs,
-///    and writes the new head. It may leave this out if nothing would change.
+///    otherwise. It writes the new statuses, claims the picked jobs with the step's [token](Step::token) unless the queue is
+///    paused, deletes expired dead jobs, and writes the new head. It may leave this out if nothing would change.
 ///
-/// A store may instead delete the jobs that [have succeeded](Ended::has_succeeded) in a transaction of their own, which
-/// checks [the beginning of the head](Head::encode_prefix). Such a job can then be added and claimed again within the step.
+/// A store may instead delete the jobs that [have succeeded](Ended::has_succeeded) in a transaction of their own. That
+/// transaction need not check the head, because it finds each job by the token of its attempt.
 #[derive(Debug)]
 pub struct Step {
     pub(crate) head: Head,
@@ -67,7 +67,7 @@ pub struct Stepped {
     pub claims: Vec<Claim>,
     /// The jobs that have died, with their functions.
     pub died: Vec<(JobId, String)>,
-    /// The running jobs that are cancelled.
+    /// The running jobs that were cancelled before this step.
     pub cancelled: Vec<JobId>,
     /// The outcomes that could not be recorded, because their jobs were locked or had just changed. A later step repeats them.
     pub unrecorded: Vec<Ended>,
@@ -109,6 +109,15 @@ impl Step {
     #[must_use]
     pub const fn must_confirm(&self) -> bool {
         self.must_confirm
+    }
+
+    /// The random number that identifies the claims of this step. A store keeps it in [`Status::token`] of each job that it claims.
+    ///
+    /// A job that is deleted and added again has the same id and counts its attempts from 1, so only the token tells its attempts
+    /// from the earlier ones.
+    #[must_use]
+    pub const fn token(&self) -> u64 {
+        self.random
     }
 
     /// The attempts that have ended.
@@ -222,9 +231,10 @@ impl Claim {
     /// Describes a job that was just claimed. Returns `None` unless its status is `Running`.
     #[must_use]
     pub fn new(job: JobId, status: Status, Spec { options, args }: Spec) -> Option<Self> {
+        let attempt = status.running_attempt(job)?;
         let Phase::Running { worker, .. } = status.phase else { return None };
         let claimed = ClaimedJob {
-            attempt: AttemptId { job, number: status.attempt },
+            attempt,
             worker,
             function: status.function,
             failures: status.failures,

@@ -32,17 +32,17 @@ impl QueueRows {
         })
     }
 
-    /// Creates the queue, unless it exists.
+    /// Creates the queue, or raises its format, so that an older build cannot drop the fields that it does not know.
     pub(super) fn register(&self, tx: &mut Tx<'_>) -> Result<(), TableError> {
-        if !self.check_format(tx)? {
-            JobError::check_size(
-                "queues",
-                self.queues.last(tx, QUEUES_MAX)?.len() + 1,
-                QUEUES_MAX,
-            )?;
-            self.queues.set(tx, self.name.as_bytes(), Some(encode(&FORMAT)))?;
+        match self.check_format(tx)? {
+            Some(FORMAT) => return Ok(()),
+            Some(_) => {}
+            None => {
+                let count = self.queues.last(tx, QUEUES_MAX)?.len() + 1;
+                JobError::check_size("queues", count, QUEUES_MAX)?;
+            }
         }
-        Ok(())
+        self.queues.set(tx, self.name.as_bytes(), Some(encode(&FORMAT)))
     }
 
     /// Returns the id of the new job, or of the job that has its key. Reads no row that the dispatcher writes often, unless
@@ -138,7 +138,7 @@ impl QueueRows {
     /// Marks a job as done, if the attempt is its current one.
     fn finish(&self, tx: &mut Tx<'_>, attempt: AttemptId) -> Result<(), TableError> {
         let is_current = |status: &Status| {
-            status.attempt == attempt.number
+            status.running_attempt(attempt.job) == Some(attempt)
                 && matches!(status.phase, Phase::Running { decision: None, .. })
         };
         let status = self.status(tx, attempt.job)?.filter(is_current).ok_or(JobError::Stale)?;

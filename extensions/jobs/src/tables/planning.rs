@@ -13,7 +13,7 @@ use crate::proto::id::JobId;
 use crate::proto::lifecycle::{Options, Phase, Priority, Status};
 use crate::proto::picking::{Lane, Ready};
 use crate::proto::{Micros, micros};
-use crate::store::{AttemptId, Controls, DEAD_MAX, DEAD_TIME, Head, Inherited, QueueSummary};
+use crate::store::{Controls, DEAD_MAX, DEAD_TIME, Head, Inherited, QueueSummary};
 
 /// A queue refuses new jobs when it has this many, or this many bytes of arguments and settings. Dead jobs count too.
 const JOBS_MAX: usize = 1 << 20;
@@ -87,13 +87,10 @@ impl QueueRows {
         let inherited = |row: Row| {
             let job = JobId::at_end_of(row.key())?;
             let status = self.peek_status(snapshot, job)?;
+            let attempt = status.running_attempt(job)?;
             let Phase::Running { worker, .. } = status.phase else { return None };
             let timeout_ms = self.peek_options(snapshot, job)?.timeout_ms;
-            Some(Inherited {
-                attempt: AttemptId { job, number: status.attempt },
-                worker,
-                timeout_ms,
-            })
+            Some(Inherited { attempt, worker, timeout_ms })
         };
         snapshot.within(&self.running, Span::default()).filter_map(inherited).collect()
     }

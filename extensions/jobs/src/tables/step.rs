@@ -84,7 +84,7 @@ impl QueueRows {
         for pick in &plan.picks {
             if !controls.is_paused
                 && bytes < Plan::ARGUMENT_BYTES
-                && let Some(claim) = self.claim(tx, pick, now)?
+                && let Some(claim) = self.claim(tx, pick, step.token(), now)?
             {
                 bytes += claim.assignment.args.bytes.len();
                 stepped.claims.push(claim);
@@ -106,9 +106,7 @@ impl QueueRows {
         now: Duration,
     ) -> Result<Option<Status>, TableError> {
         let id = ended.attempt.job;
-        let is_current = |it: &Status| {
-            it.attempt == ended.attempt.number && matches!(it.phase, Phase::Running { .. })
-        };
+        let is_current = |it: &Status| it.running_attempt(id) == Some(ended.attempt);
         let Some(before) = self.status(tx, id)?.filter(is_current) else { return Ok(None) };
         let options = self.options(tx, id)?;
         let is_replaced = options
@@ -129,6 +127,7 @@ impl QueueRows {
         &self,
         tx: &mut Tx<'_>,
         pick: &Pick,
+        token: u64,
         now: Duration,
     ) -> Result<Option<Claim>, TableError> {
         let Pick { job, ref worker } = *pick;
@@ -136,7 +135,7 @@ impl QueueRows {
         let is_due = |it: &Status| it.phase == Phase::Waiting && (!it.is_delayed || it.due <= now);
         let Some(before) = self.status(tx, job)?.filter(is_due) else { return Ok(None) };
         let spec = self.spec(tx, job)?;
-        let after = before.claimed(worker.clone(), now, spec.options.schedule.is_some());
+        let after = before.claimed(worker.clone(), token, now, spec.options.schedule.is_some());
         self.set_status(tx, job, Some(&before), Some(&after))?;
         Ok(Claim::new(job, after, spec))
     }

@@ -229,3 +229,27 @@ fn jobs_survive_a_power_failure_of_all_nodes() {
         Ok(())
     });
 }
+
+/// The worker misses the acknowledgement of the first job, and then the assignment of the second. So it attaches again with an
+/// outcome whose job id and attempt number are those of the second job.
+#[test]
+fn a_repeated_outcome_does_not_end_a_job_that_was_added_again() {
+    simulate(async |world| {
+        let cluster = Cluster::start(&world).await?;
+        let (worker, dispatcher) = (cluster.worker("w", 2).await?, cluster.dispatcher().await);
+        // The job ends before its first report of progress, whose lost answer would hold the outcome back.
+        let job = cluster.add(1, Sleep(secs(1) / 10));
+        let id = job.clone().await?;
+        cluster.log.until(1).await;
+        world.one_way(&dispatcher, &worker);
+        let attempts = async || cluster.queue().status(id).await.unwrap().map(|it| it.attempts);
+        starlings::until(secs(3), async || attempts().await.is_none()).await?;
+        job.await?;
+        starlings::until(secs(1), async || attempts().await == Some(1)).await?;
+        world.reset(&dispatcher, &worker);
+        world.heal();
+        cluster.until_empty().await;
+        assert_eq!(cluster.log.labels(), [1, 1]);
+        Ok(())
+    });
+}

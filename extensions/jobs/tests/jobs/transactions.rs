@@ -91,3 +91,26 @@ fn an_earlier_attempt_and_a_cancelled_one_cannot_finish() {
         Ok(())
     });
 }
+
+// promise: job.finish
+#[test]
+fn an_attempt_cannot_finish_a_job_that_was_added_again_with_its_id() {
+    simulate(async |world| {
+        let cluster = Cluster::start(&world).await?;
+        let node = cluster.worker_of("w", Worker::of(QUEUE).job(leak)).await?;
+        let leaked = node.extension(parking_lot::Mutex::<Vec<Job>>::default);
+        let job = cluster.queue().add(leak, ());
+        let id = job.clone().await?;
+        starlings::until(secs(60), async || leaked.lock().len() == 2).await?;
+        cluster.queue().cancel(id).await?;
+        cluster.until_empty().await;
+        job.await?;
+        starlings::until(secs(60), async || leaked.lock().len() == 4).await?;
+        let attempts = leaked.lock().clone();
+        let (earlier, current) = (&attempts[1], &attempts[3]);
+        assert_eq!((earlier.id(), earlier.attempt()), (current.id(), current.attempt()));
+        let finished = node.transaction(|tx| tx.finish(earlier)).await;
+        assert!(matches!(finished.map_err(JobError::from), Err(JobError::Stale)));
+        Ok(node.transaction(|tx| tx.finish(current)).await?)
+    });
+}

@@ -3,8 +3,8 @@
 use data_encoding::HEXLOWER;
 use serde_json::{Value, json};
 use starlings_jobs::store::{
-    Addition, Change, Decision, Key, Micros, OnKeyTaken, Options, Phase, Schedule, Spec, Status,
-    Target, WorkerId,
+    Addition, AttemptId, Change, Decision, Key, Micros, OnKeyTaken, Options, Phase, Schedule, Spec,
+    Status, Target, WorkerId,
 };
 use starlings_jobs::{JobId, Priority};
 use starlings_tables::TableError;
@@ -14,7 +14,7 @@ use tokio_postgres::Row;
 use crate::connection::{get, unexpected};
 use crate::store::unsigned;
 
-pub(super) const STATUS_COLUMNS: &str = "id, function, state, priority, due, is_delayed, attempt, failures, runs, worker, decision, error";
+pub(super) const STATUS_COLUMNS: &str = "id, function, state, priority, due, is_delayed, attempt, failures, runs, worker, decision, error, token";
 pub(super) const OPTIONS_COLUMNS: &str = "key, schedule, zone, timeout_ms, failures_max";
 
 pub(super) fn json_of(queue: &str, change: &Change) -> String {
@@ -52,7 +52,7 @@ pub(super) fn json_of(queue: &str, change: &Change) -> String {
         }
         Change::Retry(id, _) => json!({ "change": "retry", "queue": queue, "id": id.to_string() }),
         Change::Finish(attempt) => {
-            json!({ "change": "finish", "queue": queue, "id": attempt.job.to_string(), "attempt": attempt.number })
+            json!({ "change": "finish", "queue": queue, "id": attempt.job.to_string(), "attempt": attempt.number, "token": attempt.token.cast_signed() })
         }
         Change::SetPaused(is_paused) => {
             json!({ "change": "pause", "queue": queue, "is_paused": is_paused })
@@ -61,7 +61,7 @@ pub(super) fn json_of(queue: &str, change: &Change) -> String {
     json.to_string()
 }
 
-/// The new status of a job whose attempt has ended, for `starlings.commit_step`. A job without a status is deleted.
+/// The new status of a job whose attempt has ended, for `starlings.write_step`. A job without a status is deleted.
 pub(super) fn outcome_of(id: JobId, revision: i64, status: Option<&Status>) -> Value {
     let Some(status) = status else { return json!({ "id": id.to_string(), "revision": revision }) };
     json!({
@@ -111,6 +111,14 @@ pub(super) fn count_in(row: &Row, column: &str) -> Result<u32, DatabaseError> {
     Ok(u32::try_from(unsigned(row, column)?).unwrap_or(u32::MAX))
 }
 
+fn token_in(row: &Row) -> Result<u64, DatabaseError> {
+    Ok(get::<Option<i64>>(row, "token")?.map_or(0, i64::cast_unsigned))
+}
+
+pub(super) fn attempt_in(row: &Row) -> Result<AttemptId, DatabaseError> {
+    Ok(AttemptId { job: id_in(row)?, number: count_in(row, "attempt")?, token: token_in(row)? })
+}
+
 pub(super) fn status_in(row: &Row) -> Result<Status, TableError> {
     let decision = get::<Option<i16>>(row, "decision")?
         .map(|it| if it == 1 { Decision::Finished } else { Decision::Cancelled });
@@ -130,6 +138,7 @@ pub(super) fn status_in(row: &Row) -> Result<Status, TableError> {
         error: get::<Option<&[u8]>>(row, "error")?
             .map(|bytes| String::from_utf8_lossy(bytes).into_owned()),
         runs: count_in(row, "runs")?,
+        token: token_in(row)?,
     })
 }
 

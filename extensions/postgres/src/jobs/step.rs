@@ -17,8 +17,8 @@ use tokio_postgres::Row;
 use tokio_postgres::types::{FromSql, Type};
 
 use super::rows::{
-    OPTIONS_COLUMNS, STATUS_COLUMNS, count_in, id_in, id_of, number_of, options_in, outcome_of,
-    priority_of, status_in,
+    OPTIONS_COLUMNS, STATUS_COLUMNS, attempt_in, count_in, id_in, id_of, number_of, options_in,
+    outcome_of, priority_of, status_in,
 };
 use super::{Queue, head_in};
 use crate::connection::{get, only};
@@ -33,8 +33,8 @@ const LOOK: &str = "
     from starlings.look_at_queue($1, $2, $3, $4, '{}', $5)";
 
 const COMMIT: &str = "
-    select id, attempt, worker, function, failures, runs, timeout_ms, form, args
-    from starlings.commit_step($1, $2, $3, $4, $5, $6, $7, $8, $9, $10) order by priority desc, due, id";
+    select id, attempt, token, worker, function, failures, runs, timeout_ms, form, args
+    from starlings.write_step($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11) order by priority desc, due, id";
 
 /// How long a dispatcher passes over a job that it could not claim.
 const IGNORING_TIME: Duration = Duration::from_secs(1);
@@ -95,10 +95,8 @@ impl Queue {
     pub(super) async fn run_step(&self, step: &Step) -> Result<Stepped, TableError> {
         let (succeeded, others): (Vec<_>, Vec<_>) =
             step.ended().iter().partition(|it| it.has_succeeded());
-        let (mut stepped, not_deleted) = tokio::try_join!(
-            self.record_and_claim(step, &others),
-            self.delete_done(step.head(), succeeded)
-        )?;
+        let (mut stepped, not_deleted) =
+            tokio::try_join!(self.record_and_claim(step, &others), self.delete_done(succeeded))?;
         let outcomes = self.outcomes(step, &not_deleted, &mut stepped).await?;
         if !outcomes.is_empty() {
             let commit = Commit {
@@ -108,8 +106,7 @@ impl Queue {
                 shares: BTreeMap::new(),
                 deletes_dead_jobs: !stepped.died.is_empty(),
             };
-            let rows = self.commit(&commit).await?;
-            collect(&not_deleted, &rows, &mut stepped)?;
+            collect(step, &self.commit(step, &commit).await?, &mut stepped)?;
         }
         Ok(stepped)
     }
@@ -117,24 +114,16 @@ impl Queue {
     /// Deletes the jobs of attempts that have succeeded. Returns the attempts whose jobs recur, or are locked.
     async fn delete_done<'a>(
         &self,
-        head: &Head,
         mut succeeded: Vec<&'a Ended>,
     ) -> Result<Vec<&'a Ended>, TableError> {
         if succeeded.is_empty() {
             return Ok(succeeded);
         }
         let ids = id_array(succeeded.iter().map(|it| it.attempt));
-        let numbers: Vec<_> = succeeded.iter().map(|it| i64::from(it.attempt.number)).collect();
-        let parameters: &Parameters<'_> = &[
-            (&self.name, Type::TEXT),
-            (&head.encode_prefix(), Type::BYTEA),
-            (&ids, Type::BYTEA_ARRAY),
-            (&numbers, Type::INT8_ARRAY),
-        ];
-        let rows = self
-            .postgres
-            .write("select id from starlings.delete_done_jobs($1, $2, $3, $4) id", parameters)
-            .await?;
+        let tokens: Vec<_> = succeeded.iter().map(|it| it.attempt.token.cast_signed()).collect();
+        let parameters: &Parameters<'_> = &[(&ids, Type::BYTEA_ARRAY), (&tokens, Type::INT8_ARRAY)];
+        let text = "select id from starlings.delete_succeeded_jobs($1, $2) id";
+        let rows = self.postgres.write(text, parameters).await?;
         let left = rows.iter().map(id_in).collect::<Result<BTreeSet<_>, _>>()?;
         succeeded.retain(|it| left.contains(&it.attempt.job));
         Ok(succeeded)
@@ -161,7 +150,7 @@ impl Queue {
         };
         let has_changes = commit.outcomes.len() + commit.shares.len() > 0;
         if has_changes || commit.deletes_dead_jobs || stepped.head != *step.head() {
-            collect(ended, &self.commit(&commit).await?, &mut stepped)?;
+            collect(step, &self.commit(step, &commit).await?, &mut stepped)?;
             stepped.head = plan.head_after(stepped.claims.len());
             if stepped.claims.len() < claim_count {
                 // The step is committed, so an error must not hide its claims.
@@ -266,9 +255,7 @@ impl Queue {
         let mut outcomes = Vec::new();
         for row in &rows {
             let (job, before, options) = (id_in(row)?, status_in(row)?, options_in(row)?);
-            let current = by_attempt.get(&AttemptId { job, number: before.attempt });
-            let Some(ended) = current.filter(|_| matches!(before.phase, Phase::Running { .. }))
-            else {
+            let Some(ended) = before.running_attempt(job).and_then(|it| by_attempt.get(&it)) else {
                 continue;
             };
             let is_replaced = options.key.is_some() && !get::<bool>(row, "has_key")?;
@@ -281,7 +268,7 @@ impl Queue {
         Ok(outcomes)
     }
 
-    async fn commit(&self, commit: &Commit<'_>) -> Result<Vec<Row>, TableError> {
+    async fn commit(&self, step: &Step, commit: &Commit<'_>) -> Result<Vec<Row>, TableError> {
         let Commit { before, heads, outcomes, shares, deletes_dead_jobs } = commit;
         self.postgres
             .write(
@@ -298,6 +285,7 @@ impl Queue {
                         Type::BYTEA_ARRAY,
                     ),
                     (&shares.values().collect::<Vec<_>>(), Type::INT4_ARRAY),
+                    (&step.token().cast_signed(), Type::INT8),
                     (&deletes_dead_jobs.then_some(DEAD_MAX as i32), Type::INT4),
                     (&DEAD_MICROS, Type::INT8),
                 ],
@@ -338,19 +326,14 @@ impl<'a> Look<'a> {
     }
 }
 
-/// Sorts the rows that a commit has returned into claims and outcomes that were not recorded. `ended` must have
-/// only the attempts that were in this commit, since a job that was deleted beside it may already have its next first attempt.
-fn collect(ended: &[&Ended], rows: &[Row], stepped: &mut Stepped) -> Result<(), TableError> {
-    let ended: BTreeMap<_, _> = ended.iter().map(|it| (it.attempt, *it)).collect();
+/// Sorts the rows that a commit has returned into claims and outcomes that were not recorded.
+fn collect(step: &Step, rows: &[Row], stepped: &mut Stepped) -> Result<(), TableError> {
     for row in rows {
-        let attempt = AttemptId { job: id_in(row)?, number: count_in(row, "attempt")? };
-        if let Some(ended) = ended.get(&attempt) {
-            stepped.unrecorded.push((*ended).clone());
-            stepped.died.retain(|(dead, _)| *dead != attempt.job);
-        } else if let Some(worker) = get::<Option<&[u8]>>(row, "worker")? {
+        let attempt = attempt_in(row)?;
+        if attempt.token == step.token() {
             let claimed = ClaimedJob {
                 attempt,
-                worker: WorkerId::decode(worker)?,
+                worker: WorkerId::decode(get(row, "worker")?)?,
                 function: get(row, "function")?,
                 failures: count_in(row, "failures")?,
                 runs: count_in(row, "runs")?,
@@ -358,6 +341,11 @@ fn collect(ended: &[&Ended], rows: &[Row], stepped: &mut Stepped) -> Result<(), 
                 args: (get(row, "args")?, unsigned(row, "form")?).into(),
             };
             stepped.claims.push(claimed.into());
+        } else {
+            stepped
+                .unrecorded
+                .extend(step.ended().iter().find(|it| it.attempt == attempt).cloned());
+            stepped.died.retain(|(dead, _)| *dead != attempt.job);
         }
     }
     Ok(())

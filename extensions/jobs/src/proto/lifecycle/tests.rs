@@ -17,6 +17,7 @@ fn running(failures: u32) -> Status {
         failures,
         error: None,
         runs: 0,
+        token: 0,
     }
 }
 
@@ -59,7 +60,7 @@ fn the_retries_of_a_cron_job_end_at_its_next_occurrence() {
 #[test]
 fn the_due_time_of_a_cron_job_does_not_go_back_with_the_clock() {
     let Phase::Running { worker, .. } = running(0).phase else { unreachable!() };
-    let claimed = running(0).claimed(worker, NOW - DAY, true);
+    let claimed = running(0).claimed(worker, 1, NOW - DAY, true);
     for outcome in [FAILED, Outcome::Interrupted, Outcome::Succeeded(Payload::default())] {
         let after = claimed.after(&outcome, at(NOW - DAY, Recurrence::Next(NOW + DAY))).unwrap();
         assert!(after.due >= NOW, "{outcome:?}");

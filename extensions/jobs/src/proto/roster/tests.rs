@@ -10,7 +10,7 @@ fn worker(node: &str) -> WorkerId {
 }
 
 const fn attempt(job: u64) -> AttemptId {
-    AttemptId { job: JobId::new(0, job), number: 1 }
+    AttemptId { job: JobId::new(0, job), number: 1, token: 1 }
 }
 
 fn attach(roster: &mut Roster, id: &WorkerId, session: u64, jobs: &[u64]) -> Result<(), Refusal> {
@@ -73,9 +73,14 @@ fn attaching_again_returns_what_never_arrived_and_kills_what_is_stale() {
 #[test]
 fn a_repeated_outcome_does_not_end_a_job_that_was_added_again() {
     let (mut roster, a) = (Roster::default(), worker("a"));
-    attach(&mut roster, &a, 1, &[1]).unwrap();
+    attach(&mut roster, &a, 1, &[]).unwrap();
     assign(&mut roster, &a, 1);
-    let outcomes = vec![(attempt(1), Outcome::Succeeded(Payload::default()))];
+    roster.take_orders(&a).unwrap();
+    let earlier = AttemptId { token: 0, ..attempt(1) };
+    roster
+        .attach(&a, 2, Attach { functions: Vec::new(), slots: 4, attempts: vec![earlier] })
+        .unwrap();
+    let outcomes = vec![(earlier, Outcome::Succeeded(Payload::default()))];
     roster.report(&a, Report { outcomes, ..Report::default() });
     assert_eq!(roster.take_ended(9), [Ended { attempt: attempt(1), outcome: Outcome::NotStarted }]);
 }

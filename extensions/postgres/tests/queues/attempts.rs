@@ -1,0 +1,65 @@
+//! The identity of attempts, also across an upgrade of the schema.
+
+use starlings_jobs::prelude::*;
+use starlings_postgres::Postgres;
+
+use crate::common::{Fallible, QUEUE, execute, serve, shown, start, until_gone};
+use crate::servers::PostgresServer;
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_attempt_cannot_finish_a_job_that_was_added_again_with_its_id() -> Fallible {
+    let Some(server) = PostgresServer::start().await else { return Ok(()) };
+    let (pg, client) = (server.store(), server.client().await);
+    let node = start("a@test", &server).await?;
+    let mut attempts = serve(&node).await?;
+    let job = node.queue(QUEUE).add(shown, ());
+    let id = job.clone().await?;
+    let earlier = attempts.next().await?.job;
+    until_gone(&node, id).await?;
+    job.await?;
+    let current = attempts.next().await?;
+    assert_eq!((earlier.id(), earlier.attempt()), (current.job.id(), current.job.attempt()));
+    assert_eq!(execute(&client, &pg.finish(&earlier)).await, Err(Postgres::JOB_STALE.to_owned()));
+    Ok(execute(&client, &pg.finish(&current.job)).await?)
+}
+
+/// The test calls the functions that a build for schema 2 calls, both before and after the migration. Its dispatcher and its
+/// worker are then gone, and have left one job running and one waiting.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_database_of_schema_2_opens_and_still_serves_its_build() -> Fallible {
+    const CLAIM: &str = r"select from starlings.commit_step(
+        'work', head, array[head], '[]', '{test.shown}', '{1}', array['\x03774068010100'::bytea], '{1}', null, 0)";
+    const HEAD: &str = r"'\x01086f6c644074657374bbbda582d7f89803160000000100'::bytea";
+    let checksum = |sum: u32, byte: u8| sum.wrapping_mul(31).wrapping_add(byte.into());
+    assert_eq!(
+        Postgres::MIGRATIONS[1].bytes().fold(0, checksum),
+        3_964_067_949,
+        "it must not change"
+    );
+    let Some(server) = PostgresServer::start_empty().await else { return Ok(()) };
+    let (pg, client) = (server.store(), server.client().await);
+    client.batch_execute(&Postgres::MIGRATIONS[..2].concat()).await?;
+    client
+        .batch_execute(&format!("select starlings.take_queue_over('work', null, {HEAD})"))
+        .await?;
+    let node = start("new@test", &server).await?;
+    let [running, finished, waiting] = [(); 3].map(|()| node.queue(QUEUE).add(shown, ()));
+    let claim = CLAIM.replace("head", HEAD);
+    execute(&client, &pg.enqueue(&running)?).await?;
+    assert_eq!(client.execute(&claim, &[]).await?, 1);
+
+    pg.migrate().await?;
+    execute(&client, &pg.enqueue(&finished)?).await?;
+    assert_eq!(client.execute(&claim, &[]).await?, 1);
+    let id = finished.id();
+    let finish = format!(r#"{{"change": "finish", "queue": "work", "id": "{id}", "attempt": 1}}"#);
+    client.execute("select starlings.change_queue($1)", &[&finish]).await?;
+    execute(&client, &pg.enqueue(&waiting)?).await?;
+
+    let mut attempts = serve(&node).await?;
+    assert_eq!(attempts.next().await?.job.id(), waiting.id());
+    let retried = attempts.next().await?.job;
+    assert_eq!((retried.id(), retried.attempt()), (running.id(), 2));
+    until_gone(&node, running.id()).await?;
+    until_gone(&node, finished.id()).await
+}

@@ -1,0 +1,10 @@
+//! Job queues in a real server, which each test starts. `tests/tests/databases` has the tests that involve other stores too.
+
+#![cfg(all(unix, feature = "jobs"))]
+#![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test fails by panicking")]
+
+mod attempts;
+mod common;
+#[expect(dead_code, reason = "these tests need only a single PostgreSQL server")]
+#[path = "../../../../tests/tests/databases/servers.rs"]
+mod servers;
