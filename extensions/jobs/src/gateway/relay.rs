@@ -310,7 +310,8 @@ fn check_sizes(body: &Body) -> Result<(), JobError> {
             JobError::check_size("attempts", attempts.len(), ATTEMPTS_MAX)?;
             functions.iter().try_for_each(|function| JobError::check_name(function))
         }
-        Body::Report(Report { outcomes, progress, slots }) => {
+        Body::Report(Report { outcomes, progress, slots, prefetch }) => {
+            JobError::check_size("prefetched jobs", *prefetch as usize, SLOTS_MAX)?;
             JobError::check_size("slots", slots.unwrap_or(0) as usize, SLOTS_MAX)?;
             JobError::check_size("outcomes", outcomes.len(), REPORTED_MAX)?;
             JobError::check_size("reports of progress", progress.len(), ATTEMPTS_MAX)?;

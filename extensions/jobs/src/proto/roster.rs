@@ -184,14 +184,12 @@ impl Roster {
             }
             self.totals.ignored += u64::from(!self.end(id, attempt, outcome));
         }
-        match (report.slots, self.workers.get_mut(id)) {
-            (Some(0), _) => self.withdraw_offer(id),
-            // The slots of a pool's worker vary. A queue's worker has attached with its own, and reports more to prefetch.
-            (Some(slots), Some(worker)) if self.is_unfenced => worker.slots = slots as usize,
-            (Some(slots), Some(worker)) => {
-                worker.prefetch = (slots as usize).saturating_sub(worker.slots);
-            }
-            (Some(_) | None, _) => {}
+        let Some(worker) = self.workers.get_mut(id) else { return };
+        worker.prefetch = report.prefetch as usize;
+        match report.slots {
+            Some(0) => self.withdraw_offer(id),
+            Some(slots) => worker.slots = slots as usize,
+            None => {}
         }
     }
 

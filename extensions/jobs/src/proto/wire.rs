@@ -75,6 +75,8 @@ pub(crate) struct Report {
     pub(crate) progress: Vec<(AttemptId, f32)>,
     /// The new number of its slots, if that has changed. With zero, the worker takes no more jobs.
     pub(crate) slots: Option<u32>,
+    /// How many jobs the worker takes beyond its slots. It is 0 when a session begins.
+    pub(crate) prefetch: u32,
 }
 
 pub(crate) type Response = Result<Orders, Refusal>;

@@ -67,6 +67,8 @@ struct Session {
     is_progress_due: bool,
     /// The number of slots that the dispatcher was last told of.
     known_slots: u32,
+    /// The same for the number of jobs to prefetch.
+    known_prefetch: u32,
 }
 
 /// Where the calls of a session go.
@@ -163,6 +165,7 @@ impl WorkerActor {
                     is_reporting: false,
                     is_progress_due: false,
                     known_slots: slots,
+                    known_prefetch: 0,
                 };
                 self.connection = Connection::Attached(session);
                 self.call(Body::Poll, Answer::Orders, cx);
@@ -291,14 +294,6 @@ impl WorkerActor {
         }
     }
 
-    /// The number of slots to report. The dispatcher subtracts those that the worker attached with, and prefetches the rest.
-    fn slots_with_prefetch(&self) -> u32 {
-        match self.slots() {
-            0 => 0,
-            slots => slots + self.attempts.prefetch_count(&self.settings) as u32,
-        }
-    }
-
     fn attach(&self, cx: &Cx<Self>) {
         let slots = self.slots();
         let request = self.request(Body::Attach(Attach {
@@ -392,7 +387,9 @@ impl WorkerActor {
 
     /// Sends what the dispatcher does not know yet, unless a report is under way. Exits if a stop has nothing left to wait for.
     fn report(&mut self, cx: &Cx<Self>) {
-        let slots = self.slots_with_prefetch();
+        let slots = self.slots();
+        let prefetch =
+            if slots == 0 { 0 } else { self.attempts.prefetch_count(&self.settings) as u32 };
         if let Connection::Attached(session) = &mut self.connection {
             if session.is_reporting {
                 return;
@@ -400,12 +397,14 @@ impl WorkerActor {
             let outcomes = self.attempts.next_outcomes();
             let is_progress_due = std::mem::take(&mut session.is_progress_due);
             let progress = if is_progress_due { self.attempts.take_progress() } else { Vec::new() };
-            if !outcomes.is_empty() || !progress.is_empty() || session.known_slots != slots {
+            let is_offer_new = (session.known_slots, session.known_prefetch) != (slots, prefetch);
+            if !outcomes.is_empty() || !progress.is_empty() || is_offer_new {
                 session.is_reporting = true;
+                session.known_prefetch = prefetch;
                 let slots =
                     (std::mem::replace(&mut session.known_slots, slots) != slots).then_some(slots);
                 let count = outcomes.len();
-                let body = Body::Report(Report { outcomes, progress, slots });
+                let body = Body::Report(Report { outcomes, progress, slots, prefetch });
                 return self.call(body, move |_| Answer::Acknowledged(count), cx);
             }
         }

@@ -212,27 +212,33 @@ fn each_error_names_its_cause() {
     });
 }
 
+/// Starts the pool on `p1` and `p2`, a gateway on `inner` whose outer node is `gate`, and a worker on `far`.
+async fn start_with_gateway(world: &World) -> Fallible<[Node; 5]> {
+    let startup = async |builder: NodeBuilder| builder.drain_within(secs(60)).start().await;
+    let [inner, first, second, gate, far] =
+        world.start(["inner", "p1", "p2", "gate", "far"], startup).await?;
+    world.partition(&[&inner, &first, &second], &[&gate, &far]);
+    sleep(secs(15)).await;
+    let gateway = Gateway::on(gate.clone()).pools([POOL]).into_child();
+    let worker = Worker::of_pool(POOL).function(double).through("gate@test").into_child();
+    Log::default().install(&far);
+    for (node, child) in [
+        (&first, Pool::new(POOL).into_child()),
+        (&second, Pool::new(POOL).into_child()),
+        (&inner, gateway),
+        (&far, worker),
+    ] {
+        Supervisor::one_for_one().child(child).start(node).await?;
+        sleep(secs(2)).await;
+    }
+    Ok([inner, first, second, gate, far])
+}
+
 #[test]
 fn a_call_through_a_gateway_outlasts_a_reset_in_a_drain_or_after_a_move() {
     for has_moved in [false, true] {
         simulate(async |world| {
-            let startup = async |builder: NodeBuilder| builder.drain_within(secs(60)).start().await;
-            let [inner, first, second, gate, far] =
-                world.start(["inner", "p1", "p2", "gate", "far"], startup).await?;
-            world.partition(&[&inner, &first, &second], &[&gate, &far]);
-            sleep(secs(15)).await;
-            let gateway = Gateway::on(gate.clone()).pools([POOL]).into_child();
-            let worker = Worker::of_pool(POOL).function(double).through("gate@test").into_child();
-            Log::default().install(&far);
-            for (node, child) in [
-                (&first, Pool::new(POOL).into_child()),
-                (&second, Pool::new(POOL).into_child()),
-                (&inner, gateway),
-                (&far, worker),
-            ] {
-                Supervisor::one_for_one().child(child).start(node).await?;
-                sleep(secs(2)).await;
-            }
+            let [inner, first, second, gate, far] = start_with_gateway(&world).await?;
             let call = world.spawn(second.pool(POOL).run(double, (1, secs(40))).into_future());
             sleep(secs(1)).await;
             let leaving = if has_moved { first.clone() } else { inner.clone() };
@@ -248,4 +254,23 @@ fn a_call_through_a_gateway_outlasts_a_reset_in_a_drain_or_after_a_move() {
             Ok(())
         });
     }
+}
+
+/// The gateway passes `Moved` on, but the connection is reset before it arrives.
+#[test]
+fn a_remote_worker_that_has_missed_the_move_of_its_pool_serves_the_new_dispatcher() {
+    simulate(async |world| {
+        let [inner, first, second, gate, far] = start_with_gateway(&world).await?;
+        let _call = world.spawn(second.pool(POOL).run(double, (1, secs(40))).into_future());
+        far.extension(Log::default).until(1).await;
+        world.one_way(&gate, &far);
+        let leaving = first.clone();
+        let _shutdown = world.spawn(async move { leaving.shutdown().await });
+        sleep(secs(2)).await;
+        world.reset(&gate, &far);
+        world.heal();
+        world.partition(&[&inner, &first, &second], &[&gate, &far]);
+        assert_eq!(second.pool(POOL).run(double, (2, secs(0))).timeout(secs(10)).await, Ok(4));
+        Ok(())
+    });
 }

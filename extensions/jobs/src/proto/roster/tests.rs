@@ -86,6 +86,19 @@ fn a_repeated_outcome_does_not_end_a_job_that_was_added_again() {
 }
 
 #[test]
+fn the_slots_and_the_prefetching_of_a_worker_change_independently() {
+    let (mut roster, a) = busy();
+    let mut offers_after = |slots, prefetch| {
+        roster.report(&a, Report { slots, prefetch, ..Report::default() });
+        roster.offers().iter().map(|it| (it.free, it.is_prefetch)).collect::<Vec<_>>()
+    };
+    assert_eq!(offers_after(None, 2), [(1, false), (2, true)]);
+    assert_eq!(offers_after(Some(6), 2), [(3, false), (2, true)]);
+    assert_eq!(offers_after(None, 0), [(3, false)]);
+    assert_eq!(offers_after(Some(0), 2), []);
+}
+
+#[test]
 fn a_cancellation_is_repeated_in_the_next_session() {
     let (mut roster, a) = busy();
     roster.cancel(attempt(1));
@@ -110,7 +123,7 @@ fn reports_on_the_jobs_of_another_worker_and_invalid_progress_are_ignored_and_co
     let b = worker("b");
     attach(&mut roster, &b, 1, &[1]).unwrap();
     let outcomes = vec![(attempt(1), Outcome::Succeeded(Payload::default()))];
-    roster.report(&b, Report { outcomes, progress: vec![(attempt(2), 0.1)], slots: None });
+    roster.report(&b, Report { outcomes, progress: vec![(attempt(2), 0.1)], ..Report::default() });
     let progress = vec![(attempt(1), f32::NAN), (attempt(2), 0.5)];
     roster.report(&a, Report { progress, ..Report::default() });
     assert_eq!((ended(&mut roster), roster.totals().ignored), (vec![], 3));
