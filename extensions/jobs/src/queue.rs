@@ -10,7 +10,9 @@ mod dispatcher;
 
 use std::time::Duration;
 
-use starlings_runtime::{ChildSpec, Shutdown, spec};
+use starlings_runtime::service::Problem;
+use starlings_runtime::{ChildSpec, Node, Shutdown, spec};
+use starlings_tables::TableError;
 
 use crate::endpoint::Source;
 use crate::error::JobError;
@@ -71,6 +73,14 @@ impl Queue {
 
     const fn has_limits(&self) -> bool {
         self.limit < usize::MAX || self.rate.is_some()
+    }
+
+    /// Shows a wrong password, right or schema in the metrics and the observer, even on a node without `store`.
+    fn report_if_misconfigured(&self, error: &TableError, node: &Node) {
+        if matches!(error, TableError::Database(_)) {
+            let problem = Problem::error("JobStoreUnusable", &self.name, error);
+            node.report_problem(problem.described("this node cannot use the database of a queue"));
+        }
     }
 
     fn check(&self) -> Result<(), JobError> {

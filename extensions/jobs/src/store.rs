@@ -154,7 +154,7 @@ pub(crate) struct Vacancy {
 pub struct Inheritance {
     /// The new head.
     pub head: Head,
-    /// The attempts that are running, as of after the head was replaced.
+    /// The attempts that are running, as of after the head was replaced, without those whose outcomes the store keeps.
     pub attempts: Vec<Inherited>,
 }
 
@@ -230,7 +230,7 @@ macro_rules! stored_as_bytes {
     )*};
 }
 
-stored_as_bytes!(Key, WorkerId);
+stored_as_bytes!(Ended, Key, WorkerId);
 
 pub(crate) fn encode<T: Serialize>(value: &T) -> Vec<u8> {
     // Most rows fit, so the buffer does not have to grow.

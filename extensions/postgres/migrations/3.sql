@@ -1,8 +1,14 @@
 -- Schema 3 of starlings-postgres. Each claim of a job stores a token, which tells its attempt from those of an earlier job
--- with the same id.
+-- with the same id. A dispatcher passes over any number of locked jobs, and stores the outcomes that it cannot apply to them.
+
+-- A step locks the tables in this order too.
+lock table starlings.queues, starlings.jobs;
 
 -- Null until the first claim. `add_job` leaves it out.
 alter table starlings.jobs add column token bigint;
+
+-- The encoded outcomes of the attempts whose jobs were locked. Only the dispatcher writes them.
+alter table starlings.queues add column deferred bytea[];
 
 -- As in schema 1, except that 'finish' also compares the token. Older builds send none, and get the same results as before.
 create or replace function starlings.change_queue(_change text) returns text language plpgsql set enable_seqscan = off set jit = off as $$
@@ -38,6 +44,42 @@ begin
     perform starlings.await_replication();
   end if;
   return case when is_done then 'done' else 'nothing' end;
+end $$;
+
+-- Reads what a dispatcher needs for a step. The arrays that begin with "ready" describe the first due jobs that are not locked.
+-- Only locking a row tells whether another transaction has locked it, and that is a write. But a row whose `xmax` is 0 has
+-- never been locked, which is true of nearly all waiting jobs.
+create function starlings.read_step(
+  _queue text, _functions text[], _counts integer[], _dead_micros bigint,
+  out clock bigint, out server_run text, out head bytea, out requests bigint, out is_paused boolean,
+  out has_expired boolean, out cancelled bytea[],
+  out ready_functions bigint[], out ready_priorities smallint[], out ready_dues bigint[], out ready_ids bytea[],
+  out ready_sizes integer[]
+) language plpgsql
+set enable_seqscan = off set enable_bitmapscan = off set plan_cache_mode = force_generic_plan set jit = off
+set lock_timeout = '2s' as $$
+begin
+  perform starlings.require_primary();
+  -- The locks end with this statement, so its commit need not wait for the disk.
+  set local synchronous_commit = off;
+  clock := starlings.micros();
+  server_run := starlings.server_run();
+  select it.head, it.requests, it.is_paused into head, requests, is_paused from starlings.queues it where name = _queue;
+  has_expired := exists (select from starlings.jobs where queue = _queue and state = 2 and due < clock - _dead_micros);
+  cancelled := array(select id from starlings.jobs where queue = _queue and decision = 2);
+  if is_paused then
+    return;
+  end if;
+  select array_agg(wanted.number), array_agg(job.priority), array_agg(job.due), array_agg(job.id), array_agg(job.size)
+  into ready_functions, ready_priorities, ready_dues, ready_ids, ready_sizes
+  from unnest(_functions, _counts) with ordinality wanted (function, count, number),
+    unnest('{2, 1, 0}'::smallint[]) lane (priority),
+    lateral (
+      select priority, due, id, octet_length(args) size from starlings.jobs it
+      where state = 0 and queue = _queue and function = wanted.function collate "C" and priority = lane.priority and due <= clock
+        and (xmax = '0' or exists (select from starlings.jobs same where same.ctid = it.ctid for update skip locked))
+      order by due, id limit wanted.count
+    ) job;
 end $$;
 
 -- Deletes the jobs of attempts that have succeeded, and returns those that are still running: cron jobs, and locked ones.

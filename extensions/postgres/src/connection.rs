@@ -186,10 +186,13 @@ impl Failure {
         matches!(self, Self::Refused(error) if error.code().code() == code)
     }
 
-    /// Whether the statement has lost a race, has waited in vain for a row, or has missed its deadline.
-    pub(crate) fn is_conflict(&self) -> bool {
-        matches!(self, Self::Refused(error) if class(error) == "40" || *error.code() == SqlState::LOCK_NOT_AVAILABLE)
-            || self.has_code(TOO_LATE)
+    /// Returns the error if the statement has lost a race, has waited in vain for a row, or has missed its deadline.
+    pub(crate) fn conflict(&self) -> Option<&DbError> {
+        let Self::Refused(error) = self else { return None };
+        let is_conflict = class(error) == "40"
+            || *error.code() == SqlState::LOCK_NOT_AVAILABLE
+            || self.has_code(TOO_LATE);
+        is_conflict.then_some(error)
     }
 
     /// Whether the server may have been replaced, so that the other connections are useless too.
@@ -225,7 +228,7 @@ impl From<Failure> for DatabaseError {
             ))
         } else if *error.code() == SqlState::LOCK_NOT_AVAILABLE {
             Self::Unavailable(
-                "an open transaction has locked a row that the operation needs".to_owned(),
+                "another transaction has locked a row that the operation needs".to_owned(),
             )
         } else if is_of_standby(&error)
             || ["40", "53", "55", "57", "58", "SL"].contains(&class(&error))

@@ -9,12 +9,13 @@ mod rows;
 mod step;
 
 use std::borrow::Borrow;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
 use starlings_jobs::store::{
-    Answer, Change, Changed, Head, Inheritance, Inherited, JobStore, QueueStore, QueueSummary,
-    Status, Step, Stepped, Takeover, WorkerId,
+    Answer, Change, Changed, Head, Inheritance, Inherited, JobStore, OnKeyTaken, QueueStore,
+    QueueSummary, Status, Step, Stepped, Takeover, Target, WorkerId,
 };
 use starlings_jobs::{Cancel, Job, JobError, JobId, NewJob};
 use starlings_tables::store::DatabaseError;
@@ -145,6 +146,26 @@ fn head_in(row: &Row) -> Result<Option<Head>, TableError> {
     get::<Option<&[u8]>>(row, "head")?.map(Head::decode).transpose()
 }
 
+impl Queue {
+    /// The queue and the key, if a change locks the job that has a key.
+    fn locked_key(&self, change: &Change) -> Option<Vec<u8>> {
+        let key = match change {
+            Change::Add(addition) => addition
+                .spec
+                .options
+                .key
+                .as_ref()
+                .filter(|_| addition.on_key_taken == OnKeyTaken::Replace),
+            Change::Cancel(Target::Key(key)) => Some(key),
+            Change::Cancel(Target::Id(_))
+            | Change::Retry(..)
+            | Change::Finish(_)
+            | Change::SetPaused(_) => None,
+        };
+        key.map(|key| [&key.encode(), self.name.as_bytes()].concat())
+    }
+}
+
 impl QueueStore for Queue {
     fn change<'a>(&'a self, change: &'a Change) -> Answer<'a, Changed> {
         Box::pin(async move {
@@ -154,7 +175,7 @@ impl QueueStore for Queue {
                 .postgres
                 .0
                 .pool
-                .change(text, &[(&json, Type::TEXT)])
+                .change(text, &[(&json, Type::TEXT)], self.locked_key(change))
                 .await
                 .map_err(error_of_write)?;
             Ok(match get(&only(rows)?, "result")? {
@@ -226,7 +247,6 @@ impl QueueStore for Queue {
     fn take_over<'a>(&'a self, takeover: &'a Takeover) -> Answer<'a, Option<Inheritance>> {
         Box::pin(async move {
             let run = only(self.postgres.read("select starlings.server_run()", &[]).await?)?;
-            *self.memory.lock() = Memory::new(get(&run, "server_run")?);
             let before = self.head().await?;
             let Some(head) = takeover.head_after(before.as_ref()) else { return Ok(None) };
             let rows = self.postgres.write(
@@ -243,10 +263,13 @@ impl QueueStore for Queue {
                     timeout_ms: unsigned(row, "timeout_ms")?,
                 })
             };
-            Ok(Some(Inheritance {
-                head,
-                attempts: rows?.iter().map(inherited).collect::<Result<_, TableError>>()?,
-            }))
+            let mut attempts =
+                rows?.iter().map(inherited).collect::<Result<Vec<_>, TableError>>()?;
+            let deferred = self.load_deferred().await?;
+            let ended: BTreeSet<_> = deferred.iter().map(|it| it.attempt).collect();
+            attempts.retain(|it| !ended.contains(&it.attempt));
+            *self.memory.lock() = Memory { server_run: get(&run, "server_run")?, deferred };
+            Ok(Some(Inheritance { head, attempts }))
         })
     }
 

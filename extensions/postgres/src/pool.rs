@@ -3,6 +3,8 @@
 //! Each statement runs in a task of its own, so a caller that stops polling holds no connection. A connection is used again only
 //! after a complete answer, so no statement queues behind one that hangs.
 
+mod lines;
+
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -17,6 +19,7 @@ use tokio_postgres::types::Type;
 use crate::connection::{Connection, Failure, TIMEOUT, TOO_LATE};
 use crate::parameters::{Encoded, Parameters};
 use crate::settings::Settings;
+use lines::Lines;
 
 /// How long after it was sent the server still applies a statement that has a deadline.
 const DEADLINE: Duration = Duration::from_secs(4);
@@ -37,6 +40,7 @@ struct Shared {
     change_permits: Semaphore,
     /// One cleanup at a time, so that a renewal of the lease never waits for more.
     cleanup_permit: Semaphore,
+    lines: Lines,
     idle: Mutex<Vec<Connection>>,
     answered_at: Mutex<Instant>,
     /// Another pool that ends this one's abandoned commits, which may hold all the connections that the server allows.
@@ -47,6 +51,8 @@ struct Statement {
     text: String,
     parameters: Vec<Encoded>,
     kind: Kind,
+    /// Statements with the same key run one at a time.
+    key: Option<Vec<u8>>,
 }
 
 /// The last parameter of a statement that is not plain is a deadline on the server's clock.
@@ -76,6 +82,7 @@ impl Pool {
             #[cfg(feature = "jobs")]
             change_permits: Semaphore::new(fewer_than(fewer_than(size))),
             cleanup_permit: Semaphore::new(1),
+            lines: Lines::default(),
             idle: Mutex::default(),
             answered_at: Mutex::new(Instant::now()),
             cleaner: cleaner.map(|pool| Arc::clone(&pool.0)),
@@ -84,21 +91,32 @@ impl Pool {
 
     /// Runs one statement, as a transaction of its own.
     pub(crate) async fn query(&self, text: &str, parameters: &Parameters<'_>) -> Outcome {
-        self.send(text, parameters, Kind::Plain).await
+        self.send(text, parameters, Kind::Plain, None).await
     }
 
     /// Like `query`, but adds a deadline to the parameters. Once this has returned, the statement can no longer be applied.
     pub(crate) async fn save_with_jobs(&self, text: &str, parameters: &Parameters<'_>) -> Outcome {
-        self.send(text, parameters, Kind::SaveWithJobs).await
+        self.send(text, parameters, Kind::SaveWithJobs, None).await
     }
 
-    /// Like `save_with_jobs`, but leaves some connections to those saves.
+    /// Like `save_with_jobs`, but leaves some connections to those saves. Changes with the same key run one at a time.
     #[cfg(feature = "jobs")]
-    pub(crate) async fn change(&self, text: &str, parameters: &Parameters<'_>) -> Outcome {
-        self.send(text, parameters, Kind::QueueChange).await
+    pub(crate) async fn change(
+        &self,
+        text: &str,
+        parameters: &Parameters<'_>,
+        key: Option<Vec<u8>>,
+    ) -> Outcome {
+        self.send(text, parameters, Kind::QueueChange, key).await
     }
 
-    async fn send(&self, text: &str, parameters: &Parameters<'_>, kind: Kind) -> Outcome {
+    async fn send(
+        &self,
+        text: &str,
+        parameters: &Parameters<'_>,
+        kind: Kind,
+        key: Option<Vec<u8>>,
+    ) -> Outcome {
         let parameters = parameters
             .iter()
             .map(|(value, kind)| Encoded::new(*value, kind))
@@ -106,7 +124,7 @@ impl Pool {
         let (caller, outcome) = oneshot::channel();
         tokio::spawn(
             Arc::clone(&self.0)
-                .serve(Statement { text: text.to_owned(), parameters, kind }, caller),
+                .serve(Statement { text: text.to_owned(), parameters, kind, key }, caller),
         );
         outcome.await.unwrap_or_else(|_| {
             Err(DatabaseError::Unanswered("the runtime shuts down".to_owned()).into())
@@ -117,7 +135,23 @@ impl Pool {
 impl Shared {
     async fn serve(self: Arc<Self>, statement: Statement, mut caller: oneshot::Sender<Outcome>) {
         let began = Instant::now();
+        let place = self.lines.join(statement.key.as_deref());
+        let turn = tokio::select! {
+            biased;
+            () = caller.closed() => return,
+            turn = self.permit(&place.line.turn) => turn,
+        };
+        let turn = match turn {
+            Ok(turn) => turn,
+            Err(error) => return drop(caller.send(Err(error.into()))),
+        };
         for attempts in 0.. {
+            if let Some(conflict) = place.line.lasting_conflict(began, TIMEOUT) {
+                return drop(caller.send(Err(Failure::Refused(conflict))));
+            }
+            if attempts > 0 {
+                sleep(backoff_delay(RETRY_PAUSE_MIN, attempts - 1, RETRY_PAUSE_MAX)).await;
+            }
             let slot = tokio::select! {
                 biased;
                 () = caller.closed() => return,
@@ -137,6 +171,7 @@ impl Shared {
                     sleep_until(sent_at + DEADLINE).await;
                 }
                 let _ = caller.send(outcome);
+                drop(turn);
                 if has_timed_out {
                     self.cleaner.as_ref().unwrap_or(&self).end_abandoned_commits().await;
                 }
@@ -144,11 +179,12 @@ impl Shared {
             }
             self.idle.lock().push(connection);
             drop(permits);
-            if !outcome.as_ref().is_err_and(Failure::is_conflict) || began.elapsed() >= TIMEOUT {
-                *self.answered_at.lock() = Instant::now();
+            *self.answered_at.lock() = Instant::now();
+            let conflict = outcome.as_ref().err().and_then(Failure::conflict);
+            place.line.note_answer(sent_at, conflict);
+            if conflict.is_none() {
                 return drop(caller.send(outcome));
             }
-            sleep(backoff_delay(RETRY_PAUSE_MIN, attempts, RETRY_PAUSE_MAX)).await;
         }
     }
 

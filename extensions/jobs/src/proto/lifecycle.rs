@@ -227,9 +227,8 @@ impl Status {
 }
 
 /// A status of format 1 ends before the token.
-#[expect(clippy::unnecessary_wraps, reason = "serde requires this signature")]
 fn zero_if_absent<'de, D: Deserializer<'de>>(deserializer: D) -> Result<u64, D::Error> {
-    Ok(u64::deserialize(deserializer).unwrap_or(0))
+    u64::deserialize(deserializer).or(Ok(0))
 }
 
 #[cfg(test)]

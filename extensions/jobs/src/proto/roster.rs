@@ -9,6 +9,8 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
+use serde::{Deserialize, Serialize};
+
 use super::id::JobId;
 use super::picking::Offer;
 use super::wire::{
@@ -68,7 +70,7 @@ struct Attempt {
 }
 
 /// An attempt that has ended, with its outcome.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Ended {
     /// The attempt.
     pub attempt: AttemptId,

@@ -107,7 +107,7 @@ pub(crate) enum Refusal {
     Moved,
 }
 
-/// How an attempt has ended. Only `Failed` counts as a failure.
+/// How an attempt has ended. Only `Failed` counts as a failure. A database may store it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Outcome {
     /// The output is empty for a durable job.

@@ -187,6 +187,7 @@ impl Election {
                 Ok(head) if holds(head.as_ref()) => return head,
                 Ok(head) => self.store.head_changed(head.as_ref()).await,
                 Err(error) => {
+                    self.settings.report_if_misconfigured(&error, &self.node);
                     if matches!(error, TableError::Database(_))
                         && !self.has_warned.swap(true, Ordering::Relaxed)
                     {

@@ -20,7 +20,7 @@ use crate::endpoint::{Endpoint, Source};
 use crate::proto::id::JobId;
 use crate::proto::wire::{Orders, Request, Response, WorkerId};
 use crate::store::{
-    Claim, Ended, Head, Inheritance, Inherited, QueueStore, Step, Stepped, Takeover, Vacancy,
+    Claim, Head, Inheritance, Inherited, QueueStore, Step, Stepped, Takeover, Vacancy,
 };
 
 /// The most new outcomes, and the most claims, in one step. Even with the longest error texts, they fit into a
@@ -55,9 +55,6 @@ pub(crate) struct Dispatcher {
     confirmed_at: Instant,
     /// Whether something has happened during the step in progress.
     is_step_due: bool,
-    /// The outcomes that a step has left for later. Their workers have been answered, so if this dispatcher exits, the jobs run
-    /// again.
-    unrecorded: Vec<Ended>,
     /// The task that waits for a change of the rows.
     watch: Option<TaskRef>,
     alarm: Option<Timeout>,
@@ -101,7 +98,6 @@ impl Dispatcher {
             confirmable: Vec::new(),
             confirmed_at: Instant::now(),
             is_step_due: false,
-            unrecorded: Vec::new(),
             watch: None,
             alarm: None,
             is_retiring: false,
@@ -174,7 +170,6 @@ impl Dispatcher {
         for Claim { worker, assignment } in stepped.claims.drain(..) {
             roster.assign(now, &worker, assignment);
         }
-        self.unrecorded.append(&mut stepped.unrecorded);
         let has_more = roster.taken_count() < roster.ended_count()
             || (has_claimed && !roster.offers().is_empty());
         for reply in self.confirmable.drain(..) {
@@ -188,10 +183,7 @@ impl Dispatcher {
         self.head = Some(stepped.head.clone());
         if self.is_step_due || has_more {
             self.advance(cx);
-        } else if self.is_retiring
-            && !self.workers.roster.has_draining_worker()
-            && self.unrecorded.is_empty()
-        {
+        } else if self.is_retiring && !self.workers.roster.has_draining_worker() {
             cx.stop(ExitReason::Normal);
         } else {
             self.wait(&stepped, cx);
@@ -242,6 +234,7 @@ impl Dispatcher {
 impl Dispatcher {
     /// Logs why this dispatcher exits. The exit is normal, because a candidate replaces it.
     fn resign(&self, error: &TableError, node: &Node) -> ExitReason {
+        self.settings.report_if_misconfigured(error, node);
         let (name, queue) = (node.name(), Escaped(&self.settings.name));
         if matches!(error, TableError::Replaced | TableError::Closed) {
             tracing::debug!(node = %name, %queue, "this node no longer dispatches the jobs of a queue");
@@ -263,10 +256,8 @@ impl Dispatcher {
 
     fn next_step(&mut self, head: Head, node: &Node) -> Step {
         let roster = &mut self.workers.roster;
-        let mut ended = roster.take_ended(STEP_JOBS_MAX);
-        ended.extend(self.unrecorded.drain(..self.unrecorded.len().min(STEP_JOBS_MAX)));
-        let room =
-            self.settings.limit.saturating_sub(roster.unrecorded_len() + self.unrecorded.len());
+        let ended = roster.take_ended(STEP_JOBS_MAX);
+        let room = self.settings.limit.saturating_sub(roster.unrecorded_len());
         let mut offers = if self.is_retiring { Vec::new() } else { roster.offers() };
         // A job that waits in a worker would use up a part of the limit that another job could run with.
         offers.retain(|offer| !offer.is_prefetch || !self.settings.has_limits());

@@ -32,6 +32,9 @@ pub const DEAD_TIME: Duration = Duration::from_secs(7 * 24 * 60 * 60);
 ///
 /// A store may instead delete the jobs that [have succeeded](Ended::has_succeeded) in a transaction of their own. That
 /// transaction need not check the head, because it finds each job by the token of its attempt.
+///
+/// When the step returns, the workers forget their outcomes. So a store that cannot apply an outcome yet, for example because
+/// the job's row is locked, must [store](Ended::encode) it durably, and apply it in a later step, even of another dispatcher.
 #[derive(Debug)]
 pub struct Step {
     pub(crate) head: Head,
@@ -69,8 +72,6 @@ pub struct Stepped {
     pub died: Vec<(JobId, String)>,
     /// The running jobs that were cancelled before this step.
     pub cancelled: Vec<JobId>,
-    /// The outcomes that could not be recorded, because their jobs were locked or had just changed. A later step repeats them.
-    pub unrecorded: Vec<Ended>,
     /// The next time at which a job of a wanted function is due, if the store does not poll.
     pub next_due: Option<Micros>,
     /// Passed to [`QueueStore::jobs_changed`](super::QueueStore::jobs_changed).
@@ -220,7 +221,6 @@ impl Stepped {
             claims: Vec::new(),
             died: Vec::new(),
             cancelled: Vec::new(),
-            unrecorded: Vec::new(),
             next_due: None,
             version: 0,
         }

@@ -1,4 +1,5 @@
 use super::*;
+use crate::proto::wire::{Failure, Outcome};
 
 /// The head of `old@test` in its first epoch, as `tests/tests/databases/schema-1.sql` has it.
 const HEAD: &[u8] = b"\x01\x08old@test\xbb\xbd\xa5\x82\xd7\xf8\x98\x03\x16\0\0\0\x01\0";
@@ -22,4 +23,18 @@ fn a_status_of_format_1_has_no_token_and_format_2_appends_one() {
     let status = Status { token: 7, ..status };
     assert_eq!(encode(&status), [FORMAT_1, &[7]].concat());
     assert_eq!(decode::<Status>(&encode(&status)).unwrap(), status);
+}
+
+#[test]
+fn a_stored_outcome_keeps_its_bytes() {
+    let attempt = AttemptId { job: JobId::new(0, 1), number: 2, token: 3 };
+    for (outcome, bytes) in [
+        (Outcome::Succeeded(Payload::default()), &[1, 2, 3, 0, 0, 0][..]),
+        (Outcome::Failed(Failure::WorkerLost("x".to_owned())), &[1, 2, 3, 1, 5, 1, b'x']),
+        (Outcome::Postponed("x".to_owned()), &[1, 2, 3, 4, 1, b'x']),
+    ] {
+        let ended = Ended { attempt, outcome };
+        assert_eq!(ended.encode(), bytes);
+        assert_eq!(Ended::decode(bytes).unwrap(), ended);
+    }
 }

@@ -2,7 +2,7 @@
 //! succeeded. Only failures and cron jobs need their rows to be read.
 
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 use serde_json::Value;
@@ -12,7 +12,6 @@ use starlings_jobs::store::{
     Ready, Step, Stepped, WorkerId,
 };
 use starlings_tables::TableError;
-use tokio::time::Instant;
 use tokio_postgres::Row;
 use tokio_postgres::types::{FromSql, Type};
 
@@ -27,37 +26,26 @@ use crate::store::unsigned;
 
 const DEAD_MICROS: i64 = DEAD_TIME.as_micros() as i64;
 
-const LOOK: &str = "
-    select clock, server_run, (queue_row).*, has_expired, cancelled,
-        ready_functions, ready_priorities, ready_dues, ready_ids, ready_sizes
-    from starlings.look_at_queue($1, $2, $3, $4, '{}', $5)";
+const LOOK: &str = "select * from starlings.read_step($1, $2, $3, $4)";
 
 const COMMIT: &str = "
     select id, attempt, token, worker, function, failures, runs, timeout_ms, form, args
     from starlings.write_step($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11) order by priority desc, due, id";
 
-/// How long a dispatcher passes over a job that it could not claim.
-const IGNORING_TIME: Duration = Duration::from_secs(1);
+/// The most deferred outcomes that one step tries to apply. The others take their turns in later steps.
+const RETRIED_MAX: usize = 256;
 
 /// What a dispatcher keeps from step to step.
 #[derive(Debug, Default)]
 pub(super) struct Memory {
     /// The run of the server in which it has read the running jobs. A failover can bring back jobs that it has seen end.
-    server_run: String,
-    /// The jobs that a program's transaction had locked, and until when to pass over them. They must not take the slots of others.
-    ignored: Option<(Vec<Vec<u8>>, Instant)>,
+    pub(super) server_run: String,
+    /// The outcomes whose jobs were locked or had just changed. The queue's row has the same ones, for the next dispatcher.
+    pub(super) deferred: VecDeque<Ended>,
 }
 
-impl Memory {
-    pub(super) const fn new(server_run: String) -> Self {
-        Self { server_run, ignored: None }
-    }
-
-    fn ignored(&mut self) -> Vec<Vec<u8>> {
-        self.ignored.take_if(|(_, until)| *until <= Instant::now());
-        self.ignored.iter().flat_map(|(jobs, _)| jobs.clone()).collect()
-    }
-}
+/// The attempts whose outcomes a commit could not apply.
+type Unapplied = BTreeSet<AttemptId>;
 
 struct Look<'a> {
     now: Duration,
@@ -93,9 +81,11 @@ struct Commit<'a> {
 
 impl Queue {
     pub(super) async fn run_step(&self, step: &Step) -> Result<Stepped, TableError> {
-        let (succeeded, others): (Vec<_>, Vec<_>) =
-            step.ended().iter().partition(|it| it.has_succeeded());
-        let (mut stepped, not_deleted) =
+        let retried: Vec<_> =
+            self.memory.lock().deferred.iter().take(RETRIED_MAX).cloned().collect();
+        let ended = || step.ended().iter().chain(&retried);
+        let (succeeded, others): (Vec<_>, Vec<_>) = ended().partition(|it| it.has_succeeded());
+        let ((mut stepped, mut unapplied), not_deleted) =
             tokio::try_join!(self.record_and_claim(step, &others), self.delete_done(succeeded))?;
         let outcomes = self.outcomes(step, &not_deleted, &mut stepped).await?;
         if !outcomes.is_empty() {
@@ -106,9 +96,37 @@ impl Queue {
                 shares: BTreeMap::new(),
                 deletes_dead_jobs: !stepped.died.is_empty(),
             };
-            collect(step, &self.commit(step, &commit).await?, &mut stepped)?;
+            unapplied.extend(collect(step, &self.commit(step, &commit).await?, &mut stepped)?);
+        }
+        let deferred = {
+            let deferred = &mut self.memory.lock().deferred;
+            deferred.drain(..retried.len().min(deferred.len()));
+            deferred.extend(ended().filter(|it| unapplied.contains(&it.attempt)).cloned());
+            let has_changed = unapplied != retried.iter().map(|it| it.attempt).collect();
+            has_changed.then(|| deferred.iter().map(Ended::encode).collect::<Vec<_>>())
+        };
+        if let Some(deferred) = deferred {
+            self.store_deferred(&stepped.head, &deferred).await?;
         }
         Ok(stepped)
+    }
+
+    async fn store_deferred(&self, head: &Head, deferred: &[Vec<u8>]) -> Result<(), TableError> {
+        let text = "update starlings.queues set deferred = $3 where name = $1 and head = $2 returning name";
+        let parameters: &Parameters<'_> = &[
+            (&self.name, Type::TEXT),
+            (&head.encode(), Type::BYTEA),
+            (&deferred, Type::BYTEA_ARRAY),
+        ];
+        let rows = self.postgres.write(text, parameters).await?;
+        if rows.is_empty() { Err(TableError::Replaced) } else { Ok(()) }
+    }
+
+    /// Reads the outcomes that earlier dispatchers have deferred. They can add none once the head is replaced.
+    pub(super) async fn load_deferred(&self) -> Result<VecDeque<Ended>, TableError> {
+        let text = "select deferred from starlings.queues where name = $1";
+        let row = only(self.postgres.read(text, &[(&self.name, Type::TEXT)]).await?)?;
+        array::<&[u8]>(&row, "deferred")?.map(Ended::decode).collect()
     }
 
     /// Deletes the jobs of attempts that have succeeded. Returns the attempts whose jobs recur, or are locked.
@@ -129,7 +147,11 @@ impl Queue {
         Ok(succeeded)
     }
 
-    async fn record_and_claim(&self, step: &Step, ended: &[&Ended]) -> Result<Stepped, TableError> {
+    async fn record_and_claim(
+        &self,
+        step: &Step,
+        ended: &[&Ended],
+    ) -> Result<(Stepped, Unapplied), TableError> {
         let look = self.look(step).await?;
         let plan = step.plan(look.now, look.controls, |function| look.lanes(function));
         let shares = look.shares(&plan);
@@ -149,42 +171,18 @@ impl Queue {
             deletes_dead_jobs: look.has_expired || !stepped.died.is_empty(),
         };
         let has_changes = commit.outcomes.len() + commit.shares.len() > 0;
+        let mut unapplied = Unapplied::new();
         if has_changes || commit.deletes_dead_jobs || stepped.head != *step.head() {
-            collect(step, &self.commit(step, &commit).await?, &mut stepped)?;
+            unapplied = collect(step, &self.commit(step, &commit).await?, &mut stepped)?;
             stepped.head = plan.head_after(stepped.claims.len());
-            if stepped.claims.len() < claim_count {
-                // The step is committed, so an error must not hide its claims.
-                let _ = self.ignore_locked_jobs(&look).await;
-            }
         }
-        Ok(stepped)
-    }
-
-    async fn ignore_locked_jobs(&self, look: &Look<'_>) -> Result<(), TableError> {
-        let (functions, priorities): (Vec<_>, Vec<_>) =
-            look.due_jobs.values().map(|it| (it.function, number_of(it.ready.priority.0))).unzip();
-        let parameters: &Parameters<'_> = &[
-            (&self.name, Type::TEXT),
-            (&functions, Type::TEXT_ARRAY),
-            (&priorities, Type::INT2_ARRAY),
-        ];
-        let row = only(
-            self.postgres
-                .read("select starlings.locked_jobs($1, $2, $3) as jobs", parameters)
-                .await?,
-        )?;
-        let mut memory = self.memory.lock();
-        let (jobs, _) =
-            memory.ignored.get_or_insert_with(|| (Vec::new(), Instant::now() + IGNORING_TIME));
-        jobs.extend(array::<Vec<u8>>(&row, "jobs")?);
-        Ok(())
+        Ok((stepped, unapplied))
     }
 
     async fn look<'a>(&self, step: &'a Step) -> Result<Look<'a>, TableError> {
         let as_count = |count| i32::try_from(count).unwrap_or(i32::MAX);
         let (functions, counts): (Vec<_>, Vec<_>) =
             step.wanted().into_iter().map(|(name, count)| (name, as_count(count))).unzip();
-        let ignored = self.memory.lock().ignored();
         let rows = self
             .postgres
             .read(
@@ -193,7 +191,6 @@ impl Queue {
                     (&self.name, Type::TEXT),
                     (&functions, Type::TEXT_ARRAY),
                     (&counts, Type::INT4_ARRAY),
-                    (&ignored, Type::BYTEA_ARRAY),
                     (&DEAD_MICROS, Type::INT8),
                 ],
             )
@@ -326,8 +323,9 @@ impl<'a> Look<'a> {
     }
 }
 
-/// Sorts the rows that a commit has returned into claims and outcomes that were not recorded.
-fn collect(step: &Step, rows: &[Row], stepped: &mut Stepped) -> Result<(), TableError> {
+/// Adds the claims among the rows that a commit has returned to `stepped`, and returns the other attempts.
+fn collect(step: &Step, rows: &[Row], stepped: &mut Stepped) -> Result<Unapplied, TableError> {
+    let mut unapplied = Unapplied::new();
     for row in rows {
         let attempt = attempt_in(row)?;
         if attempt.token == step.token() {
@@ -342,13 +340,11 @@ fn collect(step: &Step, rows: &[Row], stepped: &mut Stepped) -> Result<(), Table
             };
             stepped.claims.push(claimed.into());
         } else {
-            stepped
-                .unrecorded
-                .extend(step.ended().iter().find(|it| it.attempt == attempt).cloned());
+            unapplied.insert(attempt);
             stepped.died.retain(|(dead, _)| *dead != attempt.job);
         }
     }
-    Ok(())
+    Ok(unapplied)
 }
 
 fn id_array(attempts: impl Iterator<Item = AttemptId>) -> Vec<Vec<u8>> {

@@ -5,6 +5,8 @@
 
 mod attempts;
 mod common;
+mod contention;
+mod health;
 #[expect(dead_code, reason = "these tests need only a single PostgreSQL server")]
 #[path = "../../../../tests/tests/databases/servers.rs"]
 mod servers;

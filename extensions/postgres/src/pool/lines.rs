@@ -1,0 +1,84 @@
+//! The lines in which statements that lock the same row wait for their turns.
+//!
+//! Such statements would otherwise each hold a connection while they wait for each other in the server, and run into its lock
+//! timeout. Statements of other pools can still be in their way.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use tokio::sync::Semaphore;
+use tokio::time::Instant;
+use tokio_postgres::error::DbError;
+
+/// The lines that are not empty, each with the number of its statements.
+#[derive(Default)]
+pub(super) struct Lines(Mutex<BTreeMap<Vec<u8>, (Arc<Line>, usize)>>);
+
+/// A statement's place in its line, until this is dropped.
+pub(super) struct Place<'a> {
+    lines: &'a Lines,
+    key: Option<&'a [u8]>,
+    pub(super) line: Arc<Line>,
+}
+
+pub(super) struct Line {
+    pub(super) turn: Semaphore,
+    conflicts: Mutex<Option<Conflicts>>,
+}
+
+/// An unbroken series of conflicts.
+struct Conflicts {
+    since: Instant,
+    latest_at: Instant,
+    latest: Box<DbError>,
+}
+
+impl Lines {
+    /// A statement without a key has a line of its own.
+    pub(super) fn join<'a>(&'a self, key: Option<&'a [u8]>) -> Place<'a> {
+        let new = || Arc::new(Line { turn: Semaphore::new(1), conflicts: Mutex::default() });
+        let line = key.map_or_else(new, |key| {
+            let mut lines = self.0.lock();
+            let (line, len) = lines.entry(key.to_vec()).or_insert_with(|| (new(), 0));
+            *len += 1;
+            Arc::clone(line)
+        });
+        Place { lines: self, key, line }
+    }
+}
+
+impl Drop for Place<'_> {
+    fn drop(&mut self) {
+        let Some(key) = self.key else { return };
+        let mut lines = self.lines.0.lock();
+        match lines.get_mut(key) {
+            Some((_, len)) if *len > 1 => *len -= 1,
+            Some(_) | None => drop(lines.remove(key)),
+        }
+    }
+}
+
+impl Line {
+    /// Notes the server's answer to a statement, with its error if that is a conflict.
+    pub(super) fn note_answer(&self, sent_at: Instant, conflict: Option<&DbError>) {
+        let mut conflicts = self.conflicts.lock();
+        let since = conflicts.as_ref().map_or(sent_at, |it| it.since);
+        *conflicts = conflict.map(|error| Conflicts {
+            since,
+            latest_at: Instant::now(),
+            latest: Box::new(error.clone()),
+        });
+    }
+
+    /// Returns the latest conflict, if the line has met nothing else for this long since a statement has joined it.
+    pub(super) fn lasting_conflict(
+        &self,
+        joined_at: Instant,
+        time: Duration,
+    ) -> Option<Box<DbError>> {
+        let is_lasting = |it: &&Conflicts| it.since.max(joined_at) + time <= it.latest_at;
+        self.conflicts.lock().as_ref().filter(is_lasting).map(|it| it.latest.clone())
+    }
+}
