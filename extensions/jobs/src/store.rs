@@ -110,12 +110,6 @@ impl Head {
         encode(&(self, self.peer_count))
     }
 
-    /// The bytes with which all encoded heads of this dispatcher begin, and none of another.
-    #[must_use]
-    pub fn encode_prefix(&self) -> Vec<u8> {
-        encode(&(self.epoch, &self.node, self.serial))
-    }
-
     /// Decodes what `encode` has returned.
     ///
     /// # Errors
@@ -160,7 +154,7 @@ pub(crate) struct Vacancy {
 pub struct Inheritance {
     /// The new head.
     pub head: Head,
-    /// The attempts that are running, as of after the head was replaced.
+    /// The attempts that are running, as of after the head was replaced, without those whose outcomes the store keeps.
     pub attempts: Vec<Inherited>,
 }
 
@@ -236,7 +230,7 @@ macro_rules! stored_as_bytes {
     )*};
 }
 
-stored_as_bytes!(Key, WorkerId);
+stored_as_bytes!(Ended, Key, WorkerId);
 
 pub(crate) fn encode<T: Serialize>(value: &T) -> Vec<u8> {
     // Most rows fit, so the buffer does not have to grow.
@@ -247,3 +241,6 @@ pub(crate) fn decode<T: serde::de::DeserializeOwned>(bytes: &[u8]) -> Result<T, 
     let bad = |error| TableError::BadValue(format!("cannot decode a row of a job queue: {error}"));
     postcard::take_from_bytes(bytes).map(|(value, _later_fields)| value).map_err(bad)
 }
+
+#[cfg(test)]
+mod tests;

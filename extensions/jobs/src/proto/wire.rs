@@ -21,13 +21,15 @@ pub struct WorkerId {
     pub(crate) is_remote: bool,
 }
 
-/// One attempt of one job.
+/// One attempt of one job. No two attempts have the same id, even if their job was deleted and added again in between.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct AttemptId {
     /// The job.
     pub job: JobId,
     /// The number of the attempt, from 1.
     pub number: u32,
+    /// The [token](crate::store::Step::token) of the step that has claimed the job.
+    pub token: u64,
 }
 
 /// An encoded value of the program.
@@ -73,6 +75,8 @@ pub(crate) struct Report {
     pub(crate) progress: Vec<(AttemptId, f32)>,
     /// The new number of its slots, if that has changed. With zero, the worker takes no more jobs.
     pub(crate) slots: Option<u32>,
+    /// How many jobs the worker takes beyond its slots. It is 0 when a session begins.
+    pub(crate) prefetch: u32,
 }
 
 pub(crate) type Response = Result<Orders, Refusal>;
@@ -103,7 +107,7 @@ pub(crate) enum Refusal {
     Moved,
 }
 
-/// How an attempt has ended. Only `Failed` counts as a failure.
+/// How an attempt has ended. Only `Failed` counts as a failure. A database may store it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Outcome {
     /// The output is empty for a durable job.

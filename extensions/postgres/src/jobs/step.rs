@@ -2,7 +2,7 @@
 //! succeeded. Only failures and cron jobs need their rows to be read.
 
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 use serde_json::Value;
@@ -12,13 +12,12 @@ use starlings_jobs::store::{
     Ready, Step, Stepped, WorkerId,
 };
 use starlings_tables::TableError;
-use tokio::time::Instant;
 use tokio_postgres::Row;
 use tokio_postgres::types::{FromSql, Type};
 
 use super::rows::{
-    OPTIONS_COLUMNS, STATUS_COLUMNS, count_in, id_in, id_of, number_of, options_in, outcome_of,
-    priority_of, status_in,
+    OPTIONS_COLUMNS, STATUS_COLUMNS, attempt_in, count_in, id_in, id_of, number_of, options_in,
+    outcome_of, priority_of, status_in,
 };
 use super::{Queue, head_in};
 use crate::connection::{get, only};
@@ -27,37 +26,26 @@ use crate::store::unsigned;
 
 const DEAD_MICROS: i64 = DEAD_TIME.as_micros() as i64;
 
-const LOOK: &str = "
-    select clock, server_run, (queue_row).*, has_expired, cancelled,
-        ready_functions, ready_priorities, ready_dues, ready_ids, ready_sizes
-    from starlings.look_at_queue($1, $2, $3, $4, '{}', $5)";
+const LOOK: &str = "select * from starlings.read_step($1, $2, $3, $4)";
 
 const COMMIT: &str = "
-    select id, attempt, worker, function, failures, runs, timeout_ms, form, args
-    from starlings.commit_step($1, $2, $3, $4, $5, $6, $7, $8, $9, $10) order by priority desc, due, id";
+    select id, attempt, token, worker, function, failures, runs, timeout_ms, form, args
+    from starlings.write_step($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11) order by priority desc, due, id";
 
-/// How long a dispatcher passes over a job that it could not claim.
-const IGNORING_TIME: Duration = Duration::from_secs(1);
+/// The most deferred outcomes that one step tries to apply. The others take their turns in later steps.
+const RETRIED_MAX: usize = 256;
 
 /// What a dispatcher keeps from step to step.
 #[derive(Debug, Default)]
 pub(super) struct Memory {
     /// The run of the server in which it has read the running jobs. A failover can bring back jobs that it has seen end.
-    server_run: String,
-    /// The jobs that a program's transaction had locked, and until when to pass over them. They must not take the slots of others.
-    ignored: Option<(Vec<Vec<u8>>, Instant)>,
+    pub(super) server_run: String,
+    /// The outcomes whose jobs were locked or had just changed. The queue's row has the same ones, for the next dispatcher.
+    pub(super) deferred: VecDeque<Ended>,
 }
 
-impl Memory {
-    pub(super) const fn new(server_run: String) -> Self {
-        Self { server_run, ignored: None }
-    }
-
-    fn ignored(&mut self) -> Vec<Vec<u8>> {
-        self.ignored.take_if(|(_, until)| *until <= Instant::now());
-        self.ignored.iter().flat_map(|(jobs, _)| jobs.clone()).collect()
-    }
-}
+/// The attempts whose outcomes a commit could not apply.
+type Unapplied = BTreeSet<AttemptId>;
 
 struct Look<'a> {
     now: Duration,
@@ -93,12 +81,12 @@ struct Commit<'a> {
 
 impl Queue {
     pub(super) async fn run_step(&self, step: &Step) -> Result<Stepped, TableError> {
-        let (succeeded, others): (Vec<_>, Vec<_>) =
-            step.ended().iter().partition(|it| it.has_succeeded());
-        let (mut stepped, not_deleted) = tokio::try_join!(
-            self.record_and_claim(step, &others),
-            self.delete_done(step.head(), succeeded)
-        )?;
+        let retried: Vec<_> =
+            self.memory.lock().deferred.iter().take(RETRIED_MAX).cloned().collect();
+        let ended = || step.ended().iter().chain(&retried);
+        let (succeeded, others): (Vec<_>, Vec<_>) = ended().partition(|it| it.has_succeeded());
+        let ((mut stepped, mut unapplied), not_deleted) =
+            tokio::try_join!(self.record_and_claim(step, &others), self.delete_done(succeeded))?;
         let outcomes = self.outcomes(step, &not_deleted, &mut stepped).await?;
         if !outcomes.is_empty() {
             let commit = Commit {
@@ -108,39 +96,62 @@ impl Queue {
                 shares: BTreeMap::new(),
                 deletes_dead_jobs: !stepped.died.is_empty(),
             };
-            let rows = self.commit(&commit).await?;
-            collect(&not_deleted, &rows, &mut stepped)?;
+            unapplied.extend(collect(step, &self.commit(step, &commit).await?, &mut stepped)?);
+        }
+        let deferred = {
+            let deferred = &mut self.memory.lock().deferred;
+            deferred.drain(..retried.len().min(deferred.len()));
+            deferred.extend(ended().filter(|it| unapplied.contains(&it.attempt)).cloned());
+            let has_changed = unapplied != retried.iter().map(|it| it.attempt).collect();
+            has_changed.then(|| deferred.iter().map(Ended::encode).collect::<Vec<_>>())
+        };
+        if let Some(deferred) = deferred {
+            self.store_deferred(&stepped.head, &deferred).await?;
         }
         Ok(stepped)
+    }
+
+    async fn store_deferred(&self, head: &Head, deferred: &[Vec<u8>]) -> Result<(), TableError> {
+        let text = "update starlings.queues set deferred = $3 where name = $1 and head = $2 returning name";
+        let parameters: &Parameters<'_> = &[
+            (&self.name, Type::TEXT),
+            (&head.encode(), Type::BYTEA),
+            (&deferred, Type::BYTEA_ARRAY),
+        ];
+        let rows = self.postgres.write(text, parameters).await?;
+        if rows.is_empty() { Err(TableError::Replaced) } else { Ok(()) }
+    }
+
+    /// Reads the outcomes that earlier dispatchers have deferred. They can add none once the head is replaced.
+    pub(super) async fn load_deferred(&self) -> Result<VecDeque<Ended>, TableError> {
+        let text = "select deferred from starlings.queues where name = $1";
+        let row = only(self.postgres.read(text, &[(&self.name, Type::TEXT)]).await?)?;
+        array::<&[u8]>(&row, "deferred")?.map(Ended::decode).collect()
     }
 
     /// Deletes the jobs of attempts that have succeeded. Returns the attempts whose jobs recur, or are locked.
     async fn delete_done<'a>(
         &self,
-        head: &Head,
         mut succeeded: Vec<&'a Ended>,
     ) -> Result<Vec<&'a Ended>, TableError> {
         if succeeded.is_empty() {
             return Ok(succeeded);
         }
         let ids = id_array(succeeded.iter().map(|it| it.attempt));
-        let numbers: Vec<_> = succeeded.iter().map(|it| i64::from(it.attempt.number)).collect();
-        let parameters: &Parameters<'_> = &[
-            (&self.name, Type::TEXT),
-            (&head.encode_prefix(), Type::BYTEA),
-            (&ids, Type::BYTEA_ARRAY),
-            (&numbers, Type::INT8_ARRAY),
-        ];
-        let rows = self
-            .postgres
-            .write("select id from starlings.delete_done_jobs($1, $2, $3, $4) id", parameters)
-            .await?;
+        let tokens: Vec<_> = succeeded.iter().map(|it| it.attempt.token.cast_signed()).collect();
+        let parameters: &Parameters<'_> = &[(&ids, Type::BYTEA_ARRAY), (&tokens, Type::INT8_ARRAY)];
+        let text = "select id from starlings.delete_succeeded_jobs($1, $2) id";
+        let rows = self.postgres.write(text, parameters).await?;
         let left = rows.iter().map(id_in).collect::<Result<BTreeSet<_>, _>>()?;
         succeeded.retain(|it| left.contains(&it.attempt.job));
         Ok(succeeded)
     }
 
-    async fn record_and_claim(&self, step: &Step, ended: &[&Ended]) -> Result<Stepped, TableError> {
+    async fn record_and_claim(
+        &self,
+        step: &Step,
+        ended: &[&Ended],
+    ) -> Result<(Stepped, Unapplied), TableError> {
         let look = self.look(step).await?;
         let plan = step.plan(look.now, look.controls, |function| look.lanes(function));
         let shares = look.shares(&plan);
@@ -160,42 +171,18 @@ impl Queue {
             deletes_dead_jobs: look.has_expired || !stepped.died.is_empty(),
         };
         let has_changes = commit.outcomes.len() + commit.shares.len() > 0;
+        let mut unapplied = Unapplied::new();
         if has_changes || commit.deletes_dead_jobs || stepped.head != *step.head() {
-            collect(ended, &self.commit(&commit).await?, &mut stepped)?;
+            unapplied = collect(step, &self.commit(step, &commit).await?, &mut stepped)?;
             stepped.head = plan.head_after(stepped.claims.len());
-            if stepped.claims.len() < claim_count {
-                // The step is committed, so an error must not hide its claims.
-                let _ = self.ignore_locked_jobs(&look).await;
-            }
         }
-        Ok(stepped)
-    }
-
-    async fn ignore_locked_jobs(&self, look: &Look<'_>) -> Result<(), TableError> {
-        let (functions, priorities): (Vec<_>, Vec<_>) =
-            look.due_jobs.values().map(|it| (it.function, number_of(it.ready.priority.0))).unzip();
-        let parameters: &Parameters<'_> = &[
-            (&self.name, Type::TEXT),
-            (&functions, Type::TEXT_ARRAY),
-            (&priorities, Type::INT2_ARRAY),
-        ];
-        let row = only(
-            self.postgres
-                .read("select starlings.locked_jobs($1, $2, $3) as jobs", parameters)
-                .await?,
-        )?;
-        let mut memory = self.memory.lock();
-        let (jobs, _) =
-            memory.ignored.get_or_insert_with(|| (Vec::new(), Instant::now() + IGNORING_TIME));
-        jobs.extend(array::<Vec<u8>>(&row, "jobs")?);
-        Ok(())
+        Ok((stepped, unapplied))
     }
 
     async fn look<'a>(&self, step: &'a Step) -> Result<Look<'a>, TableError> {
         let as_count = |count| i32::try_from(count).unwrap_or(i32::MAX);
         let (functions, counts): (Vec<_>, Vec<_>) =
             step.wanted().into_iter().map(|(name, count)| (name, as_count(count))).unzip();
-        let ignored = self.memory.lock().ignored();
         let rows = self
             .postgres
             .read(
@@ -204,7 +191,6 @@ impl Queue {
                     (&self.name, Type::TEXT),
                     (&functions, Type::TEXT_ARRAY),
                     (&counts, Type::INT4_ARRAY),
-                    (&ignored, Type::BYTEA_ARRAY),
                     (&DEAD_MICROS, Type::INT8),
                 ],
             )
@@ -266,9 +252,7 @@ impl Queue {
         let mut outcomes = Vec::new();
         for row in &rows {
             let (job, before, options) = (id_in(row)?, status_in(row)?, options_in(row)?);
-            let current = by_attempt.get(&AttemptId { job, number: before.attempt });
-            let Some(ended) = current.filter(|_| matches!(before.phase, Phase::Running { .. }))
-            else {
+            let Some(ended) = before.running_attempt(job).and_then(|it| by_attempt.get(&it)) else {
                 continue;
             };
             let is_replaced = options.key.is_some() && !get::<bool>(row, "has_key")?;
@@ -281,7 +265,7 @@ impl Queue {
         Ok(outcomes)
     }
 
-    async fn commit(&self, commit: &Commit<'_>) -> Result<Vec<Row>, TableError> {
+    async fn commit(&self, step: &Step, commit: &Commit<'_>) -> Result<Vec<Row>, TableError> {
         let Commit { before, heads, outcomes, shares, deletes_dead_jobs } = commit;
         self.postgres
             .write(
@@ -298,6 +282,7 @@ impl Queue {
                         Type::BYTEA_ARRAY,
                     ),
                     (&shares.values().collect::<Vec<_>>(), Type::INT4_ARRAY),
+                    (&step.token().cast_signed(), Type::INT8),
                     (&deletes_dead_jobs.then_some(DEAD_MAX as i32), Type::INT4),
                     (&DEAD_MICROS, Type::INT8),
                 ],
@@ -338,19 +323,15 @@ impl<'a> Look<'a> {
     }
 }
 
-/// Sorts the rows that a commit has returned into claims and outcomes that were not recorded. `ended` must have
-/// only the attempts that were in this commit, since a job that was deleted beside it may already have its next first attempt.
-fn collect(ended: &[&Ended], rows: &[Row], stepped: &mut Stepped) -> Result<(), TableError> {
-    let ended: BTreeMap<_, _> = ended.iter().map(|it| (it.attempt, *it)).collect();
+/// Adds the claims among the rows that a commit has returned to `stepped`, and returns the other attempts.
+fn collect(step: &Step, rows: &[Row], stepped: &mut Stepped) -> Result<Unapplied, TableError> {
+    let mut unapplied = Unapplied::new();
     for row in rows {
-        let attempt = AttemptId { job: id_in(row)?, number: count_in(row, "attempt")? };
-        if let Some(ended) = ended.get(&attempt) {
-            stepped.unrecorded.push((*ended).clone());
-            stepped.died.retain(|(dead, _)| *dead != attempt.job);
-        } else if let Some(worker) = get::<Option<&[u8]>>(row, "worker")? {
+        let attempt = attempt_in(row)?;
+        if attempt.token == step.token() {
             let claimed = ClaimedJob {
                 attempt,
-                worker: WorkerId::decode(worker)?,
+                worker: WorkerId::decode(get(row, "worker")?)?,
                 function: get(row, "function")?,
                 failures: count_in(row, "failures")?,
                 runs: count_in(row, "runs")?,
@@ -358,9 +339,12 @@ fn collect(ended: &[&Ended], rows: &[Row], stepped: &mut Stepped) -> Result<(), 
                 args: (get(row, "args")?, unsigned(row, "form")?).into(),
             };
             stepped.claims.push(claimed.into());
+        } else {
+            unapplied.insert(attempt);
+            stepped.died.retain(|(dead, _)| *dead != attempt.job);
         }
     }
-    Ok(())
+    Ok(unapplied)
 }
 
 fn id_array(attempts: impl Iterator<Item = AttemptId>) -> Vec<Vec<u8>> {

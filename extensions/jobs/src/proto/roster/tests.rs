@@ -10,7 +10,7 @@ fn worker(node: &str) -> WorkerId {
 }
 
 const fn attempt(job: u64) -> AttemptId {
-    AttemptId { job: JobId::new(0, job), number: 1 }
+    AttemptId { job: JobId::new(0, job), number: 1, token: 1 }
 }
 
 fn attach(roster: &mut Roster, id: &WorkerId, session: u64, jobs: &[u64]) -> Result<(), Refusal> {
@@ -73,11 +73,29 @@ fn attaching_again_returns_what_never_arrived_and_kills_what_is_stale() {
 #[test]
 fn a_repeated_outcome_does_not_end_a_job_that_was_added_again() {
     let (mut roster, a) = (Roster::default(), worker("a"));
-    attach(&mut roster, &a, 1, &[1]).unwrap();
+    attach(&mut roster, &a, 1, &[]).unwrap();
     assign(&mut roster, &a, 1);
-    let outcomes = vec![(attempt(1), Outcome::Succeeded(Payload::default()))];
+    roster.take_orders(&a).unwrap();
+    let earlier = AttemptId { token: 0, ..attempt(1) };
+    roster
+        .attach(&a, 2, Attach { functions: Vec::new(), slots: 4, attempts: vec![earlier] })
+        .unwrap();
+    let outcomes = vec![(earlier, Outcome::Succeeded(Payload::default()))];
     roster.report(&a, Report { outcomes, ..Report::default() });
     assert_eq!(roster.take_ended(9), [Ended { attempt: attempt(1), outcome: Outcome::NotStarted }]);
+}
+
+#[test]
+fn the_slots_and_the_prefetching_of_a_worker_change_independently() {
+    let (mut roster, a) = busy();
+    let mut offers_after = |slots, prefetch| {
+        roster.report(&a, Report { slots, prefetch, ..Report::default() });
+        roster.offers().iter().map(|it| (it.free, it.is_prefetch)).collect::<Vec<_>>()
+    };
+    assert_eq!(offers_after(None, 2), [(1, false), (2, true)]);
+    assert_eq!(offers_after(Some(6), 2), [(3, false), (2, true)]);
+    assert_eq!(offers_after(None, 0), [(3, false)]);
+    assert_eq!(offers_after(Some(0), 2), []);
 }
 
 #[test]
@@ -105,7 +123,7 @@ fn reports_on_the_jobs_of_another_worker_and_invalid_progress_are_ignored_and_co
     let b = worker("b");
     attach(&mut roster, &b, 1, &[1]).unwrap();
     let outcomes = vec![(attempt(1), Outcome::Succeeded(Payload::default()))];
-    roster.report(&b, Report { outcomes, progress: vec![(attempt(2), 0.1)], slots: None });
+    roster.report(&b, Report { outcomes, progress: vec![(attempt(2), 0.1)], ..Report::default() });
     let progress = vec![(attempt(1), f32::NAN), (attempt(2), 0.5)];
     roster.report(&a, Report { progress, ..Report::default() });
     assert_eq!((ended(&mut roster), roster.totals().ignored), (vec![], 3));
