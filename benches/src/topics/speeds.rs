@@ -34,6 +34,7 @@ fn percentile(times: &mut [Duration], percent: usize) -> Duration {
 pub async fn wake() -> Result<()> {
     let node = start("a@localhost").await?;
     let (topic, other) = (node.topic::<u8>("large")?, node.topic::<u8>("other")?);
+    let unused = node.topic::<u8>("unused")?;
     let received = Arc::new(AtomicUsize::new(0));
     for _ in 0..SUBSCRIBERS {
         let (mut events, received) = (topic.subscribe()?, Arc::clone(&received));
@@ -45,8 +46,13 @@ pub async fn wake() -> Result<()> {
     }
     let mut echoes = other.subscribe()?;
     let (mut publishing, mut reaching, mut latencies) = (Vec::new(), Vec::new(), Vec::new());
+    let mut first_publishing = Vec::new();
     for round in 1..=20 {
         sleep(Duration::from_millis(100)).await;
+        // After the pause, the processor's caches are cold, so the first call is slow even without a subscriber.
+        let began = Instant::now();
+        unused.publish(0)?;
+        first_publishing.push(began.elapsed());
         let began = Instant::now();
         topic.publish(0)?;
         publishing.push(began.elapsed());
@@ -60,7 +66,8 @@ pub async fn wake() -> Result<()> {
         reaching.push(began.elapsed());
     }
     println!(
-        "wake {SUBSCRIBERS} subscribers: median publish {:?}, all reached after {:?}; p99 of another topic {:?}",
+        "wake {SUBSCRIBERS} subscribers: first publish after a pause {:?}, publish to them {:?}, all reached after {:?}; p99 of another topic {:?}",
+        percentile(&mut first_publishing, 50),
         percentile(&mut publishing, 50),
         percentile(&mut reaching, 50),
         percentile(&mut latencies, 99)

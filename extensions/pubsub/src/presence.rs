@@ -73,7 +73,10 @@ impl<M: Serialize + DeserializeOwned + 'static> Presence<M> {
     /// `BadKey`, `TooLarge`, `BadValue`, `Full` or `Closed`.
     pub fn track(&self, key: &str, meta: &M) -> Result<Tracked<M>, TopicError> {
         let key = Name::new(key)?;
-        let value = EntryValue { key: key.clone(), meta: encode(meta, META_BYTES_MAX)? };
+        let value = EntryValue {
+            key: key.clone(),
+            meta: encode(self.driver.node(), meta, META_BYTES_MAX)?,
+        };
         let entry_key = flatten(self.driver.command(|state, now, _| {
             let entry_key = state.new_key(&self.claim.topic);
             state.put(now, entry_key.clone(), Some(value)).map(|()| entry_key)
@@ -128,14 +131,15 @@ impl<M> Presence<M> {
     }
 }
 
-impl<M: Serialize> Tracked<M> {
+impl<M: Serialize + DeserializeOwned> Tracked<M> {
     /// Replaces the entry's metadata.
     ///
     /// # Errors
     /// `TooLarge`, `BadValue`, `Full` or `Closed`; the entry keeps its metadata.
     pub fn update(&self, meta: &M) -> Result<(), TopicError> {
-        let value = EntryValue { key: self.key.clone(), meta: encode(meta, META_BYTES_MAX)? };
         let driver = &self.presence.driver;
+        let meta = encode(driver.node(), meta, META_BYTES_MAX)?;
+        let value = EntryValue { key: self.key.clone(), meta };
         flatten(driver.command(|state, now, _| state.put(now, self.entry_key.clone(), Some(value))))
     }
 }

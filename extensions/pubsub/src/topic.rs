@@ -12,7 +12,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use starlings_replication::{Driver, Effects, home};
 use starlings_runtime::Node;
-use starlings_runtime::service::{Problem, encode_kept};
+use starlings_runtime::service::{Problem, ReadBack, StoreError};
 
 use crate::hub::{Hub, Kind, RemoteEvent, RingKey, Value};
 use crate::proto::backlog::Source;
@@ -66,7 +66,7 @@ impl<T: Serialize + DeserializeOwned + Send + Sync + 'static> Topic<T> {
     /// # Errors
     /// `TooLarge`, `BadValue` or `Closed`; no subscriber gets the event.
     pub fn publish(&self, event: T) -> Result<(), TopicError> {
-        let encoded = encode(&event, EVENT_BYTES_MAX)?;
+        let encoded = encode(self.driver.node(), &event, EVENT_BYTES_MAX)?;
         let event = Arc::new(event);
         let published = self.driver.frequent_command(|state| {
             // A clone, so that the event is not dropped under the lock if there are no local subscribers.
@@ -148,11 +148,16 @@ fn report_loss(
 }
 
 /// Encodes an event or presence metadata.
-pub(crate) fn encode(value: &impl Serialize, bytes_max: usize) -> Result<Encoded, TopicError> {
-    let (bytes, form) = encode_kept(value).map_err(TopicError::BadValue)?;
-    if bytes.len() > bytes_max {
-        return Err(TopicError::TooLarge { bytes: bytes.len(), bytes_max });
-    }
+pub(crate) fn encode<T: Serialize + DeserializeOwned>(
+    node: &Node,
+    value: &T,
+    bytes_max: usize,
+) -> Result<Encoded, TopicError> {
+    let encoded = node.encode_stored(value, bytes_max, &[ReadBack::unchanged::<T>()]);
+    let (bytes, form) = encoded.map_err(|error| match error {
+        StoreError::BadValue(why) => TopicError::BadValue(why),
+        StoreError::TooLarge { bytes } => TopicError::TooLarge { bytes, bytes_max },
+    })?;
     // Without spare capacity, which the limits of queues would not count.
     Ok(Encoded { form, bytes: bytes.into_boxed_slice().into() })
 }

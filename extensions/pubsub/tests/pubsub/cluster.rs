@@ -64,6 +64,28 @@ fn an_event_of_another_type_is_a_gap() {
     });
 }
 
+#[test]
+fn with_named_values_an_event_can_gain_a_field() {
+    #[derive(Debug, PartialEq, serde::Serialize, serde::Deserialize)]
+    struct Old {
+        amount: u8,
+    }
+    #[derive(Debug, PartialEq, serde::Serialize, serde::Deserialize)]
+    struct New {
+        bidder: Option<String>,
+        amount: u8,
+    }
+    World::seeds(1).run(async |world| {
+        let named = async |builder: starlings::NodeBuilder| plain(builder.named_values()).await;
+        let [a, b] = world.start(["a", "b"], named).await?;
+        let mut events = a.topic::<New>("t")?.subscribe()?;
+        events.ready().await;
+        b.topic("t")?.publish(Old { amount: 7 })?;
+        assert_eq!(rest(&mut events).await, [published(New { bidder: None, amount: 7 })]);
+        Ok(())
+    });
+}
+
 // promise: topic.gap
 #[test]
 fn a_partition_is_a_gap_when_it_begins_and_when_it_heals() {
