@@ -110,18 +110,26 @@ impl Database {
     ) -> Result<(u64, Loaded), TableError> {
         loop {
             check(loaded.state.as_ref())?;
-            let attempt = self.insist(Purpose::Takeover, || {
-                let (before, owner) = (loaded.owner, node.platform().random());
-                Box::pin(
-                    async move { Ok((owner, self.store.take_over(key, before, owner).await?)) },
-                )
-            });
-            let (owner, after) = attempt.await?;
+            let (owner, after) = self.try_take_over(node, key, loaded.owner).await?;
             if after.owner == Some(owner) {
                 return Ok((owner, after));
             }
             loaded = after;
         }
+    }
+
+    /// Offers a new owner in place of `before`. Returns that owner and the stored state, which has it unless another has won.
+    pub(super) async fn try_take_over(
+        &self,
+        node: &Node,
+        key: &StateKey,
+        before: Option<u64>,
+    ) -> Result<(u64, Loaded), TableError> {
+        let attempt = self.insist(Purpose::Takeover, || {
+            let owner = node.platform().random();
+            Box::pin(async move { Ok((owner, self.store.take_over(key, before, owner).await?)) })
+        });
+        attempt.await
     }
 
     /// Repeats a write until its outcome is known.

@@ -36,8 +36,14 @@ impl<T: DeserializeOwned> SavedStates<T> {
         let key = self.key_of(key)?;
         loop {
             let loaded = database.insist(Purpose::Read, || database.store.load(&key)).await?;
+            if loaded.owner.is_none() {
+                return Ok(false);
+            }
             let (owner, loaded) =
-                database.take_over(self.tables.node(), &key, loaded, |_| Ok(())).await?;
+                database.try_take_over(self.tables.node(), &key, loaded.owner).await?;
+            if loaded.owner != Some(owner) {
+                continue;
+            }
             let change = StateChange::Remove;
             match database
                 .write(&StateWrite {
