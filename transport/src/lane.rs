@@ -182,11 +182,14 @@ impl Lane {
         self.buffer.lock().is_frozen = is_frozen;
     }
 
-    /// Appends a goodbye with this body as the last frame. The writer ends once everything is written.
-    pub(crate) fn finish(&self, goodbye: &[u8]) {
+    /// Accepts nothing more, and appends a goodbye as the last frame if there is a body for it. The writer ends once
+    /// everything is written.
+    pub(crate) fn finish(&self, goodbye: Option<&[u8]>) {
         let mut buffer = self.buffer.lock();
         if buffer.phase == Phase::Open {
-            buffer.put_frame(FrameKind::Goodbye, goodbye);
+            if let Some(body) = goodbye {
+                buffer.put_frame(FrameKind::Goodbye, body);
+            }
             buffer.phase = Phase::Finishing;
         }
         drop(buffer);

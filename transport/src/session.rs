@@ -11,7 +11,7 @@
 //! the driver and the readers share.
 
 use std::fmt;
-use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
@@ -66,8 +66,9 @@ pub(crate) struct Session {
     bulk: Bulk,
     /// The number of delivered frames on each lane.
     progress: Vec<Progress>,
-    /// The value of `user_frames_delivered` at the last acknowledgement.
-    acknowledged: AtomicU32,
+    /// The value of `user_frames_delivered` at the last acknowledgement. The lock is held until that acknowledgement is
+    /// appended; otherwise another thread could find nothing to acknowledge, and end the control lane first.
+    acknowledged: Mutex<u32>,
     confirmations: Confirmations,
     /// The goodbye of the bulk lane, held back until its long messages are written.
     goodbye: Mutex<Option<Vec<u8>>>,
@@ -118,7 +119,7 @@ impl Session {
             user_lanes_len: lanes.saturating_sub(2 + service_lanes(version)),
             bulk: Bulk::default(),
             progress: (0..lanes).map(|_| Progress::default()).collect(),
-            acknowledged: AtomicU32::new(0),
+            acknowledged: Mutex::new(0),
             confirmations: Confirmations::default(),
             goodbye: Mutex::default(),
             user: OnceLock::new(),
@@ -180,17 +181,22 @@ impl Session {
             }
             Output::Look | Output::Thaw => {}
             Output::Goodbye(goodbye) => {
-                self.acknowledge();
                 let body = postcard::to_allocvec(goodbye).unwrap_or_default();
-                if let Some((bulk, others)) = self.lanes.split_last() {
+                if let [_control, user @ .., bulk] = &self.lanes[..] {
                     // Close the bulk lane first. A long message waits for all earlier frames of its user lane, so one
                     // that was accepted after that lane's goodbye would wait for the goodbye too.
                     self.bulk.close();
-                    for lane in others {
-                        lane.finish(&body);
+                    drop(self.append_frame(FrameKind::Goodbye, &body));
+                    for lane in user {
+                        lane.finish(Some(&body));
                     }
                     *self.goodbye.lock() = Some(body);
                     bulk.wake_writer();
+                }
+            }
+            Output::EndControlLane => {
+                if let Some(control) = self.lanes.get(usize::from(CONTROL_LANE)) {
+                    control.finish(None);
                 }
             }
             Output::Closed(reason) => {
@@ -213,7 +219,7 @@ impl Session {
     fn finish_bulk(&self, lane: &Lane) {
         let mut goodbye = self.goodbye.lock();
         if goodbye.is_some() && self.bulk.is_written() {
-            lane.finish(&goodbye.take().unwrap_or_default());
+            lane.finish(goodbye.take().as_deref());
         }
     }
 

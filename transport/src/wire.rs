@@ -21,7 +21,7 @@ pub const VERSION_MIN: u16 = 3;
 /// of methods, and version 9 acknowledgements.
 pub const VERSION_MAX: u16 = 9;
 
-/// The first version in which heartbeats acknowledge the delivered frames of the user lanes.
+/// The first version in which heartbeats acknowledge the delivered frames of the user lanes, and a goodbye is answered.
 pub const ACKNOWLEDGEMENTS_SINCE: u16 = 9;
 
 /// The first version in which greetings and envelopes carry the checks of methods.
@@ -342,7 +342,8 @@ pub enum FrameKind {
     /// A sign of life. Sent on the control lane, and accepted on every one if it has no body. Since version 9, the body may
     /// be an acknowledgement: a list with the number of delivered frames of each user lane.
     Heartbeat,
-    /// The last frame of a lane. The body is a [`Goodbye`].
+    /// The last frame of a lane, except that acknowledgements follow it on the control lane from version 9 on. The body is
+    /// a [`Goodbye`].
     Goodbye,
     /// A [`Fragment`], followed by a part of an envelope. Sent on the bulk lane.
     Fragment,

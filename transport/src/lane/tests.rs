@@ -75,7 +75,7 @@ fn number_of_a_frame_is_given_out_only_when_all_before_is_taken() {
     assert_eq!(lane.next_seq(), None);
     take(&lane);
     assert_eq!(lane.next_seq(), Some(2));
-    lane.finish(&[0]);
+    lane.finish(Some(&[0]));
     take(&lane);
     assert_eq!(lane.next_seq(), None, "nothing comes after the goodbye");
 }
@@ -114,7 +114,7 @@ async fn finished_lane_is_written_to_its_end_and_closed_one_is_not() {
     let closed = || Err(AppendError::Closed);
     let lane = Lane::default();
     append(&lane, Urgency::Forced, 1).unwrap();
-    lane.finish(&[0]);
+    lane.finish(Some(&[0]));
     assert_eq!(append(&lane, Urgency::Forced, 1), closed());
     lane.ready().await;
     let (work, batch) = take(&lane);

@@ -4,7 +4,7 @@
 //!           Close(Disconnected | Shutdown | replaced)       all flushed, all lanes ended
 //!          ┌──────────────────────────────────▶ closing ────────── or grace over ───────┐
 //!   open ──┤                                                                             ▼
-//!          ├── Goodbye on a lane ─────────────▶ leaving ── goodbye or end on all lanes ─▶ closed
+//!          ├── Goodbye on a lane ─────────────▶ leaving ── all flushed, all lanes ended ─▶ closed
 //!          │                                               or grace over                 ▲
 //!          └── silence, end of a lane, violation, overflow, any other Close ─────────────┘
 //!
@@ -17,6 +17,12 @@
 //! served by threads that the program cannot block. A user lane of a busy node may be silent for a while even though
 //! the node is alive. If one of several connections dies silently, its pipe detects that (for TCP, through the kernel's
 //! keepalive and user timeout).
+//!
+//! In a version with acknowledgements, a goodbye is answered with a goodbye, and the control lane stays open after its
+//! goodbye, so that each end can acknowledge the other's last frames. The closing end ends its control lane when the peer's
+//! other lanes have ended. The leaving end waits for the peer's control lane too, so it is the first to close. In earlier
+//! versions, a goodbye ends any lane, and the leaving end closes without answering or flushing.
+//!
 //! Invariant: [`Output::Closed`] is produced once, is the last output, and carries the first reason for closing.
 //! This module cannot tell a slow peer from a dead one.
 
@@ -24,7 +30,9 @@ use std::time::Duration;
 
 use starlings_runtime::DownReason;
 
-use crate::wire::{Goodbye, Idle, NewPulse, Pulse, VERSION_MAX};
+use crate::wire::{
+    ACKNOWLEDGEMENTS_SINCE, CONTROL_LANE, Goodbye, Idle, NewPulse, Pulse, VERSION_MAX,
+};
 
 mod idle;
 mod pulse;
@@ -59,7 +67,7 @@ pub enum Input {
     /// The peer sent a message about closing the idle session. For an [`Idle::Ask`] or an [`Idle::Agree`], the driver
     /// freezes this end before it collects the facts: no envelope is accepted until [`Output::Thaw`].
     IdleHeard(Idle, Facts),
-    /// A goodbye came in. No frame follows it on that lane.
+    /// A goodbye came in. No frame follows it, except on the control lane.
     GoodbyeHeard {
         /// The lane.
         lane: u8,
@@ -101,8 +109,10 @@ pub enum Output {
     Idle(Idle),
     /// Accept envelopes again, starting with those that were held back.
     Thaw,
-    /// Append a goodbye to every lane, and nothing after it.
+    /// Append a goodbye to every lane, and end every lane but the control lane.
     Goodbye(Goodbye),
+    /// End the control lane, because nothing is left to acknowledge.
+    EndControlLane,
     /// Stop reading and writing, then report the session down.
     Closed(DownReason),
 }
@@ -136,12 +146,12 @@ struct Lane {
 #[derive(Debug)]
 enum Phase {
     Open,
-    /// This end has sent its goodbye.
+    /// This end was the first to send a goodbye, as far as it knows.
     Closing {
         reason: DownReason,
         until: Duration,
     },
-    /// The peer has sent its goodbye.
+    /// The peer was the first to send a goodbye.
     Leaving {
         reason: DownReason,
         until: Duration,
@@ -190,11 +200,6 @@ impl State {
     #[must_use]
     pub const fn is_by_hand(&self) -> bool {
         self.is_by_hand
-    }
-
-    /// Whether this end has written its goodbye on all lanes, and the peer has ended all of them.
-    pub(crate) fn is_drained(&self) -> bool {
-        self.lanes.iter().all(|lane| lane.is_flushed && lane.has_ended)
     }
 
     /// Whether envelopes may be delivered. After this end has been paused for the silent period, delivery is suspended
@@ -246,14 +251,7 @@ impl State {
                 self.on_lane(lane, |lane| lane.is_flushed = true);
                 self.finish_if_drained(outbox);
             }
-            Input::LaneEnded { lane } => {
-                self.on_lane(lane, |lane| lane.has_ended = true);
-                match &self.phase {
-                    Phase::Open => self.finish(DownReason::Closed, outbox),
-                    Phase::Closing { .. } | Phase::Leaving { .. } => self.finish_if_drained(outbox),
-                    Phase::Closed => {}
-                }
-            }
+            Input::LaneEnded { lane } => self.on_lane_ended(lane, outbox),
             Input::Violated(why) => self.finish_for(DownReason::ProtocolError(why), outbox),
             Input::Overflowed => self.finish_for(DownReason::Overflow, outbox),
             Input::Close(reason) => self.on_close(now, reason, outbox),
@@ -306,7 +304,7 @@ impl State {
                 // The peer has agreed and waits for this goodbye, so it gets the whole silent period.
                 let until = now.saturating_add(silent.max(GRACE));
                 self.phase = Phase::Closing { reason: DownReason::Idle, until };
-                outbox.push(Output::Goodbye(Goodbye::Idle));
+                self.say_goodbye(Goodbye::Idle, outbox);
             }
             Next::Violated => {
                 self.violated("the peer sent an unexpected message while negotiating the close of an idle session", outbox);
@@ -321,7 +319,6 @@ impl State {
                 outbox,
             );
         }
-        self.on_lane(lane, |lane| lane.has_ended = true);
         if matches!(self.phase, Phase::Open) {
             let has_agreed = self.idle_close.as_ref().is_some_and(IdleClose::has_agreed);
             if goodbye == Goodbye::Idle && !has_agreed {
@@ -331,8 +328,44 @@ impl State {
             let until = now.saturating_add(GRACE);
             self.is_by_hand = goodbye == Goodbye::Disconnect;
             self.phase = Phase::Leaving { reason: goodbye.heard(), until };
+            if self.has_acknowledgements() {
+                self.say_goodbye(goodbye, outbox);
+            }
+        }
+        if lane != CONTROL_LANE || !self.has_acknowledgements() {
+            self.on_lane_ended(lane, outbox);
+        }
+    }
+
+    fn on_lane_ended(&mut self, lane: u8, outbox: &mut Vec<Output>) {
+        if matches!(self.phase, Phase::Open) {
+            return self.finish(DownReason::Closed, outbox);
+        }
+        let needed_control_lane = self.needs_control_lane();
+        self.on_lane(lane, |lane| lane.has_ended = true);
+        if needed_control_lane && !self.needs_control_lane() {
+            outbox.push(Output::EndControlLane);
         }
         self.finish_if_drained(outbox);
+    }
+
+    fn say_goodbye(&self, goodbye: Goodbye, outbox: &mut Vec<Output>) {
+        outbox.push(Output::Goodbye(goodbye));
+        if !self.needs_control_lane() {
+            outbox.push(Output::EndControlLane);
+        }
+    }
+
+    /// Whether this end must keep its control lane open after its goodbye.
+    fn needs_control_lane(&self) -> bool {
+        // If both ends waited for the other's control lane, neither would end it.
+        let is_closing = matches!(self.phase, Phase::Closing { .. });
+        let mut awaited = self.lanes.iter().skip(usize::from(is_closing));
+        self.has_acknowledgements() && awaited.any(|lane| !lane.has_ended)
+    }
+
+    const fn has_acknowledgements(&self) -> bool {
+        self.version >= ACKNOWLEDGEMENTS_SINCE
     }
 
     fn violated(&mut self, why: &str, outbox: &mut Vec<Output>) {
@@ -362,7 +395,7 @@ impl State {
         match &mut self.phase {
             Phase::Open => {
                 self.phase = Phase::Closing { reason, until: grace_end };
-                outbox.push(Output::Goodbye(goodbye));
+                self.say_goodbye(goodbye, outbox);
             }
             // Replace the reason. With `Idle`, a new session would be opened for the envelopes that were held back
             // meanwhile.
@@ -430,12 +463,13 @@ impl State {
     /// Completes a graceful close once nothing is left to write or to read.
     fn finish_if_drained(&mut self, outbox: &mut Vec<Output>) {
         let all_ended = self.lanes.iter().all(|lane| lane.has_ended);
-        match &self.phase {
-            Phase::Closing { reason, .. } if self.is_drained() => {
-                self.finish(reason.clone(), outbox);
-            }
-            Phase::Leaving { reason, .. } if all_ended => self.finish(reason.clone(), outbox),
-            Phase::Open | Phase::Closing { .. } | Phase::Leaving { .. } | Phase::Closed => {}
+        let (reason, has_said_goodbye) = match &self.phase {
+            Phase::Closing { reason, .. } => (reason, true),
+            Phase::Leaving { reason, .. } => (reason, self.has_acknowledgements()),
+            Phase::Open | Phase::Closed => return,
+        };
+        if all_ended && (!has_said_goodbye || self.lanes.iter().all(|lane| lane.is_flushed)) {
+            self.finish(reason.clone(), outbox);
         }
     }
 

@@ -1,11 +1,10 @@
 //! Tells the peer how many frames of each user lane were delivered, and counts the casts that the peer has not acknowledged.
 //!
 //! An acknowledgement precedes the next frame of the control lane, so it needs neither a timer nor a write of its own. That
-//! lane carries a frame at least once per heartbeat interval, and ends with the goodbye.
+//! lane carries a frame at least once per heartbeat interval. The last frames of a lane are acknowledged when its goodbye is
+//! read, which is before the control lane ends.
 
 use std::sync::atomic::Ordering;
-
-use starlings_runtime::DownReason;
 
 use super::Session;
 use crate::lane::Lane;
@@ -14,9 +13,10 @@ use crate::wire::{self, ACKNOWLEDGEMENTS_SINCE, CONTROL_LANE, FrameKind};
 impl Session {
     /// Appends an acknowledgement to the control lane, if frames were delivered since the last one.
     pub(super) fn acknowledge(&self) {
+        let mut acknowledged = self.acknowledged.lock();
         let delivered = self.user_frames_delivered();
         if self.version >= ACKNOWLEDGEMENTS_SINCE
-            && self.acknowledged.swap(delivered, Ordering::Relaxed) != delivered
+            && std::mem::replace(&mut *acknowledged, delivered) != delivered
             && let Some(control) = self.lanes.get(usize::from(CONTROL_LANE))
         {
             let frames = of_user_lanes(&self.progress).iter();
@@ -27,24 +27,34 @@ impl Session {
         }
     }
 
-    /// Handles the body of a heartbeat. Returns `false` if it is not an acknowledgement that this session allows.
-    pub(super) fn on_acknowledgement(&self, body: &[u8]) -> bool {
+    /// Handles the body of a heartbeat. Fails if it is not an acknowledgement that this session allows.
+    pub(super) fn on_acknowledgement(&self, lane: u8, body: &[u8]) -> Result<(), String> {
+        if lane != CONTROL_LANE {
+            return Err(format!(
+                "an acknowledgement is not allowed on connection {lane} of the session"
+            ));
+        }
+        let version = self.version;
+        if version < ACKNOWLEDGEMENTS_SINCE {
+            return Err(format!("an acknowledgement is not allowed in protocol version {version}"));
+        }
+        let frames: Vec<u32> = wire::decode(body)
+            .ok_or("cannot decode the frame counts in the peer's acknowledgement")?;
         let lanes = of_user_lanes(&self.lanes);
-        let Some(frames) = wire::decode::<Vec<u32>>(body) else { return false };
-        if self.version < ACKNOWLEDGEMENTS_SINCE || frames.len() != lanes.len() {
-            return false;
+        if frames.len() != lanes.len() {
+            return Err(format!(
+                "an acknowledgement must have {} frame counts, but the peer sent {}",
+                lanes.len(),
+                frames.len()
+            ));
         }
         lanes.iter().zip(frames).for_each(|(lane, frames)| lane.acknowledge(frames));
-        true
+        Ok(())
     }
 
     /// The number of accepted casts that may not have been delivered, or 0 if the peer sends no acknowledgements.
     pub(super) fn count_unconfirmed_casts(&self) -> u64 {
-        // The peer answers a goodbye by closing the lanes, after it has delivered everything before that goodbye. A process that
-        // was replaced does not answer, but its host closes the lanes too.
-        let is_graceful =
-            matches!(self.closed.get(), Some(DownReason::Shutdown | DownReason::Disconnected));
-        if self.version < ACKNOWLEDGEMENTS_SINCE || is_graceful && self.state.lock().is_drained() {
+        if self.version < ACKNOWLEDGEMENTS_SINCE {
             return 0;
         }
         self.lanes.iter().map(Lane::unconfirmed_casts).sum::<u64>() + self.bulk.unconfirmed_casts()

@@ -40,28 +40,40 @@ impl Confirmations {
         }
     }
 
+    /// Calls `confirm` with each pending message. The lock is held meanwhile, so when this returns, no other thread is still
+    /// confirming an earlier batch.
+    fn flush(&self, confirm: impl FnMut(u32)) {
+        let mut delivered = self.delivered.lock();
+        std::mem::take(&mut *delivered).into_iter().for_each(confirm);
+    }
+
     /// Calls `confirm` with each added message. Never returns.
     async fn drive(&self, mut confirm: impl FnMut(u32)) {
         loop {
             self.added.notified().await;
-            // The lock stays held until the whole batch is confirmed.
-            for message in std::mem::take(&mut *self.delivered.lock()) {
-                confirm(message);
-            }
+            self.flush(&mut confirm);
             let _ = tokio::time::timeout(INTERVAL, self.urgent.notified()).await;
+        }
+    }
+}
+
+impl Session {
+    /// Confirms all delivered messages without waiting for the next batch.
+    pub(super) fn flush_confirmations(&self) {
+        self.confirmations.flush(|message| self.confirm(message));
+    }
+
+    fn confirm(&self, message: u32) {
+        let body = postcard::to_allocvec(&message).unwrap_or_default();
+        if self.append_frame(FrameKind::Delivered, &body) == Err(AppendError::Overflowed) {
+            self.handle(Input::Overflowed);
         }
     }
 }
 
 /// Confirms delivered messages to the peer, for as long as the session lives.
 pub(super) async fn drive_confirmations(session: Arc<Session>) {
-    let confirm = |message: u32| {
-        let body = postcard::to_allocvec(&message).unwrap_or_default();
-        if session.append_frame(FrameKind::Delivered, &body) == Err(AppendError::Overflowed) {
-            session.handle(Input::Overflowed);
-        }
-    };
-    session.confirmations.drive(confirm).await;
+    session.confirmations.drive(|message| session.confirm(message)).await;
 }
 
 #[cfg(test)]

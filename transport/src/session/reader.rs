@@ -230,11 +230,7 @@ fn deliver_some<R: Receiver>(
                 }
             }
             (FrameKind::Heartbeat, _) if body.is_empty() => {}
-            (FrameKind::Heartbeat, _) => {
-                if lane_kind != LaneKind::Control || !session.on_acknowledgement(body) {
-                    return Err("received a heartbeat frame that is not empty".to_owned());
-                }
-            }
+            (FrameKind::Heartbeat, _) => session.on_acknowledgement(lane, body)?,
             (FrameKind::Goodbye, _) => return on_goodbye(session, lane, body),
             (
                 FrameKind::Envelopes
@@ -355,6 +351,10 @@ fn on_control_frame(session: &Session, kind: FrameKind, body: &[u8]) -> Result<(
 
 fn on_goodbye(session: &Session, lane: u8, body: &[u8]) -> Result<Next, String> {
     let goodbye = wire::decode(body).ok_or("cannot decode the peer's close message")?;
+    // Acknowledge the lane's last frames first, because the goodbye may end this node's control lane.
+    session.flush_confirmations();
+    session.acknowledge();
     session.handle(Input::GoodbyeHeard { lane, goodbye });
-    Ok(Next::End)
+    // The peer's last acknowledgements follow its goodbye on the control lane.
+    Ok(if session.lane_kind(lane) == LaneKind::Control { Next::Yield } else { Next::End })
 }

@@ -47,6 +47,19 @@ fn answers_that_are_too_long_to_wait_are_refused_and_short_ones_are_not() {
     assert_eq!(session.closed.get(), None);
 }
 
+#[test]
+fn a_malformed_acknowledgement_is_refused_with_its_cause() {
+    let session = session();
+    assert_eq!(session.on_acknowledgement(CONTROL_LANE, &[1, 0]), Ok(()));
+    let cases: [(&[u8], _); 2] = [
+        (&[1], "cannot decode the frame counts in the peer's acknowledgement"),
+        (&[2, 0, 0], "an acknowledgement must have 1 frame counts, but the peer sent 2"),
+    ];
+    for (body, why) in cases {
+        assert_eq!(session.on_acknowledgement(CONTROL_LANE, body), Err(why.to_owned()));
+    }
+}
+
 /// Goal: frames are sent in the order in which they were decided, so that the peer does not keep an outdated heartbeat
 /// setting.
 /// Method: one thread changes the setting, while another makes the session reply with its current setting.

@@ -3,7 +3,7 @@ use std::time::Duration;
 use starlings_runtime::DownReason;
 
 use super::{GRACE, Input, Output, Sequence, State};
-use crate::wire::{Goodbye, NewPulse, Pulse};
+use crate::wire::{ACKNOWLEDGEMENTS_SINCE, Goodbye, NewPulse, Pulse};
 
 fn at(ms: u64) -> Duration {
     Duration::from_millis(ms)
@@ -11,6 +11,11 @@ fn at(ms: u64) -> Duration {
 
 fn open() -> State {
     State::new(at(0), 2, [pulse(1000), pulse(500)])
+}
+
+/// A session in the last version in which a goodbye is not answered.
+fn open_without_acknowledgements() -> State {
+    open().in_version(ACKNOWLEDGEMENTS_SINCE - 1)
 }
 
 fn pulse(heartbeat_ms: u32) -> Pulse {
@@ -96,6 +101,7 @@ fn times_change_while_the_session_lives() {
                     | Output::Idle(_)
                     | Output::Thaw
                     | Output::Goodbye(_)
+                    | Output::EndControlLane
                     | Output::Closed(_)) => {
                         panic!("{other:?} after {now:?}, asked for {ask} ms")
                     }
@@ -148,11 +154,48 @@ fn end_of_any_lane_ends_the_session_once() {
 }
 
 #[test]
-fn disconnect_says_goodbye_flushes_and_waits_for_the_peer() {
+fn closing_end_keeps_its_control_lane_until_the_other_lanes_of_the_peer_have_ended() {
     let mut state = open();
+    let goodbye = Goodbye::Disconnect;
+    let steps = [
+        (Input::Close(DownReason::Disconnected), Some(Output::Goodbye(goodbye))),
+        (Input::Flushed { lane: 1 }, None),
+        (Input::GoodbyeHeard { lane: 0, goodbye }, None),
+        (Input::GoodbyeHeard { lane: 1, goodbye }, Some(Output::EndControlLane)),
+        // The peer's last acknowledgement may still follow its goodbye.
+        (Input::Flushed { lane: 0 }, None),
+        (Input::LaneEnded { lane: 0 }, Some(Output::Closed(DownReason::Disconnected))),
+    ];
+    for (input, output) in steps {
+        assert_eq!(handle(&mut state, at(10), input.clone()), output.as_slice(), "{input:?}");
+    }
+}
+
+#[test]
+fn leaving_end_answers_and_flushes_its_control_lane_after_all_lanes_have_ended() {
+    let goodbye = Goodbye::Shutdown;
+    let ends = [Input::GoodbyeHeard { lane: 1, goodbye }, Input::LaneEnded { lane: 0 }];
+    for [first, last] in [[0, 1], [1, 0]] {
+        let mut state = open();
+        let steps = [
+            (Input::GoodbyeHeard { lane: 0, goodbye }, Some(Output::Goodbye(goodbye))),
+            (Input::Flushed { lane: 1 }, None),
+            (ends[first].clone(), None),
+            (ends[last].clone(), Some(Output::EndControlLane)),
+            (Input::Flushed { lane: 0 }, Some(Output::Closed(DownReason::Shutdown))),
+        ];
+        for (input, output) in steps {
+            assert_eq!(handle(&mut state, at(10), input.clone()), output.as_slice(), "{input:?}");
+        }
+    }
+}
+
+#[test]
+fn disconnect_says_goodbye_flushes_and_waits_for_the_peer() {
+    let mut state = open_without_acknowledgements();
     let close = Input::Close(DownReason::Disconnected);
     let outputs = handle(&mut state, at(10), close.clone());
-    assert_eq!(outputs, [Output::Goodbye(Goodbye::Disconnect)]);
+    assert_eq!(outputs, [Output::Goodbye(Goodbye::Disconnect), Output::EndControlLane]);
     assert_eq!(handle(&mut state, at(10), close), [], "once");
     for lane in [0, 1] {
         assert_eq!(handle(&mut state, at(11), Input::Flushed { lane }), []);
@@ -174,7 +217,7 @@ fn replaced_end_is_told_why_from_version_6_on() {
     assert_eq!(handle(&mut state, at(10) + GRACE, Input::Elapsed), [closed()]);
 
     let heard = |lane| Input::GoodbyeHeard { lane, goodbye: Goodbye::Replaced };
-    let mut state = open();
+    let mut state = open().in_version(6);
     assert_eq!(handle(&mut state, at(10), heard(0)), []);
     let outputs = handle(&mut state, at(11), heard(1));
     assert_eq!(outputs, [Output::Closed(DownReason::replaced())]);
@@ -194,7 +237,7 @@ fn goodbye_that_cannot_be_flushed_is_cut_short() {
 
 #[test]
 fn goodbye_of_the_peer_counts_when_all_lanes_are_read_to_their_end() {
-    let mut state = open();
+    let mut state = open_without_acknowledgements();
     let goodbye = Goodbye::Shutdown;
     let outputs = handle(&mut state, at(10), Input::GoodbyeHeard { lane: 0, goodbye });
     assert_eq!(outputs, [], "lane 1 may still hold envelopes");
@@ -215,10 +258,10 @@ fn goodbye_on_one_lane_only_is_cut_short() {
 fn both_sides_may_say_goodbye_at_once() {
     let mut state = open();
     handle(&mut state, at(10), Input::Close(DownReason::Shutdown));
-    for lane in [0, 1] {
-        let goodbye = Goodbye::Shutdown;
-        assert_eq!(handle(&mut state, at(11), Input::GoodbyeHeard { lane, goodbye }), []);
-    }
+    let heard = |lane| Input::GoodbyeHeard { lane, goodbye: Goodbye::Shutdown };
+    assert_eq!(handle(&mut state, at(11), heard(0)), []);
+    assert_eq!(handle(&mut state, at(11), heard(1)), [Output::EndControlLane]);
+    assert_eq!(handle(&mut state, at(11), Input::LaneEnded { lane: 0 }), []);
     assert_eq!(handle(&mut state, at(12), Input::Flushed { lane: 0 }), []);
     let outputs = handle(&mut state, at(12), Input::Flushed { lane: 1 });
     assert_eq!(outputs, [Output::Closed(DownReason::Shutdown)]);
@@ -253,7 +296,7 @@ fn sequence_takes_each_number_once_and_wraps() {
 /// session are still to be read.
 #[test]
 fn next_session_of_a_peer_that_said_goodbye_waits_for_what_it_sent_before() {
-    let mut state = open();
+    let mut state = open_without_acknowledgements();
     let goodbye = Goodbye::Disconnect;
     handle(&mut state, at(10), Input::GoodbyeHeard { lane: 0, goodbye });
     assert_eq!(handle(&mut state, at(11), Input::Close(DownReason::Closed)), []);

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use starlings_runtime::{Envelope, LaneKey, Outlet, Urgency};
-use tokio::time::sleep;
+use starlings_runtime::{DownReason, Envelope, LaneKey, Outlet, Urgency};
+use tokio::time::{Instant, sleep};
 
 use crate::frame::ENVELOPE_BYTES_MAX;
 use crate::pipe::MemoryNetwork;
@@ -66,6 +66,42 @@ async fn a_goodbye_confirms_all_casts_only_if_the_peer_answers_it() {
         assert!(a.disconnect(&b));
         sees_down(&a).await;
         assert_eq!(outlet.unconfirmed_casts(), if is_answered { 0 } else { 3 });
+    }
+}
+
+/// Sequence: the peer gives the session up. Before this end notices, it accepts casts and writes its goodbyes, so all lanes
+/// end as they do after an answer.
+#[tokio::test(start_paused = true)]
+async fn a_goodbye_to_a_peer_that_has_given_up_confirms_nothing() {
+    let (_network, a, b, outlet) = connected(VERSION_MAX).await;
+    b.outlet(&a).close(DownReason::HeartbeatTimeout);
+    send(&*outlet);
+    outlet.close(DownReason::Shutdown);
+    sees_down(&a).await;
+    assert_eq!(outlet.unconfirmed_casts(), 3);
+}
+
+/// Goal: whichever end closes the session, the casts in flight in both directions are delivered and acknowledged, without
+/// waiting for the grace period.
+#[tokio::test(start_paused = true)]
+async fn a_graceful_close_confirms_the_casts_in_flight_in_both_directions() {
+    for closes in [[true, false], [false, true], [true, true]] {
+        let (_network, a, b, outlet) = connected(VERSION_MAX).await;
+        let outlets = [outlet, b.outlet(&a)];
+        let began = Instant::now();
+        for (outlet, closes) in outlets.iter().zip(closes) {
+            // The confirmations of all but the first long message are held back for a batch.
+            (0..5).for_each(|_| send(&**outlet));
+            if closes {
+                outlet.close(DownReason::Disconnected);
+            }
+        }
+        for (node, outlet) in [&a, &b].into_iter().zip(&outlets) {
+            sees_down(node).await;
+            assert_eq!(node.events().len(), 22, "{closes:?}: the up, 20 envelopes and the down");
+            assert_eq!(outlet.unconfirmed_casts(), 0, "{closes:?}");
+        }
+        assert_eq!(began.elapsed(), Duration::ZERO, "{closes:?}");
     }
 }
 

@@ -71,7 +71,7 @@ async fn bytes_that_break_the_protocol_end_their_session_only() {
         }
     };
     // Each case has the reason for the close, the lane, and what the peer sends on that lane.
-    let cases: [(&str, u8, Vec<u8>); 26] = [
+    let cases: [(&str, u8, Vec<u8>); 27] = [
         (packs("a compressed frame cannot be decompressed"), 1, packed(&[1, 0, 0, 0, 0xff])),
         (
             packs(
@@ -127,7 +127,16 @@ async fn bytes_that_break_the_protocol_end_their_session_only() {
             0,
             frame(0, FrameKind::Delivered, &[0]),
         ),
-        ("received a heartbeat frame that is not empty", 0, frame(0, FrameKind::Heartbeat, b"x")),
+        (
+            "an acknowledgement is not allowed in protocol version 6",
+            0,
+            frame(0, FrameKind::Heartbeat, &[1, 0]),
+        ),
+        (
+            "an acknowledgement is not allowed on connection 1 of the session",
+            1,
+            frame(0, FrameKind::Heartbeat, &[1, 0]),
+        ),
         (
             "frame type Idle is not allowed on connection 1 of the session",
             1,

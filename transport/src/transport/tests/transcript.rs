@@ -202,6 +202,15 @@ async fn is_understood_and_answered<const N: usize>(recording: &Recording<N>) {
     for (lane, goodbye) in lanes.iter_mut().zip(recording.goodbyes) {
         says(lane, goodbye).await;
     }
+    if recording.version >= ACKNOWLEDGEMENTS_SINCE {
+        lanes[0].write.shutdown().await.unwrap();
+        for (lane, answer) in lanes.iter_mut().zip(version_9::GOODBYE_ANSWERS) {
+            hears(lane, answer).await;
+        }
+    }
+    for lane in &mut lanes {
+        assert_eq!(lane.read.read(&mut [0]).await.unwrap(), 0, "nothing more is sent");
+    }
     let reason = if recording.version < 6 { DownReason::Closed } else { DownReason::replaced() };
     let down = Event::Down("a@h".parse().unwrap(), reason);
     b.sees("the down", |events| events.contains(&down)).await;

@@ -59,6 +59,8 @@ pub(crate) enum Frame {
     Pulse(NewPulse),
     Heartbeat,
     Goodbye(Goodbye),
+    /// The end of the control lane in one direction, while the other direction stays open.
+    End,
 }
 
 /// A message of the workload, with enough information to check its destination and its order.
@@ -492,7 +494,7 @@ impl Node {
         let (version, pulses) = self.agreed.remove(&(node.clone(), key)).unwrap();
         let lanes = LANES + service_lanes(version);
         assert_eq!(parked.len(), usize::from(lanes), "a session is up without its lanes");
-        let mut state = session::State::new(self.now, lanes, pulses);
+        let mut state = session::State::new(self.now, lanes, pulses).in_version(version);
         if version >= FrameKind::Idle.since() {
             let is_dialler = key.side == Side::Dialled;
             state = state.with_idle(IdleRules { after: self.close_idle, is_dialler });
@@ -568,6 +570,7 @@ impl Node {
             Frame::Idle(said) => self.hear_idle(node, said),
             Frame::Pulse(new) => self.tell(node, session::Input::PulseHeard(new)),
             Frame::Heartbeat => {}
+            Frame::End => self.tell(node, session::Input::LaneEnded { lane }),
             Frame::Goodbye(goodbye) => {
                 self.tell(node, session::Input::GoodbyeHeard { lane, goodbye });
             }
@@ -635,10 +638,15 @@ impl Node {
                 }
                 session::Output::Goodbye(goodbye) => {
                     self.write_pieces(node, usize::MAX);
-                    for lane in 0..=self.live.get(node).map_or(0, Live::bulk_lane) {
+                    self.write(node, CONTROL_LANE, Frame::Goodbye(goodbye));
+                    for lane in 1..=self.live.get(node).map_or(0, Live::bulk_lane) {
                         self.write(node, lane, Frame::Goodbye(goodbye));
                         self.tell(node, session::Input::Flushed { lane });
                     }
+                }
+                session::Output::EndControlLane => {
+                    self.write(node, CONTROL_LANE, Frame::End);
+                    self.tell(node, session::Input::Flushed { lane: CONTROL_LANE });
                 }
                 session::Output::Closed(reason) => self.close(node, reason),
             }
@@ -786,7 +794,8 @@ impl Node {
         if at.is_finished {
             return;
         }
-        at.is_finished = matches!(frame, Frame::Goodbye(_));
+        at.is_finished =
+            matches!((lane, &frame), (CONTROL_LANE, Frame::End) | (1.., Frame::Goodbye(_)));
         let (connection, seq) = (at.connection, at.out_seq);
         at.out_seq += 1;
         self.send(connection, Message::Frame(seq, frame));

@@ -79,20 +79,23 @@ fn agreed() -> State {
     state
 }
 
+/// Ends all lanes in both directions, and returns the outputs.
+fn end_lanes(state: &mut State, now: u64) -> Vec<Output> {
+    let ended = (0..3).map(|lane| Input::LaneEnded { lane });
+    let flushed = (0..3).map(|lane| Input::Flushed { lane });
+    ended.chain(flushed).flat_map(|input| handle(state, now, input)).collect()
+}
+
 #[test]
 fn side_that_is_quiet_for_the_time_asks_and_closes_when_the_other_agrees() {
     let mut state = dialler();
     assert_eq!(asks(&mut state), AFTER);
     let outputs = heard(&mut state, AFTER + 1, agree(), quiet());
     assert_eq!(outputs, [Output::Goodbye(Goodbye::Idle)]);
-    for lane in [0, 1, 2] {
-        assert_eq!(handle(&mut state, AFTER + 2, Input::Flushed { lane }), []);
-    }
-    for lane in [0, 1] {
-        assert_eq!(handle(&mut state, AFTER + 3, Input::LaneEnded { lane }), []);
-    }
-    let outputs = handle(&mut state, AFTER + 3, Input::LaneEnded { lane: 2 });
-    assert_eq!(outputs, [Output::Closed(DownReason::Idle)]);
+    assert_eq!(
+        end_lanes(&mut state, AFTER + 2),
+        [Output::EndControlLane, Output::Closed(DownReason::Idle)]
+    );
 }
 
 #[test]
@@ -167,12 +170,12 @@ fn side_that_agreed_continues_after_a_withdrawal_and_closes_with_the_goodbye() {
     assert_eq!(heard(&mut state, 2 * AFTER, Idle::Withdraw, quiet()), [Output::Thaw]);
     let mut state = agreed();
     let goodbye = Goodbye::Idle;
-    for lane in [1, 0] {
-        let outputs = handle(&mut state, 2 * AFTER, Input::GoodbyeHeard { lane, goodbye });
-        assert_eq!(outputs, []);
-    }
-    let outputs = handle(&mut state, 2 * AFTER, Input::GoodbyeHeard { lane: 2, goodbye });
-    assert_eq!(outputs, [Output::Closed(DownReason::Idle)]);
+    let outputs = handle(&mut state, 2 * AFTER, Input::GoodbyeHeard { lane: 1, goodbye });
+    assert_eq!(outputs, [Output::Goodbye(goodbye)]);
+    assert_eq!(
+        end_lanes(&mut state, 2 * AFTER),
+        [Output::EndControlLane, Output::Closed(DownReason::Idle)]
+    );
 }
 
 /// Goal: an end that has agreed to close waits only a bounded time for the other end.
@@ -271,12 +274,10 @@ fn disconnect_applies_while_the_session_is_closed_as_idle() {
     let (mut state, now) = closing();
     assert_eq!(handle(&mut state, now, Input::Close(DownReason::Disconnected)), []);
     assert!(state.is_by_hand());
-    let mut outputs = Vec::new();
-    for lane in 0..3 {
-        outputs.extend(handle(&mut state, now, Input::Flushed { lane }));
-        outputs.extend(handle(&mut state, now, Input::LaneEnded { lane }));
-    }
-    assert_eq!(outputs, [Output::Closed(DownReason::Disconnected)]);
+    assert_eq!(
+        end_lanes(&mut state, now),
+        [Output::EndControlLane, Output::Closed(DownReason::Disconnected)]
+    );
 }
 
 /// Goal: a node that disconnects or shuts down does not wait for a peer that is slow to close the idle

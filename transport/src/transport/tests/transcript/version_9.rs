@@ -23,6 +23,14 @@ pub(super) const DELIVERED: &str = "08000000 00000000 02 02 01 00  06000000 0100
 
 pub(super) const PULSE_ANSWER: &str = "0a000000 02000000 06 e807 8827 01";
 
+/// The answers to the goodbyes, on each lane.
+pub(super) const GOODBYE_ANSWERS: [&str; 4] = [
+    "06000000 04000000 03 03",
+    "06000000 01000000 03 03",
+    "06000000 00000000 03 03",
+    "06000000 00000000 03 03",
+];
+
 const LANES: [Lane; 4] = [
     Lane {
         hello: "5354524c0309 0361406807 03624068 00 ac02 00 00 03 e807 8827 00 \
