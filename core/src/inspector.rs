@@ -107,7 +107,7 @@ pub(crate) async fn inspector(node: &Node, of: &NodeId) -> Result<Pid<Inspector>
 
 macro_rules! inspector {
     ($name:ident, $local_name:ident, service_thread = $on_service_thread:tt) => {
-        #[actor(name = "starlings.inspector", service_thread = $on_service_thread, crate = starlings_runtime)]
+        #[actor(name = "starlings.inspector", service_thread = $on_service_thread, built_in = true, crate = starlings_runtime)]
         impl $name {
             fn init(cx: &mut Cx<Self>) -> Result<Self, starlings_runtime::RegisterError> {
                 cx.node().register($local_name, &cx.pid())?;

@@ -66,7 +66,7 @@ struct Contacts {
 #[derive(Debug)]
 struct Elapsed;
 
-#[actor(crate = starlings_runtime)]
+#[actor(built_in = true, crate = starlings_runtime)]
 impl Contacts {
     fn init(transport: Arc<Transport>, cx: &mut Cx<Self>) -> Self {
         let mut contacts = Self { transport, followed: BTreeSet::new(), polls: 0, timeout: None };

@@ -131,7 +131,7 @@ struct Finder {
     timeout: Option<Timeout>,
 }
 
-#[actor(crate = starlings_runtime, spawnable = false)]
+#[actor(built_in = true, crate = starlings_runtime, spawnable = false)]
 impl Finder {
     fn init(discovery: Arc<Discovery>, cx: &mut Cx<Self>) -> Self {
         let state = State::new(cx.node().name().clone(), discovery.strategies.len());

@@ -444,7 +444,7 @@ fn is_of_first_release<T>(asked: &io::Result<T>) -> bool {
 #[derive(Debug)]
 struct Registrar;
 
-#[actor(crate = starlings_runtime, spawnable = false)]
+#[actor(built_in = true, crate = starlings_runtime, spawnable = false)]
 impl Registrar {
     fn init(mapper: Arc<Mapper>, cx: &mut Cx<Self>) -> Self {
         cx.task(mapper.drive());

@@ -131,7 +131,7 @@ pub(crate) struct Host {
 #[derive(Debug)]
 struct Tick;
 
-#[actor(name = "starlings.keyed", spawnable = false, capacity = 65_536, overflow = Wait, crate = starlings_runtime)]
+#[actor(name = "starlings.keyed", spawnable = false, capacity = 65_536, overflow = Wait, built_in = true, crate = starlings_runtime)]
 impl Host {
     async fn init(rules: Rules, cx: &mut Cx<Self>) -> Result<Self> {
         let refused = |why: &dyn std::fmt::Display| {

@@ -247,7 +247,7 @@ macro_rules! server {
             lifetime: Lifetime,
         }
 
-        #[actor(name = "starlings.service", spawnable = false, service_thread = $is_on_service_thread, crate = starlings_runtime)]
+        #[actor(name = "starlings.service", spawnable = false, service_thread = $is_on_service_thread, built_in = true, crate = starlings_runtime)]
         impl $name {
             fn init(opening: Opening, cx: &mut Cx<Self>) -> Result<Self, RegisterError> {
                 let Opening { open, lifetime } = opening;

@@ -217,7 +217,7 @@ fn not_started(error: impl fmt::Display) -> CacheError {
 #[derive(Debug)]
 struct Subscriber;
 
-#[actor(crate = starlings_runtime, spawnable = false)]
+#[actor(built_in = true, crate = starlings_runtime, spawnable = false)]
 impl Subscriber {
     fn init() -> Self {
         Self

@@ -179,7 +179,7 @@ struct Saver {
     checked_at: Instant,
 }
 
-#[actor(crate = starlings_runtime, spawnable = false)]
+#[actor(built_in = true, crate = starlings_runtime, spawnable = false)]
 impl Saver {
     fn init(target: Target, cx: &mut Cx<Self>) -> Self {
         let timeout = Some(cx.timeout(SAVE_INTERVAL, Elapsed));

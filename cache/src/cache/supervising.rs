@@ -152,7 +152,7 @@ async fn restore(node: Node, name: String) {
 #[derive(Debug)]
 struct Custodian;
 
-#[actor(crate = starlings_runtime, spawnable = false)]
+#[actor(built_in = true, crate = starlings_runtime, spawnable = false)]
 impl Custodian {
     fn init(cx: &mut Cx<Self>) -> Self {
         let node = cx.node();

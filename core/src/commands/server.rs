@@ -65,7 +65,7 @@ impl Refusal {
     }
 }
 
-#[actor(name = "starlings.commands", spawnable = false, crate = starlings_runtime)]
+#[actor(name = "starlings.commands", spawnable = false, built_in = true, crate = starlings_runtime)]
 impl CommandServer {
     fn init(commands: Arc<Commands>, cx: &mut Cx<Self>) -> Result<Self, RegisterError> {
         cx.node().register(COMMANDS, &cx.pid())?;

@@ -90,7 +90,7 @@ impl fmt::Debug for Hosted {
 #[derive(Debug)]
 struct Session(Hosted);
 
-#[actor(crate = starlings_runtime)]
+#[actor(built_in = true, crate = starlings_runtime)]
 impl Session {
     fn init(hosted: Hosted, cx: &mut Cx<Self>) -> Result<Self, ExitReason> {
         cx.pid().run().map_err(ExitReason::error)?;
@@ -108,7 +108,7 @@ impl Session {
 #[derive(Debug)]
 struct Listener(Arc<Transport>);
 
-#[actor(crate = starlings_runtime)]
+#[actor(built_in = true, crate = starlings_runtime)]
 impl Listener {
     fn init(transport: Arc<Transport>, cx: &mut Cx<Self>) -> Result<Self, ExitReason> {
         cx.pid().accept().map_err(ExitReason::error)?;
@@ -126,7 +126,7 @@ impl Listener {
 #[derive(Debug)]
 struct Membership(Arc<Transport>);
 
-#[actor(crate = starlings_runtime)]
+#[actor(built_in = true, crate = starlings_runtime)]
 impl Membership {
     fn init(transport: Arc<Transport>, cx: &mut Cx<Self>) -> Result<Self, ExitReason> {
         cx.pid().take_part().map_err(ExitReason::error)?;
@@ -154,7 +154,7 @@ fn task_exit_reason(transport: &Transport) -> ExitReason {
 #[derive(Debug)]
 struct Closer(Arc<Transport>);
 
-#[actor(crate = starlings_runtime)]
+#[actor(built_in = true, crate = starlings_runtime)]
 impl Closer {
     fn init(transport: Arc<Transport>) -> Self {
         Self(transport)

@@ -86,7 +86,7 @@ struct Owner {
     shutdown: Duration,
 }
 
-#[actor(crate = starlings_runtime)]
+#[actor(built_in = true, crate = starlings_runtime)]
 impl Owner {
     async fn init(gateway: Gateway, cx: &mut Cx<Self>) -> Result<Self> {
         let Gateway { outer, allowed, shutdown } = gateway;

@@ -69,6 +69,11 @@ pub trait Actor: Sized + Send + 'static {
     #[doc(hidden)]
     const ON_SERVICE_THREAD: bool = false;
 
+    /// Whether this is one of the library's own actor types, whose protocols retry lost messages and failed calls. Its
+    /// problems are reported as internal, and its timings are left out of the metrics. `#[actor(built_in = true)]` sets this.
+    #[doc(hidden)]
+    const IS_BUILT_IN: bool = false;
+
     /// Whether a stop takes effect at the next await point, like an exit signal, instead of after the current message.
     /// This is for an actor that performs a single job.
     #[doc(hidden)]

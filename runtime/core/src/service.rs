@@ -138,6 +138,7 @@
 //! | `Node::journal` | the [`Journal`] of recent events |
 //! | `Node::each_actor`, `Node::visit_actor` | visit each local actor, or one |
 //! | `Node::report_problem`, `Ingress::report_problem`, `Node::problems` | count a [`Problem`], and list the counts |
+//! | `Actor::IS_BUILT_IN` | marks an actor type of the library, whose problems are internal |
 //! | `Call::retried_after_no_proc` | keeps a failure that the caller retries from being counted |
 //! | `Node::timing`, `Node::read_timings` | return the [`Timing`] of a service's operation, and read all timings |
 //! | `Actor::METHOD_NAMES`, `Actor::method_index` | name the method that a message is for |

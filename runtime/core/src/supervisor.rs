@@ -105,7 +105,7 @@ enum PendingReply {
     Stop(Reply<Result<(), ChildError>>),
 }
 
-#[crate::actor(name = "starlings.supervisor", crate = crate, spawnable = false)]
+#[crate::actor(name = "starlings.supervisor", built_in = true, crate = crate, spawnable = false)]
 impl Supervisor {
     async fn init(spec: SupervisorSpec, cx: &mut Cx<Self>) -> Result<Self> {
         cx.trap_exits(true);

@@ -231,7 +231,12 @@ fn option_constants(actor: &Actor) -> TokenStream {
             const ON_THREAD: bool = true;
         )
     });
-    quote!(#capacity #overflow #on_thread #on_service_thread)
+    let is_built_in = actor.options.built_in.then(|| {
+        quote!(
+            const IS_BUILT_IN: bool = true;
+        )
+    });
+    quote!(#capacity #overflow #on_thread #on_service_thread #is_built_in)
 }
 
 /// Generates `METHOD_NAMES` and `method_index`.

@@ -38,7 +38,7 @@ pub(super) fn child() -> ChildSpec {
 #[derive(Debug)]
 struct Renewer(AbortHandle);
 
-#[actor(service_thread = true, crate = starlings_runtime)]
+#[actor(service_thread = true, built_in = true, crate = starlings_runtime)]
 impl Renewer {
     fn init(cx: &mut Cx<Self>) -> Result<Self> {
         let tables = Tables::of(cx.node());

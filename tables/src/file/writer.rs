@@ -68,7 +68,7 @@ struct Writer {
 }
 
 // With both options, it has a thread of its own unless the clock is paused.
-#[actor(thread = true, service_thread = true, crate = starlings_runtime)]
+#[actor(thread = true, service_thread = true, built_in = true, crate = starlings_runtime)]
 impl Writer {
     fn init(args: (Tables, Arc<File>), cx: &mut Cx<Self>) -> Result<Self, RegisterError> {
         cx.node().register(WRITER, &cx.pid())?;

@@ -68,7 +68,7 @@ struct Answered {
     reply: Reply<Response>,
 }
 
-#[actor(name = "starlings.gateway", spawnable = false, capacity = 65_536, crate = starlings_runtime)]
+#[actor(name = "starlings.gateway", spawnable = false, capacity = 65_536, built_in = true, crate = starlings_runtime)]
 impl Relay {
     fn init(inner: Node, owner: AnyPid, allowed: BTreeSet<Source>) -> Self {
         Self {

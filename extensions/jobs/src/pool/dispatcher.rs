@@ -65,7 +65,7 @@ struct Elected(AnyPid);
 #[derive(Debug)]
 pub(super) struct Elector;
 
-#[actor(crate = starlings_runtime)]
+#[actor(built_in = true, crate = starlings_runtime)]
 impl Elector {
     fn init(dispatcher: String, cx: &mut Cx<Self>) -> Result<Self> {
         let dispatcher = cx.node().whereis(&dispatcher).ok_or(ExitReason::NoProc)?;
@@ -74,7 +74,7 @@ impl Elector {
     }
 }
 
-#[actor(name = "starlings.pool", spawnable = false, capacity = 65_536, crate = starlings_runtime)]
+#[actor(name = "starlings.pool", spawnable = false, capacity = 65_536, built_in = true, crate = starlings_runtime)]
 impl PoolDispatcher {
     fn init(name: String, cx: &mut Cx<Self>) -> Result<Self, JobError> {
         JobError::check_name(&name)?;

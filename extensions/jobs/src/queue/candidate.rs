@@ -68,7 +68,7 @@ struct Controlled;
 #[derive(Debug)]
 struct Withdrawn(ExitReason);
 
-#[actor(name = "starlings.queue", spawnable = false, crate = starlings_runtime)]
+#[actor(name = "starlings.queue", spawnable = false, built_in = true, crate = starlings_runtime)]
 impl Candidate {
     fn init(settings: Queue, cx: &mut Cx<Self>) -> Result<Self, JobError> {
         settings.check()?;

@@ -81,7 +81,7 @@ struct JobDue;
 #[derive(Debug)]
 pub(super) struct Retire;
 
-#[actor(name = "starlings.dispatcher", spawnable = false, capacity = 65_536, crate = starlings_runtime)]
+#[actor(name = "starlings.dispatcher", spawnable = false, capacity = 65_536, built_in = true, crate = starlings_runtime)]
 impl Dispatcher {
     fn init(appointment: Appointment, cx: &mut Cx<Self>) -> Self {
         let Appointment { candidate, settings, store, vacancy } = appointment;

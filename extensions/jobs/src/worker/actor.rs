@@ -108,7 +108,7 @@ enum Timer {
     GiveUp,
 }
 
-#[actor(crate = starlings_runtime)]
+#[actor(built_in = true, crate = starlings_runtime)]
 impl WorkerActor {
     fn init(settings: Settings, cx: &mut Cx<Self>) -> Result<Self> {
         settings.check().map_err(ExitReason::error)?;

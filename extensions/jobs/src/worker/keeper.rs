@@ -31,7 +31,7 @@ pub(super) struct Keeper {
     stop_reason: Option<ExitReason>,
 }
 
-#[actor(crate = starlings_runtime)]
+#[actor(built_in = true, crate = starlings_runtime)]
 impl Keeper {
     async fn init(mut settings: Settings, cx: &mut Cx<Self>) -> Result<Self> {
         settings.check().map_err(ExitReason::error)?;

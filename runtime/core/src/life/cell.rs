@@ -33,23 +33,6 @@ use crate::remote::limits::too_many_bonds;
 use crate::remote::pause::ReceiverKey;
 use crate::remote::peer::Peer;
 
-/// The prefix of the wire names of the library's own actor types.
-pub(crate) const BUILT_IN_PREFIX: &str = "starlings.";
-
-/// The crates whose actor types all belong to the library. The runtime is not among them, because its types run the
-/// program's functions and ractor actors.
-const BUILT_IN_CRATES: [&str; 9] = [
-    "starlings",
-    "starlings_cache",
-    "starlings_core",
-    "starlings_discovery",
-    "starlings_jobs",
-    "starlings_keyed",
-    "starlings_registry",
-    "starlings_replication",
-    "starlings_tables",
-];
-
 /// The record of an actor, with the actor type erased.
 pub(crate) trait AnyCell: Send + Sync + fmt::Debug {
     fn core(&self) -> &Core;
@@ -238,13 +221,6 @@ impl dyn AnyCell {
 /// Returns the wire name of an actor type, or its Rust name if other nodes cannot reach it.
 pub(crate) fn type_name<A: Actor>() -> &'static str {
     A::wire().map_or_else(std::any::type_name::<A>, |wire| wire.name)
-}
-
-/// Whether this is one of the library's own actor types.
-pub(crate) fn is_built_in<A: Actor>() -> bool {
-    let path = std::any::type_name::<A>().split_once("::");
-    type_name::<A>().starts_with(BUILT_IN_PREFIX)
-        || path.is_some_and(|(name, _)| BUILT_IN_CRATES.contains(&name))
 }
 
 /// The record of an actor of type `A`.

@@ -35,6 +35,7 @@ use crate::remote::decoding::{self, Source};
 use crate::remote::envelope::Envelope;
 use crate::remote::pause::ReceiverKey;
 use crate::remote::peer::{Peer, PutPayload};
+use crate::remote::route::SendOptions;
 use crate::remote::slots::ReplySlot;
 use crate::remote::wire::{self, CallRef, Header, MethodId};
 
@@ -207,7 +208,8 @@ fn send_encoded<R: Send + 'static>(
     let deadline_ms = u32::try_from(timeout.as_millis().max(1)).unwrap_or(u32::MAX);
     let header = |method| Header::Call { to, method, call, deadline_ms };
     let receiver = ReceiverKey::of_actor(to);
-    if let Err(error) = peer.send_method(lane, receiver, method, header, payload) {
+    let options = SendOptions::message_by(lane);
+    if let Err(error) = peer.send_method(options, receiver, method, header, payload) {
         // A call that was not sent gets no answer, and its slot would keep the session open.
         drop(peer.take_slot(call));
         return Err(error);

@@ -6,7 +6,7 @@ use tokio::task::coop::consume_budget;
 
 use crate::actor::{Actor, Wire};
 use crate::error::CastError;
-use crate::life::cell::{is_built_in, type_name};
+use crate::life::cell::type_name;
 use crate::message::call::Call;
 use crate::message::reply::Reply;
 use crate::node::problems::Loss;
@@ -14,6 +14,7 @@ use crate::pid::{AnyPid, Locality, Pid};
 use crate::remote::carrier::LaneKey;
 use crate::remote::envelope::Envelope;
 use crate::remote::pause::ReceiverKey;
+use crate::remote::route::SendOptions;
 use crate::remote::wire::{Header, MethodId};
 
 /// Receives the casts that are sent through a pid which represents a key or a cluster name.
@@ -38,10 +39,8 @@ impl<A: Actor> Pid<A> {
         }
         match self.locality() {
             Locality::Local(cell) => cell.push(message),
-            Locality::Remote(_) => self.cast_remote(&message).inspect_err(|error| {
-                if *error == CastError::Overloaded {
-                    report_full_queue(self.any(), type_name::<A>(), is_built_in::<A>);
-                }
+            Locality::Remote(_) => self.cast_remote(&message).map_err(|error| {
+                report_if_full(error, self.any(), type_name::<A>(), A::IS_BUILT_IN)
             }),
         }
     }
@@ -92,19 +91,23 @@ impl<A: Actor> Pid<A> {
         let header = |method| Header::Cast { to, method };
         let mut payload = |out: &mut Envelope| (wire.encode)(message, out);
         let receiver = ReceiverKey::of_actor(to);
-        let lane = LaneKey::of_sender().to::<A>();
-        any.home().send_method(lane, receiver, method, header, &mut payload)
+        let options = SendOptions::cast_to::<A>(LaneKey::of_sender().to::<A>());
+        any.home().send_method(options, receiver, method, header, &mut payload)
     }
 }
 
+/// Counts a cast that was refused with `Overloaded`. The error is passed by value, so that a successful cast copies no
+/// result.
 #[cold]
-fn report_full_queue(to: &AnyPid, type_name: &str, is_built_in: fn() -> bool) {
-    if let Some(node) = to.home().owner() {
+#[inline(never)]
+fn report_if_full(error: CastError, to: &AnyPid, type_name: &str, is_built_in: bool) -> CastError {
+    if error == CastError::Overloaded
+        && let Some(node) = to.home().owner()
+    {
         let why = format_args!("sent to {}", to.node());
-        node.report_problem(
-            Loss::SendQueueFull.problem(type_name, &why).internal_if(is_built_in()),
-        );
+        node.report_problem(Loss::SendQueueFull.problem(type_name, &why).internal_if(is_built_in));
     }
+    error
 }
 
 /// Returns the actor's wire functions, and the method that a message is for.

@@ -21,7 +21,7 @@ use tokio::time::Instant;
 
 use super::{Node, Table};
 use crate::actor::{Actor, Method};
-use crate::life::cell::{is_built_in, type_name};
+use crate::life::cell::type_name;
 use crate::proto::splitmix::splitmix64;
 use crate::remote::wire::MethodKey;
 
@@ -253,8 +253,7 @@ impl Timings {
 
 impl Node {
     pub(crate) fn timings_of<A: Actor>(&self) -> TypeTimings {
-        let describe =
-            || (type_name::<A>(), is_built_in::<A>(), A::wire().map(|wire| wire.methods));
+        let describe = || (type_name::<A>(), A::IS_BUILT_IN, A::wire().map(|wire| wire.methods));
         self.0.timings.of_type(TypeId::of::<A>(), describe, A::METHOD_NAMES)
     }
 

@@ -89,14 +89,13 @@ pub(super) fn cast_named<A: Remote>(
     let header = |method| Header::CastNamed { to, method };
     match purpose {
         Purpose::Message => {
-            let lane = LaneKey::of_sender().to::<A>();
-            peer.send_method(lane, ReceiverKey::of_name(name), method, header, &mut payload)
+            let options = SendOptions::cast_to::<A>(LaneKey::of_sender().to::<A>());
+            peer.send_method(options, ReceiverKey::of_name(name), method, header, &mut payload)
         }
         Purpose::Relay => {
             let lane = LaneKey::of_sender().to::<A>();
             let options = SendOptions { is_cast: true, ..SendOptions::message_by(lane) };
-            peer.note_used();
-            peer.send_method_by(options, ReceiverKey::of_name(name), method, header, &mut payload)
+            peer.send_method(options, ReceiverKey::of_name(name), method, header, &mut payload)
         }
         // Use the service's own lane key, so that its messages stay in order whichever task sends them.
         Purpose::Background(urgency) => peer.send_background(

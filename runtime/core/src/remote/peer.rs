@@ -13,7 +13,7 @@ use parking_lot::Mutex;
 use crate::bond::signal::Signal;
 use crate::error::CastError;
 use crate::identity::NodeInstance;
-use crate::life::cell::{AnyCell, BUILT_IN_PREFIX};
+use crate::life::cell::AnyCell;
 use crate::message::trace;
 use crate::node::problems::Loss;
 use crate::node::timers::Timers;
@@ -143,15 +143,13 @@ impl Peer {
     /// is known and lacks the method.
     pub(crate) fn send_method(
         self: &Arc<Self>,
-        lane: LaneKey,
+        options: SendOptions,
         to: ReceiverKey,
         method: MethodId,
         header: impl FnOnce(MethodRef) -> Header,
         payload: PutPayload<'_>,
     ) -> Result<(), CastError> {
         self.note_used();
-        let is_cast = !method.type_name.starts_with(BUILT_IN_PREFIX);
-        let options = SendOptions { is_cast, ..SendOptions::message_by(lane) };
         self.send_method_by(options, to, method, header, payload)
     }
 
@@ -171,7 +169,7 @@ impl Peer {
         self.send_method_by(options, ReceiverKey::of_name(name), method, header, payload)
     }
 
-    pub(super) fn send_method_by(
+    fn send_method_by(
         self: &Arc<Self>,
         options: SendOptions,
         to: ReceiverKey,
@@ -202,10 +200,7 @@ impl Peer {
             MethodRef::Listed(_) => Check::default(),
             MethodRef::Keyed(_) => method.check,
         };
-        let header = header(found);
-        let is_cast = options.is_cast && !matches!(header, Header::Call { .. });
-        let options = SendOptions { is_cast, ..options };
-        self.send_traced(open.as_deref(), options, check, &header, payload)
+        self.send_traced(open.as_deref(), options, check, &header(found), payload)
     }
 
     /// Sends a request to spawn an actor or to run a function.

@@ -17,6 +17,7 @@ use arc_swap::{ArcSwapOption, Guard};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
+use crate::actor::Actor;
 use crate::error::CastError;
 use crate::node::types::PeerSchemas;
 use crate::reason::DownReason;
@@ -91,7 +92,7 @@ impl CurrentRoute {
 
 /// How an envelope is sent.
 #[derive(Clone, Copy)]
-pub(super) struct SendOptions {
+pub(crate) struct SendOptions {
     pub(super) lane: LaneKey,
     pub(super) urgency: Urgency,
     /// Whether to open a session for the envelope if there is none.
@@ -112,7 +113,7 @@ impl SendOptions {
 
     /// Like [`SendOptions::message`], on the given lane.
     #[inline]
-    pub(super) const fn message_by(lane: LaneKey) -> Self {
+    pub(crate) const fn message_by(lane: LaneKey) -> Self {
         Self {
             lane,
             urgency: Urgency::Refusable,
@@ -120,6 +121,12 @@ impl SendOptions {
             outlives_session: true,
             is_cast: false,
         }
+    }
+
+    /// The options for a cast to an actor of type `A`, on the given lane.
+    #[inline]
+    pub(crate) const fn cast_to<A: Actor>(lane: LaneKey) -> Self {
+        Self { is_cast: !A::IS_BUILT_IN, ..Self::message_by(lane) }
     }
 
     /// Writes an envelope that is already encoded, and marks it if it is a cast.

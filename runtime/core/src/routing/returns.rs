@@ -28,6 +28,7 @@ use crate::remote::carrier::LaneKey;
 use crate::remote::decoding::Source;
 use crate::remote::pause::ReceiverKey;
 use crate::remote::peer::{Peer, PutPayload};
+use crate::remote::route::SendOptions;
 use crate::remote::route::copied;
 use crate::remote::slots::ReplySlot;
 use crate::remote::wire::{CallRef, Header, MethodId, MethodKey};
@@ -125,23 +126,23 @@ impl Peer {
     /// there is no receipt.
     pub(super) fn send_routed(
         self: &Arc<Self>,
+        options: SendOptions,
         to: u64,
         method: MethodId,
         back: ReturnAddress,
         payload: PutPayload<'_>,
     ) -> Result<Option<Receipt>, CastError> {
-        let lane = LaneKey(back.lane);
         let receiver = ReceiverKey::of_actor(to);
         if !self.returns_casts() {
             let header = |method| Header::Cast { to, method };
-            return self.send_method(lane, receiver, method, header, payload).map(|()| None);
+            return self.send_method(options, receiver, method, header, payload).map(|()| None);
         }
         let has_said_farewell = self.flushes.has_said_farewell.read_recursive();
         if *has_said_farewell {
             return Err(CastError::NoProc);
         }
         let header = |method| Header::RoutedCast { to, method, back };
-        self.send_method(lane, receiver, method, header, payload)?;
+        self.send_method(options, receiver, method, header, payload)?;
         let flush = self.flushes.begun.load(Ordering::SeqCst) + 1;
         if self.flushes.needed.load(Ordering::SeqCst) < flush {
             self.flushes.needed.fetch_max(flush, Ordering::SeqCst);

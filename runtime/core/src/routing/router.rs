@@ -31,6 +31,7 @@ use crate::remote::carrier::LaneKey;
 use crate::remote::envelope::Envelope;
 use crate::remote::peer::Peer;
 use crate::remote::route::KEPT_ENVELOPE_BYTES_MAX;
+use crate::remote::route::SendOptions;
 use crate::remote::sender::current_actor;
 use crate::remote::wire::{Check, MethodKey};
 
@@ -348,7 +349,8 @@ impl<A: Actor> Router<A> {
         let back = ReturnAddress { router: self.casting().id, lane: lane.0, accepted_at };
         let sent = method::<A>(&message).and_then(|(wire, method)| {
             let mut payload = |out: &mut Envelope| (wire.encode)(&message, out);
-            any.home().send_routed(any.serial(), method, back, &mut payload)
+            let options = SendOptions::cast_to::<A>(lane);
+            any.home().send_routed(options, any.serial(), method, back, &mut payload)
         });
         let sent = sent.map(|receipt| {
             if let Some(receipt) = receipt {

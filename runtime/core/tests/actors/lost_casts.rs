@@ -8,7 +8,7 @@ use crate::fixture::{Counter, CounterMethods as _, eventually, node};
 
 struct Service;
 
-#[actor(name = "starlings.test", spawnable = false, crate = starlings_runtime)]
+#[actor(name = "service", spawnable = false, built_in = true, crate = starlings_runtime)]
 impl Service {
     fn init() -> Self {
         Self
@@ -40,7 +40,7 @@ async fn a_cast_to_a_built_in_actor_that_has_exited_is_not_a_loss_of_the_program
     exited.await;
     a.pid::<Service>(service.any()).poke().unwrap();
     a.on(b.name()).cast_named::<Service>("service", ServiceMessage::Poke {}).unwrap();
-    counts_only(&b, (Topic::Internal, "NoActor", "starlings.test", 2)).await;
+    counts_only(&b, (Topic::Internal, "NoActor", "service", 2)).await;
 }
 
 #[tokio::test]

@@ -14,6 +14,8 @@ pub(crate) struct Options {
     pub(crate) thread: bool,
     /// Whether the actor runs on the service thread. This is for the node's own services.
     pub(crate) service_thread: bool,
+    /// Whether the actor type is one of the library's own.
+    pub(crate) built_in: bool,
     /// Whether other nodes can spawn the actor, so that its arguments must be serializable.
     pub(crate) spawnable: bool,
 }
@@ -28,6 +30,7 @@ impl Parse for Options {
             overflow: None,
             thread: false,
             service_thread: false,
+            built_in: false,
             spawnable: true,
         };
         while !input.is_empty() {
@@ -46,6 +49,7 @@ impl Parse for Options {
                     "overflow" => options.overflow = Some(input.parse()?),
                     "thread" => options.thread = input.parse::<LitBool>()?.value,
                     "service_thread" => options.service_thread = input.parse::<LitBool>()?.value,
+                    "built_in" => options.built_in = input.parse::<LitBool>()?.value,
                     "spawnable" => options.spawnable = input.parse::<LitBool>()?.value,
                     _ => return Err(Error::new(option.span(), help)),
                 }
