@@ -6,7 +6,7 @@ use std::pin::pin;
 use std::task::Poll;
 use std::time::Duration;
 
-use starlings_runtime::service::{Address, Need, Problem, Retry};
+use starlings_runtime::service::{Address, Need, OpenCall, Retry};
 use starlings_runtime::{Call, CallError, CastError, Node, Pid, RefError, Remote};
 use tokio::task::coop::consume_budget;
 use tokio::time::{Instant, timeout_at};
@@ -63,13 +63,20 @@ impl<A: Remote> ViaKey<A> {
     ) -> Result<R, KeyedError> {
         let mut deadline = Deadline::default();
         let mut retry = Retry::default();
+        let mut refused_by = None;
+        let address = fmt::from_fn(|f| write!(f, "{}/{}", self.kind.name(), self.address.key()));
         loop {
-            let pid = self.started(&mut deadline).await.inspect_err(|it| self.report(it))?;
-            match call(&pid).retried_after_no_proc().await {
-                Err(CallError::NoProc) => {
-                    let retried = self.on_refused(&pid, &mut retry, &mut deadline).await;
-                    retried.inspect_err(|it| self.report(it))?;
+            // This covers only the search for an instance, because a call that was sent counts its own failure.
+            let open = OpenCall::new(self.kind.node(), A::NAME, &address);
+            let search = async {
+                if let Some(pid) = refused_by.take() {
+                    self.on_refused(&pid, &mut retry, &mut deadline).await?;
                 }
+                self.started(&mut deadline).await
+            };
+            let pid = open.finish(search.await, KeyedError::kind)?;
+            match call(&pid).retried_after_no_proc().await {
+                Err(CallError::NoProc) => refused_by = Some(pid),
                 answer => return Ok(answer?),
             }
         }
@@ -197,12 +204,6 @@ impl<A: Remote> ViaKey<A> {
             Ok(Some(Err(RefError::Start(error)))) => Err(KeyedError::Start(error)),
             Ok(Some(Err(_)) | None) | Err(_) => Err(self.unavailable()),
         }
-    }
-
-    /// Counts a call that has reached no instance.
-    fn report(&self, error: &KeyedError) {
-        let why = format_args!("{}/{}: {error}", self.kind.name(), self.address.key());
-        self.kind.node().report_problem(Problem::failed_call(error.kind(), A::NAME, &why));
     }
 
     fn unavailable(&self) -> KeyedError {

@@ -4,7 +4,7 @@ use std::fmt;
 use std::marker::PhantomData;
 use std::time::Duration;
 
-use starlings_runtime::service::{Address, Need, Problem, Retry};
+use starlings_runtime::service::{Address, Need, OpenCall, Retry};
 use starlings_runtime::{Actor, AnyPid, Call, CallError, CastError, Pid};
 use tokio::time::{Instant, timeout_at};
 
@@ -77,30 +77,43 @@ impl<A: Actor> Via<A> {
         let began = Instant::now();
         let mut retry = Retry::default();
         let mut end = began + OWNER_WAIT_MAX;
-        while Instant::now() < end {
-            let pid = match self.address.pid_now::<A>(Need::Mailbox) {
-                Some(pid) => pid,
-                None => match Box::pin(timeout_at(end, self.address.pid(Need::Mailbox))).await {
-                    Ok(Ok(pid)) => pid,
-                    Ok(Err(_)) | Err(_) => break,
-                },
-            };
+        let mut refused_by = None;
+        loop {
+            // This covers only the search for an owner, because a call that was sent counts its own failure.
+            let open = OpenCall::new(self.names.0.node(), self.address.key(), &"cluster name");
+            let found = self.find_owner(refused_by.take(), &mut retry, end).await;
+            let pid = open
+                .finish(found.ok_or("no actor has this name"), |_| CallError::NoProc.kind())
+                .map_err(|_| CallError::NoProc)?;
             let call = call(&pid).retried_after_no_proc();
             if pid.any().is_on_leaving_node() {
                 end = Instant::now().min(began + call.time_limit()) + OWNER_WAIT_MAX;
             }
             match call.await {
                 // The call was not handled, so it is safe to retry.
-                Err(CallError::NoProc) => {}
+                Err(CallError::NoProc) => refused_by = Some(pid),
                 answer => return answer,
             }
-            let _ = Box::pin(timeout_at(end, self.address.on_refused::<A>(pid.any(), &mut retry)))
-                .await;
         }
-        let problem =
-            Problem::failed_call("NoProc", self.address.key(), &"no actor has this cluster name");
-        self.names.0.node().report_problem(problem);
-        Err(CallError::NoProc)
+    }
+
+    /// Waits for the owner that the next attempt of a call goes to. Returns `None` if there is none by `end`.
+    async fn find_owner(
+        &self,
+        refused_by: Option<Pid<A>>,
+        retry: &mut Retry,
+        end: Instant,
+    ) -> Option<Pid<A>> {
+        if let Some(pid) = refused_by {
+            let _ = Box::pin(timeout_at(end, self.address.on_refused::<A>(pid.any(), retry))).await;
+            if Instant::now() >= end {
+                return None;
+            }
+        }
+        match self.address.pid_now::<A>(Need::Mailbox) {
+            Some(pid) => Some(pid),
+            None => Box::pin(timeout_at(end, self.address.pid(Need::Mailbox))).await.ok()?.ok(),
+        }
     }
 }
 

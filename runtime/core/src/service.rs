@@ -137,7 +137,7 @@
 //! |---|---|
 //! | `Node::journal` | the [`Journal`] of recent events |
 //! | `Node::each_actor`, `Node::visit_actor` | visit each local actor, or one |
-//! | `Node::report_problem`, `Ingress::report_problem`, `Node::problems` | count a [`Problem`], and list the counts |
+//! | `Node::report_problem`, `Ingress::report_problem`, `Node::problems` | count a [`Problem`], and list the counts; an [`OpenCall`] counts the failure of a call |
 //! | `Actor::IS_BUILT_IN` | marks an actor type of the library, whose problems are internal |
 //! | `Call::retried_after_no_proc` | keeps a failure that the caller retries from being counted |
 //! | `Node::timing`, `Node::read_timings` | return the [`Timing`] of a service's operation, and read all timings |
@@ -179,7 +179,7 @@ pub use crate::node::inspect::{AwaitedCall, Seen};
 pub use crate::node::journal::{Details, Entry, Journal, Topic};
 pub use crate::node::kept_store::{KeptChange, KeptMark, KeptStore, OnKeptChanged};
 pub use crate::node::leaving::DrainHold;
-pub use crate::node::problems::{Lasting, Problem, ProblemSummary};
+pub use crate::node::problems::{Lasting, OpenCall, Problem, ProblemSummary};
 pub use crate::node::timings::{BUCKET_BOUNDS, Sample, Timing, TimingSummary};
 pub use crate::node::waiters::Waiters;
 pub use crate::platform::{Platform, ScheduledTask, SimulatedFile, Simulator, TaskOrigin};

@@ -4,6 +4,8 @@ use std::time::Duration;
 
 use starlings::prelude::*;
 use starlings_observer::Observer;
+use starlings_runtime::service::Topic;
+use tokio::time::timeout;
 
 use crate::diagnosed::{
     KIND, Till, TillMessage, TillMethods as _, host_tills, own_problems, problem, row_where, text,
@@ -129,9 +131,9 @@ async fn calls_that_end_by_a_timeout_of_the_caller_are_counted_and_timed() {
     host_tills(std::slice::from_ref(&node)).await;
     let till = node.spawn::<Till>(()).await.unwrap();
     let soon = Duration::from_millis(10);
-    tokio::time::timeout(soon, till.count(crate::DEADLINE)).await.unwrap_err();
+    timeout(soon, till.count(crate::DEADLINE)).await.unwrap_err();
     let by_key = node.keyed::<Till>(KIND).get("one").count(crate::DEADLINE);
-    tokio::time::timeout(soon, by_key).await.unwrap_err();
+    timeout(soon, by_key).await.unwrap_err();
     drop(till.count(soon).timeout(crate::DEADLINE).send());
 
     assert_eq!(text(&problem(&node, "Abandoned", 2).await, "about"), "shop.till::count");
@@ -171,6 +173,34 @@ async fn failed_calls_of_functions_and_pools_and_to_invalid_keys_are_counted() {
     problem(&a, "BadAddress", 1).await;
 }
 
+#[remote(name = "shop.wait")]
+async fn wait() {
+    std::future::pending::<()>().await;
+}
+
+#[tokio::test]
+async fn dropped_function_and_via_calls_are_counted_once() {
+    let node = Node::builder("a@h").start().await.unwrap();
+    host_tills(std::slice::from_ref(&node)).await;
+    let soon = Duration::from_millis(10);
+    timeout(soon, node.on(node.name()).run(wait, ())).await.unwrap_err();
+    // These two calls are dropped while they wait for an instance.
+    let by_name = node.names().via::<Till>("nobody");
+    timeout(soon, by_name.call(|till| till.total())).await.unwrap_err();
+    let unhosted = node.keyed::<Till>("nowhere").via("one");
+    timeout(soon, unhosted.call(|till| till.total())).await.unwrap_err();
+    // This one is dropped after it was sent.
+    let hosted = node.keyed::<Till>(KIND).via("one");
+    hosted.call(|till| till.total()).await.unwrap();
+    timeout(soon, hosted.call(|till| till.count(crate::DEADLINE))).await.unwrap_err();
+
+    let problems = node.problems();
+    let calls = problems.iter().filter(|problem| problem.topic == Topic::Calls);
+    let counted = calls.map(|problem| (problem.kind, problem.about.as_str(), problem.count));
+    let subjects = ["shop.wait", "nobody", "shop.till", "shop.till::count"];
+    assert_eq!(Vec::from_iter(counted), subjects.map(|about| ("Abandoned", about, 1)));
+}
+
 struct Narrow(u64);
 
 #[actor(capacity = 1, overflow = Wait)]
@@ -192,6 +222,6 @@ async fn a_call_that_is_sent_and_never_awaited_still_waits_for_room() {
     let narrow = node.spawn::<Narrow>(()).await.unwrap();
     (0..3).for_each(|_| drop(narrow.add().send()));
     // The paused clock advances only when no task has work left.
-    tokio::time::timeout(Duration::from_secs(1), std::future::pending::<()>()).await.unwrap_err();
+    timeout(Duration::from_secs(1), std::future::pending::<()>()).await.unwrap_err();
     assert_eq!(narrow.add().await, Ok(4));
 }

@@ -16,7 +16,7 @@ use crate::identity::NodeId;
 use crate::life::spawn::Spawn;
 use crate::message::call::{CALL_TIMEOUT_DEFAULT, decode_reply};
 use crate::node::Node;
-use crate::node::problems::Problem;
+use crate::node::problems::OpenCall;
 use crate::panics::send_answer;
 use crate::remote::carrier::BoxFuture;
 use crate::remote::decoding::{self, Source};
@@ -123,13 +123,10 @@ impl<F: RemoteFunction> IntoFuture for Run<F> {
     type IntoFuture = BoxFuture<'static, Self::Output>;
 
     fn into_future(self) -> Self::IntoFuture {
-        let node = self.node.clone();
+        let (node, target) = (self.node.clone(), self.target.clone());
         Box::pin(async move {
-            let outcome = self.execute().await;
-            if let Err(error) = &outcome {
-                node.report_problem(Problem::failed_call(error.kind(), F::NAME, error));
-            }
-            outcome
+            let open = OpenCall::new(&node, F::NAME, &target);
+            open.finish(self.execute().await, RunError::kind)
         })
     }
 }

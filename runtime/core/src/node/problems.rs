@@ -5,6 +5,7 @@
 //! new kind needs no change anywhere else.
 
 mod losses;
+mod open_call;
 #[cfg(test)]
 mod tests;
 
@@ -13,6 +14,7 @@ use std::fmt;
 use std::time::Duration;
 
 pub(crate) use losses::Loss;
+pub use open_call::OpenCall;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
