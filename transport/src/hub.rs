@@ -166,7 +166,7 @@ impl<R: Receiver> Hub<R> {
     }
 
     /// The sessions are copied out, so that the caller can use them without the hub's lock.
-    fn live_sessions(&self) -> Vec<Arc<Session>> {
+    pub(crate) fn live_sessions(&self) -> Vec<Arc<Session>> {
         self.state.lock().live.values().map(|live| Arc::clone(&live.session)).collect()
     }
 

@@ -5,7 +5,9 @@ use starlings_runtime::{LaneKey, Outlet as _, OutletError, Urgency};
 
 use super::*;
 use crate::frame::Frames;
+use crate::pipe::MemoryNetwork;
 use crate::proto::bulk::MESSAGE_BYTES_MAX;
+use crate::testing::{BAD_ENVELOPE, Net, Node};
 use crate::wire::tests::instance;
 use crate::wire::{LANES_MIN, NewPulse, Pulse, VERSION_MAX};
 
@@ -45,6 +47,37 @@ fn answers_that_are_too_long_to_wait_are_refused_and_short_ones_are_not() {
         "short replies fit, so callers can be told of the error"
     );
     assert_eq!(session.closed.get(), None);
+}
+
+#[test]
+fn an_acknowledgement_leaves_the_casts_of_the_next_frame_unconfirmed() {
+    let session = session();
+    for _ in 0..2 {
+        let sent = session.send(LaneKey::SERVICES, Urgency::Refusable, &mut |out| {
+            out.set_cast(true);
+            Ok(())
+        });
+        assert_eq!(sent, Ok(()));
+        session.lanes[1].take(&mut Vec::new());
+    }
+    for (frames, left) in [(0, 2), (1, 1), (2, 0)] {
+        assert_eq!(session.on_acknowledgement(CONTROL_LANE, &[1, frames]), Ok(()));
+        assert_eq!(session.unconfirmed_casts(), left, "after {frames} frames");
+    }
+}
+
+/// Goal: a frame can be acknowledged only after the runtime has taken its envelopes.
+#[tokio::test(start_paused = true)]
+async fn a_frame_that_the_runtime_rejects_does_not_count_as_delivered() {
+    let net = Net::Memory(MemoryNetwork::default());
+    let (a, b) = (Node::start(&net, "a").await, Node::start(&net, "b").await);
+    a.connect(&b).await.unwrap();
+    b.sees_up(&a).await;
+    a.talks_to(&b, "delivered").await;
+    let session = b.hub.live_sessions().remove(0);
+    a.send(&b, BAD_ENVELOPE).unwrap();
+    a.sees_down(&b, DownReason::Closed).await;
+    assert_eq!(session.user_frames_delivered(), 1);
 }
 
 #[test]

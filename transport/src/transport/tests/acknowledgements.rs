@@ -26,17 +26,23 @@ async fn connected(version: u16) -> (MemoryNetwork, Node, Node, Arc<dyn Outlet>)
     (network, a, b, outlet)
 }
 
-/// Sends three casts, of which one takes the bulk lane, and an envelope that is not a cast.
+/// Sends three casts: on a user lane, on the service lane and on the bulk lane. Also sends a short and a long envelope that
+/// are not casts.
 fn send(outlet: &dyn Outlet) {
-    let envelopes = [(1, true), (1, false), (1, true), (ENVELOPE_BYTES_MAX + 1, true)];
-    for (key, (bytes, is_cast)) in (0..).zip(envelopes) {
-        let mut encode = |out: &mut Envelope| {
-            out.set_cast(is_cast);
-            out.end().resize(bytes, 0);
-            Ok(())
-        };
-        outlet.send(LaneKey(key), Urgency::Refusable, &mut encode).unwrap();
+    for is_cast in [true, false] {
+        send_one(outlet, LaneKey(0), 1, is_cast);
+        send_one(outlet, LaneKey(1), ENVELOPE_BYTES_MAX + 1, is_cast);
     }
+    send_one(outlet, LaneKey::SERVICES, 1, true);
+}
+
+fn send_one(outlet: &dyn Outlet, key: LaneKey, bytes: usize, is_cast: bool) {
+    let mut encode = |out: &mut Envelope| {
+        out.set_cast(is_cast);
+        out.end().resize(bytes, 0);
+        Ok(())
+    };
+    outlet.send(key, Urgency::Refusable, &mut encode).unwrap();
 }
 
 async fn sees_down(node: &Node) {
@@ -98,11 +104,21 @@ async fn a_graceful_close_confirms_the_casts_in_flight_in_both_directions() {
         }
         for (node, outlet) in [&a, &b].into_iter().zip(&outlets) {
             sees_down(node).await;
-            assert_eq!(node.events().len(), 22, "{closes:?}: the up, 20 envelopes and the down");
+            assert_eq!(node.events().len(), 27, "{closes:?}: the up, 25 envelopes and the down");
             assert_eq!(outlet.unconfirmed_casts(), 0, "{closes:?}");
         }
         assert_eq!(began.elapsed(), Duration::ZERO, "{closes:?}");
     }
+}
+
+/// Sequence: the peer's goodbye precedes the cast's arrival, and no long message causes a later frame on its control lane.
+#[tokio::test(start_paused = true)]
+async fn a_short_cast_that_crosses_the_goodbye_of_the_peer_is_acknowledged() {
+    let (_network, a, b, outlet) = connected(VERSION_MAX).await;
+    b.outlet(&a).close(DownReason::Shutdown);
+    send_one(&*outlet, LaneKey(0), 1, true);
+    sees_down(&a).await;
+    assert_eq!(outlet.unconfirmed_casts(), 0);
 }
 
 #[tokio::test(start_paused = true)]
