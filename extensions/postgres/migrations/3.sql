@@ -1,7 +1,8 @@
 -- Schema 3 of starlings-postgres. Each claim of a job stores a token, which tells its attempt from those of an earlier job
 -- with the same id. A dispatcher passes over any number of locked jobs, and stores the outcomes that it cannot apply to them.
 
--- A step locks the tables in this order too.
+-- No order suits all callers: `commit_step` locks `queues` first, and `delete_done_jobs` locks `jobs` first. A `lock_timeout`
+-- below `deadlock_timeout`, which `migrate` sets, makes the migration give way to them.
 lock table starlings.queues, starlings.jobs;
 
 -- Null until the first claim. `add_job` leaves it out.
@@ -49,15 +50,21 @@ end $$;
 -- Reads what a dispatcher needs for a step. The arrays that begin with "ready" describe the first due jobs that are not locked.
 -- Only locking a row tells whether another transaction has locked it, and that is a write. But a row whose `xmax` is 0 has
 -- never been locked, which is true of nearly all waiting jobs.
+--
+-- A lane is the due jobs of one function and priority. `_locked` is a JSON object that has, for each function and priority,
+-- the due time and id of the last of the locked jobs with which the lane begins, or null. The lane is read from there on.
+-- If a wanted function is missing from the object, it is added, and `locked` returns the new object.
 create function starlings.read_step(
-  _queue text, _functions text[], _counts integer[], _dead_micros bigint,
+  _queue text, _functions text[], _counts integer[], _dead_micros bigint, _locked text,
   out clock bigint, out server_run text, out head bytea, out requests bigint, out is_paused boolean,
   out has_expired boolean, out cancelled bytea[],
   out ready_functions bigint[], out ready_priorities smallint[], out ready_dues bigint[], out ready_ids bytea[],
-  out ready_sizes integer[]
+  out ready_sizes integer[], out locked text
 ) language plpgsql
 set enable_seqscan = off set enable_bitmapscan = off set plan_cache_mode = force_generic_plan set jit = off
 set lock_timeout = '2s' as $$
+declare
+  known jsonb := _locked::jsonb;
 begin
   perform starlings.require_primary();
   -- The locks end with this statement, so its commit need not wait for the disk.
@@ -70,6 +77,24 @@ begin
   if is_paused then
     return;
   end if;
+  if not known ?& _functions then
+    -- One statement, so that a job which is added meanwhile is not taken for a locked one.
+    select known || jsonb_object_agg(wanted.function, (
+      select jsonb_agg((
+        select jsonb_build_array(due, encode(id, 'hex')) from starlings.jobs
+        where state = 0 and queue = _queue and function = wanted.function collate "C" and priority = lane.priority
+          and (due, id) < (coalesce(free.due, clock + 1), coalesce(free.id, ''))
+        order by due desc, id desc limit 1
+      ) order by lane.priority)
+      from unnest('{0, 1, 2}'::smallint[]) lane (priority) left join lateral (
+        select due, id from starlings.jobs it
+        where state = 0 and queue = _queue and function = wanted.function collate "C" and priority = lane.priority and due <= clock
+          and (xmax = '0' or exists (select from starlings.jobs same where same.ctid = it.ctid for update skip locked))
+        order by due, id limit 1
+      ) free on true))
+    into known from unnest(_functions) wanted (function) where not known ? wanted.function;
+    locked := known::text;
+  end if;
   select array_agg(wanted.number), array_agg(job.priority), array_agg(job.due), array_agg(job.id), array_agg(job.size)
   into ready_functions, ready_priorities, ready_dues, ready_ids, ready_sizes
   from unnest(_functions, _counts) with ordinality wanted (function, count, number),
@@ -77,6 +102,9 @@ begin
     lateral (
       select priority, due, id, octet_length(args) size from starlings.jobs it
       where state = 0 and queue = _queue and function = wanted.function collate "C" and priority = lane.priority and due <= clock
+        and (due, id) > (
+          coalesce((known -> wanted.function -> lane.priority ->> 0)::bigint, -1),
+          coalesce(decode(known -> wanted.function -> lane.priority ->> 1, 'hex'), ''))
         and (xmax = '0' or exists (select from starlings.jobs same where same.ctid = it.ctid for update skip locked))
       order by due, id limit wanted.count
     ) job;
@@ -107,10 +135,11 @@ end $$;
 -- Commits a step. Returns the jobs that it has claimed, and those whose outcomes it could not record.
 -- It waits for no job's row, so a program's open transaction cannot stall the queue.
 -- `_after` has the new head for no claim, for one claim, and so on, as far as they differ.
+-- `_first_dues` and `_first_ids` say where `read_step` has found the first job of each lane that is not locked.
 create function starlings.write_step(
   _queue text, _before bytea, _after bytea[], _outcomes text,
   _functions text[], _priorities smallint[], _workers bytea[], _counts integer[], _token bigint,
-  _dead_max integer, _dead_micros bigint
+  _dead_max integer, _dead_micros bigint, _first_dues bigint[], _first_ids bytea[]
 ) returns setof starlings.jobs language plpgsql
 set lock_timeout = '2s' set enable_seqscan = off set enable_bitmapscan = off set plan_cache_mode = force_generic_plan
 set jit = off as $$
@@ -156,7 +185,8 @@ begin
   end if;
 
   for lane in
-    select * from unnest(_functions, _priorities, _workers, _counts) it (function, priority, worker, count)
+    select * from unnest(_functions, _priorities, _workers, _counts, _first_dues, _first_ids)
+      it (function, priority, worker, count, due, id)
     where not is_paused_now
   loop
     return query update starlings.jobs set
@@ -165,6 +195,7 @@ begin
     where ctid = any (array(
       select ctid from starlings.jobs
       where state = 0 and queue = _queue and function = lane.function collate "C" and priority = lane.priority and due <= clock
+        and (due, id) >= (lane.due, lane.id)
       order by due, id limit lane.count for update skip locked))
     returning *;
     get diagnostics count = row_count;

@@ -11,7 +11,7 @@ use starlings_runtime::BoxFuture;
 use starlings_tables::store::DatabaseError;
 use tokio::time::{Instant, timeout};
 use tokio_postgres::error::{DbError, Severity, SqlState};
-use tokio_postgres::types::FromSql;
+use tokio_postgres::types::{FromSql, Type};
 use tokio_postgres::{Client, Error, Row};
 
 use crate::parameters::Parameters;
@@ -26,6 +26,18 @@ pub(crate) const TOO_LATE: &str = "SL004";
 
 /// How long a reading of the schema's version and the server's clock is used.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(10);
+
+/// Begins each statement that has the time limit `TIMEOUT`, and tells it from those of the program.
+const MARK: &str = "/* starlings */ ";
+
+/// Ends the backends of the marked statements that their clients have given up, or are about to.
+///
+/// The server does not notice a closed connection while a statement waits, for example for a table or for an absent standby. A
+/// cancel request can crash PgBouncer 1.18, and a `statement_timeout` would cost each statement a `set local` behind a pooler.
+const END_ABANDONED: &str = "
+    select count(pg_terminate_backend(pid)) from pg_stat_activity
+    where state = 'active' and usename = session_user and datname = current_database() and starts_with(query, $1)
+        and query_start < clock_timestamp() - interval '4.5s'";
 
 pub(crate) struct Connection {
     client: Client,
@@ -91,6 +103,18 @@ impl Connection {
         Ok(())
     }
 
+    /// Frees the backends of statements that have timed out, on any node. Needs no table, so no lock can delay it.
+    pub(crate) async fn end_abandoned_statements(&mut self) -> Result<(), DatabaseError> {
+        match self.query(END_ABANDONED, &[(&MARK, Type::TEXT)]).await {
+            // An administrator may have revoked the right.
+            Ok(_) | Err(Failure::Refused(_)) => Ok(()),
+            Err(Failure::Other(DatabaseError::Unanswered(why))) => {
+                Err(DatabaseError::Unavailable(why))
+            }
+            Err(Failure::Other(error)) => Err(error),
+        }
+    }
+
     /// A time that the server's clock will have reached after this delay, in microseconds since 1970.
     pub(crate) fn server_time_after(&self, delay: Duration) -> i64 {
         let after = |clock: Clock| {
@@ -117,7 +141,8 @@ impl Connection {
     ) -> Result<Vec<Row>, Failure> {
         let late =
             || DatabaseError::Unanswered(format!("PostgreSQL has not answered within {TIMEOUT:?}"));
-        let rows = drive(&mut self.driver, self.client.query_typed(text, parameters));
+        let text = [MARK, text].concat();
+        let rows = drive(&mut self.driver, self.client.query_typed(&text, parameters));
         timeout(TIMEOUT, rows).await.map_err(|_| Failure::Other(late()))?
     }
 

@@ -268,7 +268,7 @@ impl QueueStore for Queue {
             let deferred = self.load_deferred().await?;
             let ended: BTreeSet<_> = deferred.iter().map(|it| it.attempt).collect();
             attempts.retain(|it| !ended.contains(&it.attempt));
-            *self.memory.lock() = Memory { server_run: get(&run, "server_run")?, deferred };
+            *self.memory.lock() = Memory::new(get(&run, "server_run")?, deferred);
             Ok(Some(Inheritance { head, attempts }))
         })
     }

@@ -67,7 +67,7 @@ pub struct Sql {
 
 impl Postgres {
     /// The scripts that create and upgrade the schema `starlings`, for use with your own migration tool. Run each of them once, in
-    /// order, in a transaction. Later releases only append to this list.
+    /// order, in a transaction with a short `lock_timeout`. Later releases only append to this list.
     pub const MIGRATIONS: &[&str] = schema::MIGRATIONS;
 
     /// The SQLSTATE with which the statement of [`holds`](Self::holds) fails.
@@ -94,7 +94,8 @@ impl Postgres {
     ///
     /// # Errors
     /// `Misconfigured` for a wrong password, missing rights or a schema that is too new, and `Unavailable` or `Unanswered` if the
-    /// server cannot be reached or is read-only. It is safe to call this again.
+    /// server cannot be reached or is read-only. `Unavailable` also if other transactions keep using a table that must be
+    /// changed for 20 s. It is safe to call this again.
     pub async fn migrate(&self) -> Result<(), DatabaseError> {
         schema::migrate(&self.0.settings).await
     }

@@ -2,6 +2,8 @@
 //!
 //! Each statement runs in a task of its own, so a caller that stops polling holds no connection. A connection is used again only
 //! after a complete answer, so no statement queues behind one that hangs.
+//!
+//! Invariant: a new connection first ends the statements that have timed out, so their backends cannot pile up in the server.
 
 mod lines;
 
@@ -19,7 +21,7 @@ use tokio_postgres::types::Type;
 use crate::connection::{Connection, Failure, TIMEOUT, TOO_LATE};
 use crate::parameters::{Encoded, Parameters};
 use crate::settings::Settings;
-use lines::Lines;
+use lines::{Line, Lines};
 
 /// How long after it was sent the server still applies a statement that has a deadline.
 const DEADLINE: Duration = Duration::from_secs(4);
@@ -43,7 +45,7 @@ struct Shared {
     lines: Lines,
     idle: Mutex<Vec<Connection>>,
     answered_at: Mutex<Instant>,
-    /// Another pool that ends this one's abandoned commits, which may hold all the connections that the server allows.
+    /// Another pool that ends this one's abandoned statements, which may hold all the connections that the server allows.
     cleaner: Option<Arc<Self>>,
 }
 
@@ -51,7 +53,7 @@ struct Statement {
     text: String,
     parameters: Vec<Encoded>,
     kind: Kind,
-    /// Statements with the same key run one at a time.
+    /// Statements with the same key share a line.
     key: Option<Vec<u8>>,
 }
 
@@ -99,7 +101,7 @@ impl Pool {
         self.send(text, parameters, Kind::SaveWithJobs, None).await
     }
 
-    /// Like `save_with_jobs`, but leaves some connections to those saves. Changes with the same key run one at a time.
+    /// Like `save_with_jobs`, but leaves some connections to those saves. Changes with the same key share a line.
     #[cfg(feature = "jobs")]
     pub(crate) async fn change(
         &self,
@@ -136,30 +138,16 @@ impl Shared {
     async fn serve(self: Arc<Self>, statement: Statement, mut caller: oneshot::Sender<Outcome>) {
         let began = Instant::now();
         let place = self.lines.join(statement.key.as_deref());
-        let turn = tokio::select! {
-            biased;
-            () = caller.closed() => return,
-            turn = self.permit(&place.line.turn) => turn,
-        };
-        let turn = match turn {
-            Ok(turn) => turn,
-            Err(error) => return drop(caller.send(Err(error.into()))),
-        };
+        let mut turn = None;
         for attempts in 0.. {
-            if let Some(conflict) = place.line.lasting_conflict(began, TIMEOUT) {
-                return drop(caller.send(Err(Failure::Refused(conflict))));
-            }
-            if attempts > 0 {
-                sleep(backoff_delay(RETRY_PAUSE_MIN, attempts - 1, RETRY_PAUSE_MAX)).await;
-            }
             let slot = tokio::select! {
                 biased;
                 () = caller.closed() => return,
-                slot = self.slot(statement.kind) => slot,
+                slot = self.admit(statement.kind, &place.line, &mut turn, began, attempts) => slot,
             };
             let Slot { mut connection, permits } = match slot {
                 Ok(slot) => slot,
-                Err(error) => return drop(caller.send(Err(error.into()))),
+                Err(failure) => return drop(caller.send(Err(failure))),
             };
             let sent_at = Instant::now();
             let outcome = statement.run_on(&mut connection).await;
@@ -173,7 +161,7 @@ impl Shared {
                 let _ = caller.send(outcome);
                 drop(turn);
                 if has_timed_out {
-                    self.cleaner.as_ref().unwrap_or(&self).end_abandoned_commits().await;
+                    self.cleaner.as_ref().unwrap_or(&self).end_abandoned_statements().await;
                 }
                 return;
             }
@@ -188,16 +176,43 @@ impl Shared {
         }
     }
 
-    async fn end_abandoned_commits(&self) {
+    /// Waits until a statement may be sent. The statement keeps its turn only if it, or its line, has met a conflict.
+    async fn admit<'a>(
+        &self,
+        kind: Kind,
+        line: &'a Line,
+        turn: &mut Option<SemaphorePermit<'a>>,
+        began: Instant,
+        attempts: u32,
+    ) -> Result<Slot<'_>, Failure> {
+        if turn.is_none() {
+            *turn = Some(self.permit(&line.turn).await?);
+        }
+        if let Some(conflict) = line.lasting_conflict(began, TIMEOUT) {
+            return Err(Failure::Refused(conflict));
+        }
+        if attempts > 0 {
+            sleep(backoff_delay(RETRY_PAUSE_MIN, attempts - 1, RETRY_PAUSE_MAX)).await;
+        }
+        let permits = self.permits_for(kind).await?;
+        if attempts == 0 && !line.has_conflict() {
+            *turn = None;
+        }
+        Ok(Slot { connection: self.connection().await?, permits })
+    }
+
+    /// Does not leave this to the next new connection, which the server may have no room for.
+    async fn end_abandoned_statements(&self) {
         if let Ok(_permit) = self.cleanup_permit.try_acquire()
-            && let Ok(mut slot) = self.slot(Kind::Plain).await
-            && slot.connection.query("select starlings.end_abandoned_commits()", &[]).await.is_ok()
+            && let Ok(_permits) = self.permits_for(Kind::Plain).await
+            && let Ok(mut connection) = self.connection().await
+            && connection.end_abandoned_statements().await.is_ok()
         {
-            self.idle.lock().push(slot.connection);
+            self.idle.lock().push(connection);
         }
     }
 
-    async fn slot(&self, kind: Kind) -> Result<Slot<'_>, DatabaseError> {
+    async fn permits_for(&self, kind: Kind) -> Result<Vec<SemaphorePermit<'_>>, DatabaseError> {
         let limits: &[&Semaphore] = match kind {
             Kind::Plain => &[&self.permits],
             Kind::SaveWithJobs => &[&self.job_permits, &self.permits],
@@ -208,15 +223,20 @@ impl Shared {
         for limit in limits {
             permits.push(self.permit(limit).await?);
         }
+        Ok(permits)
+    }
+
+    async fn connection(&self) -> Result<Connection, DatabaseError> {
         if let Some(mut connection) = self.take_idle() {
             if connection.is_open() && connection.refresh().await.is_ok() {
-                return Ok(Slot { connection, permits });
+                return Ok(connection);
             }
             self.idle.lock().clear();
         }
         let mut connection = Connection::open(&self.settings).await?;
+        connection.end_abandoned_statements().await?;
         connection.refresh().await?;
-        Ok(Slot { connection, permits })
+        Ok(connection)
     }
 
     /// Waits for as long as the server answers other statements.

@@ -1,10 +1,12 @@
 //! The version of the schema, and its migrations.
 
+use std::time::Duration;
+
 use starlings_tables::store::DatabaseError;
-use tokio::time::timeout;
+use tokio::time::{Instant, sleep, timeout};
 use tokio_postgres::Row;
 
-use crate::connection::{Connection, TIMEOUT, get, only};
+use crate::connection::{Connection, Failure, TIMEOUT, get, only};
 use crate::settings::Settings;
 
 /// Each script sets `starlings.meta.version` to its own number, from 1.
@@ -18,20 +20,60 @@ pub(crate) const READ_META: &str =
     "select version, oldest_client, starlings.micros() as clock from starlings.meta";
 
 /// The number is the ASCII text "starling". Unlike the lock of a session, that of a transaction works through a pooler.
-const BEGIN: &str =
-    "begin isolation level read committed; select pg_advisory_xact_lock(8319381555733163623)";
+const LOCK_SCHEMA: &str = "select pg_advisory_xact_lock(8319381555733163623)";
+
+/// How long `migrate` waits for the migration of another node.
+const TURN_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// Other statements queue behind a migration that waits for a table. The limit is far below their own ones, and below the
+/// server's `deadlock_timeout`, so the migration also gives way if it takes its locks in another order than they do.
+const LOCK_TIMEOUT: Duration = Duration::from_millis(200);
+
+/// How long other statements run undisturbed between two attempts of a migration.
+const RETRY_PAUSE: Duration = Duration::from_millis(800);
+
+/// How long after it was called `migrate` still begins another attempt.
+const RETRY_TIME: Duration = Duration::from_secs(20);
 
 const FIND_META: &str =
     "select from pg_catalog.pg_tables where schemaname = 'starlings' and tablename = 'meta'";
 
 pub(crate) async fn migrate(settings: &Settings) -> Result<(), DatabaseError> {
+    let began = Instant::now();
     let mut connection = Connection::open(settings).await?;
     let busy = || {
         DatabaseError::Unavailable(
             "another migration has been running for a minute, or the server hangs".to_owned(),
         )
     };
-    timeout(12 * TIMEOUT, connection.execute(BEGIN)).await.map_err(|_| busy())??;
+    let limit = |time: Duration| format!("set local lock_timeout = {}", time.as_millis());
+    let begin =
+        format!("begin isolation level read committed; {}; {LOCK_SCHEMA}", limit(TURN_TIMEOUT));
+    match timeout(TURN_TIMEOUT + TIMEOUT, connection.execute(&begin)).await.map_err(|_| busy())? {
+        Err(failure) if failure.conflict().is_some() => return Err(busy()),
+        outcome => outcome?,
+    }
+    connection.execute(&format!("{}; savepoint attempt", limit(LOCK_TIMEOUT))).await?;
+    while let Err(failure) = run_scripts(&mut connection).await {
+        if failure.conflict().is_none() {
+            return Err(failure.into());
+        }
+        // This frees the tables, but keeps the advisory lock, so other nodes do not fill the pause with their own attempts.
+        connection.query("rollback to attempt", &[]).await?;
+        if began.elapsed() >= RETRY_TIME {
+            return Err(DatabaseError::Unavailable(format!(
+                "cannot migrate the schema `starlings`, because an open transaction, a backup or a vacuum has been using its \
+                tables for {RETRY_TIME:?}; nothing was changed: find it in `pg_stat_activity`, and call `migrate` again when it has ended"
+            )));
+        }
+        sleep(RETRY_PAUSE).await;
+    }
+    connection.refresh().await?;
+    connection.query("commit", &[]).await?;
+    Ok(())
+}
+
+async fn run_scripts(connection: &mut Connection) -> Result<(), Failure> {
     let version = if connection.query(FIND_META, &[]).await?.is_empty() {
         0
     } else {
@@ -40,8 +82,6 @@ pub(crate) async fn migrate(settings: &Settings) -> Result<(), DatabaseError> {
     for script in MIGRATIONS.iter().skip(version) {
         connection.execute(script).await?;
     }
-    connection.refresh().await?;
-    connection.query("commit", &[]).await?;
     Ok(())
 }
 

@@ -12,6 +12,7 @@ use starlings_jobs::store::{
     Ready, Step, Stepped, WorkerId,
 };
 use starlings_tables::TableError;
+use tokio::time::Instant;
 use tokio_postgres::Row;
 use tokio_postgres::types::{FromSql, Type};
 
@@ -26,22 +27,29 @@ use crate::store::unsigned;
 
 const DEAD_MICROS: i64 = DEAD_TIME.as_micros() as i64;
 
-const LOOK: &str = "select * from starlings.read_step($1, $2, $3, $4)";
+const LOOK: &str = "select * from starlings.read_step($1, $2, $3, $4, $5)";
 
 const COMMIT: &str = "
     select id, attempt, token, worker, function, failures, runs, timeout_ms, form, args
-    from starlings.write_step($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11) order by priority desc, due, id";
+    from starlings.write_step($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13) order by priority desc, due, id";
 
-/// The most deferred outcomes that one step tries to apply. The others take their turns in later steps.
+/// The shortest time between two rechecks of the locked jobs. An idle dispatcher polls at the same interval.
+const RECHECK_INTERVAL: Duration = Duration::from_millis(200);
+
+/// The most deferred outcomes that one recheck tries to apply. The others take their turns in later ones.
 const RETRIED_MAX: usize = 256;
 
 /// What a dispatcher keeps from step to step.
 #[derive(Debug, Default)]
 pub(super) struct Memory {
     /// The run of the server in which it has read the running jobs. A failover can bring back jobs that it has seen end.
-    pub(super) server_run: String,
+    server_run: String,
     /// The outcomes whose jobs were locked or had just changed. The queue's row has the same ones, for the next dispatcher.
-    pub(super) deferred: VecDeque<Ended>,
+    deferred: VecDeque<Ended>,
+    /// Where the locked jobs at the front of each lane end, as the JSON of `starlings.read_step`. Steps begin behind them.
+    locked: Option<String>,
+    /// When the locked jobs are due to be rechecked.
+    recheck_at: Option<Instant>,
 }
 
 /// The attempts whose outcomes a commit could not apply.
@@ -67,6 +75,8 @@ struct Share<'a> {
     function: &'a str,
     priority: i16,
     worker: &'a WorkerId,
+    /// The first job of this function and priority that is not locked.
+    first: Ready,
 }
 
 struct Commit<'a> {
@@ -79,11 +89,37 @@ struct Commit<'a> {
     deletes_dead_jobs: bool,
 }
 
+impl Memory {
+    pub(super) const fn new(server_run: String, deferred: VecDeque<Ended>) -> Self {
+        Self { server_run, deferred, locked: None, recheck_at: None }
+    }
+
+    /// If a recheck is due, forgets which jobs were locked, and returns the deferred outcomes to try again.
+    fn begin_recheck(&mut self, now: Instant) -> Option<Vec<Ended>> {
+        self.recheck_at.is_none_or(|at| at <= now).then(|| {
+            self.locked = None;
+            self.deferred.iter().take(RETRIED_MAX).cloned().collect()
+        })
+    }
+}
+
 impl Queue {
     pub(super) async fn run_step(&self, step: &Step) -> Result<Stepped, TableError> {
-        let retried: Vec<_> =
-            self.memory.lock().deferred.iter().take(RETRIED_MAX).cloned().collect();
-        let ended = || step.ended().iter().chain(&retried);
+        let began = Instant::now();
+        let recheck = self.memory.lock().begin_recheck(began);
+        let locked = self.memory.lock().locked.clone();
+        let stepped = self.run_step_with(step, recheck.as_deref().unwrap_or_default()).await?;
+        let mut memory = self.memory.lock();
+        // A function's lanes are rechecked by the first step that has a free slot for it, which may be a later one.
+        if recheck.is_some() || memory.locked != locked {
+            // However long a recheck takes, other steps get at least as much time.
+            memory.recheck_at = Some(Instant::now() + began.elapsed().max(RECHECK_INTERVAL));
+        }
+        Ok(stepped)
+    }
+
+    async fn run_step_with(&self, step: &Step, retried: &[Ended]) -> Result<Stepped, TableError> {
+        let ended = || step.ended().iter().chain(retried);
         let (succeeded, others): (Vec<_>, Vec<_>) = ended().partition(|it| it.has_succeeded());
         let ((mut stepped, mut unapplied), not_deleted) =
             tokio::try_join!(self.record_and_claim(step, &others), self.delete_done(succeeded))?;
@@ -183,6 +219,7 @@ impl Queue {
         let as_count = |count| i32::try_from(count).unwrap_or(i32::MAX);
         let (functions, counts): (Vec<_>, Vec<_>) =
             step.wanted().into_iter().map(|(name, count)| (name, as_count(count))).unzip();
+        let locked = self.memory.lock().locked.clone();
         let rows = self
             .postgres
             .read(
@@ -192,6 +229,7 @@ impl Queue {
                     (&functions, Type::TEXT_ARRAY),
                     (&counts, Type::INT4_ARRAY),
                     (&DEAD_MICROS, Type::INT8),
+                    (&locked.as_deref().unwrap_or("{}"), Type::TEXT),
                 ],
             )
             .await?;
@@ -201,6 +239,7 @@ impl Queue {
         {
             return Err(TableError::Replaced);
         }
+        self.memory.lock().locked = get::<Option<String>>(&row, "locked")?.or(locked);
         let ids = |column| {
             array::<&[u8]>(&row, column)?
                 .map(|id| Ok(id_of(id)?))
@@ -267,6 +306,10 @@ impl Queue {
 
     async fn commit(&self, step: &Step, commit: &Commit<'_>) -> Result<Vec<Row>, TableError> {
         let Commit { before, heads, outcomes, shares, deletes_dead_jobs } = commit;
+        let (first_dues, first_ids): (Vec<_>, Vec<_>) = shares
+            .keys()
+            .map(|it| (it.first.due.cast_signed(), it.first.job.to_bytes().to_vec()))
+            .unzip();
         self.postgres
             .write(
                 COMMIT,
@@ -285,6 +328,8 @@ impl Queue {
                     (&step.token().cast_signed(), Type::INT8),
                     (&deletes_dead_jobs.then_some(DEAD_MAX as i32), Type::INT4),
                     (&DEAD_MICROS, Type::INT8),
+                    (&first_dues, Type::INT8_ARRAY),
+                    (&first_ids, Type::BYTEA_ARRAY),
                 ],
             )
             .await
@@ -306,17 +351,15 @@ impl<'a> Look<'a> {
     /// The commit claims jobs by their numbers instead of their ids, so it can pass over rows that are locked.
     fn shares(&self, plan: &'a Plan) -> BTreeMap<Share<'a>, i32> {
         let mut shares = BTreeMap::new();
+        let mut firsts = BTreeMap::new();
         let mut bytes = 0;
         for Pick { job, worker } in &plan.picks {
             if let Some(job) = self.due_jobs.get(job).filter(|_| bytes < Plan::ARGUMENT_BYTES) {
                 bytes += job.bytes;
-                *shares
-                    .entry(Share {
-                        function: job.function,
-                        priority: number_of(job.ready.priority.0),
-                        worker,
-                    })
-                    .or_default() += 1;
+                let (function, priority) = (job.function, number_of(job.ready.priority.0));
+                // The jobs of a lane are picked in order.
+                let first = *firsts.entry((function, priority)).or_insert(job.ready);
+                *shares.entry(Share { function, priority, worker, first }).or_default() += 1;
             }
         }
         shares

@@ -1,7 +1,8 @@
 //! The lines in which statements that lock the same row wait for their turns.
 //!
-//! Such statements would otherwise each hold a connection while they wait for each other in the server, and run into its lock
-//! timeout. Statements of other pools can still be in their way.
+//! Statements normally pass their turn on before they are sent, so their round trips overlap. While the line's latest answer is
+//! a conflict they keep it until they are done, because they would otherwise each hold a connection just to run into the server's
+//! lock timeout. A statement that has met a conflict itself joins the line once more and then keeps its turn, so it cannot starve.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -70,6 +71,11 @@ impl Line {
             latest_at: Instant::now(),
             latest: Box::new(error.clone()),
         });
+    }
+
+    /// Whether the latest answer was a conflict.
+    pub(super) fn has_conflict(&self) -> bool {
+        self.conflicts.lock().is_some()
     }
 
     /// Returns the latest conflict, if the line has met nothing else for this long since a statement has joined it.

@@ -2,11 +2,15 @@
 
 use std::time::Duration;
 
+use starlings::prelude::*;
+use starlings::until;
 use starlings_jobs::prelude::*;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-use crate::common::{Fallible, QUEUE, execute, serve, shown, start, until_gone};
+use crate::common::{
+    Attempts, DEADLINE, Fallible, QUEUE, execute, serve, shown, start, until_gone,
+};
 use crate::servers::PostgresServer;
 
 // promise: store.transaction
@@ -95,4 +99,85 @@ async fn replacements_that_wait_for_an_open_transaction_fail_together() -> Falli
     assert!(began.elapsed() < Duration::from_secs(30), "{:?}", began.elapsed());
     tx.rollback().await?;
     Ok(job().await.map(drop)?)
+}
+
+/// The trigger holds each call until both have reached the server, before either has locked a row.
+#[tokio::test(flavor = "multi_thread")]
+async fn replacements_of_one_key_overlap_while_they_meet_no_conflict() -> Fallible {
+    const MEET: &str = "
+        create sequence arrivals;
+        create function meet() returns trigger language plpgsql as $$ begin
+            perform nextval('arrivals');
+            while (select last_value from arrivals) < 2 loop perform pg_sleep(0.01); end loop;
+            return new;
+        end $$;
+        create trigger meet before insert on starlings.jobs for each row execute function meet()";
+    let Some(server) = PostgresServer::start().await else { return Ok(()) };
+    server.client().await.batch_execute(MEET).await?;
+    let queue = start("a@test", &server).await?.queue(QUEUE);
+    let replace = || queue.add(shown, ()).replace("key").into_future();
+    tokio::try_join!(replace(), replace())?;
+    assert_eq!(server.number("select count(*) from starlings.jobs").await, 1);
+    Ok(())
+}
+
+// promise: store.transaction
+#[tokio::test(flavor = "multi_thread")]
+async fn locked_jobs_are_passed_over_once_per_poll_instead_of_in_each_step() -> Fallible {
+    let Some(server) = PostgresServer::start().await else { return Ok(()) };
+    let (node, mut client) = (start("a@test", &server).await?, server.client().await);
+    add_jobs(&server, &node, 1000).await?;
+    let tx = client.transaction().await?;
+    tx.batch_execute("select from starlings.jobs for update").await?;
+    let began = Instant::now();
+    let attempts = serve(&node).await?;
+    check_rows_read(&server, node, attempts, began, 2 * 1000).await
+}
+
+// promise: store.transaction
+#[tokio::test(flavor = "multi_thread")]
+async fn deferred_outcomes_are_retried_once_per_poll_instead_of_in_each_step() -> Fallible {
+    let Some(server) = PostgresServer::start().await else { return Ok(()) };
+    let (node, mut client) = (start("a@test", &server).await?, server.client().await);
+    add_jobs(&server, &node, 50).await?;
+    let tx = client.transaction().await?;
+    let began = Instant::now();
+    let mut attempts = serve(&node).await?;
+    for _ in 0..50 {
+        let running = attempts.next().await?;
+        let lock = "select from starlings.jobs where id = $1 for update";
+        tx.execute(lock, &[&running.job.id().to_bytes().as_slice()]).await?;
+    }
+    check_rows_read(&server, node, attempts, began, 6 * 50).await
+}
+
+async fn add_jobs(server: &PostgresServer, node: &Node, count: usize) -> Fallible {
+    let (pg, queue) = (server.store(), node.queue(QUEUE));
+    let additions: Vec<_> =
+        (0..count).map(|_| pg.enqueue(queue.add(shown, ())).unwrap().argument).collect();
+    let add_all = "select starlings.change_queue(change) from unnest($1::text[]) change";
+    Ok(server.client().await.execute(add_all, &[&additions]).await.map(drop)?)
+}
+
+/// Runs 100 jobs, and checks how many rows the node has read. A slower machine polls more often, and may read more.
+async fn check_rows_read(
+    server: &PostgresServer,
+    node: Node,
+    mut attempts: Attempts,
+    began: Instant,
+    rows_per_poll: i64,
+) -> Fallible {
+    // A backend publishes its statistics when it exits.
+    const END_BACKENDS: &str = "select count(pg_terminate_backend(pid)) from pg_stat_activity where application_name = 'starlings'";
+    const READ: &str = "select idx_tup_fetch from pg_stat_user_tables where relname = 'jobs'";
+    add_jobs(server, &node, 100).await?;
+    for _ in 0..100 {
+        attempts.next().await?;
+    }
+    node.shutdown().await;
+    let poll_count = i64::try_from(began.elapsed().as_millis() / 200)? + 2;
+    until(DEADLINE, async || server.number(END_BACKENDS).await == 0).await?;
+    let read = server.number(READ).await;
+    assert!(read < poll_count * rows_per_poll + 3000, "{read} rows in {poll_count} polls");
+    Ok(())
 }

@@ -10,3 +10,4 @@ mod health;
 #[expect(dead_code, reason = "these tests need only a single PostgreSQL server")]
 #[path = "../../../../tests/tests/databases/servers.rs"]
 mod servers;
+mod tables;
