@@ -7,8 +7,7 @@ use std::future::IntoFuture;
 use std::marker::PhantomData;
 use std::time::Duration;
 
-use starlings_runtime::service::Problem;
-use starlings_runtime::service::{StoreError, backoff_delay};
+use starlings_runtime::service::{OpenCall, StoreError, backoff_delay};
 use starlings_runtime::{
     BoxFuture, CALL_TIMEOUT_MAX, CallError, ChildSpec, Node, RemoteFunction, Shutdown, Supervisor,
     spec,
@@ -165,11 +164,10 @@ impl<F: RemoteFunction> IntoFuture for PoolRun<F> {
             let decode = |Payload { form, bytes }| {
                 node.read_kept(&bytes, form).map_err(PoolError::BadOutput)
             };
+            let address = fmt::from_fn(|f| write!(f, "pool {name}"));
+            let open = OpenCall::new(node, F::NAME, &address);
             let outcome = self.pool.call(F::NAME, self.args, self.timeout).await.and_then(decode);
-            outcome.inspect_err(|error| {
-                let why = format_args!("pool {name}: {error}");
-                node.report_problem(Problem::failed_call(error.kind(), F::NAME, &why));
-            })
+            open.finish(outcome, PoolError::kind)
         })
     }
 }

@@ -179,11 +179,13 @@ async fn wait() {
 }
 
 #[tokio::test]
-async fn dropped_function_and_via_calls_are_counted_once() {
+async fn dropped_function_pool_and_via_calls_are_counted_once() {
     let node = Node::builder("a@h").start().await.unwrap();
     host_tills(std::slice::from_ref(&node)).await;
     let soon = Duration::from_millis(10);
     timeout(soon, node.on(node.name()).run(wait, ())).await.unwrap_err();
+    let pool = starlings_jobs::Jobs::pool(&node, "nowhere");
+    timeout(soon, pool.run(render, ())).await.unwrap_err();
     // These two calls are dropped while they wait for an instance.
     let by_name = node.names().via::<Till>("nobody");
     timeout(soon, by_name.call(|till| till.total())).await.unwrap_err();
@@ -197,7 +199,7 @@ async fn dropped_function_and_via_calls_are_counted_once() {
     let problems = node.problems();
     let calls = problems.iter().filter(|problem| problem.topic == Topic::Calls);
     let counted = calls.map(|problem| (problem.kind, problem.about.as_str(), problem.count));
-    let subjects = ["shop.wait", "nobody", "shop.till", "shop.till::count"];
+    let subjects = ["shop.wait", "shop.render", "nobody", "shop.till", "shop.till::count"];
     assert_eq!(Vec::from_iter(counted), subjects.map(|about| ("Abandoned", about, 1)));
 }
 
