@@ -127,6 +127,7 @@ pub(super) const KINDS: &[(&str, &[&str])] = &[
             "MailboxFull",
             "SendQueueFull",
             "BroadcastMissed",
+            "NoMember",
             "Dropped",
             "Discarded",
             "BadMessage",

@@ -11,7 +11,7 @@ use serde_bytes::{ByteBuf, Bytes};
 use starlings_replication::proto::batch::{Batch, Message, Need};
 use starlings_replication::proto::{Input, Machine, Output};
 use starlings_replication::{Driver, Effects, Service, cast, child};
-use starlings_runtime::service::Check;
+use starlings_runtime::service::{Check, Problem};
 use starlings_runtime::{CastError, ChildSpec, MethodKey, Node, NodeInstance};
 
 use super::Groups;
@@ -47,8 +47,17 @@ impl Cast<'_> {
 
     /// Delivers the cast to the members on this node.
     fn deliver(&self, node: &Node) {
-        let Some(groups) = Groups::find(node, self.scope) else { return };
-        for pid in groups.local_members(self.group.as_str()) {
+        let group = self.group.as_str();
+        let groups = Groups::find(node, self.scope);
+        let members = groups.map(|groups| groups.local_members(group)).unwrap_or_default();
+        if members.is_empty() {
+            let why = format_args!("scope {}", self.scope);
+            let problem = Problem::loss("NoMember", group, &why).described(
+                "the broadcasts arrived after their group's last member on this node had gone",
+            );
+            node.report_problem(problem);
+        }
+        for pid in members {
             node.deliver_checked(&pid, self.method, self.check, self.payload);
         }
     }

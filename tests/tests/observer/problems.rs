@@ -158,6 +158,18 @@ async fn casts_and_broadcasts_that_the_send_queue_refuses_are_counted() {
     problem(&a, "BroadcastMissed", missed as u64).await;
 }
 
+#[tokio::test]
+async fn a_broadcast_that_finds_no_member_is_counted() {
+    let [a, b] = two_nodes().await;
+    let till = b.spawn::<Till>(()).group("tills").await.unwrap();
+    row_where(&a, "groups", |row| text(row, "group") == "tills").await;
+    // This thread does not yield, so the member leaves before the broadcast arrives.
+    let message = TillMessage::Print { text: String::new() };
+    assert_eq!(a.groups().cast_all::<Till>("tills", &message), Ok(1));
+    b.groups().leave("tills", &till).unwrap();
+    problem(&b, "NoMember", 1).await;
+}
+
 #[remote(name = "shop.render")]
 fn render() {}
 
