@@ -185,6 +185,9 @@ async fn no_save_is_acknowledged_and_no_connections_pile_up_while_a_synchronous_
     .await?;
     // The checkpointer passes the setting on to the sessions.
     client.batch_execute("checkpoint").await?;
+    let states = node.tables().keyed_states::<u64>("tallies");
+    let removed = tokio::time::timeout(Duration::from_secs(1), states.remove("absent")).await;
+    assert!(!matches!(removed, Ok(Ok(_))), "the standby may still have the state");
     let [one, other] = keys.map(|key| tally(&node, key));
     let (one, other) = tokio::join!(
         one.add(1).timeout(Duration::from_secs(13)),

@@ -34,29 +34,28 @@ impl<T: DeserializeOwned> SavedStates<T> {
         key: &str,
     ) -> Result<bool, TableError> {
         let key = self.key_of(key)?;
+        let remove_as = |owner| {
+            let change = StateChange::Remove;
+            let write =
+                StateWrite { key: key.clone(), owner, number: 1, change, attachments: Vec::new() };
+            async move { database.write(&write).await }
+        };
         loop {
             let loaded = database.insist(Purpose::Read, || database.store.load(&key)).await?;
             if loaded.owner.is_none() {
-                return Ok(false);
+                // The load may show a removal that is not durable yet. This write has no effect, but waits until it is.
+                return match remove_as(self.tables.node().platform().random()).await {
+                    Ok(()) | Err(TableError::Replaced) => Ok(false),
+                    Err(error) => Err(error),
+                };
             }
             let (owner, loaded) =
                 database.try_take_over(self.tables.node(), &key, loaded.owner).await?;
-            if loaded.owner != Some(owner) {
-                continue;
-            }
-            let change = StateChange::Remove;
-            match database
-                .write(&StateWrite {
-                    key: key.clone(),
-                    owner,
-                    number: 1,
-                    change,
-                    attachments: Vec::new(),
-                })
-                .await
-            {
-                Err(TableError::Replaced) => {}
-                outcome => return outcome.map(|()| loaded.state.is_some()),
+            if loaded.owner == Some(owner) {
+                match remove_as(owner).await {
+                    Err(TableError::Replaced) => {}
+                    outcome => return outcome.map(|()| loaded.state.is_some()),
+                }
             }
         }
     }
