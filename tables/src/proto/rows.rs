@@ -4,7 +4,7 @@
 //! rows, and none was written after the moment of the read. A row that was removed and put again is newer, and one that
 //! came and went has changed nothing. So the rule needs no history.
 
-use std::sync::{Arc, LazyLock};
+use std::sync::Arc;
 
 use starlings_runtime::service::NAMED_FORM;
 
@@ -15,9 +15,6 @@ use super::wire::Read;
 
 /// A table without rows, which counts as changed whenever a table is dropped. It stands in for the tables that no longer exist.
 const DROPPED: &str = "starlings.dropped";
-
-/// The rows of a table that does not exist.
-static NO_ROWS: LazyLock<Tree<Row>> = LazyLock::new(Tree::default);
 
 /// All tables. A clone is a snapshot.
 #[derive(Debug, Clone, Default)]
@@ -174,10 +171,11 @@ impl Rows {
         earlier: &Self,
         mut visit: impl FnMut(&str, Option<&Row>, Option<&Row>),
     ) {
+        let empty = Tree::default();
         self.0.changes_since(&earlier.0, |old, new| {
             let [old, new] = [old, new].map(|counted| counted.map(|counted| &counted.table));
             let name = old.or(new).map_or("", |table| &table.name);
-            let [old, new] = [old, new].map(|table| table.map_or(&*NO_ROWS, |table| &table.rows));
+            let [old, new] = [old, new].map(|table| table.map_or(&empty, |table| &table.rows));
             new.changes_since(old, |old, new| visit(name, old, new));
         });
     }
@@ -185,17 +183,21 @@ impl Rows {
     /// Visits the rows of one table that differ from those of an earlier snapshot, in order: each row, and whether it is
     /// removed.
     pub fn changes_in(&self, table: &str, earlier: &Self, mut visit: impl FnMut(&Row, bool)) {
-        let [old, new] = [earlier, self].map(|it| it.table(table).map_or(&*NO_ROWS, |it| &it.rows));
-        new.changes_since(old, |old, new| {
-            if let Some(row) = new.or(old) {
-                visit(row, new.is_none());
-            }
-        });
+        match [earlier, self].map(|it| it.table(table).map(|it| &it.rows)) {
+            [None, None] => {}
+            [None, Some(new)] => new.from(&[]).for_each(|row| visit(&row, false)),
+            [Some(old), None] => old.from(&[]).for_each(|row| visit(&row, true)),
+            [Some(old), Some(new)] => new.changes_since(old, |old, new| {
+                if let Some(row) = new.or(old) {
+                    visit(row, new.is_none());
+                }
+            }),
+        }
     }
 
     /// The rows of a table within a span, in order.
     pub fn within(&self, table: &str, span: Span) -> Within {
-        let rows = self.table(table).map_or(&*NO_ROWS, |table| &table.rows).clone();
+        let rows = self.table(table).map(|table| table.rows.clone()).unwrap_or_default();
         Within { cursor: rows.from(&span.from), rows, to: span.to }
     }
 }
