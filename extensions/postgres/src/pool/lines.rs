@@ -13,9 +13,15 @@ use tokio::sync::Semaphore;
 use tokio::time::Instant;
 use tokio_postgres::error::DbError;
 
-/// The lines that are not empty, each with the number of its statements.
+/// The lines that are not empty.
 #[derive(Default)]
-pub(super) struct Lines(Mutex<BTreeMap<Vec<u8>, (Arc<Line>, usize)>>);
+pub(super) struct Lines(Mutex<BTreeMap<Vec<u8>, Occupied>>);
+
+struct Occupied {
+    line: Arc<Line>,
+    /// The number of statements in the line.
+    len: usize,
+}
 
 /// A statement's place in its line, until this is dropped.
 pub(super) struct Place<'a> {
@@ -42,9 +48,10 @@ impl Lines {
         let new = || Arc::new(Line { turn: Semaphore::new(1), conflicts: Mutex::default() });
         let line = key.map_or_else(new, |key| {
             let mut lines = self.0.lock();
-            let (line, len) = lines.entry(key.to_vec()).or_insert_with(|| (new(), 0));
-            *len += 1;
-            Arc::clone(line)
+            let occupied =
+                lines.entry(key.to_vec()).or_insert_with(|| Occupied { line: new(), len: 0 });
+            occupied.len += 1;
+            Arc::clone(&occupied.line)
         });
         Place { lines: self, key, line }
     }
@@ -55,7 +62,7 @@ impl Drop for Place<'_> {
         let Some(key) = self.key else { return };
         let mut lines = self.lines.0.lock();
         match lines.get_mut(key) {
-            Some((_, len)) if *len > 1 => *len -= 1,
+            Some(occupied) if occupied.len > 1 => occupied.len -= 1,
             Some(_) | None => drop(lines.remove(key)),
         }
     }
