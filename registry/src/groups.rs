@@ -351,7 +351,8 @@ impl Groups {
     ///
     /// One message goes to each node that has members, instead of one to each member. The broadcast is not ordered with
     /// casts to individual members. A node misses it if that node is unreachable or the send queue to it is full. A member
-    /// misses it if its mailbox is full. Both are counted as lost messages.
+    /// misses it if its mailbox is full. Both are counted as lost messages, and so is a message that finds no member left
+    /// on a node.
     ///
     /// # Errors
     /// Fails if the message cannot be encoded; nothing is sent.

@@ -51,9 +51,9 @@ impl Cast<'_> {
         let groups = Groups::find(node, self.scope);
         let members = groups.map(|groups| groups.local_members(group)).unwrap_or_default();
         if members.is_empty() {
-            let why = format_args!("scope {}", self.scope);
-            let problem = Problem::loss("NoMember", group, &why).described(
-                "the broadcasts arrived after their group's last member on this node had gone",
+            let why = format_args!("group {group}");
+            let problem = Problem::loss("NoMember", self.scope, &why).described(
+                "the broadcasts arrived after their group's last member on this node had exited or left",
             );
             node.report_problem(problem);
         }
