@@ -44,7 +44,8 @@ pub trait Store: fmt::Debug + Send + Sync + 'static {
     /// Applies a write together with its attachments, if its owner is the state's owner. Returns the owner that it has found.
     ///
     /// A write whose number is not higher than that of the last one is late or repeated. It must change nothing, but its answer
-    /// must still wait until the earlier write is durable. So must the answer to a write by another owner.
+    /// must still wait until the earlier write is durable. If the state has another owner or none, the answer must wait until
+    /// that change is durable.
     fn write<'a>(&'a self, write: &'a StateWrite) -> Answer<'a, Option<u64>>;
 
     /// Returns the owner of each of these states, in the same order.

@@ -19,8 +19,8 @@ use super::simulated::Backend;
 /// The maximum number of symbolic links that are followed to reach the file.
 const LINKS_MAX: usize = 40;
 
-/// The most bytes that are written between two syncs. A sync of any file on the same disk may have to wait for all unsynced
-/// bytes, so one large transaction would otherwise stall the saves of other services and nodes.
+/// The unsynced bytes at which a write first syncs the file. A sync of any file on the same disk may have to wait for all
+/// unsynced bytes, so one large transaction would otherwise stall the saves of other services and nodes.
 const UNSYNCED_BYTES_MAX: u64 = 4 << 20;
 
 /// The value of [`Kept::failed_syncs_at_write`] while all writes are synced.
@@ -239,7 +239,8 @@ impl StorageBackend for Kept {
 
     fn sync_data(&self) -> Result<()> {
         let at_write = self.failed_syncs_at_write.swap(NOTHING_UNSYNCED, Ordering::SeqCst);
-        if at_write < self.inner.sync()? {
+        let failed_syncs = self.inner.sync()?;
+        if at_write < failed_syncs {
             return Err(std::io::Error::other("another sync of the file has failed"));
         }
         Ok(())

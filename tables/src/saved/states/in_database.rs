@@ -43,7 +43,8 @@ impl<T: DeserializeOwned> SavedStates<T> {
         loop {
             let loaded = database.insist(Purpose::Read, || database.store.load(&key)).await?;
             if loaded.owner.is_none() {
-                // The load may show a removal that is not durable yet. This write has no effect, but waits until it is.
+                // The load may show a removal that is not durable yet. No state has this random owner, so the write changes
+                // nothing, but it waits until that removal is durable.
                 return match remove_as(self.tables.node().platform().random()).await {
                     Ok(()) | Err(TableError::Replaced) => Ok(false),
                     Err(error) => Err(error),
