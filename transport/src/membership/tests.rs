@@ -109,11 +109,8 @@ async fn crash_of_one_of_eight_is_seen_by_all_others() {
     for member in &members {
         member.misses(&gone.id()).await;
         member.counts(6).await;
-        assert_eq!(
-            member.node.hub.book(|book| book.addresses(&gone.id())),
-            [""; 0],
-            "its address is forgotten"
-        );
+        let addresses = || member.node.hub.book(|book| book.addresses(&gone.id()));
+        member.waits("the removal of its address", |_| addresses().is_empty()).await;
     }
     let verdicts: u64 = members.iter().map(|member| member.membership.metrics().verdicts).sum();
     assert_eq!(verdicts, 7, "each member reaches its own verdict");
