@@ -50,7 +50,7 @@ pub(crate) struct Session {
 }
 
 /// The note that a hidden shell adds to answers that would differ on the cluster's visible nodes.
-const HIDDEN: &str = "this shell is hidden, so it does not share the cluster's caches, groups, global names or \
+const HIDDEN: &str = "this shell is hidden, so it does not share the cluster's caches, groups, cluster names or \
     keyed actors. Use `holdings NODE` to count them on a node, or start a shell without --hidden";
 
 impl Session {

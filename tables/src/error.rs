@@ -41,7 +41,7 @@ pub enum TableError {
     /// or changed its Raft group, or the write was a `save` that was merged into a later one whose outcome is unknown, or
     /// a database has not answered, or the error is an `Unknown` that was received from another node.
     #[error(
-        "the write may or may not have been committed: this node shut down or changed its Raft group before it learned the outcome, this `save` was merged into one whose outcome is unknown, the database did not answer, or another node made the write"
+        "the write may or may not have been committed, and its outcome can no longer be determined: read the data before you retry"
     )]
     Forgotten,
     /// The transaction has not committed within 5 s of its first conflict, or has waited that long for its turn at a row

@@ -40,7 +40,7 @@ pub async fn check(node: &Node) -> anyhow::Result<()> {
     }
     anyhow::ensure!(
         kind.saved::<u64>().get(PAIRING).await? == Some(id),
-        "the data folder and the database must have been first used together: restore the earlier settings, or use a new folder and an empty database"
+        "the data folder and the database do not belong together: restore the earlier settings, or use a new folder and an empty database"
     );
     Ok(())
 }

@@ -113,7 +113,7 @@ impl Owner {
     #[info]
     fn relay_exited(&self, done: TaskDone<Down>) -> Result<()> {
         Err(ExitReason::error(format_args!(
-            "the outer node has stopped the gateway: {}",
+            "the gateway's relay on the node given to `Gateway::on` has exited: {}",
             done.result?.reason
         )))
     }

@@ -129,7 +129,7 @@ impl Pool {
                 .serve(Statement { text: text.to_owned(), parameters, kind, key }, caller),
         );
         outcome.await.unwrap_or_else(|_| {
-            Err(DatabaseError::Unanswered("the runtime shuts down".to_owned()).into())
+            Err(DatabaseError::Unanswered("the tokio runtime is shutting down".to_owned()).into())
         })
     }
 }
@@ -254,7 +254,7 @@ impl Shared {
             if answered_at <= std::mem::replace(&mut since, answered_at) {
                 let name = &self.settings.name;
                 return Err(DatabaseError::Unavailable(format!(
-                    "{name} has answered on no connection for {TIMEOUT:?}"
+                    "{name} has not answered on any connection for {TIMEOUT:?}"
                 )));
             }
         }

@@ -50,7 +50,7 @@ impl fmt::Display for Failure {
             writeln!(f, "seed {seed} failed after {} of virtual time: {cause}", Seconds(*at))?;
         }
         if let Some(difference) = difference {
-            writeln!(f, "seed {seed} does not repeat: {difference}")?;
+            writeln!(f, "seed {seed} is not deterministic: {difference}")?;
             writeln!(
                 f,
                 "Look in these tasks for something that the seed does not control: `select!` without `biased`, the order \

@@ -43,7 +43,7 @@ impl Trouble {
             Self::DroppedValue => {
                 "dropped the handoff state of passivated keyed actors: they will restart without that state"
             }
-            Self::NoRoom => "cannot start a keyed actor: this node is full",
+            Self::NoRoom => "cannot start a keyed actor: this node has reached `max_actors`",
             Self::Overrun => "a keyed actor did not stop in time",
             Self::Crash => "a keyed actor crashed",
             Self::Kill => "killed a keyed actor that did not stop",

@@ -60,7 +60,7 @@ impl Successors {
         let Some(handoff) = self.0.lock().get(&actor).cloned() else {
             // An owner that has just exited has no handoff either, but then the backlog waits for the next owner.
             if node.is_alive(&owner.pid) {
-                let why = "that actor has registered the name after it started";
+                let why = "that actor got the name through `register` or `claim`, so it cannot inherit casts: start it with `cluster_name`";
                 state.drop_backlog(&actor.0, DeadLetterReason::CannotHandOff(why.to_owned()));
             }
             return;

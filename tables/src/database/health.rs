@@ -127,7 +127,7 @@ impl Database {
                 tracing::warn!(%node, store = %Escaped(&store), %error, "cannot use the database");
             }
             None if had_warned => {
-                tracing::info!(%node, store = %Escaped(&store), "the database has stopped failing");
+                tracing::info!(%node, store = %Escaped(&store), "the database is available again");
             }
             Some(_) | None => {}
         }

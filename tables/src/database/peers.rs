@@ -35,7 +35,7 @@ enum PeerStore {
     Unknown,
 }
 
-/// Set on a node that keeps states and locks to itself, although this peer has a store.
+/// Set on a node that stores states and locks locally, although this peer has a store.
 #[derive(Default)]
 struct PeerWithStore(OnceLock<NodeId>);
 
@@ -102,7 +102,7 @@ fn mismatch(
 fn isolation(stores: &BTreeMap<NodeInstance, PeerStore>) -> Option<DatabaseError> {
     let (peer, _) = stores.iter().find(|(_, store)| matches!(store, PeerStore::Up { .. }))?;
     Some(DatabaseError::Unavailable(format!(
-        "{} reaches it, but this node does not: restore its link, or stop it",
+        "{} can reach the database, but this node cannot: restore this node's connection to the database, or stop this node",
         peer.node
     )))
 }
@@ -129,7 +129,7 @@ pub(crate) fn look_for_stores(tables: &Tables) {
             if matches!(store_of(&node, &peer).await, PeerStore::Up { .. }) {
                 let problem = Problem::error("StoreMissing", peer.as_str(), &"");
                 starlings_runtime::report_error!(node, problem.lasting(Lasting::UntilRestart),
-                    "this node keeps its saved states and locks to itself, but the peer keeps them in a database: call `store` on this node's builder",
+                    "this node stores saved states and locks locally, but the peer keeps them in a database: call `store` on this node's builder",
                     node = %node.name(), %peer);
                 let _ = node.extension(PeerWithStore::default).0.set(peer);
                 return;

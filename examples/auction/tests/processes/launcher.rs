@@ -77,5 +77,5 @@ async fn postgres_is_not_revealed_and_is_refused_with_another_folder() {
 fn assert_is_refused(cluster: &Cluster) {
     let mut launcher = Process(cluster.command().spawn().unwrap());
     assert!(!until(|| launcher.0.try_wait().unwrap(), Option::is_some).unwrap().success());
-    assert!(cluster.log().contains("must have been first used together"));
+    assert!(cluster.log().contains("do not belong together"));
 }

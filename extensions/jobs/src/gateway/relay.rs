@@ -257,7 +257,9 @@ impl Relay {
                 earlier.endpoint.note_lost(earlier.worker.clone(), earlier.number, false);
             }
             None if self.sessions.len() >= WORKERS_MAX => {
-                return Err(Refusal::Denied(format!("the gateway has {WORKERS_MAX} workers")));
+                return Err(Refusal::Denied(format!(
+                    "the gateway has reached its limit of {WORKERS_MAX} workers"
+                )));
             }
             None => _ = cx.monitor(pid),
         }

@@ -123,7 +123,9 @@ impl Roster {
         match self.workers.get(id) {
             Some(known) if known.session >= session => return Err(Refusal::Detached),
             None if self.workers.len() >= WORKERS_MAX && is_full() => {
-                return Err(Refusal::Denied(format!("there are already {WORKERS_MAX} workers")));
+                return Err(Refusal::Denied(format!(
+                    "the queue or pool has reached its limit of {WORKERS_MAX} workers: use fewer workers with more slots"
+                )));
             }
             Some(_) | None => {}
         }

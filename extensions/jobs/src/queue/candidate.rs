@@ -192,7 +192,7 @@ impl Election {
                         && !self.has_warned.swap(true, Ordering::Relaxed)
                     {
                         let (node, queue) = (self.node.name(), Escaped(&self.settings.name));
-                        tracing::warn!(%node, %queue, %error, "cannot read a queue, and keeps trying");
+                        tracing::warn!(%node, %queue, %error, "cannot read a job queue; retrying");
                     }
                     sleep(RETRY_PAUSE).await;
                 }

@@ -239,7 +239,7 @@ impl WorkerActor {
             Timer::GiveUp => {
                 let (node, source) = (cx.node().name(), Escaped(self.settings.source.name()));
                 tracing::warn!(%node, %source, count = self.attempts.ids().len(),
-                    "a worker stops without having reported its last jobs, which will count as failed and run again");
+                    "a worker is stopping before it could report the outcomes of its last jobs; they will count as failed and run again");
                 cx.stop(self.stop_reason.clone().unwrap_or(ExitReason::Shutdown));
             }
         }

@@ -37,7 +37,7 @@ pub enum SchemaError {
     DuplicateName(String),
     /// A part of a type can be seen neither through made-up values nor in a sample.
     #[error(
-        "{entry} needs a sample: no made-up value of `{type_name}` shows {unseen}, so changes there would go \
+        "{entry} needs a sample: no generated value of `{type_name}` covers {unseen}, so changes there would go \
          unnoticed; pass a value of that type which has this part to `.sample(value)`"
     )]
     NeedsSample { entry: String, type_name: &'static str, unseen: String },

@@ -16,7 +16,7 @@ use crate::shop::{Fallible, plain, secs};
 fn assert_says(runs: Runs, parts: &[&str], test: impl AsyncFn(World) -> Fallible<()>) {
     let text = runs.try_run(test).unwrap_err().to_string();
     assert!(parts.iter().all(|part| text.contains(part)), "{parts:?} are not all in:\n{text}");
-    assert!(!text.contains("does not repeat"), "{text}");
+    assert!(!text.contains("is not deterministic"), "{text}");
 }
 
 #[test]

@@ -157,7 +157,7 @@ fn a_test_that_does_not_repeat_is_told_where_the_runs_first_differ() {
     });
     let failure = failure.unwrap_err();
     let text = failure.to_string();
-    assert!(!failure.repeats() && text.starts_with("seed 3 does not repeat"), "{text}");
+    assert!(!failure.repeats() && text.starts_with("seed 3 is not deterministic"), "{text}");
     let first = text.lines().find(|line| line.contains("in the first run")).unwrap();
     assert!(first.contains("a@test") && first.contains(file!()), "{text}");
 }

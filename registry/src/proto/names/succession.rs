@@ -150,7 +150,7 @@ impl State {
         let to = self.whereis(name).map(|owner| owner.home().instance().clone());
         let backlog = self.handoffs.route(name, to.as_ref());
         if !backlog.is_empty() {
-            let why = "the node to which it was sent is lost, and may or may not have handled it";
+            let why = "its node was lost before confirming the cast, which may have been handled";
             let reason = DeadLetterReason::CannotHandOff(why.to_owned());
             self.news.push(News::DeadLetters { name: name.clone(), backlog, reason });
         }

@@ -16,7 +16,7 @@ use crate::reason::ExitReason;
 pub enum RunError {
     /// The target node has not registered the function. The function did not run.
     #[error(
-        "{name:?} is not a function of {node}: register it with `function` on that node's builder; registered there: {}",
+        "the function {name:?} is not registered on {node}: register it with `function` on that node's builder; registered there: {}",
         Listed(known)
     )]
     NotRunnable {

@@ -44,7 +44,7 @@ impl Node {
         let has_stopped = |peer: Arc<Peer>| !peer.is_stopping_actors.load(Ordering::Acquire);
         let have_stopped = || self.visible_peers().all(has_stopped);
         if !have_stopped() && self.is_voter() {
-            tracing::info!(node = %self.name(), "this voter stays until the other nodes that are shutting down have stopped their actors");
+            tracing::info!(node = %self.name(), "this voter is delaying its shutdown until the other nodes that are shutting down have stopped their actors");
             let time_left = self.time_to_kill().map(|left| left - left / OWN_TIME_DIVISOR);
             let time = time_left.map_or(STAY_MAX, |it| it.min(STAY_MAX));
             if !self.state_waiters().within(time, have_stopped).await {

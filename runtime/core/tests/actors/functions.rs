@@ -194,7 +194,7 @@ fn errors_tell_whether_a_function_may_have_run() {
     let unknown = RunError::NotRunnable { node: node.clone(), name, known };
     assert_eq!(
         unknown.to_string(),
-        "\"f\" is not a function of a@h: register it with `function` on that node's builder; registered there: none"
+        "the function \"f\" is not registered on a@h: register it with `function` on that node's builder; registered there: none"
     );
     let did_not_run = [
         unknown,

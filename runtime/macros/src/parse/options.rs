@@ -69,5 +69,5 @@ pub(crate) fn wire_name(input: ParseStream<'_>, of: &str) -> Result<LitStr> {
     if (1..=255).contains(&bytes) {
         return Ok(name);
     }
-    Err(Error::new(name.span(), format!("the wire name of {of} must have 1 to 255 bytes")))
+    Err(Error::new(name.span(), format!("the `name` of {of} must have 1 to 255 bytes")))
 }

@@ -35,7 +35,7 @@ impl Options {
                 option("port", "PORT", "The first of nine ports: pages, observers and nodes")
                     .value_parser(value_parser!(u16).range(1..=65527))
                     .default_value("3000"),
-                option("node", "NAME", "Run only this node; it needs a second for a quorum")
+                option("node", "NAME", "Run only this node; the first start needs all three nodes, and later starts need two")
                     .value_parser(NODES),
                 Arg::new("child").long("child").action(ArgAction::SetTrue).hide(true),
             ])
