@@ -40,7 +40,8 @@ impl Auction {
         self.commit(lot, &[cx.remind("close", time, &())], cx).await
     }
 
-    /// Repeating a bid changes nothing, so a client can retry after any failure. It succeeds while the lot has the bid.
+    /// Repeating a bid changes nothing, so a client can retry after any failure. A repeated bid succeeds as long as
+    /// it is among the kept bids.
     #[call]
     async fn bid(&mut self, bid: Bid, cx: &mut Cx<Self>) -> Result<View, AuctionError> {
         let lot = self.lot(cx)?;

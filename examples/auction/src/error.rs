@@ -5,7 +5,8 @@ use starlings::caches::CacheError;
 use starlings::prelude::*;
 use starlings_pubsub::TopicError;
 
-/// The error of an auction's actor, which may be sent to another node. Only `Store` can leave a change behind.
+/// The error of an auction's actor, which may be sent to another node. The change may have been saved after `Store`, but
+/// not after any other error.
 #[derive(Debug, Serialize, Deserialize, thiserror::Error)]
 pub enum AuctionError {
     #[error("there is no such auction")]

@@ -42,7 +42,7 @@ pub struct Feed {
     _permit: Arc<str>,
 }
 
-/// The account of each feed on this node.
+/// One entry for each open feed on this node, holding its user's name.
 #[derive(Clone, Default)]
 pub(crate) struct FeedLimits(Arc<Mutex<Vec<Arc<str>>>>);
 

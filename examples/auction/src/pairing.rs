@@ -1,6 +1,7 @@
 //! Checks that the accounts and the saved states belong together, since Postgres can hold only the latter.
 //!
-//! Otherwise, a new account could read the mail of an old one with the same name. Both stores hold the same id.
+//! The first start writes one id to both stores, and later starts compare the two copies. Without this check, a new
+//! account could read the mail of an old one with the same name.
 
 use starlings::prelude::*;
 

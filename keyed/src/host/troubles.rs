@@ -1,4 +1,4 @@
-//! What goes wrong on a host: each trouble is counted, and logged now and then.
+//! Counts the failures of one keyed actor type on this node, and logs each sort at most once every 10 s.
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
@@ -53,7 +53,7 @@ impl Trouble {
         }
     }
 
-    /// The kind under which the trouble is reported. The runtime already records crashes, and an overrun or a skew loses
+    /// The label under which the report `problems` lists this failure. The runtime already records crashes, and an overrun or a skew loses
     /// nothing.
     const fn problem_kind(self) -> Option<&'static str> {
         match self {

@@ -1,6 +1,6 @@
 //! Generates the code that turns the `impl` block into an actor.
 //!
-//! Every generated name that is not documented API starts with `__starlings_`, in the case that fits its kind. Hygiene is
+//! Every generated name that is not documented API starts with `__starlings_`, or `__Starlings` for a type. Hygiene is
 //! not enough: it does not cover items, and a binding cannot shadow a constant or a unit struct, such as a remote function.
 
 mod calling;
@@ -77,7 +77,7 @@ fn message(actor: &Actor) -> TokenStream {
         #[doc = #doc]
         #[allow(
             missing_docs, unreachable_pub, private_interfaces, unnameable_types, dead_code,
-            reason = "as visible as the actor"
+            reason = "`pub` even if the actor is private"
         )]
         pub enum #ident { #(#variants),* }
 
@@ -123,14 +123,14 @@ fn methods(actor: &Actor) -> TokenStream {
         #[allow(
             missing_docs, unreachable_pub, private_interfaces, unnameable_types, dead_code,
             clippy::too_many_arguments, clippy::needless_pass_by_value,
-            reason = "as the methods of the actor"
+            reason = "mirrors the actor's own methods"
         )]
         pub trait #name {
             #(#(#docs)* #signatures;)*
         }
 
         #[automatically_derived]
-        #[allow(clippy::too_many_arguments, reason = "as the methods of the actor")]
+        #[allow(clippy::too_many_arguments, reason = "mirrors the actor's own methods")]
         impl #name for #rt::Pid<#ty> {
             #(#signatures { #bodies })*
         }

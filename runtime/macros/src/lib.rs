@@ -6,7 +6,7 @@
 
 #![allow(
     clippy::wildcard_enum_match_arm,
-    reason = "the syntax tree of Rust grows, and what is not asked for is refused as a whole"
+    reason = "the syntax tree of Rust grows, and syn's enums grow, and every variant that is not listed is rejected"
 )]
 
 mod expand;
@@ -37,7 +37,8 @@ use proc_macro::TokenStream;
 ///
 /// # Options
 ///
-/// - `name = "…"`: the actor's stable name in the cluster. Other nodes can spawn or reach only actors with a name.
+/// - `name = "…"`: the name by which nodes identify this actor type; keep it the same in every release. Without it, other
+///   nodes cannot spawn or reach actors of this type. To name one running actor, use `cluster_name`.
 /// - `capacity = N`: how many messages the mailbox holds.
 /// - `overflow = DropOldest`: a variant of `Overflow`, which says what happens when the mailbox is full.
 /// - `thread = true`: the actor runs on its own thread, and may block.
@@ -47,7 +48,8 @@ use proc_macro::TokenStream;
 /// # Errors
 ///
 /// `init` and the handlers may return any error that implements `Display`, as in `anyhow::Result<Self>` or
-/// `Result<(), String>`. The error of a `#[call]` method is its reply. Any other error makes the actor exit: an
+/// `Result<(), String>`. The error of a `#[call]` method is its reply. An error from another handler makes the actor
+/// exit, and one from `init` fails the spawn: an
 /// `ExitReason` is used as it is, and other errors are converted to text.
 ///
 /// # Messages between nodes
@@ -62,7 +64,7 @@ use proc_macro::TokenStream;
 /// `#[evolve(N)]` lets other versions of a method have more arguments. Every version must have the first N, with the
 /// same types. A receiver skips later arguments that it does not know, and fills in missing ones with `Default`, so give
 /// them types such as `Option<T>`. An argument whose type has changed is refused with `BadMessage`. The attribute must be
-/// present from the first version; without a number, it fixes all current arguments.
+/// present from the first version; without a number, N is the current number of arguments.
 ///
 /// # Examples
 ///
@@ -95,7 +97,7 @@ pub fn actor(options: TokenStream, item: TokenStream) -> TokenStream {
 ///   and the function, `package.total`, whatever the module.
 /// - `crate = path`: the path of the runtime crate.
 ///
-/// As with any constant, a local variable cannot have the same name as the function.
+/// The function becomes a unit struct, so a local variable cannot have the same name where the function is in scope.
 #[proc_macro_attribute]
 pub fn remote(options: TokenStream, item: TokenStream) -> TokenStream {
     let expanded = function::remote(options.into(), item.into());

@@ -1,4 +1,4 @@
-//! Runs the closure of a transaction until one run commits, or has seen nothing stale.
+//! Runs the closure of a transaction until it commits or, if it writes nothing, until its reads are confirmed as current.
 
 use bytes::Bytes;
 use tokio::time::Instant;
@@ -14,16 +14,17 @@ use crate::read_set::ReadSet;
 use crate::service::{Tables, Written};
 use crate::write_window::WriteKind;
 
-/// Most runs of one transaction. Usually its 5 s end first, but a paused clock does not advance while the closure runs.
+/// Most runs of one transaction. Usually the 5 s retry deadline (`WAIT_MAX`) passes first, but a paused clock
+/// does not advance while the closure runs.
 const RUNS_MAX: u32 = 4096;
 
-/// Most reads of one transaction on a guest that each need a fetch.
+/// Most reads of one transaction that each fetch rows, on a node without a replica (a guest).
 const FETCHES_MAX: usize = 10_000;
 
 /// How a transaction competes with others.
 #[derive(Debug, Default)]
 pub(crate) struct Strategy {
-    /// A row at which it waits for its turn before the first run.
+    /// A row whose wait queue the transaction joins before its first run.
     pub(crate) turn_at: Option<Contested>,
     /// How often it may run, if less than usual.
     pub(crate) runs_max: Option<u32>,
@@ -32,19 +33,19 @@ pub(crate) struct Strategy {
 /// A transaction that has succeeded.
 pub(crate) struct Finished<T> {
     pub(crate) value: T,
-    /// The number in its outcome; 0 if it has written nothing.
+    /// The version of the commit, or 0 if the transaction wrote nothing.
     pub(crate) number: u64,
-    /// The rows that it owns, if any.
+    /// The fencing token and holder, if the transaction took ownership of rows, as a lock does.
     pub(crate) held: Option<(Token, Holder)>,
 }
 
 /// What follows from one run of the closure.
 enum Run<T> {
-    /// On a guest, it needs more rows than can be added to its excerpt.
+    /// On a node without a replica, the run needs more rows than can be added to those fetched, so it starts again.
     Expired,
-    /// It would race with a line of this node's transactions.
+    /// Other transactions on this node are queued for a row that this run uses.
     Busy(Contested),
-    /// It would make a transaction that has priority run again, although it cannot conflict itself.
+    /// The run cannot conflict itself, but its writes would force a transaction that has priority to retry, so it waits.
     Disturbs(Priority),
     Writes(T, Submission),
     /// It has written nothing. The result stands if what it has read is not stale.
@@ -246,7 +247,7 @@ impl Tables {
     /// Whether a run would read the same from rows that include all acknowledged writes.
     async fn is_current(&self, basis: &Basis, wanted: &Wanted) -> Result<bool, TableError> {
         self.catch_up().await?;
-        // An excerpt at a later entry may cover other keys, and does not know when its tables were last written.
+        // Rows fetched at a later log index cannot be compared with these reads, so on a guest any later index counts as stale.
         let Source { view, coverage } = self.source(&Wanted::default()).await?;
         let is_comparable = coverage.is_none() && wanted.is_empty();
         Ok(view.group == basis.group
@@ -293,7 +294,7 @@ impl Basis {
 impl Contention<'_> {
     /// Notes a conflict, and returns the line to join before the next run, if any.
     ///
-    /// One conflict is no reason to line up. When a row changes once, as a table's description does, a whole burst of writes
+    /// One conflict is no reason to line up. When a row changes once, as a table's metadata row does, a whole burst of writes
     /// is refused, and all of them can run again at the same time.
     fn on_loss(&mut self, subject: Contested) -> Option<Contested> {
         self.is_starving =

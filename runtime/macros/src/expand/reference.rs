@@ -19,13 +19,13 @@ pub(super) fn methods(actor: &Actor) -> Option<TokenStream> {
     Some(quote! {
         #[doc = #doc]
         #[derive(::core::fmt::Debug)]
-        #[allow(unreachable_pub, unnameable_types, dead_code, reason = "as visible as the actor")]
+        #[allow(unreachable_pub, unnameable_types, dead_code, reason = "`pub` even if the actor is private")]
         pub struct #name(#rt::Target);
 
         #[allow(
             missing_docs, unreachable_pub, private_interfaces, dead_code, clippy::all,
             clippy::pedantic, clippy::nursery,
-            reason = "as the methods of the actor"
+            reason = "mirrors the actor's own methods"
         )]
         impl #name {
             #(#methods)*
