@@ -76,7 +76,7 @@ impl House {
         format!("{}-{:08x}", countdown(self.node.unix_time()), rand::random::<u32>())
     }
 
-    /// Refuses an id that sorts before those from `new_id`, with which a client could pin its auction to the top of the list.
+    /// Refuses an id that sorts before those from `new_id`, with which a client could keep its auction at the top.
     pub fn check_new_id(&self, id: &str) -> Result<(), Error> {
         let first = countdown(self.node.unix_time() + CLOCK_SKEW_MAX);
         if id < first.as_str() { Err(Error::EarlyId) } else { Ok(()) }

@@ -53,8 +53,8 @@ impl Trouble {
         }
     }
 
-    /// The label under which the report `problems` lists this failure. The runtime already records crashes, and an overrun or a skew loses
-    /// nothing.
+    /// The label under which the report `problems` lists this failure. The runtime already records crashes, and an
+    /// overrun or a skew loses nothing.
     const fn problem_kind(self) -> Option<&'static str> {
         match self {
             Self::FailedStart => Some("KeyedNotStarted"),

@@ -37,8 +37,8 @@ use proc_macro::TokenStream;
 ///
 /// # Options
 ///
-/// - `name = "…"`: the name by which nodes identify this actor type; keep it the same in every release. Without it, other
-///   nodes cannot spawn or reach actors of this type. To name one running actor, use `cluster_name`.
+/// - `name = "…"`: the name by which nodes identify this actor type; keep it the same in every release. Without it,
+///   other nodes cannot spawn or reach actors of this type. To name one running actor, use `cluster_name`.
 /// - `capacity = N`: how many messages the mailbox holds.
 /// - `overflow = DropOldest`: a variant of `Overflow`, which says what happens when the mailbox is full.
 /// - `thread = true`: the actor runs on its own thread, and may block.

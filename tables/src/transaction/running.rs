@@ -1,4 +1,4 @@
-//! Runs the closure of a transaction until it commits or, if it writes nothing, until its reads are confirmed as current.
+//! Runs the closure of a transaction until it commits or, if it writes nothing, until its reads prove current.
 
 use bytes::Bytes;
 use tokio::time::Instant;
@@ -247,7 +247,8 @@ impl Tables {
     /// Whether a run would read the same from rows that include all acknowledged writes.
     async fn is_current(&self, basis: &Basis, wanted: &Wanted) -> Result<bool, TableError> {
         self.catch_up().await?;
-        // Rows fetched at a later log index cannot be compared with these reads, so on a guest any later index counts as stale.
+        // Rows fetched at a later log index cannot be compared with these reads, so on a guest any later index
+        // counts as stale.
         let Source { view, coverage } = self.source(&Wanted::default()).await?;
         let is_comparable = coverage.is_none() && wanted.is_empty();
         Ok(view.group == basis.group
@@ -294,8 +295,8 @@ impl Basis {
 impl Contention<'_> {
     /// Notes a conflict, and returns the line to join before the next run, if any.
     ///
-    /// One conflict is no reason to line up. When a row changes once, as a table's metadata row does, a whole burst of writes
-    /// is refused, and all of them can run again at the same time.
+    /// One conflict is no reason to line up. When a row changes once, as a table's metadata row does, a whole burst of
+    /// writes is refused, and all of them can run again at the same time.
     fn on_loss(&mut self, subject: Contested) -> Option<Contested> {
         self.is_starving =
             self.last_loss.replace(subject.clone()).is_some() && !subject.is_description();
