@@ -70,14 +70,28 @@ fn give_up(cx: &mut Context<'_>) {
     if !has_budget_remaining() {
         return;
     }
-    drop(LAST_UNIT.take());
+    LAST_UNIT.with(|last_unit| match last_unit.take() {
+        Some(unit) => {
+            drop(unit);
+            if let Poll::Ready(unit) = poll_proceed(cx) {
+                last_unit.set(Some(unit));
+            }
+        }
+        None => last_unit.set(spend_each_unit(cx)),
+    });
+}
+
+/// Spends the budget unit by unit, and returns the last unit.
+#[cold]
+fn spend_each_unit(cx: &mut Context<'_>) -> Option<RestoreOnPending> {
     for _ in 0..UNITS_MAX {
-        let Poll::Ready(unit) = poll_proceed(cx) else { return };
+        let Poll::Ready(unit) = poll_proceed(cx) else { return None };
         if !has_budget_remaining() {
-            return LAST_UNIT.set(Some(unit));
+            return Some(unit);
         }
         unit.made_progress();
     }
+    None
 }
 
 #[cfg(test)]

@@ -60,6 +60,24 @@ struct Deferred<R> {
 
 type Encode<R> = fn(&R, &mut Envelope) -> Result<(), postcard::Error>;
 
+impl<R> Destination<R> {
+    /// This is not inlined, so that the answer to a local call needs no large stack frame.
+    #[inline(never)]
+    fn answer(self, answer: Answer<R>) {
+        match (self, answer) {
+            (Self::Local(sender), answer) => send_answer(sender, answer),
+            (Self::Remote(remote_call), Ok(value)) => {
+                let (remote, encode) = *remote_call;
+                remote.send(&mut |out| encode(&value, out));
+            }
+            (Self::Remote(remote_call), Err(error)) => remote_call.0.fail(error),
+            (Self::Deferred(deferred), answer) => deferred.reply.answer(answer),
+            (Self::Returnable(returnable), answer) => returnable.0.answer(answer),
+            (Self::Held(held), answer) => (held.pass)(*held, answer),
+        }
+    }
+}
+
 impl<R> Reply<R> {
     /// Sends the reply. If the caller has stopped waiting, the reply is discarded.
     pub fn send(self, value: R) {
@@ -70,17 +88,13 @@ impl<R> Reply<R> {
 
     /// Sends the answer, which may be an error.
     pub(crate) fn answer(mut self, answer: Answer<R>) {
-        match (self.to.take(), answer) {
-            (Some(Destination::Local(sender)), answer) => send_answer(sender, answer),
-            (Some(Destination::Remote(remote_call)), Ok(value)) => {
-                let (remote, encode) = *remote_call;
-                remote.send(&mut |out| encode(&value, out));
-            }
-            (Some(Destination::Remote(remote_call)), Err(error)) => remote_call.0.fail(error),
-            (Some(Destination::Deferred(deferred)), answer) => deferred.reply.answer(answer),
-            (Some(Destination::Returnable(returnable)), answer) => returnable.0.answer(answer),
-            (Some(Destination::Held(held)), answer) => (held.pass)(*held, answer),
-            (None, _) => {}
+        let to = self.to.take();
+        // Dropping the empty handle now is free, but after the answer it would cost a function call.
+        drop(self);
+        match to {
+            Some(Destination::Local(sender)) => send_answer(sender, answer),
+            Some(destination) => destination.answer(answer),
+            None => {}
         }
     }
 
