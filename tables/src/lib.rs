@@ -67,7 +67,7 @@ pub use proto::{HaltReason, NoQuorumCause, ReformError};
 pub use reform::RemoteReformError;
 #[doc(hidden)]
 pub use reserved::{ReservedSnapshot, ReservedTable};
-pub use saved::{ActorTx, SaveState, SavedRows, SavedStates, StateHosts};
+pub use saved::{ActorTx, OwnerFence, SaveState, SavedRows, SavedStates, StateHosts};
 pub use service::{Tables, children};
 pub use table::{Table, TableRows, TableSnapshot, TableStats, Versioned};
 pub use transaction::{KEY_BYTES_MAX, TRANSACTION_BYTES_MAX, Tx, VALUE_BYTES_MAX, WRITES_MAX};

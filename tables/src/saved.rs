@@ -13,6 +13,7 @@
 //! | `persisting` | their driver, which sends held replies |
 //! | `writer` | the ordered, coalescing writer |
 //! | `actor_tx` | transactions that include the state |
+//! | `fence` | what reminders need of an instance |
 //! | `states` | access from outside the actors |
 //! | `rows` | the two rows, and the transactions on them |
 //! | `in_database` | the same operations on a [store](crate::store) |
@@ -20,6 +21,7 @@
 
 mod actor_tx;
 mod committing;
+mod fence;
 mod gate;
 mod in_database;
 mod instance;
@@ -39,6 +41,7 @@ use starlings_runtime::{Actor, BoxFuture, Cx};
 
 use crate::error::TableError;
 pub use actor_tx::ActorTx;
+pub use fence::OwnerFence;
 use instance::Instance;
 pub use states::{SavedRows, SavedStates, StateHosts};
 use writer::{Awaiter, Change};
@@ -151,7 +154,7 @@ pub trait SaveState {
     /// Without a quorum, messages wait in the mailbox and calls time out.
     ///
     /// By default, an instance asks for a confirmation when its last one is 2 s old, and answers from memory if none
-    /// arrives within 250 ms.
+    /// arrives within 250 ms. An actor type that has reminders waits instead, as with a `time` of 2 s.
     fn max_staleness(&self, time: Duration) {
         let _ = time;
     }

@@ -81,10 +81,11 @@ impl<'a> Room<'a> {
             let is_committed = match transaction.await {
                 Ok(()) => true,
                 Err(TableError::Unknown(unsettled)) => settle(unsettled, deadline).await?,
-                // The voters are connected, and may only be slow with a burst or with their disks.
-                Err(TableError::NoQuorum(NoQuorumCause::Electing | NoQuorumCause::Stuck(_))) => {
-                    false
-                }
+                // The voters may only be slow with a burst or with their disks, and the node's other writes may fill its queue.
+                Err(
+                    TableError::NoQuorum(NoQuorumCause::Electing | NoQuorumCause::Stuck(_))
+                    | TableError::Overloaded,
+                ) => false,
                 Err(error) => return Err(error),
             };
             if let Some(value) = value.filter(|_| is_committed) {

@@ -12,9 +12,10 @@ use starlings_runtime::service::{HeldReply, ReadBack};
 use starlings_runtime::{Actor, AnyPid, Cx, Node};
 use tokio::sync::Notify;
 
+use super::fence::requires_confirmation;
 use super::in_database::InDatabase;
 use super::output::Output;
-use super::ownership::Ownership;
+use super::ownership::{Ownership, STALENESS_DEFAULT};
 use super::rows::ActorRows;
 use super::writer::Writer;
 use crate::error::TableError;
@@ -86,6 +87,9 @@ impl Instance {
             changed: Notify::new(),
             turn: tokio::sync::Mutex::default(),
         };
+        if requires_confirmation::<A>(cx.node()) {
+            instance.state.lock().ownership.set_max_staleness(STALENESS_DEFAULT);
+        }
         cx.set_gate(Arc::new(instance));
         cx.gate().ok_or(TableError::NoSuccessor)
     }

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 /// How long a confirmation lets messages pass, unless `max_staleness` is set. 2 s: a busy actor checks about as seldom as
 /// its node renews its lease.
-const STALENESS_DEFAULT: Duration = Duration::from_secs(2);
+pub(super) const STALENESS_DEFAULT: Duration = Duration::from_secs(2);
 
 /// How long messages wait for a check while the store is silent, unless `max_staleness` is set. 250 ms: a round trip
 /// between continents.

@@ -43,6 +43,8 @@ struct Waiting {
     callers: Vec<Caller>,
     /// The number of the latest call to `persist` that it stands for, or that came before it.
     persisted: u64,
+    /// Whether an earlier attempt to write one of these changes may have been committed.
+    is_in_doubt: bool,
 }
 
 type Caller = oneshot::Sender<Result<(), TableError>>;
@@ -116,6 +118,7 @@ impl Instance {
         if matches!(writer.waiting, Some(Waiting { change: Change::Remove, .. })) {
             return Err(TableError::NotTakenOver);
         }
+        let is_in_doubt = writer.waiting.as_ref().is_some_and(|it| it.is_in_doubt);
         let mut callers = writer.waiting.take().map(|it| it.callers).unwrap_or_default();
         match awaiter {
             Awaiter::Caller(caller) => {
@@ -127,7 +130,8 @@ impl Instance {
             }
             Awaiter::Replies => output.on_queued(),
         }
-        writer.waiting = Some(Waiting { change, callers, persisted: output.persisted() });
+        writer.waiting =
+            Some(Waiting { change, callers, persisted: output.persisted(), is_in_doubt });
         let was_running = std::mem::replace(&mut writer.is_running, true);
         drop(state);
         if !was_running {
@@ -178,7 +182,9 @@ impl Instance {
             let room = Room::wait(&self.tables, &self.pid, bytes).await;
             // Taken only here, so that changes are also coalesced during the wait for room.
             let waiting = self.state.lock().writer.waiting.take();
-            let Some(Waiting { change, callers, persisted }) = waiting else { continue };
+            let Some(Waiting { change, callers, persisted, mut is_in_doubt }) = waiting else {
+                continue;
+            };
             let outcome = match room {
                 Ok(room) => self.write(room, &change).await,
                 Err(error) => Err(error),
@@ -190,14 +196,19 @@ impl Instance {
                 self.report_failed_save(&timing, error);
             }
             if self.must_retry(persisted, &outcome) {
-                self.put_back(Waiting { change, callers, persisted });
-                if matches!(outcome, Err(TableError::Database(_))) {
+                is_in_doubt |= outcome.as_ref().is_err_and(|error| !error.is_retry_safe());
+                self.put_back(Waiting { change, callers, persisted, is_in_doubt });
+                // These can fail at once.
+                if matches!(outcome, Err(TableError::Database(_) | TableError::Overloaded)) {
                     sleep(HEARTBEAT).await;
                 }
                 continue;
             }
             self.finish_persists(persisted, &outcome);
-            self.answer(callers, outcome);
+            self.answer(
+                callers,
+                outcome.map_err(|error| if is_in_doubt { TableError::Forgotten } else { error }),
+            );
         }
         self.changed.notify_waiters();
     }
@@ -209,6 +220,8 @@ impl Instance {
             Err(TableError::NoQuorum(_)
                 | TableError::Unknown(_)
                 | TableError::Forgotten
+                | TableError::Overloaded
+                | TableError::Contended
                 | TableError::Database(_))
         ) && !self.state.lock().output.is_durable(persisted)
             && !self.tables.node().is_closing()
@@ -217,7 +230,7 @@ impl Instance {
     /// Queues a failed change again, or merges it into a newer waiting change.
     fn put_back(&self, mut failed: Waiting) {
         let waiting = &mut self.state.lock().writer.waiting;
-        if let Some(Waiting { change, callers, persisted }) = waiting.take() {
+        if let Some(Waiting { change, callers, persisted, .. }) = waiting.take() {
             failed.callers.extend(callers);
             failed.change = change;
             failed.persisted = persisted;

@@ -9,7 +9,7 @@ use starlings::until;
 use starlings_testing::World;
 use tokio::time::{Instant, sleep};
 
-use crate::common::{DEADLINE, LIST, alone, assert_fails};
+use crate::common::{DEADLINE, LIST, alone, assert_fails, numbers};
 use crate::journal::{Journal, JournalMethods as _, keyed, start, start_rival, stored};
 use crate::ledger::{SECOND, supervise};
 use crate::simulated::{
@@ -348,6 +348,29 @@ fn voters_that_shut_down_together_keep_their_quorum_until_all_actors_have_stoppe
         sleep(SECOND / 10).await;
         spawn_all(&world, nodes.map(|node| async move { node.shutdown().await })).await;
         let [node, ..] = three_voters_with(&world, config).await;
+        assert_eq!(stored(&node).await, [1]);
+    });
+}
+
+// promise: state.persist
+#[test]
+fn a_persisted_state_outlasts_an_outage_in_which_other_writes_fill_the_queue() {
+    simulate(async |world| {
+        let [_, node, _] = three_voters(&world).await;
+        let (journal, _) = start(&node).await;
+        let table = numbers(&node).await;
+        table.put(&0, &0).await.unwrap();
+        silence(&world, &node);
+        let put = |key| {
+            let table = table.clone();
+            async move { table.put(&key, &0).await }
+        };
+        let _puts = spawn_all(&world, (0..1500).map(put));
+        sleep(SECOND).await;
+        journal.push(1).unwrap();
+        sleep(20 * SECOND).await;
+        heal(&world).await;
+        assert_eq!(journal.entries().timeout(DEADLINE).await.unwrap(), [1]);
         assert_eq!(stored(&node).await, [1]);
     });
 }
