@@ -119,8 +119,7 @@ impl Effects<State> for Shared {
                 tracing::warn!(node = %node.name(), %peer,
                 "this node and a peer each have their own tables: to share them, call `.tables([..])` on both node builders with the same list of voters");
             }
-            Event::Apart(peer) => tracing::warn!(node = %node.name(), %peer,
-                "the peer does not share this node's tables: the two lists of voters have no node in common"),
+            Event::Apart(peer) => report_apart(node, &peer),
             Event::OtherGroup(peer) => report_other_group(node, &peer),
         }
     }
@@ -180,12 +179,23 @@ impl Shared {
     }
 }
 
-fn report_other_group(node: &Node, peer: &NodeId) {
-    let mut problem = Problem::error("TablesSplit", peer.as_str(), &"");
-    if let Some(peer) = node.connected_instance(peer) {
-        problem = problem.lasting(Lasting::WhileConnected(peer));
+/// An error that lasts for as long as the peer is connected.
+fn problem_with<'a>(node: &Node, kind: &'static str, peer: &'a NodeId) -> Problem<'a> {
+    let problem = Problem::error(kind, peer.as_str(), &"");
+    match node.connected_instance(peer) {
+        Some(peer) => problem.lasting(Lasting::WhileConnected(peer)),
+        None => problem,
     }
-    report_error!(node, problem,
+}
+
+fn report_apart(node: &Node, peer: &NodeId) {
+    report_error!(node, problem_with(node, "TablesNotShared", peer),
+        "the peer does not share this node's tables: the two lists of voters have no node in common",
+        node = %node.name(), %peer);
+}
+
+fn report_other_group(node: &Node, peer: &NodeId) {
+    report_error!(node, problem_with(node, "TablesSplit", peer),
         "the peer's tables belong to a different Raft group: decide which node's data to keep, and restart the other node without its tables file",
         node = %node.name(), %peer);
 }

@@ -187,6 +187,11 @@ pub enum NoQuorumCause {
         "most voters have lost their rows: run `reform` on a node that still has them, to form a new Raft group"
     )]
     MajorityLost,
+    /// The new list of voters has not taken effect, and voters that are only on the earlier list are not connected.
+    #[error(
+        "voters of the earlier list are missing, and the new list has not taken effect: start them with their files and the new list, or run `reform` if they are gone for good"
+    )]
+    EarlierVotersMissing,
     /// Other nodes have a leader, but it has not added this node as a replica.
     #[error(
         "the leader has not added this node as a replica: the leader is still copying the rows to it, is unreachable, or runs an earlier release and already has {COPIES_MAX} replicas"

@@ -190,16 +190,27 @@ pub(crate) fn add_reports(node: &Node) {
             rows
         },
     );
-    reports.add_blocking("raft", &["leader", "term", "version", "file_bytes"], |node, rows| {
-        let tables = Tables::of(node);
-        let Voters { leader, term, version, .. } = tables.voters();
-        let leader = leader.map(|leader| leader.to_string());
-        #[cfg(feature = "durable")]
-        let file_bytes = tables.driver().effects().file.as_ref().and_then(|file| file.bytes());
-        #[cfg(not(feature = "durable"))]
-        let file_bytes = None::<u64>;
-        rows.push([leader.into(), term.into(), version.into(), file_bytes.into()]);
-    });
+    reports.add_blocking(
+        "raft",
+        &["leader", "term", "version", "file_bytes", "last_index"],
+        |node, rows| {
+            let tables = Tables::of(node);
+            let Voters { leader, term, version, .. } = tables.voters();
+            let leader = leader.map(|leader| leader.to_string());
+            #[cfg(feature = "durable")]
+            let file_bytes = tables.driver().effects().file.as_ref().and_then(|file| file.bytes());
+            #[cfg(not(feature = "durable"))]
+            let file_bytes = None::<u64>;
+            let last_index = tables.driver().read(State::last_index);
+            rows.push([
+                leader.into(),
+                term.into(),
+                version.into(),
+                file_bytes.into(),
+                last_index.into(),
+            ]);
+        },
+    );
     reports.add("tables", &["table", "rows", "bytes", "version"], async |node, mut rows| {
         for table in Tables::of(&node).view().iter().flat_map(|view| view.rows.tables()) {
             rows.push([

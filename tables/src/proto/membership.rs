@@ -403,6 +403,20 @@ impl Membership {
         config.is_quorum(|id| id == me || self.is_present(id))
     }
 
+    /// Whether there would be a quorum with the voters that are neither listed nor connected.
+    fn lack_earlier_voters(&self, me: MemberId, config: &Config) -> bool {
+        let known = self.list.iter().chain(self.peers.keys().map(|peer| &peer.node));
+        let is_unknown = |id| !known.clone().any(|node| is_of(id, node));
+        !self.list.is_empty()
+            && config.is_quorum(|id| id == me || self.is_present(id) || is_unknown(id))
+    }
+
+    /// Whether a node has operations of another group, and that group has a leader.
+    pub(super) fn is_other_group_led(&self) -> bool {
+        let is_other = |it: &Standing| !it.is_blank && it.group != self.group;
+        self.related().any(|(_, it)| is_other(&it.standing) && it.standing.stalled_at.is_none())
+    }
+
     /// A node of this group whose list has no name of this node's list.
     pub(super) fn unrelated_member(&self) -> Option<&NodeId> {
         let is_member = |it: &Hello| self.group.is_some() && it.standing.group == self.group;
@@ -465,6 +479,9 @@ impl Membership {
             (_, Some(node)) => NoQuorumCause::ListsDiffer(node.clone()),
             _ if !missing.is_empty() => NoQuorumCause::Missing(missing),
             _ if is_led => NoQuorumCause::NoCopy,
+            _ if config.is_some_and(|config| self.lack_earlier_voters(me, config)) => {
+                NoQuorumCause::EarlierVotersMissing
+            }
             (stranger, _) if stranger.is_some() || self.group.is_some() => {
                 NoQuorumCause::MajorityLost
             }

@@ -302,6 +302,11 @@ impl State {
         }
     }
 
+    /// The index of the last entry of its log. Unlike the applied index, this is also known after a restart without a quorum.
+    pub(crate) fn last_index(&self) -> Option<u64> {
+        Some(self.fallback.as_ref().or(self.raft.as_ref())?.replica.log.last().index)
+    }
+
     /// If this node leads: how many entries of its log another member is not known to have.
     pub(crate) fn lag_of(&self, id: MemberId) -> Option<u64> {
         self.raft.as_ref()?.lag_of(id)

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use starlings::inspection::{Cell, Query};
 use starlings::prelude::*;
 use starlings::tables::{NoQuorumCause, ReformError, VALUE_BYTES_MAX};
 use starlings::until;
@@ -10,7 +11,7 @@ use tokio::time::sleep;
 use crate::common::{
     DEADLINE, LIST, assert_fails, committed_rows, numbers, put, until_all_voters_up,
 };
-use crate::simulated::{cut_off, heal, silence, simulate, start, three_voters};
+use crate::simulated::{cut_off, heal, silence, simulate, start, three_voters, three_voters_with};
 
 #[test]
 fn a_table_opens_before_the_other_voters_have_started() {
@@ -156,5 +157,56 @@ fn a_voter_that_does_not_reach_the_leader_names_it() {
         sleep(Duration::from_secs(10)).await;
         let refused = numbers(&node).await.put(&1, &1).await;
         assert_fails!(refused, TableError::NoQuorum(NoQuorumCause::Missing(nodes)) if nodes == [leader.name().clone()]);
+    });
+}
+
+#[test]
+fn voters_that_retire_before_the_new_list_takes_effect_are_missing_and_not_lost() {
+    simulate(async |world| {
+        let config = |list: [&str; 3]| TablesConfig::voters(list).stored_in("tables");
+        let nodes = three_voters_with(&world, config(LIST)).await;
+        put(&nodes[0], 1, 1).await;
+        nodes.iter().for_each(|node| world.kill(node));
+        let list = ["a@h", "d@h", "e@h"];
+        let a = start(&world, "a", config(list)).await;
+        start(&world, "d", config(list)).await;
+        start(&world, "e", config(list)).await;
+        sleep(Duration::from_secs(20)).await;
+        assert_fails!(
+            numbers(&a).await.put(&2, &2).await,
+            TableError::NoQuorum(NoQuorumCause::EarlierVotersMissing)
+        );
+        start(&world, "b", config(list)).await;
+        assert_eq!(committed_rows(&a).await, [(1, 1)]);
+    });
+}
+
+#[test]
+fn a_node_does_not_reform_beside_a_group_that_was_already_reformed() {
+    simulate(async |world| {
+        let config = TablesConfig::voters(LIST).stored_in("tables");
+        let [first, second, survivor] = three_voters_with(&world, config).await;
+        put(&survivor, 1, 1).await;
+        world.kill(&first);
+        world.kill(&second);
+        until(DEADLINE, async || survivor.tables().reform().await.is_ok()).await.unwrap();
+        let first = world.restart(&first).await.unwrap();
+        sleep(Duration::from_secs(30)).await;
+        assert_fails!(first.tables().reform().await, TableError::Reform(ReformError::NotLost));
+        let report = first.report(first.name(), Query::new("raft")).await.unwrap();
+        assert!(matches!(report.cell(0, "last_index"), Some(Cell::Count(2..))), "{report:?}");
+    });
+}
+
+#[test]
+fn nodes_whose_lists_share_no_name_report_an_error() {
+    simulate(async |world| {
+        let a = start(&world, "a", ["a@h"]).await;
+        start(&world, "b", ["b@h"]).await;
+        let is_reported = async || {
+            let report = a.report(a.name(), Query::new("problems")).await.unwrap();
+            report.cell(0, "kind") == Some(&"TablesNotShared".into())
+        };
+        until(DEADLINE, is_reported).await.unwrap();
     });
 }

@@ -19,6 +19,7 @@ fn examples() -> Vec<TableError> {
         NoQuorumCause::ListsDiffer(node()),
         NoQuorumCause::OtherGroup(node()),
         NoQuorumCause::MajorityLost,
+        NoQuorumCause::EarlierVotersMissing,
         NoQuorumCause::NoCopy,
         NoQuorumCause::Stuck(node()),
         NoQuorumCause::Electing,

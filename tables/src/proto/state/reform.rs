@@ -105,7 +105,9 @@ impl State {
             && self.peer_met_at + LEADERLESS_MAX <= now;
         // The only member leaves nobody behind. It gets a new epoch, which a restore from a backup needs.
         let is_only = raft.replica.log.config().is_only(self.id);
-        if self.is_saving() || !(has_no_quorum || cannot_elect || is_only) {
+        // Two connected groups that both have a leader would grant the same locks.
+        let is_lost = (has_no_quorum || cannot_elect) && !self.membership.is_other_group_led();
+        if self.is_saving() || !(is_lost || is_only) {
             return Err(ReformError::NotLost);
         }
         if raft.replica.is_blank() && !is_only {
