@@ -77,6 +77,15 @@ pub struct NodeBuilder {
     extensions: Vec<Extension>,
 }
 
+/// The extension that marks a hidden node.
+struct Hidden;
+
+/// Whether the node listens without being hidden, so that a node which connects to it joins its cluster.
+#[must_use]
+pub fn listens_as_member(node: &Node) -> bool {
+    crate::NodeExt::address(node).is_some() && node.find_extension::<Hidden>().is_none()
+}
+
 /// The settings of the optional parts.
 #[cfg(feature = "reports")]
 pub(crate) struct PartsConfig {
@@ -353,6 +362,10 @@ impl NodeBuilder {
         parts.drain_within(self.drain_time);
         if self.has_named_values {
             parts.named_values();
+        }
+        #[cfg(feature = "net")]
+        if self.net.hidden {
+            self = self.extension(Hidden);
         }
         #[cfg(feature = "reports")]
         let config = PartsConfig {

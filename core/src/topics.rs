@@ -204,6 +204,8 @@ pub mod supervision {
 /// ```
 #[doc(alias("cluster", "membership"))]
 pub mod nodes {
+    #[doc(hidden)]
+    pub use crate::builder::listens_as_member;
     #[cfg(feature = "reports")]
     #[doc(hidden)]
     pub use crate::system::has_peer_data;

@@ -44,8 +44,10 @@ struct Sources {
 #[derive(Clone)]
 struct Source {
     columns: &'static [&'static str],
-    fill: Arc<dyn Fn(Node, Rows) -> BoxFuture<'static, Rows> + Send + Sync>,
+    fill: Arc<dyn Fn(Node, Rows) -> BoxFuture<'static, Filled> + Send + Sync>,
 }
+
+type Filled = Result<Rows, ExitReason>;
 
 impl fmt::Debug for Source {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -77,6 +79,19 @@ impl Reports {
     ///
     /// `fill` pushes all rows of the report. It must not block, and is cancelled after 5 s.
     pub fn add<F: Future<Output = Rows> + Send + 'static>(
+        &self,
+        name: &str,
+        columns: &'static [&'static str],
+        fill: impl Fn(Node, Rows) -> F + Send + Sync + 'static,
+    ) -> bool {
+        self.add_fallible(name, columns, move |node, rows| {
+            let filling = fill(node, rows);
+            async move { Ok(filling.await) }
+        })
+    }
+
+    /// Like [`Reports::add`], for rows that cannot always be read. If `fill` fails, the query fails with `Down` and that reason.
+    pub fn add_fallible<F: Future<Output = Result<Rows, ExitReason>> + Send + 'static>(
         &self,
         name: &str,
         columns: &'static [&'static str],
@@ -198,7 +213,7 @@ async fn fill(node: Node, source: &Source, rows: Rows) -> Result<Report, ReportE
     let platform = node.platform().here();
     let filled = timeout(CALL_TIMEOUT_DEFAULT, async move { fill(node, rows).await });
     match platform.spawn(Box::pin(filled)).await {
-        Ok(Ok(rows)) => Ok(rows.finish()),
+        Ok(Ok(filled)) => Ok(filled.map_err(CallError::Down)?.finish()),
         Ok(Err(_)) => Err(CallError::Timeout.into()),
         Err(error) => Err(CallError::Down(ExitReason::error(error)).into()),
     }

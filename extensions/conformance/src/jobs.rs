@@ -188,7 +188,14 @@ pub(crate) async fn failures_end_in_a_dead_job_that_can_be_retried(
     let other =
         queue.add(work, (2, Task::Succeed)).unique("key").after(Duration::from_secs(3600)).await?;
     ensure!(other != id, "a dead job has kept its key");
+    queue.pause().await?;
+    sleep(Duration::from_millis(500)).await;
     ensure!(queue.retry(id).await?, "a dead job was not retried");
+    let due = queue.status(id).await?.map(|job| job.due);
+    ensure!(due > Some(dead.due), "a retried job is due from the time of its death");
+    queue.retry(id).await?;
+    ensure!(queue.status(id).await?.map(|job| job.due) == due, "a retry has delayed a due job");
+    queue.resume().await?;
     // It must fail twice again, although another job has its key.
     ensure!(site.run(4).await?.job.failures() == 1, "the failures were not reset");
     ensure!(queue.retry(other).await?, "a waiting job was not made due");

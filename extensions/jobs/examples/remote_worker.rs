@@ -29,7 +29,7 @@ async fn encode(job: Job, video: u32) -> Result<(), String> {
 
 /// A node outside the cluster. Across a real network, use `WebSocketPipe::secure` and a secret cookie.
 fn outside(name: &str) -> NodeBuilder {
-    Node::builder(name).pipe(WebSocketPipe::new()).cookie("an example cookie for workers")
+    Node::builder(name).pipe(WebSocketPipe::new()).cookie("an example cookie for workers").hidden()
 }
 
 async fn run_queue(url: String) -> Result<(), Failure> {
@@ -57,7 +57,7 @@ async fn run_queue(url: String) -> Result<(), Failure> {
 }
 
 async fn run_worker(url: String) -> Result<(), Failure> {
-    let node = outside("encoder@localhost").hidden().keep_connected(GATEWAY, url).start().await?;
+    let node = outside("encoder@localhost").keep_connected(GATEWAY, url).start().await?;
     let worker = Worker::of("video").job(encode).slots(2).through(GATEWAY).into_child();
     Supervisor::one_for_one().child(worker).start(&node).await?;
     tokio::signal::ctrl_c().await?;

@@ -13,6 +13,7 @@ mod relay;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use starlings_core::nodes::listens_as_member;
 use starlings_runtime::{
     ChildSpec, Cx, Down, ExitReason, Node, Pid, Result, Shutdown, TaskDone, actor, spec,
 };
@@ -20,7 +21,7 @@ use tokio::time::timeout;
 
 use crate::endpoint::Source;
 use crate::error::JobError;
-use crate::worker::{REPORT_TIME, SHUTDOWN_DEFAULT};
+use crate::worker::{REPORT_TIME, SHUTDOWN_DEFAULT, time_to_finish};
 use relay::{Close, Interrupt};
 pub(crate) use relay::{Relay, RelayMethods};
 
@@ -29,7 +30,7 @@ pub(crate) const NAME: &str = "starlings.gateway";
 
 /// The declaration of a gateway, through which workers outside the cluster take jobs.
 ///
-/// The gateway uses a second node in the same process, the *outer* node, which has its own cookie and transport. Remote workers
+/// The gateway uses a second node in the same process, the *outer* node, which is hidden and has its own cookie and transport. Remote workers
 /// connect to that node, and so never learn the cluster's cookie or hold a replica. They can read and complete the jobs of the
 /// listed queues, and can stop the gateway or take each other's jobs, so use one gateway for each group of workers that trust each other.
 #[derive(Debug, Clone)]
@@ -69,7 +70,7 @@ impl Gateway {
     /// Returns the child spec, for a supervisor on the cluster's node.
     ///
     /// The child fails to start if it lists no queue or pool, if a name is invalid, or if the outer node is a member
-    /// of the cluster or already has a gateway.
+    /// of the cluster, listens without being hidden, or already has a gateway.
     #[must_use]
     pub fn into_child(self) -> ChildSpec {
         let id = format!("gateway/{}", self.outer.name());
@@ -101,6 +102,10 @@ impl Owner {
             return Err(ExitReason::error(
                 "a gateway needs a second node that is not a member of the cluster",
             ));
+        } else if listens_as_member(&outer) {
+            return Err(ExitReason::error(
+                "the outer node of a gateway must be hidden, or workers could make it dial any address: call `hidden` on its builder",
+            ));
         }
         let relay = outer.spawn::<Relay>((cx.node().clone(), cx.pid().into(), allowed));
         let relay = relay.await.map_err(ExitReason::error)?;
@@ -118,9 +123,10 @@ impl Owner {
         )))
     }
 
-    async fn terminate(&mut self, _reason: &ExitReason) {
+    async fn terminate(&mut self, _reason: &ExitReason, cx: &mut Cx<Self>) {
         self.outer.notify(self.relay.any(), Close);
-        let _ = timeout(self.shutdown, self.outer.monitor(&self.relay)).await;
+        let _ = timeout(time_to_finish(cx.node(), self.shutdown), self.outer.monitor(&self.relay))
+            .await;
         self.outer.notify(self.relay.any(), Interrupt);
         let _ = timeout(REPORT_TIME, self.outer.monitor(&self.relay)).await;
         self.outer.kill(&self.relay);

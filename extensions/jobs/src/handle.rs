@@ -6,7 +6,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use starlings_runtime::service::ReadBack;
 use starlings_runtime::{BoxFuture, Node, RemoteFunction};
-use starlings_tables::{TableError, Tables, Tx};
+use starlings_tables::{OwnerFence, TableError, Tables, Tx};
 
 use crate::builder::{is_in_database, store_of};
 use crate::error::JobError;
@@ -30,6 +30,7 @@ pub struct QueueHandle {
     node: Node,
     name: Arc<str>,
     store: Arc<dyn QueueStore>,
+    fence: Option<OwnerFence>,
 }
 
 /// What is known of a job.
@@ -74,7 +75,12 @@ pub enum JobState {
 
 impl QueueHandle {
     pub(crate) fn new(node: &Node, name: &str) -> Self {
-        Self { node: node.clone(), name: name.into(), store: store_of(node).queue(name) }
+        Self {
+            node: node.clone(),
+            name: name.into(),
+            store: store_of(node).queue(name),
+            fence: None,
+        }
     }
 
     /// The name of the queue.
@@ -182,11 +188,20 @@ impl QueueHandle {
     }
 
     pub(crate) async fn commit(&self, change: &Change) -> Result<Changed, JobError> {
-        let changed = self.checked_store(&self.node)?.change(change).await?;
+        let store = self.checked_store(&self.node)?;
+        let changed = match &self.fence {
+            Some(fence) => commit_fenced(&**store, fence, change).await?,
+            None => store.change(change).await?,
+        };
         if is_in_database(&self.node) {
             crate::queue::wake(&self.node, self.name());
         }
         Ok(changed)
+    }
+
+    /// Makes the commits of this handle fail if another instance has taken the actor's saved state over.
+    pub(crate) fn fenced_by(self, fence: Option<OwnerFence>) -> Self {
+        Self { fence, ..self }
     }
 
     pub(crate) fn change_within(
@@ -196,6 +211,21 @@ impl QueueHandle {
     ) -> Result<Changed, TableError> {
         self.checked_store(tx.node())?.change_within(tx, change)
     }
+}
+
+async fn commit_fenced(
+    store: &dyn QueueStore,
+    fence: &OwnerFence,
+    change: &Change,
+) -> Result<Changed, TableError> {
+    match fence.transaction(|tx| store.change_within(tx, change)).await {
+        // No commit spans two stores, so the owner can only be checked beforehand.
+        Err(TableError::OtherStore) => fence.transaction(|_| Ok(())).await?,
+        // The instance has no state that it could lose to another one.
+        Err(TableError::NotTakenOver) => {}
+        outcome => return outcome,
+    }
+    store.change(change).await
 }
 
 impl JobInfo {

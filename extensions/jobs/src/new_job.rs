@@ -50,7 +50,11 @@ impl From<Duration> for Due {
 impl Due {
     pub(crate) fn resolve(self, now: Micros) -> Micros {
         match self {
-            Self::At(time) => micros(time.duration_since(UNIX_EPOCH).unwrap_or_default()),
+            Self::At(time) => {
+                let time = time.duration_since(UNIX_EPOCH).unwrap_or_default();
+                // Rounded up, so that the result is never earlier than the deadline that an actor compares it with.
+                micros(time.saturating_add(Duration::from_nanos(999)))
+            }
             Self::After(delay) => now.saturating_add(micros(delay)),
         }
     }
@@ -74,7 +78,11 @@ pub struct NewJob {
     created_at: Micros,
     function: &'static str,
     args: Result<Payload, StoreError>,
-    options: Options,
+    key: Option<Key>,
+    schedule: Option<Schedule>,
+    timeout_ms: u64,
+    /// Its default depends on the schedule.
+    failures_max: Option<u32>,
     on_key_taken: OnKeyTaken,
     priority: Priority,
     due: Option<Micros>,
@@ -88,19 +96,16 @@ impl NewJob {
         args: Result<Payload, StoreError>,
     ) -> Self {
         let created_at = queue.now();
-        let options = Options {
-            key: None,
-            schedule: None,
-            timeout_ms: micros(TIMEOUT_DEFAULT) / 1000,
-            failures_max: FAILURES_DEFAULT,
-        };
         Self {
             id: JobId::new(created_at, queue.node().platform().random()),
             queue,
             created_at,
             function,
             args,
-            options,
+            key: None,
+            schedule: None,
+            timeout_ms: micros(TIMEOUT_DEFAULT) / 1000,
+            failures_max: None,
             on_key_taken: OnKeyTaken::KeepOther,
             priority: Priority::Normal,
             due: None,
@@ -158,15 +163,15 @@ impl NewJob {
     /// one. This overrides `after`, `at`, `unique` and `replace`.
     #[doc(alias("periodic", "recurring"))]
     pub fn cron(mut self, name: impl Into<String>, expression: &str, zone: &str) -> Self {
-        self.options.schedule = None;
+        self.schedule = None;
         self = self.with_key(Key::Cron(name.into()), OnKeyTaken::Replace);
-        self.options.schedule = Some(Schedule::new(expression, zone));
+        self.schedule = Some(Schedule::new(expression, zone));
         self
     }
 
     pub(crate) fn with_key(mut self, key: Key, on_key_taken: OnKeyTaken) -> Self {
-        if self.options.schedule.is_none() {
-            self.options.key = Some(key);
+        if self.schedule.is_none() {
+            self.key = Some(key);
             self.on_key_taken = on_key_taken;
         }
         self
@@ -174,14 +179,16 @@ impl NewJob {
 
     /// Limits the time of each attempt: 15 minutes by default, and 30 days at most. An attempt that takes longer fails.
     pub fn timeout(mut self, time: Duration) -> Self {
-        self.options.timeout_ms = micros(time.min(TIMEOUT_MAX)).div_ceil(1000);
+        self.timeout_ms = micros(time.min(TIMEOUT_MAX)).div_ceil(1000);
         self
     }
 
     /// Sets the number of failures after which the job is dead: 20 by default. With 1, it is never retried.
+    ///
+    /// For a cron job, this limits the failures of each run, and there is no limit by default.
     #[doc(alias("max_attempts", "retries"))]
     pub const fn max_failures(mut self, count: u32) -> Self {
-        self.options.failures_max = count;
+        self.failures_max = Some(count);
         self
     }
 
@@ -216,9 +223,11 @@ impl NewJob {
             return Err(refusal());
         }
         JobError::check_name(self.function)?;
-        let Options { key, schedule, timeout_ms, failures_max } = &self.options;
+        let Self { key, schedule, timeout_ms, .. } = self;
+        let default = if schedule.is_some() { u32::MAX } else { FAILURES_DEFAULT };
+        let failures_max = self.failures_max.unwrap_or(default);
         key.as_ref().map_or(Ok(()), check_key)?;
-        if *timeout_ms == 0 || *failures_max == 0 {
+        if *timeout_ms == 0 || failures_max == 0 {
             return Err(JobError::BadSetting("`timeout` and `max_failures` must not be zero"));
         }
         let args = self.args.clone().map_err(|it| JobError::of_arguments(it, ARGS_BYTES_MAX))?;
@@ -236,7 +245,13 @@ impl NewJob {
             runs: 0,
             token: 0,
         };
-        let spec = Spec { options: self.options.clone(), args };
+        let options = Options {
+            key: key.clone(),
+            schedule: schedule.clone(),
+            timeout_ms: *timeout_ms,
+            failures_max,
+        };
+        let spec = Spec { options, args };
         Ok(Addition {
             id: self.id,
             created_at: self.created_at,

@@ -1,11 +1,12 @@
 //! Reminders: timers of keyed actors and singletons that outlive the actor. Each is a job that calls the actor.
 
 mod outages;
+mod turns;
 
 use std::collections::BTreeSet;
-use std::future::{IntoFuture, ready};
+use std::future::IntoFuture;
 use std::sync::Arc;
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 
 use parking_lot::RwLock;
 use serde::de::DeserializeOwned;
@@ -13,6 +14,7 @@ use serde::{Deserialize, Serialize};
 use starlings_registry::DEFAULT_SCOPE;
 use starlings_runtime::service::{Namespace, ReadBack, decode_kept};
 use starlings_runtime::{Addressable, ChildSpec, Cx, Node, Ref, RefError, Supervisor};
+use starlings_tables::OwnerFence;
 
 use crate::error::JobError;
 use crate::handle::{Cancel, QueueHandle, system_time};
@@ -23,11 +25,15 @@ use crate::proto::lifecycle::Key;
 use crate::proto::wire::{Failure, Outcome, Payload, truncated};
 use crate::queue::Queue;
 use crate::store::{OnKeyTaken, encode};
-use crate::worker::{Settings, Worker, outcome_of};
+use crate::worker::{Handler, Worker, outcome_of};
 use outages::Outages;
+use turns::Turns;
 
 /// How many reminders one node delivers at once.
 const SLOTS_DEFAULT: usize = 256;
+
+/// A delay of 50 years or more is almost certainly a time since 1970, such as a sum with `unix_time`.
+const DELAY_MAX: Duration = Duration::from_secs(50 * 365 * 24 * 60 * 60);
 
 /// A reminder that is due. It is the argument of the actor's handler.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -53,7 +59,10 @@ impl Reminder {
         &self.name
     }
 
-    /// The time for which the reminder was set.
+    /// The time for which the reminder was set, rounded up to a microsecond.
+    ///
+    /// To recognize an outdated reminder, compare this with the deadline in the actor's state. Do not compare that deadline with
+    /// the clock, which may be behind that of the node that has found the reminder due.
     #[must_use]
     pub fn due(&self) -> SystemTime {
         system_time(self.due)
@@ -87,11 +96,7 @@ impl Reminders {
 
     /// Declares reminders for no actor type yet.
     pub fn new() -> Self {
-        let mut worker = Worker::of(Self::QUEUE).slots(SLOTS_DEFAULT);
-        worker.settings.on_start = |node: &Node, settings: &Settings| {
-            node.extension(Declared::default).0.write().extend(settings.handlers.keys());
-        };
-        Self(worker)
+        Self(Worker::of(Self::QUEUE).slots(SLOTS_DEFAULT))
     }
 
     /// Delivers the reminders of the actor type `A` with a call, as in `|cart: Ref<Cart>, reminder| cart.due(reminder)`.
@@ -103,33 +108,20 @@ impl Reminders {
     ) -> Self
     where
         A: Addressable,
-        C: IntoFuture<Output = Result<R, RefError>, IntoFuture: Send + 'static>,
-        R: JobResult,
+        C: IntoFuture<Output = Result<R, RefError>, IntoFuture: Send> + 'static,
+        R: JobResult + 'static,
     {
-        let outages = Arc::new(Outages::default());
-        Self(self.0.handler(
-            A::NAME,
-            Arc::new(move |node, _, args| {
-                let (name, actor, reminder) = match open(&node, &args) {
-                    Ok(opened) => opened,
-                    Err(why) => {
-                        return Box::pin(ready(Outcome::Failed(Failure::BadArguments(truncated(
-                            &why,
-                        )))));
-                    }
-                };
-                let Some(delivery) = outages.admit(name) else {
-                    let why = "no connected node runs this keyed actor type or singleton";
-                    return Box::pin(ready(Outcome::Postponed(why.to_owned())));
-                };
-                let call = call(actor, reminder).into_future();
-                Box::pin(async move {
-                    let answer = call.await;
-                    delivery.end(matches!(answer, Err(RefError::Unavailable(_))));
-                    answer.map_or_else(|error| outcome_of_error(&error), outcome_of)
-                })
-            }),
-        ))
+        let courier = Arc::new(Courier { call, outages: Arc::default(), turns: Turns::default() });
+        let handler: Handler =
+            Arc::new(move |node, _, args| Box::pin(Arc::clone(&courier).deliver(node, args)));
+        let mut worker = self.0.handler(A::NAME, handler);
+        worker.settings.on_start.push(declare::<A>);
+        Self(worker)
+    }
+
+    /// Deletes the reminders of an actor type that the program no longer has, each when it is due. They otherwise wait for ever.
+    pub fn discard(self, actor_type: &'static str) -> Self {
+        Self(self.0.discard(actor_type))
     }
 
     /// Sets how many reminders this node delivers at once: 256 by default.
@@ -152,17 +144,64 @@ impl Default for Reminders {
     }
 }
 
-/// Decodes the job of a reminder. The text is the kind of a keyed actor, or the name of a singleton.
-fn open<A: Addressable>(node: &Node, args: &Payload) -> Result<(String, Ref<A>, Reminder), String> {
-    let Delivery { kind, key, reminder } = decode_kept(&args.bytes, 0)?;
-    let name = if kind.is_empty() { &key } else { &kind }.clone();
-    let namespace = if kind.is_empty() {
-        Namespace::Scope(DEFAULT_SCOPE.to_owned())
-    } else {
-        Namespace::Kind(kind)
-    };
-    // This is the encoding of a `Ref`.
-    Ok((name, node.read_kept(&encode(&(namespace, key)), 0)?, reminder))
+fn declare<A: Addressable>(node: &Node) {
+    node.extension(Declared::default).0.write().insert(A::NAME);
+    // An instance that was replaced unawares would judge a reminder by an outdated state, and the reminder would be deleted.
+    OwnerFence::require_confirmation::<A>(node);
+}
+
+/// Delivers the reminders of one actor type.
+struct Courier<F> {
+    call: F,
+    outages: Arc<Outages>,
+    turns: Turns,
+}
+
+impl<F> Courier<F> {
+    async fn deliver<A, C, R>(self: Arc<Self>, node: Node, args: Payload) -> Outcome
+    where
+        F: Fn(Ref<A>, Reminder) -> C,
+        A: Addressable,
+        C: IntoFuture<Output = Result<R, RefError>>,
+        R: JobResult,
+    {
+        let unreadable = |why| Outcome::Failed(Failure::BadArguments(truncated(&why)));
+        let delivery: Delivery = match decode_kept(&args.bytes, 0) {
+            Ok(delivery) => delivery,
+            Err(why) => return unreadable(why),
+        };
+        let Some(admitted) = self.outages.admit(delivery.service().to_owned()) else {
+            let why = "no connected node runs this keyed actor type or singleton";
+            return Outcome::Postponed(why.to_owned());
+        };
+        let Some(_turn) = self.turns.wait(delivery.encoded_ref()).await else {
+            return Outcome::Postponed("the actor is busy with other reminders".to_owned());
+        };
+        let call = match node.read_kept(&delivery.encoded_ref(), 0) {
+            Ok(actor) => (self.call)(actor, delivery.reminder).into_future(),
+            Err(why) => return unreadable(why),
+        };
+        let answer = call.await;
+        admitted.end(matches!(answer, Err(RefError::Unavailable(_))));
+        answer.map_or_else(|error| outcome_of_error(&error), outcome_of)
+    }
+}
+
+impl Delivery {
+    /// The kind of a keyed actor, or the name of a singleton.
+    fn service(&self) -> &str {
+        if self.kind.is_empty() { &self.key } else { &self.kind }
+    }
+
+    /// The bytes of a stored `Ref` to the actor.
+    fn encoded_ref(&self) -> Vec<u8> {
+        let namespace = if self.kind.is_empty() {
+            Namespace::Scope(DEFAULT_SCOPE.to_owned())
+        } else {
+            Namespace::Kind(self.kind.clone())
+        };
+        encode(&(namespace, &self.key))
+    }
 }
 
 /// A reminder whose actor has no host waits without counting failures.
@@ -182,7 +221,8 @@ pub trait Remind {
     /// Prepares a reminder, which replaces any earlier one of this actor with the same name. Await the result to set it, or pass
     /// it to [`JobsTx::enqueue`](crate::JobsTx::enqueue) to commit it together with the actor's state.
     ///
-    /// Setting it can fail with `Anonymous`, `NotDeclared`, and the errors of [`NewJob`].
+    /// Setting it can fail with `Anonymous`, `NotDeclared`, and the errors of [`NewJob`]. Like a save, it also fails if another
+    /// instance has taken the actor's saved state over.
     fn remind<T: Serialize + DeserializeOwned>(
         &self,
         name: &str,
@@ -202,8 +242,10 @@ impl<A: Addressable> Remind for Cx<A> {
         value: &T,
     ) -> NewJob {
         let node = self.node();
-        let queue = QueueHandle::new(node, Reminders::QUEUE);
-        let due = due.into().resolve(queue.now());
+        let queue = queue_of(self);
+        let due = due.into();
+        let is_too_far = matches!(due, Due::After(delay) if delay >= DELAY_MAX);
+        let due = due.resolve(queue.now());
         let (kind, key) = self.lasting_name().unwrap_or_default();
         let args =
             node.encode_stored(value, ARGS_BYTES_MAX, &[ReadBack::unchanged::<T>()]).map(|value| {
@@ -214,6 +256,11 @@ impl<A: Addressable> Remind for Cx<A> {
         let job = NewJob::new(queue, A::NAME, args).due_at(due);
         let is_declared = node.extension(Declared::default).0.read().contains(A::NAME);
         match key_of(self, name) {
+            Ok(_) if is_too_far => job.refused(|| {
+                JobError::BadSetting(
+                    "the delay of a reminder must be less than 50 years: for a time since 1970, pass `UNIX_EPOCH + time`",
+                )
+            }),
             Ok(key) if is_declared => job.with_key(key, OnKeyTaken::Replace),
             Ok(_) => job.refused(|| JobError::NotDeclared),
             Err(refusal) => job.refused(refusal),
@@ -221,8 +268,12 @@ impl<A: Addressable> Remind for Cx<A> {
     }
 
     fn cancel_reminder(&self, name: &str) -> Cancel {
-        QueueHandle::new(self.node(), Reminders::QUEUE).cancel_holder(key_of(self, name))
+        queue_of(self).cancel_holder(key_of(self, name))
     }
+}
+
+fn queue_of<A: Addressable>(cx: &Cx<A>) -> QueueHandle {
+    QueueHandle::new(cx.node(), Reminders::QUEUE).fenced_by(OwnerFence::of(cx))
 }
 
 fn key_of<A: Addressable>(cx: &Cx<A>, name: &str) -> Result<Key, fn() -> JobError> {

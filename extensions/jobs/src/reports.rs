@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use starlings_replication::{Cell, Reports, Rows};
-use starlings_runtime::{AnyPid, Node};
+use starlings_runtime::{AnyPid, ExitReason, Node};
 
 use crate::builder::store_of;
 use crate::endpoint::Source;
@@ -20,7 +20,8 @@ use crate::store::QueueSummary;
 /// How many of the latest dead jobs of each queue the report shows.
 const DEAD_SHOWN_MAX: usize = 1000;
 
-const QUEUES: &[&str] = &["queue", "waiting", "lag", "running", "dead", "is_paused", "dispatcher"];
+const QUEUES: &[&str] =
+    &["queue", "waiting", "lag", "running", "dead", "is_paused", "dispatcher", "oldest_function"];
 const DEAD_JOBS: &[&str] = &["queue", "id", "function", "failures", "age", "error"];
 const WORKERS: &[&str] = &["name", "kind", "node", "is_remote", "is_connected", "slots", "running"];
 const DISPATCHERS: &[&str] = &[
@@ -84,21 +85,20 @@ pub(crate) fn add_for_pools(node: &Node) {
 pub(crate) fn add_for_queues(node: &Node) {
     add_for_pools(node);
     let reports = Reports::of(node);
-    reports.add("queues", QUEUES, queues);
-    reports.add("dead_jobs", DEAD_JOBS, dead_jobs);
+    reports.add_fallible("queues", QUEUES, queues);
+    reports.add_fallible("dead_jobs", DEAD_JOBS, dead_jobs);
 }
 
-/// If the store fails, there are no rows, and the dispatcher or the report `store` says why.
-async fn summaries(node: &Node, dead_count: usize) -> Vec<QueueSummary> {
-    store_of(node).summaries(dead_count).await.unwrap_or_default()
+async fn summaries(node: &Node, dead_count: usize) -> Result<Vec<QueueSummary>, ExitReason> {
+    store_of(node).summaries(dead_count).await.map_err(ExitReason::error)
 }
 
 fn age(node: &Node, time: u64) -> Duration {
     Duration::from_micros(micros(node.platform().wall_clock()).saturating_sub(time))
 }
 
-async fn queues(node: Node, mut rows: Rows) -> Rows {
-    for queue in summaries(&node, 0).await {
+async fn queues(node: Node, mut rows: Rows) -> Result<Rows, ExitReason> {
+    for queue in summaries(&node, 0).await? {
         rows.push([
             queue.name.into(),
             queue.waiting.into(),
@@ -107,13 +107,14 @@ async fn queues(node: Node, mut rows: Rows) -> Rows {
             queue.dead.into(),
             queue.is_paused.into(),
             queue.head.map(|head| head.node.node.to_string()).into(),
+            queue.earliest_function.into(),
         ]);
     }
-    rows
+    Ok(rows)
 }
 
-async fn dead_jobs(node: Node, mut rows: Rows) -> Rows {
-    for queue in summaries(&node, DEAD_SHOWN_MAX).await {
+async fn dead_jobs(node: Node, mut rows: Rows) -> Result<Rows, ExitReason> {
+    for queue in summaries(&node, DEAD_SHOWN_MAX).await? {
         for (id, status) in queue.dead_jobs {
             rows.push([
                 queue.name.as_str().into(),
@@ -125,7 +126,7 @@ async fn dead_jobs(node: Node, mut rows: Rows) -> Rows {
             ]);
         }
     }
-    rows
+    Ok(rows)
 }
 
 fn dispatchers(node: &Node, rows: &mut Rows) {

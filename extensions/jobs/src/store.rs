@@ -182,6 +182,8 @@ pub struct QueueSummary {
     pub dead: u64,
     /// The earliest due time of the waiting jobs.
     pub earliest_due: Option<Micros>,
+    /// The function of the job that has that due time.
+    pub earliest_function: Option<String>,
     /// See [`Controls::is_paused`].
     pub is_paused: bool,
     /// Its head.

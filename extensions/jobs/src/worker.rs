@@ -50,7 +50,7 @@ pub struct Worker<Of = Queue> {
 #[derive(Clone)]
 pub(crate) struct Settings {
     source: Source,
-    pub(crate) handlers: BTreeMap<&'static str, Handler>,
+    handlers: BTreeMap<&'static str, Handler>,
     has_duplicate_function: bool,
     slots: usize,
     prefetch: usize,
@@ -59,8 +59,8 @@ pub(crate) struct Settings {
     keeper: Option<AnyPid>,
     /// The slots that calls of an earlier dispatcher occupy.
     slots_taken: usize,
-    /// Runs whenever the worker starts.
-    pub(crate) on_start: fn(&Node, &Self),
+    /// These run whenever the worker starts.
+    pub(crate) on_start: Vec<fn(&Node)>,
 }
 
 impl Worker<Queue> {
@@ -91,6 +91,14 @@ impl Worker<Queue> {
         )
     }
 
+    /// Makes the worker delete the jobs of a function that the program no longer has, each when it is due.
+    ///
+    /// Such jobs otherwise wait for ever. The report `queues` names their function in the column `oldest_function`.
+    pub fn discard(self, function: &'static str) -> Self {
+        let succeed: Handler = Arc::new(|_, _, _| Box::pin(std::future::ready(outcome_of(()))));
+        self.handler(function, succeed)
+    }
+
     /// Lets a busy worker fetch up to this many jobs in advance: none by default.
     ///
     /// Without prefetching, a slot stays empty after each job until the queue has committed the claim of the next one. Use it
@@ -105,6 +113,11 @@ impl Worker<Queue> {
         self.settings.prefetch = count;
         self
     }
+}
+
+/// Shortens the time that running jobs get to finish, so that their outcomes are recorded before a shutdown kills all actors.
+pub(crate) fn time_to_finish(node: &Node, wanted: Duration) -> Duration {
+    node.time_to_kill().map_or(wanted, |left| wanted.min(left / 2))
 }
 
 pub(crate) fn outcome_of(result: impl JobResult) -> Outcome {
@@ -157,7 +170,7 @@ impl<Of> Worker<Of> {
             gateway: None,
             keeper: None,
             slots_taken: 0,
-            on_start: |_, _| {},
+            on_start: Vec::new(),
         };
         Self { settings, of: PhantomData }
     }

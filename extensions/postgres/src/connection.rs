@@ -186,6 +186,9 @@ fn describe(error: &Error) -> String {
         (None, Some(cause)) if cause.to_string().contains("does not allow writes") => {
             "the server is a read-only standby".to_owned()
         }
+        (None, Some(cause)) if cause.to_string().contains("UnsupportedCertVersion") => {
+            "a certificate must have X.509 version 3, and a `subjectAltName`".to_owned()
+        }
         (None, Some(cause)) => cause.to_string(),
         (None, None) => error.to_string(),
     }

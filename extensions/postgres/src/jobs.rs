@@ -34,12 +34,15 @@ use step::Memory;
 const REPLACED: &str = "SL003";
 
 const SUMMARIES: &str = "
-    select coalesce(name, queue) as name, head, coalesce(is_paused, false) as is_paused, earliest_due,
+    select coalesce(name, queue) as name, head, coalesce(is_paused, false) as is_paused, earliest_due, earliest_function,
         coalesce(waiting, 0) as waiting, coalesce(running, 0) as running, coalesce(dead, 0) as dead
     from starlings.queues full join (
-        select queue, min(due) filter (where state = 0) as earliest_due, count(*) filter (where state = 0) as waiting,
-            count(*) filter (where state = 1) as running, count(*) filter (where state = 2) as dead
-        from starlings.jobs group by queue
+        select queue, min(due) filter (where state = 0) as earliest_due,
+            (array_agg(function order by due) filter (where state = 0))[1] as earliest_function,
+            (sum(count) filter (where state = 0))::bigint as waiting, (sum(count) filter (where state = 1))::bigint as running,
+            (sum(count) filter (where state = 2))::bigint as dead
+        from (select queue, function, state, min(due) as due, count(*) from starlings.jobs group by 1, 2, 3) by_function
+        group by queue
     ) counts on queue = name
     order by 1 limit 256";
 
@@ -108,6 +111,7 @@ impl JobStore for Postgres {
                     running: unsigned(&row, "running")?,
                     dead,
                     earliest_due: get::<Option<i64>>(&row, "earliest_due")?.map(i64::cast_unsigned),
+                    earliest_function: get(&row, "earliest_function")?,
                     is_paused: get(&row, "is_paused")?,
                     head: head_in(&row)?,
                     dead_jobs,
@@ -249,13 +253,26 @@ impl QueueStore for Queue {
             let run = only(self.postgres.read("select starlings.server_run()", &[]).await?)?;
             let before = self.head().await?;
             let Some(head) = takeover.head_after(before.as_ref()) else { return Ok(None) };
-            let rows = self.postgres.write(
-                "select id, attempt, token, worker, timeout_ms from starlings.take_queue_over($1, $2, $3)",
-                &[(&self.name, Type::TEXT), (&before.as_ref().map(Head::encode), Type::BYTEA), (&head.encode(), Type::BYTEA)],
-            ).await;
-            if matches!(rows, Err(TableError::Replaced)) {
+            let taken = self
+                .postgres
+                .write(
+                    "select count(*) from starlings.take_queue_over($1, $2, $3)",
+                    &[
+                        (&self.name, Type::TEXT),
+                        (&before.as_ref().map(Head::encode), Type::BYTEA),
+                        (&head.encode(), Type::BYTEA),
+                    ],
+                )
+                .await;
+            if matches!(taken, Err(TableError::Replaced)) {
                 return Ok(None);
             }
+            taken?;
+            // Under `repeatable read`, the takeover's own snapshot lacks the claims that it has waited for.
+            let rows = self.postgres.read(
+                "select id, attempt, token, worker, timeout_ms from starlings.jobs where queue = $1 and state = 1",
+                &[(&self.name, Type::TEXT)],
+            ).await?;
             let inherited = |row: &Row| {
                 Ok(Inherited {
                     attempt: attempt_in(row)?,
@@ -264,7 +281,7 @@ impl QueueStore for Queue {
                 })
             };
             let mut attempts =
-                rows?.iter().map(inherited).collect::<Result<Vec<_>, TableError>>()?;
+                rows.iter().map(inherited).collect::<Result<Vec<_>, TableError>>()?;
             let deferred = self.load_deferred().await?;
             let ended: BTreeSet<_> = deferred.iter().map(|it| it.attempt).collect();
             attempts.retain(|it| !ended.contains(&it.attempt));

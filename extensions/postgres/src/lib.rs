@@ -76,7 +76,7 @@ impl Postgres {
     /// Parses a URL such as `postgres://user:password@host:5432/database?sslmode=verify-full`. It does not connect yet.
     ///
     /// With several hosts, separated by commas, the first one that accepts writes is used. `sslmode`, `sslrootcert`, `sslcert` and
-    /// `sslkey` mean what they mean to `psql`, and `pool_size` changes the number of connections from 8.
+    /// `sslkey` are those of `psql`, with stricter rules for certificates, and `pool_size` changes the number of connections from 8.
     ///
     /// # Errors
     /// `Misconfigured` if the URL is malformed, or a certificate cannot be read. The error never contains the password.

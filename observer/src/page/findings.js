@@ -209,7 +209,7 @@ const isSplit = ({ problems }) => problems.some(row => row.kind === 'TablesSplit
 /** Each Raft group takes the members of the other for missing voters, so this replaces those findings. */
 function split(cluster) {
   const groups = [...groupBy(cluster.raft, row => row.leader).values()];
-  const describe = rows => `${some(nodesOf(rows))}: ${rows[0].leader ? `led by ${rows[0].leader}` : 'no leader'}, version ${count(most(rows, 'version'))}.`;
+  const describe = rows => `${some(nodesOf(rows))}: ${rows[0].leader ? `led by ${rows[0].leader}` : 'no leader'}, version ${count(most(rows, 'last_index') || most(rows, 'version'))}.`;
   return isSplit(cluster) ? [{
     level: 'bad', state: 'tables split', nodes: nodesOf(cluster.raft), title: 'The tables are split into different Raft groups, which hold different rows', place: { view: 'tables' },
     detail: `${groups.slice(0, 4).map(describe).join(' ')} Decide which group's rows to keep, and restart the other nodes without their tables files.`,
@@ -250,9 +250,9 @@ const storeDown = ({ store }) => [...groupBy(store.filter(row => !row.is_up), ro
 }));
 
 /** Every node that runs a queue reports the same row. */
-const stuckJobs = ({ queues }) => [...groupBy(queues, row => row.queue).values()].flatMap(([{ queue, dead, lag, is_paused }]) => [
+const stuckJobs = ({ queues }) => [...groupBy(queues, row => row.queue).values()].flatMap(([{ queue, dead, lag, is_paused, oldest_function }]) => [
   lag >= LIMITS.jobLag && { level: 'warn', title: `A job of the queue ${queue} has been due for ${span(lag)}`, place: { view: 'jobs' },
-    detail: is_paused ? 'The queue is paused.' : 'The workers are too few or too slow, or none of them has the function of that job.' },
+    detail: is_paused ? 'The queue is paused.' : `The workers are too few or too slow, or none of them has that job's function, ${oldest_function}.` },
   dead > 0 && { level: 'warn', title: `The queue ${queue} has ${counted(dead, 'dead job')}`, detail: 'They have failed too often, and run again only if you retry them.', place: { view: 'jobs' } },
 ].filter(Boolean));
 

@@ -156,11 +156,13 @@ impl Status {
     }
 
     pub(crate) fn claimed(&self, worker: WorkerId, token: u64, now: Micros, is_cron: bool) -> Self {
+        // A further attempt keeps its run's number, so it must leave the later occurrences to the next run.
+        let begins_run = is_cron && self.is_delayed && self.failures == 0;
         Self {
             phase: Phase::Running { worker, decision: None },
             attempt: self.attempt.wrapping_add(1),
             token,
-            due: if is_cron { self.due.max(now) } else { self.due },
+            due: if begins_run { self.due.max(now) } else { self.due },
             ..self.clone()
         }
     }
@@ -178,14 +180,17 @@ impl Status {
             (None, Outcome::Failed(failure), _) => {
                 Some(Self { error: Some(failure.text()), ..self.failed(circumstances) })
             }
-            (None, Outcome::NotStarted | Outcome::Interrupted, _) => {
-                Some(Self { phase: Phase::Waiting, ..self.clone() })
+            (None, Outcome::NotStarted, _) => Some(Self { phase: Phase::Waiting, ..self.clone() }),
+            (None, Outcome::Interrupted, _) => {
+                Some(Self { phase: Phase::Waiting, is_delayed: false, ..self.clone() })
             }
             (None, Outcome::Postponed(why), _) => {
                 let delay =
                     backoff_delay(BACKOFF_MIN, self.attempt.saturating_sub(1), POSTPONEMENT_MAX);
+                // Up to a half is taken off, so that jobs which are postponed together do not all return together.
+                let delay = micros(delay) - circumstances.random % micros(delay / 2);
                 let error = Some(truncated(why));
-                Some(Self { error, ..self.waiting_until(now.saturating_add(micros(delay))) })
+                Some(Self { error, ..self.waiting_until(now.saturating_add(delay)) })
             }
         }
     }

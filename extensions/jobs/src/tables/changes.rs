@@ -165,14 +165,13 @@ impl QueueRows {
     /// Makes a waiting or dead job due at once. Returns `false` if there is no such job, or if it is running.
     fn retry(&self, tx: &mut Tx<'_>, id: JobId, now: Micros) -> Result<bool, TableError> {
         let Some(before) = self.status(tx, id)? else { return Ok(false) };
-        let failures = match before.phase {
+        let mut after = Status { phase: Phase::Waiting, is_delayed: false, ..before.clone() };
+        match before.phase {
             Phase::Running { .. } => return Ok(false),
-            Phase::Waiting => before.failures,
-            Phase::Dead => 0,
-        };
+            Phase::Waiting => after.due = before.due.min(now),
+            Phase::Dead => after = Status { due: now, failures: 0, ..after },
+        }
         self.take_key_back(tx, id)?;
-        let phase = Phase::Waiting;
-        let after = Status { phase, due: now, is_delayed: false, failures, ..before.clone() };
         self.set_status(tx, id, Some(&before), Some(&after)).map(|()| true)
     }
 

@@ -66,12 +66,14 @@ impl QueueRows {
         let [waiting, running, dead] = [&self.waiting, &self.running, &self.dead]
             .map(|table| snapshot.stats(table).rows as u64);
         let with_status = |(_, id)| Some((id, self.peek_status(snapshot, id)?));
+        let earliest = self.earliest_job(snapshot);
         QueueSummary {
             name: self.name.clone(),
             waiting,
             running,
             dead,
-            earliest_due: self.earliest_due(snapshot),
+            earliest_due: earliest.map(|(due, _)| due),
+            earliest_function: earliest.and_then(with_status).map(|(_, status)| status.function),
             is_paused: self.peek_controls(snapshot).is_paused,
             head: self.peek_head(snapshot),
             dead_jobs: self
@@ -138,8 +140,8 @@ impl QueueRows {
         PRIORITIES.into_iter().filter_map(first).map(|(due, _)| due).min()
     }
 
-    /// The earliest due time of all waiting jobs.
-    pub(crate) fn earliest_due(&self, snapshot: &ReservedSnapshot) -> Option<Micros> {
+    /// The waiting job that is due first, with its due time.
+    fn earliest_job(&self, snapshot: &ReservedSnapshot) -> Option<(Micros, JobId)> {
         let mut from = Some(Vec::new());
         let first_of_each_lane = std::iter::from_fn(|| {
             let row =
@@ -148,7 +150,7 @@ impl QueueRows {
             from = Span::beginning_with(prefix.to_vec()).to;
             time_and_id(&row)
         });
-        first_of_each_lane.map(|(due, _)| due).min()
+        first_of_each_lane.min()
     }
 
     /// The dead jobs with the times of their deaths, the oldest first.

@@ -125,7 +125,9 @@ impl WorkerActor {
             serial: me.serial(),
             is_remote: false,
         };
-        (settings.on_start)(&node, &settings);
+        for prepare in &settings.on_start {
+            prepare(&node);
+        }
         // The handlers that a drain waits for may need a pool, so its workers continue until they are stopped.
         if matches!(settings.source, Source::Queue(_)) {
             cx.task(leaving(node));
@@ -255,7 +257,7 @@ impl WorkerActor {
     fn asked_to_stop(&mut self, stop: Stop, cx: &mut Cx<Self>) {
         self.drain();
         self.stop_reason = Some(stop.0);
-        cx.send_after(self.settings.shutdown, Timer::Interrupt);
+        cx.send_after(super::time_to_finish(cx.node(), self.settings.shutdown), Timer::Interrupt);
         self.report(cx);
     }
 }

@@ -139,3 +139,36 @@ fn a_schedule_that_has_ended_leaves_a_dead_job() {
         Ok(())
     });
 }
+
+#[test]
+fn a_failing_run_is_retried_for_longer_than_another_job() {
+    simulate(async |world| {
+        let cluster = Cluster::start(&world).await?;
+        cluster.worker("w", 4).await?;
+        let id = cluster.add(1, Fail(25)).cron("monthly", "1 0 1 * *", "UTC").await?;
+        sleep_until(&cluster, 60).await;
+        for count in 1..=25 {
+            cluster.log.until(count).await;
+            sleep(secs(1) / 2).await;
+            assert_eq!(cluster.status(id).await.failures as usize, count);
+            cluster.queue().retry(id).await?;
+        }
+        Ok(())
+    });
+}
+
+#[test]
+fn a_retry_that_starts_late_leaves_the_next_occurrence_its_own_run() {
+    simulate(async |world| {
+        let cluster = Cluster::start(&world).await?;
+        cluster.worker("w", 4).await?;
+        cluster.add(1, Fail(1)).cron("tick", EVERY_20_S, "UTC").await?;
+        cluster.log.until(1).await;
+        cluster.queue().pause().await?;
+        sleep_until(&cluster, 45).await;
+        cluster.queue().resume().await?;
+        sleep_until(&cluster, 55).await;
+        assert_eq!(seconds(&cluster), [20, 45, 45]);
+        Ok(())
+    });
+}

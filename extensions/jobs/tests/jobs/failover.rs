@@ -253,3 +253,18 @@ fn a_repeated_outcome_does_not_end_a_job_that_was_added_again() {
         Ok(())
     });
 }
+
+#[test]
+fn a_worker_interrupts_its_jobs_before_the_deadline_of_a_shutdown() {
+    simulate(async |world| {
+        let cluster = Cluster::start(&world).await?;
+        let worker = cluster.worker("w", 1).await?;
+        let id = cluster.add(1, Sleep(secs(600))).max_failures(1).await?;
+        cluster.log.until(1).await;
+        worker.shutdown_within(secs(3)).await;
+        sleep(secs(20)).await;
+        let job = cluster.status(id).await;
+        assert_eq!((job.state, job.failures), (starlings_jobs::JobState::Waiting, 0));
+        Ok(())
+    });
+}

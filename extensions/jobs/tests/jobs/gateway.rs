@@ -29,7 +29,7 @@ struct Site {
 /// Starts a node with the queues `work` and `secret` and a pool, a gateway that omits `secret`, and a remote node.
 async fn start() -> Fallible<Site> {
     let inner = Node::builder("shop@h1").start().await?;
-    let outer = outside("gate@h1").listen("ws://127.0.0.1:0/jobs").start().await?;
+    let outer = outside("gate@h1").hidden().listen("ws://127.0.0.1:0/jobs").start().await?;
     Supervisor::one_for_one()
         .child(Queue::new(QUEUE).into_child())
         .child(Queue::new("secret").into_child())
@@ -120,5 +120,15 @@ async fn a_job_that_outlasts_its_gateway_is_interrupted_without_a_failure() -> F
     inner.monitor(&gateway).await;
     let job = inner.queue(QUEUE).status(id).await?.unwrap();
     assert_eq!((job.state, job.failures), (starlings_jobs::JobState::Waiting, 0));
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_outer_node_that_workers_could_join_is_refused() -> Fallible {
+    let inner = Node::builder("shop@h1").start().await?;
+    let outer = outside("gate@h1").listen("ws://127.0.0.1:0/jobs").start().await?;
+    let gateway = Gateway::on(outer).queues([QUEUE]).into_child();
+    let error = Supervisor::one_for_one().child(gateway).start(&inner).await.unwrap_err();
+    assert!(error.to_string().contains("must be hidden"), "{error}");
     Ok(())
 }

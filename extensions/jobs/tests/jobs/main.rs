@@ -7,6 +7,7 @@
 mod bad_input;
 mod common;
 mod cron;
+mod deadlines;
 mod failover;
 mod formats;
 mod gateway;

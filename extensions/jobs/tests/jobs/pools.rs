@@ -215,8 +215,9 @@ fn each_error_names_its_cause() {
 /// Starts the pool on `p1` and `p2`, a gateway on `inner` whose outer node is `gate`, and a worker on `far`.
 async fn start_with_gateway(world: &World) -> Fallible<[Node; 5]> {
     let startup = async |builder: NodeBuilder| builder.drain_within(secs(60)).start().await;
-    let [inner, first, second, gate, far] =
-        world.start(["inner", "p1", "p2", "gate", "far"], startup).await?;
+    let [inner, first, second, far] = world.start(["inner", "p1", "p2", "far"], startup).await?;
+    let hidden = async |builder: NodeBuilder| builder.drain_within(secs(60)).hidden().start().await;
+    let [gate] = world.start(["gate"], hidden).await?;
     world.partition(&[&inner, &first, &second], &[&gate, &far]);
     sleep(secs(15)).await;
     let gateway = Gateway::on(gate.clone()).pools([POOL]).into_child();

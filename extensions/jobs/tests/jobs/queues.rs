@@ -205,3 +205,17 @@ fn a_clock_that_jumps_a_day_moves_only_delayed_jobs() {
         Ok(())
     });
 }
+
+#[test]
+fn the_jobs_of_a_function_that_no_worker_has_are_named_and_can_be_discarded() {
+    simulate(async |world| {
+        let cluster = Cluster::start(&world).await?;
+        cluster.add(1, Succeed).await?;
+        sleep(secs(1)).await;
+        assert_eq!(cluster.cell("oldest_function").await, Some("test.work".into()));
+        cluster.worker_of("w", Worker::of(QUEUE).discard("test.work")).await?;
+        cluster.until_empty().await;
+        assert_eq!(cluster.log.labels(), [0; 0]);
+        Ok(())
+    });
+}

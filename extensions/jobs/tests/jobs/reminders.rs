@@ -234,6 +234,7 @@ async fn a_reminder_needs_a_declaration_a_lasting_name_and_a_valid_name() -> Fal
     let refusal = node.spawn::<Alarm>(()).await?.set("it".into(), secs(1), 1).await?;
     assert_eq!(refusal, Err(JobError::Anonymous.to_string()));
     assert!(singleton.set(String::new(), secs(1), 1).await?.unwrap_err().contains("invalid name"));
-    assert_eq!(singleton.set("it".into(), Duration::MAX, 1).await?, Ok(()));
+    let since_1970 = node.unix_time() + secs(1);
+    assert!(singleton.set("it".into(), since_1970, 1).await?.unwrap_err().contains("50 years"));
     Ok(())
 }

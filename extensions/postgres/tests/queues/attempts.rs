@@ -63,3 +63,19 @@ async fn a_database_of_schema_2_opens_and_still_serves_its_build() -> Fallible {
     until_gone(&node, running.id()).await?;
     until_gone(&node, finished.id()).await
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_late_retry_of_a_cron_job_does_not_cover_the_next_occurrence() -> Fallible {
+    let Some(server) = PostgresServer::start().await else { return Ok(()) };
+    let node = start("a@test", &server).await?;
+    node.queue(QUEUE).add(shown, ()).cron("yearly", "0 0 1 1 *", "UTC").await?;
+    server
+        .client()
+        .await
+        .batch_execute("update starlings.jobs set due = 1000000, failures = 1")
+        .await?;
+    let mut attempts = serve(&node).await?;
+    assert_eq!(attempts.next().await?.job.run(), 1);
+    assert_eq!(attempts.next().await?.job.run(), 2);
+    Ok(())
+}

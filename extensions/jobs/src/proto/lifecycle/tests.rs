@@ -66,3 +66,16 @@ fn the_due_time_of_a_cron_job_does_not_go_back_with_the_clock() {
         assert!(after.due >= NOW, "{outcome:?}");
     }
 }
+
+#[test]
+fn only_the_first_attempt_of_a_run_covers_the_occurrences_that_were_missed() {
+    let Phase::Running { worker, .. } = running(0).phase else { unreachable!() };
+    let first = Status { is_delayed: true, ..running(0) };
+    for (outcome, covers) in
+        [(Outcome::NotStarted, true), (Outcome::Interrupted, false), (FAILED, false)]
+    {
+        let waiting = first.after(&outcome, at(NOW, Recurrence::Next(NOW + DAY))).unwrap();
+        let claimed = waiting.claimed(worker.clone(), 1, NOW + 2 * DAY, true);
+        assert_eq!(claimed.due > NOW + DAY, covers, "{outcome:?}");
+    }
+}

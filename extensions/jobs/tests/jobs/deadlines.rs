@@ -1,0 +1,192 @@
+//! Reminders for a deadline that is in an actor's saved state, as the manual advises.
+
+use std::time::{Duration, SystemTime};
+
+use starlings::prelude::*;
+use starlings::{NodeBuilder, until};
+use starlings_jobs::prelude::*;
+use starlings_testing::World;
+use tokio::time::sleep;
+
+use crate::common::{DAY, Fallible, Log, VOTERS, secs, simulate, tables};
+
+/// Has a deadline until it has expired.
+struct Cart(Option<SystemTime>);
+
+#[actor(name = "test.cart")]
+impl Cart {
+    async fn init(cx: &mut Cx<Self>) -> Result<Self, TableError> {
+        Ok(Self(cx.saved().await?.flatten()))
+    }
+
+    #[call]
+    async fn extend(&mut self, until: SystemTime, cx: &mut Cx<Self>) -> Result<(), TableError> {
+        let reminder = cx.remind("expire", until, &());
+        cx.transaction(|tx| tx.enqueue(&reminder).and_then(|_| tx.save(&Some(until)))).await?;
+        self.0 = Some(until);
+        Ok(())
+    }
+
+    /// After a second, sets the reminder without a transaction, or cancels it.
+    #[cast]
+    async fn meddle(&self, due: Option<SystemTime>, cx: &mut Cx<Self>) {
+        sleep(secs(1)).await;
+        let outcome = match due {
+            Some(due) => cx.remind("expire", due, &()).await.map(drop),
+            None => cx.cancel_reminder("expire").await.map(drop),
+        };
+        Log::begin(
+            cx.node(),
+            matches!(outcome, Err(JobError::Table(TableError::Replaced))).into(),
+            0,
+        );
+    }
+
+    #[call]
+    async fn flood(&self, count: u32, due: SystemTime, cx: &mut Cx<Self>) {
+        for number in 0..count {
+            cx.remind(&number.to_string(), due, &()).await.unwrap();
+        }
+    }
+
+    #[call]
+    async fn due(&mut self, reminder: Reminder, cx: &mut Cx<Self>) -> Result<(), TableError> {
+        if let Ok(number) = reminder.name().parse() {
+            Log::begin(cx.node(), number, 0);
+            sleep(secs(1) / 4).await;
+        } else if self.0.is_some_and(|deadline| deadline <= reminder.due()) {
+            self.0 = None;
+            cx.persist(&self.0)?;
+        }
+        Ok(())
+    }
+
+    #[call]
+    fn has_expired(&self) -> bool {
+        self.0.is_none()
+    }
+
+    #[call]
+    fn host(&self, cx: &mut Cx<Self>) -> String {
+        cx.node().name().to_string()
+    }
+}
+
+async fn start(world: &World, log: &Log) -> Fallible<[Node; 3]> {
+    let log = log.clone();
+    let startup = async move |builder: NodeBuilder| -> Fallible<Node> {
+        let node = builder.tables(tables()).start().await?;
+        node.ready().await;
+        node.tables().ready().await?;
+        log.install(&node);
+        let reminders = Reminders::new().deliver(|cart: Ref<Cart>, it| cart.due(it)).slots(64);
+        let carts = Keyed::<Cart>::by(|_| ()).shards(12).into_child("carts");
+        Supervisor::one_for_one().child(reminders.into_child()).child(carts).start(&node).await?;
+        Ok(node)
+    };
+    let nodes = world.start(VOTERS, startup).await?;
+    sleep(secs(1)).await;
+    nodes[0].spread("carts").await;
+    sleep(secs(1)).await;
+    Ok(nodes)
+}
+
+fn cart(node: &Node, key: u32) -> Ref<Cart> {
+    node.keyed("carts").get(key.to_string())
+}
+
+/// Returns the keys of some carts on this node, which it gives a distant deadline.
+async fn carts_on(world: &World, node: &Node) -> Fallible<Vec<u32>> {
+    let mut keys = Vec::new();
+    for key in 0..40 {
+        if cart(node, key).host().await? == node.name().as_str() {
+            cart(node, key).extend(world.now() + DAY).await??;
+            keys.push(key);
+        }
+    }
+    assert!(keys.len() >= 2);
+    Ok(keys)
+}
+
+async fn until_expired(node: &Node, keys: impl IntoIterator<Item = u32>) -> Fallible {
+    for key in keys {
+        until(secs(60), async || cart(node, key).has_expired().await.is_ok_and(|it| it)).await?;
+    }
+    Ok(())
+}
+
+#[test]
+fn a_deadline_between_two_microseconds_is_met_although_the_clocks_differ() {
+    simulate(async |world| {
+        let [a, b, _] = start(&world, &Log::default()).await?;
+        world.set_clock(&b, world.now() - secs(1));
+        for key in 0..12 {
+            cart(&a, key).extend(world.now() + secs(2) + Duration::from_nanos(500)).await??;
+        }
+        until_expired(&a, 0..12).await
+    });
+}
+
+// promise: reminder.owner
+#[test]
+fn an_instance_that_was_replaced_during_a_pause_neither_sets_nor_cancels_a_reminder() {
+    simulate(async |world| {
+        let log = Log::default();
+        let [a, b, _] = start(&world, &log).await?;
+        let keys = &carts_on(&world, &a).await?[..2];
+        cart(&a, keys[0]).meddle(None)?;
+        cart(&a, keys[1]).meddle(Some(world.now() + secs(1)))?;
+        sleep(secs(1) / 2).await;
+        world.pause(&a);
+        sleep(secs(12)).await;
+        for key in keys {
+            cart(&b, *key).extend(world.now() + secs(30)).await??;
+        }
+        world.resume(&a);
+        log.until(2).await;
+        assert_eq!(log.labels(), [1, 1], "both must fail with `Replaced`");
+        until_expired(&b, keys.to_vec()).await
+    });
+}
+
+/// Sequence: the keys return to their old instances before those can learn from the Raft leader that they were replaced.
+// promise: reminder.owner
+#[test]
+fn an_instance_that_was_replaced_during_a_partition_consumes_no_reminder() {
+    simulate(async |world| {
+        let [a, b, c] = start(&world, &Log::default()).await?;
+        let keys = carts_on(&world, &a).await?;
+        world.partition(&[&a], &[&b, &c]);
+        sleep(secs(9)).await;
+        let origin = world.now();
+        for (number, key) in (2..).zip(&keys) {
+            cart(&b, *key).extend(origin + secs(number) / 2).await??;
+        }
+        world.heal();
+        let leader = if b.tables().voters().leader.as_ref() == Some(b.name()) { &b } else { &c };
+        world.partition(&[&a], &[leader]);
+        sleep(secs(8)).await;
+        world.heal();
+        sleep(secs(20)).await;
+        until_expired(&b, keys).await
+    });
+}
+
+#[test]
+fn many_reminders_of_one_slow_actor_arrive_once_and_hold_up_others_only_briefly() {
+    simulate(async |world| {
+        let log = Log::default();
+        let [a, ..] = start(&world, &log).await?;
+        let due = world.now() + secs(10);
+        cart(&a, 0).flood(200, due).await?;
+        cart(&a, 1).extend(due + secs(1)).await??;
+        until_expired(&a, [1]).await?;
+        assert!(world.now() < due + secs(8));
+        log.until(200).await;
+        sleep(secs(30)).await;
+        let mut labels = log.labels();
+        labels.sort_unstable();
+        assert_eq!(labels, Vec::from_iter(0..200));
+        Ok(())
+    });
+}
