@@ -22,3 +22,9 @@ local function millis()
   return time[1] * 1000 + math.floor(time[2] / 1000)
 end
 
+-- A server that is out of memory refuses only the first write of a script, and never a deletion. After this one, a script may
+-- make writes that need next to no memory.
+local function allow_writes_when_full()
+  redis.call('DEL', 'starlings:nothing')
+end
+

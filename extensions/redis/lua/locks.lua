@@ -76,6 +76,7 @@ elseif operation == 'release' then
   release(session, ARGV[4])
 elseif operation == 'renew' then
   local is_new, next_claim = ARGV[4] == '1', tonumber(ARGV[5])
+  allow_writes_when_full()
   local id = run_id .. '/' .. current_boot()
   if not is_new and not redis.call('ZSCORE', SESSIONS, session) then
     return { 0, id }

@@ -3,6 +3,7 @@ local NODE_MILLIS = 30000
 local now = millis()
 
 if address then
+  allow_writes_when_full()
   redis.call('HSET', nodes, name, cmsgpack.pack(address, now + NODE_MILLIS))
 end
 local others, all = {}, redis.call('HGETALL', nodes)

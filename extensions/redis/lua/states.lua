@@ -18,6 +18,7 @@ if operation == 'write' then
       redis.call('ZADD', 'starlings:keys:' .. kind, 0, key)
     end
   elseif change == 'keep' then
+    allow_writes_when_full()
     redis.call('HSET', state, 'number', number)
   elseif change == 'remove' or not stored[3] then
     redis.call('DEL', state)
@@ -27,6 +28,9 @@ if operation == 'write' then
 elseif operation == 'load' or operation == 'take over' then
   local state, after, before = state_key(kind, key), ARGV[4], ARGV[5] or false
   if after and redis.call('HGET', state, 'owner') == before then
+    if before then
+      allow_writes_when_full()
+    end
     redis.call('HSET', state, 'owner', after, 'number', 0)
   end
   return redis.call('HMGET', state, 'owner', 'form', 'value')

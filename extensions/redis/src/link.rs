@@ -60,7 +60,11 @@ impl Link {
                 };
                 let connecting =
                     tokio::spawn(async move { timeout(TIMEOUT, link.connected()).await });
-                connecting.await.map_err(|_| late())?.map_err(|_| late())??
+                // rustls panics if the program enables two crypto providers, and installs neither as the default.
+                let failed = |error| {
+                    DatabaseError::Misconfigured(format!("cannot connect to {name}: {error}"))
+                };
+                connecting.await.map_err(failed)?.map_err(|_| late())??
             }
         };
         // After a failover, the same address leads to another server.

@@ -15,6 +15,8 @@ pub(crate) struct Server {
     has_replicas: bool,
     /// `None` if the server does not let this user read its configuration.
     syncs_each_write: Option<bool>,
+    /// After `CONFIG SET appendonly yes`, writes are durable only once the first append-only file is complete.
+    lacks_first_file: bool,
 }
 
 /// What an operation needs of the server.
@@ -46,6 +48,10 @@ impl Server {
             } else {
                 Some(false)
             },
+            lacks_first_file: field("aof_base_size") == "0"
+                && (field("aof_rewrite_in_progress") == "1"
+                    || field("aof_rewrite_scheduled") == "1"
+                    || field("aof_last_bgrewrite_status") == "err"),
         }
     }
 
@@ -69,6 +75,9 @@ impl Server {
             }
             Need::Durability if self.syncs_each_write.is_none() => {
                 format!("does not show whether it syncs each write: allow this user `CONFIG GET`, {WAIVER}")
+            }
+            Need::Durability if self.lacks_first_file => {
+                return Err(DatabaseError::Unavailable(format!("{name} has not yet written its first append-only file")));
             }
             Need::NoEviction | Need::SingleServer | Need::Durability => return Ok(()),
         };

@@ -13,5 +13,6 @@ mod jobs;
 #[path = "../tables/lock_model.rs"]
 mod lock_model;
 mod operating;
+mod restores;
 mod servers;
 mod transactions;
