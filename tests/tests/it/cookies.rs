@@ -42,6 +42,8 @@ async fn a_cluster_changes_its_cookie_and_stays_one() {
     let late = start("late@localhost", names, &[OLD]).await;
     let refused = late.connect(nodes[0].name(), nodes[0].address().as_deref()).await;
     assert!(refused.unwrap_err().to_string().contains("the cookies differ"));
+    let problems = late.report(late.name(), starlings::inspection::Query::new("problems")).await;
+    assert_eq!(problems.unwrap().cell(0, "kind"), Some(&"WrongCookie".into()));
     let counts = || nodes[0].counters().read().refused_connections;
     until(DEADLINE, async || counts() > 0).await.unwrap();
 }

@@ -3,6 +3,7 @@
 use std::io;
 use std::sync::Arc;
 
+use starlings_runtime::service::Problem;
 use starlings_runtime::{ConnectError, NodeId};
 use tokio::sync::oneshot;
 
@@ -125,6 +126,12 @@ impl<'a, R: Receiver> Attempt<'a, R> {
                 );
                 if failure == Failure::Refused(Refusal::OlderIncarnation) {
                     self.hub.warn_duplicate_name(self.node, &connection.remote_address);
+                }
+                if failure == Failure::Refused(Refusal::WrongCookie) {
+                    let problem = Problem::error("WrongCookie", self.node.as_str(), &failure);
+                    self.hub.receiver().report_problem(
+                        problem.described("a node that this node has dialled has another cookie"),
+                    );
                 }
                 let error = self.handshake_failed(failure.to_string());
                 Err(if is_other {

@@ -33,7 +33,15 @@ impl Proxy {
         &self.address
     }
 
+    /// The variable `HTTPS_PROXY` often has them. Such an address must not be shown.
+    fn has_credentials(&self) -> bool {
+        self.address.contains('@')
+    }
+
     pub(super) fn check(&self) -> Result<(), String> {
+        if self.has_credentials() {
+            return Err("the proxy address must be `host:port`: pass the user and the password to `proxy_login`".to_owned());
+        }
         tcp::check(&self.address)
             .map_err(|why| format!("the proxy address {:?} is invalid: {why}", self.address))
     }
@@ -67,7 +75,8 @@ impl Proxy {
 
 impl fmt::Debug for Proxy {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Proxy").field("address", &self.address).finish_non_exhaustive()
+        let address = if self.has_credentials() { "(not shown)" } else { &self.address };
+        f.debug_struct("Proxy").field("address", &address).finish_non_exhaustive()
     }
 }
 

@@ -73,6 +73,13 @@ async fn dials_go_through_a_proxy() {
     let login = "Proxy-Authorization: Basic QWxhZGRpbjpvcGVuIHNlc2FtZQ==\r\n";
     assert_eq!(requests.recv().await.unwrap(), format!("{asked}{login}\r\n"));
     assert!(!format!("{pipe:?}").contains("QWxh"), "{pipe:?}");
+
+    let pipe = pipe.proxy("http://shop:s3cret@127.0.0.1:3128");
+    let error = pipe.check(&local).unwrap_err();
+    assert!(
+        error.contains("proxy_login") && !format!("{error} {pipe:?}").contains("s3cret"),
+        "{error}"
+    );
 }
 
 #[cfg(feature = "tls")]
