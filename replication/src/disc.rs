@@ -34,7 +34,9 @@ pub enum Refusal {
 
 impl<E: std::error::Error + Send + Sync + 'static> From<E> for Refusal {
     fn from(error: E) -> Self {
-        Self::Damaged(error.into())
+        // The errors of redb do not expose their sources, but they quote those of the operating system.
+        let is_of_system = error.to_string().contains("(os error ");
+        if is_of_system { Self::Unfit(error.into()) } else { Self::Damaged(error.into()) }
     }
 }
 
@@ -171,5 +173,17 @@ fn refusal(error: DatabaseError) -> Refusal {
     if matches!(error, DatabaseError::DatabaseAlreadyOpen) {
         return Refusal::Unfit("the file is already open in another process, node or cache".into());
     }
-    Refusal::Damaged(error.into())
+    error.into()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_file_that_the_system_cannot_read_is_not_called_damaged() {
+        let error = || std::io::Error::from_raw_os_error(5);
+        assert!(matches!(Refusal::from(error()), Refusal::Unfit(_)));
+        assert!(matches!(refusal(error().into()), Refusal::Unfit(_)));
+    }
 }

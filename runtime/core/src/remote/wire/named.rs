@@ -47,13 +47,26 @@ pub(crate) fn encode_unchecked<T: Serialize + ?Sized>(value: &T) -> Result<Vec<u
 pub(super) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, String> {
     scan::check(bytes)?;
     let mut from = rmp_serde::Deserializer::from_read_ref(bytes).with_human_readable();
-    T::deserialize(&mut from).map_err(|error| error.to_string())
+    T::deserialize(&mut from).map_err(|error| without_value(error.to_string()))
 }
 
 /// Checks that a `T` reads all of a value that [`encode`] has returned.
 pub(crate) fn check_complete<T: DeserializeOwned>(bytes: &[u8]) -> Result<(), String> {
     let mut from = rmp_serde::Deserializer::from_read_ref(bytes).with_human_readable();
-    T::deserialize(complete::complete(&mut from)).map(drop).map_err(|error| error.to_string())
+    T::deserialize(complete::complete(&mut from))
+        .map(drop)
+        .map_err(|error| without_value(error.to_string()))
+}
+
+/// serde quotes a value that has the wrong type. It may be a secret, and errors reach logs and reports.
+fn without_value(mut error: String) -> String {
+    if (error.starts_with("invalid type: ") || error.starts_with("invalid value: "))
+        && let Some(end) = error.rfind(", expected ")
+        && let Some(start) = error.find(['"', '`']).filter(|start| *start < end)
+    {
+        error.replace_range(start..end, "(not shown)");
+    }
+    error
 }
 
 fn too_deep() -> String {
