@@ -70,7 +70,20 @@ fn print_json<T: Serialize>(
     note: Option<&str>,
 ) -> io::Result<()> {
     let line = Line { n, ok: outcome.is_ok(), value: outcome.ok(), error: outcome.err(), note };
-    print(&(serde_json::to_string(&line)? + "\n"))
+    print(&(escape_controls(&serde_json::to_string(&line)?) + "\n"))
+}
+
+/// `serde_json` escapes only the controls of ASCII. The others can steer a terminal too, and occur only within strings.
+fn escape_controls(json: &str) -> String {
+    let mut escaped = String::with_capacity(json.len());
+    for character in json.chars() {
+        if character > '~' && Escaped(character).to_string().starts_with('\\') {
+            escaped += &format!("\\u{:04x}", u32::from(character));
+        } else {
+            escaped.push(character);
+        }
+    }
+    escaped
 }
 
 pub(crate) fn print(text: &str) -> io::Result<()> {
@@ -117,4 +130,13 @@ pub(crate) fn pretty(value: &Value) -> String {
         Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => return line + "\n",
     };
     format!("{open}\n  {}\n{close}\n", parts.join(",\n  "))
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn json_has_no_raw_controls() {
+        let json = super::escape_controls("\"é\u{7f}\u{9b}\u{202e}\"");
+        assert_eq!(json, r#""é\u007f\u009b\u202e""#);
+    }
 }
