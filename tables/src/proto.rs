@@ -184,7 +184,7 @@ pub enum NoQuorumCause {
     OtherGroup(NodeId),
     /// Most voters have lost their rows, whether those were in memory or in a file.
     #[error(
-        "most voters have lost their rows: run `reform` on a node that still has them, to form a new Raft group"
+        "most voters have lost their rows: run `reform` on a node that still has them, to form a new Raft group, unless that node reports another cause"
     )]
     MajorityLost,
     /// The new list of voters has not taken effect, and voters that are only on the earlier list are not connected.
@@ -237,7 +237,7 @@ pub enum ReformError {
     /// The Raft group is not lost: a quorum is connected and has had less than 15 s to elect a leader, or a leader was
     /// heard from within the last 5 s.
     #[error(
-        "`reform` was refused because the Raft group is not lost: a quorum is connected, or the group had a leader moments ago"
+        "`reform` was refused because the Raft group is not lost: a quorum is connected, or the group had a leader moments ago, or a connected node leads another group and must be stopped first"
     )]
     NotLost,
     /// The given node has a longer log, or knows of a leader.

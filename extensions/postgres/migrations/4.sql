@@ -2,7 +2,7 @@
 
 -- A restore of only the data must not add a second row.
 delete from starlings.meta where store_id <> (select store_id from starlings.meta order by epoch desc limit 1);
-create unique index meta_has_one_row on starlings.meta ((true));
+create unique index if not exists meta_has_one_row on starlings.meta ((true));
 
 -- The migration itself ends no locks.
 update starlings.boot set server_run = server_run || '/' || pg_relation_filepath('starlings.boot')

@@ -25,8 +25,8 @@ pub(crate) struct Link {
     client: Client,
     name: String,
     current: Mutex<Option<Arc<Connected>>>,
-    /// Held while the connection is opened, or its settings are read.
-    turn: tokio::sync::Mutex<()>,
+    /// Held while the connection is opened, or its settings are read. The flag is that of [`Server::note_history`].
+    turn: tokio::sync::Mutex<bool>,
 }
 
 /// A connection never reconnects by itself, so it belongs to one run of one server.
@@ -95,7 +95,7 @@ impl Link {
     }
 
     async fn connected(&self) -> Result<Arc<Connected>, DatabaseError> {
-        let _turn = self.turn.lock().await;
+        let mut was_off = self.turn.lock().await;
         if let Some(connected) = self.fresh() {
             return Ok(connected);
         }
@@ -105,10 +105,11 @@ impl Link {
             Some(earlier) => inspect(earlier.connection.clone()).await.ok(),
             None => None,
         };
-        let connected = match checked {
+        let mut connected = match checked {
             Some(connected) => connected,
             None => self.connect().await.map_err(|error| self.refusal(&error))?,
         };
+        connected.server.note_history(&mut was_off);
         Ok(Arc::clone(self.current.lock().insert(Arc::new(connected))))
     }
 

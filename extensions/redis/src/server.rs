@@ -15,8 +15,17 @@ pub(crate) struct Server {
     has_replicas: bool,
     /// `None` if the server does not let this user read its configuration.
     syncs_each_write: Option<bool>,
-    /// After `CONFIG SET appendonly yes`, writes are durable only once the first append-only file is complete.
+    append_only: AppendOnly,
+    /// Whether the append-only file was switched on while the server was running, and is not complete yet.
     lacks_first_file: bool,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum AppendOnly {
+    Off,
+    /// A rewrite is scheduled or running, or has failed.
+    Rewriting,
+    On,
 }
 
 /// What an operation needs of the server.
@@ -35,6 +44,9 @@ impl Server {
         let fields: BTreeMap<_, _> = info.lines().filter_map(|line| line.split_once(':')).collect();
         let field = |name: &str| fields.get(name).copied().unwrap_or_default();
         let pauses_syncing = config.get("no-appendfsync-on-rewrite").is_some_and(|it| it == "yes");
+        let is_rewriting = field("aof_rewrite_in_progress") == "1"
+            || field("aof_rewrite_scheduled") == "1"
+            || field("aof_last_bgrewrite_status") == "err";
         Self {
             run_id: field("run_id").to_owned(),
             eviction_policy: field("maxmemory_policy").to_owned(),
@@ -48,11 +60,20 @@ impl Server {
             } else {
                 Some(false)
             },
-            lacks_first_file: field("aof_base_size") == "0"
-                && (field("aof_rewrite_in_progress") == "1"
-                    || field("aof_rewrite_scheduled") == "1"
-                    || field("aof_last_bgrewrite_status") == "err"),
+            append_only: match field("aof_enabled") {
+                "1" if is_rewriting => AppendOnly::Rewriting,
+                "1" => AppendOnly::On,
+                _ => AppendOnly::Off,
+            },
+            lacks_first_file: false,
         }
+    }
+
+    /// `INFO` does not tell the first rewrite, before which no write is durable, from a later one. So the caller keeps
+    /// `was_off` from one reading to the next.
+    pub(crate) fn note_history(&mut self, was_off: &mut bool) {
+        self.lacks_first_file = *was_off && self.append_only == AppendOnly::Rewriting;
+        *was_off = self.lacks_first_file || self.append_only == AppendOnly::Off;
     }
 
     pub(crate) fn check(&self, name: &str, need: Need) -> Result<(), DatabaseError> {

@@ -222,7 +222,7 @@ const unlessSplit = find => cluster => isSplit(cluster) ? [] : find(cluster);
 function votersDown({ voters }) {
   // While there is a leader, a voter that only another follower cannot reach still counts towards the quorum.
   const leaders = voters.filter(row => row.leads && row.node === row.from).map(row => row.from);
-  const down = voters.filter(row => row.votes && !row.is_up && (!leaders.length || leaders.includes(row.from))), names = [...new Set(down.map(row => row.node ?? 'a node that was replaced'))].sort(byName);
+  const down = voters.filter(row => row.votes && !row.is_up && (!leaders.length || leaders.includes(row.from))), names = [...new Set(down.map(row => row.node ?? 'a former or unlisted node'))].sort(byName);
   return down.length ? [{
     level: 'bad', state: 'voter down', nodes: names, title: `Some voters of the tables are down: ${some(names)}`, place: { view: 'tables' },
     detail: `Seen on ${some([...new Set(down.map(row => row.from))])}. Writes and locks need a majority of the voters.`,

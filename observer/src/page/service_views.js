@@ -32,7 +32,7 @@ const tables = {
     const REPLICA = [counter('term', 'Term'), { key: 'leader', title: 'Follows' }, counter('version', 'Version'), { key: 'file_bytes', title: 'File', as: 'bytes' }];
     const distinct = [...groupBy(tables.rows, row => `${row.table} ${row.version}`).values()].map(all => ({ ...all[0], seen: some(nodesOf(all)) }));
     const saves = timings.rows.filter(row => row.operation === 'save').map(row => ({ ...row, mean: row.count ? row.sum / row.count : null }));
-    return [card('members', 'Raft group', viewer && `as ${viewer} sees it`, listingOfSome([{ key: 'node', title: 'Node', show: row => [mark(level(row)), row.node ?? 'a node that was replaced'] }, { key: 'role', title: 'Role', show: roleOf },
+    return [card('members', 'Raft group', viewer && `as ${viewer} sees it`, listingOfSome([{ key: 'node', title: 'Node', show: row => [mark(level(row)), row.node ?? 'a former or unlisted node'] }, { key: 'role', title: 'Role', show: roleOf },
       { key: 'is_up', title: 'Up' }, counter('lag', 'Entries behind', { warn: LIMITS.followerLag }), ...REPLICA], { ...voters, total: voters.rows.length }, members, 'No node uses tables.')),
     others.length > 0 && card('others', 'Nodes outside this Raft group', 'they have no replica, or tables of their own', table([NODE, ...REPLICA], others)),
     distinct.length > 0 && card('tables', 'Tables', 'a table has several rows while its replicas differ', listingOfSome([{ key: 'table', title: 'Table', long: true }, counter('rows', 'Rows'), { key: 'bytes', title: 'Size', as: 'bytes' },

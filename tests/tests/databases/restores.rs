@@ -64,11 +64,31 @@ async fn redis_is_not_durable_until_it_has_written_its_first_append_only_file() 
     let url = format!("redis://{}", server.address);
     let mut admin = redis::Client::open(&*url)?.get_multiplexed_async_connection().await?;
     redis::cmd("SET").arg(("key", 1)).exec_async(&mut admin).await?;
-    redis::cmd("CONFIG").arg(("SET", "appendonly", "yes")).exec_async(&mut admin).await?;
     let node = node_with("a@test", Redis::new(&url)?).await;
-    let outcome = node.tables().keyed_states::<u64>("tallies").remove("key").await;
+    let fails_with = async |cause: &str| {
+        let outcome = node.tables().keyed_states::<u64>("tallies").remove("key").await;
+        outcome.is_err_and(|error| error.to_string().contains(cause))
+    };
+    assert!(fails_with("appendonly yes").await);
+    redis::cmd("CONFIG").arg(("SET", "appendonly", "yes")).exec_async(&mut admin).await?;
+    let refused = until(DEADLINE, async || fails_with("first append-only file").await).await;
     // This ends the child process that writes the file.
     redis::cmd("CONFIG").arg(("SET", "appendonly", "no")).exec_async(&mut admin).await?;
-    assert!(outcome.unwrap_err().to_string().contains("first append-only file"));
+    Ok(refused?)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_redis_that_has_started_with_its_append_only_file_saves_during_a_rewrite() -> Fallible {
+    let options = "--appendonly yes --appendfsync always --rdb-key-save-delay 600000000";
+    let Some(server) = Process::redis(options).await else { return Ok(()) };
+    let url = format!("redis://{}", server.address);
+    let mut admin = redis::Client::open(&*url)?.get_multiplexed_async_connection().await?;
+    redis::cmd("SET").arg(("key", 1)).exec_async(&mut admin).await?;
+    redis::cmd("BGREWRITEAOF").exec_async(&mut admin).await?;
+    let node = node_with("a@test", Redis::new(&url)?).await;
+    serve_tallies(&node).await;
+    let outcome = tally(&node, "key").add(1).await;
+    redis::cmd("CONFIG").arg(("SET", "appendonly", "no")).exec_async(&mut admin).await?;
+    assert_eq!(outcome??, 1);
     Ok(())
 }

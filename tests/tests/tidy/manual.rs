@@ -72,6 +72,7 @@ fn amount_in_words(text: &str) -> Option<u64> {
         "MiB" | "Mi" => 1 << 20,
         "s" => 1000,
         "day" => 24 * 60 * 60 * 1000,
+        "years" => 365 * 24 * 60 * 60 * 1000,
         _ => 1,
     };
     Some(number.replace(',', "").parse::<u64>().ok()? * unit)
