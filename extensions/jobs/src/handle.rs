@@ -189,8 +189,12 @@ impl QueueHandle {
 
     pub(crate) async fn commit(&self, change: &Change) -> Result<Changed, JobError> {
         let store = self.checked_store(&self.node)?;
-        let changed = match &self.fence {
-            Some(fence) => commit_fenced(&**store, fence, change).await?,
+        let fenced = match &self.fence {
+            Some(fence) => fence.commit(|tx| store.change_within(tx, change)).await?,
+            None => None,
+        };
+        let changed = match fenced {
+            Some(changed) => changed,
             None => store.change(change).await?,
         };
         if is_in_database(&self.node) {
@@ -211,21 +215,6 @@ impl QueueHandle {
     ) -> Result<Changed, TableError> {
         self.checked_store(tx.node())?.change_within(tx, change)
     }
-}
-
-async fn commit_fenced(
-    store: &dyn QueueStore,
-    fence: &OwnerFence,
-    change: &Change,
-) -> Result<Changed, TableError> {
-    match fence.transaction(|tx| store.change_within(tx, change)).await {
-        // No commit spans two stores, so the owner can only be checked beforehand.
-        Err(TableError::OtherStore) => fence.transaction(|_| Ok(())).await?,
-        // The instance has no state that it could lose to another one.
-        Err(TableError::NotTakenOver) => {}
-        outcome => return outcome,
-    }
-    store.change(change).await
 }
 
 impl JobInfo {

@@ -93,7 +93,8 @@ impl Worker<Queue> {
 
     /// Makes the worker delete the jobs of a function that the program no longer has, each when it is due.
     ///
-    /// Such jobs otherwise wait for ever. The report `queues` names their function in the column `oldest_function`.
+    /// Such jobs otherwise wait for ever. The report `queues` names their function in the column `oldest_function`. A cron job
+    /// comes again until it is removed with `cancel_cron`.
     pub fn discard(self, function: &'static str) -> Self {
         let succeed: Handler = Arc::new(|_, _, _| Box::pin(std::future::ready(outcome_of(()))));
         self.handler(function, succeed)

@@ -46,7 +46,7 @@ impl ActorTx<'_, '_> {
 impl Instance {
     /// Runs a transaction of the program after the earlier changes of this instance.
     ///
-    /// A caller that saves borrows the actor's context mutably, so no later change can be queued before this returns.
+    /// The caller borrows the actor's context mutably, so no later change can be queued before this returns.
     pub(super) async fn transaction<T>(
         &self,
         mut body: impl FnMut(&mut ActorTx<'_, '_>) -> Result<T, TableError>,

@@ -8,9 +8,12 @@ use std::sync::Arc;
 use parking_lot::RwLock;
 use starlings_runtime::{Actor, Cx, Node};
 
+use super::committing::Room;
 use super::instance::Instance;
+use super::ownership::Owner;
 use crate::error::TableError;
-use crate::transaction::Tx;
+use crate::store::StateChange;
+use crate::transaction::{Detached, Tx};
 
 /// Lets an extension crate commit on behalf of an instance, without borrowing its context.
 #[doc(hidden)]
@@ -33,15 +36,53 @@ impl OwnerFence {
         node.extension(ConfirmedTypes::default).0.write().insert(TypeId::of::<A>());
     }
 
-    /// Like [`SaveState::transaction`](crate::SaveState::transaction), but cannot save the state.
+    /// Commits a change that does not touch the state, unless another instance has taken the state over. It is not ordered with
+    /// the saves of the instance, and never delays them by not being polled.
+    ///
+    /// Returns `None` if no commit can include both the check and the change. The check has then passed, and the caller commits
+    /// the change itself.
     ///
     /// # Errors
-    /// The same as that method.
-    pub async fn transaction<T>(
+    /// `Replaced`, and the errors of a transaction.
+    pub async fn commit<T>(
         &self,
-        mut body: impl FnMut(&mut Tx<'_>) -> Result<T, TableError>,
+        mut change: impl FnMut(&mut Tx<'_>) -> Result<T, TableError>,
+    ) -> Result<Option<T>, TableError> {
+        let Instance { tables, rows, in_database, .. } = &*self.0;
+        let outcome = if in_database.is_some() {
+            self.commit_in_database(change).await
+        } else {
+            tables.transaction(|tx| self.check(rows.owner(tx)).and_then(|()| change(tx))).await
+        };
+        if !matches!(outcome, Err(TableError::OtherStore | TableError::NotTakenOver)) {
+            return outcome.map(Some);
+        }
+        let owner = match in_database {
+            Some(stored) => stored.owner(tables.node()).await?,
+            None => tables.transaction(|tx| Ok(rows.owner(tx))).await?,
+        };
+        self.check(owner).map(|()| None)
+    }
+
+    /// The writes of an instance to a database are numbered, so this one takes its turn among them, in a task of its own.
+    async fn commit_in_database<T>(
+        &self,
+        change: impl FnMut(&mut Tx<'_>) -> Result<T, TableError>,
     ) -> Result<T, TableError> {
-        self.0.transaction(|tx| body(tx)).await
+        let (value, Detached { attachments, .. }) = self.0.tables.run_detached(change)?;
+        let instance = Arc::clone(&self.0);
+        let writing = self.0.tables.node().run(async move {
+            let stored = instance.in_database.as_ref().ok_or(TableError::OtherStore)?;
+            let _turn = instance.turn.lock().await;
+            let room = Room::wait(&instance.tables, &instance.pid, 0).await?;
+            instance.as_owner(room.run(stored.write(StateChange::Keep, attachments))).await
+        });
+        writing.await.unwrap_or(Err(TableError::Forgotten)).map(|()| value)
+    }
+
+    fn check(&self, owner: Owner) -> Result<(), TableError> {
+        let role = self.0.state.lock().ownership.role();
+        if role.is_replaced_by(owner) { Err(TableError::Replaced) } else { Ok(()) }
     }
 }
 

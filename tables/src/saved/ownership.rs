@@ -65,6 +65,19 @@ pub(super) struct Ownership {
     check: Check,
 }
 
+impl Role {
+    /// Whether an instance with this role is replaced, if the owner row names this owner. A row that is missing was removed by a
+    /// later owner, unless the instance has removed it.
+    pub(super) const fn is_replaced_by(self, owner: Owner) -> bool {
+        matches!(
+            (self, owner),
+            (Self::Replaced, _)
+                | (Self::Owner, Owner::Other | Owner::Nobody)
+                | (Self::Removed, Owner::Other)
+        )
+    }
+}
+
 impl Ownership {
     pub(super) const fn role(&self) -> Role {
         self.role
@@ -117,12 +130,8 @@ impl Ownership {
 
     /// The owner row was read from a replica that has all the writes of this instance. Such a replica may lag, so it can
     /// prove that the instance is replaced, but not that it is the owner.
-    ///
-    /// A row that is missing was removed by a later owner.
     pub(super) const fn on_seen(&mut self, owner: Owner) {
-        if let (Role::Owner, Owner::Other | Owner::Nobody) | (Role::Removed, Owner::Other) =
-            (self.role, owner)
-        {
+        if self.role.is_replaced_by(owner) {
             self.role = Role::Replaced;
         }
     }

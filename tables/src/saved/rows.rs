@@ -81,7 +81,7 @@ impl ActorRows {
         Ok(())
     }
 
-    fn owner(&self, tx: &mut Tx<'_>) -> Owner {
+    pub(super) fn owner(&self, tx: &mut Tx<'_>) -> Owner {
         self.owner_by(tx.row(&LIVES.into(), self.key.clone()).as_ref())
     }
 

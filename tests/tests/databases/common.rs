@@ -43,6 +43,15 @@ impl Tally {
         cx.transaction(|tx| tx.enqueue(&reminder).and_then(|_| tx.save(&self.0))).await
     }
 
+    /// Sets a reminder, and again once the node's `Notify` is notified. Returns whether that failed with `Replaced`.
+    #[call]
+    async fn remind_twice(&self, cx: &mut Cx<Self>) -> bool {
+        cx.remind("add", 10 * DEADLINE, &1_u64).await.unwrap();
+        cx.node().extension(tokio::sync::Notify::new).notified().await;
+        let outcome = cx.remind("add", DEADLINE, &1_u64).await;
+        matches!(outcome, Err(JobError::Table(TableError::Replaced)))
+    }
+
     #[call]
     fn due(&mut self, reminder: Reminder, cx: &mut Cx<Self>) -> Result<u64, TableError> {
         self.add(reminder.read()?, cx)

@@ -3,11 +3,12 @@
 use std::sync::atomic::{AtomicU32, Ordering};
 
 use starlings::prelude::*;
+use starlings::until;
 use starlings_jobs::prelude::*;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
-use crate::common::{DEADLINE, Fallible, node_with_jobs};
+use crate::common::{DEADLINE, Fallible, node_with_jobs, serve_reminders, serve_tallies, tally};
 use crate::servers::PostgresServer;
 
 #[remote(name = "test.count_run")]
@@ -39,5 +40,23 @@ async fn a_job_that_is_added_again_right_after_it_has_succeeded_runs_again() -> 
     }
     callers.join_all().await;
     assert_eq!(node.extension(AtomicU32::default).load(Ordering::SeqCst), CALLERS * ROUNDS);
+    Ok(())
+}
+
+// promise: reminder.owner
+#[tokio::test(flavor = "multi_thread")]
+async fn an_instance_that_was_replaced_sets_no_reminder() -> Fallible {
+    let Some(server) = PostgresServer::start().await else { return Ok(()) };
+    let old = node_with_jobs("old@test", &server.store()).await;
+    let new = node_with_jobs("new@test", &server.store()).await;
+    serve_reminders(&old).await;
+    serve_tallies(&old).await;
+    serve_tallies(&new).await;
+    let refused = tokio::spawn(tally(&old, "key").remind_twice().timeout(DEADLINE).into_future());
+    until(DEADLINE, async || server.number("select count(*) from starlings.jobs").await == 1)
+        .await?;
+    tally(&new, "key").add(1).await??;
+    old.extension(tokio::sync::Notify::new).notify_one();
+    assert!(refused.await??);
     Ok(())
 }

@@ -3,15 +3,12 @@
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
-use std::time::Duration;
 
 use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
-use tokio::time::timeout;
 
-/// How long a reminder occupies its slot while it waits for its turn. After that it is postponed, so that the reminders of
-/// other actors get the slot.
-const TURN_WAIT_MAX: Duration = Duration::from_secs(2);
+/// The most slots that the reminders of one actor occupy. Further ones are postponed, so that other actors get the other slots.
+const LINE_LEN_MAX: usize = 16;
 
 /// The actors that have had a delivery, by the encoding of their `Ref`.
 #[derive(Debug, Default)]
@@ -25,10 +22,13 @@ struct Lines {
 }
 
 impl Turns {
-    /// Returns `None` if the actor stays busy with other reminders.
+    /// Returns `None` if too many reminders wait for the actor.
     pub(super) async fn wait(&self, actor: Vec<u8>) -> Option<OwnedSemaphorePermit> {
         let line = self.0.lock().join(actor);
-        timeout(TURN_WAIT_MAX, line.acquire_owned()).await.ok()?.ok()
+        if Arc::strong_count(&line) > LINE_LEN_MAX {
+            return None;
+        }
+        line.acquire_owned().await.ok()
     }
 }
 

@@ -27,9 +27,12 @@ impl Cart {
         Ok(())
     }
 
-    /// After a second, sets the reminder without a transaction, or cancels it.
+    /// After a second, sets the reminder without a transaction. Without a time, removes the state at once, and then cancels the reminder.
     #[cast]
     async fn meddle(&self, due: Option<SystemTime>, cx: &mut Cx<Self>) {
+        if due.is_none() {
+            cx.remove_saved().await.unwrap();
+        }
         sleep(secs(1)).await;
         let outcome = match due {
             Some(due) => cx.remind("expire", due, &()).await.map(drop),
@@ -44,8 +47,13 @@ impl Cart {
 
     #[call]
     async fn flood(&self, count: u32, due: SystemTime, cx: &mut Cx<Self>) {
-        for number in 0..count {
-            cx.remind(&number.to_string(), due, &()).await.unwrap();
+        let remind = |number: u32| cx.remind(&number.to_string(), due, &()).into_future();
+        let mut settings: Vec<_> = (0..count).map(remind).collect();
+        // A change that has begun, and is then not polled, must not keep the actor from saving.
+        let _ = tokio::time::timeout(Duration::ZERO, &mut settings[0]).await;
+        cx.save(&self.0).await.unwrap();
+        for setting in settings {
+            setting.await.unwrap();
         }
     }
 
@@ -181,7 +189,7 @@ fn many_reminders_of_one_slow_actor_arrive_once_and_hold_up_others_only_briefly(
         cart(&a, 0).flood(200, due).await?;
         cart(&a, 1).extend(due + secs(1)).await??;
         until_expired(&a, [1]).await?;
-        assert!(world.now() < due + secs(8));
+        assert!(world.now() < due + secs(3));
         log.until(200).await;
         sleep(secs(30)).await;
         let mut labels = log.labels();
