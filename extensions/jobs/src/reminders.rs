@@ -111,7 +111,7 @@ impl Reminders {
         C: IntoFuture<Output = Result<R, RefError>, IntoFuture: Send> + 'static,
         R: JobResult + 'static,
     {
-        let courier = Arc::new(Courier { call, outages: Arc::default(), turns: Turns::default() });
+        let courier = Arc::new(Courier { call, outages: Arc::default(), turns: Turns::new() });
         let handler: Handler =
             Arc::new(move |node, _, args| Box::pin(Arc::clone(&courier).deliver(node, args)));
         let mut worker = self.0.handler(A::NAME, handler);

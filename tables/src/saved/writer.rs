@@ -316,6 +316,7 @@ impl Instance {
             }
         }
         self.release_replies();
+        self.changed.notify_waiters();
     }
 
     /// An instance that was replaced or has exited is refused in ordinary operation, which is no failure of the store.

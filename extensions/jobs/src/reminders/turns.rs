@@ -7,12 +7,16 @@ use std::sync::{Arc, Weak};
 use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-/// The most slots that the reminders of one actor occupy. Further ones are postponed, so that other actors get the other slots.
-const LINE_LEN_MAX: usize = 16;
+/// The most reminders of one actor type that occupy a slot while they wait for their turn. Further ones are postponed, so that
+/// actors that are not busy get the other slots.
+const WAITING_MAX: usize = 32;
 
 /// The actors that have had a delivery, by the encoding of their `Ref`.
-#[derive(Debug, Default)]
-pub(super) struct Turns(Mutex<Lines>);
+#[derive(Debug)]
+pub(super) struct Turns {
+    lines: Mutex<Lines>,
+    waiting: Semaphore,
+}
 
 #[derive(Debug, Default)]
 struct Lines {
@@ -22,12 +26,17 @@ struct Lines {
 }
 
 impl Turns {
-    /// Returns `None` if too many reminders wait for the actor.
+    pub(super) fn new() -> Self {
+        Self { lines: Mutex::default(), waiting: Semaphore::new(WAITING_MAX) }
+    }
+
+    /// Returns `None` if the actor is busy, and too many reminders are waiting.
     pub(super) async fn wait(&self, actor: Vec<u8>) -> Option<OwnedSemaphorePermit> {
-        let line = self.0.lock().join(actor);
-        if Arc::strong_count(&line) > LINE_LEN_MAX {
-            return None;
+        let line = self.lines.lock().join(actor);
+        if let Ok(turn) = Arc::clone(&line).try_acquire_owned() {
+            return Some(turn);
         }
+        let _waiting = self.waiting.try_acquire().ok()?;
         line.acquire_owned().await.ok()
     }
 }

@@ -2,6 +2,7 @@
 
 use std::time::{Duration, SystemTime};
 
+use starlings::inspection::{Cell, Query};
 use starlings::prelude::*;
 use starlings::{NodeBuilder, until};
 use starlings_jobs::prelude::*;
@@ -43,6 +44,16 @@ impl Cart {
             matches!(outcome, Err(JobError::Table(TableError::Replaced))).into(),
             0,
         );
+    }
+
+    #[cast]
+    async fn expire_now(&mut self, cx: &mut Cx<Self>) -> Result<(), TableError> {
+        // The first write is in flight while the second one waits.
+        cx.persist(&self.0)?;
+        sleep(secs(1) / 100).await;
+        self.0 = None;
+        cx.persist(&self.0)?;
+        Ok(cx.cancel_reminder("expire").await.map(drop)?)
     }
 
     #[call]
@@ -195,6 +206,23 @@ fn many_reminders_of_one_slow_actor_arrive_once_and_hold_up_others_only_briefly(
         let mut labels = log.labels();
         labels.sort_unstable();
         assert_eq!(labels, Vec::from_iter(0..200));
+        Ok(())
+    });
+}
+
+#[test]
+fn a_cancellation_does_not_overtake_an_earlier_persist() {
+    simulate(async |world| {
+        let nodes = start(&world, &Log::default()).await?;
+        cart(&nodes[0], 0).extend(world.now() + DAY).await??;
+        nodes.iter().for_each(|node| world.slow_disk(node, secs(1)..=secs(1)));
+        cart(&nodes[0], 0).expire_now()?;
+        let queues = async || nodes[0].report(nodes[0].name(), Query::new("queues")).await.unwrap();
+        until(secs(60), async || queues().await.cell(0, "waiting") == Some(&Cell::Count(0)))
+            .await?;
+        nodes.iter().for_each(|node| world.power_off(node));
+        let [node, ..] = start(&world, &Log::default()).await?;
+        assert!(cart(&node, 0).has_expired().await?);
         Ok(())
     });
 }
