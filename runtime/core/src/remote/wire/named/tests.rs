@@ -151,7 +151,7 @@ fn bytes_that_are_nested_too_deeply_are_refused_on_a_small_stack() {
 
 #[test]
 fn an_error_does_not_quote_a_value_of_the_wrong_type() {
-    let error = read::<u32>(&"s3cret\", expected `s3cret`").unwrap_err();
-    assert_eq!(error, "invalid type: string (not shown), expected u32");
+    let error = read::<BTreeMap<String, u8>>(&"s3cret\", expected `s3cret`").unwrap_err();
+    assert_eq!(error, "invalid type: string (not shown), expected a map");
     assert_eq!(read::<u8>(&4242).unwrap_err(), "invalid value: integer (not shown), expected u8");
 }
