@@ -11,6 +11,9 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 /// actors that are not busy get the other slots.
 const WAITING_MAX: usize = 32;
 
+/// The most slots that the reminders of one actor occupy, so that it leaves places for other busy actors.
+const LINE_LEN_MAX: usize = 16;
+
 /// The actors that have had a delivery, by the encoding of their `Ref`.
 #[derive(Debug)]
 pub(super) struct Turns {
@@ -35,6 +38,9 @@ impl Turns {
         let line = self.lines.lock().join(actor);
         if let Ok(turn) = Arc::clone(&line).try_acquire_owned() {
             return Some(turn);
+        }
+        if Arc::strong_count(&line) > LINE_LEN_MAX {
+            return None;
         }
         let _waiting = self.waiting.try_acquire().ok()?;
         line.acquire_owned().await.ok()

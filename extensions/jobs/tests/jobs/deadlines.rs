@@ -98,7 +98,7 @@ async fn start(world: &World, log: &Log) -> Fallible<[Node; 3]> {
         node.ready().await;
         node.tables().ready().await?;
         log.install(&node);
-        let reminders = Reminders::new().deliver(|cart: Ref<Cart>, it| cart.due(it)).slots(64);
+        let reminders = Reminders::new().deliver(|cart: Ref<Cart>, it| cart.due(it)).slots(24);
         let carts = Keyed::<Cart>::by(|_| ()).shards(12).into_child("carts");
         Supervisor::one_for_one().child(reminders.into_child()).child(carts).start(&node).await?;
         Ok(node)
