@@ -30,9 +30,10 @@ pub(crate) const NAME: &str = "starlings.gateway";
 
 /// The declaration of a gateway, through which workers outside the cluster take jobs.
 ///
-/// The gateway uses a second node in the same process, the *outer* node, which is hidden and has its own cookie and transport. Remote workers
-/// connect to that node, and so never learn the cluster's cookie or hold a replica. They can read and complete the jobs of the
-/// listed queues, and can stop the gateway or take each other's jobs, so use one gateway for each group of workers that trust each other.
+/// The gateway uses a second node in the same process, the *outer* node, which is hidden and has its own cookie and transport.
+/// Remote workers connect to that node, and so never learn the cluster's cookie or hold a replica. They can read and complete the
+/// jobs of the listed queues, and can stop the gateway or take each other's jobs, so use one gateway for each group of workers
+/// that trust each other.
 #[derive(Debug, Clone)]
 #[must_use]
 #[doc(alias("remote worker", "WAN"))]
