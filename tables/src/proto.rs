@@ -235,7 +235,7 @@ pub enum ReformError {
     )]
     NoRows,
     /// The Raft group is not lost: a quorum is connected and has had less than 15 s to elect a leader, or a leader was
-    /// heard from within the last 5 s.
+    /// heard from within the last 5 s. This is also the error if a connected node belongs to another group that has a leader.
     #[error(
         "`reform` was refused because the Raft group is not lost: a quorum is connected, or the group had a leader moments ago, or a connected node leads another group and must be stopped first"
     )]

@@ -411,12 +411,6 @@ impl Membership {
             && config.is_quorum(|id| id == me || self.is_present(id) || is_unknown(id))
     }
 
-    /// Whether a node has operations of another group, and that group has a leader.
-    pub(super) fn is_other_group_led(&self) -> bool {
-        let is_other = |it: &Standing| !it.is_blank && it.group != self.group;
-        self.related().any(|(_, it)| is_other(&it.standing) && it.standing.stalled_at.is_none())
-    }
-
     /// A node of this group whose list has no name of this node's list.
     pub(super) fn unrelated_member(&self) -> Option<&NodeId> {
         let is_member = |it: &Hello| self.group.is_some() && it.standing.group == self.group;
@@ -427,10 +421,19 @@ impl Membership {
             .map(|(peer, _)| &peer.node)
     }
 
+    /// The related nodes that have operations of another group.
+    fn of_other_groups(&self) -> impl Iterator<Item = (&NodeInstance, &Hello)> {
+        self.related().filter(|(_, it)| !it.standing.is_blank && it.standing.group != self.group)
+    }
+
     /// A node that has operations of another group.
     pub(super) fn node_of_other_group(&self) -> Option<&NodeId> {
-        let is_other = |it: &Standing| !it.is_blank && it.group != self.group;
-        self.related().find(|(_, hello)| is_other(&hello.standing)).map(|(peer, _)| &peer.node)
+        self.of_other_groups().next().map(|(peer, _)| &peer.node)
+    }
+
+    /// Whether a node has operations of another group, and that group has a leader.
+    pub(super) fn is_other_group_led(&self) -> bool {
+        self.of_other_groups().any(|(_, hello)| hello.standing.stalled_at.is_none())
     }
 
     /// A member that knows a leader, or whose log goes further than this.
