@@ -41,7 +41,7 @@ use crate::proto::{Order, Shard, kind_of, shard_of};
 use crate::service::{self, Keying};
 use crate::spec::Rules;
 use crate::stats::Stats;
-use keeping::{Keeping, RecordsChanged, RecordsWritten};
+use keeping::{Keeping, RecordsChanged, RecordsFetched, RecordsWritten};
 pub(crate) use leaving::Leave;
 use leaving::{Leaving, Stop};
 use moving::{NotesExpired, Overdue};
@@ -291,7 +291,7 @@ impl Host {
             Order::Open(shard) => {
                 self.table.set_stage(shard, Stage::Open);
                 self.unpack(shard, cx);
-                self.refresh_kept_of(shard, cx);
+                self.on_shard_opened(shard, cx);
             }
             Order::Take(shard) => self.unpack(shard, cx),
             Order::Shut(shard) => self.table.set_stage(shard, Stage::Closed),
@@ -319,9 +319,12 @@ impl Host {
     }
 
     #[info]
-    fn node_changed(&mut self, _: NodeEvent, cx: &mut Cx<Self>) {
+    fn node_changed(&mut self, event: NodeEvent, cx: &mut Cx<Self>) {
         for shard in 0..self.rules.shape.slots {
             self.recheck_awaited(shard, cx);
+        }
+        if matches!(event, NodeEvent::Up { hidden: false, .. }) {
+            self.fetch_records_again(cx);
         }
     }
 
@@ -363,6 +366,11 @@ impl Host {
         for key in &changed.0 {
             self.refresh_kept(key, cx);
         }
+    }
+
+    #[info]
+    fn records_fetched(&mut self, fetched: RecordsFetched, cx: &mut Cx<Self>) {
+        self.on_records_fetched(fetched, cx);
     }
 
     #[info]

@@ -121,7 +121,7 @@ impl<A: Remote> Kind<A> {
     /// The set of kept keys is replicated in memory to all nodes that host the kind. When this returns, two of those
     /// nodes have recorded the key, or one if there is only one. The actor may still be starting.
     ///
-    /// If every node that hosts the kind has a replica of the tables, the key is also recorded in the tables. It then survives
+    /// If every node that hosts the kind passes the same voters to `.tables([..])`, the key is also recorded in the tables. It then survives
     /// a restart of all nodes, provided that the tables are stored on disk. Neither this method nor [`Kind::release`] needs a
     /// quorum: without one, the change is recorded later.
     ///

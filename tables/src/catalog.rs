@@ -19,7 +19,7 @@ pub(crate) const NAMES: &str = "starlings.names";
 pub(crate) const LIVES: &str = "starlings.lives";
 pub(crate) const STATES: &str = "starlings.states";
 
-/// By kind and key: the keyed actors that are kept running, each with the time of its `keep`.
+/// By kind and key: the keyed actors that are kept running, each with the time of its `keep`, and the recent releases.
 pub(crate) const KEPT: &str = "starlings.kept";
 
 /// Most tables that a program may have. Each snapshot begins with a list of all of them.

@@ -5,18 +5,26 @@ use std::fmt;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-use starlings_runtime::service::{Form, KeptChange, KeptMark, KeptStore, OnKeptChanged};
+use serde::{Deserialize, Serialize};
+use starlings_runtime::service::{
+    Form, KeptChange, KeptMark, KeptRecords, KeptStore, OnKeptChanged,
+};
 use starlings_runtime::{AnyPid, BoxFuture, Node};
 
 use crate::catalog::KEPT;
 use crate::error::TableError;
-use crate::proto::keys::{bytes_of, key_of};
+use crate::fetch::{Direction, Wanted};
+use crate::proto::keys::{Span, after, bytes_of, key_of};
 use crate::proto::row::Row;
 use crate::proto::rows::Rows;
 use crate::proto::tree::Item as _;
 use crate::proto::wire::Group;
-use crate::proto::{NoQuorumCause, View};
+use crate::proto::{NoQuorumCause, State, View};
 use crate::service::Tables;
+use crate::transaction::Encoded;
+
+/// The page size of a fetch. With the longest keys, a page is half the maximum response size.
+const PAGE_MAX: usize = 4096;
 
 /// The hosts of keyed actors on this node, by kind.
 #[derive(Default)]
@@ -24,6 +32,41 @@ pub(crate) struct KeptSubscribers(Mutex<BTreeMap<String, OnKeptChanged>>);
 
 /// Implements the interface, so that it is no part of the API of [`Tables`].
 pub(crate) struct KeptKeys(pub(crate) Tables);
+
+/// The content of a mark.
+#[derive(Clone, Copy, Serialize, Deserialize)]
+struct LogPosition {
+    group: Group,
+    index: u64,
+}
+
+impl LogPosition {
+    const fn of(view: &View) -> Self {
+        Self { group: view.group, index: view.index }
+    }
+
+    fn decode(mark: &[u8]) -> Option<Self> {
+        postcard::from_bytes(mark).ok()
+    }
+
+    fn encode(self) -> Option<Vec<u8>> {
+        postcard::to_allocvec(&self).ok()
+    }
+}
+
+impl KeptKeys {
+    fn replica_position(&self) -> Option<LogPosition> {
+        self.0.shared().view.load().as_deref().map(LogPosition::of)
+    }
+
+    /// The position of the replica, or else the latest one that this node has heard of.
+    fn position(&self) -> Option<LogPosition> {
+        self.replica_position().or_else(|| {
+            let guest = self.0.driver().read(State::guest_status)?;
+            Some(LogPosition { group: guest.group, index: guest.index })
+        })
+    }
+}
 
 impl KeptSubscribers {
     /// Reports how the replica's new rows differ from those before.
@@ -67,26 +110,25 @@ impl KeptStore for KeptKeys {
         }
     }
 
-    fn kept_at(&self, kind: &str, key: &str) -> Option<u64> {
+    fn record(&self, kind: &str, key: &str) -> Option<KeptChange> {
         let view = self.0.shared().view.load();
-        Some(time_of(view.as_ref()?.rows.get(KEPT, &bytes_of(&(kind, key)))?.value()))
+        view.as_ref()?.rows.get(KEPT, &bytes_of(&(kind, key))).map(decode)
     }
 
     fn mark(&self) -> Option<Vec<u8>> {
-        let view = self.0.shared().view.load_full()?;
-        postcard::to_allocvec(&(view.group, view.index)).ok()
+        self.position()?.encode()
     }
 
-    fn compare(&self, mark: &[u8]) -> KeptMark {
-        match (postcard::from_bytes::<(Group, u64)>(mark), self.0.shared().view.load_full()) {
-            (Ok((group, version)), Some(view)) if group == view.group => {
-                if version <= view.index {
-                    KeptMark::Reached
-                } else {
-                    KeptMark::Ahead
-                }
-            }
-            _ => KeptMark::Unrelated,
+    fn compare(&self, mark: &[u8], fetched: Option<&[u8]>) -> KeptMark {
+        let group = self.position().map(|it| it.group);
+        let Some(mark) = LogPosition::decode(mark).filter(|it| Some(it.group) == group) else {
+            return KeptMark::Unrelated;
+        };
+        let known = self.replica_position().or_else(|| LogPosition::decode(fetched?));
+        if known.is_some_and(|known| known.group == mark.group && mark.index <= known.index) {
+            KeptMark::Reached
+        } else {
+            KeptMark::Ahead
         }
     }
 
@@ -94,12 +136,37 @@ impl KeptStore for KeptKeys {
         matches!(self.0.view(), Err(TableError::NoQuorum(cause)) if cause != NoQuorumCause::NoCopy)
     }
 
-    fn is_replicated_on(&self, nodes: &[AnyPid]) -> bool {
-        let members = self.0.voters().members;
-        let is_member =
-            |pid: &AnyPid| members.iter().any(|it| it.node.as_ref() == Some(pid.node()));
-        !self.0.is_guest()
-            && nodes.iter().all(|pid| pid.node() == self.0.node().name() || is_member(pid))
+    fn lacks_replica(&self) -> bool {
+        self.0.is_guest()
+    }
+
+    fn fetch(&self, kind: &str) -> BoxFuture<'static, Option<KeptRecords>> {
+        let tables = self.0.clone();
+        let mut span = Span::beginning_with(bytes_of(kind));
+        Box::pin(async move {
+            tables.catch_up().await.ok()?;
+            let mut oldest = None;
+            let mut by_key = BTreeMap::new();
+            loop {
+                let mut wanted = Wanted::default();
+                wanted.add_range(KEPT, span.clone(), Direction::Ascending, PAGE_MAX);
+                let view = tables.source(&wanted).await.ok()?.view;
+                let oldest = *oldest.get_or_insert_with(|| LogPosition::of(&view));
+                let page: Vec<_> = view.rows.within(KEPT, span.clone()).take(PAGE_MAX).collect();
+                for row in &page {
+                    let (_, key) = key_of::<(String, String)>(row.key())?;
+                    by_key.insert(key, decode(row));
+                }
+                match page.get(PAGE_MAX - 1) {
+                    Some(last) => span.from = after(last.key().to_vec()),
+                    None => return Some(KeptRecords { mark: oldest.encode()?, by_key }),
+                }
+            }
+        })
+    }
+
+    fn is_shared_with(&self, hosts: &[AnyPid]) -> bool {
+        self.0.driver().read(|state| hosts.iter().all(|it| state.shares_tables_with(it.instance())))
     }
 
     fn is_writable(&self) -> bool {
@@ -116,15 +183,11 @@ impl KeptStore for KeptKeys {
         Box::pin(async move {
             let table = KEPT.into();
             let written = tables.transaction(|tx| {
-                for (key, change) in &changes {
+                for (key, &change) in &changes {
                     let key = bytes_of(&(kind.as_str(), &**key));
-                    if tx
-                        .row(&table, key.clone())
-                        .is_none_or(|row| time_of(row.value()) <= change.at)
-                    {
-                        let value = (change.at.to_le_bytes().to_vec(), Form::default());
-                        tx.write(&table, key, change.is_kept.then_some(value));
-                    }
+                    let recorded = tx.row(&table, key.clone()).as_ref().map(decode);
+                    let record = change.apply_to(recorded, tables.node());
+                    tx.write(&table, key, record.map(encode));
                 }
                 Ok(())
             });
@@ -133,9 +196,18 @@ impl KeptStore for KeptKeys {
     }
 }
 
-/// The time of the `keep` in the value of a row.
-fn time_of(value: &[u8]) -> u64 {
-    value.first_chunk().map_or(0, |bytes| u64::from_le_bytes(*bytes))
+/// The value of a row is the time of the change as 8 bytes. A release has one more byte.
+fn encode(change: KeptChange) -> Encoded {
+    let mut value = change.at.to_le_bytes().to_vec();
+    if !change.is_kept {
+        value.push(0);
+    }
+    (value, Form::default())
+}
+
+fn decode(row: &Row) -> KeptChange {
+    let (time, rest) = row.value().split_first_chunk().unwrap_or((&[0; 8], &[]));
+    KeptChange { is_kept: rest.is_empty(), at: u64::from_le_bytes(*time) }
 }
 
 impl fmt::Debug for KeptSubscribers {

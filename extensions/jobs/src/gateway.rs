@@ -21,7 +21,7 @@ use tokio::time::timeout;
 
 use crate::endpoint::Source;
 use crate::error::JobError;
-use crate::worker::{REPORT_TIME, SHUTDOWN_DEFAULT, time_to_finish};
+use crate::worker::{REPORT_TIME, SHUTDOWN_DEFAULT};
 use relay::{Close, Interrupt};
 pub(crate) use relay::{Relay, RelayMethods};
 
@@ -126,8 +126,8 @@ impl Owner {
 
     async fn terminate(&mut self, _reason: &ExitReason, cx: &mut Cx<Self>) {
         self.outer.notify(self.relay.any(), Close);
-        let _ = timeout(time_to_finish(cx.node(), self.shutdown), self.outer.monitor(&self.relay))
-            .await;
+        let _ =
+            timeout(cx.node().grace_period(self.shutdown), self.outer.monitor(&self.relay)).await;
         self.outer.notify(self.relay.any(), Interrupt);
         let _ = timeout(REPORT_TIME, self.outer.monitor(&self.relay)).await;
         self.outer.kill(&self.relay);

@@ -116,11 +116,6 @@ impl Worker<Queue> {
     }
 }
 
-/// Shortens the time that running jobs get to finish, so that their outcomes are recorded before a shutdown kills all actors.
-pub(crate) fn time_to_finish(node: &Node, wanted: Duration) -> Duration {
-    node.time_to_kill().map_or(wanted, |left| wanted.min(left / 2))
-}
-
 pub(crate) fn outcome_of(result: impl JobResult) -> Outcome {
     match result.into_error() {
         Some(error) => Outcome::Failed(Failure::Error(error)),

@@ -3,11 +3,14 @@
 //! Kept keys are in a cache that the hosts of the kind share, and in the tables' record. The cache needs no quorum, and the
 //! record survives a restart of all nodes. Once a key is recorded, its entry in the cache is marked with the version of the
 //! tables. A host whose replica has reached that version consults only the table, so an outdated entry cannot undo a release.
+//! A host without a replica [fetches](fetched) the records of its shards instead.
 //!
-//! Only the host of a key's shard records it, one batch at a time, so its writes are ordered. A release that is not yet
-//! recorded has a tombstone in the cache, so the shard's next host can complete it. Entries, tombstones and records carry
-//! the time of their change, so a release never undoes a later `keep`. A tombstone is removed once it is recorded, so an
-//! earlier `keep` from the other side of a partition may survive it.
+//! Only the host of a key's shard records it, one batch at a time, so its writes are ordered. A release leaves a tombstone in
+//! the cache, which the shard's next host uses to complete the release and to choose later times. Entries, tombstones and
+//! records carry the time of their change, and the latest one wins. The tombstone and the record of a release stay for ten
+//! minutes, so that a delayed write of an earlier `keep` cannot undo it.
+
+mod fetched;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -22,11 +25,13 @@ use tokio::time::{Instant, sleep, timeout_at};
 
 use super::{Host, Refusal};
 use crate::proto::Shard;
+use fetched::Fetched;
+pub(super) use fetched::RecordsFetched;
 
 /// How long `keep` and `release` wait for a second node and for the tables. It is less than the timeout of their call.
 const CONFIRM_MAX: Duration = Duration::from_secs(4);
 
-/// The pause after a failed write.
+/// The pause after a failed write or fetch.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
 /// The most keys in one transaction.
@@ -39,12 +44,13 @@ pub(super) struct Keeping {
     cache: Cache,
     /// `None` on a node without tables.
     store: Option<Arc<dyn KeptStore>>,
-    /// The keys that have a tombstone, by shard.
+    /// The keys that have a tombstone or a recorded release, by shard.
     released: BTreeMap<Shard, BTreeSet<Arc<str>>>,
     /// The changes that wait for the write in flight.
     unwritten: BTreeMap<Arc<str>, Unwritten>,
     /// The changes in that write.
     in_flight: BTreeMap<Arc<str>, KeptChange>,
+    fetched: Fetched,
 }
 
 /// A key's entry in the cache. Its value is the time as 8 bytes, followed by the mark.
@@ -87,6 +93,7 @@ impl Keeping {
             released: BTreeMap::new(),
             unwritten: BTreeMap::new(),
             in_flight: BTreeMap::new(),
+            fetched: Fetched::default(),
         }
     }
 }
@@ -111,12 +118,9 @@ impl Host {
             self.keeping.cache.remove_bytes(&tombstone(key));
             self.may_record() || self.pending_record(key).is_some()
         } else {
-            let must_record = self.may_be_recorded(key);
-            if must_record {
-                let _ = self.keeping.cache.put_bytes(&tombstone(key), &time, None);
-            }
+            let _ = self.keeping.cache.put_bytes(&tombstone(key), &time, None);
             self.keeping.cache.remove(key);
-            must_record
+            self.may_be_recorded(key)
         };
         let (waiter, recorded) = oneshot::channel();
         let waiter = (must_record && self.may_record()).then_some(waiter);
@@ -124,7 +128,7 @@ impl Host {
             self.queue_record(key, change).waiters.extend(waiter);
         }
         self.refresh_kept(key, cx);
-        self.write_records(cx);
+        self.sync_records(cx);
         let nodes = self.service.read(|state| state.hosts(&self.kind).len()).min(2);
         let cache = self.keeping.cache.clone();
         cx.task(async move {
@@ -140,7 +144,8 @@ impl Host {
     pub(super) fn refresh_kept(&mut self, key: &str, cx: &Cx<Self>) {
         let pending = self.pending_record(key);
         let tombstone_at = self.refresh_released(key);
-        let released_at = tombstone_at.max(pending.filter(|it| !it.is_kept).map(|it| it.at));
+        let releases = [pending, self.record(key)].into_iter().flatten().filter(|it| !it.is_kept);
+        let released_at = releases.map(|it| it.at).max().max(tombstone_at);
         let recorded_at = self.recorded_at(key).filter(|at| Some(*at) > released_at);
         let entry = self.cache_entry(key).filter(|it| it.at.is_none() || it.at > released_at);
         let is_kept = recorded_at.is_some() || entry.is_some_and(|it| it.mark != KeptMark::Reached);
@@ -152,25 +157,30 @@ impl Host {
         if pending.is_some() {
             return;
         }
+        // A `keep` through a host of 0.1.2 leaves the tombstone in place.
+        if tombstone_at.is_some() && recorded_at.is_some() {
+            self.keeping.cache.remove_bytes(&tombstone(key));
+        }
         let change = match (entry, tombstone_at) {
             (Some(Entry { at, mark: KeptMark::Unrelated }), _) if self.may_record() => {
                 KeptChange { is_kept, at: at.unwrap_or_else(|| self.next_time(key, cx)) }
             }
-            // The tables ignore a release that is older than their record. Its tombstone is removed all the same.
-            (_, Some(at)) if self.may_be_recorded(key) => KeptChange { is_kept: false, at },
-            // After a restart of all nodes, this tells the hosts that have no replica.
-            (None, _) => return self.put_mark(key),
+            (_, Some(at)) if self.lacks_record(key, at) && !self.awaits_fetch(key) => {
+                KeptChange { is_kept: false, at }
+            }
+            // After a restart of all nodes, hosts without tables learn of the key from this cache entry.
+            (None, _) => return self.put_mark(key, self.fetched_mark(key)),
             (Some(_), _) => return,
         };
         self.queue_record(key, change);
-        self.write_records(cx);
+        self.sync_records(cx);
     }
 
-    /// Returns the time of a key's tombstone, and notes whether it has one for the sweeps of its shard.
+    /// Returns the time of a key's tombstone, and notes for the sweeps of its shard whether the key was released.
     fn refresh_released(&mut self, key: &str) -> Option<u64> {
         let released_at = self.tombstone_at(key);
         let shard = self.shard_of(key);
-        if released_at.is_some() {
+        if released_at.is_some() || self.record(key).is_some_and(|it| !it.is_kept) {
             self.keeping.released.entry(shard).or_default().insert(key.into());
         } else if let Some(released) = self.keeping.released.get_mut(&shard) {
             released.remove(key);
@@ -195,53 +205,84 @@ impl Host {
         // none of them records keys, so any of them may remove the record.
         if !entry.starts_with(TOMBSTONE_PREFIX)
             && !self.keeping.cache.contains(key)
-            && let Some(recorded_at) = self.recorded_at(key)
+            && let Some(at) = self.time_of_removal(key)
             && (self.open_shard_of(key).is_some() || !self.do_hosts_share_tables())
         {
-            let at = self.tombstone_at(key).unwrap_or(recorded_at);
             self.queue_record(key, KeptChange { is_kept: false, at });
-            self.write_records(cx);
+            self.sync_records(cx);
         }
         self.refresh_kept(key, cx);
+    }
+
+    /// The time with which to record that a key's entry was removed. Returns `None` if this host need not record it.
+    fn time_of_removal(&self, key: &str) -> Option<u64> {
+        let tombstone_at = self.tombstone_at(key);
+        if let Some(recorded_at) = self.recorded_at(key) {
+            return tombstone_at.or(Some(recorded_at));
+        }
+        // Without a replica, this host knows only the records of its own shards.
+        tombstone_at.filter(|_| self.lacks_replica() && self.open_shard_of(key).is_none())
     }
 
     pub(super) fn refresh_kept_of(&mut self, shard: Shard, cx: &Cx<Self>) {
         let released = self.keeping.released.remove(&shard).unwrap_or_default();
         for key in self.table.kept(shard).into_iter().chain(released) {
             self.refresh_kept(&key, cx);
+            self.remove_expired_release(&key, cx);
+        }
+        self.sync_records(cx);
+    }
+
+    fn remove_expired_release(&mut self, key: &str, cx: &Cx<Self>) {
+        let recorded = self.record(key).filter(|it| it.is_expired(cx.node()));
+        let cached = self.tombstone_at(key).map(|at| KeptChange { is_kept: false, at });
+        let Some(release) = cached.or(recorded).filter(|it| it.is_expired(cx.node())) else {
+            return;
+        };
+        if self.pending_record(key).is_some() || self.lacks_record(key, release.at) {
+            return;
+        }
+        // An outdated entry would count again without the release.
+        if self.cache_entry(key).and_then(|entry| entry.at).is_some_and(|at| at <= release.at) {
+            self.keeping.cache.remove(key);
+        }
+        self.keeping.cache.remove_bytes(&tombstone(key));
+        if let Some(recorded) = recorded {
+            self.queue_record(key, recorded);
         }
     }
 
     pub(super) fn on_records_written(&mut self, written: &RecordsWritten, cx: &Cx<Self>) {
         let keys = std::mem::take(&mut self.keeping.in_flight);
         for (key, change) in keys {
+            if written.is_committed {
+                self.keeping.fetched.note_commit(self.shard_of(&key), &key, change, cx.node());
+            }
             if self.keeping.unwritten.contains_key(&key) {
                 continue;
             }
             let entry = self.cache_entry(&key);
             if written.is_committed {
-                if self.tombstone_at(&key).is_some_and(|at| at <= change.at) {
-                    self.keeping.cache.remove_bytes(&tombstone(&key));
-                }
                 if change.is_kept && entry.is_some_and(|entry| entry.at <= Some(change.at)) {
-                    self.put_mark(&key);
+                    self.put_mark(&key, None);
                 }
             } else if !change.is_kept
                 && !self.do_hosts_share_tables()
                 && entry.is_none_or(|entry| entry.mark != KeptMark::Unrelated)
             {
-                // A host without tables leaves no tombstone, so nothing else remembers its release.
+                // The shard's host may have no tables, so this host must retry the write itself.
                 self.queue_record(&key, change);
             }
             self.refresh_kept(&key, cx);
         }
-        self.write_records(cx);
+        self.sync_records(cx);
     }
 
-    /// Writes the entry of a key, if the key is recorded and has not been released since.
-    fn put_mark(&self, key: &str) {
+    /// Writes the entry of a key, if the key is recorded and has not been released since. Without a `mark`, uses the store's current one.
+    fn put_mark(&self, key: &str, mark: Option<&[u8]>) {
+        let latest = || self.keeping.store.as_ref()?.mark();
         if let Some(at) = self.recorded_at(key).filter(|at| Some(*at) > self.tombstone_at(key))
-            && let Some(mark) = self.keeping.store.as_ref().and_then(|store| store.mark())
+            && let Some(mark) = mark.map(<[u8]>::to_vec).or_else(latest)
         {
             let value = [&at.to_le_bytes()[..], &mark].concat();
             let _ = self.keeping.cache.put_bytes(key.as_bytes(), &value, None);
@@ -253,7 +294,9 @@ impl Host {
         let Some((time, mark)) = value.split_first_chunk() else {
             return Some(Entry { at: None, mark: KeptMark::Unrelated });
         };
-        let mark = self.keeping.store.as_ref().map_or(KeptMark::Unrelated, |it| it.compare(mark));
+        let compared =
+            self.keeping.store.as_ref().map(|it| it.compare(mark, self.fetched_mark(key)));
+        let mark = compared.unwrap_or(KeptMark::Unrelated);
         Some(Entry { at: Some(u64::from_le_bytes(*time)), mark })
     }
 
@@ -268,8 +311,16 @@ impl Host {
         unwritten.or_else(|| self.keeping.in_flight.get(key).copied())
     }
 
+    /// The time of the key's record, if that is a `keep`.
     fn recorded_at(&self, key: &str) -> Option<u64> {
-        self.keeping.store.as_ref()?.kept_at(self.kind.as_str(), key)
+        self.record(key).filter(|it| it.is_kept).map(|it| it.at)
+    }
+
+    fn record(&self, key: &str) -> Option<KeptChange> {
+        match self.fetched_records(key) {
+            Some(records) => records.by_key.get(key).copied(),
+            None => self.keeping.store.as_ref()?.record(self.kind.as_str(), key),
+        }
     }
 
     /// The time for a new change. It follows all known changes of the key, even those of a host whose clock is ahead.
@@ -278,7 +329,7 @@ impl Host {
         let known = [
             self.cache_entry(key).and_then(|entry| entry.at),
             self.tombstone_at(key),
-            self.recorded_at(key),
+            self.record(key).map(|change| change.at),
             self.pending_record(key).map(|change| change.at),
         ];
         known.into_iter().flatten().map(|at| at.saturating_add(1)).fold(now, u64::max)
@@ -290,18 +341,26 @@ impl Host {
             && self.do_hosts_share_tables()
     }
 
-    /// A host without a replica, or of an earlier release, would release a key and leave its record in place.
+    /// A host without these tables, or with an older version, would release a key and leave its record in place.
     fn do_hosts_share_tables(&self) -> bool {
         let hosts = self.service.read(|state| state.hosts(&self.kind));
-        self.keeping.store.as_ref().is_some_and(|store| store.is_replicated_on(&hosts))
+        self.keeping.store.as_ref().is_some_and(|store| store.is_shared_with(&hosts))
             && !self.service.read(|state| state.names().has_earlier_peers())
     }
 
+    /// Whether the release with this time has yet to be recorded.
+    fn lacks_record(&self, key: &str, released_at: u64) -> bool {
+        let release = KeptChange { is_kept: false, at: released_at };
+        self.may_be_recorded(key) && self.record(key).is_none_or(|it| release.is_after(it))
+    }
+
+    /// Even without a leader, a write of the shard's previous host may still be committed.
     fn may_be_recorded(&self, key: &str) -> bool {
         self.pending_record(key).is_some()
             || self.recorded_at(key).is_some()
-            || self.may_record()
+            || self.do_hosts_share_tables()
             || self.keeping.store.as_ref().is_some_and(|store| store.awaits_rows())
+            || self.lacks_replica()
     }
 
     fn queue_record(&mut self, key: &str, change: KeptChange) -> &mut Unwritten {
@@ -314,12 +373,18 @@ impl Host {
         unwritten
     }
 
-    /// Writes the next batch, unless one is in flight.
+    /// Fetches the records that this host lacks, or else writes the next batch. Only one of these is in flight at a time.
+    pub(super) fn sync_records(&mut self, cx: &Cx<Self>) {
+        if self.keeping.in_flight.is_empty() && !self.fetch_missing_records(cx) {
+            self.write_records(cx);
+        }
+    }
+
     fn write_records(&mut self, cx: &Cx<Self>) {
         let Keeping { store: Some(store), unwritten, in_flight, .. } = &mut self.keeping else {
             return;
         };
-        if unwritten.is_empty() || !in_flight.is_empty() {
+        if unwritten.is_empty() {
             return;
         }
         let mut waiters = Vec::new();

@@ -198,7 +198,6 @@ impl Host {
     /// How long an instance may go on with its mailbox. Under a deadline, half of the time is left for `terminate` and for
     /// the transfer of its state.
     fn patience(&self, node: &Node) -> Duration {
-        let shutdown = self.rules.shutdown;
-        node.time_to_kill().map_or(shutdown, |left| shutdown.min(left / 2))
+        node.grace_period(self.rules.shutdown)
     }
 }

@@ -73,7 +73,7 @@
 //! | `Spawn::stopped_by_owner` | leaves it to the spawner to stop an actor at a shutdown |
 //! | `Node::is_closing` | whether the shutdown has begun to stop actors |
 //! | `Node::is_released` | whether the shutdown is over, or has reached its deadline |
-//! | `Node::time_to_kill` | the time until the shutdown kills the remaining actors |
+//! | `Node::time_to_kill`, `Node::grace_period` | the time until the shutdown kills the remaining actors, and the part of it that work may take |
 //! | `Node::after_services` | adds a step that runs after services and sessions have stopped |
 //! | `AnyPid::is_on_leaving_node` | whether an actor's node is known to be draining |
 //! | `RegistryPort::is_handing_over_keys` | whether keyed actors are still moving to other nodes |
@@ -177,7 +177,7 @@ pub use crate::life::hosting::spawn_boxed;
 pub use crate::node::followers::Follower;
 pub use crate::node::inspect::{AwaitedCall, Seen};
 pub use crate::node::journal::{Details, Entry, Journal, Topic};
-pub use crate::node::kept_store::{KeptChange, KeptMark, KeptStore, OnKeptChanged};
+pub use crate::node::kept_store::{KeptChange, KeptMark, KeptRecords, KeptStore, OnKeptChanged};
 pub use crate::node::leaving::DrainHold;
 pub use crate::node::problems::{Lasting, OpenCall, Problem, ProblemSummary};
 pub use crate::node::timings::{BUCKET_BOUNDS, Sample, Timing, TimingSummary};

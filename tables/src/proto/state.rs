@@ -330,6 +330,12 @@ impl State {
         self.membership.list()
     }
 
+    /// Whether `node` is this node, or a connected peer whose list of voters overlaps this node's.
+    #[must_use]
+    pub fn shares_tables_with(&self, node: &NodeInstance) -> bool {
+        *node == self.me || self.membership.is_related_to(node)
+    }
+
     /// The connected node that has this id.
     #[must_use]
     pub fn node_of(&self, id: MemberId) -> Option<&NodeId> {

@@ -10,6 +10,7 @@ use starlings_runtime::{
     AnyPid, CallError, Cx, Down, Escaped, ExitReason, Node, NodeId, Origin, PendingCall, Pid,
     Result, TaskDone, actor,
 };
+use starlings_tables::Tables;
 use tokio::time::{Instant, timeout};
 
 use super::Settings;
@@ -257,7 +258,7 @@ impl WorkerActor {
     fn asked_to_stop(&mut self, stop: Stop, cx: &mut Cx<Self>) {
         self.drain();
         self.stop_reason = Some(stop.0);
-        cx.send_after(super::time_to_finish(cx.node(), self.settings.shutdown), Timer::Interrupt);
+        cx.send_after(cx.node().grace_period(self.settings.shutdown), Timer::Interrupt);
         self.report(cx);
     }
 }
@@ -416,11 +417,20 @@ impl WorkerActor {
     }
 }
 
+fn why_no_dispatcher(node: &Node, source: &Source) -> String {
+    let lacks_replica = || node.find_extension::<Tables>().is_some_and(|it| !it.has_replica());
+    let hint = if matches!(source, Source::Queue(_)) && lacks_replica() {
+        "; a node without a replica cannot dispatch jobs that are stored in the tables: start the `Queue` or `Reminders` on the voters"
+    } else {
+        ""
+    };
+    format!("no connected node dispatches the {}{hint}", source.kind())
+}
+
 impl Route {
     async fn find(node: &Node, source: &Source, gateway: Option<&NodeId>) -> Result<Self, Lost> {
         let Some(gateway) = gateway else {
-            let nobody =
-                || Lost::Unreachable(format!("no connected node dispatches the {}", source.kind()));
+            let nobody = || Lost::Unreachable(why_no_dispatcher(node, source));
             return Endpoint::find(node, source).map(Self::Direct).ok_or_else(nobody);
         };
         let relay = node.on(gateway).named::<Relay>(gateway::NAME).await;

@@ -104,6 +104,13 @@ impl Node {
         self.0.kill_deadline.lock().map(|at| at.saturating_duration_since(Instant::now()))
     }
 
+    /// Caps `wanted` at half the time until the shutdown kills the remaining actors, leaving the rest for recording results.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn grace_period(&self, wanted: Duration) -> Duration {
+        self.time_to_kill().map_or(wanted, |left| wanted.min(left / 2))
+    }
+
     async fn enforce_deadline(&self, time: Duration) {
         if self.timeout(time, self.wait_for_shutdown()).await.is_some() {
             return;

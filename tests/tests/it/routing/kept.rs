@@ -1,5 +1,6 @@
 //! The tables' record of kept keys survives a restart of all nodes, and does not bring released keys back.
 
+use starlings::inspection::{Cell, Query};
 use starlings::prelude::*;
 use starlings::until;
 use starlings_testing::World;
@@ -7,8 +8,8 @@ use starlings_tests::simulate;
 use tokio::time::sleep;
 
 use super::cluster::{
-    DEADLINE, KIND, host, host_all, keys, rebalance, secs, start, start_voters, start_with, stats,
-    supervise, workers,
+    DEADLINE, KIND, host, host_all, keys, ms, rebalance, secs, start, start_voters, start_with,
+    stats, supervise, workers,
 };
 use super::worker::{Setup, Worker};
 
@@ -70,6 +71,155 @@ fn kept_keys_survive_a_restart_of_all_nodes() {
         let restart = |node| restart_host(&world, node);
         let (a, ..) = tokio::join!(restart(&a), restart(&b), restart(&c));
         expect_running(&a, KEYS - 1).await;
+    });
+}
+
+/// Starts the only voter, and two nodes without a replica.
+async fn start_voter_and_guests(world: &World) -> [Node; 3] {
+    start_with(world, ["a", "g", "h"], |it| {
+        it.tables(TablesConfig::voters(["a@test"]).stored_in("t").replicas_max(1))
+    })
+    .await
+}
+
+// promise: keyed.keep
+#[test]
+fn hosts_without_a_replica_record_kept_keys_and_start_them_after_a_restart_of_all_nodes() {
+    simulate(async |world| {
+        let [_, g, h] = start_voter_and_guests(&world).await;
+        host_all(&world, &[&g, &h], short_lived()).await;
+        rebalance(&g).await;
+        keep_all(&g).await;
+        workers(&g).release("0").await.unwrap();
+        assert!(!g.tables().has_replica() && !h.tables().has_replica());
+        for (running, released) in [(KEYS - 1, "1"), (KEYS - 2, "2")] {
+            world.nodes().iter().for_each(|node| world.kill(node));
+            let [_, g, h] = start_voter_and_guests(&world).await;
+            host_all(&world, &[&g, &h], short_lived()).await;
+            rebalance(&g).await;
+            expect_running(&g, running).await;
+            workers(&g).release(released).await.unwrap();
+        }
+    });
+}
+
+/// Only the cache of `h` has the keys from before the restart of `g`.
+#[test]
+fn released_keys_do_not_return_with_a_host_without_a_replica_that_was_cut_off() {
+    simulate(async |world| {
+        let [a, g, h] = start_voter_and_guests(&world).await;
+        host_all(&world, &[&g, &h], short_lived()).await;
+        rebalance(&g).await;
+        keep_all(&g).await;
+        world.partition(&[&h], &[&a, &g]);
+        world.kill(&g);
+        let g = restart_host(&world, &g).await;
+        expect_running(&g, KEYS).await;
+        release_all(&g).await;
+        world.heal();
+        until(DEADLINE, async || g.kinds()[0].nodes.len() == 2).await.unwrap();
+        rebalance(&g).await;
+        expect_running(&g, 0).await;
+    });
+}
+
+/// The number of rows in the table of kept keys.
+async fn record_count(node: &Node) -> u64 {
+    let tables = node.report(node.name(), Query::new("tables").filter("starlings.kept")).await;
+    let Some(&Cell::Count(count)) = tables.unwrap().cell(0, "rows") else { return 0 };
+    count
+}
+
+/// The first host has one write in flight and the others queued when it is paused.
+#[test]
+fn a_paused_host_does_not_undo_the_releases_of_the_next_host_whose_records_are_later_removed() {
+    simulate(async |world| {
+        let [a, g, h] = start_voter_and_guests(&world).await;
+        host_all(&world, &[&g, &h], short_lived()).await;
+        sleep(secs(1)).await;
+        world.delay(&g, &a, ms(200)..=ms(200));
+        let keep = |key: String| {
+            let workers = workers(&h);
+            world.spawn(async move { workers.keep(&key).await })
+        };
+        let keeps: Vec<_> = keys(KEYS).map(keep).collect();
+        sleep(ms(100)).await;
+        world.pause(&g);
+        for keeping in keeps {
+            keeping.await.unwrap().unwrap();
+        }
+        release_all(&h).await;
+        world.resume(&g);
+        sleep(secs(10)).await;
+        expect_running(&h, 0).await;
+
+        assert_eq!(record_count(&a).await, KEYS as u64);
+        for node in [&g, &h] {
+            world.set_clock(node, world.now() + secs(600));
+        }
+        until(DEADLINE, async || record_count(&a).await == 0).await.unwrap();
+        expect_running(&h, 0).await;
+    });
+}
+
+#[test]
+fn a_keep_follows_a_release_by_a_previous_host_whose_clock_is_ahead() {
+    simulate(async |world| {
+        let [a, g, h] = start_voter_and_guests(&world).await;
+        host_all(&world, &[&g, &h], short_lived()).await;
+        world.set_clock(&g, world.now() + secs(300));
+        keep_all(&g).await;
+        release_all(&g).await;
+        world.delay(&h, &a, secs(1)..=secs(1));
+        g.evacuate_keys().await.unwrap();
+        keep_all(&h).await;
+        sleep(secs(10)).await;
+        expect_running(&h, KEYS).await;
+    });
+}
+
+#[test]
+fn hosts_without_a_replica_record_the_releases_of_a_host_without_tables() {
+    simulate(async |world| {
+        let [a, g, _] = start_voter_and_guests(&world).await;
+        host(&world, &g, short_lived()).await;
+        keep_all(&g).await;
+        let [plain] = start(&world, ["plain"]).await;
+        host(&world, &plain, short_lived()).await;
+        g.evacuate_keys().await.unwrap();
+        release_all(&g).await;
+        sleep(secs(1)).await;
+        world.kill(&plain);
+        world.kill(&g);
+        host(&world, &a, short_lived()).await;
+        expect_running(&a, 0).await;
+    });
+}
+
+#[test]
+fn a_node_that_keeps_reconnecting_does_not_prevent_a_host_without_a_replica_from_recording_keys() {
+    simulate(async |world| {
+        let [a, g, h] = start_voter_and_guests(&world).await;
+        host(&world, &g, short_lived()).await;
+        world.delay(&g, &a, secs(1)..=secs(1));
+        let flap = async {
+            loop {
+                let _ = h.disconnect(g.name());
+                sleep(ms(100)).await;
+                let _ = h.connect(g.name(), None).await;
+                sleep(ms(500)).await;
+            }
+        };
+        let record = async {
+            sleep(secs(3)).await;
+            workers(&g).keep("0").await.unwrap();
+            until(DEADLINE, async || record_count(&a).await == 1).await.unwrap();
+        };
+        tokio::select! {
+            biased;
+            () = record => {}
+            () = flap => {}
+        }
     });
 }
 
