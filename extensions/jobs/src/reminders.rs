@@ -4,6 +4,7 @@ mod outages;
 mod turns;
 
 use std::collections::BTreeSet;
+use std::fmt;
 use std::future::IntoFuture;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
@@ -81,10 +82,17 @@ impl Reminder {
 /// The declaration of the actor types that have reminders, and of their handlers.
 ///
 /// Start it on every node that runs these actors, and list it before them.
-#[derive(Debug, Clone)]
+#[derive(Clone)]
 #[must_use]
 #[doc(alias("alarm", "durable timer"))]
-pub struct Reminders(Worker);
+pub struct Reminders {
+    worker: Worker,
+    slots: usize,
+    deliveries: Vec<(&'static str, NewHandler)>,
+}
+
+/// Creates the handler of one actor type, for a node with this many slots.
+type NewHandler = Arc<dyn Fn(usize) -> Handler + Send + Sync>;
 
 /// The actor types whose reminders this node delivers.
 #[derive(Default)]
@@ -96,14 +104,14 @@ impl Reminders {
 
     /// Declares reminders for no actor type yet.
     pub fn new() -> Self {
-        Self(Worker::of(Self::QUEUE).slots(SLOTS_DEFAULT))
+        Self { worker: Worker::of(Self::QUEUE), slots: SLOTS_DEFAULT, deliveries: Vec::new() }
     }
 
     /// Delivers the reminders of the actor type `A` with a call, as in `|cart: Ref<Cart>, reminder| cart.due(reminder)`.
     ///
     /// A reminder is done when the call has returned `()` or `Ok`. After an error, it is retried like a job.
     pub fn deliver<A, C, R>(
-        self,
+        mut self,
         call: impl Fn(Ref<A>, Reminder) -> C + Send + Sync + 'static,
     ) -> Self
     where
@@ -111,22 +119,26 @@ impl Reminders {
         C: IntoFuture<Output = Result<R, RefError>, IntoFuture: Send> + 'static,
         R: JobResult + 'static,
     {
-        let courier = Arc::new(Courier { call, outages: Arc::default(), turns: Turns::new() });
-        let handler: Handler =
-            Arc::new(move |node, _, args| Box::pin(Arc::clone(&courier).deliver(node, args)));
-        let mut worker = self.0.handler(A::NAME, handler);
-        worker.settings.on_start.push(declare::<A>);
-        Self(worker)
+        let call = Arc::new(call);
+        let new_handler = move |slots| -> Handler {
+            let call = Arc::clone(&call);
+            let courier =
+                Arc::new(Courier { call, outages: Arc::default(), turns: Turns::new(slots) });
+            Arc::new(move |node, _, args| Box::pin(Arc::clone(&courier).deliver(node, args)))
+        };
+        self.deliveries.push((A::NAME, Arc::new(new_handler)));
+        self.worker.settings.on_start.push(declare::<A>);
+        self
     }
 
     /// Deletes the reminders of an actor type that the program no longer has, each when it is due. They otherwise wait for ever.
     pub fn discard(self, actor_type: &'static str) -> Self {
-        Self(self.0.discard(actor_type))
+        Self { worker: self.worker.discard(actor_type), ..self }
     }
 
     /// Sets how many reminders this node delivers at once: 256 by default.
     pub fn slots(self, count: usize) -> Self {
-        Self(self.0.slots(count))
+        Self { slots: count, ..self }
     }
 
     /// Returns the child spec. The child fails to start if no actor type is declared, or if the node has a cookie but no list of
@@ -134,7 +146,21 @@ impl Reminders {
     #[must_use]
     pub fn into_child(self) -> ChildSpec {
         let queue = Queue::new(Self::QUEUE).into_child();
-        Supervisor::one_for_one().child(queue).child(self.0.into_child()).into_child("reminders")
+        let mut worker = self.worker.slots(self.slots);
+        for (actor_type, new_handler) in self.deliveries {
+            worker = worker.handler(actor_type, new_handler(self.slots));
+        }
+        Supervisor::one_for_one().child(queue).child(worker.into_child()).into_child("reminders")
+    }
+}
+
+impl fmt::Debug for Reminders {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let actor_types: Vec<_> = self.deliveries.iter().map(|(name, _)| name).collect();
+        f.debug_struct("Reminders")
+            .field("actor_types", &actor_types)
+            .field("slots", &self.slots)
+            .finish_non_exhaustive()
     }
 }
 
@@ -152,7 +178,7 @@ fn declare<A: Addressable>(node: &Node) {
 
 /// Delivers the reminders of one actor type.
 struct Courier<F> {
-    call: F,
+    call: Arc<F>,
     outages: Arc<Outages>,
     turns: Turns,
 }

@@ -37,7 +37,7 @@ impl OwnerFence {
     }
 
     /// Commits a change that does not touch the state, unless another instance has taken the state over. It waits for the
-    /// earlier calls to `persist`, but not for later ones, and never delays a save by not being polled.
+    /// earlier saves and removals, but not for later ones, and never delays a save by not being polled.
     ///
     /// Returns `None` if no commit can include both the check and the change. The check has then passed, and the caller commits
     /// the change itself.
@@ -49,8 +49,7 @@ impl OwnerFence {
         mut change: impl FnMut(&mut Tx<'_>) -> Result<T, TableError>,
     ) -> Result<Option<T>, TableError> {
         let Instance { tables, rows, in_database, state, .. } = &*self.0;
-        let persisted = state.lock().output.persisted();
-        self.0.until(|it| it.output.is_durable(persisted) || it.output.has_failed()).await;
+        self.0.earlier_changes_finished().await;
         state.lock().check_not_failed()?;
         let outcome = if in_database.is_some() {
             self.commit_in_database(change).await

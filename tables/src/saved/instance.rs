@@ -34,7 +34,7 @@ pub(super) struct Instance {
     /// Whether every reply of the actor passes through the output gate.
     pub(super) holds_all_replies: bool,
     pub(super) state: Mutex<State>,
-    /// Notified when a check, the writer or the write of a persisted state has finished, and when a full output gate has room again.
+    /// Notified when a check or a write has finished, when the writer task exits, and when a full output gate has room again.
     pub(super) changed: Notify,
     /// Held during each transaction, so that the instance has one in flight.
     pub(super) turn: tokio::sync::Mutex<()>,

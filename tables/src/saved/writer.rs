@@ -35,6 +35,10 @@ pub(super) enum Awaiter {
 pub(super) struct Writer {
     waiting: Option<Waiting>,
     is_running: bool,
+    /// The number of changes that were queued.
+    queued: u64,
+    /// The number of those that have their outcomes.
+    finished: u64,
 }
 
 /// The newest change, and the callers of all the changes that it stands for, oldest first.
@@ -132,6 +136,7 @@ impl Instance {
         }
         writer.waiting =
             Some(Waiting { change, callers, persisted: output.persisted(), is_in_doubt });
+        writer.queued += 1;
         let was_running = std::mem::replace(&mut writer.is_running, true);
         drop(state);
         if !was_running {
@@ -143,6 +148,12 @@ impl Instance {
     /// Waits until all queued changes have their outcomes.
     pub(super) async fn flushed(&self) {
         self.until(|state| !state.writer.is_running).await;
+    }
+
+    /// Waits until the changes that were queued before this call have their outcomes. Later ones do not prolong the wait.
+    pub(super) async fn earlier_changes_finished(&self) {
+        let queued = self.state.lock().writer.queued;
+        self.until(|state| state.writer.finished >= queued || !state.writer.is_running).await;
     }
 
     /// Removes the owner row of an instance that has exited without a state, so that a key that was only read leaves
@@ -181,7 +192,10 @@ impl Instance {
             let _turn = self.turn.lock().await;
             let room = Room::wait(&self.tables, &self.pid, bytes).await;
             // Taken only here, so that changes are also coalesced during the wait for room.
-            let waiting = self.state.lock().writer.waiting.take();
+            let (waiting, queued) = {
+                let writer = &mut self.state.lock().writer;
+                (writer.waiting.take(), writer.queued)
+            };
             let Some(Waiting { change, callers, persisted, mut is_in_doubt }) = waiting else {
                 continue;
             };
@@ -205,6 +219,8 @@ impl Instance {
                 continue;
             }
             self.finish_persists(persisted, &outcome);
+            self.state.lock().writer.finished = queued;
+            self.changed.notify_waiters();
             self.answer(
                 callers,
                 outcome.map_err(|error| if is_in_doubt { TableError::Forgotten } else { error }),
@@ -316,7 +332,6 @@ impl Instance {
             }
         }
         self.release_replies();
-        self.changed.notify_waiters();
     }
 
     /// An instance that was replaced or has exited is refused in ordinary operation, which is no failure of the store.

@@ -8,10 +8,11 @@ use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 /// The most reminders of one actor type that occupy a slot while they wait for their turn. Further ones are postponed, so that
-/// actors that are not busy get the other slots.
+/// actors that are not busy get the other slots. With fewer than 64 slots, the limit is half of them.
 const WAITING_MAX: usize = 32;
 
-/// The most slots that the reminders of one actor occupy, so that it leaves places for other busy actors.
+/// The most slots that the reminders of one actor occupy, so that it leaves places for other busy actors. With fewer than
+/// 64 slots, the limit is a quarter of them.
 const LINE_LEN_MAX: usize = 16;
 
 /// The actors that have had a delivery, by the encoding of their `Ref`.
@@ -19,6 +20,7 @@ const LINE_LEN_MAX: usize = 16;
 pub(super) struct Turns {
     lines: Mutex<Lines>,
     waiting: Semaphore,
+    line_len_max: usize,
 }
 
 #[derive(Debug, Default)]
@@ -29,8 +31,12 @@ struct Lines {
 }
 
 impl Turns {
-    pub(super) fn new() -> Self {
-        Self { lines: Mutex::default(), waiting: Semaphore::new(WAITING_MAX) }
+    pub(super) fn new(slots: usize) -> Self {
+        Self {
+            lines: Mutex::default(),
+            waiting: Semaphore::new(WAITING_MAX.min(slots / 2)),
+            line_len_max: LINE_LEN_MAX.min(slots / 4),
+        }
     }
 
     /// Returns `None` if the actor is busy, and too many reminders are waiting.
@@ -39,7 +45,7 @@ impl Turns {
         if let Ok(turn) = Arc::clone(&line).try_acquire_owned() {
             return Some(turn);
         }
-        if Arc::strong_count(&line) > LINE_LEN_MAX {
+        if Arc::strong_count(&line) > self.line_len_max {
             return None;
         }
         let _waiting = self.waiting.try_acquire().ok()?;

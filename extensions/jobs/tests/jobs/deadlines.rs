@@ -47,12 +47,16 @@ impl Cart {
     }
 
     #[cast]
-    async fn expire_now(&mut self, cx: &mut Cx<Self>) -> Result<(), TableError> {
+    async fn expire_now(&mut self, persists: bool, cx: &mut Cx<Self>) -> Result<(), TableError> {
         // The first write is in flight while the second one waits.
-        cx.persist(&self.0)?;
-        sleep(secs(1) / 100).await;
-        self.0 = None;
-        cx.persist(&self.0)?;
+        for deadline in [self.0.take(), None] {
+            if persists {
+                cx.persist(&deadline)?;
+            } else {
+                drop(cx.save(&deadline));
+            }
+            sleep(secs(1) / 100).await;
+        }
         Ok(cx.cancel_reminder("expire").await.map(drop)?)
     }
 
@@ -98,7 +102,7 @@ async fn start(world: &World, log: &Log) -> Fallible<[Node; 3]> {
         node.ready().await;
         node.tables().ready().await?;
         log.install(&node);
-        let reminders = Reminders::new().deliver(|cart: Ref<Cart>, it| cart.due(it)).slots(24);
+        let reminders = Reminders::new().deliver(|cart: Ref<Cart>, it| cart.due(it)).slots(8);
         let carts = Keyed::<Cart>::by(|_| ()).shards(12).into_child("carts");
         Supervisor::one_for_one().child(reminders.into_child()).child(carts).start(&node).await?;
         Ok(node)
@@ -197,26 +201,36 @@ fn many_reminders_of_one_slow_actor_arrive_once_and_hold_up_others_only_briefly(
         let log = Log::default();
         let [a, ..] = start(&world, &log).await?;
         let due = world.now() + secs(10);
-        cart(&a, 0).flood(200, due).await?;
+        cart(&a, 0).flood(60, due).await?;
         cart(&a, 1).extend(due + secs(1)).await??;
         until_expired(&a, [1]).await?;
         assert!(world.now() < due + secs(3));
-        log.until(200).await;
+        log.until(60).await;
         sleep(secs(30)).await;
         let mut labels = log.labels();
         labels.sort_unstable();
-        assert_eq!(labels, Vec::from_iter(0..200));
+        assert_eq!(labels, Vec::from_iter(0..60));
         Ok(())
     });
 }
 
 #[test]
 fn a_cancellation_does_not_overtake_an_earlier_persist() {
+    cancel_after_a_write(true);
+}
+
+#[test]
+fn a_cancellation_does_not_overtake_an_earlier_save_that_is_not_awaited() {
+    cancel_after_a_write(false);
+}
+
+#[track_caller]
+fn cancel_after_a_write(persists: bool) {
     simulate(async |world| {
         let nodes = start(&world, &Log::default()).await?;
         cart(&nodes[0], 0).extend(world.now() + DAY).await??;
         nodes.iter().for_each(|node| world.slow_disk(node, secs(1)..=secs(1)));
-        cart(&nodes[0], 0).expire_now()?;
+        cart(&nodes[0], 0).expire_now(persists)?;
         let queues = async || nodes[0].report(nodes[0].name(), Query::new("queues")).await.unwrap();
         until(secs(60), async || queues().await.cell(0, "waiting") == Some(&Cell::Count(0)))
             .await?;
