@@ -7,7 +7,7 @@ use std::sync::atomic::AtomicUsize;
 use std::time::Duration;
 
 use tokio_postgres::Config;
-use tokio_postgres::config::{Host, TargetSessionAttrs};
+use tokio_postgres::config::{Host, LoadBalanceHosts, TargetSessionAttrs};
 use tokio_postgres_rustls::MakeRustlsConnect;
 
 use crate::connection::TIMEOUT;
@@ -137,6 +137,9 @@ fn parse_config(url: &str) -> Result<Config, String> {
         return Err("it must name a host".to_owned());
     }
     config.target_session_attrs(TargetSessionAttrs::ReadWrite);
+    // Each `Config` has one host, so this shuffles its addresses. Otherwise every attempt would time out on an
+    // unresponsive first address.
+    config.load_balance_hosts(LoadBalanceHosts::Random);
     if config.get_application_name().is_none() {
         config.application_name("starlings");
     }

@@ -11,6 +11,7 @@ use redis::{
     ScriptInvocation,
 };
 use starlings_tables::store::DatabaseError;
+use tokio::task::JoinError;
 use tokio::time::{Instant, timeout};
 
 use crate::server::{Need, Server};
@@ -61,8 +62,13 @@ impl Link {
                 let connecting =
                     tokio::spawn(async move { timeout(TIMEOUT, link.connected()).await });
                 // rustls panics if the program enables two crypto providers, and installs neither as the default.
-                let failed = |error| {
-                    DatabaseError::Misconfigured(format!("cannot connect to {name}: {error}"))
+                let failed = |error: JoinError| {
+                    let why = format!("cannot connect to {name}: {error}");
+                    if error.is_panic() {
+                        DatabaseError::Misconfigured(why)
+                    } else {
+                        DatabaseError::Unavailable(why)
+                    }
                 };
                 connecting.await.map_err(failed)?.map_err(|_| late())??
             }

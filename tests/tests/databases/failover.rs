@@ -186,14 +186,15 @@ async fn no_save_is_acknowledged_and_no_connections_pile_up_while_a_synchronous_
     // The checkpointer passes the setting on to the sessions.
     client.batch_execute("checkpoint").await?;
     let states = node.tables().keyed_states::<u64>("tallies");
-    let removed = tokio::time::timeout(Duration::from_secs(1), states.remove("absent")).await;
-    assert!(!matches!(removed, Ok(Ok(_))), "the standby may still have the state");
     let [one, other] = keys.map(|key| tally(&node, key));
-    let (one, other) = tokio::join!(
+    let (removed, one, other) = tokio::join!(
+        states.remove("absent"),
         one.add(1).timeout(Duration::from_secs(13)),
         other.add(1).timeout(Duration::from_secs(13))
     );
     assert!(one.is_err() && other.is_err());
+    // The standby may still have the state, but this removal has changed nothing.
+    assert!(removed.is_err_and(|error| error.is_retry_safe()));
     assert!(
         server.number("select count(*) from pg_stat_activity where wait_event = 'SyncRep'").await
             <= 4

@@ -34,26 +34,26 @@ impl<T: DeserializeOwned> SavedStates<T> {
         key: &str,
     ) -> Result<bool, TableError> {
         let key = self.key_of(key)?;
-        let remove_as = |owner| {
-            let change = StateChange::Remove;
-            let write =
-                StateWrite { key: key.clone(), owner, number: 1, change, attachments: Vec::new() };
-            async move { database.write(&write).await }
+        let removal_by = |owner| StateWrite {
+            key: key.clone(),
+            owner,
+            number: 1,
+            change: StateChange::Remove,
+            attachments: Vec::new(),
         };
         loop {
             let loaded = database.insist(Purpose::Read, || database.store.load(&key)).await?;
             if loaded.owner.is_none() {
                 // The load may show a removal that is not durable yet. No state has this random owner, so the write changes
                 // nothing, but it waits until that removal is durable.
-                return match remove_as(self.tables.node().platform().random()).await {
-                    Ok(()) | Err(TableError::Replaced) => Ok(false),
-                    Err(error) => Err(error),
-                };
+                let write = removal_by(self.tables.node().platform().random());
+                database.insist(Purpose::Write, || database.store.write(&write)).await?;
+                return Ok(false);
             }
             let (owner, loaded) =
                 database.try_take_over(self.tables.node(), &key, loaded.owner).await?;
             if loaded.owner == Some(owner) {
-                match remove_as(owner).await {
+                match database.write(&removal_by(owner)).await {
                     Err(TableError::Replaced) => {}
                     outcome => return outcome.map(|()| loaded.state.is_some()),
                 }
