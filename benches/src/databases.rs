@@ -16,8 +16,8 @@ use crate::jobs::median;
 use crate::servers::{PostgresServer, RedisServer, output_of};
 use crate::subjects::resident_bytes;
 
-const ROUNDS: usize = 5;
-const SECONDS: u64 = 2;
+const ROUNDS: usize = 7;
+const SECONDS: u64 = 3;
 
 /// The callers of Starlings, and the connections of `redis-benchmark`. Starlings and `pgbench` have 8 connections.
 const CALLERS: u64 = 64;
@@ -66,7 +66,7 @@ enum Operation {
 pub fn run() -> Result<()> {
     let folder = Folder::create()?;
     println!(
-        "{:22} {:>10} {:>10}  ratio",
+        "{:22} {:>10} {:>10}  ratio  lowest and highest",
         "per second", "Starlings", "tool"
     );
     let server = PostgresServer::start(folder.path())?;
@@ -130,13 +130,28 @@ fn compare(
     own: impl Fn() -> Result<f64>,
     tool: impl Fn() -> Result<f64>,
 ) -> Result<()> {
-    let (mut own_rates, mut tool_rates) = (Vec::new(), Vec::new());
-    for _ in 0..ROUNDS {
+    let mut own_rates = Vec::new();
+    let mut tool_rates = Vec::new();
+    for round in 0..ROUNDS {
+        // The subjects take turns at running first.
+        if round % 2 == 1 {
+            tool_rates.push(tool()?);
+        }
         own_rates.push(own()?);
-        tool_rates.push(tool()?);
+        if round % 2 == 0 {
+            tool_rates.push(tool()?);
+        }
     }
-    let [own, tool] = [own_rates, tool_rates].map(|rates| median(rates).unwrap_or_default());
-    println!("{name:22} {own:10.0} {tool:10.0}  {:.2}", own / tool);
+    let ratios: Vec<_> = own_rates
+        .iter()
+        .zip(&tool_rates)
+        .map(|(own, tool)| own / tool)
+        .collect();
+    let lowest = ratios.iter().copied().fold(f64::INFINITY, f64::min);
+    let highest = ratios.iter().copied().fold(0.0, f64::max);
+    let [own, tool, ratio] =
+        [own_rates, tool_rates, ratios].map(|it| median(it).unwrap_or_default());
+    println!("{name:22} {own:10.0} {tool:10.0}  {ratio:5.2}  {lowest:.2} {highest:.2}");
     Ok(())
 }
 
@@ -170,8 +185,17 @@ async fn perform(node: &Node, operation: Operation, key: u64) -> Result<()> {
 fn own_rate(store: impl Store, operation: Operation) -> Result<f64> {
     child::run(async move {
         let node = start(store).await?;
-        // This also waits until a new Redis grants locks.
-        perform(&node, operation, 0).await?;
+        // Like `pgbench`, this does not time the opening of connections. It also starts the actors, and waits until a new
+        // Redis grants locks.
+        let first_operations = (0..CALLERS).map(|key| {
+            let node = node.clone();
+            async move { perform(&node, operation, key).await }
+        });
+        JoinSet::from_iter(first_operations)
+            .join_all()
+            .await
+            .into_iter()
+            .collect::<Result<()>>()?;
         let began = Instant::now();
         let mut callers = JoinSet::new();
         for key in 0..CALLERS {
