@@ -125,7 +125,8 @@ fn an_actor_on_a_guest_exits_when_its_state_is_removed_from_outside() {
 // promise: table.guest
 #[test]
 fn every_node_of_a_large_cluster_saves_state_and_takes_locks() {
-    let count = if cfg!(starlings_long) { 100 } else { 18 };
+    let default = if cfg!(starlings_long) { 100 } else { 18 };
+    let count = std::env::var("STARLINGS_NODES").map_or(default, |it| it.parse().unwrap());
     simulate(async |world| {
         let names = (3..count).map(|number| format!("n{number}@h")).chain(LIST.map(str::to_owned));
         let nodes = world.start_all(names, async |it| it.tables(LIST).start().await).await.unwrap();

@@ -107,18 +107,20 @@ fn the_only_voter_logs_an_error_if_it_leaves_a_replica_behind() {
 /// Method: use many seeds, because the end of a session overtakes the hello that announces the departure only in some.
 #[test]
 fn a_cluster_that_shuts_down_together_neither_waits_nor_logs_an_error() {
-    World::seeds(50).allow_nondeterminism().run(async |world| {
-        let world = &world;
-        let log = Log::default();
-        let _capturing = log.capture();
-        let [a, b, c] = three_voters(world).await;
-        put(&a, 1, 1).await;
-        let began = Instant::now();
-        tokio::join!(a.shutdown(), b.shutdown(), c.shutdown());
-        assert!(began.elapsed() < Duration::from_secs(2));
-        assert!(!log.has("ERROR", ""));
-        Ok(())
-    });
+    World::seeds(if cfg!(starlings_long) { 50 } else { 10 }).allow_nondeterminism().run(
+        async |world| {
+            let world = &world;
+            let log = Log::default();
+            let _capturing = log.capture();
+            let [a, b, c] = three_voters(world).await;
+            put(&a, 1, 1).await;
+            let began = Instant::now();
+            tokio::join!(a.shutdown(), b.shutdown(), c.shutdown());
+            assert!(began.elapsed() < Duration::from_secs(2));
+            assert!(!log.has("ERROR", ""));
+            Ok(())
+        },
+    );
 }
 
 /// Sequence: two of five voters are down, and two more wait to shut down when the connection between these two breaks.
