@@ -54,7 +54,7 @@ pub struct LocalNode {
 }
 
 impl LocalNode {
-    /// `seal` must be the cluster's seal for [`PURPOSE`].
+    /// `seal` must be the cluster's key for authenticating multicast datagrams ([`PURPOSE`]).
     #[doc(hidden)]
     #[must_use]
     pub const fn new(
@@ -94,9 +94,10 @@ pub trait DiscoveryStrategy: Send + Sync + fmt::Debug + 'static {
     ///
     /// # Errors
     /// Fails if the source cannot be read. The previous results are kept, and the strategy is polled again.
+    #[doc(alias = "poll")]
     fn look(
         &self,
-        here: &LocalNode,
+        local_node: &LocalNode,
     ) -> BoxFuture<'static, Result<Vec<DiscoveredNode>, DiscoveryError>>;
 
     /// How long to wait after one poll returns before polling again.

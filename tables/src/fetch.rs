@@ -36,7 +36,7 @@ const RETRY_PAUSE: Duration = Duration::from_millis(100);
 #[derive(Debug, Serialize, Deserialize)]
 struct Question {
     group: Group,
-    /// The answer must come from rows that include this entry.
+    /// The snapshot must include the Raft log entry at this index.
     index_min: u64,
     subject: Subject,
 }
@@ -46,7 +46,7 @@ enum Subject {
     Rows(Wanted),
     /// Rows of the snapshot at exactly `index_min`.
     MoreRows(Wanted),
-    /// Answer when the lock or name no longer has the row of this version, or after a while.
+    /// A long poll, which is answered when this version of a lock's or name's row is gone, or after a timeout.
     Removal {
         table: String,
         key: Vec<u8>,
@@ -63,7 +63,7 @@ enum Answer {
     Waited,
     /// The rows have at least this many bytes.
     TooLarge(usize),
-    /// The node has no such rows at the moment, or no room for another wait.
+    /// The node cannot serve this snapshot now, or has too many long polls.
     Unavailable,
 }
 
@@ -116,7 +116,7 @@ impl Tables {
         Ok(self.source(&wanted).await?.view)
     }
 
-    /// Waits on a guest until a lock or a name may no longer have the row of this version.
+    /// Waits on a guest until this version of the row is gone, or a timeout has passed. The caller must read the row again.
     pub(crate) async fn wait_for_removal(&self, table: &str, key: &[u8], version: u64) {
         let subject = Subject::Removal { table: table.to_owned(), key: key.to_vec(), version };
         // The caller reads the row again, and meets the same error there.
@@ -173,7 +173,7 @@ impl Tables {
         Ok(None)
     }
 
-    /// Never returns without a leader.
+    /// Retries until the leader answers. Stays pending if `leader` is `None`.
     async fn keep_asking(&self, leader: Option<&NodeId>, question: &Question) -> Answer {
         let Some(leader) = leader else { return std::future::pending().await };
         loop {

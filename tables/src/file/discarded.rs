@@ -13,13 +13,13 @@ use super::database::{ROWS, RowsDefinition};
 use super::space;
 use crate::proto::rows::Rows;
 
-/// The cost at which a step ends. 4 MiB: about 2,000 rows of 1 KB, which a save that becomes due has to wait for.
+/// The work budget of one step: about 2,000 rows of 1 KB. A save may have to wait for one step.
 const STEP_BYTES: usize = 4 << 20;
 
 /// The name of a discarded table is this prefix and a number.
 const PREFIX: &str = "discarded.";
 
-/// Removes the table `rows`, which has these rows. A table that takes at most one step is deleted at once.
+/// Deletes the table `rows`, or renames it if the deletion would take several steps. The argument gives an estimate of the cost.
 pub(super) fn discard(writing: &WriteTransaction, rows: &Rows) -> Result<(), Failure> {
     let cost: usize = rows.tables().map(|it| space::cost(it.rows.len(), it.bytes)).sum();
     if cost <= STEP_BYTES {
@@ -46,7 +46,7 @@ pub(super) fn step(database: &Database) -> Result<bool, Failure> {
     Ok(is_left)
 }
 
-/// Deletes rows of these discarded tables until their cost reaches `budget`, and the tables that this empties.
+/// Deletes rows from these tables until `budget` is spent, and drops each table that becomes empty.
 pub(super) fn delete(
     writing: &WriteTransaction,
     names: &[String],

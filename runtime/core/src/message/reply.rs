@@ -88,10 +88,7 @@ impl<R> Reply<R> {
 
     /// Sends the answer, which may be an error.
     pub(crate) fn answer(mut self, answer: Answer<R>) {
-        let to = self.to.take();
-        // Dropping the empty handle now is free, but after the answer it would cost a function call.
-        drop(self);
-        match to {
+        match self.to.take() {
             Some(Destination::Local(sender)) => send_answer(sender, answer),
             Some(destination) => destination.answer(answer),
             None => {}

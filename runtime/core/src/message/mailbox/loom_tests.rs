@@ -244,7 +244,7 @@ fn senders_that_meet_at_the_lock_lose_nothing() {
     let counted = Arc::clone(&met);
     bounded().check(move || {
         let mut mailbox = Mailbox::new(8, Overflow::Refuse);
-        mailbox.state.is_weak = true;
+        mailbox.state.try_lock_can_fail = true;
         let mailbox = Arc::new(mailbox);
         let sender = {
             let mailbox = Arc::clone(&mailbox);

@@ -16,12 +16,12 @@ pub(super) use parking_lot::{Mutex, MutexGuard};
 /// loom's mutex with the interface of parking_lot's.
 ///
 /// loom does not switch threads while a thread holds a lock and touches no other loom object, so loom's own `try_lock`
-/// would nearly always succeed. A weak mutex therefore has a flag, which the holder of the lock sets, and its
+/// would nearly always succeed. With `try_lock_can_fail`, the holder of the lock therefore sets a flag, and
 /// `try_lock` reads that flag, possibly seeing a stale value. The `try_lock` of any other mutex waits for the lock,
 /// because flags multiply the number of interleavings.
 #[cfg(starlings_loom)]
 pub(super) struct Mutex<T> {
-    pub(super) is_weak: bool,
+    pub(super) try_lock_can_fail: bool,
     is_held: AtomicBool,
     inner: loom::sync::Mutex<T>,
 }
@@ -31,37 +31,37 @@ impl<T> Mutex<T> {
     pub(super) fn new(value: T) -> Self {
         let is_held = AtomicBool::new(false);
         let inner = loom::sync::Mutex::new(value);
-        Self { is_weak: false, is_held, inner }
+        Self { try_lock_can_fail: false, is_held, inner }
     }
 
     pub(super) fn lock(&self) -> MutexGuard<'_, T> {
         let guard = self.inner.lock().expect("no thread of a loom test panics with the lock held");
-        let mark = self.is_weak.then_some(&self.is_held);
-        if let Some(mark) = mark {
-            mark.store(true, Ordering::Relaxed);
+        let held_flag = self.try_lock_can_fail.then_some(&self.is_held);
+        if let Some(held_flag) = held_flag {
+            held_flag.store(true, Ordering::Relaxed);
         }
-        MutexGuard { mark, guard }
+        MutexGuard { held_flag, guard }
     }
 
     /// Returns `None` if the flag says that the lock is held. Otherwise takes the lock, and waits if another thread has
     /// taken it in the meantime.
     pub(super) fn try_lock(&self) -> Option<MutexGuard<'_, T>> {
-        let is_held = self.is_weak && self.is_held.load(Ordering::Relaxed);
+        let is_held = self.try_lock_can_fail && self.is_held.load(Ordering::Relaxed);
         (!is_held).then(|| self.lock())
     }
 }
 
 #[cfg(starlings_loom)]
 pub(super) struct MutexGuard<'a, T> {
-    mark: Option<&'a AtomicBool>,
+    held_flag: Option<&'a AtomicBool>,
     guard: loom::sync::MutexGuard<'a, T>,
 }
 
 #[cfg(starlings_loom)]
 impl<T> Drop for MutexGuard<'_, T> {
     fn drop(&mut self) {
-        if let Some(mark) = self.mark {
-            mark.store(false, Ordering::Relaxed);
+        if let Some(held_flag) = self.held_flag {
+            held_flag.store(false, Ordering::Relaxed);
         }
     }
 }

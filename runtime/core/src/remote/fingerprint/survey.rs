@@ -10,7 +10,7 @@ use super::{Notes, Probe};
 const VALUES_MAX: usize = 512;
 
 /// The strings that are tried, because many types accept only their own format: dates, times, addresses, numbers,
-/// versions, ids. Checks depend on this list, so it must not change.
+/// versions, ids. Schema fingerprints depend on this list, so it must not change.
 pub(super) const TEXTS: [&str; 12] = [
     "a@a",
     "2000-01-01T00:00:00Z",
@@ -36,14 +36,14 @@ pub(super) const BYTES: &[u8] = &[b'a'; 64];
 const DEPTH_MAX: usize = 6;
 
 /// Passes sample values of `T` to `visit`, and returns whether every variant of every enum occurred in one. No part of
-/// a sample is the default of its type, so that a lost part is noticed.
+/// a sample is the default of its type, so that a round-trip test detects a dropped field.
 pub fn make_up_values<T: DeserializeOwned>(mut visit: impl FnMut(&T)) -> bool {
-    let fits = |value: &T| {
+    let should_continue = |value: &T| {
         visit(value);
         true
     };
     let survey = Survey { sample_bool: true, ..Survey::default() };
-    survey.run(|probe| T::deserialize(probe).ok(), fits).1
+    survey.run(|probe| T::deserialize(probe).ok(), should_continue).1
 }
 
 /// The state of sampling one type, and the findings so far.
@@ -54,8 +54,9 @@ pub(crate) struct Survey {
     pub(crate) enums: Vec<Enum>,
     /// The variants of the current sample: the enum's position in `enums`, and the variant's index.
     chosen: Vec<(usize, usize)>,
-    /// Selects the next string and the next length of bytes. `retries` counts its changes for the current variants.
+    /// Selects the next string and the next length of bytes.
     attempt: usize,
+    /// How often the current variants have been retried.
     retries: usize,
     /// Whether the current sample contains a string or bytes.
     has_text: bool,
@@ -71,24 +72,24 @@ pub(crate) struct Enum {
     /// The name of the enum's visitor type, which identifies the enum.
     visitor: &'static str,
     /// Which variants have occurred in a sample.
-    built: Vec<bool>,
+    seen: Vec<bool>,
     next: usize,
 }
 
 impl Survey {
-    /// Generates samples and passes them to `fits`, until it returns `false` or every variant has occurred. The
+    /// Generates samples and passes them to `should_continue`, until it returns `false` or every variant has occurred. The
     /// returned flag is `true` only in the latter case. A type that rejects its samples cannot be covered completely.
     pub(crate) fn of<V>(
         make_sample: fn(Probe<'_>) -> Option<V>,
-        fits: impl FnMut(&V) -> bool,
+        should_continue: impl FnMut(&V) -> bool,
     ) -> (Self, bool) {
-        Self::default().run(make_sample, fits)
+        Self::default().run(make_sample, should_continue)
     }
 
     fn run<V>(
         self,
         make_sample: fn(Probe<'_>) -> Option<V>,
-        mut fits: impl FnMut(&V) -> bool,
+        mut should_continue: impl FnMut(&V) -> bool,
     ) -> (Self, bool) {
         let mut survey = self;
         let mut idle = 0;
@@ -99,10 +100,10 @@ impl Survey {
             if value.is_none() && survey.retry() {
                 continue;
             }
-            let is_new = value.is_some() && survey.note_built();
+            let is_new = value.is_some() && survey.mark_seen();
             survey.retries = 0;
             survey.chosen.clear();
-            if value.as_ref().is_some_and(|value| !fits(value)) {
+            if value.as_ref().is_some_and(|value| !should_continue(value)) {
                 break;
             }
             if value.is_some() && survey.is_done() {
@@ -136,7 +137,7 @@ impl Survey {
         }
         self.attempt += 1;
         self.retries += 1;
-        // Rewind in reverse, so that each enum ends up at its first choice, from which the others follow.
+        // Rewind in reverse order, so that the retry picks the same variants.
         while let Some((position, index)) = self.chosen.pop() {
             if let Some(chosen) = self.enums.get_mut(position) {
                 chosen.next = index;
@@ -155,15 +156,15 @@ impl Survey {
         let visitor = type_name::<V>();
         let known = self.enums.iter().position(|known| known.visitor == visitor);
         let position = known.unwrap_or_else(|| {
-            let built = vec![false; variants.len()];
-            self.enums.push(Enum { name, variants, visitor, built, next: 0 });
+            let seen = vec![false; variants.len()];
+            self.enums.push(Enum { name, variants, visitor, seen, next: 0 });
             self.enums.len() - 1
         });
         let Some(chosen) = self.enums.get_mut(position) else { return 0 };
-        let ends = chosen.built.iter().position(|built| *built).filter(|_| depth > DEPTH_MAX);
-        let index = ends.unwrap_or_else(|| {
+        let terminating = chosen.seen.iter().position(|seen| *seen).filter(|_| depth > DEPTH_MAX);
+        let index = terminating.unwrap_or_else(|| {
             let index = chosen.next;
-            chosen.next = (index + 1) % chosen.built.len().max(1);
+            chosen.next = (index + 1) % chosen.seen.len().max(1);
             index
         });
         self.chosen.push((position, index));
@@ -174,7 +175,7 @@ impl Survey {
     pub(super) fn note_missing(&mut self, index: usize) {
         let last = self.chosen.last().and_then(|(position, _)| self.enums.get_mut(*position));
         if let Some(last) = last {
-            last.built.truncate(index);
+            last.seen.truncate(index);
             last.next = 0;
         }
     }
@@ -185,21 +186,21 @@ impl Survey {
     }
 
     /// Marks the current sample's variants as seen, and returns whether any of them is new.
-    fn note_built(&mut self) -> bool {
+    fn mark_seen(&mut self) -> bool {
         let mut is_new = false;
         for (position, index) in &self.chosen {
-            let built = self.enums.get_mut(*position).and_then(|found| found.built.get_mut(*index));
-            is_new |= built.is_some_and(|built| !std::mem::replace(built, true));
+            let seen = self.enums.get_mut(*position).and_then(|found| found.seen.get_mut(*index));
+            is_new |= seen.is_some_and(|seen| !std::mem::replace(seen, true));
         }
         is_new
     }
 
     fn is_done(&self) -> bool {
-        self.enums.iter().all(|found| found.built.iter().all(|built| *built))
+        self.enums.iter().all(|found| found.seen.iter().all(|seen| *seen))
     }
 
     /// How many consecutive samples may add nothing new. This gives each variant two turns.
     fn idle_samples_max(&self) -> usize {
-        2 * self.enums.iter().map(|found| found.built.len()).sum::<usize>()
+        2 * self.enums.iter().map(|found| found.seen.len()).sum::<usize>()
     }
 }
