@@ -158,7 +158,7 @@ impl Host {
             return;
         }
         // A `keep` through a host of 0.1.2 leaves the tombstone in place.
-        if tombstone_at.is_some() && recorded_at.is_some() {
+        if tombstone_at.is_some() && recorded_at.is_some() && entry.is_some() {
             self.keeping.cache.remove_bytes(&tombstone(key));
         }
         let change = match (entry, tombstone_at) {
@@ -278,7 +278,8 @@ impl Host {
         self.sync_records(cx);
     }
 
-    /// Writes the entry of a key, if the key is recorded and has not been released since. Without a `mark`, uses the store's current one.
+    /// Writes the entry of a key, if the key is recorded and has not been released since. Without a `mark`, uses the store's
+    /// current one.
     fn put_mark(&self, key: &str, mark: Option<&[u8]>) {
         let latest = || self.keeping.store.as_ref()?.mark();
         if let Some(at) = self.recorded_at(key).filter(|at| Some(*at) > self.tombstone_at(key))
