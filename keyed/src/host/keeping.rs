@@ -202,7 +202,7 @@ impl Host {
     pub(super) fn on_cache_changed(&mut self, entry: &[u8], cx: &Cx<Self>) {
         let Some(key) = key_of_entry(entry) else { return };
         // The host that has released the key may not have reached these tables. If the hosts do not all share the tables,
-        // none of them records keys, so any of them may remove the record.
+        // none of them records keys, so any of them may record the release.
         if !entry.starts_with(TOMBSTONE_PREFIX)
             && !self.keeping.cache.contains(key)
             && let Some(at) = self.time_of_removal(key)

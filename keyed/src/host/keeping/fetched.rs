@@ -1,6 +1,6 @@
 //! The records of kept keys on a host whose node has no replica of the tables.
 //!
-//! Only the host of a shard writes its records. So the host fetches them once after it has opened the shard, and then applies
+//! Only the host of a shard writes its records. So the host fetches them after it has opened the shard, and then applies
 //! its own commits to that copy. A fetch never overlaps a write of this host, so it cannot bring a released key back.
 //! During a partition a shard has two hosts, so the records are also fetched again whenever a node connects.
 
@@ -118,7 +118,7 @@ impl Host {
                     records.by_key.insert(key, change);
                 }
             }
-            // This looks at each of those keys, and decides whether it really is kept.
+            // Released keys were marked as kept above only so that this visits them. It corrects their flags.
             for shard in shards {
                 self.refresh_kept_of(shard, cx);
             }
