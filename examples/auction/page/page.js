@@ -8,7 +8,7 @@ const auctionPath = () => `/auctions/${encodeURIComponent(location.hash.slice(1)
 const account = sessionStorage;
 let screen = new AbortController();
 let lot;
-let newId;
+let opening;
 
 function element(tag, ...children) {
   const made = document.createElement(tag);
@@ -75,13 +75,16 @@ onSubmit("sign-up", async (fields) => {
 });
 
 onSubmit("open", async ({ title, seconds }) => {
-  // The id is kept until it succeeds, so status 409 means that an earlier attempt has opened the auction.
-  newId ??= await (await request("/new-id", {})).json();
-  await post(`/auctions/${newId}`, { title: title.trim(), seconds: Number(seconds) }).catch((error) => {
+  const body = { title: title.trim(), seconds: Number(seconds) };
+  // Only a repeat of the same request reuses an id, so status 409 means that an earlier attempt has opened this auction.
+  if (JSON.stringify(opening?.body) !== JSON.stringify(body)) {
+    opening = { body, id: await (await request("/new-id", {})).json() };
+  }
+  await post(`/auctions/${opening.id}`, body).catch((error) => {
     if (error.cause !== 409) throw error;
   });
-  location.hash = newId;
-  newId = undefined;
+  location.hash = opening.id;
+  opening = undefined;
 });
 
 onSubmit("bid", ({ amount }) => post(`${auctionPath()}/bids`, { amount: Number(amount) }));

@@ -38,7 +38,8 @@ impl Accounts {
         Ok(Self { node: node.clone(), accounts, tokens })
     }
 
-    /// Creates an account. The client chooses the token, so that it can repeat a sign-up whose answer was lost.
+    /// Creates an account. The client chooses the token, so that it can repeat a sign-up whose answer was lost. A repeated
+    /// sign-up replaces the email address.
     pub async fn sign_up(&self, name: String, email: String, token: &str) -> Result<(), Error> {
         check_text("a name", &name, 40)?;
         check_text("an email address", &email, 254)?;
@@ -50,7 +51,7 @@ impl Accounts {
         }
         let (account, tables) = (Account { email }, self.node.tables());
         let signing_up = tables.try_transaction(|tx| match tx.get(&self.tokens, &hash(token))? {
-            Some(owner) if owner == name => Ok(()),
+            Some(owner) if owner == name => Ok(tx.put(&self.accounts, &name, &account)?),
             Some(_) => Err(Error::BadToken),
             None if tx.get(&self.accounts, &name)?.is_some() => Err(Error::NameTaken),
             None if self.count()? >= ACCOUNTS_MAX => Err(Error::Full("accounts")),

@@ -69,7 +69,8 @@ impl Auction {
         let mut jobs = vec![cx.remind("remove", KEPT_AFTER_CLOSING, &())];
         if let Some(bid) = lot.bids.first().cloned() {
             let win = Win { auction: self.id.clone(), title: lot.title.clone(), bid };
-            jobs.push(cx.node().queue(mail::QUEUE).add(mail_winner, win));
+            // The mail is retried through an outage of any length.
+            jobs.push(cx.node().queue(mail::QUEUE).add(mail_winner, win).max_failures(u32::MAX));
         }
         self.commit(Lot { is_closed: true, ..lot.clone() }, &jobs, cx).await.map(drop)
     }

@@ -10,7 +10,7 @@ use serde::Serialize;
 use starlings::prelude::*;
 use starlings_pubsub::{PresenceChanges, Subscription, Tracked, prelude::*};
 use tokio::sync::Mutex;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep_until};
 
 use crate::auction::Auction;
 use crate::error::{AuctionError, Error};
@@ -20,7 +20,7 @@ use crate::lot::View;
 /// Both limits apply to each node.
 pub const FEEDS_MAX: usize = 500;
 pub const FEEDS_PER_ACCOUNT_MAX: usize = 10;
-/// A quiet feed reloads the auction this often, which repairs a failed reload and reveals a client that has gone.
+/// A feed reloads the auction after this time without a bid. That repairs a failed reload, and reveals a client that has gone.
 const RELOAD_INTERVAL: Duration = Duration::from_secs(5);
 const NAMES_SHOWN: usize = 50;
 
@@ -34,6 +34,7 @@ pub enum Update {
 pub struct Feed {
     auction: Ref<Auction>,
     latest: View,
+    reload_at: Instant,
     views: Subscription<View>,
     presence: Presence<()>,
     changes: PresenceChanges<()>,
@@ -57,7 +58,9 @@ impl Feed {
         let latest = auction.view().await??;
         let presence = house.node.presence(id)?;
         let (_entry, changes) = (presence.track(name, &())?, presence.changes()?);
-        Ok((latest.clone(), Self { auction, latest, views, presence, changes, _entry, _permit }))
+        let reload_at = Instant::now() + RELOAD_INTERVAL;
+        let feed = Self { auction, latest, reload_at, views, presence, changes, _entry, _permit };
+        Ok((feed.latest.clone(), feed))
     }
 
     /// Returns `None` when the auction has been removed, or the node has shut down.
@@ -65,20 +68,22 @@ impl Feed {
         loop {
             let published = tokio::select! {
                 biased;
+                () = sleep_until(self.reload_at) => None,
                 change = self.changes.next() => return change.map(|_| self.watchers()),
                 event = self.views.next() => match event? {
                     TopicEvent::Published(view) => Some(View::clone(&view)),
                     TopicEvent::Missed(_) => None,
                 },
-                () = sleep(RELOAD_INTERVAL) => None,
             };
-            let view = match published {
-                Some(view) => view,
-                None => match self.auction.view().await {
-                    Ok(Ok(view)) => view,
-                    Ok(Err(AuctionError::NotFound)) => return None,
-                    Ok(Err(_)) | Err(_) => continue,
-                },
+            let loaded = match published {
+                Some(view) => Ok(Ok(view)),
+                None => self.auction.view().await,
+            };
+            self.reload_at = Instant::now() + RELOAD_INTERVAL;
+            let view = match loaded {
+                Ok(Ok(view)) => view,
+                Ok(Err(AuctionError::NotFound)) => return None,
+                Ok(Err(_)) | Err(_) => continue,
             };
             // Events that were published before a reload can arrive after it.
             if view.lot.version() >= self.latest.lot.version() {

@@ -3,12 +3,16 @@
 //! The first start writes one id to both stores, and later starts compare the two copies. Without this check, a new
 //! account could read the mail of an old one with the same name.
 
+use std::time::Duration;
+
 use starlings::prelude::*;
 
 use crate::accounts::Accounts;
+use crate::error::Error;
 
 /// The name of the table, of the keyed actor type, and of the only key of each.
 pub const PAIRING: &str = "pairing";
+const RETRY_DELAY: Duration = Duration::from_secs(2);
 
 /// Writes the id, because only an actor can save a state.
 pub struct Pairing(Option<u64>);
@@ -25,23 +29,34 @@ impl Pairing {
     }
 }
 
+/// Waits until both stores have answered, and fails if they do not belong together.
 pub async fn check(node: &Node) -> anyhow::Result<()> {
+    let child = Keyed::<Pairing>::by(|_key| ()).shards(1).into_child(PAIRING);
+    Supervisor::one_for_one().child(child).start(node).await?;
+    loop {
+        match ids_match(node).await {
+            Ok(true) => return Ok(()),
+            Ok(false) => anyhow::bail!(
+                "the data folder and the database do not belong together: restore the earlier settings, or use a new folder and an empty database"
+            ),
+            Err(error) => eprintln!("{} is waiting for its stores: {error}", node.name()),
+        }
+        tokio::time::sleep(RETRY_DELAY).await;
+    }
+}
+
+async fn ids_match(node: &Node) -> Result<bool, Error> {
     let table: Table<String, u64> = node.open_table(PAIRING).await?;
-    let (tables, new_id) = (node.tables(), node.unix_time().as_nanos() as u64);
+    let tables = node.tables();
+    let new_id = node.unix_time().as_nanos() as u64;
     let choosing = tables.transaction(|tx| {
         let id = tx.get(&table, PAIRING)?.unwrap_or(new_id);
         tx.put(&table, PAIRING, &id).map(|()| id)
     });
     let id = choosing.await?;
-    let child = Keyed::<Pairing>::by(|_key| ()).shards(1).into_child(PAIRING);
-    Supervisor::one_for_one().child(child).start(node).await?;
     let kind = node.keyed::<Pairing>(PAIRING);
     if Accounts::open(node).await?.count()? == 0 {
         kind.get(PAIRING).save_if_absent(id).await??;
     }
-    anyhow::ensure!(
-        kind.saved::<u64>().get(PAIRING).await? == Some(id),
-        "the data folder and the database do not belong together: restore the earlier settings, or use a new folder and an empty database"
-    );
-    Ok(())
+    Ok(kind.saved::<u64>().get(PAIRING).await? == Some(id))
 }

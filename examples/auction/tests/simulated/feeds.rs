@@ -1,9 +1,12 @@
 //! What watchers receive.
 
+use std::time::Duration;
+
 use auction::error::{AuctionError, Error};
 use auction::feed::{FEEDS_MAX, FEEDS_PER_ACCOUNT_MAX, Feed, Update};
 use auction::lot::{BIDS_KEPT, View};
 use starlings_testing::World;
+use tokio::time::sleep;
 
 use crate::{MINUTE, bid, start_with_vase};
 
@@ -52,5 +55,24 @@ fn a_full_node_refuses_a_watcher_until_another_leaves() {
         feeds.pop();
         Feed::open(&a, "vase", "bob").await?;
         Ok(())
+    });
+}
+
+#[test]
+fn a_feed_reloads_the_auction_although_watchers_keep_coming_and_going() {
+    World::seeds(1).run(async |world| {
+        let [a, ..] = start_with_vase(&world, 10 * MINUTE).await?;
+        let (_, mut feed) = Feed::open(&a, "vase", "ada").await?;
+        let visits = async {
+            for _ in 0..10 {
+                let _visitor = Feed::open(&a, "vase", "bob").await.unwrap();
+                sleep(Duration::from_secs(1)).await;
+            }
+        };
+        tokio::select! {
+            biased;
+            _ = next_view(&mut feed) => Ok(()),
+            () = visits => Err("the feed has not reloaded the auction".into()),
+        }
     });
 }

@@ -19,6 +19,8 @@ use tokio::sync::watch;
 use crate::launcher;
 use crate::options::{NODES, Options};
 
+/// How long a node still accepts requests after its readiness probe has begun to fail. Raise it for your load balancer.
+const WITHDRAW_TIME: Duration = Duration::from_millis(200);
 /// The time for requests in progress. It also ends the wait for a client that never reads.
 const REQUESTS_TIME: Duration = Duration::from_secs(3);
 const DRAIN_TIME: Duration = Duration::from_secs(5);
@@ -28,21 +30,35 @@ const SEND_BUFFER_BYTES: usize = 32 << 10;
 
 pub async fn run(options: &Options, index: usize, stop: impl Future<Output = ()>) -> Result<()> {
     let node = builder(options, index).await?.start().await?;
-    let (stopper, stopping) = watch::channel(());
-    let mut serving = Box::pin(serve(&node, options, index, stopping));
-    let outcome = tokio::select! {
-        outcome = &mut serving => Some(outcome),
-        () = stop => None,
-        () = launcher::stopped(), if options.is_child => None,
-    };
-    // Finish the HTTP requests first, and then hand this node's actors to the other nodes.
-    drop(stopper);
-    if outcome.is_none() {
-        let _ = tokio::time::timeout(REQUESTS_TIME, &mut serving).await;
-    }
-    drop(serving);
+    let outcome = serve_until(&node, options, index, stop).await;
+    // The HTTP requests have ended, so hand this node's actors to the other nodes.
     node.shutdown_within(SHUTDOWN_TIME).await;
-    outcome.unwrap_or(Ok(()))
+    outcome
+}
+
+async fn serve_until(
+    node: &Node,
+    options: &Options,
+    index: usize,
+    stop: impl Future<Output = ()>,
+) -> Result<()> {
+    let is_open = |node: Node| move || node.whereis("house").is_some();
+    let observer = Observer::new(format!("127.0.0.1:{}", options.port + 3 + index as u16));
+    let observer = observer.ready("house", is_open(node.clone())).start(node).await?;
+    let (stopper, stopping) = watch::channel(());
+    let stopped = async {
+        tokio::select! {
+            () = stop => {}
+            () = launcher::stopped(), if options.is_child => {}
+        }
+        observer.withdraw(WITHDRAW_TIME).await;
+        drop(stopper);
+        tokio::time::sleep(REQUESTS_TIME).await;
+    };
+    tokio::select! {
+        outcome = serve(node, options, index, observer.url(), stopping) => outcome,
+        () = stopped => Ok(()),
+    }
 }
 
 async fn builder(options: &Options, index: usize) -> Result<NodeBuilder> {
@@ -83,16 +99,13 @@ async fn serve(
     node: &Node,
     options: &Options,
     index: usize,
+    observer_url: String,
     mut stopping: watch::Receiver<()>,
 ) -> Result<()> {
-    let port = options.port + index as u16;
-    let is_open = |node: Node| move || node.whereis("house").is_some();
-    let observer = Observer::new(format!("127.0.0.1:{}", port + 3));
-    let observer = observer.ready("house", is_open(node.clone())).start(node).await?;
     let gave_up = node.monitor(&House::start_actors(node).await?);
     let routes = web::routes(House::new(node).await?, stopping.clone());
 
-    let address = SocketAddr::new(options.host, port);
+    let address = SocketAddr::new(options.host, options.port + index as u16);
     let listener = TcpListener::bind(address).await;
     let listener = listener.with_context(|| format!("cannot listen on {address}"))?;
     let listener = listener.tap_io(|stream| {
@@ -100,7 +113,7 @@ async fn serve(
         let _ = socket2::SockRef::from(&*stream).set_send_buffer_size(SEND_BUFFER_BYTES);
     });
     let (name, pid) = (NODES[index], std::process::id());
-    println!("node {name}, process {pid}: http://{address}  observer: {}", observer.url());
+    println!("node {name}, process {pid}: http://{address}  observer: {observer_url}");
     let server = axum::serve(listener, routes.into_make_service_with_connect_info::<SocketAddr>());
     tokio::select! {
         served = server.with_graceful_shutdown(async move { drop(stopping.changed().await) }) => Ok(served?),
