@@ -107,6 +107,9 @@ impl Host {
         reply: Reply<Result<(), Refusal>>,
         cx: &Cx<Self>,
     ) {
+        if self.expects_records(key) {
+            return reply.send(Err(Refusal::Later));
+        }
         let change = KeptChange { is_kept, at: self.next_time(key, cx) };
         let time = change.at.to_le_bytes();
         let must_record = if is_kept {
@@ -157,8 +160,11 @@ impl Host {
         if pending.is_some() {
             return;
         }
-        // A `keep` through a host of 0.1.2 leaves the tombstone in place.
-        if tombstone_at.is_some() && recorded_at.is_some() && entry.is_some() {
+        // A `keep` through a host of 0.1.2 leaves the tombstone in place. Its entry gets a time once it has been recorded.
+        if tombstone_at.is_some()
+            && recorded_at.is_some()
+            && entry.is_some_and(|it| it.at.is_some())
+        {
             self.keeping.cache.remove_bytes(&tombstone(key));
         }
         let change = match (entry, tombstone_at) {
@@ -224,13 +230,13 @@ impl Host {
         tombstone_at.filter(|_| self.lacks_replica() && self.open_shard_of(key).is_none())
     }
 
+    /// Refreshes the kept and released keys of a shard. The caller then calls [`Self::sync_records`].
     pub(super) fn refresh_kept_of(&mut self, shard: Shard, cx: &Cx<Self>) {
         let released = self.keeping.released.remove(&shard).unwrap_or_default();
         for key in self.table.kept(shard).into_iter().chain(released) {
             self.refresh_kept(&key, cx);
             self.remove_expired_release(&key, cx);
         }
-        self.sync_records(cx);
     }
 
     fn remove_expired_release(&mut self, key: &str, cx: &Cx<Self>) {
@@ -334,6 +340,13 @@ impl Host {
             self.pending_record(key).map(|change| change.at),
         ];
         known.into_iter().flatten().map(|at| at.saturating_add(1)).fold(now, u64::max)
+    }
+
+    /// Whether this host is about to receive the key's record, which [`Self::next_time`] needs. Without a leader it is not,
+    /// and only the clocks order the changes.
+    fn expects_records(&self, key: &str) -> bool {
+        let Some(store) = &self.keeping.store else { return false };
+        (self.awaits_fetch(key) || store.awaits_rows()) && store.is_writable()
     }
 
     /// `keep` does not wait for a quorum.

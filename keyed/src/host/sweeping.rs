@@ -41,7 +41,7 @@ impl Host {
                 self.refresh_kept_of(shard, cx);
             }
         }
-        // The node may have learned by now that it gets no replica.
+        // This also starts a fetch if the node has learned by now that it gets no replica.
         self.sync_records(cx);
         let count = self.table.evict_values(self.rules.idle_bytes_max, self.rules.idle);
         let why = "the state kept for passivated actors of this keyed actor type has reached `max_idle_bytes`: raise the limit, or persist the state with `save`";

@@ -47,6 +47,7 @@ impl Host {
             in_flight.remove(&shard);
         }
         self.refresh_kept_of(shard, cx);
+        self.sync_records(cx);
     }
 
     /// The old copy is used until the new one has arrived.

@@ -179,6 +179,25 @@ fn a_keep_follows_a_release_by_a_previous_host_whose_clock_is_ahead() {
 }
 
 #[test]
+fn a_release_right_after_a_restart_of_all_nodes_follows_a_keep_whose_clock_was_ahead() {
+    simulate(async |world| {
+        let [_, g, _] = start_voter_and_guests(&world).await;
+        host(&world, &g, short_lived()).await;
+        world.set_clock(&g, world.now() + secs(300));
+        keep_all(&g).await;
+        world.set_clock(&g, world.now());
+        world.nodes().iter().for_each(|node| world.kill(node));
+
+        let [a, g, _] = start_voter_and_guests(&world).await;
+        world.delay(&a, &g, ms(200)..=ms(200));
+        host(&world, &g, short_lived()).await;
+        release_all(&g).await;
+        sleep(secs(10)).await;
+        expect_running(&g, 0).await;
+    });
+}
+
+#[test]
 fn hosts_without_a_replica_record_the_releases_of_a_host_without_tables() {
     simulate(async |world| {
         let [a, g, _] = start_voter_and_guests(&world).await;
