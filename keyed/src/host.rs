@@ -78,7 +78,8 @@ pub(crate) struct Opened {
 /// Why a host does not do what it is asked for. Its variants are sent.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Refusal {
-    /// The shard is not open here, or the records of its kept keys have yet to arrive. An earlier release also returns this while the actor starts or stops.
+    /// The shard is not open here, or the records of its kept keys have yet to arrive. Version 0.1.2 also
+    /// returns this while the actor starts or stops.
     Later,
     Full,
     Start(Failure),

@@ -28,7 +28,8 @@ use crate::proto::Shard;
 use fetched::Fetched;
 pub(super) use fetched::RecordsFetched;
 
-/// How long `keep` and `release` wait for a second node and for the tables. It is less than the timeout of their call.
+/// How long a host waits for a second node and for the tables after it has accepted a change.
+/// It is less than the timeout of their call.
 const CONFIRM_MAX: Duration = Duration::from_secs(4);
 
 /// The pause after a failed write or fetch.
@@ -107,7 +108,7 @@ impl Host {
         reply: Reply<Result<(), Refusal>>,
         cx: &Cx<Self>,
     ) {
-        if self.expects_records(key) {
+        if self.must_wait_for_record(key) {
             return reply.send(Err(Refusal::Later));
         }
         let change = KeptChange { is_kept, at: self.next_time(key, cx) };
@@ -160,7 +161,8 @@ impl Host {
         if pending.is_some() {
             return;
         }
-        // A `keep` through a host of 0.1.2 leaves the tombstone in place. Its entry gets a time once it has been recorded.
+        // A `keep` through a host of 0.1.2 leaves the tombstone in place. The tombstone is removed only once the key's entry
+        // has a time, because until then the record may be that of an earlier `keep`.
         if tombstone_at.is_some()
             && recorded_at.is_some()
             && entry.is_some_and(|it| it.at.is_some())
@@ -230,7 +232,7 @@ impl Host {
         tombstone_at.filter(|_| self.lacks_replica() && self.open_shard_of(key).is_none())
     }
 
-    /// Refreshes the kept and released keys of a shard. The caller then calls [`Self::sync_records`].
+    /// Refreshes the kept and released keys of a shard. The caller must then call [`Self::sync_records`].
     pub(super) fn refresh_kept_of(&mut self, shard: Shard, cx: &Cx<Self>) {
         let released = self.keeping.released.remove(&shard).unwrap_or_default();
         for key in self.table.kept(shard).into_iter().chain(released) {
@@ -342,9 +344,9 @@ impl Host {
         known.into_iter().flatten().map(|at| at.saturating_add(1)).fold(now, u64::max)
     }
 
-    /// Whether this host is about to receive the key's record, which [`Self::next_time`] needs. Without a leader it is not,
-    /// and only the clocks order the changes.
-    fn expects_records(&self, key: &str) -> bool {
+    /// Whether this host has yet to receive the key's record, which [`Self::next_time`] needs. Returns `false` if this node
+    /// knows no leader; only the clocks then order the changes.
+    fn must_wait_for_record(&self, key: &str) -> bool {
         let Some(store) = &self.keeping.store else { return false };
         (self.awaits_fetch(key) || store.awaits_rows()) && store.is_writable()
     }
