@@ -8,7 +8,7 @@ const auctionPath = () => `/auctions/${encodeURIComponent(location.hash.slice(1)
 const account = sessionStorage;
 let screen = new AbortController();
 let lot;
-let opening;
+let pendingAuction;
 
 function element(tag, ...children) {
   const made = document.createElement(tag);
@@ -77,14 +77,14 @@ onSubmit("sign-up", async (fields) => {
 onSubmit("open", async ({ title, seconds }) => {
   const body = { title: title.trim(), seconds: Number(seconds) };
   // Only a repeat of the same request reuses an id, so status 409 means that an earlier attempt has opened this auction.
-  if (JSON.stringify(opening?.body) !== JSON.stringify(body)) {
-    opening = { body, id: await (await request("/new-id", {})).json() };
+  if (JSON.stringify(pendingAuction?.body) !== JSON.stringify(body)) {
+    pendingAuction = { body, id: await (await request("/new-id", {})).json() };
   }
-  await post(`/auctions/${opening.id}`, body).catch((error) => {
+  await post(`/auctions/${pendingAuction.id}`, body).catch((error) => {
     if (error.cause !== 409) throw error;
   });
-  location.hash = opening.id;
-  opening = undefined;
+  location.hash = pendingAuction.id;
+  pendingAuction = undefined;
 });
 
 onSubmit("bid", ({ amount }) => post(`${auctionPath()}/bids`, { amount: Number(amount) }));

@@ -20,7 +20,7 @@ const INVISIBLE: [(u32, u32); 18] = [
     (0xFEFF, 0xFEFF), (0xFFA0, 0xFFA0), (0xFFF0, 0xFFF8), (0x1BCA0, 0x1BCA3), (0x1D173, 0x1D17A), (0xE0000, 0xE0FFF),
 ];
 
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Account {
     pub email: String,
 }
@@ -38,8 +38,7 @@ impl Accounts {
         Ok(Self { node: node.clone(), accounts, tokens })
     }
 
-    /// Creates an account. The client chooses the token, so that it can repeat a sign-up whose answer was lost. A repeated
-    /// sign-up replaces the email address.
+    /// Creates an account. The client chooses the token, so that it can repeat a sign-up whose answer was lost.
     pub async fn sign_up(&self, name: String, email: String, token: &str) -> Result<(), Error> {
         check_text("a name", &name, 40)?;
         check_text("an email address", &email, 254)?;
@@ -51,7 +50,10 @@ impl Accounts {
         }
         let (account, tables) = (Account { email }, self.node.tables());
         let signing_up = tables.try_transaction(|tx| match tx.get(&self.tokens, &hash(token))? {
-            Some(owner) if owner == name => Ok(tx.put(&self.accounts, &name, &account)?),
+            Some(owner) if owner == name => match tx.get(&self.accounts, &name)? {
+                Some(earlier) if earlier == account => Ok(()),
+                _ => Err(Error::OtherEmail),
+            },
             Some(_) => Err(Error::BadToken),
             None if tx.get(&self.accounts, &name)?.is_some() => Err(Error::NameTaken),
             None if self.count()? >= ACCOUNTS_MAX => Err(Error::Full("accounts")),

@@ -69,8 +69,7 @@ impl Auction {
         let mut jobs = vec![cx.remind("remove", KEPT_AFTER_CLOSING, &())];
         if let Some(bid) = lot.bids.first().cloned() {
             let win = Win { auction: self.id.clone(), title: lot.title.clone(), bid };
-            // The mail is retried through an outage of any length.
-            jobs.push(cx.node().queue(mail::QUEUE).add(mail_winner, win).max_failures(u32::MAX));
+            jobs.push(cx.node().queue(mail::QUEUE).add(mail_winner, win));
         }
         self.commit(Lot { is_closed: true, ..lot.clone() }, &jobs, cx).await.map(drop)
     }
@@ -101,7 +100,8 @@ impl Auction {
     ) -> Result<View, AuctionError> {
         let writing = cx.transaction(|tx| {
             for job in jobs {
-                tx.enqueue(job)?;
+                // Each job and reminder is retried through an outage of any length.
+                tx.enqueue(&job.clone().max_failures(u32::MAX))?;
             }
             tx.save(&lot)
         });

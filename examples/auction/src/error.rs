@@ -39,6 +39,8 @@ pub enum Error {
     BadDuration,
     #[error("this name is taken")]
     NameTaken,
+    #[error("you have already signed up with this name and another email address")]
+    OtherEmail,
     #[error("the token is missing or unknown: sign up first")]
     NotSignedUp,
     #[error("too many requests: try again in a minute")]

@@ -20,7 +20,7 @@ use crate::lot::View;
 /// Both limits apply to each node.
 pub const FEEDS_MAX: usize = 500;
 pub const FEEDS_PER_ACCOUNT_MAX: usize = 10;
-/// A feed reloads the auction after this time without a bid. That repairs a failed reload, and reveals a client that has gone.
+/// A feed reloads the auction after this time without a bid. This retries a failed load, and reveals a client that has gone.
 const RELOAD_INTERVAL: Duration = Duration::from_secs(5);
 const NAMES_SHOWN: usize = 50;
 

@@ -7,5 +7,4 @@ pub mod feed;
 pub mod house;
 pub mod lot;
 pub mod mail;
-pub mod pairing;
 pub mod web;

@@ -17,8 +17,9 @@ fn a_sign_up_can_be_repeated_but_takes_no_other_name_or_token() {
         assert!(matches!(sign_up(&b, "bob", "short").await, Err(Error::BadToken)));
         assert_eq!(b.accounts.name(token).await?, "ada");
 
-        b.accounts.sign_up("ada".into(), "corrected@example.org".into(), token).await?;
-        assert_eq!(a.accounts.email("ada").await?, "corrected@example.org");
+        let changed = b.accounts.sign_up("ada".into(), "other@example.org".into(), token);
+        assert!(matches!(changed.await, Err(Error::OtherEmail)));
+        assert_eq!(a.accounts.email("ada").await?, "ada@example.org");
         Ok(())
     });
 }

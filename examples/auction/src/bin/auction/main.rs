@@ -3,6 +3,7 @@
 mod launcher;
 mod node;
 mod options;
+mod pairing;
 
 use std::io;
 
