@@ -1,7 +1,7 @@
 //! What the events of the machine do on its node: readers get rows, callers their answers, and the file its saves.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use arc_swap::ArcSwapOption;
@@ -55,6 +55,8 @@ pub(crate) struct Shared {
     pub(crate) serving: Serving,
     pub(crate) turns: Turns,
     pub(crate) indexes: Declared,
+    /// Set once the node has asked its peers whether they have a store.
+    pub(crate) looked_for_stores: OnceLock<()>,
     #[cfg(feature = "durable")]
     pub(crate) file: Option<Arc<crate::file::File>>,
 }

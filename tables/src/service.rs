@@ -163,7 +163,9 @@ impl Tables {
         let tables = self.clone();
         Driver::child("tables", move |node| {
             crate::voters::add_reports(node);
-            crate::database::look_for_stores(&tables);
+            if tables.are_private_in_a_cluster() {
+                crate::database::look_for_stores(&tables);
+            }
             Arc::clone(tables.driver())
         })
     }

@@ -118,12 +118,15 @@ async fn store_of(node: &Node, peer: &NodeId) -> PeerStore {
     }
 }
 
-/// When a node without a store begins to use tables of its own, checks whether its builder lacks the store of its peers.
+/// Checks whether the builder of a node lacks the store of its peers. Only the first call has an effect.
+///
+/// This is called when the node begins to use tables of its own, or to load or save states. A voter that does neither needs no
+/// store.
 pub(crate) fn look_for_stores(tables: &Tables) {
-    let node = tables.node().clone();
-    if tables.database().is_some() || !tables.are_private_in_a_cluster() {
+    if tables.database().is_some() || tables.shared().looked_for_stores.set(()).is_err() {
         return;
     }
+    let node = tables.node().clone();
     tables.driver().spawn(async move {
         for peer in node.nodes() {
             if matches!(store_of(&node, &peer).await, PeerStore::Up { .. }) {

@@ -18,6 +18,7 @@ use super::output::Output;
 use super::ownership::{Ownership, STALENESS_DEFAULT};
 use super::rows::ActorRows;
 use super::writer::Writer;
+use crate::database::look_for_stores;
 use crate::error::TableError;
 use crate::service::Tables;
 use crate::store::StateKey;
@@ -71,6 +72,7 @@ impl Instance {
         let (kind, name) = cx.lasting_name().ok_or(TableError::NoSuccessor)?;
         let pid = AnyPid::from(cx.pid());
         let tables = Tables::of(cx.node());
+        look_for_stores(&tables);
         let instance = Self {
             rows: ActorRows::new(&kind, &name, &pid)?,
             in_database: tables.database().map(|it| {

@@ -15,4 +15,5 @@ mod lock_model;
 mod operating;
 mod restores;
 mod servers;
+mod tls;
 mod transactions;

@@ -1,9 +1,8 @@
-//! Discovery, health, reports, TLS, restores, and the move from the tables into a database.
+//! Discovery, health, reports, restores, and the move from the tables into a database.
 
 use starlings::inspection::Cell;
 use starlings::prelude::*;
 use starlings::until;
-use starlings_postgres::Postgres;
 use starlings_redis::Redis;
 
 use crate::common::{DEADLINE, Fallible, cell, listening, node_with, serve_tallies, stored, tally};
@@ -83,51 +82,20 @@ async fn states_are_copied_from_the_tables_and_outlast_a_dump_after_which_tokens
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn tls_checks_as_much_of_the_certificate_as_the_url_asks_for() -> Fallible {
-    let Some(server) = PostgresServer::start_empty().await else { return Ok(()) };
-    let own = rcgen::generate_simple_self_signed(["localhost".to_owned()])?;
-    let other = rcgen::generate_simple_self_signed(["localhost".to_owned()])?;
-    let (right, wrong) =
-        (server.write("own.pem", &own.cert.pem()), server.write("other.pem", &other.cert.pem()));
-    let key = server.write("own.key", &own.signing_key.serialize_pem());
-    let (right, wrong) = (right.display(), wrong.display());
-    let rules = server.write("rules", "hostssl all all 127.0.0.1/32 md5");
-    server.configure(&format!(
-        "ssl = on\nssl_cert_file = '{right}'\nssl_key_file = '{}'\nhba_file = '{}'",
-        key.display(),
-        rules.display()
-    ));
-    server.kill().await;
-    server.boot().await;
-    for (host, options, refusal) in [
-        ("127.0.0.1", String::new(), None),
-        ("127.0.0.1", "sslmode=require".to_owned(), None),
-        ("127.0.0.1", format!("sslmode=verify-ca&sslrootcert={right}"), None),
-        ("localhost", format!("sslmode=verify-full&sslrootcert={right}&hostaddr=127.0.0.1"), None),
-        ("127.0.0.1", "sslmode=disable".to_owned(), Some("no encryption")),
-        (
-            "127.0.0.1",
-            format!("sslmode=verify-full&sslrootcert={right}"),
-            Some("not valid for name"),
-        ),
-        (
-            "127.0.0.1",
-            format!("sslmode=require&sslrootcert={wrong}"),
-            Some("invalid peer certificate"),
-        ),
-    ] {
-        let url = format!("{}?{options}", url(server.address).replace("127.0.0.1", host));
-        let error = Postgres::new(&url)?.migrate().await.err().map(|error| format!("{error:?}"));
-        let is_expected = |(error, cause): (&String, &str)| {
-            error.starts_with("Misconfigured") && error.contains(cause)
-        };
-        assert!(
-            error
-                .as_ref()
-                .zip(refusal)
-                .map_or_else(|| error.is_none() && refusal.is_none(), is_expected),
-            "{options}: {error:?}"
-        );
-    }
+async fn a_voter_without_the_store_of_its_peer_is_not_ready_once_it_uses_saved_state() -> Fallible {
+    let Some(server) = PostgresServer::start().await else { return Ok(()) };
+    let with_store = listening("a@test").store(server.store()).start().await?;
+    let voter = listening("b@test").tables(["b@test"]).start().await?;
+    voter.connect(with_store.name(), with_store.address().as_deref()).await?;
+    until(DEADLINE, async || cell(&with_store, "store", "is_up").await == Some(true.into()))
+        .await?;
+    voter.tables().ready().await?;
+    voter.tables().check_ready()?;
+
+    serve_tallies(&voter).await;
+    tally(&voter, "k").add(1).await??;
+    until(DEADLINE, async || voter.tables().check_ready().is_err()).await?;
+    let error = voter.tables().check_ready().unwrap_err();
+    assert!(error.to_string().contains("a@test has a store"), "{error}");
     Ok(())
 }
