@@ -2,9 +2,11 @@
 //!
 //! | file | holds |
 //! |---|---|
+//! | `look` | what a step reads of the queue |
 //! | `rows` | jobs as rows, and changes as JSON |
 //! | `step` | the step of a dispatcher |
 
+mod look;
 mod rows;
 mod step;
 

@@ -140,6 +140,21 @@ impl Step {
         wanted
     }
 
+    /// The most jobs that may be picked of all functions together.
+    #[must_use]
+    pub fn free_slots(&self) -> usize {
+        self.room.min(self.offers.iter().map(|offer| offer.free).sum())
+    }
+
+    /// Whether a worker prefetches jobs in this step, which is never so in a queue with a `limit` or a `rate`.
+    ///
+    /// Prefetching relaxes the order of jobs. So if a very recent step has filled all [free slots](Self::free_slots), a store
+    /// may then claim further jobs of the same functions and priorities without reading the queue first.
+    #[must_use]
+    pub fn prefetches(&self) -> bool {
+        self.offers.iter().any(|offer| offer.is_prefetch)
+    }
+
     /// Picks jobs. `lanes_of` returns the due jobs of a function, in any number of sorted lanes.
     pub fn plan<'a>(
         &self,

@@ -1,33 +1,26 @@
 //! A step of a dispatcher. One statement looks at the queue and another commits, while a third deletes the jobs that have
-//! succeeded. Only failures and cron jobs need their rows to be read.
+//! succeeded. Only failures and cron jobs need their rows to be read. In a backlog, several steps can share one look.
 
-use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 use serde_json::Value;
-use starlings_jobs::JobId;
 use starlings_jobs::store::{
-    AttemptId, ClaimedJob, Controls, DEAD_MAX, DEAD_TIME, Ended, Head, Lane, Phase, Pick, Plan,
-    Ready, Step, Stepped, WorkerId,
+    AttemptId, ClaimedJob, DEAD_MAX, Ended, Head, Phase, Step, Stepped, WorkerId,
 };
 use starlings_tables::TableError;
 use tokio::time::Instant;
 use tokio_postgres::Row;
-use tokio_postgres::types::{FromSql, Type};
+use tokio_postgres::types::Type;
 
+use super::Queue;
+use super::look::{DEAD_MICROS, Look, Share, array};
 use super::rows::{
-    OPTIONS_COLUMNS, STATUS_COLUMNS, attempt_in, count_in, id_in, id_of, number_of, options_in,
-    outcome_of, priority_of, status_in,
+    OPTIONS_COLUMNS, STATUS_COLUMNS, attempt_in, count_in, id_in, options_in, outcome_of, status_in,
 };
-use super::{Queue, head_in};
 use crate::connection::{get, only};
 use crate::parameters::Parameters;
 use crate::store::unsigned;
-
-const DEAD_MICROS: i64 = DEAD_TIME.as_micros() as i64;
-
-const LOOK: &str = "select * from starlings.read_step($1, $2, $3, $4, $5)";
 
 const COMMIT: &str = "
     select id, attempt, token, worker, function, failures, runs, timeout_ms, form, args
@@ -38,6 +31,9 @@ const RECHECK_INTERVAL: Duration = Duration::from_millis(200);
 
 /// The most deferred outcomes that one recheck tries to apply. The others take their turns in later ones.
 const RETRIED_MAX: usize = 256;
+
+/// For how long the steps in a backlog may be planned from the same look.
+const LOOK_AGE_MAX: Duration = Duration::from_millis(25);
 
 /// What a dispatcher keeps from step to step.
 #[derive(Debug, Default)]
@@ -50,34 +46,12 @@ pub(super) struct Memory {
     locked: Option<String>,
     /// When the locked jobs are due to be rechecked.
     recheck_at: Option<Instant>,
+    /// The look of the previous step, if that step has filled all free slots.
+    backlog: Option<Look>,
 }
 
 /// The attempts whose outcomes a commit could not apply.
 type Unapplied = BTreeSet<AttemptId>;
-
-struct Look<'a> {
-    now: Duration,
-    controls: Controls,
-    has_expired: bool,
-    cancelled: Vec<JobId>,
-    due_jobs: BTreeMap<JobId, DueJob<'a>>,
-}
-
-struct DueJob<'a> {
-    function: &'a str,
-    ready: Ready,
-    bytes: usize,
-}
-
-/// The jobs that one worker gets of one function and priority.
-#[derive(PartialEq, Eq, PartialOrd, Ord)]
-struct Share<'a> {
-    function: &'a str,
-    priority: i16,
-    worker: &'a WorkerId,
-    /// The first job of this function and priority that is not locked.
-    first: Ready,
-}
 
 struct Commit<'a> {
     /// The commit fails unless the queue still has this head.
@@ -91,13 +65,14 @@ struct Commit<'a> {
 
 impl Memory {
     pub(super) const fn new(server_run: String, deferred: VecDeque<Ended>) -> Self {
-        Self { server_run, deferred, locked: None, recheck_at: None }
+        Self { server_run, deferred, locked: None, recheck_at: None, backlog: None }
     }
 
     /// If a recheck is due, forgets which jobs were locked, and returns the deferred outcomes to try again.
     fn begin_recheck(&mut self, now: Instant) -> Option<Vec<Ended>> {
         self.recheck_at.is_none_or(|at| at <= now).then(|| {
             self.locked = None;
+            self.backlog = None;
             self.deferred.iter().take(RETRIED_MAX).cloned().collect()
         })
     }
@@ -188,8 +163,16 @@ impl Queue {
         step: &Step,
         ended: &[&Ended],
     ) -> Result<(Stepped, Unapplied), TableError> {
+        let backlog = self.memory.lock().backlog.take();
+        if let Some(look) = backlog.filter(|_| ended.is_empty())
+            && let Some(stepped) = self.claim_from_backlog(step, &look).await?
+        {
+            self.remember_backlog(step, &stepped, look);
+            return Ok((stepped, Unapplied::new()));
+        }
+
         let look = self.look(step).await?;
-        let plan = step.plan(look.now, look.controls, |function| look.lanes(function));
+        let plan = look.plan(step);
         let shares = look.shares(&plan);
         let claim_count = shares.values().map(|count| count.unsigned_abs() as usize).sum();
         let mut stepped = Stepped::new(plan.head_after(0), look.now);
@@ -212,65 +195,51 @@ impl Queue {
             unapplied = collect(step, &self.commit(step, &commit).await?, &mut stepped)?;
             stepped.head = plan.head_after(stepped.claims.len());
         }
+        self.remember_backlog(step, &stepped, look);
         Ok((stepped, unapplied))
     }
 
-    async fn look<'a>(&self, step: &'a Step) -> Result<Look<'a>, TableError> {
-        let as_count = |count| i32::try_from(count).unwrap_or(i32::MAX);
-        let (functions, counts): (Vec<_>, Vec<_>) =
-            step.wanted().into_iter().map(|(name, count)| (name, as_count(count))).unzip();
+    /// Plans from an earlier look, and so saves a statement. The jobs in that look are gone, but the commit claims the next ones
+    /// of the same functions and priorities. Returns `None` if the step needs a new look, in which case nothing has changed.
+    async fn claim_from_backlog(
+        &self,
+        step: &Step,
+        look: &Look,
+    ) -> Result<Option<Stepped>, TableError> {
+        if !step.prefetches() || look.read_at.elapsed() >= LOOK_AGE_MAX || !look.covers(step) {
+            return Ok(None);
+        }
+        let plan = look.plan(step);
+        if plan.picks.len() < step.free_slots() {
+            return Ok(None);
+        }
+        let commit = Commit {
+            before: step.head(),
+            heads: vec![step.head().clone()],
+            outcomes: Vec::new(),
+            shares: look.shares(&plan),
+            deletes_dead_jobs: false,
+        };
+        let mut stepped = Stepped::new(step.head().clone(), look.now);
+        collect(step, &self.commit(step, &commit).await?, &mut stepped)?;
+        Ok((!stepped.claims.is_empty()).then_some(stepped))
+    }
+
+    fn remember_backlog(&self, step: &Step, stepped: &Stepped, look: Look) {
+        if step.prefetches() && stepped.claims.len() == step.free_slots() {
+            self.memory.lock().backlog = Some(look);
+        }
+    }
+
+    async fn look(&self, step: &Step) -> Result<Look, TableError> {
         let locked = self.memory.lock().locked.clone();
-        let rows = self
-            .postgres
-            .read(
-                LOOK,
-                &[
-                    (&self.name, Type::TEXT),
-                    (&functions, Type::TEXT_ARRAY),
-                    (&counts, Type::INT4_ARRAY),
-                    (&DEAD_MICROS, Type::INT8),
-                    (&locked.as_deref().unwrap_or("{}"), Type::TEXT),
-                ],
-            )
-            .await?;
-        let row = only(rows)?;
-        if head_in(&row)?.as_ref() != Some(step.head())
-            || get::<&str>(&row, "server_run")? != self.memory.lock().server_run
-        {
+        let look = Look::read(self, step.wanted(), locked.as_deref()).await?;
+        let mut memory = self.memory.lock();
+        if look.head.as_ref() != Some(step.head()) || look.server_run != memory.server_run {
             return Err(TableError::Replaced);
         }
-        self.memory.lock().locked = get::<Option<String>>(&row, "locked")?.or(locked);
-        let ids = |column| {
-            array::<&[u8]>(&row, column)?
-                .map(|id| Ok(id_of(id)?))
-                .collect::<Result<Vec<_>, TableError>>()
-        };
-        let places =
-            array::<i64>(&row, "ready_functions")?.zip(array::<i16>(&row, "ready_priorities")?);
-        let details = array::<i64>(&row, "ready_dues")?.zip(array::<i32>(&row, "ready_sizes")?);
-        let mut due_jobs = BTreeMap::new();
-        for (job, ((number, priority), (due, size))) in
-            ids("ready_ids")?.into_iter().zip(places.zip(details))
-        {
-            let ready =
-                Ready { priority: Reverse(priority_of(priority)), due: due.cast_unsigned(), job };
-            let function = usize::try_from(number - 1).ok().and_then(|index| functions.get(index));
-            due_jobs.extend(function.map(|function| {
-                (job, DueJob { function, ready, bytes: size.unsigned_abs() as usize })
-            }));
-        }
-        Ok(Look {
-            now: Duration::from_micros(unsigned(&row, "clock")?),
-            controls: Controls {
-                is_paused: get(&row, "is_paused")?,
-                is_full: false,
-                requests: unsigned(&row, "requests")?,
-                spans_partitions: true,
-            },
-            has_expired: get(&row, "has_expired")?,
-            cancelled: ids("cancelled")?,
-            due_jobs,
-        })
+        memory.locked = look.locked.clone().or(locked);
+        Ok(look)
     }
 
     /// Reads the jobs of these attempts, and returns their new statuses.
@@ -336,36 +305,6 @@ impl Queue {
     }
 }
 
-impl<'a> Look<'a> {
-    fn lanes(&self, function: &str) -> Vec<Lane<'static>> {
-        let mut lane: Vec<_> = self
-            .due_jobs
-            .values()
-            .filter(|it| it.function == function)
-            .map(|it| it.ready)
-            .collect();
-        lane.sort_unstable();
-        vec![Box::new(lane.into_iter())]
-    }
-
-    /// The commit claims jobs by their numbers instead of their ids, so it can pass over rows that are locked.
-    fn shares(&self, plan: &'a Plan) -> BTreeMap<Share<'a>, i32> {
-        let mut shares = BTreeMap::new();
-        let mut firsts = BTreeMap::new();
-        let mut bytes = 0;
-        for Pick { job, worker } in &plan.picks {
-            if let Some(job) = self.due_jobs.get(job).filter(|_| bytes < Plan::ARGUMENT_BYTES) {
-                bytes += job.bytes;
-                let (function, priority) = (job.function, number_of(job.ready.priority.0));
-                // The jobs of a lane are picked in order.
-                let first = *firsts.entry((function, priority)).or_insert(job.ready);
-                *shares.entry(Share { function, priority, worker, first }).or_default() += 1;
-            }
-        }
-        shares
-    }
-}
-
 /// Adds the claims among the rows that a commit has returned to `stepped`, and returns the other attempts.
 fn collect(step: &Step, rows: &[Row], stepped: &mut Stepped) -> Result<Unapplied, TableError> {
     let mut unapplied = Unapplied::new();
@@ -392,12 +331,4 @@ fn collect(step: &Step, rows: &[Row], stepped: &mut Stepped) -> Result<Unapplied
 
 fn id_array(attempts: impl Iterator<Item = AttemptId>) -> Vec<Vec<u8>> {
     attempts.map(|attempt| attempt.job.to_bytes().to_vec()).collect()
-}
-
-/// An aggregate of no rows is null.
-fn array<'a, T: FromSql<'a>>(
-    row: &'a Row,
-    column: &str,
-) -> Result<std::vec::IntoIter<T>, TableError> {
-    Ok(get::<Option<Vec<T>>>(row, column)?.unwrap_or_default().into_iter())
 }
