@@ -9,7 +9,6 @@ const options = { connectionString, maxPoolSize: 8, logger: new Logger(() => () 
 const queue = await makeWorkerUtils(options);
 await queue.migrate();
 const sql = text => queue.withPgClient(client => client.query(text));
-await sql('truncate graphile_worker._private_jobs');
 
 // With its batching options, it holds as many jobs as it has slots, and completes them together.
 const preset = { worker: { localQueue: { size: concurrency }, completeJobBatchDelay: 0, failJobBatchDelay: 0 } };
@@ -23,7 +22,9 @@ const tasks = {
     await Promise.all(Array.from({ length: concurrency }, async () => {
       while (left-- > 0) await queue.addJob('empty', { number: left });
     }));
-    return perSecond(start);
+    const rate = perSecond(start);
+    await sql('truncate graphile_worker._private_jobs');
+    return rate;
   },
 
   async drain() {

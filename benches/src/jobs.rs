@@ -1,6 +1,7 @@
 //! The command `jobs`: job queues beside Sidekiq, Graphile Worker and plain SQL, with the same durability and concurrency.
 
 mod graphile;
+pub mod open_transaction;
 mod postgres;
 mod sidekiq;
 

@@ -1,7 +1,8 @@
 //! Benchmarks that compare Starlings with other actor systems and with a bare tokio baseline, interleaved in one run.
 //!
 //! Without a command, the program runs all workloads. `large-tables` measures the maintenance of a large table,
-//! `jobs` compares job queues, `databases` measures the stores in Postgres and Redis, and `topics` measures topics and presence.
+//! `jobs` and `jobs-with-open-transaction` compare job queues,
+//! `databases` measures the stores in Postgres and Redis, and `topics` measures topics and presence.
 //! `measure`, `serve`, `active-states` and `topics-process` are for the processes that the program starts.
 
 mod child;
@@ -27,6 +28,7 @@ use workload::{WORKLOADS, Workload};
 const USAGE: &str = "usage: starlings-benches [--only NAME,..] [--subjects NAME,..] [--before PROGRAM] [--rounds COUNT] [--json] [--quick]
        starlings-benches large-tables [--rows COUNT]
        starlings-benches jobs [PART_OF_A_SUBJECT|..]
+       starlings-benches jobs-with-open-transaction
        starlings-benches databases
        starlings-benches topics [NAME]";
 
@@ -42,6 +44,7 @@ fn main() -> ExitCode {
         ["serve", subject, name] => serve(subject, name).map(|()| true),
         ["jobs"] => jobs::run("").map(|()| true),
         ["jobs", filter] => jobs::run(filter).map(|()| true),
+        ["jobs-with-open-transaction"] => jobs::open_transaction::run().map(|()| true),
         ["databases"] => databases::run().map(|()| true),
         ["active-states", url] => databases::active_states(url).map(|()| true),
         ["topics"] => topics::run(None).map(|()| true),

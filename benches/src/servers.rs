@@ -82,6 +82,17 @@ impl<'a> PostgresServer<'a> {
         command
     }
 
+    /// Starts a session whose transaction stays open until the server stops.
+    pub fn open_transaction(&self) -> Result<Child> {
+        let session = self
+            .sql_command("select txid_current(), pg_sleep(86400)")
+            .stderr(Stdio::null())
+            .spawn()?;
+        let sleepers = "select count(*) from pg_stat_activity where wait_event = 'PgSleep'";
+        while self.sql(sleepers)?.trim() == "0" {}
+        Ok(session)
+    }
+
     pub fn url(&self) -> String {
         format!("postgres://postgres@127.0.0.1:{}/postgres", self.port)
     }

@@ -19,23 +19,25 @@ pub fn is_installed() -> bool {
 
 pub fn measure(folder: &Folder) -> Result<Figures> {
     let server = PostgresServer::start(folder.path())?;
-    let run = |task: &str, count: u32, concurrency: u32| -> Result<f64> {
-        let arguments = [
-            "graphile.mjs",
-            &server.url(),
-            task,
-            &count.to_string(),
-            &concurrency.to_string(),
-        ];
-        Ok(
-            output_of(Command::new("node").args(arguments).current_dir(SCRIPTS))?
-                .trim()
-                .parse()?,
-        )
-    };
     Ok(Figures {
-        added_per_s: run("add", JOBS / 4, CALLERS)?,
-        drained_per_s: [run("drain", JOBS, SLOTS[0])?, run("drain", JOBS, SLOTS[1])?],
-        idle_ms: Some(run("idle", IDLE_JOBS, SLOTS[0])?),
+        added_per_s: run(&server, "add", JOBS / 4, CALLERS)?,
+        drained_per_s: [drain(&server, SLOTS[0])?, drain(&server, SLOTS[1])?],
+        idle_ms: Some(run(&server, "idle", IDLE_JOBS, SLOTS[0])?),
     })
+}
+
+pub fn drain(server: &PostgresServer, slots: u32) -> Result<f64> {
+    run(server, "drain", JOBS, slots)
+}
+
+fn run(server: &PostgresServer, task: &str, count: u32, concurrency: u32) -> Result<f64> {
+    let arguments = [
+        "graphile.mjs",
+        &server.url(),
+        task,
+        &count.to_string(),
+        &concurrency.to_string(),
+    ];
+    let output = output_of(Command::new("node").args(arguments).current_dir(SCRIPTS))?;
+    Ok(output.trim().parse()?)
 }

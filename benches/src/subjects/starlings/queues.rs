@@ -39,6 +39,15 @@ struct Conditions {
     vacuum: Option<Command>,
 }
 
+impl Conditions {
+    fn on_postgres(server: &PostgresServer) -> Self {
+        Self {
+            vacuum: Some(server.sql_command("vacuum analyze starlings.jobs")),
+            ..Self::default()
+        }
+    }
+}
+
 /// How many jobs have started on a node, and when the last one did.
 type Starts = watch::Sender<(u32, Instant)>;
 
@@ -96,30 +105,53 @@ pub fn measure(folder: &Folder, setup: Setup) -> child::Result<Figures> {
 pub fn measure_on_postgres(folder: &Folder, lacks_prefetch: bool) -> child::Result<Figures> {
     let server = PostgresServer::start(folder.path())?;
     let conditions = Conditions {
-        delayed: 0,
         lacks_prefetch,
-        vacuum: Some(server.sql_command("vacuum analyze starlings.jobs")),
+        ..Conditions::on_postgres(&server)
     };
-    let pg = Postgres::new(&server.url())?;
+    let url = server.url();
     child::run(async move {
-        pg.migrate().await?;
-        let node = Node::builder(VOTERS[0])
-            .store(pg.clone())
-            .jobs_in(pg)
-            .start()
-            .await?;
+        let node = start_on_postgres(&url).await?;
         let figures = measure_on(&node, conditions).await;
         node.shutdown().await;
         figures
     })
 }
 
-async fn measure_on(node: &Node, mut conditions: Conditions) -> child::Result<Figures> {
+/// Adds and drains a batch of jobs several times, and returns the rate of each drain.
+pub fn drain_batches(server: &PostgresServer, count: usize) -> child::Result<Vec<f64>> {
+    let mut conditions = Conditions::on_postgres(server);
+    let url = server.url();
+    child::run(async move {
+        let node = start_on_postgres(&url).await?;
+        start_queue(&node).await?;
+        let mut rates = Vec::new();
+        for _ in 0..count {
+            add_singly(&node).await?;
+            rates.push(drain(&node, SLOTS[0], &mut conditions).await?);
+        }
+        node.shutdown().await;
+        Ok(rates)
+    })
+}
+
+async fn start_on_postgres(url: &str) -> child::Result<Node> {
+    let pg = Postgres::new(url)?;
+    pg.migrate().await?;
+    let builder = Node::builder(VOTERS[0]).store(pg.clone()).jobs_in(pg);
+    Ok(builder.start().await?)
+}
+
+async fn start_queue(node: &Node) -> child::Result<()> {
     node.tables().all_voters_ready().await?;
     Supervisor::one_for_one()
         .child(Queue::new(QUEUE).into_child())
         .start(node)
         .await?;
+    Ok(())
+}
+
+async fn measure_on(node: &Node, mut conditions: Conditions) -> child::Result<Figures> {
+    start_queue(node).await?;
     add_delayed(node, conditions.delayed).await?;
 
     let added_per_s = add_singly(node).await?;
