@@ -101,7 +101,7 @@ impl Auction {
         let writing = cx.transaction(|tx| {
             for job in jobs {
                 // Each job and reminder is retried through an outage of any length.
-                tx.enqueue(&job.clone().max_failures(u32::MAX))?;
+                tx.enqueue(job.clone().max_failures(u32::MAX))?;
             }
             tx.save(&lot)
         });

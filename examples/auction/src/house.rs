@@ -32,6 +32,7 @@ impl House {
     pub async fn start_actors(node: &Node) -> anyhow::Result<Pid<Supervisor>> {
         node.ready().await;
         node.tables().ready().await?;
+        crate::pairing::check(node).await?;
         let reminders = Reminders::new().deliver(|auction: Ref<Auction>, reminder| async move {
             if reminder.name() == "close" { auction.close().await } else { auction.remove().await }
         });

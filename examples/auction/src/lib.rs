@@ -7,4 +7,5 @@ pub mod feed;
 pub mod house;
 pub mod lot;
 pub mod mail;
+pub mod pairing;
 pub mod web;

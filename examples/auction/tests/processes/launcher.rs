@@ -51,8 +51,6 @@ async fn postgres_is_not_revealed_and_is_refused_with_another_folder() {
     let mut cluster = Cluster::new(url.clone());
     let mut launcher = Process(cluster.command().stdout(Stdio::piped()).spawn().unwrap());
     cluster.wait_until_ready();
-    let ada = Client::sign_up(&cluster.address(0), "ada");
-    assert_eq!(ada.open(&cluster.address(1), "vase", "a vase", 600), 200);
 
     let mut lines = BufReader::new(launcher.0.stdout.take().unwrap()).lines().map(Result::unwrap);
     let line = lines.next().unwrap();

@@ -4,6 +4,7 @@ use auction::accounts::{ACCOUNTS, Account, TOKENS};
 use auction::auction::{Auction, KIND};
 use auction::lot::{Lot, View};
 use auction::mail::{MAIL_LOGS, Mail, MailLog, QUEUE, Win};
+use auction::pairing::{PAIRING, Pairing};
 use starlings::prelude::*;
 use starlings_testing::Schemas;
 
@@ -13,7 +14,9 @@ fn upgrades_are_safe() {
     Schemas::of(&Node::builder("a@localhost").named_values())
         .actor::<Auction>()
         .actor::<MailLog>()
-        .table::<String, String>("pairing")
+        .actor::<Pairing>()
+        .table::<String, u64>(PAIRING)
+        .saved::<u64>(PAIRING)
         .table::<String, Account>(ACCOUNTS)
         .table::<Vec<u8>, String>(TOKENS)
         .saved::<Lot>(KIND)

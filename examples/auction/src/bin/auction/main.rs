@@ -3,7 +3,6 @@
 mod launcher;
 mod node;
 mod options;
-mod pairing;
 
 use std::io;
 

@@ -9,15 +9,15 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, anyhow};
 use auction::{house::House, web};
 use axum::serve::ListenerExt as _;
-use starlings::{nodes::NodeBuilder, prelude::*, store::Store as _};
+use starlings::{nodes::NodeBuilder, prelude::*};
 use starlings_jobs::JobsIn as _;
 use starlings_observer::Observer;
 use starlings_postgres::Postgres;
 use tokio::net::TcpListener;
 use tokio::sync::watch;
 
+use crate::launcher;
 use crate::options::{NODES, Options};
-use crate::{launcher, pairing};
 
 /// How long a node still accepts requests after its readiness probe has begun to fail. Raise it for your load balancer.
 const WITHDRAW_TIME: Duration = Duration::from_millis(200);
@@ -31,7 +31,7 @@ const SEND_BUFFER_BYTES: usize = 32 << 10;
 pub async fn run(options: &Options, index: usize, stop: impl Future<Output = ()>) -> Result<()> {
     let node = builder(options, index).await?.start().await?;
     let outcome = serve_until(&node, options, index, stop).await;
-    // The HTTP requests have had their time, so hand this node's actors to the other nodes.
+    // The node takes no more HTTP requests, so hand this node's actors to the other nodes.
     node.shutdown_within(SHUTDOWN_TIME).await;
     outcome
 }
@@ -49,7 +49,7 @@ async fn serve_until(
     let observer = Observer::new(format!("127.0.0.1:{}", options.port + 3 + index as u16));
     let observer = observer.ready("house", has_house).start(node).await?;
     let (stopper, stopping) = watch::channel(());
-    let out_of_time = async {
+    let stop_requests = async {
         tokio::select! {
             () = stop => {}
             () = launcher::stopped(), if options.is_child => {}
@@ -60,7 +60,7 @@ async fn serve_until(
     };
     tokio::select! {
         outcome = serve(node, options, index, observer.url(), stopping) => outcome,
-        () = out_of_time => Ok(()),
+        () = stop_requests => Ok(()),
     }
 }
 
@@ -105,8 +105,6 @@ async fn serve(
     observer_url: String,
     mut stopping: watch::Receiver<()>,
 ) -> Result<()> {
-    let postgres = options.postgres.as_deref().map(Postgres::new).transpose()?;
-    pairing::check(node, &postgres.map_or("Raft".into(), |it| it.name().to_string())).await?;
     let gave_up = node.monitor(&House::start_actors(node).await?);
     let routes = web::routes(House::new(node).await?, stopping.clone());
 
