@@ -6,11 +6,13 @@
 //! | `owners` | the checks of the input gates, in batches |
 //! | `health` | the failures of operations, and readiness |
 //! | `peers` | the comparison with the stores of other nodes |
+//! | `missing` | the same comparison on a node without a store |
 //! | `reports` | the reports |
 //! | `copying` | the copy of saved states from the tables |
 
 mod copying;
 mod health;
+mod missing;
 mod owners;
 mod peers;
 mod reports;
@@ -30,9 +32,9 @@ use crate::proto::WAIT_MAX;
 use crate::store::{Answer, DatabaseError, Store};
 use health::Health;
 pub(crate) use health::{Purpose, check_ready};
+pub(crate) use missing::look_for_stores;
 use owners::Checks;
 use peers::Peers;
-pub(crate) use peers::look_for_stores;
 use session::Session;
 
 /// The delay before an operation is tried again. It doubles up to the maximum.

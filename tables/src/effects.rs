@@ -55,8 +55,8 @@ pub(crate) struct Shared {
     pub(crate) serving: Serving,
     pub(crate) turns: Turns,
     pub(crate) indexes: Declared,
-    /// Set once the node has asked its peers whether they have a store.
-    pub(crate) looked_for_stores: OnceLock<()>,
+    /// Set once the node has begun to ask its peers whether they have a store.
+    pub(crate) looks_for_stores: OnceLock<()>,
     #[cfg(feature = "durable")]
     pub(crate) file: Option<Arc<crate::file::File>>,
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use starlings_runtime::{Escaped, Node};
 use tokio::time::Instant;
 
-use super::{Database, peers};
+use super::{Database, missing};
 use crate::error::TableError;
 use crate::proto::WAIT_MAX;
 use crate::store::{DatabaseError, Renewed};
@@ -171,7 +171,7 @@ impl Database {
 /// them all out of service.
 pub(crate) fn check_ready(node: &Node) -> Result<(), TableError> {
     let Some(database) = node.find_extension::<Database>() else {
-        return peers::check_no_store_is_missing(node);
+        return missing::check_no_store_is_missing(node);
     };
     let of_settings = database
         .health

@@ -3,17 +3,14 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
-use std::sync::OnceLock;
 
 use starlings_replication::{Cell, Query, ReportError, Reports};
-use starlings_runtime::service::{Lasting, Problem};
+use starlings_runtime::service::Problem;
 use starlings_runtime::{Node, NodeId, NodeInstance};
 use tokio::time::sleep;
 
 use super::Database;
-use crate::error::TableError;
 use crate::proto::HEARTBEAT;
-use crate::service::Tables;
 use crate::store::DatabaseError;
 
 /// In how many rounds in a row a difference must be seen. After a restart of the server, the nodes learn its new id one by one.
@@ -26,7 +23,7 @@ pub(super) struct Peers {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-enum PeerStore {
+pub(super) enum PeerStore {
     None,
     Up {
         id: String,
@@ -34,10 +31,6 @@ enum PeerStore {
     /// The peer or its database has not answered.
     Unknown,
 }
-
-/// Set on a node that stores states and locks locally, although this peer has a store.
-#[derive(Default)]
-struct PeerWithStore(OnceLock<NodeId>);
 
 impl Database {
     /// In each round, asks the peers that are new or do not agree with this node, and one of the others.
@@ -107,7 +100,7 @@ fn isolation(stores: &BTreeMap<NodeInstance, PeerStore>) -> Option<DatabaseError
     )))
 }
 
-async fn store_of(node: &Node, peer: &NodeId) -> PeerStore {
+pub(super) async fn store_of(node: &Node, peer: &NodeId) -> PeerStore {
     match Reports::of(node).ask(peer, &Query::new("store")).await {
         Ok(report) => match report.cell(0, "id") {
             Some(Cell::Text(id)) => PeerStore::Up { id: id.clone() },
@@ -116,36 +109,4 @@ async fn store_of(node: &Node, peer: &NodeId) -> PeerStore {
         Err(ReportError::NoReport { .. }) => PeerStore::None,
         Err(_) => PeerStore::Unknown,
     }
-}
-
-/// Checks whether the builder of a node lacks the store of its peers. Only the first call has an effect.
-///
-/// This is called when the node begins to use tables of its own, or to load or save states. A voter that does neither needs no
-/// store.
-pub(crate) fn look_for_stores(tables: &Tables) {
-    if tables.database().is_some() || tables.shared().looked_for_stores.set(()).is_err() {
-        return;
-    }
-    let node = tables.node().clone();
-    tables.driver().spawn(async move {
-        for peer in node.nodes() {
-            if matches!(store_of(&node, &peer).await, PeerStore::Up { .. }) {
-                let problem = Problem::error("StoreMissing", peer.as_str(), &"");
-                starlings_runtime::report_error!(node, problem.lasting(Lasting::UntilRestart),
-                    "this node stores saved states and locks locally, but the peer keeps them in a database: call `store` on this node's builder",
-                    node = %node.name(), %peer);
-                let _ = node.extension(PeerWithStore::default).0.set(peer);
-                return;
-            }
-        }
-    });
-}
-
-pub(super) fn check_no_store_is_missing(node: &Node) -> Result<(), TableError> {
-    let peer = node.find_extension::<PeerWithStore>().and_then(|it| it.0.get().cloned());
-    peer.map_or(Ok(()), |peer| {
-        Err(TableError::Database(format!(
-            "{peer} has a store, but this node has none: call `store` on its builder"
-        )))
-    })
 }

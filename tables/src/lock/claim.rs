@@ -9,6 +9,7 @@ use tokio::time::{Instant, timeout, timeout_at};
 
 use super::{FAR, Lock};
 use crate::catalog::{LOCKS, NAMES};
+use crate::database::look_for_stores;
 use crate::error::{TableError, counted};
 use crate::fetch::Wanted;
 use crate::proto::row::Row;
@@ -75,6 +76,7 @@ impl Locking {
         let first = self.keys.first().ok_or(TableError::BadName)?.as_bytes();
         TableError::check_size(counted::LOCK_KEYS, self.keys.len(), WRITES_MAX)?;
         self.keys.iter().try_for_each(|key| check_sizes(key.as_bytes(), None))?;
+        look_for_stores(&self.tables);
         let lock = if let Some(database) = self.tables.database() {
             self.take_in(database).await?
         } else if self.wait.is_zero() {

@@ -97,5 +97,13 @@ async fn a_voter_without_the_store_of_its_peer_is_not_ready_once_it_uses_saved_s
     until(DEADLINE, async || voter.tables().check_ready().is_err()).await?;
     let error = voter.tables().check_ready().unwrap_err();
     assert!(error.to_string().contains("a@test has a store"), "{error}");
-    Ok(())
+
+    // Now the node with the store is in the minority.
+    let other = listening("c@test").start().await?;
+    voter.connect(other.name(), other.address().as_deref()).await?;
+    voter.tables().check_ready()?;
+    other.shutdown().await;
+    until(DEADLINE, async || voter.tables().check_ready().is_err()).await?;
+    with_store.shutdown().await;
+    Ok(until(DEADLINE, async || voter.tables().check_ready().is_ok()).await?)
 }
