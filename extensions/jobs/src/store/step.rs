@@ -1,6 +1,6 @@
 //! One step of a dispatcher, and the decisions that it takes on what the store has read.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use starlings_runtime::service::splitmix64;
@@ -140,19 +140,21 @@ impl Step {
         wanted
     }
 
-    /// The most jobs that may be picked of all functions together.
+    /// The most jobs that may be picked of all functions together, including those to prefetch.
     #[must_use]
-    pub fn free_slots(&self) -> usize {
+    pub fn wanted_count(&self) -> usize {
         self.room.min(self.offers.iter().map(|offer| offer.free).sum())
     }
 
-    /// Whether a worker prefetches jobs in this step, which is never so in a queue with a `limit` or a `rate`.
+    /// Whether the store may pick from jobs that it has read for a very recent step, and so overlook those added since.
     ///
-    /// Prefetching relaxes the order of jobs. So if a very recent step has filled all [free slots](Self::free_slots), a store
-    /// may then claim further jobs of the same functions and priorities without reading the queue first.
+    /// That is allowed only if all workers that want jobs prefetch, because they have accepted a weaker order. No worker
+    /// prefetches from a queue with a `limit` or a `rate`.
     #[must_use]
-    pub fn prefetches(&self) -> bool {
-        self.offers.iter().any(|offer| offer.is_prefetch)
+    pub fn allows_read_ahead(&self) -> bool {
+        let prefetching: BTreeSet<_> =
+            self.offers.iter().filter(|it| it.is_prefetch).map(|it| &it.worker).collect();
+        !prefetching.is_empty() && self.offers.iter().all(|it| prefetching.contains(&it.worker))
     }
 
     /// Picks jobs. `lanes_of` returns the due jobs of a function, in any number of sorted lanes.
@@ -243,6 +245,12 @@ impl Stepped {
 }
 
 impl Claim {
+    /// The job that was claimed.
+    #[must_use]
+    pub const fn job(&self) -> JobId {
+        self.assignment.attempt.job
+    }
+
     /// Describes a job that was just claimed. Returns `None` unless its status is `Running`.
     #[must_use]
     pub fn new(job: JobId, status: Status, Spec { options, args }: Spec) -> Option<Self> {

@@ -1,4 +1,5 @@
 use super::*;
+use crate::proto::picking::Offer;
 use crate::proto::wire::{Failure, Outcome};
 
 /// The head of `old@test` in its first epoch, as `tests/tests/databases/schema-1.sql` has it.
@@ -37,4 +38,28 @@ fn a_stored_outcome_keeps_its_bytes() {
         assert_eq!(ended.encode(), bytes);
         assert_eq!(Ended::decode(bytes).unwrap(), ended);
     }
+}
+
+#[test]
+fn a_store_may_read_ahead_only_if_all_workers_that_want_jobs_prefetch() {
+    let offer = |serial, is_prefetch| Offer {
+        worker: WorkerId { node: "w@test".to_owned(), incarnation: 1, serial, is_remote: false },
+        functions: Arc::default(),
+        free: 1,
+        is_prefetch,
+    };
+    let step = |offers| Step {
+        head: Head::decode(HEAD).unwrap(),
+        must_confirm: false,
+        is_leaving: false,
+        peer_count: 0,
+        ended: Vec::new(),
+        offers,
+        room: 8,
+        rate: None,
+        random: 0,
+    };
+    assert!(step(vec![offer(1, false), offer(1, true), offer(2, true)]).allows_read_ahead());
+    assert!(!step(vec![offer(1, true), offer(2, false)]).allows_read_ahead());
+    assert!(!step(Vec::new()).allows_read_ahead());
 }

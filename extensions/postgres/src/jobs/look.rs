@@ -1,11 +1,11 @@
 //! What a step reads of a queue with one statement: the server's clock, the controls, and the first due jobs.
 
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::time::Duration;
 
 use starlings_jobs::JobId;
-use starlings_jobs::store::{Controls, DEAD_TIME, Head, Pick, Plan, Ready, Step, WorkerId};
+use starlings_jobs::store::{Claim, Controls, DEAD_TIME, Head, Pick, Plan, Ready, Step, WorkerId};
 use starlings_tables::TableError;
 use tokio::time::Instant;
 use tokio_postgres::Row;
@@ -37,7 +37,7 @@ pub(super) struct Look {
 /// The first due jobs of one function.
 #[derive(Debug)]
 struct DueJobs {
-    /// How many jobs were asked for. Picking more could pass over a job that was not read.
+    /// How many jobs were asked for, less those that have been claimed.
     count: usize,
     /// In the order in which they start.
     jobs: Vec<DueJob>,
@@ -99,7 +99,17 @@ impl Look {
         })
     }
 
-    /// Whether the step can pick its jobs without passing over one that was not read.
+    /// Removes the jobs that a step has claimed.
+    pub(super) fn remove(&mut self, claims: &[Claim]) {
+        let claimed: HashSet<_> = claims.iter().map(Claim::job).collect();
+        for DueJobs { count, jobs } in self.by_function.values_mut() {
+            let len = jobs.len();
+            jobs.retain(|job| !claimed.contains(&job.ready.job));
+            *count = count.saturating_sub(len - jobs.len());
+        }
+    }
+
+    /// Whether enough jobs were read for this step. Otherwise a job that was not read could be due before a picked one.
     pub(super) fn covers(&self, step: &Step) -> bool {
         let count_of = |function| self.by_function.get(function).map_or(0, |it| it.count);
         step.wanted().into_iter().all(|(function, count)| count <= count_of(function))
@@ -116,7 +126,8 @@ impl Look {
     pub(super) fn shares<'a>(&'a self, plan: &'a Plan) -> BTreeMap<Share<'a>, i32> {
         let mut by_id = HashMap::new();
         for (function, DueJobs { jobs, .. }) in &self.by_function {
-            by_id.extend(jobs.iter().map(|job| (job.ready.job, (function.as_str(), job))));
+            let candidates = jobs.iter().take(plan.picks.len());
+            by_id.extend(candidates.map(|job| (job.ready.job, (function.as_str(), job))));
         }
         let mut shares = BTreeMap::new();
         let mut firsts = BTreeMap::new();

@@ -32,8 +32,11 @@ const RECHECK_INTERVAL: Duration = Duration::from_millis(200);
 /// The most deferred outcomes that one recheck tries to apply. The others take their turns in later ones.
 const RETRIED_MAX: usize = 256;
 
-/// For how long the steps in a backlog may be planned from the same look.
-const LOOK_AGE_MAX: Duration = Duration::from_millis(25);
+/// For how many steps a dispatcher reads jobs at once while the queue has a backlog.
+const STEPS_PER_LOOK: usize = 6;
+
+/// For how long those jobs may be picked without reading the queue again.
+const LOOK_AGE_MAX: Duration = Duration::from_millis(50);
 
 /// What a dispatcher keeps from step to step.
 #[derive(Debug, Default)]
@@ -46,8 +49,8 @@ pub(super) struct Memory {
     locked: Option<String>,
     /// When the locked jobs are due to be rechecked.
     recheck_at: Option<Instant>,
-    /// The look of the previous step, if that step has filled all free slots.
-    backlog: Option<Look>,
+    /// What is left of the latest look, if the previous step has got all the jobs that it wanted.
+    read_ahead: Option<Look>,
 }
 
 /// The attempts whose outcomes a commit could not apply.
@@ -65,14 +68,14 @@ struct Commit<'a> {
 
 impl Memory {
     pub(super) const fn new(server_run: String, deferred: VecDeque<Ended>) -> Self {
-        Self { server_run, deferred, locked: None, recheck_at: None, backlog: None }
+        Self { server_run, deferred, locked: None, recheck_at: None, read_ahead: None }
     }
 
     /// If a recheck is due, forgets which jobs were locked, and returns the deferred outcomes to try again.
     fn begin_recheck(&mut self, now: Instant) -> Option<Vec<Ended>> {
         self.recheck_at.is_none_or(|at| at <= now).then(|| {
             self.locked = None;
-            self.backlog = None;
+            self.read_ahead = None;
             self.deferred.iter().take(RETRIED_MAX).cloned().collect()
         })
     }
@@ -163,15 +166,18 @@ impl Queue {
         step: &Step,
         ended: &[&Ended],
     ) -> Result<(Stepped, Unapplied), TableError> {
-        let backlog = self.memory.lock().backlog.take();
-        if let Some(look) = backlog.filter(|_| ended.is_empty())
-            && let Some(stepped) = self.claim_from_backlog(step, &look).await?
+        let earlier = self.memory.lock().read_ahead.take();
+        let earlier =
+            earlier.filter(|it| step.allows_read_ahead() && it.read_at.elapsed() < LOOK_AGE_MAX);
+        let step_count = if earlier.is_some() { STEPS_PER_LOOK } else { 1 };
+        if let Some(look) = earlier.filter(|_| ended.is_empty())
+            && let Some(stepped) = self.claim_from(&look, step).await?
         {
-            self.remember_backlog(step, &stepped, look);
+            self.keep_rest_of(look, step, &stepped);
             return Ok((stepped, Unapplied::new()));
         }
 
-        let look = self.look(step).await?;
+        let look = self.look(step, step_count).await?;
         let plan = look.plan(step);
         let shares = look.shares(&plan);
         let claim_count = shares.values().map(|count| count.unsigned_abs() as usize).sum();
@@ -195,24 +201,16 @@ impl Queue {
             unapplied = collect(step, &self.commit(step, &commit).await?, &mut stepped)?;
             stepped.head = plan.head_after(stepped.claims.len());
         }
-        self.remember_backlog(step, &stepped, look);
+        self.keep_rest_of(look, step, &stepped);
         Ok((stepped, unapplied))
     }
 
-    /// Plans from an earlier look, and so saves a statement. The jobs in that look are gone, but the commit claims the next ones
-    /// of the same functions and priorities. Returns `None` if the step needs a new look, in which case nothing has changed.
-    async fn claim_from_backlog(
-        &self,
-        step: &Step,
-        look: &Look,
-    ) -> Result<Option<Stepped>, TableError> {
-        if !step.prefetches() || look.read_at.elapsed() >= LOOK_AGE_MAX || !look.covers(step) {
+    /// Claims jobs that an earlier step has read. Returns `None` if the step needs a new look, and nothing has changed.
+    async fn claim_from(&self, look: &Look, step: &Step) -> Result<Option<Stepped>, TableError> {
+        let plan = look.covers(step).then(|| look.plan(step));
+        let Some(plan) = plan.filter(|it| it.picks.len() == step.wanted_count()) else {
             return Ok(None);
-        }
-        let plan = look.plan(step);
-        if plan.picks.len() < step.free_slots() {
-            return Ok(None);
-        }
+        };
         let commit = Commit {
             before: step.head(),
             heads: vec![step.head().clone()],
@@ -225,15 +223,19 @@ impl Queue {
         Ok((!stepped.claims.is_empty()).then_some(stepped))
     }
 
-    fn remember_backlog(&self, step: &Step, stepped: &Stepped, look: Look) {
-        if step.prefetches() && stepped.claims.len() == step.free_slots() {
-            self.memory.lock().backlog = Some(look);
+    /// Keeps the unclaimed jobs of a look for the next step, if the queue has a backlog.
+    fn keep_rest_of(&self, mut look: Look, step: &Step, stepped: &Stepped) {
+        if step.allows_read_ahead() && stepped.claims.len() == step.wanted_count() {
+            look.remove(&stepped.claims);
+            self.memory.lock().read_ahead = Some(look);
         }
     }
 
-    async fn look(&self, step: &Step) -> Result<Look, TableError> {
+    /// Reads the queue, with enough jobs for this many steps like the given one.
+    async fn look(&self, step: &Step, step_count: usize) -> Result<Look, TableError> {
+        let wanted = step.wanted().into_iter().map(|(name, it)| (name, it * step_count)).collect();
         let locked = self.memory.lock().locked.clone();
-        let look = Look::read(self, step.wanted(), locked.as_deref()).await?;
+        let look = Look::read(self, wanted, locked.as_deref()).await?;
         let mut memory = self.memory.lock();
         if look.head.as_ref() != Some(step.head()) || look.server_run != memory.server_run {
             return Err(TableError::Replaced);

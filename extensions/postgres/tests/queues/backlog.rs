@@ -1,4 +1,4 @@
-//! A backlog, from which the dispatcher claims jobs without reading the queue for each step.
+//! A backlog, whose jobs the dispatcher reads for several steps at once.
 
 use starlings::prelude::*;
 use starlings_jobs::Priority;
@@ -11,19 +11,19 @@ use crate::servers::PostgresServer;
 
 const JOBS_PER_PRIORITY: usize = 300;
 
-#[remote(name = "test.even")]
-fn even(_job: Job, number: usize, node: &Node) {
+#[remote(name = "test.frequent")]
+fn frequent(_job: Job, number: usize, node: &Node) {
     node.find_extension::<Sender<usize>>().unwrap().try_send(number).unwrap();
 }
 
-#[remote(name = "test.odd")]
-fn odd(_job: Job, number: usize, node: &Node) {
+#[remote(name = "test.rare")]
+fn rare(_job: Job, number: usize, node: &Node) {
     node.find_extension::<Sender<usize>>().unwrap().try_send(number).unwrap();
 }
 
 // promise: job.order
 #[tokio::test(flavor = "multi_thread")]
-async fn a_prefetching_worker_gets_each_job_of_a_backlog_once_and_by_priority() -> Fallible {
+async fn a_prefetching_worker_gets_each_job_of_a_backlog_once_and_in_order() -> Fallible {
     let Some(server) = PostgresServer::start().await else { return Ok(()) };
     let node = start("a@test", &server).await?;
     let (sender, mut started) = channel::<usize>(3 * JOBS_PER_PRIORITY);
@@ -32,25 +32,27 @@ async fn a_prefetching_worker_gets_each_job_of_a_backlog_once_and_by_priority() 
     let mut numbers = 0..;
     for priority in [Priority::High, Priority::Normal, Priority::Low] {
         for number in numbers.by_ref().take(JOBS_PER_PRIORITY) {
-            let job =
-                if number % 2 == 0 { queue.add(even, number) } else { queue.add(odd, number) };
+            let job = if number % 100 < 70 {
+                queue.add(frequent, number)
+            } else {
+                queue.add(rare, number)
+            };
             job.priority(priority).await?;
         }
     }
 
     Supervisor::one_for_one()
         .child(Queue::new(QUEUE).into_child())
-        .child(Worker::of(QUEUE).job(even).job(odd).slots(1).prefetch(4).into_child())
+        .child(Worker::of(QUEUE).job(frequent).job(rare).slots(1).prefetch(4).into_child())
         .start(&node)
         .await?;
     let mut order = Vec::new();
     while order.len() < 3 * JOBS_PER_PRIORITY {
         order.extend(timeout(DEADLINE, started.recv()).await?);
     }
-    // A prefetched job that waits too long is given back, so a few jobs at the end of a priority can start late.
-    for (position, number) in order.iter().enumerate() {
-        assert!(number / JOBS_PER_PRIORITY <= (position + 10) / JOBS_PER_PRIORITY, "{order:?}");
-    }
+    // A prefetched job that waits too long is given back, so jobs that are close together can swap.
+    let is_near = |(position, number): (usize, &usize)| position.abs_diff(*number) <= 10;
+    assert!(order.iter().enumerate().all(is_near), "{order:?}");
     order.sort_unstable();
     assert!(order.into_iter().eq(0..3 * JOBS_PER_PRIORITY));
     Ok(())
