@@ -163,9 +163,6 @@ impl Tables {
         let tables = self.clone();
         Driver::child("tables", move |node| {
             crate::voters::add_reports(node);
-            if tables.are_private_in_a_cluster() {
-                crate::database::look_for_stores(&tables);
-            }
             Arc::clone(tables.driver())
         })
     }

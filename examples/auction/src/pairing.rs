@@ -11,10 +11,10 @@ use crate::error::Error;
 
 /// The name of the table and of the keyed actor type, and the key of the id in each.
 pub const PAIRING: &str = "pairing";
-/// The table has this key once a store has the id. No other store gets the id after that.
+/// The table has this key once a node has found the id in its store. Nodes that start later only compare the ids.
 const COPIED: &str = "copied";
 const MISMATCH: &str = "the data folder and the database do not belong together: give all nodes the \
-    settings of the first start, or use a new folder and an empty database";
+    same database as before, or use a new folder and an empty database";
 const RETRY_DELAY: Duration = Duration::from_secs(2);
 
 /// Writes the id, because only an actor can save a state.
@@ -47,6 +47,7 @@ pub async fn check(node: &Node) -> anyhow::Result<()> {
     }
 }
 
+/// At the first start, also writes the ids.
 async fn ids_match(node: &Node) -> Result<bool, Error> {
     let table: Table<String, u64> = node.open_table(PAIRING).await?;
     let tables = node.tables();

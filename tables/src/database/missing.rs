@@ -8,7 +8,7 @@ use parking_lot::Mutex;
 use starlings_runtime::service::{Lasting, Problem};
 use starlings_runtime::{Node, NodeInstance};
 
-use super::peers::{PeerStore, store_of};
+use super::peers::{PeerStore, connected_peers, store_of};
 use crate::error::TableError;
 use crate::service::Tables;
 
@@ -16,8 +16,8 @@ use crate::service::Tables;
 #[derive(Default)]
 struct Answers {
     has_store: Mutex<BTreeMap<NodeInstance, bool>>,
-    /// Locked while the peers are being asked.
-    asking: tokio::sync::Mutex<()>,
+    /// The peer that the latest error has named. This is locked while the peers are being asked.
+    reported: tokio::sync::Mutex<Option<NodeInstance>>,
 }
 
 /// Begins the comparison with the peers, unless this node has a store. Only the first call has an effect.
@@ -27,14 +27,14 @@ pub(crate) fn look_for_stores(tables: &Tables) {
     }
 }
 
-/// The result covers the peers that have answered so far. The others are asked for the next call.
+/// Judges by the answers so far, and asks the other peers in the background.
 pub(super) fn check_no_store_is_missing(node: &Node) -> Result<(), TableError> {
     if node.find_extension::<Answers>().is_none() {
         return Ok(());
     }
     let tables = Tables::of(node);
     ask_new_peers(&tables);
-    peer_to_follow(&tables).map_or(Ok(()), |peer| {
+    conflicting_peer(&tables).map_or(Ok(()), |peer| {
         Err(TableError::Database(format!(
             "{} has a store, but this node has none: call `store` on its builder",
             peer.node
@@ -46,10 +46,9 @@ fn ask_new_peers(tables: &Tables) {
     let answers = tables.node().extension(Answers::default);
     let own = tables.clone();
     tables.driver().spawn(async move {
-        let Ok(_asking) = answers.asking.try_lock() else { return };
+        let Ok(mut reported) = answers.reported.try_lock() else { return };
         let node = own.node();
-        let was_missing = peer_to_follow(&own).is_some();
-        for peer in node.nodes().iter().filter_map(|it| node.connected_instance(it)) {
+        for peer in connected_peers(node) {
             if answers.has_store.lock().contains_key(&peer) {
                 continue;
             }
@@ -58,26 +57,29 @@ fn ask_new_peers(tables: &Tables) {
                 answers.has_store.lock().insert(peer, store != PeerStore::None);
             }
         }
-        if let Some(peer) = peer_to_follow(&own).filter(|_| !was_missing) {
+        let peer = conflicting_peer(&own);
+        if let Some(peer) = peer.as_ref().filter(|_| peer != *reported) {
             let problem = Problem::error("StoreMissing", peer.node.as_str(), &"");
             starlings_runtime::report_error!(node, problem.lasting(Lasting::WhileConnected(peer.clone())),
                 "this node stores saved states and locks locally, but the peer keeps them in a database: call `store` on this node's builder",
                 node = %node.name(), peer = %peer.node);
         }
+        *reported = peer;
     });
 }
 
-/// Returns a connected peer with a store, if this node should have one too.
-///
-/// Nodes that share their tables may be right, so they follow only if at least half of the connected nodes have a store.
-fn peer_to_follow(tables: &Tables) -> Option<NodeInstance> {
-    let node = tables.node();
-    let is_private = tables.are_private_in_a_cluster();
-    let answers = node.extension(Answers::default);
-    let mut has_store = answers.has_store.lock();
-    has_store.retain(|peer, _| node.connected_instance(&peer.node).as_ref() == Some(peer));
-    let with_store: Vec<_> = has_store.iter().filter(|(_, has_store)| **has_store).collect();
-    let node_count = node.nodes().len() + 1;
-    let (peer, _) = with_store.first()?;
-    (is_private || 2 * with_store.len() >= node_count).then(|| (*peer).clone())
+/// Returns a connected peer with a store, unless more nodes use this node's tables without one.
+fn conflicting_peer(tables: &Tables) -> Option<NodeInstance> {
+    let peers = connected_peers(tables.node());
+    let answers = tables.node().extension(Answers::default);
+    let (with_store, without): (Vec<_>, Vec<_>) = {
+        let mut has_store = answers.has_store.lock();
+        has_store.retain(|peer, _| peers.contains(peer));
+        peers.into_iter().partition(|peer| has_store.get(peer) == Some(&true))
+    };
+    let sharing_count = tables
+        .driver()
+        .read(|state| without.iter().filter(|it| state.shares_tables_with(it)).count());
+    // This node is one more without a store.
+    with_store.first().filter(|_| with_store.len() > sharing_count).cloned()
 }

@@ -28,7 +28,9 @@ pub(super) enum PeerStore {
     Up {
         id: String,
     },
-    /// The peer or its database has not answered.
+    /// The peer has a store, but its database has not answered.
+    Down,
+    /// The peer has not answered.
     Unknown,
 }
 
@@ -43,10 +45,9 @@ impl Database {
             let agrees = |store: &PeerStore| match store {
                 PeerStore::None => true,
                 PeerStore::Up { id } => own.as_ref() == Some(id),
-                PeerStore::Unknown => false,
+                PeerStore::Down | PeerStore::Unknown => false,
             };
-            let peers: Vec<_> =
-                node.nodes().iter().filter_map(|it| node.connected_instance(it)).collect();
+            let peers = connected_peers(node);
             let due = turn.checked_rem(peers.len()).and_then(|index| peers.get(index));
             stores.retain(|peer, store| peers.contains(peer) && agrees(store) && Some(peer) != due);
             for peer in peers {
@@ -100,11 +101,15 @@ fn isolation(stores: &BTreeMap<NodeInstance, PeerStore>) -> Option<DatabaseError
     )))
 }
 
+pub(super) fn connected_peers(node: &Node) -> Vec<NodeInstance> {
+    node.nodes().iter().filter_map(|it| node.connected_instance(it)).collect()
+}
+
 pub(super) async fn store_of(node: &Node, peer: &NodeId) -> PeerStore {
     match Reports::of(node).ask(peer, &Query::new("store")).await {
         Ok(report) => match report.cell(0, "id") {
             Some(Cell::Text(id)) => PeerStore::Up { id: id.clone() },
-            _ => PeerStore::Unknown,
+            _ => PeerStore::Down,
         },
         Err(ReportError::NoReport { .. }) => PeerStore::None,
         Err(_) => PeerStore::Unknown,

@@ -98,10 +98,13 @@ async fn a_voter_without_the_store_of_its_peer_is_not_ready_once_it_uses_saved_s
     let error = voter.tables().check_ready().unwrap_err();
     assert!(error.to_string().contains("a@test has a store"), "{error}");
 
-    // Now the node with the store is in the minority.
-    let other = listening("c@test").start().await?;
+    // A node without tables does not count, but one that shares them puts the node with the store in the minority.
+    let front = listening("front@test").start().await?;
+    voter.connect(front.name(), front.address().as_deref()).await?;
+    assert!(voter.tables().check_ready().is_err());
+    let other = listening("c@test").tables(["b@test"]).start().await?;
     voter.connect(other.name(), other.address().as_deref()).await?;
-    voter.tables().check_ready()?;
+    until(DEADLINE, async || voter.tables().check_ready().is_ok()).await?;
     other.shutdown().await;
     until(DEADLINE, async || voter.tables().check_ready().is_err()).await?;
     with_store.shutdown().await;
