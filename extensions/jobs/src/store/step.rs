@@ -142,7 +142,7 @@ impl Step {
 
     /// The most jobs that may be picked of all functions together, including those to prefetch.
     #[must_use]
-    pub fn wanted_count(&self) -> usize {
+    pub fn picks_max(&self) -> usize {
         self.room.min(self.offers.iter().map(|offer| offer.free).sum())
     }
 

@@ -38,7 +38,7 @@ pub(super) struct Look {
 #[derive(Debug)]
 struct DueJobs {
     /// How many jobs were asked for, less those that have been claimed.
-    count: usize,
+    covered_count: usize,
     /// In the order in which they start.
     jobs: Vec<DueJob>,
 }
@@ -94,24 +94,30 @@ impl Look {
             cancelled: array(&row, "cancelled")?.map(id_of).collect::<Result<_, _>>()?,
             locked: get(&row, "locked")?,
             by_function: by_function
-                .map(|((function, count), jobs)| (function.to_owned(), DueJobs { count, jobs }))
+                .map(|((function, count), jobs)| {
+                    (function.to_owned(), DueJobs { covered_count: count, jobs })
+                })
                 .collect(),
         })
     }
 
-    /// Removes the jobs that a step has claimed.
-    pub(super) fn remove(&mut self, claims: &[Claim]) {
+    /// Removes the jobs that a step has claimed. Returns `None` if they are not the picked ones, since the queue has then changed.
+    pub(super) fn after(mut self, plan: &Plan, claims: &[Claim]) -> Option<Self> {
         let claimed: HashSet<_> = claims.iter().map(Claim::job).collect();
-        for DueJobs { count, jobs } in self.by_function.values_mut() {
+        if !plan.picks.iter().all(|pick| claimed.contains(&pick.job)) {
+            return None;
+        }
+        for DueJobs { covered_count, jobs } in self.by_function.values_mut() {
             let len = jobs.len();
             jobs.retain(|job| !claimed.contains(&job.ready.job));
-            *count = count.saturating_sub(len - jobs.len());
+            *covered_count = covered_count.saturating_sub(len - jobs.len());
         }
+        Some(self)
     }
 
     /// Whether enough jobs were read for this step. Otherwise a job that was not read could be due before a picked one.
     pub(super) fn covers(&self, step: &Step) -> bool {
-        let count_of = |function| self.by_function.get(function).map_or(0, |it| it.count);
+        let count_of = |function| self.by_function.get(function).map_or(0, |it| it.covered_count);
         step.wanted().into_iter().all(|(function, count)| count <= count_of(function))
     }
 
@@ -122,7 +128,7 @@ impl Look {
         })
     }
 
-    /// The commit claims jobs by their numbers instead of their ids, so it can pass over rows that are locked.
+    /// The commit claims a number of jobs instead of particular ones, so it can pass over rows that are locked.
     pub(super) fn shares<'a>(&'a self, plan: &'a Plan) -> BTreeMap<Share<'a>, i32> {
         let mut by_id = HashMap::new();
         for (function, DueJobs { jobs, .. }) in &self.by_function {

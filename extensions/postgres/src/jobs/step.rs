@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use serde_json::Value;
 use starlings_jobs::store::{
-    AttemptId, ClaimedJob, DEAD_MAX, Ended, Head, Phase, Step, Stepped, WorkerId,
+    AttemptId, ClaimedJob, DEAD_MAX, Ended, Head, Phase, Plan, Step, Stepped, WorkerId,
 };
 use starlings_tables::TableError;
 use tokio::time::Instant;
@@ -49,8 +49,8 @@ pub(super) struct Memory {
     locked: Option<String>,
     /// When the locked jobs are due to be rechecked.
     recheck_at: Option<Instant>,
-    /// What is left of the latest look, if the previous step has got all the jobs that it wanted.
-    read_ahead: Option<Look>,
+    /// What is left of the latest look, if the next step may pick jobs from it.
+    last_look: Option<Look>,
 }
 
 /// The attempts whose outcomes a commit could not apply.
@@ -68,14 +68,14 @@ struct Commit<'a> {
 
 impl Memory {
     pub(super) const fn new(server_run: String, deferred: VecDeque<Ended>) -> Self {
-        Self { server_run, deferred, locked: None, recheck_at: None, read_ahead: None }
+        Self { server_run, deferred, locked: None, recheck_at: None, last_look: None }
     }
 
     /// If a recheck is due, forgets which jobs were locked, and returns the deferred outcomes to try again.
     fn begin_recheck(&mut self, now: Instant) -> Option<Vec<Ended>> {
         self.recheck_at.is_none_or(|at| at <= now).then(|| {
             self.locked = None;
-            self.read_ahead = None;
+            self.last_look = None;
             self.deferred.iter().take(RETRIED_MAX).cloned().collect()
         })
     }
@@ -166,14 +166,13 @@ impl Queue {
         step: &Step,
         ended: &[&Ended],
     ) -> Result<(Stepped, Unapplied), TableError> {
-        let earlier = self.memory.lock().read_ahead.take();
-        let earlier =
-            earlier.filter(|it| step.allows_read_ahead() && it.read_at.elapsed() < LOOK_AGE_MAX);
+        let earlier = self.memory.lock().last_look.take().filter(|look| {
+            step.allows_read_ahead() && ended.is_empty() && look.read_at.elapsed() < LOOK_AGE_MAX
+        });
         let step_count = if earlier.is_some() { STEPS_PER_LOOK } else { 1 };
-        if let Some(look) = earlier.filter(|_| ended.is_empty())
-            && let Some(stepped) = self.claim_from(&look, step).await?
+        if let Some(look) = earlier
+            && let Some(stepped) = self.claim_from(look, step).await?
         {
-            self.keep_rest_of(look, step, &stepped);
             return Ok((stepped, Unapplied::new()));
         }
 
@@ -201,14 +200,14 @@ impl Queue {
             unapplied = collect(step, &self.commit(step, &commit).await?, &mut stepped)?;
             stepped.head = plan.head_after(stepped.claims.len());
         }
-        self.keep_rest_of(look, step, &stepped);
+        self.keep_rest_of(look, step, &plan, &stepped);
         Ok((stepped, unapplied))
     }
 
     /// Claims jobs that an earlier step has read. Returns `None` if the step needs a new look, and nothing has changed.
-    async fn claim_from(&self, look: &Look, step: &Step) -> Result<Option<Stepped>, TableError> {
+    async fn claim_from(&self, look: Look, step: &Step) -> Result<Option<Stepped>, TableError> {
         let plan = look.covers(step).then(|| look.plan(step));
-        let Some(plan) = plan.filter(|it| it.picks.len() == step.wanted_count()) else {
+        let Some(plan) = plan.filter(|it| it.picks.len() == step.picks_max()) else {
             return Ok(None);
         };
         let commit = Commit {
@@ -220,14 +219,14 @@ impl Queue {
         };
         let mut stepped = Stepped::new(step.head().clone(), look.now);
         collect(step, &self.commit(step, &commit).await?, &mut stepped)?;
+        self.keep_rest_of(look, step, &plan, &stepped);
         Ok((!stepped.claims.is_empty()).then_some(stepped))
     }
 
-    /// Keeps the unclaimed jobs of a look for the next step, if the queue has a backlog.
-    fn keep_rest_of(&self, mut look: Look, step: &Step, stepped: &Stepped) {
-        if step.allows_read_ahead() && stepped.claims.len() == step.wanted_count() {
-            look.remove(&stepped.claims);
-            self.memory.lock().read_ahead = Some(look);
+    /// Keeps the rest of a look for the next step, if the queue has a backlog and the look has proved accurate.
+    fn keep_rest_of(&self, look: Look, step: &Step, plan: &Plan, stepped: &Stepped) {
+        if step.allows_read_ahead() && plan.picks.len() == step.picks_max() {
+            self.memory.lock().last_look = look.after(plan, &stepped.claims);
         }
     }
 
