@@ -14,7 +14,7 @@ pub const PAIRING: &str = "pairing";
 /// The table has this key once a node has found the id in its store. Nodes that start later only compare the ids.
 const COPIED: &str = "copied";
 const MISMATCH: &str = "the data folder and the database do not belong together: give all nodes the \
-    same database as before, or use a new folder and an empty database";
+    Postgres setting that they had before, if any, or use a new folder and an empty database";
 const RETRY_DELAY: Duration = Duration::from_secs(2);
 
 /// Writes the id, because only an actor can save a state.

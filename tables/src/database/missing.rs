@@ -61,7 +61,7 @@ fn ask_new_peers(tables: &Tables) {
         if let Some(peer) = peer.as_ref().filter(|_| peer != *reported) {
             let problem = Problem::error("StoreMissing", peer.node.as_str(), &"");
             starlings_runtime::report_error!(node, problem.lasting(Lasting::WhileConnected(peer.clone())),
-                "this node stores saved states and locks locally, but the peer keeps them in a database: call `store` on this node's builder",
+                "this node keeps saved states and locks in the tables, but the peer keeps them in a database: call `store` on this node's builder",
                 node = %node.name(), peer = %peer.node);
         }
         *reported = peer;
@@ -80,6 +80,6 @@ fn conflicting_peer(tables: &Tables) -> Option<NodeInstance> {
     let sharing_count = tables
         .driver()
         .read(|state| without.iter().filter(|it| state.shares_tables_with(it)).count());
-    // This node is one more without a store.
+    // `sharing_count` excludes this node, so a tie is a conflict.
     with_store.first().filter(|_| with_store.len() > sharing_count).cloned()
 }

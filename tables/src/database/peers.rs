@@ -107,6 +107,8 @@ pub(super) fn connected_peers(node: &Node) -> Vec<NodeInstance> {
 
 pub(super) async fn store_of(node: &Node, peer: &NodeId) -> PeerStore {
     match Reports::of(node).ask(peer, &Query::new("store")).await {
+        // A program without a store may have a report of this name.
+        Ok(report) if report.cell(0, "is_up").is_none() => PeerStore::None,
         Ok(report) => match report.cell(0, "id") {
             Some(Cell::Text(id)) => PeerStore::Up { id: id.clone() },
             _ => PeerStore::Down,

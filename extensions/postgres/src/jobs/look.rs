@@ -102,7 +102,7 @@ impl Look {
     }
 
     /// Removes the jobs that a step has claimed. Returns `None` if they are not the picked ones, since the queue has then changed.
-    pub(super) fn after(mut self, plan: &Plan, claims: &[Claim]) -> Option<Self> {
+    pub(super) fn without_claimed(mut self, plan: &Plan, claims: &[Claim]) -> Option<Self> {
         let claimed: HashSet<_> = claims.iter().map(Claim::job).collect();
         if !plan.picks.iter().all(|pick| claimed.contains(&pick.job)) {
             return None;

@@ -50,7 +50,7 @@ pub(super) struct Memory {
     /// When the locked jobs are due to be rechecked.
     recheck_at: Option<Instant>,
     /// What is left of the latest look, if the next step may pick jobs from it.
-    last_look: Option<Look>,
+    reusable_look: Option<Look>,
 }
 
 /// The attempts whose outcomes a commit could not apply.
@@ -68,14 +68,14 @@ struct Commit<'a> {
 
 impl Memory {
     pub(super) const fn new(server_run: String, deferred: VecDeque<Ended>) -> Self {
-        Self { server_run, deferred, locked: None, recheck_at: None, last_look: None }
+        Self { server_run, deferred, locked: None, recheck_at: None, reusable_look: None }
     }
 
     /// If a recheck is due, forgets which jobs were locked, and returns the deferred outcomes to try again.
     fn begin_recheck(&mut self, now: Instant) -> Option<Vec<Ended>> {
         self.recheck_at.is_none_or(|at| at <= now).then(|| {
             self.locked = None;
-            self.last_look = None;
+            self.reusable_look = None;
             self.deferred.iter().take(RETRIED_MAX).cloned().collect()
         })
     }
@@ -166,7 +166,7 @@ impl Queue {
         step: &Step,
         ended: &[&Ended],
     ) -> Result<(Stepped, Unapplied), TableError> {
-        let earlier = self.memory.lock().last_look.take().filter(|look| {
+        let earlier = self.memory.lock().reusable_look.take().filter(|look| {
             step.allows_read_ahead() && ended.is_empty() && look.read_at.elapsed() < LOOK_AGE_MAX
         });
         let step_count = if earlier.is_some() { STEPS_PER_LOOK } else { 1 };
@@ -226,7 +226,7 @@ impl Queue {
     /// Keeps the rest of a look for the next step, if the queue has a backlog and the look has proved accurate.
     fn keep_rest_of(&self, look: Look, step: &Step, plan: &Plan, stepped: &Stepped) {
         if step.allows_read_ahead() && plan.picks.len() == step.picks_max() {
-            self.memory.lock().last_look = look.after(plan, &stepped.claims);
+            self.memory.lock().reusable_look = look.without_claimed(plan, &stepped.claims);
         }
     }
 
