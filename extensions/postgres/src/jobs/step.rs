@@ -75,7 +75,6 @@ impl Memory {
     fn begin_recheck(&mut self, now: Instant) -> Option<Vec<Ended>> {
         self.recheck_at.is_none_or(|at| at <= now).then(|| {
             self.locked = None;
-            self.reusable_look = None;
             self.deferred.iter().take(RETRIED_MAX).cloned().collect()
         })
     }
@@ -166,7 +165,9 @@ impl Queue {
         step: &Step,
         ended: &[&Ended],
     ) -> Result<(Stepped, Unapplied), TableError> {
-        let earlier = self.memory.lock().reusable_look.take().filter(|look| {
+        // A step that can pick no job leaves the look to the next one.
+        let earlier = self.memory.lock().reusable_look.take_if(|_| step.picks_max() > 0);
+        let earlier = earlier.filter(|look| {
             step.allows_read_ahead() && ended.is_empty() && look.read_at.elapsed() < LOOK_AGE_MAX
         });
         let step_count = if earlier.is_some() { STEPS_PER_LOOK } else { 1 };
