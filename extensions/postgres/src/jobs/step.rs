@@ -165,8 +165,9 @@ impl Queue {
         step: &Step,
         ended: &[&Ended],
     ) -> Result<(Stepped, Unapplied), TableError> {
-        // A step that can pick no job leaves the look to the next one.
-        let earlier = self.memory.lock().reusable_look.take_if(|_| step.picks_max() > 0);
+        // A step that neither picks jobs nor returns any to the queue leaves the look to the next one.
+        let uses_up_look = step.picks_max() > 0 || !ended.is_empty();
+        let earlier = self.memory.lock().reusable_look.take_if(|_| uses_up_look);
         let earlier = earlier.filter(|look| {
             step.allows_read_ahead() && ended.is_empty() && look.read_at.elapsed() < LOOK_AGE_MAX
         });
