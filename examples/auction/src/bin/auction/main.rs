@@ -1,5 +1,6 @@
 //! Runs the auction house: three nodes as child processes, or one node with `--node`.
 
+mod cookie;
 mod launcher;
 mod node;
 mod options;

@@ -1,9 +1,6 @@
 //! One node of the cluster, from its configuration to its graceful shutdown.
 
-use std::fs;
-use std::io::{self, Write as _};
 use std::net::SocketAddr;
-use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, anyhow};
@@ -16,8 +13,8 @@ use starlings_postgres::Postgres;
 use tokio::net::TcpListener;
 use tokio::sync::watch;
 
-use crate::launcher;
 use crate::options::{NODES, Options};
+use crate::{cookie, launcher};
 
 /// How long a node still accepts requests after its readiness probe has begun to fail. Raise it for your load balancer.
 const WITHDRAW_TIME: Duration = Duration::from_millis(200);
@@ -68,7 +65,7 @@ async fn builder(options: &Options, index: usize) -> Result<NodeBuilder> {
     let names = NODES.map(|name| format!("{name}@localhost"));
     let address = |index| format!("127.0.0.1:{}", options.port + 6 + index as u16);
     let file = options.data.join(format!("{}.tables", NODES[index]));
-    let cookie = cookie(&options.data);
+    let cookie = cookie::read_or_create(&options.data);
     let mut builder = Node::builder(&names[index])
         .cookie(cookie.with_context(|| format!("cannot use {}", options.data.display()))?)
         .listen(address(index))
@@ -85,17 +82,6 @@ async fn builder(options: &Options, index: usize) -> Result<NodeBuilder> {
         builder = builder.store(postgres.clone()).jobs_in(postgres);
     }
     Ok(builder)
-}
-
-/// Returns the cluster's secret. The first node to start creates it, in a file that only this user can read.
-fn cookie(folder: &Path) -> io::Result<Vec<u8>> {
-    fs::create_dir_all(folder)?;
-    let (path, mut new) = (folder.join("cookie"), tempfile::NamedTempFile::new_in(folder)?);
-    write!(new, "{:032x}", rand::random::<u128>())?;
-    match new.persist_noclobber(&path) {
-        Err(failed) if failed.error.kind() != io::ErrorKind::AlreadyExists => Err(failed.error),
-        _ => fs::read(path),
-    }
 }
 
 async fn serve(
