@@ -2,12 +2,12 @@
 //!
 //! | file | holds |
 //! |---|---|
-//! | `look` | what a step reads of the queue |
+//! | `snapshot` | what a step reads of the queue |
 //! | `rows` | jobs as rows, and changes as JSON |
 //! | `step` | the step of a dispatcher |
 
-mod look;
 mod rows;
+mod snapshot;
 mod step;
 
 use std::borrow::Borrow;

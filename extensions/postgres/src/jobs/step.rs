@@ -1,5 +1,5 @@
-//! A step of a dispatcher. One statement looks at the queue and another commits, while a third deletes the jobs that have
-//! succeeded. Only failures and cron jobs need their rows to be read. In a backlog, several steps can share one look.
+//! A step of a dispatcher. One statement reads the queue and another commits, while a third deletes the jobs that have
+//! succeeded. Only failures and cron jobs need their rows to be read. In a backlog, several steps can share one snapshot.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
@@ -14,10 +14,10 @@ use tokio_postgres::Row;
 use tokio_postgres::types::Type;
 
 use super::Queue;
-use super::look::{DEAD_MICROS, Look, Share, array};
 use super::rows::{
     OPTIONS_COLUMNS, STATUS_COLUMNS, attempt_in, count_in, id_in, options_in, outcome_of, status_in,
 };
+use super::snapshot::{DEAD_MICROS, Share, Snapshot, array};
 use crate::connection::{get, only};
 use crate::parameters::Parameters;
 use crate::store::unsigned;
@@ -33,10 +33,10 @@ const RECHECK_INTERVAL: Duration = Duration::from_millis(200);
 const RETRIED_MAX: usize = 256;
 
 /// For how many steps a dispatcher reads jobs at once while the queue has a backlog.
-const STEPS_PER_LOOK: usize = 6;
+const STEPS_PER_SNAPSHOT: usize = 6;
 
 /// For how long those jobs may be picked without reading the queue again.
-const LOOK_AGE_MAX: Duration = Duration::from_millis(50);
+const SNAPSHOT_AGE_MAX: Duration = Duration::from_millis(50);
 
 /// What a dispatcher keeps from step to step.
 #[derive(Debug, Default)]
@@ -49,8 +49,8 @@ pub(super) struct Memory {
     locked: Option<String>,
     /// When the locked jobs are due to be rechecked.
     recheck_at: Option<Instant>,
-    /// What is left of the latest look, if the next step may pick jobs from it.
-    reusable_look: Option<Look>,
+    /// What is left of the latest snapshot, if the next step may pick jobs from it.
+    reusable_snapshot: Option<Snapshot>,
 }
 
 /// The attempts whose outcomes a commit could not apply.
@@ -68,7 +68,7 @@ struct Commit<'a> {
 
 impl Memory {
     pub(super) const fn new(server_run: String, deferred: VecDeque<Ended>) -> Self {
-        Self { server_run, deferred, locked: None, recheck_at: None, reusable_look: None }
+        Self { server_run, deferred, locked: None, recheck_at: None, reusable_snapshot: None }
     }
 
     /// If a recheck is due, forgets which jobs were locked, and returns the deferred outcomes to try again.
@@ -165,25 +165,28 @@ impl Queue {
         step: &Step,
         ended: &[&Ended],
     ) -> Result<(Stepped, Unapplied), TableError> {
-        // A step that neither picks jobs nor returns any to the queue leaves the look to the next one.
-        let uses_up_look = step.picks_max() > 0 || !ended.is_empty();
-        let earlier = self.memory.lock().reusable_look.take_if(|_| uses_up_look);
-        let earlier = earlier.filter(|look| {
-            step.allows_read_ahead() && ended.is_empty() && look.read_at.elapsed() < LOOK_AGE_MAX
+        let returns_jobs = !ended.is_empty();
+        // A step that neither picks jobs nor returns any to the queue leaves the snapshot to the next one.
+        let uses_up_snapshot = step.picks_max() > 0 || returns_jobs;
+        let earlier = self.memory.lock().reusable_snapshot.take_if(|_| uses_up_snapshot);
+        let earlier = earlier.filter(|snapshot| {
+            step.allows_read_ahead()
+                && !returns_jobs
+                && snapshot.read_at.elapsed() < SNAPSHOT_AGE_MAX
         });
-        let step_count = if earlier.is_some() { STEPS_PER_LOOK } else { 1 };
-        if let Some(look) = earlier
-            && let Some(stepped) = self.claim_from(look, step).await?
+        let step_count = if earlier.is_some() { STEPS_PER_SNAPSHOT } else { 1 };
+        if let Some(snapshot) = earlier
+            && let Some(stepped) = self.claim_from(snapshot, step).await?
         {
             return Ok((stepped, Unapplied::new()));
         }
 
-        let look = self.look(step, step_count).await?;
-        let plan = look.plan(step);
-        let shares = look.shares(&plan);
+        let snapshot = self.read_snapshot(step, step_count).await?;
+        let plan = snapshot.plan(step);
+        let shares = snapshot.shares(&plan);
         let claim_count = shares.values().map(|count| count.unsigned_abs() as usize).sum();
-        let mut stepped = Stepped::new(plan.head_after(0), look.now);
-        stepped.cancelled.clone_from(&look.cancelled);
+        let mut stepped = Stepped::new(plan.head_after(0), snapshot.now);
+        stepped.cancelled.clone_from(&snapshot.cancelled);
 
         let outcomes = self.outcomes(step, ended, &mut stepped).await?;
         let is_rate_limited = plan.head_after(1) != stepped.head;
@@ -194,7 +197,7 @@ impl Queue {
                 .collect(),
             outcomes,
             shares,
-            deletes_dead_jobs: look.has_expired || !stepped.died.is_empty(),
+            deletes_dead_jobs: snapshot.has_expired || !stepped.died.is_empty(),
         };
         let has_changes = commit.outcomes.len() + commit.shares.len() > 0;
         let mut unapplied = Unapplied::new();
@@ -202,13 +205,20 @@ impl Queue {
             unapplied = collect(step, &self.commit(step, &commit).await?, &mut stepped)?;
             stepped.head = plan.head_after(stepped.claims.len());
         }
-        self.keep_rest_of(look, step, &plan, &stepped);
+        // The snapshot lacks the jobs that this step has returned to the queue, and they may be the next ones due.
+        if !returns_jobs {
+            self.keep_rest_of(snapshot, step, &plan, &stepped);
+        }
         Ok((stepped, unapplied))
     }
 
-    /// Claims jobs that an earlier step has read. Returns `None` if the step needs a new look, and nothing has changed.
-    async fn claim_from(&self, look: Look, step: &Step) -> Result<Option<Stepped>, TableError> {
-        let plan = look.covers(step).then(|| look.plan(step));
+    /// Claims jobs that an earlier step has read. Returns `None` if the step needs a new snapshot, and nothing has changed.
+    async fn claim_from(
+        &self,
+        snapshot: Snapshot,
+        step: &Step,
+    ) -> Result<Option<Stepped>, TableError> {
+        let plan = snapshot.covers(step).then(|| snapshot.plan(step));
         let Some(plan) = plan.filter(|it| it.picks.len() == step.picks_max()) else {
             return Ok(None);
         };
@@ -216,33 +226,33 @@ impl Queue {
             before: step.head(),
             heads: vec![step.head().clone()],
             outcomes: Vec::new(),
-            shares: look.shares(&plan),
+            shares: snapshot.shares(&plan),
             deletes_dead_jobs: false,
         };
-        let mut stepped = Stepped::new(step.head().clone(), look.now);
+        let mut stepped = Stepped::new(step.head().clone(), snapshot.now);
         collect(step, &self.commit(step, &commit).await?, &mut stepped)?;
-        self.keep_rest_of(look, step, &plan, &stepped);
+        self.keep_rest_of(snapshot, step, &plan, &stepped);
         Ok((!stepped.claims.is_empty()).then_some(stepped))
     }
 
-    /// Keeps the rest of a look for the next step, if the queue has a backlog and the look has proved accurate.
-    fn keep_rest_of(&self, look: Look, step: &Step, plan: &Plan, stepped: &Stepped) {
+    /// Keeps the rest of a snapshot for the next step, if the queue has a backlog and the snapshot has proved accurate.
+    fn keep_rest_of(&self, snapshot: Snapshot, step: &Step, plan: &Plan, stepped: &Stepped) {
         if step.allows_read_ahead() && plan.picks.len() == step.picks_max() {
-            self.memory.lock().reusable_look = look.without_claimed(plan, &stepped.claims);
+            self.memory.lock().reusable_snapshot = snapshot.without_claimed(plan, &stepped.claims);
         }
     }
 
     /// Reads the queue, with enough jobs for this many steps like the given one.
-    async fn look(&self, step: &Step, step_count: usize) -> Result<Look, TableError> {
+    async fn read_snapshot(&self, step: &Step, step_count: usize) -> Result<Snapshot, TableError> {
         let wanted = step.wanted().into_iter().map(|(name, it)| (name, it * step_count)).collect();
         let locked = self.memory.lock().locked.clone();
-        let look = Look::read(self, wanted, locked.as_deref()).await?;
+        let snapshot = Snapshot::read(self, wanted, locked.as_deref()).await?;
         let mut memory = self.memory.lock();
-        if look.head.as_ref() != Some(step.head()) || look.server_run != memory.server_run {
+        if snapshot.head.as_ref() != Some(step.head()) || snapshot.server_run != memory.server_run {
             return Err(TableError::Replaced);
         }
-        memory.locked = look.locked.clone().or(locked);
-        Ok(look)
+        memory.locked = snapshot.locked.clone().or(locked);
+        Ok(snapshot)
     }
 
     /// Reads the jobs of these attempts, and returns their new statuses.

@@ -20,7 +20,7 @@ use crate::store::unsigned;
 pub(super) const DEAD_MICROS: i64 = DEAD_TIME.as_micros() as i64;
 
 #[derive(Debug)]
-pub(super) struct Look {
+pub(super) struct Snapshot {
     pub(super) head: Option<Head>,
     pub(super) server_run: String,
     /// The time on the server's clock.
@@ -59,7 +59,7 @@ pub(super) struct Share<'a> {
     pub(super) first: Ready,
 }
 
-impl Look {
+impl Snapshot {
     /// Reads up to the wanted number of due jobs for each function and priority.
     pub(super) async fn read(
         queue: &Queue,
