@@ -67,15 +67,7 @@ impl Effects<State> for Shared {
 
     fn on_event(&self, node: &Node, state: &mut State, event: Event) {
         match event {
-            Event::View(view) => {
-                let view = Arc::new(view);
-                let before = self.watches.publish(node, &self.view, &view);
-                self.kept.on_view(node, before.as_deref(), &view);
-                match before {
-                    Some(before) => self.waiters.on_view(&before, &view),
-                    None => self.waiters.wake_all(),
-                }
-            }
+            Event::View(view) => self.publish(node, view),
             Event::Answer(number, answer) => self.on_answer(number, answer),
             Event::Read { ticket, is_fresh } => {
                 let mut readers = self.readers.lock();
@@ -164,6 +156,17 @@ impl Effects<State> for Shared {
 }
 
 impl Shared {
+    /// Gives readers the latest rows, and tells those who wait for changes. The machine must be locked.
+    pub(crate) fn publish(&self, node: &Node, view: View) {
+        let view = Arc::new(view);
+        let before = self.watches.publish(node, &self.view, &view);
+        self.kept.on_view(node, before.as_deref(), &view);
+        match before {
+            Some(before) => self.waiters.on_view(&before, &view),
+            None => self.waiters.wake_all(),
+        }
+    }
+
     fn on_answer(&self, number: u64, answer: Answer) {
         let mut writers = self.writers.lock();
         let Some(Writer { reply_to, permit }) = writers.remove(&number) else { return };

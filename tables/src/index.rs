@@ -21,7 +21,7 @@ use crate::proto::keys::{Span, TableKey, TextKey, ToKey, after, bytes_of};
 use crate::proto::row::Row;
 use crate::proto::tree::Item as _;
 use crate::table::{Table, Untyped};
-use crate::transaction::{Encoded, KEY_BYTES_MAX, Tx};
+use crate::transaction::{Encoded, KEY_BYTES_MAX, Place, Tx};
 
 /// Rows that one transaction adds to an index that is being built, or removes from one. A concurrent write to any of
 /// them makes the transaction run again, without that row.
@@ -44,7 +44,7 @@ pub struct Index<I, K, V> {
 type KeyOf = Arc<dyn Fn(&Node, &[u8], Form) -> Result<Vec<u8>, TableError> + Send + Sync>;
 
 /// A write to the table of an index.
-type Written = ((Arc<str>, Vec<u8>), Option<Encoded>);
+type Written = (Place, Option<Encoded>);
 
 /// The indexes that the program of this node has declared.
 pub(crate) struct Declared {
@@ -410,9 +410,11 @@ impl Tx<'_> {
             if old != new || !index.is_built {
                 changes.extend(
                     old.filter(|old| Some(old) != new.as_ref())
-                        .map(|key| ((Arc::clone(&rows), key), None)),
+                        .map(|key| (Place::new(Arc::clone(&rows), key), None)),
                 );
-                changes.extend(new.map(|key| ((Arc::clone(&rows), key), Some((Vec::new(), 0)))));
+                changes.extend(
+                    new.map(|key| (Place::new(Arc::clone(&rows), key), Some((Vec::new(), 0)))),
+                );
             }
         }
         Ok(changes)

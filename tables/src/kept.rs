@@ -71,13 +71,13 @@ impl KeptKeys {
 impl KeptSubscribers {
     /// Reports how the replica's new rows differ from those before.
     pub(crate) fn on_view(&self, node: &Node, before: Option<&View>, view: &View) {
-        let none = Rows::default();
         match before {
             Some(before) if before.group == view.group => {
                 self.report(node, &before.rows, &view.rows);
             }
             // The versions of two groups do not compare.
             _ => {
+                let none = Rows::default();
                 if let Some(before) = before {
                     self.report(node, &before.rows, &none);
                 }
@@ -87,6 +87,9 @@ impl KeptSubscribers {
     }
 
     fn report(&self, node: &Node, before: &Rows, after: &Rows) {
+        if self.0.lock().is_empty() {
+            return;
+        }
         let mut by_kind = BTreeMap::<String, Vec<String>>::new();
         after.changes_in(KEPT, before, |row: &Row, _| {
             if let Some((kind, key)) = key_of::<(String, String)>(row.key()) {
@@ -152,7 +155,7 @@ impl KeptStore for KeptKeys {
                 wanted.add_range(KEPT, span.clone(), Direction::Ascending, PAGE_MAX);
                 let view = tables.source(&wanted).await.ok()?.view;
                 let oldest = *oldest.get_or_insert_with(|| LogPosition::of(&view));
-                let page: Vec<_> = view.rows.within(KEPT, span.clone()).take(PAGE_MAX).collect();
+                let page = Direction::Ascending.read(&view.rows, KEPT, &mut span.clone(), PAGE_MAX);
                 for row in &page {
                     let (_, key) = key_of::<(String, String)>(row.key())?;
                     by_key.insert(key, decode(row));

@@ -6,13 +6,14 @@
 //!          ├─ departure                       when a node that shuts down may leave
 //!          ├─ leader_changes                  which changes of the leader are logged
 //!          ├─ persistence                     what waits for the file
+//!          ├─ standalone                      the short path of a node without voters or a file
 //!          ├─ fragments                       long messages
 //!          ├─ client ── requests, reads       this node's writes, linearizable reads and lease
 //!          └─ raft_node ─┬─ election          followers and candidates
 //!                        ├─ leader ── proposals, reconfiguration, progress ── snapshot_transfer
 //!                        │            └─ reservations, guest_reports
 //!                        └─ replica ─┬─ log   the Raft log
-//!                                    └─ store ── rows ── tree, row
+//!                                    └─ store ── rows ── spare, tree, row
 //! ```
 //!
 //! Names follow Ongaro's dissertation, *Consensus: Bridging Theory and Practice*. The public types in [`wire`] differ:
@@ -46,6 +47,7 @@ mod replica;
 mod requests;
 mod reservations;
 mod snapshot_transfer;
+mod spare;
 mod state;
 mod window;
 
@@ -59,7 +61,7 @@ pub use requests::Answer;
 pub(crate) use requests::{Content, REQUESTS_BYTES_MAX, REQUESTS_MAX};
 use starlings_runtime::NodeId;
 use starlings_runtime::service::splitmix64;
-pub use state::{GuestStatus, Setup, State, Status};
+pub use state::{GuestStatus, Setup, StandaloneWrite, State, Status};
 
 use rows::Rows;
 use wire::Group;

@@ -18,8 +18,8 @@ use crate::effects::{Reply, Shared, Writer};
 use crate::error::{PendingWrite, TableError};
 use crate::kept::KeptKeys;
 use crate::lock::Holder;
-use crate::proto::wire::{Group, Outcome};
-use crate::proto::{Answer, Content, Setup, Sizes, State, View, WAIT_MAX};
+use crate::proto::wire::{Change, Group, Outcome};
+use crate::proto::{Answer, Content, Setup, Sizes, StandaloneWrite, State, View, WAIT_MAX};
 use crate::write_window::WriteKind;
 
 /// The local name of the server, the same on all nodes.
@@ -50,6 +50,7 @@ struct Inner {
     driver: Arc<Driver<State, Shared>>,
     /// Set once its server stands under a supervisor.
     is_started: OnceCell<()>,
+    is_standalone: bool,
     /// Set if saved state, locks and strong names are not kept in the tables.
     database: Option<Arc<Database>>,
 }
@@ -151,10 +152,12 @@ impl Tables {
         {
             state.trust_sole_voter();
         }
+        let is_standalone = state.is_standalone();
         let driver = Driver::new(node, TABLES.to_owned(), 1, state, shared);
         Self(Arc::new(Inner {
             driver,
             is_started: OnceCell::new(),
+            is_standalone,
             database: node.find_extension(),
         }))
     }
@@ -275,6 +278,24 @@ impl Tables {
         }
     }
 
+    /// See [`State::is_standalone`].
+    pub(crate) fn is_standalone(&self) -> bool {
+        self.0.is_standalone
+    }
+
+    /// Applies a change at once. Returns `None` if it must go through [`Tables::write`] instead.
+    pub(crate) fn write_standalone(&self, group: Group, change: Change<'_>) -> Option<Written> {
+        let outcome = self.driver().frequent_command(|state| {
+            let StandaloneWrite { outcome, view } = state.write_standalone(group, change)?;
+            self.shared().publish(self.node(), view);
+            Some(outcome)
+        });
+        Some(match outcome.ok()?? {
+            Outcome::Committed(index) => Written::Committed(index, None),
+            Outcome::Conflict | Outcome::Cancelled => Written::Conflict,
+        })
+    }
+
     /// Has the group apply a change that was computed from the rows of `group`. Waits for room first.
     pub(crate) async fn write(
         &self,
@@ -307,7 +328,7 @@ impl Tables {
             .map_err(|_| TableError::Closed)??;
         let Some(holder) = taken else { return self.catch_up().await.map(|()| Written::Conflict) };
         let answer = match reply.try_recv() {
-            // A node on its own has answered already.
+            // A node that is the only voter, and has no file, has answered already.
             Ok(answer) => Ok(Ok(answer)),
             Err(_) => loop {
                 let answer = timeout(PATIENCE, &mut reply).await;

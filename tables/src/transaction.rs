@@ -21,14 +21,14 @@ use crate::fetch::{Coverage, Direction, Source, Wanted};
 use crate::proto::keys::{Span, TableKey, TextKey, ToKey, bytes_of, mismatched_prefix};
 use crate::proto::row::Row;
 use crate::proto::rows::Rows;
-use crate::proto::wire::{Change, Command, RETRY, Read, Write};
+use crate::proto::wire::{Change, Command, Read, Write};
 use crate::proto::{Content, View};
 use crate::read_set::ReadSet;
 use crate::service::Tables;
 use crate::table::{Table, Untyped};
 use crate::write_window::WriteKind;
 pub(crate) use detached::Detached;
-use place::Place;
+pub(crate) use place::Place;
 pub(crate) use running::{Finished, Strategy};
 pub(crate) use turns::{Contested, Turns};
 
@@ -288,10 +288,6 @@ impl Tx<'_> {
         let described = self.described(table)?;
         let description = Description::read(described.as_ref(), &table.keys)?;
         let in_indexes = self.index_changes(table, &description, &key, value.as_ref())?;
-        let in_indexes: Vec<_> = in_indexes
-            .into_iter()
-            .map(|((index, key), value)| (Place::new(index, key), value))
-            .collect();
         let place = Place::new(Arc::clone(&table.name), key);
         let places = in_indexes.iter().map(|(place, _)| place).chain([&place]);
         let written = self.written + places.filter(|it| !self.writes.contains_key(it)).count();
@@ -301,23 +297,22 @@ impl Tx<'_> {
             self.new_tables += 1;
             self.describe(table, &description);
         }
-        for (place, value) in in_indexes.into_iter().chain([(place, value)]) {
+        for (place, value) in in_indexes {
             self.write_at(place, value);
         }
+        self.write_at(place, value);
         Ok(())
     }
 
     /// The row of a table in the catalog, unless it is reset.
     pub(crate) fn described(&mut self, table: &Untyped) -> Result<Option<Row>, TableError> {
         let row = self.row(&self.tables.shared().indexes.catalog, table.name.as_bytes().to_vec());
-        let in_replica = || self.view.rows.table(CATALOG).map_or(0, |catalog| catalog.rows.len());
-        let count =
-            self.coverage.map_or_else(in_replica, |excerpt| excerpt.tables) + self.new_tables;
-        TableError::check_size(
-            counted::TABLES,
-            if row.is_some() { 0 } else { count + 1 },
-            TABLES_MAX,
-        )?;
+        if row.is_none() {
+            let in_replica =
+                || self.view.rows.table(CATALOG).map_or(0, |catalog| catalog.rows.len());
+            let count = self.coverage.map_or_else(in_replica, |excerpt| excerpt.tables);
+            TableError::check_size(counted::TABLES, count + self.new_tables + 1, TABLES_MAX)?;
+        }
         Ok(row.filter(|row| !row.value().is_empty()))
     }
 
@@ -433,7 +428,7 @@ impl Tx<'_> {
         }
     }
 
-    fn encode(&self, is_retry: bool) -> Result<bytes::Bytes, TableError> {
+    fn as_change(&self) -> Change<'_> {
         let writes = self.writes.iter().map(|(Place { table, key, .. }, value)| {
             let form = value.as_ref().map_or(0, |(_, form)| *form);
             Write {
@@ -444,16 +439,7 @@ impl Tx<'_> {
                 is_owned: self.is_owned,
             }
         });
-        let change = Change {
-            at: self.view.index,
-            reads: self.reads.iter().collect(),
-            writes: writes.collect(),
-        };
-        let mut bytes = postcard::to_io(&change, Vec::with_capacity(256)).unwrap_or_default();
-        bytes.extend(self.command.iter().flatten());
-        bytes.extend(is_retry.then_some(RETRY));
-        TableError::check_size(counted::TRANSACTION_BYTES, bytes.len(), TRANSACTION_BYTES_MAX)?;
-        Ok(bytes.into())
+        Change { at: self.view.index, reads: self.reads.iter().collect(), writes: writes.collect() }
     }
 }
 

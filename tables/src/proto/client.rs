@@ -90,6 +90,14 @@ impl Client {
         self.is_leaving
     }
 
+    /// Whether it serves callers in an open session, and all its requests have their outcomes.
+    pub(super) fn is_idle(&self) -> bool {
+        self.is_current()
+            && !self.is_leaving
+            && self.requests.is_empty()
+            && self.requests.session().is_some()
+    }
+
     pub(super) fn has_left(&self) -> bool {
         self.requests.is_empty() && self.requests.session().is_none()
     }

@@ -3,7 +3,7 @@
 use super::log::{Diverged, HardState, Log};
 use super::snapshot_transfer::SnapshotReceiver;
 use super::store::{Journal, Snapshot, Store, UnknownOp};
-use super::wire::{Append, Appended, Echo, Entry, MemberId, Piece, Position};
+use super::wire::{Append, Appended, Change, Echo, Entry, MemberId, Outcome, Piece, Position};
 use super::{HaltReason, Sizes};
 
 /// Terms and indexes above this are of no honest member: the core would overflow.
@@ -224,6 +224,18 @@ impl Replica {
         }
         self.freed_since_snapshot += std::mem::take(&mut self.store.journal().freed_bytes);
         Ok(())
+    }
+
+    /// Applies a change at the next index, and appends an entry without operations there. Only for a replica whose log is
+    /// never saved or sent. Returns `None` and does nothing unless it leads, and has applied its whole log.
+    pub(super) fn apply_unlogged(&mut self, change: Change<'_>) -> Option<Outcome> {
+        if !self.log.is_leader() || self.last_applied < self.log.last().index {
+            return None;
+        }
+        self.propose(Entry::Ops(Vec::new()));
+        self.mark_saved_without_file();
+        self.last_applied += 1;
+        Some(self.store.apply_change(self.last_applied, change))
     }
 
     /// Drops the older half of the applied entries once they weigh too much. Those after `needed` stay until they weigh

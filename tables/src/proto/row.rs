@@ -7,9 +7,10 @@
 //! Numbers are little-endian.
 
 use std::fmt;
-use std::sync::Arc;
 
+use smallvec::SmallVec;
 use starlings_runtime::service::Form;
+use triomphe::ThinArc;
 
 use super::tree::Item;
 
@@ -25,9 +26,9 @@ pub struct Owner {
     pub holder: u64,
 }
 
-/// A row. Cheap to clone.
+/// A row. Cheap to clone, and one word wide, which keeps the nodes of a tree small.
 #[derive(Clone, PartialEq, Eq)]
-pub struct Row(Arc<[u8]>);
+pub struct Row(ThinArc<(), u8>);
 
 impl Row {
     /// A row; `None` if the key has more than 65,535 bytes.
@@ -38,30 +39,33 @@ impl Row {
         (form, value): (Form, &[u8]),
         owner: Option<Owner>,
     ) -> Option<Self> {
-        let mut bytes = Vec::with_capacity(KEY_AT + key.len() + 16 + value.len());
-        bytes.extend(version.to_le_bytes());
-        bytes.extend(form.to_le_bytes());
-        bytes.extend(u16::try_from(key.len()).ok()?.to_le_bytes());
-        bytes.push(u8::from(owner.is_some()));
-        bytes.extend(key);
+        let mut head = [0; KEY_AT];
+        head[..8].copy_from_slice(&version.to_le_bytes());
+        head[8..16].copy_from_slice(&form.to_le_bytes());
+        head[16..18].copy_from_slice(&u16::try_from(key.len()).ok()?.to_le_bytes());
+        head[18] = u8::from(owner.is_some());
+        let mut bytes = SmallVec::<[u8; 256]>::with_capacity(KEY_AT + key.len() + 16 + value.len());
+        bytes.extend_from_slice(&head);
+        bytes.extend_from_slice(key);
         if let Some(Owner { session, holder }) = owner {
-            bytes.extend([session, holder].map(u64::to_le_bytes).as_flattened());
+            bytes.extend_from_slice([session, holder].map(u64::to_le_bytes).as_flattened());
         }
-        bytes.extend(value);
-        Some(Self(bytes.into()))
+        bytes.extend_from_slice(value);
+        Some(Self(ThinArc::from_header_and_slice((), &bytes)))
     }
 
     /// The row that has these bytes, if they are one.
     #[must_use]
     pub fn decode(bytes: &[u8]) -> Option<Self> {
-        let row = Self(bytes.into());
+        let row = Self(ThinArc::from_header_and_slice((), bytes));
         (*bytes.get(KEY_AT - 1)? <= 1 && row.value_at() <= bytes.len()).then_some(row)
     }
 
     /// All its bytes.
     #[must_use]
+    #[inline]
     pub fn bytes(&self) -> &[u8] {
-        &self.0
+        &self.0.slice
     }
 
     /// The index of the entry that wrote it.
@@ -86,12 +90,12 @@ impl Row {
     /// Its value, encoded.
     #[must_use]
     pub fn value(&self) -> &[u8] {
-        self.0.get(self.value_at()..).unwrap_or_default()
+        self.bytes().get(self.value_at()..).unwrap_or_default()
     }
 
     #[inline]
     fn field<const N: usize>(&self, at: usize) -> [u8; N] {
-        self.0.get(at..).and_then(<[u8]>::first_chunk).copied().unwrap_or([0; N])
+        self.bytes().get(at..).and_then(<[u8]>::first_chunk).copied().unwrap_or([0; N])
     }
 
     fn has_owner(&self) -> bool {
@@ -111,7 +115,7 @@ impl Row {
 impl Item for Row {
     #[inline]
     fn key(&self) -> &[u8] {
-        self.0.get(KEY_AT..self.key_end()).unwrap_or_default()
+        self.bytes().get(KEY_AT..self.key_end()).unwrap_or_default()
     }
 
     fn is_same(&self, other: &Self) -> bool {
@@ -119,13 +123,13 @@ impl Item for Row {
     }
 
     fn is_shared(&self, other: &Self) -> bool {
-        Arc::ptr_eq(&self.0, &other.0)
+        self.0.ptr() == other.0.ptr()
     }
 }
 
 /// Without the program's bytes, since states are logged.
 impl fmt::Debug for Row {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "Row({} bytes at {})", self.0.len(), self.version())
+        write!(f, "Row({} bytes at {})", self.bytes().len(), self.version())
     }
 }

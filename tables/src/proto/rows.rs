@@ -4,12 +4,14 @@
 //! rows, and none was written after the moment of the read. A row that was removed and put again is newer, and one that
 //! came and went has changed nothing. So the rule needs no history.
 
+use std::collections::btree_map::Entry;
 use std::sync::Arc;
 
 use starlings_runtime::service::NAMED_FORM;
 
 use super::keys::{Span, after};
 use super::row::Row;
+use super::spare::{Spare, Spares};
 use super::tree::{Item, Tree};
 use super::wire::Read;
 
@@ -18,7 +20,7 @@ const DROPPED: &str = "starlings.dropped";
 
 /// All tables. A clone is a snapshot.
 #[derive(Debug, Clone, Default)]
-pub struct Rows(Tree<Counted>);
+pub struct Rows(Tree<Arc<Counted>>);
 
 /// A table, and the number of its rows whose values are stored with field names.
 #[derive(Debug, Clone)]
@@ -27,13 +29,17 @@ struct Counted {
     named: usize,
 }
 
-impl Item for Counted {
+impl Item for Arc<Counted> {
     fn key(&self) -> &[u8] {
         self.table.key()
     }
 
     fn is_same(&self, other: &Self) -> bool {
         self.table.is_same(&other.table)
+    }
+
+    fn is_shared(&self, other: &Self) -> bool {
+        Self::ptr_eq(self, other)
     }
 }
 
@@ -62,17 +68,21 @@ impl Item for Table {
 }
 
 /// A table that is being written to.
-pub(super) struct TableMut<'a>(&'a mut Counted);
+pub(super) struct TableMut<'a> {
+    counted: &'a mut Counted,
+    spare: Option<&'a mut Spare>,
+}
 
 impl TableMut<'_> {
     /// Puts or removes a row. Returns the row that previously had the key.
     pub(super) fn set(&mut self, key: &[u8], row: Option<Row>) -> Option<Row> {
-        let Counted { table, named } = &mut *self.0;
+        let Counted { table, named } = &mut *self.counted;
         table.bytes += row.as_ref().map_or(0, |row| row.bytes().len());
         *named += usize::from(row.as_ref().is_some_and(|row| row.form() == NAMED_FORM));
-        let before = match row {
-            Some(row) => table.rows.insert(row),
-            None => table.rows.remove(key),
+        let before = match (&mut self.spare, row) {
+            (Some(spare), row) => spare.set(&mut table.rows, key, row),
+            (None, Some(row)) => table.rows.insert(row),
+            (None, None) => table.rows.remove(key),
         };
         table.bytes -= before.as_ref().map_or(0, |row| row.bytes().len());
         *named -= usize::from(before.as_ref().is_some_and(|row| row.form() == NAMED_FORM));
@@ -95,7 +105,7 @@ impl Rows {
 
     /// All tables, by name.
     pub fn tables(&self) -> impl Iterator<Item = Table> + use<> {
-        self.0.from(&[]).map(|counted| counted.table)
+        self.0.from(&[]).map(|counted| counted.table.clone())
     }
 
     /// A row.
@@ -106,12 +116,24 @@ impl Rows {
 
     /// Puts or removes a row on behalf of the entry at `index`. Returns the row that previously had the key.
     pub fn set(&mut self, index: u64, name: &str, key: &[u8], row: Option<Row>) -> Option<Row> {
-        self.table_mut(index, name)?.set(key, row)
+        TableMut { counted: self.mark_written(index, name)?, spare: None }.set(key, row)
     }
 
-    /// Opens a table for the writes of the entry at `index`, and creates it if it is new.
-    pub(super) fn table_mut(&mut self, index: u64, name: &str) -> Option<TableMut<'_>> {
-        self.mark_written(index, name).map(TableMut)
+    /// Opens a table for the writes of the entry at `index`, and creates it if it is new. The table gets a spare tree when it
+    /// is first written to while a snapshot shares it.
+    pub(super) fn table_mut<'a>(
+        &'a mut self,
+        index: u64,
+        name: &str,
+        spares: &'a mut Spares,
+    ) -> Option<TableMut<'a>> {
+        let counted = self.mark_written(index, name)?;
+        let Table { name, rows, .. } = &counted.table;
+        let spare = match spares.entry(Arc::clone(name)) {
+            Entry::Occupied(spare) => Some(spare.into_mut()),
+            Entry::Vacant(place) => rows.is_shared().then(|| place.insert(Spare::of(rows))),
+        };
+        Some(TableMut { counted, spare })
     }
 
     /// Notes that the entry at `index` has changed a table, which is made if it is new.
@@ -122,9 +144,9 @@ impl Rows {
     fn mark_written(&mut self, index: u64, name: &str) -> Option<&mut Counted> {
         if self.table(name).is_none() {
             let table = Table { name: name.into(), rows: Tree::default(), bytes: 0, written: 0 };
-            self.0.insert(Counted { table, named: 0 });
+            self.0.insert(Arc::new(Counted { table, named: 0 }));
         }
-        let counted = self.0.get_mut(name.as_bytes())?;
+        let counted = Arc::make_mut(self.0.get_mut(name.as_bytes())?);
         counted.table.written = counted.table.written.max(index);
         Some(counted)
     }

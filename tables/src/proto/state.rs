@@ -3,6 +3,7 @@
 mod guest;
 mod reform;
 mod saving;
+mod standalone;
 
 use std::time::Duration;
 
@@ -31,6 +32,7 @@ use super::wire::{
 use super::{Event, HEARTBEAT, HaltReason, NoQuorumCause, Random, Sizes, View};
 use guest::Guest;
 pub use guest::GuestStatus;
+pub use standalone::StandaloneWrite;
 
 type Outbox = Vec<Output<Event>>;
 

@@ -9,10 +9,11 @@ use starlings_runtime::service::{Form, NAMED_FORM, decode_kept, encode_named};
 use super::keys::Span;
 use super::row::{Owner, Row};
 use super::rows::Rows;
+use super::spare::Spares;
 use super::tree::Item as _;
 use super::wire::{
-    Command, Config, Head, MemberId, OP_MAX, Op, Outcome, Position, Request, Session, Sessions,
-    Transaction, Write,
+    Change, Command, Config, Head, MemberId, OP_MAX, Op, Outcome, Position, Request, Session,
+    Sessions, Transaction, Write,
 };
 
 /// Most ended sessions whose outcomes are kept. A node that returns after more sessions than this have ended does not
@@ -26,6 +27,7 @@ const CONFLICTS_MAX: usize = 256;
 #[derive(Debug, Default)]
 pub struct Store {
     rows: Rows,
+    spares: Spares,
     sessions: Sessions,
     /// The rows that have an owner: it, the table and the key.
     owned: BTreeSet<(Owner, String, Vec<u8>)>,
@@ -97,7 +99,7 @@ impl Store {
             let entry = |row: Row| Some((row.owner()?, table.name.to_string(), row.key().to_vec()));
             owned.extend(table.rows.from(&[]).filter_map(entry));
         }
-        Self { rows, sessions: head.sessions, owned, journal: Journal::default() }
+        Self { rows, sessions: head.sessions, owned, ..Self::default() }
     }
 
     /// A snapshot, if `last` is the entry that was applied last.
@@ -142,6 +144,12 @@ impl Store {
             }
         }
         Ok(())
+    }
+
+    /// Applies a change that belongs to no session, and so can own no rows.
+    pub(super) fn apply_change(&mut self, index: u64, change: Change<'_>) -> Outcome {
+        let no_request = Request { session: 0, number: 0, floor: 0 };
+        self.commit(index, no_request, Transaction { change, command: None, is_retry: false })
     }
 
     fn on_op(&mut self, index: u64, number: u32, op: Op<'_>) {
@@ -232,11 +240,13 @@ impl Store {
             }
             Command::Clear(tables) => {
                 for table in tables {
+                    self.spares.remove(table);
                     self.journal.freed_bytes += self.rows.clear(index, table) as u64;
                 }
             }
             Command::Drop(tables) => {
                 for table in tables {
+                    self.spares.remove(table);
                     self.journal.freed_bytes += self.rows.drop_table(index, table) as u64;
                 }
             }
@@ -247,7 +257,9 @@ impl Store {
     fn write(&mut self, index: u64, request: Request, writes: &[Write<'_>]) {
         let writer = Owner { session: request.session, holder: request.number };
         for writes in writes.chunk_by(|one, next| one.table == next.table) {
-            let table = writes.first().and_then(|first| self.rows.table_mut(index, first.table));
+            let table = writes
+                .first()
+                .and_then(|first| self.rows.table_mut(index, first.table, &mut self.spares));
             let Some(mut table) = table else { continue };
             for write in writes {
                 let owner = write.is_owned.then_some(writer);
@@ -262,7 +274,9 @@ impl Store {
                         self.owned.remove(&entry(before));
                     }
                 }
-                self.owned.extend(owner.map(entry));
+                if let Some(owner) = owner {
+                    self.owned.insert(entry(owner));
+                }
             }
         }
     }
@@ -273,7 +287,9 @@ impl Store {
         let last = Owner { session, holder: last };
         let rows = self.owned.range(from..).take_while(|(owner, ..)| *owner <= last);
         for row in rows.cloned().collect::<Vec<_>>() {
-            self.rows.set(index, &row.1, &row.2, None);
+            if let Some(mut table) = self.rows.table_mut(index, &row.1, &mut self.spares) {
+                table.set(&row.2, None);
+            }
             self.owned.remove(&row);
         }
     }

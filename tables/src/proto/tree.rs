@@ -1,12 +1,17 @@
 //! A sorted map whose clone is a snapshot: a B+ tree that copies a node when it changes one that is shared.
+//!
+//! Each change gives the nodes that it touches new revisions. Two trees that descend from one, and have had the same changes
+//! with the same revisions, can therefore be compared quickly even if they share no node. [`spare`](super::spare) relies on that.
 
 #![expect(clippy::indexing_slicing, reason = "places come from a search in the same node")]
 
-use std::cmp::Ordering;
+mod changes;
+
 use std::hint::black_box;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
-use smallvec::SmallVec;
+use smallvec::{Array, SmallVec};
 
 /// Most items of a leaf, and children of a branch. A change to a shared tree copies this many pointers on each level.
 /// With twice as many, a change takes a third longer, and a lookup is hardly faster.
@@ -14,6 +19,9 @@ const WIDTH_MAX: usize = 24;
 
 /// A node with fewer items or children than this is merged with its neighbour.
 const WIDTH_MIN: usize = WIDTH_MAX / 4;
+
+/// The revisions that are reserved for one change. It uses up to four on each level, and a tree has fewer than 26 levels.
+const REVISIONS_PER_CHANGE: u64 = 128;
 
 /// What a tree holds. Cheap to clone.
 pub trait Item: Clone {
@@ -34,14 +42,32 @@ pub trait Item: Clone {
 pub struct Tree<T> {
     root: Arc<Node<T>>,
     len: usize,
+    /// The last revision that is reserved. Clones share it, so that they never use one revision for different nodes.
+    revisions: Arc<AtomicU64>,
+}
+
+/// The revisions for the nodes that one change touches.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Revisions(u64);
+
+impl Revisions {
+    const fn next(&mut self) -> u64 {
+        self.0 += 1;
+        self.0
+    }
 }
 
 /// Within the node, so that a lookup follows one pointer on each level. A node is split after it has grown.
 type Slots<T> = SmallVec<[T; WIDTH_MAX + 1]>;
 
 #[derive(Debug, Clone)]
-#[expect(clippy::large_enum_variant, reason = "a leaf of rows is larger still")]
-enum Node<T> {
+struct Node<T> {
+    revision: u64,
+    content: Content<T>,
+}
+
+#[derive(Debug, Clone)]
+enum Content<T> {
     /// Items behind the [`head`] of their keys.
     Leaf(Slots<(u64, T)>),
     Branch(Branch<T>),
@@ -53,7 +79,7 @@ struct Branch<T> {
     /// The keys of child `n + 1` begin at bound `n`. Most copies of a branch share its bounds.
     bounds: Arc<Vec<Bound>>,
     /// The [`head`] of each bound.
-    heads: Slots<u64>,
+    heads: SmallVec<[u64; WIDTH_MAX]>,
     children: Slots<Arc<Node<T>>>,
 }
 
@@ -62,11 +88,10 @@ type Bound = Arc<[u8]>;
 /// The first eight bytes of a key. Most comparisons need no more, and so follow no pointer.
 #[inline]
 pub(crate) fn head(key: &[u8]) -> u64 {
-    u64::from_be_bytes(key.first_chunk().copied().unwrap_or_else(|| {
-        let mut first = [0; 8];
-        first[..key.len()].copy_from_slice(key);
-        first
-    }))
+    match key.first_chunk() {
+        Some(first) => u64::from_be_bytes(*first),
+        None => key.iter().rev().fold(0, |head, byte| head >> 8 | u64::from(*byte) << 56),
+    }
 }
 
 /// The places whose head is that of a key.
@@ -83,17 +108,20 @@ fn find<T: Item>(items: &[(u64, T)], key: &[u8]) -> Result<usize, usize> {
     found.map(|at| alike.start + at).map_err(|at| alike.start + at)
 }
 
-/// The node, to change it: a copy if it is shared.
-fn own<T: Item>(node: &mut Arc<Node<T>>) -> &mut Node<T> {
+/// Prepares a node for a change, and copies it if it is shared.
+fn own<'a, T: Item>(node: &'a mut Arc<Node<T>>, revisions: &mut Revisions) -> &'a mut Node<T> {
     if Arc::strong_count(node) > 1 {
         node.prefetch();
     }
-    Arc::make_mut(node)
+    let node = Arc::make_mut(node);
+    node.revision = revisions.next();
+    node
 }
 
 impl<T> Default for Tree<T> {
     fn default() -> Self {
-        Self { root: Arc::new(Node::Leaf(Slots::new())), len: 0 }
+        let root = Arc::new(Node { revision: 0, content: Content::Leaf(Slots::new()) });
+        Self { root, len: 0, revisions: Arc::default() }
     }
 }
 
@@ -115,24 +143,23 @@ impl<T: Item> Tree<T> {
     pub fn get(&self, key: &[u8]) -> Option<&T> {
         let mut node = &*self.root;
         loop {
-            match node {
-                Node::Leaf(items) => return Some(&items[find(items, key).ok()?].1),
-                Node::Branch(branch) => node = &branch.children[branch.find(key)],
+            match &node.content {
+                Content::Leaf(items) => return Some(&items[find(items, key).ok()?].1),
+                Content::Branch(branch) => node = &branch.children[branch.find(key)],
             }
         }
     }
 
     /// The same, to change all of it but its key.
     pub fn get_mut(&mut self, key: &[u8]) -> Option<&mut T> {
-        let mut node = own(&mut self.root);
+        let mut revisions = self.reserve_revisions();
+        let mut node = &mut self.root;
         loop {
-            match node {
-                Node::Leaf(items) => {
-                    return find(items, key).ok().map(|at| &mut items[at].1);
-                }
-                Node::Branch(branch) => {
+            match &mut own(node, &mut revisions).content {
+                Content::Leaf(items) => return find(items, key).ok().map(|at| &mut items[at].1),
+                Content::Branch(branch) => {
                     let at = branch.find(key);
-                    node = own(&mut branch.children[at]);
+                    node = &mut branch.children[at];
                 }
             }
         }
@@ -140,24 +167,39 @@ impl<T: Item> Tree<T> {
 
     /// Inserts an item, and returns the one that previously had its key.
     pub fn insert(&mut self, item: T) -> Option<T> {
-        let root = own(&mut self.root);
-        let before = root.insert(item);
-        if let Some((bound, right)) = root.split() {
-            let height = root.height() + 1;
-            let heads = Slots::from_slice(&[head(&bound)]);
-            let children = [Arc::clone(&self.root), right].into_iter().collect();
-            let bounds = Arc::new(vec![bound]);
-            self.root = Arc::new(Node::Branch(Branch { height, bounds, heads, children }));
+        self.insert_with(item, self.reserve_revisions())
+    }
+
+    /// Takes the item with this key out.
+    pub fn remove(&mut self, key: &[u8]) -> Option<T> {
+        self.remove_with(key, self.reserve_revisions())
+    }
+
+    /// Reserves the revisions for one change. They may be used again only for the same change to an equal tree.
+    pub(super) fn reserve_revisions(&self) -> Revisions {
+        Revisions(self.revisions.fetch_add(REVISIONS_PER_CHANGE, Ordering::Relaxed))
+    }
+
+    pub(super) fn insert_with(&mut self, item: T, mut revisions: Revisions) -> Option<T> {
+        let root = own(&mut self.root, &mut revisions);
+        let before = root.insert(item, &mut revisions);
+        if let Some((bound, right)) = root.split(&mut revisions) {
+            let content = Content::Branch(Branch {
+                height: root.height() + 1,
+                heads: SmallVec::from_slice(&[head(&bound)]),
+                children: [Arc::clone(&self.root), right].into_iter().collect(),
+                bounds: Arc::new(vec![bound]),
+            });
+            self.root = Arc::new(Node { revision: revisions.next(), content });
         }
         self.len += usize::from(before.is_none());
         before
     }
 
-    /// Takes the item with this key out.
-    pub fn remove(&mut self, key: &[u8]) -> Option<T> {
+    pub(super) fn remove_with(&mut self, key: &[u8], mut revisions: Revisions) -> Option<T> {
         self.get(key)?;
-        let removed = own(&mut self.root).remove(key);
-        if let Node::Branch(branch) = &*self.root
+        let removed = own(&mut self.root, &mut revisions).remove(key, &mut revisions);
+        if let Content::Branch(branch) = &self.root.content
             && let [only] = &branch.children[..]
         {
             self.root = Arc::clone(only);
@@ -166,19 +208,24 @@ impl<T: Item> Tree<T> {
         removed
     }
 
+    /// Whether a clone or a cursor has the same root, so that a change would copy its whole path.
+    pub(super) fn is_shared(&self) -> bool {
+        Arc::strong_count(&self.root) > 1
+    }
+
     /// The items from a key on, in order. Later changes of the tree do not show.
     #[must_use]
     pub fn from(&self, key: &[u8]) -> Cursor<T> {
         let mut path = Vec::with_capacity(usize::from(self.root.height()) + 1);
         let mut node = &self.root;
         loop {
-            match &**node {
-                Node::Leaf(items) => {
+            match &node.content {
+                Content::Leaf(items) => {
                     let at = find(items, key).unwrap_or_else(|at| at);
                     path.push((Arc::clone(node), at));
                     return Cursor { path };
                 }
-                Node::Branch(branch) => {
+                Content::Branch(branch) => {
                     let at = branch.find(key);
                     path.push((Arc::clone(node), at + 1));
                     node = &branch.children[at];
@@ -192,135 +239,63 @@ impl<T: Item> Tree<T> {
     pub fn last_before(&self, key: Option<&[u8]>) -> Option<&T> {
         self.root.last_before(key)
     }
-
-    /// Visits each key in which an earlier tree differs from this one, in order: its item then, and now. Nodes that both
-    /// share are not looked at.
-    pub fn changes_since<'a>(
-        &'a self,
-        earlier: &'a Self,
-        mut visit: impl FnMut(Option<&'a T>, Option<&'a T>),
-    ) {
-        if Arc::ptr_eq(&self.root, &earlier.root) {
-            return;
-        }
-        let mut old = vec![Part::Node(&earlier.root)];
-        let mut new = vec![Part::Node(&self.root)];
-        loop {
-            match (old.last().copied(), new.last().copied()) {
-                (None, None) => return,
-                (Some(Part::Node(one)), Some(Part::Node(other))) if Arc::ptr_eq(one, other) => {
-                    let _ = (old.pop(), new.pop());
-                }
-                (Some(Part::Node(one)), Some(Part::Node(other)))
-                    if one.height() < other.height() =>
-                {
-                    open(&mut new, other);
-                }
-                (Some(Part::Node(node)), _) => open(&mut old, node),
-                (_, Some(Part::Node(node))) => open(&mut new, node),
-                (Some(Part::Item(_, item)), None) => visit(old.pop().map(|_| item), None),
-                (None, Some(Part::Item(_, item))) => visit(None, new.pop().map(|_| item)),
-                // Most rows of a changed leaf are shared, and comparing their keys would miss the cache.
-                (Some(Part::Item(_, one)), Some(Part::Item(_, other))) if one.is_shared(other) => {
-                    let _ = (old.pop(), new.pop());
-                }
-                (Some(Part::Item(first, one)), Some(Part::Item(second, other))) => {
-                    match first.cmp(&second).then_with(|| one.key().cmp(other.key())) {
-                        Ordering::Less => visit(old.pop().map(|_| one), None),
-                        Ordering::Greater => visit(None, new.pop().map(|_| other)),
-                        Ordering::Equal => {
-                            let _ = (old.pop(), new.pop());
-                            if !one.is_same(other) {
-                                visit(Some(one), Some(other));
-                            }
-                        }
-                    }
-                }
-            }
-        }
-    }
-}
-
-/// What is left to compare of a tree.
-enum Part<'a, T> {
-    Node(&'a Arc<Node<T>>),
-    Item(u64, &'a T),
-}
-
-impl<T> Copy for Part<'_, T> {}
-
-impl<T> Clone for Part<'_, T> {
-    fn clone(&self) -> Self {
-        *self
-    }
-}
-
-/// Replaces the node on top by its parts.
-fn open<'a, T>(parts: &mut Vec<Part<'a, T>>, node: &'a Node<T>) {
-    parts.pop();
-    match node {
-        Node::Leaf(items) => {
-            parts.extend(items.iter().rev().map(|(at, it)| Part::Item(*at, it)));
-        }
-        Node::Branch(branch) => parts.extend(branch.children.iter().rev().map(Part::Node)),
-    }
 }
 
 impl<T: Item> Node<T> {
     const fn height(&self) -> u8 {
-        match self {
-            Self::Leaf(_) => 0,
-            Self::Branch(branch) => branch.height,
+        match &self.content {
+            Content::Leaf(_) => 0,
+            Content::Branch(branch) => branch.height,
         }
     }
 
     fn width(&self) -> usize {
-        match self {
-            Self::Leaf(items) => items.len(),
-            Self::Branch(branch) => branch.children.len(),
+        match &self.content {
+            Content::Leaf(items) => items.len(),
+            Content::Branch(branch) => branch.children.len(),
         }
     }
 
     /// Reads a word of each part. These loads miss the cache side by side; those of a clone wait for each other, since
     /// each is an atomic operation.
     fn prefetch(&self) {
-        black_box::<usize>(match self {
-            Self::Leaf(items) => items.iter().map(|(_, item)| item.key().len()).sum(),
-            Self::Branch(branch) => branch.children.iter().map(Arc::strong_count).sum(),
+        black_box::<usize>(match &self.content {
+            Content::Leaf(items) => items.iter().map(|(_, item)| item.key().len()).sum(),
+            Content::Branch(branch) => branch.children.iter().map(Arc::strong_count).sum(),
         });
     }
 
-    fn insert(&mut self, item: T) -> Option<T> {
-        match self {
-            Self::Leaf(items) => match find(items, item.key()) {
+    fn insert(&mut self, item: T, revisions: &mut Revisions) -> Option<T> {
+        match &mut self.content {
+            Content::Leaf(items) => match find(items, item.key()) {
                 Ok(at) => Some(std::mem::replace(&mut items[at].1, item)),
                 Err(at) => {
                     items.insert(at, (head(item.key()), item));
                     None
                 }
             },
-            Self::Branch(branch) => {
+            Content::Branch(branch) => {
                 let at = branch.find(item.key());
-                let before = own(&mut branch.children[at]).insert(item);
-                branch.split_child(at);
+                let before = own(&mut branch.children[at], revisions).insert(item, revisions);
+                branch.split_child(at, revisions);
                 before
             }
         }
     }
 
-    fn remove(&mut self, key: &[u8]) -> Option<T> {
-        match self {
-            Self::Leaf(items) => find(items, key).ok().map(|at| items.remove(at).1),
-            Self::Branch(branch) => {
+    fn remove(&mut self, key: &[u8], revisions: &mut Revisions) -> Option<T> {
+        match &mut self.content {
+            Content::Leaf(items) => find(items, key).ok().map(|at| items.remove(at).1),
+            Content::Branch(branch) => {
                 let at = branch.find(key);
-                let removed = own(&mut branch.children[at]).remove(key);
+                let removed = own(&mut branch.children[at], revisions).remove(key, revisions);
                 if branch.children[at].width() < WIDTH_MIN {
                     let left = at.saturating_sub(1);
                     let right = Arc::unwrap_or_clone(branch.children.remove(left + 1));
                     let bound = Arc::make_mut(&mut branch.bounds).remove(left);
                     branch.heads.remove(left);
-                    own(&mut branch.children[left]).append(bound, right);
-                    branch.split_child(left);
+                    own(&mut branch.children[left], revisions).append(bound, right);
+                    branch.split_child(left, revisions);
                 }
                 removed
             }
@@ -328,11 +303,13 @@ impl<T: Item> Node<T> {
     }
 
     /// Cuts the upper half off a node that is too wide.
-    fn split(&mut self) -> Option<(Bound, Arc<Self>)> {
+    fn split(&mut self, revisions: &mut Revisions) -> Option<(Bound, Arc<Self>)> {
         let half = Some(self.width()).filter(|width| *width > WIDTH_MAX)? / 2;
-        let (bound, right) = match self {
-            Self::Leaf(items) => (items[half].1.key().into(), Self::Leaf(split_off(items, half))),
-            Self::Branch(left) => {
+        let (bound, content) = match &mut self.content {
+            Content::Leaf(items) => {
+                (items[half].1.key().into(), Content::Leaf(split_off(items, half)))
+            }
+            Content::Branch(left) => {
                 let bounds = Arc::make_mut(&mut left.bounds);
                 let right = Branch {
                     height: left.height,
@@ -341,16 +318,16 @@ impl<T: Item> Node<T> {
                     children: split_off(&mut left.children, half),
                 };
                 left.heads.pop();
-                (bounds.pop()?, Self::Branch(right))
+                (bounds.pop()?, Content::Branch(right))
             }
         };
-        Some((bound, Arc::new(right)))
+        Some((bound, Arc::new(Self { revision: revisions.next(), content })))
     }
 
     fn append(&mut self, bound: Bound, right: Self) {
-        match (self, right) {
-            (Self::Leaf(items), Self::Leaf(more)) => items.extend(more),
-            (Self::Branch(branch), Self::Branch(more)) => {
+        match (&mut self.content, right.content) {
+            (Content::Leaf(items), Content::Leaf(more)) => items.extend(more),
+            (Content::Branch(branch), Content::Branch(more)) => {
                 branch.heads.extend([head(&bound)].into_iter().chain(more.heads));
                 let bounds = [bound].into_iter().chain(more.bounds.iter().cloned());
                 Arc::make_mut(&mut branch.bounds).extend(bounds);
@@ -361,12 +338,12 @@ impl<T: Item> Node<T> {
     }
 
     fn last_before(&self, key: Option<&[u8]>) -> Option<&T> {
-        match self {
-            Self::Leaf(items) => {
+        match &self.content {
+            Content::Leaf(items) => {
                 let place = |key| find(items, key).unwrap_or_else(|at| at);
                 items[..key.map_or(items.len(), place)].last().map(|(_, item)| item)
             }
-            Self::Branch(branch) => {
+            Content::Branch(branch) => {
                 let at = key.map_or(branch.heads.len(), |key| branch.find(key));
                 let before = || branch.children[..at].last()?.last_before(None);
                 branch.children[at].last_before(key).or_else(before)
@@ -386,9 +363,9 @@ impl<T: Item> Branch<T> {
         alike.start + self.bounds[alike].partition_point(|bound| **bound <= *key)
     }
 
-    fn split_child(&mut self, at: usize) {
+    fn split_child(&mut self, at: usize, revisions: &mut Revisions) {
         if self.children[at].width() > WIDTH_MAX
-            && let Some((bound, right)) = own(&mut self.children[at]).split()
+            && let Some((bound, right)) = own(&mut self.children[at], revisions).split(revisions)
         {
             self.heads.insert(at, head(&bound));
             Arc::make_mut(&mut self.bounds).insert(at, bound);
@@ -397,7 +374,7 @@ impl<T: Item> Branch<T> {
     }
 }
 
-fn split_off<T>(slots: &mut Slots<T>, at: usize) -> Slots<T> {
+fn split_off<A: Array>(slots: &mut SmallVec<A>, at: usize) -> SmallVec<A> {
     let rest = slots.drain(at..).collect();
     // Two neighbours that were merged may have outgrown their node.
     slots.shrink_to_fit();
@@ -425,10 +402,10 @@ impl<T: Item> Cursor<T> {
     /// Goes to the leaf that has the next item.
     fn settle(&mut self) -> Option<(&[(u64, T)], &mut usize)> {
         while let Some((node, next)) = self.path.last_mut() {
-            match &**node {
+            match &node.content {
                 _ if *next >= node.width() => drop(self.path.pop()),
-                Node::Leaf(_) => break,
-                Node::Branch(branch) => {
+                Content::Leaf(_) => break,
+                Content::Branch(branch) => {
                     let child = Arc::clone(&branch.children[std::mem::replace(next, *next + 1)]);
                     child.prefetch();
                     self.path.push((child, 0));
@@ -436,7 +413,7 @@ impl<T: Item> Cursor<T> {
             }
         }
         let (node, next) = self.path.last_mut()?;
-        if let Node::Leaf(items) = &**node { Some((items, next)) } else { None }
+        if let Content::Leaf(items) = &node.content { Some((items, next)) } else { None }
     }
 }
 

@@ -7,14 +7,14 @@ use crate::proto::tree::head;
 
 /// A table and a key, ordered by their bytes. Comparing two places of one table rarely has to read those.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct Place {
+pub(crate) struct Place {
     pub(super) table: Arc<str>,
     pub(super) key: Vec<u8>,
     key_head: u64,
 }
 
 impl Place {
-    pub(super) fn new(table: Arc<str>, key: Vec<u8>) -> Self {
+    pub(crate) fn new(table: Arc<str>, key: Vec<u8>) -> Self {
         Self { table, key_head: head(&key), key }
     }
 }

@@ -1,14 +1,15 @@
 //! Runs the closure of a transaction until it commits or, if it writes nothing, until its reads prove current.
 
 use bytes::Bytes;
+use postcard::ser_flavors::Size;
 use tokio::time::Instant;
 
-use super::Tx;
 use super::turns::{Contested, Priority, Turn};
+use super::{TRANSACTION_BYTES_MAX, Tx};
 use crate::error::{TableError, counted};
 use crate::fetch::{Source, Wanted};
 use crate::lock::{Holder, Token};
-use crate::proto::wire::Group;
+use crate::proto::wire::{Group, RETRY};
 use crate::proto::{Content, View, WAIT_MAX};
 use crate::read_set::ReadSet;
 use crate::service::{Tables, Written};
@@ -47,16 +48,16 @@ enum Run<T> {
     Busy(Contested),
     /// The run cannot conflict itself, but its writes would force a transaction that has priority to retry, so it waits.
     Disturbs(Priority),
-    Writes(T, Submission),
+    Writes(T, Submission, Basis),
     /// It has written nothing. The result stands if what it has read is not stale.
     Reads(Result<T, TableError>, Basis),
 }
 
-struct Submission {
-    bytes: Bytes,
-    content: Content,
-    kind: WriteKind,
-    basis: Basis,
+enum Submission {
+    /// The writes have yet to be sent to the leader.
+    Due { bytes: Bytes, content: Content, kind: WriteKind },
+    /// A standalone node has applied or refused them already.
+    Done(Written),
 }
 
 /// What a run has read, and from which snapshot.
@@ -171,8 +172,14 @@ impl Tables {
                     contention.has_yielded = true;
                     Box::pin(priority.wait_until_over()).await;
                 }
-                Run::Writes(value, Submission { bytes, content, kind, basis }) => {
-                    match self.write(basis.group, bytes, content, kind).await? {
+                Run::Writes(value, submission, basis) => {
+                    let written = match submission {
+                        Submission::Done(written) => written,
+                        Submission::Due { bytes, content, kind } => {
+                            self.write(basis.group, bytes, content, kind).await?
+                        }
+                    };
+                    match written {
                         Written::Committed(number, holder) => {
                             contention.finish();
                             let token = Token { epoch: basis.group.began, version: number };
@@ -271,14 +278,32 @@ impl Tx<'_> {
                 if let Some(priority) = contention.priority_to_respect(&self) {
                     return Ok(Run::Disturbs(priority));
                 }
-                let bytes = self.encode(contention.deadline.is_some())?;
-                let content = self.content();
-                let basis = Basis { reads: self.reads, group, index };
-                Ok(Run::Writes(value, Submission { bytes, content, kind: self.kind, basis }))
+                let submission = self.submit(contention.deadline.is_some())?;
+                Ok(Run::Writes(value, submission, Basis { reads: self.reads, group, index }))
             }
             Err(error @ TableError::TooLarge { .. }) => Err(error),
             outcome => Ok(Run::Reads(outcome, Basis { reads: self.reads, group, index })),
         }
+    }
+
+    fn submit(&self, is_retry: bool) -> Result<Submission, TableError> {
+        let content = self.content();
+        if self.tables.is_standalone() && content == Content::Change {
+            let change = self.as_change();
+            let size =
+                postcard::serialize_with_flavor(&change, Size::default()).unwrap_or(usize::MAX);
+            if size < TRANSACTION_BYTES_MAX
+                && let Some(written) = self.tables.write_standalone(self.view.group, change)
+            {
+                return Ok(Submission::Done(written));
+            }
+        }
+        let mut bytes =
+            postcard::to_extend(&self.as_change(), Vec::with_capacity(256)).unwrap_or_default();
+        bytes.extend(self.command.iter().flatten());
+        bytes.extend(is_retry.then_some(RETRY));
+        TableError::check_size(counted::TRANSACTION_BYTES, bytes.len(), TRANSACTION_BYTES_MAX)?;
+        Ok(Submission::Due { bytes: bytes.into(), content, kind: self.kind })
     }
 }
 

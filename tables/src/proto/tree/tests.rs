@@ -58,3 +58,49 @@ fn tree_is_a_sorted_map_whose_clones_are_snapshots() {
         assert!(tree.root.height() <= 1, "the tree has shrunk");
     }
 }
+
+/// An item that counts how often a comparison of trees has looked at it.
+#[derive(Clone)]
+struct Watched([u8; 8], Arc<AtomicU64>);
+
+impl Item for Watched {
+    fn key(&self) -> &[u8] {
+        &self.0
+    }
+
+    fn is_same(&self, _: &Self) -> bool {
+        self.1.fetch_add(1, Ordering::Relaxed);
+        true
+    }
+}
+
+#[test]
+fn trees_with_the_same_changes_are_compared_without_opening_equal_nodes() {
+    let comparisons = Arc::new(AtomicU64::new(0));
+    let item = |number: u64| Watched(number.to_be_bytes(), Arc::clone(&comparisons));
+    let mut one = Tree::default();
+    let mut other = one.clone();
+    for number in 0..5000 {
+        let revisions = one.reserve_revisions();
+        one.insert_with(item(number), revisions);
+        other.insert_with(item(number), revisions);
+    }
+    one.remove(&7_u64.to_be_bytes());
+    let mut changes = 0;
+    one.changes_since(&other, |_, _| changes += 1);
+    assert_eq!(changes, 1);
+    assert!(comparisons.load(Ordering::Relaxed) <= 2 * WIDTH_MAX as u64);
+}
+
+#[test]
+fn unrelated_trees_and_diverging_clones_differ_after_equally_many_changes() {
+    let base = Tree::default();
+    for mut other in [Tree::default(), base.clone()] {
+        let mut one = base.clone();
+        one.insert((vec![1], 1));
+        other.insert((vec![1], 2));
+        let mut changes = 0;
+        one.changes_since(&other, |_, _| changes += 1);
+        assert_eq!(changes, 1);
+    }
+}

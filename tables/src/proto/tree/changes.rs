@@ -1,0 +1,84 @@
+//! The differences between two trees.
+
+use std::cmp::Ordering;
+use std::sync::Arc;
+
+use super::{Content, Item, Node, Tree};
+
+impl<T: Item> Tree<T> {
+    /// Visits each key in which an earlier tree differs from this one, in order: its item then, and now. Nodes that both
+    /// share, or that have the same revision in both, are not opened.
+    pub fn changes_since<'a>(
+        &'a self,
+        earlier: &'a Self,
+        mut visit: impl FnMut(Option<&'a T>, Option<&'a T>),
+    ) {
+        let are_related = Arc::ptr_eq(&self.revisions, &earlier.revisions);
+        let are_equal = |one: &Arc<Node<T>>, other: &Arc<Node<T>>| {
+            Arc::ptr_eq(one, other) || (are_related && one.revision == other.revision)
+        };
+        if are_equal(&self.root, &earlier.root) {
+            return;
+        }
+        let mut old = vec![Part::Node(&earlier.root)];
+        let mut new = vec![Part::Node(&self.root)];
+        loop {
+            match (old.last().copied(), new.last().copied()) {
+                (None, None) => return,
+                (Some(Part::Node(one)), Some(Part::Node(other))) if are_equal(one, other) => {
+                    let _ = (old.pop(), new.pop());
+                }
+                (Some(Part::Node(one)), Some(Part::Node(other)))
+                    if one.height() < other.height() =>
+                {
+                    open(&mut new, other);
+                }
+                (Some(Part::Node(node)), _) => open(&mut old, node),
+                (_, Some(Part::Node(node))) => open(&mut new, node),
+                (Some(Part::Item(_, item)), None) => visit(old.pop().map(|_| item), None),
+                (None, Some(Part::Item(_, item))) => visit(None, new.pop().map(|_| item)),
+                // Most rows of a changed leaf are shared, and comparing their keys would miss the cache.
+                (Some(Part::Item(_, one)), Some(Part::Item(_, other))) if one.is_shared(other) => {
+                    let _ = (old.pop(), new.pop());
+                }
+                (Some(Part::Item(first, one)), Some(Part::Item(second, other))) => {
+                    match first.cmp(&second).then_with(|| one.key().cmp(other.key())) {
+                        Ordering::Less => visit(old.pop().map(|_| one), None),
+                        Ordering::Greater => visit(None, new.pop().map(|_| other)),
+                        Ordering::Equal => {
+                            let _ = (old.pop(), new.pop());
+                            if !one.is_same(other) {
+                                visit(Some(one), Some(other));
+                            }
+                        }
+                    }
+                }
+            }
+        }
+    }
+}
+
+/// What is left to compare of a tree.
+enum Part<'a, T> {
+    Node(&'a Arc<Node<T>>),
+    Item(u64, &'a T),
+}
+
+impl<T> Copy for Part<'_, T> {}
+
+impl<T> Clone for Part<'_, T> {
+    fn clone(&self) -> Self {
+        *self
+    }
+}
+
+/// Replaces the node on top by its parts.
+fn open<'a, T>(parts: &mut Vec<Part<'a, T>>, node: &'a Node<T>) {
+    parts.pop();
+    match &node.content {
+        Content::Leaf(items) => {
+            parts.extend(items.iter().rev().map(|(at, it)| Part::Item(*at, it)));
+        }
+        Content::Branch(branch) => parts.extend(branch.children.iter().rev().map(Part::Node)),
+    }
+}
