@@ -6,7 +6,7 @@
 //!          ├─ departure                       when a node that shuts down may leave
 //!          ├─ leader_changes                  which changes of the leader are logged
 //!          ├─ persistence                     what waits for the file
-//!          ├─ standalone                      the short path of a node without voters or a file
+//!          ├─ standalone                      the fast path of a node without voters or a file
 //!          ├─ fragments                       long messages
 //!          ├─ client ── requests, reads       this node's writes, linearizable reads and lease
 //!          └─ raft_node ─┬─ election          followers and candidates

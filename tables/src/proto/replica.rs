@@ -200,7 +200,7 @@ impl Replica {
             self.last_applied = snapshot.head.last.index;
             self.bytes_since_snapshot = None;
             self.has_ops |= snapshot.head.sessions.begun > 0;
-            self.store = Store::restore(snapshot);
+            self.store.replace(snapshot);
         }
         Some(count)
     }

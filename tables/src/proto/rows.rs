@@ -4,14 +4,13 @@
 //! rows, and none was written after the moment of the read. A row that was removed and put again is newer, and one that
 //! came and went has changed nothing. So the rule needs no history.
 
-use std::collections::btree_map::Entry;
 use std::sync::Arc;
 
 use starlings_runtime::service::NAMED_FORM;
 
 use super::keys::{Span, after};
 use super::row::Row;
-use super::spare::{Spare, Spares};
+use super::spare::Spares;
 use super::tree::{Item, Tree};
 use super::wire::Read;
 
@@ -70,7 +69,7 @@ impl Item for Table {
 /// A table that is being written to.
 pub(super) struct TableMut<'a> {
     counted: &'a mut Counted,
-    spare: Option<&'a mut Spare>,
+    spares: Option<&'a mut Spares>,
 }
 
 impl TableMut<'_> {
@@ -79,8 +78,8 @@ impl TableMut<'_> {
         let Counted { table, named } = &mut *self.counted;
         table.bytes += row.as_ref().map_or(0, |row| row.bytes().len());
         *named += usize::from(row.as_ref().is_some_and(|row| row.form() == NAMED_FORM));
-        let before = match (&mut self.spare, row) {
-            (Some(spare), row) => spare.set(&mut table.rows, key, row),
+        let before = match (&mut self.spares, row) {
+            (Some(spares), row) => spares.set(&table.name, &mut table.rows, key, row),
             (None, Some(row)) => table.rows.insert(row),
             (None, None) => table.rows.remove(key),
         };
@@ -116,24 +115,17 @@ impl Rows {
 
     /// Puts or removes a row on behalf of the entry at `index`. Returns the row that previously had the key.
     pub fn set(&mut self, index: u64, name: &str, key: &[u8], row: Option<Row>) -> Option<Row> {
-        TableMut { counted: self.mark_written(index, name)?, spare: None }.set(key, row)
+        TableMut { counted: self.mark_written(index, name)?, spares: None }.set(key, row)
     }
 
-    /// Opens a table for the writes of the entry at `index`, and creates it if it is new. The table gets a spare tree when it
-    /// is first written to while a snapshot shares it.
+    /// Opens a table for the writes of the entry at `index`, and creates it if it is new.
     pub(super) fn table_mut<'a>(
         &'a mut self,
         index: u64,
         name: &str,
         spares: &'a mut Spares,
     ) -> Option<TableMut<'a>> {
-        let counted = self.mark_written(index, name)?;
-        let Table { name, rows, .. } = &counted.table;
-        let spare = match spares.entry(Arc::clone(name)) {
-            Entry::Occupied(spare) => Some(spare.into_mut()),
-            Entry::Vacant(place) => rows.is_shared().then(|| place.insert(Spare::of(rows))),
-        };
-        Some(TableMut { counted, spare })
+        Some(TableMut { counted: self.mark_written(index, name)?, spares: Some(spares) })
     }
 
     /// Notes that the entry at `index` has changed a table, which is made if it is new.

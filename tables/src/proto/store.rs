@@ -102,6 +102,12 @@ impl Store {
         Self { rows, sessions: head.sessions, owned, ..Self::default() }
     }
 
+    /// Replaces this store by the one that another replica's snapshot was made of.
+    pub(super) fn replace(&mut self, snapshot: Snapshot) {
+        self.spares.remove_all();
+        *self = Self::restore(snapshot);
+    }
+
     /// A snapshot, if `last` is the entry that was applied last.
     #[must_use]
     pub fn snapshot(&self, last: Position, config: Config) -> Snapshot {

@@ -1,19 +1,19 @@
-//! A sorted map whose clone is a snapshot: a B+ tree that copies a node when it changes one that is shared.
+//! A sorted map whose clone is a snapshot: a copy-on-write B+ tree, which copies a shared node before it changes it.
 //!
-//! Each change gives the nodes that it touches new revisions. Two trees that descend from one, and have had the same changes
-//! with the same revisions, can therefore be compared quickly even if they share no node. [`spare`](super::spare) relies on that.
+//! Each change gives the nodes that it touches new revisions. Clones that receive the same changes with the same revisions
+//! can therefore be compared quickly, even if they share no nodes. [`spare`](super::spare) relies on that.
 
-#![expect(clippy::indexing_slicing, reason = "places come from a search in the same node")]
+#![expect(clippy::indexing_slicing, reason = "indices come from a search in the same node")]
 
 mod changes;
 
 use std::hint::black_box;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
 
 use smallvec::{Array, SmallVec};
 
-/// Most items of a leaf, and children of a branch. A change to a shared tree copies this many pointers on each level.
+/// The maximum number of items in a leaf, or children in a branch. A change to a shared tree copies this many pointers on each level.
 /// With twice as many, a change takes a third longer, and a lookup is hardly faster.
 const WIDTH_MAX: usize = 24;
 
@@ -42,8 +42,16 @@ pub trait Item: Clone {
 pub struct Tree<T> {
     root: Arc<Node<T>>,
     len: usize,
-    /// The last revision that is reserved. Clones share it, so that they never use one revision for different nodes.
-    revisions: Arc<AtomicU64>,
+    lineage: Arc<Lineage<T>>,
+}
+
+/// What a tree has in common with all its clones.
+#[derive(Debug)]
+struct Lineage<T> {
+    /// The last revision that is reserved, so that clones never use one revision for different nodes.
+    last_revision: AtomicU64,
+    /// See [`Tree::free_with_last_clone`].
+    retired_root: OnceLock<Arc<Node<T>>>,
 }
 
 /// The revisions for the nodes that one change touches.
@@ -57,7 +65,7 @@ impl Revisions {
     }
 }
 
-/// Within the node, so that a lookup follows one pointer on each level. A node is split after it has grown.
+/// Stored inline, so that a lookup follows one pointer per level. The extra slot holds the overflow before a split.
 type Slots<T> = SmallVec<[T; WIDTH_MAX + 1]>;
 
 #[derive(Debug, Clone)]
@@ -68,7 +76,7 @@ struct Node<T> {
 
 #[derive(Debug, Clone)]
 enum Content<T> {
-    /// Items behind the [`head`] of their keys.
+    /// Each item, paired with the [`key_prefix`] of its key.
     Leaf(Slots<(u64, T)>),
     Branch(Branch<T>),
 }
@@ -76,40 +84,44 @@ enum Content<T> {
 #[derive(Debug, Clone)]
 struct Branch<T> {
     height: u8,
-    /// The keys of child `n + 1` begin at bound `n`. Most copies of a branch share its bounds.
-    bounds: Arc<Vec<Bound>>,
-    /// The [`head`] of each bound.
-    heads: SmallVec<[u64; WIDTH_MAX]>,
+    /// The keys of child `n + 1` begin at separator `n`. Most copies of a branch share its separators.
+    separators: Arc<Vec<Separator>>,
+    /// The [`key_prefix`] of each separator.
+    prefixes: SmallVec<[u64; WIDTH_MAX]>,
     children: Slots<Arc<Node<T>>>,
 }
 
-type Bound = Arc<[u8]>;
+type Separator = Arc<[u8]>;
 
 /// The first eight bytes of a key. Most comparisons need no more, and so follow no pointer.
 #[inline]
-pub(crate) fn head(key: &[u8]) -> u64 {
+pub(crate) fn key_prefix(key: &[u8]) -> u64 {
     match key.first_chunk() {
         Some(first) => u64::from_be_bytes(*first),
-        None => key.iter().rev().fold(0, |head, byte| head >> 8 | u64::from(*byte) << 56),
+        None => key.iter().rev().fold(0, |prefix, byte| prefix >> 8 | u64::from(*byte) << 56),
     }
 }
 
-/// The places whose head is that of a key.
-fn alike<S>(slots: &[S], head_of: impl Fn(&S) -> u64, key: &[u8]) -> std::ops::Range<usize> {
-    let wanted = head(key);
-    // In a row, and not by halves: the processor then loads the node's cache lines side by side.
-    let first = slots.iter().filter(|slot| head_of(slot) < wanted).count();
-    first..first + slots[first..].iter().take_while(|slot| head_of(slot) == wanted).count()
+/// The indices whose key prefix equals that of `key`.
+fn prefix_range<S>(
+    slots: &[S],
+    prefix_of: impl Fn(&S) -> u64,
+    key: &[u8],
+) -> std::ops::Range<usize> {
+    let wanted = key_prefix(key);
+    // A linear scan instead of a binary search lets the processor load the node's cache lines in parallel.
+    let first = slots.iter().filter(|slot| prefix_of(slot) < wanted).count();
+    first..first + slots[first..].iter().take_while(|slot| prefix_of(slot) == wanted).count()
 }
 
 fn find<T: Item>(items: &[(u64, T)], key: &[u8]) -> Result<usize, usize> {
-    let alike = alike(items, |(head, _)| *head, key);
-    let found = items[alike.clone()].binary_search_by(|(_, item)| item.key().cmp(key));
-    found.map(|at| alike.start + at).map_err(|at| alike.start + at)
+    let candidates = prefix_range(items, |(prefix, _)| *prefix, key);
+    let found = items[candidates.clone()].binary_search_by(|(_, item)| item.key().cmp(key));
+    found.map(|at| candidates.start + at).map_err(|at| candidates.start + at)
 }
 
 /// Prepares a node for a change, and copies it if it is shared.
-fn own<'a, T: Item>(node: &'a mut Arc<Node<T>>, revisions: &mut Revisions) -> &'a mut Node<T> {
+fn make_mut<'a, T: Item>(node: &'a mut Arc<Node<T>>, revisions: &mut Revisions) -> &'a mut Node<T> {
     if Arc::strong_count(node) > 1 {
         node.prefetch();
     }
@@ -121,7 +133,8 @@ fn own<'a, T: Item>(node: &'a mut Arc<Node<T>>, revisions: &mut Revisions) -> &'
 impl<T> Default for Tree<T> {
     fn default() -> Self {
         let root = Arc::new(Node { revision: 0, content: Content::Leaf(Slots::new()) });
-        Self { root, len: 0, revisions: Arc::default() }
+        let lineage = Lineage { last_revision: AtomicU64::new(0), retired_root: OnceLock::new() };
+        Self { root, len: 0, lineage: Arc::new(lineage) }
     }
 }
 
@@ -150,12 +163,12 @@ impl<T: Item> Tree<T> {
         }
     }
 
-    /// The same, to change all of it but its key.
+    /// Returns the item mutably. Its key must not be changed.
     pub fn get_mut(&mut self, key: &[u8]) -> Option<&mut T> {
         let mut revisions = self.reserve_revisions();
         let mut node = &mut self.root;
         loop {
-            match &mut own(node, &mut revisions).content {
+            match &mut make_mut(node, &mut revisions).content {
                 Content::Leaf(items) => return find(items, key).ok().map(|at| &mut items[at].1),
                 Content::Branch(branch) => {
                     let at = branch.find(key);
@@ -177,18 +190,18 @@ impl<T: Item> Tree<T> {
 
     /// Reserves the revisions for one change. They may be used again only for the same change to an equal tree.
     pub(super) fn reserve_revisions(&self) -> Revisions {
-        Revisions(self.revisions.fetch_add(REVISIONS_PER_CHANGE, Ordering::Relaxed))
+        Revisions(self.lineage.last_revision.fetch_add(REVISIONS_PER_CHANGE, Ordering::Relaxed))
     }
 
     pub(super) fn insert_with(&mut self, item: T, mut revisions: Revisions) -> Option<T> {
-        let root = own(&mut self.root, &mut revisions);
+        let root = make_mut(&mut self.root, &mut revisions);
         let before = root.insert(item, &mut revisions);
-        if let Some((bound, right)) = root.split(&mut revisions) {
+        if let Some((separator, right)) = root.split(true, &mut revisions) {
             let content = Content::Branch(Branch {
                 height: root.height() + 1,
-                heads: SmallVec::from_slice(&[head(&bound)]),
+                prefixes: SmallVec::from_slice(&[key_prefix(&separator)]),
                 children: [Arc::clone(&self.root), right].into_iter().collect(),
-                bounds: Arc::new(vec![bound]),
+                separators: Arc::new(vec![separator]),
             });
             self.root = Arc::new(Node { revision: revisions.next(), content });
         }
@@ -198,7 +211,7 @@ impl<T: Item> Tree<T> {
 
     pub(super) fn remove_with(&mut self, key: &[u8], mut revisions: Revisions) -> Option<T> {
         self.get(key)?;
-        let removed = own(&mut self.root, &mut revisions).remove(key, &mut revisions);
+        let removed = make_mut(&mut self.root, &mut revisions).remove(key, &mut revisions);
         if let Content::Branch(branch) = &self.root.content
             && let [only] = &branch.children[..]
         {
@@ -206,6 +219,11 @@ impl<T: Item> Tree<T> {
         }
         self.len -= 1;
         removed
+    }
+
+    /// Drops this tree, but leaves the work of freeing its nodes to whoever drops the last of its clones.
+    pub(super) fn free_with_last_clone(self) {
+        let _ = self.lineage.retired_root.set(self.root);
     }
 
     /// Whether a clone or a cursor has the same root, so that a change would copy its whole path.
@@ -234,7 +252,7 @@ impl<T: Item> Tree<T> {
         }
     }
 
-    /// The last item before a key, or of all.
+    /// The last item before `key`, or the last item if `key` is `None`.
     #[must_use]
     pub fn last_before(&self, key: Option<&[u8]>) -> Option<&T> {
         self.root.last_before(key)
@@ -256,8 +274,7 @@ impl<T: Item> Node<T> {
         }
     }
 
-    /// Reads a word of each part. These loads miss the cache side by side; those of a clone wait for each other, since
-    /// each is an atomic operation.
+    /// Prefetches the children or items. Plain loads overlap their cache misses, but the atomic increments of a clone do not.
     fn prefetch(&self) {
         black_box::<usize>(match &self.content {
             Content::Leaf(items) => items.iter().map(|(_, item)| item.key().len()).sum(),
@@ -270,13 +287,13 @@ impl<T: Item> Node<T> {
             Content::Leaf(items) => match find(items, item.key()) {
                 Ok(at) => Some(std::mem::replace(&mut items[at].1, item)),
                 Err(at) => {
-                    items.insert(at, (head(item.key()), item));
+                    items.insert(at, (key_prefix(item.key()), item));
                     None
                 }
             },
             Content::Branch(branch) => {
                 let at = branch.find(item.key());
-                let before = own(&mut branch.children[at], revisions).insert(item, revisions);
+                let before = make_mut(&mut branch.children[at], revisions).insert(item, revisions);
                 branch.split_child(at, revisions);
                 before
             }
@@ -288,13 +305,13 @@ impl<T: Item> Node<T> {
             Content::Leaf(items) => find(items, key).ok().map(|at| items.remove(at).1),
             Content::Branch(branch) => {
                 let at = branch.find(key);
-                let removed = own(&mut branch.children[at], revisions).remove(key, revisions);
+                let removed = make_mut(&mut branch.children[at], revisions).remove(key, revisions);
                 if branch.children[at].width() < WIDTH_MIN {
                     let left = at.saturating_sub(1);
                     let right = Arc::unwrap_or_clone(branch.children.remove(left + 1));
-                    let bound = Arc::make_mut(&mut branch.bounds).remove(left);
-                    branch.heads.remove(left);
-                    own(&mut branch.children[left], revisions).append(bound, right);
+                    let separator = Arc::make_mut(&mut branch.separators).remove(left);
+                    branch.prefixes.remove(left);
+                    make_mut(&mut branch.children[left], revisions).append(separator, right);
                     branch.split_child(left, revisions);
                 }
                 removed
@@ -302,35 +319,41 @@ impl<T: Item> Node<T> {
         }
     }
 
-    /// Cuts the upper half off a node that is too wide.
-    fn split(&mut self, revisions: &mut Revisions) -> Option<(Bound, Arc<Self>)> {
-        let half = Some(self.width()).filter(|width| *width > WIDTH_MAX)? / 2;
-        let (bound, content) = match &mut self.content {
+    /// Splits a node that is too wide. The last child of a branch keeps most of its items, so that ascending keys do not leave
+    /// all nodes half empty.
+    fn split(
+        &mut self,
+        is_last: bool,
+        revisions: &mut Revisions,
+    ) -> Option<(Separator, Arc<Self>)> {
+        let width = Some(self.width()).filter(|width| *width > WIDTH_MAX)?;
+        let kept = if is_last { width - WIDTH_MIN } else { width / 2 };
+        let (separator, content) = match &mut self.content {
             Content::Leaf(items) => {
-                (items[half].1.key().into(), Content::Leaf(split_off(items, half)))
+                (items[kept].1.key().into(), Content::Leaf(split_off(items, kept)))
             }
             Content::Branch(left) => {
-                let bounds = Arc::make_mut(&mut left.bounds);
+                let separators = Arc::make_mut(&mut left.separators);
                 let right = Branch {
                     height: left.height,
-                    bounds: Arc::new(bounds.split_off(half)),
-                    heads: split_off(&mut left.heads, half),
-                    children: split_off(&mut left.children, half),
+                    separators: Arc::new(separators.split_off(kept)),
+                    prefixes: split_off(&mut left.prefixes, kept),
+                    children: split_off(&mut left.children, kept),
                 };
-                left.heads.pop();
-                (bounds.pop()?, Content::Branch(right))
+                left.prefixes.pop();
+                (separators.pop()?, Content::Branch(right))
             }
         };
-        Some((bound, Arc::new(Self { revision: revisions.next(), content })))
+        Some((separator, Arc::new(Self { revision: revisions.next(), content })))
     }
 
-    fn append(&mut self, bound: Bound, right: Self) {
+    fn append(&mut self, separator: Separator, right: Self) {
         match (&mut self.content, right.content) {
             (Content::Leaf(items), Content::Leaf(more)) => items.extend(more),
             (Content::Branch(branch), Content::Branch(more)) => {
-                branch.heads.extend([head(&bound)].into_iter().chain(more.heads));
-                let bounds = [bound].into_iter().chain(more.bounds.iter().cloned());
-                Arc::make_mut(&mut branch.bounds).extend(bounds);
+                branch.prefixes.extend([key_prefix(&separator)].into_iter().chain(more.prefixes));
+                let separators = [separator].into_iter().chain(more.separators.iter().cloned());
+                Arc::make_mut(&mut branch.separators).extend(separators);
                 branch.children.extend(more.children);
             }
             _ => unreachable!("neighbours have the same height"),
@@ -344,7 +367,7 @@ impl<T: Item> Node<T> {
                 items[..key.map_or(items.len(), place)].last().map(|(_, item)| item)
             }
             Content::Branch(branch) => {
-                let at = key.map_or(branch.heads.len(), |key| branch.find(key));
+                let at = key.map_or(branch.prefixes.len(), |key| branch.find(key));
                 let before = || branch.children[..at].last()?.last_before(None);
                 branch.children[at].last_before(key).or_else(before)
             }
@@ -353,22 +376,25 @@ impl<T: Item> Node<T> {
 }
 
 impl<T: Item> Branch<T> {
-    /// The place of the child that a key belongs in.
+    /// The index of the child that a key belongs in.
     fn find(&self, key: &[u8]) -> usize {
-        let alike = alike(&self.heads, |head| *head, key);
-        // The bounds lie elsewhere in memory.
-        if alike.is_empty() {
-            return alike.start;
+        let candidates = prefix_range(&self.prefixes, |prefix| *prefix, key);
+        // Avoid a cache miss on the separators when no prefix matches.
+        if candidates.is_empty() {
+            return candidates.start;
         }
-        alike.start + self.bounds[alike].partition_point(|bound| **bound <= *key)
+        candidates.start
+            + self.separators[candidates].partition_point(|separator| **separator <= *key)
     }
 
     fn split_child(&mut self, at: usize, revisions: &mut Revisions) {
+        let is_last = at + 1 == self.children.len();
         if self.children[at].width() > WIDTH_MAX
-            && let Some((bound, right)) = own(&mut self.children[at], revisions).split(revisions)
+            && let Some((separator, right)) =
+                make_mut(&mut self.children[at], revisions).split(is_last, revisions)
         {
-            self.heads.insert(at, head(&bound));
-            Arc::make_mut(&mut self.bounds).insert(at, bound);
+            self.prefixes.insert(at, key_prefix(&separator));
+            Arc::make_mut(&mut self.separators).insert(at, separator);
             self.children.insert(at + 1, right);
         }
     }
@@ -381,7 +407,7 @@ fn split_off<A: Array>(slots: &mut SmallVec<A>, at: usize) -> SmallVec<A> {
     rest
 }
 
-/// A place in a snapshot of a tree.
+/// A position in a snapshot of a tree.
 #[derive(Debug, Clone)]
 pub struct Cursor<T> {
     /// The nodes from the root down, each with the part that comes next.
@@ -389,18 +415,18 @@ pub struct Cursor<T> {
 }
 
 impl<T: Item> Cursor<T> {
-    /// The next item, which stays the next one.
+    /// Returns the next item without advancing.
     pub fn peek(&mut self) -> Option<&T> {
-        self.settle().map(|(items, next)| &items[*next].1)
+        self.seek_leaf().map(|(items, next)| &items[*next].1)
     }
 
     /// The next item, without a clone.
     pub fn advance(&mut self) -> Option<&T> {
-        self.settle().map(|(items, next)| &items[std::mem::replace(next, *next + 1)].1)
+        self.seek_leaf().map(|(items, next)| &items[std::mem::replace(next, *next + 1)].1)
     }
 
     /// Goes to the leaf that has the next item.
-    fn settle(&mut self) -> Option<(&[(u64, T)], &mut usize)> {
+    fn seek_leaf(&mut self) -> Option<(&[(u64, T)], &mut usize)> {
         while let Some((node, next)) = self.path.last_mut() {
             match &node.content {
                 _ if *next >= node.width() => drop(self.path.pop()),

@@ -3,19 +3,19 @@
 use std::cmp::Ordering;
 use std::sync::Arc;
 
-use crate::proto::tree::head;
+use crate::proto::tree::key_prefix;
 
 /// A table and a key, ordered by their bytes. Comparing two places of one table rarely has to read those.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Place {
     pub(super) table: Arc<str>,
     pub(super) key: Vec<u8>,
-    key_head: u64,
+    prefix: u64,
 }
 
 impl Place {
     pub(crate) fn new(table: Arc<str>, key: Vec<u8>) -> Self {
-        Self { table, key_head: head(&key), key }
+        Self { table, prefix: key_prefix(&key), key }
     }
 }
 
@@ -25,7 +25,7 @@ impl Ord for Place {
             true => Ordering::Equal,
             false => self.table.cmp(&other.table),
         };
-        by_table.then(self.key_head.cmp(&other.key_head)).then_with(|| self.key.cmp(&other.key))
+        by_table.then(self.prefix.cmp(&other.prefix)).then_with(|| self.key.cmp(&other.key))
     }
 }
 

@@ -1,4 +1,4 @@
-//! Runs the closure of a transaction until it commits or, if it writes nothing, until its reads prove current.
+//! The retry loop of optimistic transactions: runs the closure until it commits or, if it writes nothing, until its reads prove current.
 
 use bytes::Bytes;
 use postcard::ser_flavors::Size;
@@ -15,11 +15,11 @@ use crate::read_set::ReadSet;
 use crate::service::{Tables, Written};
 use crate::write_window::WriteKind;
 
-/// Most runs of one transaction. Usually the 5 s retry deadline (`WAIT_MAX`) passes first, but a paused clock
+/// The maximum number of runs of one transaction. Usually the 5 s retry deadline (`WAIT_MAX`) passes first, but a paused clock
 /// does not advance while the closure runs.
 const RUNS_MAX: u32 = 4096;
 
-/// Most reads of one transaction that each fetch rows, on a node without a replica (a guest).
+/// The maximum number of fetches of one run, on a node without a replica (a guest).
 const FETCHES_MAX: usize = 10_000;
 
 /// How a transaction competes with others.
@@ -42,38 +42,38 @@ pub(crate) struct Finished<T> {
 
 /// What follows from one run of the closure.
 enum Run<T> {
-    /// On a node without a replica, the run needs more rows than can be added to those fetched, so it starts again.
+    /// On a node without a replica, the fetched snapshot is gone, or earlier runs' rows have made it too large. Fetch again and retry.
     Expired,
     /// Other transactions on this node are queued for a row that this run uses.
     Busy(Contested),
-    /// The run cannot conflict itself, but its writes would force a transaction that has priority to retry, so it waits.
-    Disturbs(Priority),
-    Writes(T, Submission, Basis),
+    /// The run could commit, but would force a transaction with priority to retry, so it waits.
+    MustYield(Priority),
+    Writes(T, Submission, SnapshotReads),
     /// It has written nothing. The result stands if what it has read is not stale.
-    Reads(Result<T, TableError>, Basis),
+    Reads(Result<T, TableError>, SnapshotReads),
 }
 
 enum Submission {
     /// The writes have yet to be sent to the leader.
-    Due { bytes: Bytes, content: Content, kind: WriteKind },
+    Unsent { bytes: Bytes, content: Content, kind: WriteKind },
     /// A standalone node has applied or refused them already.
     Done(Written),
 }
 
 /// What a run has read, and from which snapshot.
-struct Basis {
+struct SnapshotReads {
     reads: ReadSet,
     group: Group,
     index: u64,
 }
 
-/// A transaction's place in a line, and the time that it has left.
+/// A transaction's place in the wait queue of a row, and the time that it has left.
 struct Contention<'a> {
     tables: &'a Tables,
     turn: Option<Turn<'a>>,
-    /// The read at which its last run was refused.
+    /// The read that caused its last conflict.
     last_loss: Option<Contested>,
-    /// Whether it has lost more than once. It then keeps its turn even at a row that it only reads.
+    /// Whether it has conflicted more than once. It then keeps its turn even at a row that it only reads.
     is_starving: bool,
     /// Whether it has let a transaction with priority go first, which it does only once.
     has_yielded: bool,
@@ -86,7 +86,7 @@ impl Tables {
     /// read is still current, or none is.
     ///
     /// If another write conflicts with it, the closure runs again. It must therefore have no side effects other than its
-    /// writes, and must not block. Transactions that conflict on a row take turns, so each gets through. A transaction that
+    /// writes, and must not block. Transactions that conflict on a row are queued, to prevent starvation. A transaction that
     /// writes nothing, or aborts, has also seen every write that was acknowledged before the call.
     ///
     /// # Errors
@@ -153,13 +153,13 @@ impl Tables {
             contention.wait_for_turn(subject).await?;
         }
         let mut wanted = Wanted::default();
-        let mut refused: Option<Basis> = None;
+        let mut refused: Option<SnapshotReads> = None;
         // Whether reads now include all that was acknowledged before the call.
         let mut is_fresh = false;
         for _ in 0..strategy.runs_max.unwrap_or(RUNS_MAX) {
             let mut source = self.source(&wanted).await?;
             if let Some(subject) = refused.take().and_then(|basis| basis.first_stale(&source.view))
-                && let Some(subject) = contention.on_loss(subject)
+                && let Some(subject) = contention.note_stale_read(subject)
             {
                 drop(source);
                 contention.wait_for_turn(subject).await?;
@@ -168,20 +168,20 @@ impl Tables {
             match self.run_on(source, &mut wanted, &mut contention, &mut body).await? {
                 Run::Expired => contention.on_conflict()?,
                 Run::Busy(subject) => contention.wait_for_turn(subject).await?,
-                Run::Disturbs(priority) => {
+                Run::MustYield(priority) => {
                     contention.has_yielded = true;
                     Box::pin(priority.wait_until_over()).await;
                 }
                 Run::Writes(value, submission, basis) => {
                     let written = match submission {
                         Submission::Done(written) => written,
-                        Submission::Due { bytes, content, kind } => {
+                        Submission::Unsent { bytes, content, kind } => {
                             self.write(basis.group, bytes, content, kind).await?
                         }
                     };
                     match written {
                         Written::Committed(number, holder) => {
-                            contention.finish();
+                            contention.release_turn();
                             let token = Token { epoch: basis.group.began, version: number };
                             return Ok(Finished {
                                 value,
@@ -198,7 +198,7 @@ impl Tables {
                         || basis.reads.is_empty()
                         || self.is_current(&basis, &wanted).await?
                     {
-                        contention.finish();
+                        contention.release_turn();
                         return outcome.map(|value| Finished { value, number: 0, held: None });
                     }
                     is_fresh = true;
@@ -252,7 +252,7 @@ impl Tables {
     }
 
     /// Whether a run would read the same from rows that include all acknowledged writes.
-    async fn is_current(&self, basis: &Basis, wanted: &Wanted) -> Result<bool, TableError> {
+    async fn is_current(&self, basis: &SnapshotReads, wanted: &Wanted) -> Result<bool, TableError> {
         self.catch_up().await?;
         // Rows fetched at a later log index cannot be compared with these reads, so on a guest any later index
         // counts as stale.
@@ -272,17 +272,21 @@ impl Tx<'_> {
         let View { group, index, .. } = *self.view;
         match outcome {
             Ok(value) if self.has_writes() => {
-                if let Some(subject) = contention.line_to_join(&self) {
+                if let Some(subject) = contention.queue_to_join(&self) {
                     return Ok(Run::Busy(subject));
                 }
                 if let Some(priority) = contention.priority_to_respect(&self) {
-                    return Ok(Run::Disturbs(priority));
+                    return Ok(Run::MustYield(priority));
                 }
                 let submission = self.submit(contention.deadline.is_some())?;
-                Ok(Run::Writes(value, submission, Basis { reads: self.reads, group, index }))
+                Ok(Run::Writes(
+                    value,
+                    submission,
+                    SnapshotReads { reads: self.reads, group, index },
+                ))
             }
             Err(error @ TableError::TooLarge { .. }) => Err(error),
-            outcome => Ok(Run::Reads(outcome, Basis { reads: self.reads, group, index })),
+            outcome => Ok(Run::Reads(outcome, SnapshotReads { reads: self.reads, group, index })),
         }
     }
 
@@ -303,12 +307,12 @@ impl Tx<'_> {
         bytes.extend(self.command.iter().flatten());
         bytes.extend(is_retry.then_some(RETRY));
         TableError::check_size(counted::TRANSACTION_BYTES, bytes.len(), TRANSACTION_BYTES_MAX)?;
-        Ok(Submission::Due { bytes: bytes.into(), content, kind: self.kind })
+        Ok(Submission::Unsent { bytes: bytes.into(), content, kind: self.kind })
     }
 }
 
-impl Basis {
-    /// The first read that no longer holds in later rows.
+impl SnapshotReads {
+    /// The first read that is stale in `later`.
     fn first_stale(&self, later: &View) -> Option<Contested> {
         self.reads
             .iter()
@@ -318,19 +322,19 @@ impl Basis {
 }
 
 impl Contention<'_> {
-    /// Notes a conflict, and returns the line to join before the next run, if any.
+    /// Notes a conflict, and returns the wait queue to join before the next run, if any.
     ///
-    /// One conflict is no reason to line up. When a row changes once, as a table's metadata row does, a whole burst of
+    /// One conflict is no reason to queue. When a row changes once, as a table's metadata row does, a whole burst of
     /// writes is refused, and all of them can run again at the same time.
-    fn on_loss(&mut self, subject: Contested) -> Option<Contested> {
+    fn note_stale_read(&mut self, subject: Contested) -> Option<Contested> {
         self.is_starving =
-            self.last_loss.replace(subject.clone()).is_some() && !subject.is_description();
+            self.last_loss.replace(subject.clone()).is_some() && !subject.is_catalog_row();
         let has_turn = self.turn.as_ref().is_some_and(|turn| turn.subject == subject);
         (self.is_starving && !has_turn).then_some(subject)
     }
 
-    /// The line to join instead of submitting this run. Gives up a turn that the run does not need.
-    fn line_to_join(&mut self, tx: &Tx<'_>) -> Option<Contested> {
+    /// The wait queue to join instead of submitting this run. Gives up a turn that the run does not need.
+    fn queue_to_join(&mut self, tx: &Tx<'_>) -> Option<Contested> {
         if let Some(turn) = &mut self.turn {
             if self.is_starving {
                 turn.note_conflict();
@@ -338,7 +342,7 @@ impl Contention<'_> {
             if self.is_starving || tx.contested().any(|subject| subject == turn.subject) {
                 turn.claim_priority();
             } else {
-                self.finish();
+                self.release_turn();
             }
             return None;
         }
@@ -357,7 +361,7 @@ impl Contention<'_> {
 
     /// Gives up its present turn first, so that two transactions never wait for each other.
     async fn wait_for_turn(&mut self, subject: Contested) -> Result<(), TableError> {
-        self.finish();
+        self.release_turn();
         let began = Instant::now();
         // Boxed, to keep the future of every transaction small.
         self.turn = Box::pin(self.tables.shared().turns.wait(subject)).await;
@@ -381,7 +385,7 @@ impl Contention<'_> {
         }
     }
 
-    fn finish(&mut self) {
+    fn release_turn(&mut self) {
         if let Some(turn) = self.turn.take() {
             turn.finish();
         }

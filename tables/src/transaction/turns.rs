@@ -69,7 +69,7 @@ impl Contested {
         Self { table: Arc::clone(table), key, is_range: false }
     }
 
-    pub(super) fn is_description(&self) -> bool {
+    pub(super) fn is_catalog_row(&self) -> bool {
         *self.table == *CATALOG
     }
 

@@ -9,26 +9,13 @@ fn row(version: u64, key: &[u8], value_bytes: usize) -> Option<Row> {
     Row::new(version, key, (0, &vec![0; value_bytes]), None)
 }
 
-/// A tree with a spare, which a reader shares as it would after a commit.
-fn published(rows: u64, value_bytes: usize) -> (Tree<Row>, Spare, Tree<Row>) {
-    let mut tree = Tree::default();
-    let mut spare = Spare::of(&tree);
-    let mut view = tree.clone();
-    for number in 0..rows {
-        let key = number.to_be_bytes();
-        spare.set(&mut tree, &key, row(1, &key, value_bytes));
-        view = tree.clone();
-    }
-    (tree, spare, view)
-}
-
 /// Goal: whichever snapshots readers keep, none changes, and the differences between any two are exact.
 #[test]
 fn snapshots_and_their_differences_are_those_of_a_single_tree() {
     for (seed, keys) in [(1, 30), (2, 2000)] {
         let mut random = Random(seed);
         let mut tree = Tree::default();
-        let mut spare = Spare::of(&tree);
+        let mut spare = Spare { tree: tree.clone(), missed: Vec::new() };
         let mut model = Model::new();
         let mut view = None;
         let mut kept = vec![(tree.clone(), model.clone()); 3];
@@ -59,27 +46,61 @@ fn snapshots_and_their_differences_are_those_of_a_single_tree() {
     }
 }
 
-#[test]
-fn a_write_changes_the_spare_tree_in_place_and_leaves_the_published_one_alone() {
-    let (mut tree, mut spare, view) = published(1000, 0);
-    let far_key = 5_u64.to_be_bytes();
-    let place = |tree: &Tree<Row>| std::ptr::from_ref(tree.get(&far_key).unwrap());
-    let in_spare = place(&spare.tree);
-    spare.set(&mut tree, &far_key, row(2, &far_key, 0));
-    assert_eq!(place(&tree), in_spare);
-    assert_eq!(view.get(&far_key).unwrap().version(), 1);
+/// A table whose latest tree a reader shares, as after a commit.
+struct Published {
+    name: Arc<str>,
+    tree: Tree<Row>,
+    view: Tree<Row>,
+}
+
+impl Published {
+    fn new(name: &str, spares: &mut Spares, rows: u64, value_bytes: usize) -> Self {
+        let mut table = Self { name: name.into(), tree: Tree::default(), view: Tree::default() };
+        for number in 0..rows {
+            table.set(spares, number, row(1, &number.to_be_bytes(), value_bytes));
+            table.view = table.tree.clone();
+        }
+        table
+    }
+
+    fn set(&mut self, spares: &mut Spares, number: u64, row: Option<Row>) {
+        spares.set(&self.name, &mut self.tree, &number.to_be_bytes(), row);
+    }
 }
 
 #[test]
-fn a_spare_tree_keeps_few_removed_rows_and_misses_few_writes() {
-    let (mut tree, mut spare, _view) = published(100, 100 << 10);
-    for number in 0..100_u64 {
-        spare.set(&mut tree, &number.to_be_bytes(), None);
+fn a_write_changes_the_spare_tree_in_place_and_leaves_the_published_one_alone() {
+    let mut spares = Spares::default();
+    let mut table = Published::new("t", &mut spares, 1000, 0);
+    let key = 5_u64.to_be_bytes();
+    let address = |tree: &Tree<Row>| std::ptr::from_ref(tree.get(&key).unwrap());
+    let in_spare = address(&spares.by_table.get("t").unwrap().tree);
+    table.set(&mut spares, 5, row(2, &key, 0));
+    assert_eq!(address(&table.tree), in_spare);
+    assert_eq!(table.view.get(&key).unwrap().version(), 1);
+}
+
+#[test]
+fn the_spare_trees_of_all_tables_together_keep_few_removed_rows() {
+    let mut spares = Spares::default();
+    for name in 0..50 {
+        let mut table = Published::new(&name.to_string(), &mut spares, 10, 10 << 10);
+        for number in 0..10 {
+            table.set(&mut spares, number, None);
+        }
     }
-    let stale: usize = spare.tree.from(&[]).map(|row| row.bytes().len()).sum();
-    assert!(stale <= STALE_BYTES_MAX, "{stale}");
-    for number in 0..=MISSED_MAX {
-        spare.set(&mut tree, &number.to_be_bytes(), row(2, &number.to_be_bytes(), 0));
+    let stale = spares.by_table.values().flat_map(|spare| spare.tree.from(&[]));
+    let bytes: usize = stale.map(|row| row.bytes().len()).sum();
+    assert!(bytes <= LAG_BYTES_MAX, "{bytes}");
+}
+
+#[test]
+fn a_spare_tree_catches_up_even_if_no_reader_shares_the_table() {
+    let mut spares = Spares::default();
+    let mut table = Published::new("t", &mut spares, 0, 0);
+    let missed_max = LAG_BYTES_MAX / size_of::<Missed>();
+    for number in 0..2 * missed_max as u64 {
+        table.set(&mut spares, number, row(1, &number.to_be_bytes(), 0));
     }
-    assert!(spare.missed.len() < MISSED_MAX);
+    assert!(spares.by_table.get("t").unwrap().missed.len() <= missed_max);
 }

@@ -1,7 +1,7 @@
-//! The short path of a write on a standalone node, which has neither a list of voters nor a file.
+//! The fast path for writes on a standalone node, which has no configured voters and keeps its tables only in memory.
 //!
-//! Sessions, batches and the leader's queue make a write survive lost messages and restarts, and such a node has neither. Its
-//! log is never read again, so the write only takes an index there. The store validates and applies it like any other.
+//! Such a node sends no Raft messages and keeps nothing across restarts, so it skips client sessions, batching and the leader's
+//! queue. A write appends an empty log entry to get its version, and the store validates and applies it like any other.
 
 use super::State;
 use crate::proto::View;
@@ -23,12 +23,12 @@ impl State {
         self.list().is_empty() && self.file.is_none()
     }
 
-    /// Applies a change without owned rows, which was computed from the rows of
-    /// `group`. Returns `None` and does nothing unless this node is standalone, and has applied all earlier requests. The
-    /// caller then uses [`State::write`].
+    /// Applies a change that was computed from the rows of the Raft group `group`. The change must not create rows that a
+    /// client session owns, such as locks.
     ///
-    /// The first write is refused too. It must begin a session, because a snapshot without one counts as blank when it is
-    /// restored from a backup.
+    /// Returns `None` and changes nothing if this node is not standalone, has pending requests, or has no client session. Use
+    /// [`State::write`] then. The first write must open that session, or a restored backup would look as if it had never been
+    /// written to.
     pub fn write_standalone(
         &mut self,
         group: Group,

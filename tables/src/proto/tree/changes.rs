@@ -1,4 +1,4 @@
-//! The differences between two trees.
+//! Computes the diff of two trees.
 
 use std::cmp::Ordering;
 use std::sync::Arc;
@@ -6,14 +6,14 @@ use std::sync::Arc;
 use super::{Content, Item, Node, Tree};
 
 impl<T: Item> Tree<T> {
-    /// Visits each key in which an earlier tree differs from this one, in order: its item then, and now. Nodes that both
-    /// share, or that have the same revision in both, are not opened.
+    /// Calls `visit(old, new)` for each key whose item differs from that in `earlier`, in key order. `None` means that the key is
+    /// absent. Subtrees that both trees share, or that have the same revision in both, are skipped.
     pub fn changes_since<'a>(
         &'a self,
         earlier: &'a Self,
         mut visit: impl FnMut(Option<&'a T>, Option<&'a T>),
     ) {
-        let are_related = Arc::ptr_eq(&self.revisions, &earlier.revisions);
+        let are_related = Arc::ptr_eq(&self.lineage, &earlier.lineage);
         let are_equal = |one: &Arc<Node<T>>, other: &Arc<Node<T>>| {
             Arc::ptr_eq(one, other) || (are_related && one.revision == other.revision)
         };
@@ -31,18 +31,18 @@ impl<T: Item> Tree<T> {
                 (Some(Part::Node(one)), Some(Part::Node(other)))
                     if one.height() < other.height() =>
                 {
-                    open(&mut new, other);
+                    expand(&mut new, other);
                 }
-                (Some(Part::Node(node)), _) => open(&mut old, node),
-                (_, Some(Part::Node(node))) => open(&mut new, node),
+                (Some(Part::Node(node)), _) => expand(&mut old, node),
+                (_, Some(Part::Node(node))) => expand(&mut new, node),
                 (Some(Part::Item(_, item)), None) => visit(old.pop().map(|_| item), None),
                 (None, Some(Part::Item(_, item))) => visit(None, new.pop().map(|_| item)),
                 // Most rows of a changed leaf are shared, and comparing their keys would miss the cache.
                 (Some(Part::Item(_, one)), Some(Part::Item(_, other))) if one.is_shared(other) => {
                     let _ = (old.pop(), new.pop());
                 }
-                (Some(Part::Item(first, one)), Some(Part::Item(second, other))) => {
-                    match first.cmp(&second).then_with(|| one.key().cmp(other.key())) {
+                (Some(Part::Item(old_prefix, one)), Some(Part::Item(new_prefix, other))) => {
+                    match old_prefix.cmp(&new_prefix).then_with(|| one.key().cmp(other.key())) {
                         Ordering::Less => visit(old.pop().map(|_| one), None),
                         Ordering::Greater => visit(None, new.pop().map(|_| other)),
                         Ordering::Equal => {
@@ -73,11 +73,11 @@ impl<T> Clone for Part<'_, T> {
 }
 
 /// Replaces the node on top by its parts.
-fn open<'a, T>(parts: &mut Vec<Part<'a, T>>, node: &'a Node<T>) {
+fn expand<'a, T>(parts: &mut Vec<Part<'a, T>>, node: &'a Node<T>) {
     parts.pop();
     match &node.content {
         Content::Leaf(items) => {
-            parts.extend(items.iter().rev().map(|(at, it)| Part::Item(*at, it)));
+            parts.extend(items.iter().rev().map(|(prefix, item)| Part::Item(*prefix, item)));
         }
         Content::Branch(branch) => parts.extend(branch.children.iter().rev().map(Part::Node)),
     }
