@@ -31,6 +31,7 @@ programs! {
     hello
     interop
     databases
+    job_store
     jobs
     named_values
     names
