@@ -102,6 +102,8 @@ impl Queue {
             tokio::try_join!(self.record_and_claim(step, &others), self.delete_done(succeeded))?;
         let outcomes = self.outcomes(step, &not_deleted, &mut stepped).await?;
         if !outcomes.is_empty() {
+            // A recurring job may be due again at once, and the snapshot lacks it.
+            self.memory.lock().reusable_snapshot = None;
             let commit = Commit {
                 before: &stepped.head,
                 heads: vec![stepped.head.clone()],
@@ -165,13 +167,13 @@ impl Queue {
         step: &Step,
         ended: &[&Ended],
     ) -> Result<(Stepped, Unapplied), TableError> {
-        let returns_jobs = !ended.is_empty();
+        let requeues_jobs = !ended.is_empty();
         // A step that neither picks jobs nor returns any to the queue leaves the snapshot to the next one.
-        let uses_up_snapshot = step.picks_max() > 0 || returns_jobs;
+        let uses_up_snapshot = step.picks_max() > 0 || requeues_jobs;
         let earlier = self.memory.lock().reusable_snapshot.take_if(|_| uses_up_snapshot);
         let earlier = earlier.filter(|snapshot| {
             step.allows_read_ahead()
-                && !returns_jobs
+                && !requeues_jobs
                 && snapshot.read_at.elapsed() < SNAPSHOT_AGE_MAX
         });
         let step_count = if earlier.is_some() { STEPS_PER_SNAPSHOT } else { 1 };
@@ -206,7 +208,7 @@ impl Queue {
             stepped.head = plan.head_after(stepped.claims.len());
         }
         // The snapshot lacks the jobs that this step has returned to the queue, and they may be the next ones due.
-        if !returns_jobs {
+        if !requeues_jobs {
             self.keep_rest_of(snapshot, step, &plan, &stepped);
         }
         Ok((stepped, unapplied))
