@@ -125,6 +125,9 @@ impl Effects<State> for Shared {
             tracing::warn!(node = %node.name(),
                 "this node has lost its replica of the tables to another node: it can still write, lock and fetch rows, but local reads and watches fail");
         }
+        if let Some(trees) = state.take_retired_trees() {
+            drop(node.platform().spawn_blocking(move || drop(trees)));
+        }
         if state.take_bootstrapped() && !state.list().is_empty() {
             tracing::info!(node = %node.name(), "the tables start empty: no voter had any rows, so this node has created a new Raft group");
         }

@@ -61,7 +61,8 @@ pub use requests::Answer;
 pub(crate) use requests::{Content, REQUESTS_BYTES_MAX, REQUESTS_MAX};
 use starlings_runtime::NodeId;
 use starlings_runtime::service::splitmix64;
-pub use state::{GuestStatus, Setup, StandaloneWrite, State, Status};
+pub(crate) use state::StandaloneWrite;
+pub use state::{GuestStatus, Setup, State, Status};
 
 use rows::Rows;
 use wire::Group;

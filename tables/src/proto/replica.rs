@@ -2,6 +2,7 @@
 
 use super::log::{Diverged, HardState, Log};
 use super::snapshot_transfer::SnapshotReceiver;
+use super::spare::Spares;
 use super::store::{Journal, Snapshot, Store, UnknownOp};
 use super::wire::{Append, Appended, Change, Echo, Entry, MemberId, Outcome, Piece, Position};
 use super::{HaltReason, Sizes};
@@ -73,6 +74,10 @@ impl Replica {
     /// What has been applied since the journal was last cleared.
     pub(super) const fn journal(&mut self) -> &mut Journal {
         self.store.journal()
+    }
+
+    pub(super) const fn spares(&mut self) -> &mut Spares {
+        self.store.spares()
     }
 
     pub(super) const fn last_applied(&self) -> u64 {

@@ -12,19 +12,19 @@ use std::sync::Arc;
 use super::row::Row;
 use super::tree::{Item as _, Revisions, Tree};
 
-/// How much memory the spare trees of a store may hold for writes that they have missed, and for the rows that those have removed
-/// or replaced. Beyond this, all of them catch up.
+/// The maximum memory for the missed writes of all spare trees, including the rows that these writes removed or replaced.
 const LAG_BYTES_MAX: usize = 1 << 20;
 
 /// The capacity that the list of missed writes keeps after a large transaction.
 const MISSED_CAPACITY: usize = 64;
 
-/// The spare trees of a store. Every change to a table that has one must go through it, or remove it.
+/// The spare trees of a store. A table with a spare must be changed only through [`Spares::set`], or have its spare retired.
 #[derive(Debug, Default)]
 pub(super) struct Spares {
     by_table: BTreeMap<Arc<str>, Spare>,
-    /// An upper bound of what [`LAG_BYTES_MAX`] limits.
+    /// The bytes of the writes since all spares last caught up. A swap does not reduce it, so it overestimates.
     lag_bytes: usize,
+    retired: Vec<Spare>,
 }
 
 /// An earlier state of a table's tree, and the writes since then.
@@ -68,19 +68,18 @@ impl Spares {
         before
     }
 
-    /// Removes the spare tree of a table that is being emptied. Freeing a large tree takes long, so that is left to the thread
-    /// that drops the table's last snapshot.
-    pub(super) fn remove(&mut self, table: &str) {
-        if let Some(spare) = self.by_table.remove(table) {
-            spare.tree.free_with_last_clone();
-        }
+    /// Gives up the spare tree of a table that is being emptied.
+    pub(super) fn retire(&mut self, table: &str) {
+        self.retired.extend(self.by_table.remove(table));
     }
 
-    /// Like [`Spares::remove`], for all tables.
-    pub(super) fn remove_all(&mut self) {
-        for spare in std::mem::take(&mut self.by_table).into_values() {
-            spare.tree.free_with_last_clone();
-        }
+    pub(super) fn retire_all(&mut self) {
+        self.retired.extend(std::mem::take(&mut self.by_table).into_values());
+    }
+
+    /// Takes the trees that were given up. Dropping a large one takes long, so do that on another thread.
+    pub(super) fn take_retired(&mut self) -> Option<impl Send + use<>> {
+        (!self.retired.is_empty()).then(|| std::mem::take(&mut self.retired))
     }
 }
 

@@ -32,7 +32,7 @@ use super::wire::{
 use super::{Event, HEARTBEAT, HaltReason, NoQuorumCause, Random, Sizes, View};
 use guest::Guest;
 pub use guest::GuestStatus;
-pub use standalone::StandaloneWrite;
+pub(crate) use standalone::StandaloneWrite;
 
 type Outbox = Vec<Output<Event>>;
 
@@ -237,6 +237,11 @@ impl State {
     /// Whether this node has created an empty group since the last call.
     pub(crate) fn take_bootstrapped(&mut self) -> bool {
         std::mem::take(&mut self.has_bootstrapped)
+    }
+
+    /// Takes trees that are no longer needed, and may take long to drop.
+    pub(crate) fn take_retired_trees(&mut self) -> Option<impl Send + use<>> {
+        self.raft.as_mut()?.replica.spares().take_retired()
     }
 
     /// Whether this node is a voter that has restarted without its rows, and a leader has yet to give it its vote back.

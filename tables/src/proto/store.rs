@@ -102,10 +102,14 @@ impl Store {
         Self { rows, sessions: head.sessions, owned, ..Self::default() }
     }
 
-    /// Replaces this store by the one that another replica's snapshot was made of.
+    /// Replaces this store's contents with a snapshot from the leader.
     pub(super) fn replace(&mut self, snapshot: Snapshot) {
-        self.spares.remove_all();
-        *self = Self::restore(snapshot);
+        self.spares.retire_all();
+        *self = Self { spares: std::mem::take(&mut self.spares), ..Self::restore(snapshot) };
+    }
+
+    pub(super) const fn spares(&mut self) -> &mut Spares {
+        &mut self.spares
     }
 
     /// A snapshot, if `last` is the entry that was applied last.
@@ -246,13 +250,13 @@ impl Store {
             }
             Command::Clear(tables) => {
                 for table in tables {
-                    self.spares.remove(table);
+                    self.spares.retire(table);
                     self.journal.freed_bytes += self.rows.clear(index, table) as u64;
                 }
             }
             Command::Drop(tables) => {
                 for table in tables {
-                    self.spares.remove(table);
+                    self.spares.retire(table);
                     self.journal.freed_bytes += self.rows.drop_table(index, table) as u64;
                 }
             }

@@ -8,8 +8,8 @@
 mod changes;
 
 use std::hint::black_box;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, OnceLock};
 
 use smallvec::{Array, SmallVec};
 
@@ -42,16 +42,8 @@ pub trait Item: Clone {
 pub struct Tree<T> {
     root: Arc<Node<T>>,
     len: usize,
-    lineage: Arc<Lineage<T>>,
-}
-
-/// What a tree has in common with all its clones.
-#[derive(Debug)]
-struct Lineage<T> {
-    /// The last revision that is reserved, so that clones never use one revision for different nodes.
-    last_revision: AtomicU64,
-    /// See [`Tree::free_with_last_clone`].
-    retired_root: OnceLock<Arc<Node<T>>>,
+    /// The last revision that is reserved. Clones share it, so that they never use one revision for different nodes.
+    last_revision: Arc<AtomicU64>,
 }
 
 /// The revisions for the nodes that one change touches.
@@ -133,8 +125,7 @@ fn make_mut<'a, T: Item>(node: &'a mut Arc<Node<T>>, revisions: &mut Revisions) 
 impl<T> Default for Tree<T> {
     fn default() -> Self {
         let root = Arc::new(Node { revision: 0, content: Content::Leaf(Slots::new()) });
-        let lineage = Lineage { last_revision: AtomicU64::new(0), retired_root: OnceLock::new() };
-        Self { root, len: 0, lineage: Arc::new(lineage) }
+        Self { root, len: 0, last_revision: Arc::default() }
     }
 }
 
@@ -190,7 +181,7 @@ impl<T: Item> Tree<T> {
 
     /// Reserves the revisions for one change. They may be used again only for the same change to an equal tree.
     pub(super) fn reserve_revisions(&self) -> Revisions {
-        Revisions(self.lineage.last_revision.fetch_add(REVISIONS_PER_CHANGE, Ordering::Relaxed))
+        Revisions(self.last_revision.fetch_add(REVISIONS_PER_CHANGE, Ordering::Relaxed))
     }
 
     pub(super) fn insert_with(&mut self, item: T, mut revisions: Revisions) -> Option<T> {
@@ -219,11 +210,6 @@ impl<T: Item> Tree<T> {
         }
         self.len -= 1;
         removed
-    }
-
-    /// Drops this tree, but leaves the work of freeing its nodes to whoever drops the last of its clones.
-    pub(super) fn free_with_last_clone(self) {
-        let _ = self.lineage.retired_root.set(self.root);
     }
 
     /// Whether a clone or a cursor has the same root, so that a change would copy its whole path.
@@ -319,15 +305,16 @@ impl<T: Item> Node<T> {
         }
     }
 
-    /// Splits a node that is too wide. The last child of a branch keeps most of its items, so that ascending keys do not leave
-    /// all nodes half empty.
+    /// Splits a node that is too wide. `is_last` says that the node has no right sibling. It then keeps most of its items, so that
+    /// ascending keys do not leave all nodes half empty.
     fn split(
         &mut self,
         is_last: bool,
         revisions: &mut Revisions,
     ) -> Option<(Separator, Arc<Self>)> {
         let width = Some(self.width()).filter(|width| *width > WIDTH_MAX)?;
-        let kept = if is_last { width - WIDTH_MIN } else { width / 2 };
+        // The new node gets more than the minimum, so that one removal does not merge it again.
+        let kept = if is_last { width - WIDTH_MIN - 1 } else { width / 2 };
         let (separator, content) = match &mut self.content {
             Content::Leaf(items) => {
                 (items[kept].1.key().into(), Content::Leaf(split_off(items, kept)))

@@ -42,7 +42,7 @@ pub(crate) struct Finished<T> {
 
 /// What follows from one run of the closure.
 enum Run<T> {
-    /// On a node without a replica, the fetched snapshot is gone, or earlier runs' rows have made it too large. Fetch again and retry.
+    /// On a node without a replica, the leader has dropped the snapshot, or too many rows were fetched. Fetch again and retry.
     Expired,
     /// Other transactions on this node are queued for a row that this run uses.
     Busy(Contested),

@@ -9,17 +9,16 @@ use crate::proto::wire::{Change, Group, Outcome};
 
 /// What [`State::write_standalone`] has done.
 #[derive(Debug)]
-pub struct StandaloneWrite {
+pub(crate) struct StandaloneWrite {
     /// `Committed` or `Conflict`.
-    pub outcome: Outcome,
+    pub(crate) outcome: Outcome,
     /// The rows afterwards, which readers must get before the caller gets the outcome.
-    pub view: View,
+    pub(crate) view: View,
 }
 
 impl State {
     /// Whether this node shares its tables with no other node, and keeps them only in memory. This never changes.
-    #[must_use]
-    pub fn is_standalone(&self) -> bool {
+    pub(crate) fn is_standalone(&self) -> bool {
         self.list().is_empty() && self.file.is_none()
     }
 
@@ -27,9 +26,9 @@ impl State {
     /// client session owns, such as locks.
     ///
     /// Returns `None` and changes nothing if this node is not standalone, has pending requests, or has no client session. Use
-    /// [`State::write`] then. The first write must open that session, or a restored backup would look as if it had never been
-    /// written to.
-    pub fn write_standalone(
+    /// [`State::write`] then. The first write must open that session, because a restored backup without any session counts as
+    /// empty.
+    pub(crate) fn write_standalone(
         &mut self,
         group: Group,
         change: Change<'_>,

@@ -13,7 +13,7 @@ impl<T: Item> Tree<T> {
         earlier: &'a Self,
         mut visit: impl FnMut(Option<&'a T>, Option<&'a T>),
     ) {
-        let are_related = Arc::ptr_eq(&self.lineage, &earlier.lineage);
+        let are_related = Arc::ptr_eq(&self.last_revision, &earlier.last_revision);
         let are_equal = |one: &Arc<Node<T>>, other: &Arc<Node<T>>| {
             Arc::ptr_eq(one, other) || (are_related && one.revision == other.revision)
         };

@@ -106,18 +106,6 @@ fn unrelated_trees_and_diverging_clones_differ_after_equally_many_changes() {
 }
 
 #[test]
-fn a_tree_can_leave_its_nodes_to_its_last_clone() {
-    let handles = Arc::new(AtomicU64::new(0));
-    let mut tree = Tree::default();
-    let snapshot = tree.clone();
-    tree.insert(Watched([0; 8], Arc::clone(&handles)));
-    tree.free_with_last_clone();
-    assert_eq!(Arc::strong_count(&handles), 2);
-    drop(snapshot);
-    assert_eq!(Arc::strong_count(&handles), 1);
-}
-
-#[test]
 fn ascending_keys_fill_three_quarters_of_each_leaf() {
     let mut tree = Tree::default();
     for number in 0..200_u64 {
