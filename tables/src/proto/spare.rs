@@ -13,17 +13,23 @@ use super::row::Row;
 use super::tree::{Item as _, Revisions, Tree};
 
 /// The maximum memory for the missed writes of all spare trees, including the rows that these writes removed or replaced.
+/// Above it, all spares catch up.
 const LAG_BYTES_MAX: usize = 1 << 20;
+
+/// A spare tree with fewer rows is dropped at once when it is retired, since that takes well under a millisecond.
+const RETIRED_ROWS_MIN: usize = 4096;
 
 /// The capacity that the list of missed writes keeps after a large transaction.
 const MISSED_CAPACITY: usize = 64;
 
-/// The spare trees of a store. A table with a spare must be changed only through [`Spares::set`], or have its spare retired.
+/// The spare trees of a store. Change a table that has a spare only through [`Spares::set`], or call
+/// [`Spares::retire`] first.
 #[derive(Debug, Default)]
 pub(super) struct Spares {
     by_table: BTreeMap<Arc<str>, Spare>,
-    /// The bytes of the writes since all spares last caught up. A swap does not reduce it, so it overestimates.
+    /// An upper bound on the memory of the missed writes. It is reset only when all spares catch up.
     lag_bytes: usize,
+    /// The large spares of emptied tables, which wait to be dropped on another thread.
     retired: Vec<Spare>,
 }
 
@@ -70,11 +76,12 @@ impl Spares {
 
     /// Gives up the spare tree of a table that is being emptied.
     pub(super) fn retire(&mut self, table: &str) {
-        self.retired.extend(self.by_table.remove(table));
+        self.retired.extend(self.by_table.remove(table).filter(Spare::is_large));
     }
 
     pub(super) fn retire_all(&mut self) {
-        self.retired.extend(std::mem::take(&mut self.by_table).into_values());
+        self.retired
+            .extend(std::mem::take(&mut self.by_table).into_values().filter(Spare::is_large));
     }
 
     /// Takes the trees that were given up. Dropping a large one takes long, so do that on another thread.
@@ -84,6 +91,10 @@ impl Spares {
 }
 
 impl Spare {
+    const fn is_large(&self) -> bool {
+        self.tree.len() >= RETIRED_ROWS_MIN
+    }
+
     fn set(&mut self, current: &mut Tree<Row>, key: &[u8], row: Option<Row>) -> Option<Row> {
         if current.is_shared() {
             self.catch_up();

@@ -305,7 +305,7 @@ impl<T: Item> Node<T> {
         }
     }
 
-    /// Splits a node that is too wide. `is_last` says that the node has no right sibling. It then keeps most of its items, so that
+    /// Splits a node that is too wide. The root, or the last child of a branch (`is_last`), keeps most of its items, so that
     /// ascending keys do not leave all nodes half empty.
     fn split(
         &mut self,

@@ -102,7 +102,7 @@ impl Queue {
             tokio::try_join!(self.record_and_claim(step, &others), self.delete_done(succeeded))?;
         let outcomes = self.outcomes(step, &not_deleted, &mut stepped).await?;
         if !outcomes.is_empty() {
-            // A recurring job may be due again at once, and the snapshot lacks it.
+            // These outcomes may reschedule a recurring job that is due at once, which the jobs read ahead do not include.
             self.memory.lock().reusable_snapshot = None;
             let commit = Commit {
                 before: &stepped.head,

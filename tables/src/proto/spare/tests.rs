@@ -104,3 +104,14 @@ fn a_spare_tree_catches_up_even_if_no_reader_shares_the_table() {
     }
     assert!(spares.by_table.get("t").unwrap().missed.len() <= missed_max);
 }
+
+#[test]
+fn only_a_large_spare_tree_is_left_to_another_thread() {
+    for (rows, is_left) in [(10, false), (RETIRED_ROWS_MIN as u64 + 1, true)] {
+        let mut spares = Spares::default();
+        Published::new("t", &mut spares, rows, 0);
+        spares.retire("t");
+        assert_eq!(spares.take_retired().is_some(), is_left);
+        assert!(spares.by_table.is_empty() && spares.take_retired().is_none());
+    }
+}

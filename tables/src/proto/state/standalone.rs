@@ -26,8 +26,8 @@ impl State {
     /// client session owns, such as locks.
     ///
     /// Returns `None` and changes nothing if this node is not standalone, has pending requests, or has no client session. Use
-    /// [`State::write`] then. The first write must open that session, because a restored backup without any session counts as
-    /// empty.
+    /// [`State::write`] then. The first write must open a session: a store without sessions counts as never written to, and
+    /// so would a backup of it.
     pub(crate) fn write_standalone(
         &mut self,
         group: Group,

@@ -130,7 +130,6 @@ fn a_table_that_was_cleared_or_dropped_has_only_later_rows() {
         write_directly(&mut state, put(b"old"));
         state.command(NOW, batch::encode(&(Change::default(), command)).into());
         settle(&mut state);
-        assert!(state.take_retired_trees().is_some() && state.take_retired_trees().is_none());
         for key in [b"a", b"b", b"c"] {
             views.push(state.snapshot());
             write_directly(&mut state, put(key));
