@@ -2,6 +2,8 @@ use std::collections::BTreeMap;
 
 use super::*;
 use crate::proto::Random;
+use crate::proto::store::{Snapshot, Store};
+use crate::proto::wire::{Change, Write};
 
 type Model = BTreeMap<Vec<u8>, Row>;
 
@@ -114,4 +116,20 @@ fn only_a_large_spare_tree_is_left_to_another_thread() {
         assert_eq!(spares.take_retired().is_some(), is_left);
         assert!(spares.by_table.is_empty() && spares.take_retired().is_none());
     }
+}
+
+#[test]
+fn a_store_that_installs_a_snapshot_forgets_its_spare_trees() {
+    let put = |store: &mut Store, key: &[u8]| {
+        let _view = store.rows().clone();
+        let write = Write { table: "t", key, value: Some(&[]), form: 0, is_owned: false };
+        store.apply_change(1, Change { writes: vec![write], ..Change::default() });
+    };
+    let mut store = Store::default();
+    put(&mut store, b"old");
+    store.replace(Snapshot::default());
+    put(&mut store, b"a");
+    put(&mut store, b"b");
+    let rows = store.rows().table("t").unwrap().rows.from(&[]);
+    assert!(rows.map(|row| row.key().to_vec()).eq([b"a", b"b"]));
 }
