@@ -67,6 +67,7 @@ struct Node<T> {
 }
 
 #[derive(Debug, Clone)]
+#[expect(clippy::large_enum_variant, reason = "a leaf of rows is about as large as a branch")]
 enum Content<T> {
     /// Each item, paired with the [`key_prefix`] of its key.
     Leaf(Slots<(u64, T)>),

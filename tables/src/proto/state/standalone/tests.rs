@@ -64,7 +64,11 @@ fn both_paths_give_the_same_outcomes_versions_and_rows() {
         let [key, read] = [(); 2].map(|()| (random.next() % 8).to_be_bytes());
         let mut change = put(&key);
         change.at = logged.status().applied.saturating_sub(random.next() % 3);
-        change.reads.push(Read::Key { table: TABLE, key: &read, is_there: random.next() % 3 > 0 });
+        change.reads.push(Read::Key {
+            table: TABLE,
+            key: &read,
+            is_there: !random.next().is_multiple_of(3),
+        });
         for write in &mut change.writes {
             write.value.take_if(|_| random.next().is_multiple_of(4));
         }
