@@ -55,7 +55,8 @@ fn tree_is_a_sorted_map_whose_clones_are_snapshots() {
                 earlier.0 = tree.clone();
             }
         }
-        assert!(tree.root.height() <= 1, "the tree has shrunk");
+        let height = u32::from(tree.root.height());
+        assert!(height == 0 || tree.len() >= 2 * WIDTH_MIN.pow(height), "the tree has shrunk");
     }
 }
 
