@@ -1,7 +1,7 @@
 //! A sorted map whose clone is a snapshot: a copy-on-write B+ tree, which copies a shared node before it changes it.
 //!
 //! Each change gives the nodes that it touches new revisions. Clones that receive the same changes with the same revisions
-//! can therefore be compared quickly, even if they share no nodes. [`spare`](super::spare) relies on that.
+//! can therefore be compared quickly, even if they share no nodes. The double buffering in `spare.rs` relies on that.
 
 #![expect(clippy::indexing_slicing, reason = "indices come from a search in the same node")]
 
