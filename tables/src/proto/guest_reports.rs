@@ -39,9 +39,6 @@ impl GuestReports {
 
     /// Takes the reports that are due.
     pub(super) fn take(&mut self, replica: &Replica) -> Vec<(MemberId, Report)> {
-        if self.due.is_empty() {
-            return Vec::new();
-        }
         let mut guests = BTreeSet::new();
         while self.due.first().is_some_and(|(index, _)| *index <= replica.last_applied()) {
             guests.extend(self.due.pop_first().map(|(_, guest)| guest));
