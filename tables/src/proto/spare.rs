@@ -16,7 +16,7 @@ use super::tree::{Item as _, Revisions, Tree};
 /// Above it, all spares catch up.
 const LAG_BYTES_MAX: usize = 1 << 20;
 
-/// A spare tree with fewer rows is dropped at once when it is retired, since that takes well under a millisecond.
+/// A spare tree with fewer rows is dropped at once when it is retired, since it has few nodes to free.
 const RETIRED_ROWS_MIN: usize = 4096;
 
 /// The capacity that the list of missed writes keeps after a large transaction.

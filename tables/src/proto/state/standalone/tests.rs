@@ -130,10 +130,14 @@ fn a_write_does_not_overtake_a_request_or_cross_groups_or_follow_a_shutdown() {
 fn a_table_that_was_cleared_or_dropped_has_only_later_rows() {
     for command in [Command::Clear(vec![TABLE]), Command::Drop(vec![TABLE])] {
         let mut state = with_session(setup());
+        for number in 0..5000_u64 {
+            write_directly(&mut state, put(&number.to_be_bytes()));
+        }
         let mut views = vec![state.snapshot()];
         write_directly(&mut state, put(b"old"));
         state.command(NOW, batch::encode(&(Change::default(), command)).into());
         settle(&mut state);
+        assert!(state.take_retired_trees().is_some() && state.take_retired_trees().is_none());
         for key in [b"a", b"b", b"c"] {
             views.push(state.snapshot());
             write_directly(&mut state, put(key));
