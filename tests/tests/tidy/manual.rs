@@ -5,6 +5,8 @@ use std::fs;
 
 use super::{LIBRARIES, report, root, sources, with_tests};
 
+/// A test names its promise with `// promise: id`. A promise that is too fine for the manual has no
+/// row there, and is stated beside one of its tests: `// promise: id: what is promised`.
 #[test]
 fn every_promise_has_a_test() {
     let page = fs::read_to_string(root().join("docs/guarantees.md")).unwrap();
@@ -20,12 +22,9 @@ fn every_promise_has_a_test() {
     for (path, text) in &code {
         let mut lines = text.lines().enumerate();
         while let Some((index, line)) = lines.next() {
-            let Some(id) = line.trim_start().strip_prefix("// promise: ") else { continue };
-            let Some(count) = tests.get_mut(id) else {
-                complaints.push(format!("{path}:{}: nothing is promised as {id}", index + 1));
-                continue;
-            };
-            *count += 1;
+            let Some(promise) = line.trim_start().strip_prefix("// promise: ") else { continue };
+            let id = promise.split_once(':').map_or(promise, |(id, _)| id);
+            *tests.entry(id).or_default() += 1;
             let mut head = lines.clone().map(|(_, line)| line).take_while(|it| !it.contains("fn "));
             if !head.any(|it| it.contains("test]") || it.contains("::test(")) {
                 complaints.push(format!("{path}:{}: {id} stands above no test", index + 1));
