@@ -8,7 +8,8 @@
 //! ```
 //!
 //! These actors hold no state, and whether they run does not decide whether a cache is open. Any of them may be killed or
-//! stopped, any number of times: reads and writes continue, and replication and saving catch up afterwards.
+//! stopped, any number of times: reads and writes continue, and replication and saving catch up afterwards. The supervisor
+//! never gives up, because one failing cache would then stop the actors of all others; delays limit the restarts instead.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -1,4 +1,6 @@
 //! The disk of a machine. Each file is a synced image and a list of later changes, which a loss of power may drop or tear.
+//!
+//! A save waits for its latency before it writes, because a commit of redb is a single poll, within which no time can pass.
 
 use std::collections::BTreeMap;
 use std::io;

@@ -1,4 +1,7 @@
 //! The random streams of a run.
+//!
+//! A node has one stream for all purposes. Separate streams would not keep a seed's run stable when the code changes,
+//! because any change also alters the order of tasks.
 
 use std::ops::RangeInclusive;
 use std::time::Duration;

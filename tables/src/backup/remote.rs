@@ -3,6 +3,8 @@
 //! The asker begins an *export*, and then asks for one chunk after another, so no call has to outlast the backup. A task
 //! owns the snapshot of each export. It ends after the last chunk, when the asker disconnects, falls silent or begins
 //! another export, and when the node shuts down. Nothing is sent twice: after a lost answer, the backup fails.
+//!
+//! The asker writes the file, because the node may have no writable volume, and a peer should not choose paths on it.
 
 use std::collections::BTreeMap;
 use std::path::Path;

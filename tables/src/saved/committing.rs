@@ -25,7 +25,8 @@ const SAVES_MAX: usize = 512;
 const SAVES_BYTES_MAX: usize = 8 << 20;
 
 /// How long a write of saved state waits for slow voters or an unknown outcome, and how long it waits for room while no other one
-/// is committed. 15 s: that outlasts the election after a leader has fallen silent.
+/// is committed. 15 s: that outlasts the election after a leader has fallen silent. Without a limit, an actor on a minority
+/// node would block in its handler, and answer no read until the partition heals.
 pub(super) const OUTAGE_MAX: Duration = Duration::from_secs(15);
 
 /// Shared by all instances on one node.

@@ -2,6 +2,9 @@
 //!
 //! The calls to `persist` of one instance are numbered from 1. A reply waits for the latest call before it.
 //!
+//! A `persist` is retried for as long as an outage lasts, because the state may reflect casts, whose senders cannot learn
+//! that it was lost. After any other failure the actor exits, because its memory is ahead of the store.
+//!
 //! Invariant: replies leave in the order in which they came, and a reply succeeds only if its state is durable.
 
 use std::collections::VecDeque;

@@ -1,4 +1,6 @@
 //! An address that accepts one type of value, whichever type of actor is behind it.
+//!
+//! `Pid` has no method that creates one, because it would shadow a generated method of the same name.
 
 use std::fmt;
 use std::sync::Arc;
