@@ -175,6 +175,7 @@ impl Effects<State> for CacheEffects {
             Event::Confirmed => self.confirmed.notify_waiters(),
             Event::Kept { is_more: true, .. } => {}
             Event::Kept { .. } => {
+                // The remedy is to remove those entries again, and to keep a replica without a size limit reachable.
                 let why = "removed cache entries may have reappeared: after a disconnection, this node could resynchronize only with size-limited replicas, which do not remember all removals";
                 tracing::warn!(cache = self.cache, "{why}");
             }
@@ -611,6 +612,9 @@ impl Cache {
     ///
     /// Concurrent additions from different nodes are all counted, even across a partition. [`Cache::get`] reads a counter
     /// as an `i64`, and [`Cache::put`] replaces it. If the total of all nodes exceeds the range of `i64`, it saturates.
+    ///
+    /// A counter keeps a part for each node that has added to it, and a new one after each restart of that node. Until the
+    /// counter expires, it therefore grows and `take` gets slower; `count` does not.
     ///
     /// # Errors
     /// The errors of [`Cache::put`]. `BadValue` if the key holds a value that is not a counter. `Refused` if this node's

@@ -91,6 +91,7 @@ impl RegistryPort for NodeRegistry {
                 Ok(_kept_by_the_actor) => Ok(()),
                 Err(TableError::Busy { .. }) => Err(SpawnError::NameTaken(name)),
                 Err(error) => {
+                    // The start fails with `NameTaken` even if no actor has the name, so the child waits as a standby.
                     tracing::warn!(target: crate::LOG_TARGET, node = %node.name(), name, %error, "a child cannot start, because its strong name was not granted");
                     node.journal().note((Topic::Names, "NotGranted"), &name, None, &error);
                     // `NameTaken` is the error on which the supervisor keeps the child as a standby, and tries again.

@@ -24,6 +24,8 @@ pub enum KeyedError {
     Unavailable(String),
     /// Two nodes have declared the kind with different numbers of slots or different actor types, or the caller expects
     /// another actor type.
+    /// When two such nodes connect, the one that declared the kind later stops running it after a few seconds. To
+    /// change the number of shards, stop the kind on all nodes first.
     #[error("this keyed actor type must be declared the same way by all nodes and callers: {}", Escaped(.0))]
     Mismatch(String),
     /// The node that hosts the key has reached its `max_actors` limit for this kind.
@@ -37,6 +39,7 @@ pub enum KeyedError {
     Start(SpawnError),
     /// `keep` or `release` took effect on the node that hosts the key, but no other node confirmed the change in time.
     /// Other nodes may still receive it later.
+    /// It is safe to repeat the call.
     #[error(
         "`keep` or `release` took effect on the node that hosts the key, but no other node confirmed the change in time: the change may be lost if the hosting node fails"
     )]

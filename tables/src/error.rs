@@ -64,6 +64,7 @@ pub enum TableError {
         size_max: usize,
     },
     /// This node's write queue is full, and no queued write has finished for 5 s. The write was not sent.
+    /// It is safe to retry; check the quorum and the disks.
     #[error(
         "the write was not sent: this node's write queue is full, and no queued write has finished for 5 s"
     )]

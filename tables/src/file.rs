@@ -289,6 +289,7 @@ impl Loaded {
         };
         // Two nodes with copies of one file would vote as one member. A node on its own may have another name at each start.
         if owner != node.as_str() && !is_alone {
+            // The node was renamed, or the file is another node's: rename all nodes, or start without the file.
             return Err(Refusal::Unfit(format!("the file belongs to the node {owner}").into()));
         }
         let backlog = Backlog::read(logs, wal_seed)?;

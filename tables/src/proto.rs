@@ -196,6 +196,7 @@ pub enum NoQuorumCause {
     )]
     EarlierVotersMissing,
     /// Other nodes have a leader, but it has not added this node as a replica.
+    /// Await `Tables::ready` when the node starts.
     #[error(
         "the leader has not added this node as a replica: the leader is still copying the rows to it, is unreachable, or runs an earlier release and already has {COPIES_MAX} replicas"
     )]
@@ -204,6 +205,7 @@ pub enum NoQuorumCause {
     #[error("{0} cannot save its tables: see that node's log for the cause")]
     Stuck(NodeId),
     /// A quorum is connected, but has not answered in time.
+    /// An election is under way, or the voters' disks or network are slow. Retry, and check the disks if it persists.
     #[error("the voters are connected, but have not answered in time")]
     Electing,
     /// This voter has restarted without its rows, and the leader has not given it its vote back yet.

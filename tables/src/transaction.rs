@@ -45,6 +45,8 @@ pub const VALUE_BYTES_MAX: usize = 1 << 20;
 /// The maximum size of a transaction, in bytes: its writes, plus the keys that it has read.
 ///
 /// Transactions are limited because all other writes wait while one is replicated and saved.
+/// One of more than 64 KiB is passed to other nodes by the program's own threads, and is delayed while those are
+/// blocked.
 pub const TRANSACTION_BYTES_MAX: usize = 4 << 20;
 
 /// The maximum number of rows that a transaction may write, including index rows.

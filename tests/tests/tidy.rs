@@ -252,7 +252,7 @@ fn ractor_has_one_door() {
 }
 
 /// Goal: a jump of the wall clock ends no session, and shifts no timer.
-// promise: node.clock
+// promise: node.clock: A jump of the wall clock ends no session and moves no timer.
 #[test]
 fn the_wall_clock_has_one_reader() {
     let mut complaints = Vec::new();

@@ -191,7 +191,7 @@ mod tests {
     use crate::wire::CHANNEL_SINCE;
     use crate::wire::tests::{challenge, challenge_of, hello};
 
-    // promise: node.cookie
+    // promise: node.cookie: The cookie is never sent over the network.
     #[test]
     fn proof_holds_for_its_prover_cookie_and_transcript_only() {
         let cookie = Cookie::new(*b"secret");

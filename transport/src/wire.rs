@@ -230,6 +230,7 @@ pub enum Handshake {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum Refusal {
     /// The listener speaks other versions.
+    /// The two releases are too far apart: upgrade in smaller steps.
     #[error("the listening node supports only protocol versions {version_min} to {version_max}")]
     Version {
         /// The lowest version that it speaks.

@@ -144,6 +144,7 @@ impl NodeBuilder {
     }
 
     /// Hides this node: other nodes do not list it in `nodes()`, and it shares no names, groups or caches with them.
+    /// It takes no part in keyed actors or replicated tables either.
     pub fn hidden(mut self) -> Self {
         self.net.hidden = true;
         self

@@ -13,6 +13,9 @@ mod query;
 pub use query::DnsQuery;
 
 /// Discovers nodes at all the addresses that the system resolves a DNS name to, such as those of a headless service.
+///
+/// In a program that is linked with musl, the system resolver returns at most 48 addresses. The node learns of any
+/// further nodes from its peers, through the mesh or gossip.
 #[derive(Debug, Clone)]
 pub struct Dns {
     name: String,

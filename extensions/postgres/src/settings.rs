@@ -14,6 +14,7 @@ use crate::connection::TIMEOUT;
 use crate::tls;
 
 const POOL_SIZE_DEFAULT: usize = 8;
+/// The most connections that `pool_size` may ask for. A URL with more is refused.
 const POOL_SIZE_MAX: usize = 1024;
 
 /// The parameters that are not passed to the driver. The last three have no effect.

@@ -29,6 +29,7 @@ pub enum TopicError {
         bytes_max: usize,
     },
     /// An event or presence metadata cannot be encoded, or the metadata of an entry cannot be decoded.
+    /// Use the same type on all nodes, or a new topic name for a new type.
     #[error("cannot encode or decode the event or presence metadata: {}", Escaped(.0))]
     BadValue(String),
     /// This node already uses the topic with another type.

@@ -22,6 +22,7 @@ use crate::proto::ring::{Item, Ring, Spent};
 use crate::proto::wire::Encoded;
 
 /// The maximum size of all rings of a node: that of 32 full ones.
+/// Beyond it, the largest rings are halved. Sizes count encoded events, which may take more memory once decoded.
 const RINGS_BYTES_MAX: usize = 256 << 20;
 
 /// The size to which the rings are trimmed at that limit. Finding the largest ones visits all, so it must be rare.

@@ -44,8 +44,10 @@ impl Trouble {
                 "dropped the handoff state of passivated keyed actors: they will restart without that state"
             }
             Self::NoRoom => "cannot start a keyed actor: this node has reached `max_actors`",
+            // No message is lost, because the next instance gets the rest. `Keyed::shutdown` allows more time.
             Self::Overrun => "a keyed actor did not stop in time",
             Self::Crash => "a keyed actor crashed",
+            // Its state was not handed off. `Keyed::shutdown` and `shutdown_within` allow more time.
             Self::Kill => "killed a keyed actor that did not stop",
             Self::Skew => {
                 "nearly all keys of a keyed actor type are in one shard, and so on one node"

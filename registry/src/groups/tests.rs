@@ -51,7 +51,8 @@ fn look(groups: &Groups, monitor: MonitorId) {
 
 /// Goal: the service does not copy a scope under the lock, ten times a second, for a subscriber whose mailbox has no room
 /// for the copy.
-// promise: group.monitor
+// promise: group.monitor: A monitor of a group, or of a scope (a separate namespace of groups), receives the current
+// members, and then each change once.
 #[tokio::test]
 async fn a_full_subscriber_is_made_no_snapshot() {
     let node = node();

@@ -34,7 +34,8 @@ fn node() -> Node {
     NodeParts::new(instance("a@h")).start()
 }
 
-// promise: name.resolve
+// promise: name.resolve: A conflict resolver runs only on the node of the actor that lost the name. If the resolver
+// fails, that actor exits.
 #[tokio::test(start_paused = true)]
 async fn a_loser_whose_function_hangs_exits_anyway() {
     let node = node();

@@ -46,6 +46,8 @@ pub enum Cell {
 
 /// Selects a report and some of its rows. A `&str` converts into a query for the first 100 rows of the report with that
 /// name.
+///
+/// A query may overtake the messages that the same caller sent earlier.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[must_use]
 pub struct Query {

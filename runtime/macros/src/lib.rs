@@ -66,6 +66,16 @@ use proc_macro::TokenStream;
 /// them types such as `Option<T>`. An argument whose type has changed is refused with `BadMessage`. The attribute must be
 /// present from the first version; without a number, N is the current number of arguments.
 ///
+/// A node refuses a message whose types differ from its own. Around a *validated* type, whose `Deserialize` rejects
+/// some values (as with serde's `try_from`), a difference can go unnoticed:
+///
+/// - In a tuple, tuple struct or tuple variant, the elements after a validated one may not be compared, and the node
+///   warns once. Put that element last, or use named fields. Changing which values it accepts can count as a change of
+///   type.
+/// - The fields after a validated field, and some variants of nested enums, are not compared if a node uses a protocol
+///   version below 8, if the actor implements `Remote` by hand, or in the arguments of a child spec that one node sends
+///   to a supervisor on a second, which starts the child on a third.
+///
 /// # Examples
 ///
 #[cfg_attr(not(doctest), doc = include_str!("examples/actor.md"))]

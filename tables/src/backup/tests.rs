@@ -70,7 +70,9 @@ fn the_checksum_may_fall_anywhere_around_the_end_of_a_chunk() {
     assert_eq!(decode(&encode(Rows::default())).unwrap().summary.rows, 0);
 }
 
-// promise: table.restore
+// promise: table.restore: A restore creates a complete tables file with the rows of the backup, or no file. It refuses
+// a truncated or damaged backup, and never replaces a tables file. The restored Raft group has no locks, and its
+// fencing tokens are higher than those from before the backup.
 #[test]
 fn every_truncation_and_every_flipped_bit_is_noticed() {
     let bytes = small();
@@ -110,7 +112,9 @@ async fn verification_names_the_cause() {
     assert_refused(verify_backup(folder.path().join("missing")).await, "Backup", "missing");
 }
 
-// promise: table.backup
+// promise: table.backup: A backup is one snapshot of all tables, with every write that was acknowledged before it
+// began. A backup that fails leaves no partial file, and keeps an earlier backup. It never replaces a file that is not
+// a backup, or a backup of an unrelated Raft group.
 #[tokio::test]
 async fn a_backup_replaces_only_a_backup() {
     let folder = tempfile::tempdir().unwrap();

@@ -160,7 +160,8 @@ fn a_check_is_due_at_the_first_save_and_when_few_rows_have_halved() {
     assert_eq!(due.map(u8::from), [1, 0, 0, 0, 1, 0, 0, 1, 0, 1, 0]);
 }
 
-// promise: table.space
+// promise: table.space: When removals leave most of a tables file free, the file shrinks: while the node runs if at
+// most 8 MiB of rows are left, and otherwise after the next start.
 #[tokio::test]
 async fn a_running_node_gives_space_back_if_few_rows_stay() {
     let folder = tempfile::tempdir().unwrap();

@@ -26,6 +26,7 @@ use super::{HEARTBEAT, SESSION_TIME, SILENCE_MAX, Sizes};
 const READS_MAX: usize = 1024;
 
 /// How long a copy that does not vote stays a member without answering. 1 min: it outlasts a restart.
+/// It rejoins when it returns. After a graceful shutdown, a guest takes its place without this wait.
 const LEARNER_AWAY_MAX: Duration = Duration::from_secs(60);
 
 /// How long after a majority of the others a leader may save an entry, before it hands over. Each commit waits for the

@@ -179,7 +179,8 @@ impl Log {
 }
 
 /// Goal: a cluster can be upgraded node by node, even to a build whose services send additional data.
-// promise: node.builds
+// promise: node.builds: Names, groups and the mesh work between this release and later ones. A node skips data that it
+// does not understand.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_build_that_says_more_works_with_the_one_before() {
     let log = Log::default();

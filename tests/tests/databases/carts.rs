@@ -36,7 +36,7 @@ impl Shop {
     }
 }
 
-// promise: store.saved
+// promise: store.saved: A state that was acknowledged survives the loss of any number of nodes.
 #[tokio::test(flavor = "multi_thread")]
 async fn twenty_processes_lose_no_acknowledged_item_when_they_are_killed() {
     let Some(server) = PostgresServer::start_empty().await else { return };

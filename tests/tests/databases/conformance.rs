@@ -72,7 +72,7 @@ impl Fixture for Database {
 }
 
 /// The nodes also migrate the schema at the same time.
-// promise: store.same
+// promise: store.same: This includes jobs, and holds across network failures and restarts of the server.
 #[tokio::test(flavor = "multi_thread")]
 async fn postgres_conforms_with_and_without_pgbouncer() {
     let check = async |is_pooled| {

@@ -89,7 +89,8 @@ impl History {
     }
 }
 
-// promise: store.failover
+// promise: store.failover: A lock has one holder at most, and its tokens rise, even if PostgreSQL fails over to a
+// replica that lags behind.
 #[tokio::test(flavor = "multi_thread")]
 async fn no_lock_is_granted_twice_and_no_token_falls_when_a_lagging_standby_is_promoted() -> Fallible
 {

@@ -43,7 +43,8 @@ async fn counter_on(b: &Node) -> AnyPid {
     format!("{:?}", counter.any()).parse().unwrap()
 }
 
-// promise: node.automatic
+// promise: node.automatic: The first message to a node with a known address opens a session, unless `auto_connect`
+// forbids it.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_first_message_to_a_known_node_connects_to_it() {
     let b = start("b@localhost", None).await;
@@ -192,7 +193,8 @@ async fn messages_connect_once_until_the_session_is_lost() {
 }
 
 /// Goal: with `keep_connected`, a lost session is restored without any message being sent.
-// promise: node.kept
+// promise: node.kept: A `keep_connected` peer is dialled until it answers, and is dialled again whenever the session is
+// lost.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_peer_that_is_kept_connected_is_there_again_after_a_loss() {
     let b = Node::builder("b@localhost").listen("127.0.0.1:0").cookie("it").full_mesh(false);

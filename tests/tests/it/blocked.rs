@@ -36,7 +36,8 @@ fn block(runtime: &Runtime) -> Vec<mpsc::Sender<()>> {
 
 /// Goal: a node whose program blocks all threads keeps its sessions and accepts new ones. Its inspector, its reports and
 /// the services on its service thread keep working. Its names, groups and caches wait, and lose nothing.
-// promise: node.blocked
+// promise: node.blocked: The node still answers requests for reports and from `node.inspector`. Its names, groups and
+// caches catch up once the threads are free again.
 #[test]
 #[expect(deprecated, reason = "shells of earlier releases rely on the inspector")]
 fn a_program_that_blocks_all_threads_stops_only_what_runs_on_them() {

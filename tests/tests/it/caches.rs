@@ -71,7 +71,8 @@ fn replicas_that_meet_late_hold_everything() {
 }
 
 /// Goal: on every node, a value can only be read as the type with which it was written.
-// promise: cache.type
+// promise: cache.type: Reading a value as a different type than it was written with fails with `BadValue`, except for
+// some types whose encodings are alike.
 #[tokio::test]
 async fn a_value_of_another_type_is_refused_everywhere() {
     let node = async |name: &str| {
@@ -147,7 +148,9 @@ fn a_first_copy_with_large_values_does_not_keep_starting_over_on_a_slow_link() {
 }
 
 /// Goal: a replica with a million entries is complete when its node reports that it is ready.
-// promise: cache.ready
+// promise: cache.ready: When `ready` returns, this replica has every entry that each connected replica had at the time
+// of connecting. `ready` also waits for the replicas on running `keep_connected` nodes. If a replica is lost before its
+// entries have arrived, `ready` waits 10 s for that replica to return.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_large_cache_arrives_whole() {
     let len = if cfg!(starlings_long) { 1_000_000 } else { 100_000 };
@@ -167,7 +170,10 @@ async fn a_large_cache_arrives_whole() {
 
 /// Goal: when many callers miss a key at once, only one loads it. If that load fails, panics or is cancelled, the other
 /// callers continue.
-// promise: cache.load
+// promise: cache.load: When several callers on a node miss the same key, only one caller loads the value. The loaded
+// value is not stored if the key was written during the load. If the key is removed after the load began, the loaded
+// value is either not stored or removed as well. This covers removals on this node, and on any node that it has been
+// connected to.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_missing_value_is_loaded_once() {
     let network = MemoryNetwork::default();
@@ -248,7 +254,7 @@ fn a_cache_is_open_once_connected_nodes_know_it() {
 }
 
 /// Goal: every kind of read resets an entry's idle time.
-// promise: cache.bound
+// promise: cache.bound: Eviction is local: a replica with a size limit never removes entries from other replicas.
 #[test]
 fn what_is_read_with_others_is_not_evicted_as_unused() {
     simulate(async |world| {
@@ -390,7 +396,9 @@ fn a_counter_that_ends_takes_along_what_it_had_replaced() {
 }
 
 /// Goal: concurrent increments add up, concurrent set insertions do not conflict, and map fields can be removed.
-// promise: cache.types
+// promise: cache.types: Concurrent additions to a counter add up. `take` subtracts from the counter the amount that it
+// returns, so that amount is returned twice only if another node calls `take` concurrently. Concurrent changes to
+// different elements of a set, or to different fields of a map, never conflict.
 #[test]
 fn counters_sets_and_maps_keep_the_changes_of_all() {
     simulate(async |world| {
@@ -573,7 +581,7 @@ fn a_bounded_replica_evicts_for_itself_alone() {
 }
 
 /// Goal: a stream yields a snapshot and then each change. A reader that lags gets a new snapshot.
-// promise: cache.watch
+// promise: cache.watch: A watch receives the entries under its prefix, and then each change once.
 #[tokio::test(flavor = "multi_thread")]
 async fn changes_come_as_a_stream() {
     let network = MemoryNetwork::default();

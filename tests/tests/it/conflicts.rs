@@ -85,7 +85,7 @@ fn the_loser_exits_by_default() {
     });
 }
 
-// promise: name.conflict
+// promise: name.conflict: After a conflict, only the actor that lost the name is notified, and only once.
 #[test]
 fn a_loser_that_is_notified_keeps_running() {
     simulate(async |world| {
@@ -96,7 +96,7 @@ fn a_loser_that_is_notified_keeps_running() {
     });
 }
 
-// promise: name.merge
+// promise: name.merge: With `merge`, the actor that lost its name passes its state to the winner before it exits.
 #[test]
 fn what_the_loser_knows_reaches_the_winner() {
     simulate(async |world| {

@@ -56,7 +56,8 @@ macro_rules! starving {
     }};
 }
 
-// promise: node.cooperative
+// promise: node.cooperative: A loop that awaits calls, writes or lookups lets other tasks on its thread run, even if
+// every one of those operations completes immediately.
 #[tokio::test]
 #[expect(deprecated, reason = "`inspector` and `holdings` must yield too")]
 async fn a_loop_over_a_future_that_is_ready_at_once_lets_other_tasks_run() {

@@ -28,7 +28,8 @@ fn start(name: &str, options: &[&str], names: &str) -> Shell {
 }
 
 /// Goal: nodes on one machine connect by name alone, even after the node that ran the port mapper has exited.
-// promise: node.machine
+// promise: node.machine: Nodes on one machine can connect by name alone, if they listen on loopback or use the
+// `machine:` strategy.
 #[test]
 fn a_name_is_enough_on_one_machine() {
     let names = free();
@@ -47,7 +48,8 @@ fn a_name_is_enough_on_one_machine() {
 }
 
 /// Goal: nodes that start at the same moment, configured only with a discovery strategy, all find each other.
-// promise: node.discovery
+// promise: node.discovery: Nodes with a discovery strategy find each other. A strategy never closes a session, even if
+// it stops listing the peer.
 #[test]
 fn nodes_that_start_together_find_each_other() {
     let names = free();
@@ -234,7 +236,8 @@ fn ip(words: &str) -> Result<(), String> {
 }
 
 /// Goal: nodes that listen on all interfaces all find each other, by the address of one of them or by multicast.
-// promise: node.anywhere
+// promise: node.anywhere: Two nodes that listen on all interfaces (`0.0.0.0`) find each other through a third node that
+// they both know.
 #[test]
 fn nodes_in_containers_become_one_mesh() {
     let containers = match Containers::start() {

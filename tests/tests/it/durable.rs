@@ -167,7 +167,8 @@ async fn what_was_written_before_a_restart_is_confirmed() {
 }
 
 /// Goal: changes that `saved` has waited for survive a crash, and other users cannot read the file.
-// promise: cache.saved
+// promise: cache.saved: When `cache.saved()` returns, all earlier writes are in the file, even if the process is killed
+// at that moment.
 #[tokio::test(flavor = "multi_thread")]
 async fn saved_entries_are_on_disk() {
     let folder = tempfile::tempdir().unwrap();

@@ -99,7 +99,8 @@ fn a_name_is_free_when_the_loss_of_its_owners_node_is_heard_of() {
 }
 
 /// Goal: a node that joins a running cluster does not displace its leader.
-// promise: node.connect
+// promise: node.connect: When `connect` returns, this node has received the other node's names and groups, unless
+// receiving them takes more than 5 s.
 #[test]
 fn a_name_of_the_other_node_is_taken_when_connect_returns() {
     World::seeds(5).run(async |world| {

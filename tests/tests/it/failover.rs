@@ -84,7 +84,8 @@ fn times(usual: usize, many: usize) -> usize {
 }
 
 /// Method: the leader's node shuts down, every fifth time behind a partition, and a new node joins.
-// promise: supervisor.successor
+// promise: supervisor.successor: The next standby tries only if the first one fails, or has not begun to start within 2
+// s.
 #[test]
 fn each_failover_with_five_standbys_runs_one_init() {
     simulate(async |world| {

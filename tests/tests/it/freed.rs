@@ -98,7 +98,8 @@ async fn busy_nodes(folder: &std::path::Path, round: u8) -> (Node, Table<u8, u8>
 }
 
 /// Goal: a test that fails before its shutdown leaves nothing behind for the next one, even if handles survive it.
-// promise: shutdown.runtime
+// promise: shutdown.runtime: A node whose tokio runtime is dropped without a shutdown releases its files, its address
+// and its threads.
 #[cfg(target_os = "linux")]
 #[test]
 fn nodes_whose_runtime_is_dropped_free_their_files_ports_and_threads() {
@@ -145,7 +146,8 @@ impl Stuck {
 }
 
 /// Goal: peers see a graceful shutdown instead of a lost node, even if one of the node's actors cannot be killed.
-// promise: shutdown.peers
+// promise: shutdown.peers: Peers see the node leave with the reason `Shutdown`, even if the time given to
+// `shutdown_within` ran out.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn a_node_that_runs_out_of_time_says_goodbye() {
     let (a, b) = (start("a@localhost").await, start("b@localhost").await);

@@ -47,7 +47,8 @@ pub(crate) async fn asks(
     }
 }
 
-// promise: node.gossip
+// promise: node.gossip: With gossip, nodes that share a seed node can reach each other's pids, and they connect when
+// the first message is sent.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn nodes_that_share_a_seed_reach_each_others_pids_on_demand() {
     let seed = start("seed@localhost", &[]).await;
@@ -119,7 +120,8 @@ async fn many_nodes_hold_the_sessions_that_they_use() {
 
 /// Goal: names and groups work in a cluster without permanent sessions, and a node that publishes nothing adds no
 /// session.
-// promise: node.gossip-facts
+// promise: node.gossip-facts: With gossip, a node that has names, group members, caches, subscriptions or presence
+// entries connects to all other nodes of the cluster, so that every node receives this data.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn names_and_groups_reach_all_nodes_that_know_each_other_by_gossip() {
     let seed = start("seed@localhost", &[]).await;

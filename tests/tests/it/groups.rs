@@ -123,7 +123,7 @@ fn members(node: &Node) -> BTreeSet<(String, AnyPid)> {
     groups.list().into_iter().flat_map(of).collect()
 }
 
-// promise: group.metadata
+// promise: group.metadata: A member has the metadata of its latest join.
 #[test]
 fn a_member_has_the_metadata_of_its_last_join_on_all_nodes() {
     simulate(async |world| {
@@ -145,7 +145,8 @@ fn a_member_has_the_metadata_of_its_last_join_on_all_nodes() {
 }
 
 /// Goal: `Pick::ByKey` maps a key to the same member on every node, and losing a member moves only that member's keys.
-// promise: group.pick
+// promise: group.pick: Picking a member by key returns the same member on all nodes. When a member leaves, only the
+// keys that mapped to that member move to other members.
 #[test]
 fn a_key_leads_to_the_same_member_while_that_is_alive() {
     simulate(async |world| {
@@ -211,7 +212,7 @@ fn members_are_picked_round_robin_at_random_or_nearby() {
 }
 
 /// Goal: a member that fails does not hide the replies of the others.
-// promise: group.call
+// promise: group.call: `call_all` returns one reply or error per member.
 #[test]
 fn a_call_to_a_group_returns_one_answer_or_error_for_each_member() {
     simulate(async |world| {
@@ -236,7 +237,7 @@ fn a_call_to_a_group_returns_one_answer_or_error_for_each_member() {
     });
 }
 
-// promise: group.cast
+// promise: group.cast: `cast_all` sends one message to each node that has members.
 #[test]
 fn a_cast_to_a_group_reaches_each_member_once() {
     simulate(async |world| {
@@ -274,7 +275,7 @@ fn a_monitor_of_a_scope_follows_all_groups() {
 
 /// Goal: a slow observer uses bounded memory, and gets the current membership once it catches up. Sequence: the observer
 /// is blocked while far more changes happen than its mailbox holds.
-// promise: group.lagged
+// promise: group.lagged: A monitor that falls behind receives the current members again, and then each change once.
 #[tokio::test(flavor = "multi_thread")]
 async fn an_observer_that_did_not_keep_up_gets_the_members_instead() {
     /// More than the 64 Ki events that a mailbox accepts beyond its capacity.
@@ -300,7 +301,8 @@ async fn an_observer_that_did_not_keep_up_gets_the_members_instead() {
 
 /// Goal: a node takes part in a scope exactly while it runs the scope's server. Sequence: the supervisor stops the
 /// server, a member exits, and the server is restarted.
-// promise: group.scope
+// promise: group.scope: Stopping a scope on a node does not affect other scopes. When the scope starts again, its
+// groups have those former members that are still alive.
 #[test]
 fn a_scope_that_is_stopped_leaves_and_comes_back_with_its_living_members() {
     simulate(async |world| {

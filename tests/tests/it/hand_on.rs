@@ -116,7 +116,7 @@ async fn catch_up(node: &Node, with: &Node) {
     until(DEADLINE, async || node.names().whereis(&name).is_some()).await.unwrap();
 }
 
-// promise: handoff.kept
+// promise: handoff.kept: The value reaches the successor's `init`, even when the actor's node shuts down.
 #[test]
 fn a_till_keeps_its_number_while_each_of_its_nodes_shuts_down() {
     simulate(async |world| {
@@ -158,7 +158,8 @@ fn a_value_outlives_a_crash_and_starts_that_fail() {
     });
 }
 
-// promise: handoff.merged
+// promise: handoff.merged: When two actors have the same name or key, the actor that survives receives the value that
+// the other actor passes to `hand_on`.
 #[test]
 fn the_owner_that_stays_after_a_partition_gets_the_value_of_the_other_one() {
     for over_a_third in [false, true] {
@@ -183,7 +184,8 @@ fn the_owner_that_stays_after_a_partition_gets_the_value_of_the_other_one() {
 }
 
 /// Sequence: one standby is partitioned from the owner. Then the other standby loses the owner's node too.
-// promise: supervisor.seen
+// promise: supervisor.seen: A standby that loses its connection to the singleton's node does not take over as long as
+// another standby's node is still connected to the singleton's node.
 #[test]
 fn a_standby_starts_nothing_while_another_candidate_sees_the_owner() {
     simulate(async |world| {

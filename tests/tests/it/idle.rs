@@ -91,7 +91,7 @@ async fn stays(between: [&Node; 2], witness: [&Node; 2]) {
 
 /// Goal: a pid keeps working for casts and calls after its idle session is closed. Nothing is lost or reordered, however
 /// often that happens.
-// promise: node.idle
+// promise: node.idle: Closing an idle session loses nothing. The next message opens a new one.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_pid_works_across_any_number_of_idle_closes() {
     let [a, b, c] = cluster().await;

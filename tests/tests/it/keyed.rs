@@ -150,7 +150,8 @@ async fn stats(node: &Node) -> HostStats {
     all.find(|(of, _)| of == node.name()).unwrap().1.unwrap()
 }
 
-// promise: keyed.one
+// promise: keyed.one: A node that a cut link has kept from ever seeing an actor's node starts a second instance, and
+// both run until a third node tells the two about each other.
 #[tokio::test(flavor = "multi_thread")]
 async fn each_key_has_one_actor_whichever_node_asks() {
     let (nodes, log) =
@@ -173,7 +174,8 @@ async fn each_key_has_one_actor_whichever_node_asks() {
     assert_eq!(nodes[3].names().list(), [], "shards must not be visible as names");
 }
 
-// promise: keyed.direct
+// promise: keyed.direct: A node asks a key's host for the actor only when it begins to send to that key, when the actor
+// has changed, and about once a minute. All other messages go directly to the actor.
 #[test]
 fn only_the_first_call_to_a_key_asks_its_host() {
     simulate(async |world| {
@@ -193,7 +195,9 @@ fn only_the_first_call_to_a_key_asks_its_host() {
 }
 
 /// Method: each of 40 tasks casts numbers to its key, while a node joins and both earlier ones shut down.
-// promise: keyed.move
+// promise: keyed.move: Each sender's casts and awaited calls stay in order. Messages that the old instance has not
+// begun to handle go to the new instance. Until the old instance has sent its deferred replies, it still answers calls
+// to methods that take no `Reply`. The old instance's timers and tasks are cancelled.
 #[test]
 fn casts_and_values_are_kept_in_order_over_moves() {
     simulate(async |world| {
@@ -289,7 +293,7 @@ fn a_slow_actor_delays_only_its_own_key() {
 }
 
 /// Method: the pauses between each key's casts range from around its lease to around its idle time.
-// promise: keyed.idle
+// promise: keyed.idle: No message is lost when a keyed actor is passivated.
 #[test]
 fn no_cast_is_lost_to_passivation_and_the_next_instance_has_the_value() {
     simulate(async |world| {
@@ -435,7 +439,8 @@ fn after_a_crash_casts_of_other_nodes_reach_the_next_instance() {
     });
 }
 
-// promise: keyed.keep
+// promise: keyed.keep: A key that was marked with `keep` has a running actor even if no message is sent to it. Its
+// actor is started again after a crash or the loss of its node.
 #[test]
 fn a_kept_key_runs_without_messages_until_it_is_released() {
     simulate(async |world| {

@@ -41,7 +41,7 @@ async fn start_in(network: &MemoryNetwork, name: &str) -> Node {
 }
 
 /// Goal: a node that connects to any one node of a cluster becomes connected to all, regardless of which side dials.
-// promise: node.mesh
+// promise: node.mesh: A node that connects to one node of a cluster is soon connected to all of them.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_that_connects_with_one_is_connected_with_all() {
     let (a, b, c) =
@@ -204,7 +204,7 @@ async fn a_mesh_that_was_parted_is_whole_again_by_itself() {
 }
 
 /// Goal: two nodes that were explicitly disconnected stay apart, although their peers announce them to each other.
-// promise: node.disconnected
+// promise: node.disconnected: The mesh does not reconnect nodes that the program has disconnected.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_explicitly_disconnected_node_is_not_connected_by_the_mesh() {
     let network = MemoryNetwork::default();

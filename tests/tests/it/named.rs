@@ -27,7 +27,8 @@ async fn start(network: &MemoryNetwork, name: &str) -> Node {
 
 /// Goal: an actor owns its cluster name before its `init` runs, whether it is spawned locally or remotely. A second spawn
 /// is refused and leaves no actor behind. The name is free once the actor has exited.
-// promise: name.spawn
+// promise: name.spawn: An actor that is spawned with `cluster_name` owns the name before its `init` runs, or is not
+// started.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_spawn_takes_a_name_of_the_cluster() {
     let network = MemoryNetwork::default();

@@ -61,8 +61,9 @@ fn is_free(node: &Node) -> bool {
 /// Goal: nodes that join a running cluster never take the name of its leader.
 /// Sequence: an actor has had the name for 5 s. Newcomers register it one after another: half of them right after
 /// `connect`, the others before.
-// promise: name.keeps
-// promise: name.taken
+// promise: name.keeps: An actor that has had a name for 5 s wins a conflict against an actor whose node has just
+// started or joined.
+// promise: name.taken: `register` fails if this node knows that the name already has an owner.
 #[test]
 fn a_newcomer_does_not_take_the_name_of_a_leader() {
     simulate(async |world| {
@@ -95,7 +96,7 @@ fn a_newcomer_does_not_take_the_name_of_a_leader() {
 }
 
 /// Sequence: two nodes that cannot reach each other register the same name, and then both connect to a third node.
-// promise: name.over
+// promise: name.over: Two nodes that are connected only through a third node also agree on one owner.
 // promise: name.conflict
 #[test]
 fn nodes_that_are_apart_agree_on_an_owner_over_a_third_one() {
@@ -127,7 +128,7 @@ fn nodes_that_are_apart_agree_on_an_owner_over_a_third_one() {
 }
 
 /// Goal: a name can be claimed, updated and unregistered from any node.
-// promise: name.anywhere
+// promise: name.anywhere: Any node can register, change and unregister a name, for an actor on any node.
 #[test]
 fn a_name_is_given_changed_and_taken_from_any_node() {
     simulate(async |world| {
@@ -170,7 +171,7 @@ fn a_name_is_given_changed_and_taken_from_any_node() {
 }
 
 /// Goal: using a scope that the node does not run is an error, instead of creating a name that no other node sees.
-// promise: name.scope
+// promise: name.scope: Scopes of names and of groups are isolated from each other.
 #[test]
 fn a_name_needs_a_node_that_runs_its_scope() {
     simulate(async |world| {
@@ -189,7 +190,8 @@ fn a_name_needs_a_node_that_runs_its_scope() {
 }
 
 /// Goal: when several nodes call `find_or_start` at once, only one actor remains.
-// promise: name.start
+// promise: name.start: When several nodes call `find_or_start` at once, only one of the actors that they start
+// survives.
 #[test]
 fn of_two_actors_that_are_started_at_once_one_stays() {
     simulate(async |world| {
@@ -227,7 +229,8 @@ fn of_two_actors_that_are_started_at_once_one_stays() {
 }
 
 /// Goal: a caller that uses a name need not know that another actor has taken over, or on which node.
-// promise: name.via
+// promise: name.via: If a name's owner has exited, a call by name reaches the next owner, provided that the name gets a
+// new owner in time.
 #[test]
 fn a_call_by_name_reaches_the_successor_of_an_actor_that_was_killed() {
     simulate(async |world| {
@@ -305,7 +308,7 @@ fn a_name_that_is_given_up_during_a_partition_stays_free() {
 
 /// Goal: thousands of actors that exit at once on several nodes leave no names or group members behind.
 // promise: name.death
-// promise: group.death
+// promise: group.death: An actor that exits leaves all its groups permanently.
 #[tokio::test(flavor = "multi_thread")]
 async fn the_names_of_thousands_that_exit_at_once_become_free() {
     const COUNT: usize = 1000;

@@ -152,7 +152,7 @@ fn dials_that_cross_make_one_session() {
     }
 }
 
-// promise: node.hidden
+// promise: node.hidden: A hidden node does not appear in any `nodes()`, and does not share names, groups or caches.
 #[test]
 fn hidden_nodes_are_in_nobodys_nodes() {
     let mut a = Shell::start("a@localhost");

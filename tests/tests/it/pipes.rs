@@ -134,7 +134,7 @@ fn folder() -> TempDir {
     tempfile::tempdir().unwrap()
 }
 
-// promise: node.pipes
+// promise: node.pipes: Sessions behave the same over TCP, Unix sockets, TLS, QUIC and WebSocket.
 #[test]
 fn unix_sockets() {
     let folder = folder();

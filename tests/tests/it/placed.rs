@@ -14,7 +14,8 @@ fn carts(args: &[&str]) {
 }
 
 // promise: keyed.move
-// promise: keyed.even
+// promise: keyed.even: Once the cluster is stable, all nodes that run a keyed actor type (a *kind*) have the same
+// number of its shards, give or take one.
 #[test]
 fn no_call_fails_and_no_item_is_lost_while_the_nodes_of_the_carts_are_rolled() {
     carts(&[]);

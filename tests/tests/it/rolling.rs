@@ -116,7 +116,8 @@ async fn only_calls_to_a_node_that_is_killed_fail() {
 
 /// Sequence: casts and calls with a long timeout wait in the mailbox and the socket of a paused process, until its peer
 /// declares it down.
-// promise: node.suspended
+// promise: node.suspended: If a node's process is suspended for so long that a peer declares it lost, the node
+// discards, when it resumes, the messages and calls that this peer sent during the suspension.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_that_was_suspended_past_its_silence_carries_out_nothing_that_came_meanwhile() {
     let client = client().await;

@@ -81,7 +81,8 @@ fn a_session_is_made_again() {
     survives_the_death_of("session-");
 }
 
-// promise: node.services
+// promise: node.services: If one of the node's internal services (the actors that replicate groups, names and caches)
+// is killed, no group member, name or cache entry is lost.
 #[test]
 fn the_groups_server_comes_back() {
     survives_the_death_of("groups/default");
@@ -158,7 +159,7 @@ async fn listening(name: &str) -> Node {
     builder.start().await.unwrap()
 }
 
-// promise: node.failed
+// promise: node.failed: A node shuts down if its internal services fail permanently.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_whose_services_stop_permanently_shuts_down() {
     for is_killed in [true, false] {

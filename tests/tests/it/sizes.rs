@@ -52,7 +52,7 @@ async fn node(name: &str, compress: Compress) -> Node {
     builder.compress(compress).function(remote_zeros).start().await.unwrap()
 }
 
-// promise: message.size
+// promise: message.size: A message of up to 128 MiB arrives whole. A larger one is rejected at the sender.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn what_is_too_large_for_another_node_is_a_typed_error_of_its_sender() {
     let (a, b) = (

@@ -52,7 +52,7 @@ async fn talks_to(from: &Node, to: &Node) {
 /// Goal: a cluster can be upgraded node by node.
 /// Method: a node of each earlier version and a current node connect, once in each direction. They use their common
 /// features, and detect the loss of the session.
-// promise: node.versions
+// promise: node.versions: Two nodes use the highest protocol version that both support.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn nodes_of_the_versions_before_and_of_today_work_together() {
     let before: Vec<_> = (VERSION_MIN..VERSION_MAX).collect();
@@ -77,7 +77,8 @@ async fn nodes_of_the_versions_before_and_of_today_work_together() {
 }
 
 /// Sequence: a second process with the name of a connected node connects to the same peer.
-// promise: node.replaced
+// promise: node.replaced: When two processes use one node name, the process that started earlier loses its sessions,
+// and `DownReason::is_replaced` tells it why.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn process_that_a_later_one_replaces_learns_why_if_its_version_can_say_so() {
     let peer = start("peer@localhost", VERSION_MAX).await;

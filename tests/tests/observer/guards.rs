@@ -25,7 +25,8 @@ fn api(address: &str, token: &str, query: &str) -> (u16, Value) {
     (status, serde_json::from_str(&body).unwrap_or_else(|_| body.into()))
 }
 
-// promise: observer.token
+// promise: observer.token: No report is served without the observer's access token, and nothing can be changed through
+// the observer's port.
 #[test]
 fn a_foreign_host_a_wrong_token_and_a_change_are_refused() {
     let shop = Shop::start("shop@a", None);

@@ -31,7 +31,8 @@ const TABS: [(&str, &str); 12] = [
     ("Cluster", "#nodes"),
 ];
 
-// promise: observer.text
+// promise: observer.text: Names and exit reasons are shown as text, never interpreted as HTML, both on the page and in
+// its saved file.
 #[test]
 fn a_name_that_is_a_script_stays_text_also_in_the_saved_file() {
     let shop = Shop::start("shop@a", None);

@@ -13,7 +13,8 @@ use crate::diagnosed::{
 };
 use crate::prometheus::value;
 
-// promise: observer.problems
+// promise: observer.problems: The messages that were in the mailbox of an actor when it exited are counted, as are
+// dropped messages, failed calls and logged errors.
 #[tokio::test]
 async fn the_messages_of_a_killed_actor_are_counted_wherever_they_waited() {
     let node = Node::builder("a@h").start().await.unwrap();

@@ -50,7 +50,8 @@ fn who_restarts_again_and_again_and_why() {
     });
 }
 
-// promise: observer.blocked
+// promise: observer.blocked: The page can show a node whose program blocks all its threads, including the node that
+// serves the page.
 #[test]
 fn which_node_lags_even_if_it_is_the_one_that_serves_the_page() {
     asked(|page, [a, b, _c]| {

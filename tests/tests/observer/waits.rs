@@ -31,7 +31,7 @@ async fn an_actor_shows_its_method_and_its_callee_until_the_call_ends() {
     }
 }
 
-// promise: call.self
+// promise: call.self: If an actor directly awaits a call to itself, the call fails immediately.
 #[tokio::test(start_paused = true)]
 async fn a_call_that_an_actor_awaits_from_itself_fails_at_once() {
     let node = Node::builder("a@h").start().await.unwrap();

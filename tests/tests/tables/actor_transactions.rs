@@ -9,7 +9,8 @@ use crate::journal::{Journal, JournalMethods as _, start, start_rival, stored};
 use crate::ledger::SECOND;
 use crate::simulated::{cut_off, fix_delay, heal, silence, simulate, three_voters};
 
-// promise: state.transaction
+// promise: state.transaction: `cx.transaction` commits the state and the rows together or not at all, after the earlier
+// saves of the instance, and only while the instance owns the state.
 #[tokio::test(start_paused = true)]
 async fn the_state_and_the_rows_are_committed_together_or_not_at_all() {
     let node = alone().await;

@@ -78,7 +78,8 @@ async fn ranges_and_prefixes_are_in_the_order_of_keys() {
     assert_eq!(snapshot.get(&key("b", 1)).unwrap(), Some(()), "a snapshot must not change");
 }
 
-// promise: table.serial
+// promise: table.serial: Transactions take effect in the same order on all replicas, each at a point where everything
+// that it read was still current. One whose reads keep changing may never commit.
 #[tokio::test(start_paused = true)]
 async fn a_transaction_sees_its_own_writes_and_leaves_none_if_it_gives_up() {
     let node = alone().await;

@@ -24,7 +24,8 @@ fn put_all(
     spawn_all(world, (0..count).map(write))
 }
 
-// promise: table.burst
+// promise: table.burst: When a burst fills a node's queue of pending writes, further writers wait in the order of their
+// arrival. As long as the Raft group makes progress, no write fails because that queue is full.
 #[test]
 fn a_burst_of_ten_times_the_window_waits_and_is_committed() {
     simulate(async |world| {
@@ -40,7 +41,10 @@ fn a_burst_of_ten_times_the_window_waits_and_is_committed() {
     });
 }
 
-// promise: state.burst
+// promise: state.burst: Any number of actors can load or save their state at once, and they are served in order. The
+// node's other table writes do not have to wait until all those actors have been served, and the actors do not have to
+// wait for a whole burst of other writes. The time that `saved` waits in that queue does not count towards the start
+// timeout.
 #[test]
 fn an_actor_starts_and_saves_before_a_burst_of_other_writes_is_over() {
     simulate(async |world| {

@@ -11,7 +11,8 @@ use crate::simulated::{cut_off, fix_delay, simulate, spawn_all, three_voters};
 const DELAY: Duration = Duration::from_millis(5);
 
 /// Goal: no transaction fails, and the leader, which sees each commit first, does not starve the followers.
-// promise: table.turns
+// promise: table.turns: Transactions that read and write the same row take turns, on one node and between nodes, so
+// none of them starves.
 #[test]
 fn transactions_on_one_row_take_turns_between_tasks_and_nodes() {
     simulate(async |world| {
@@ -98,7 +99,8 @@ fn a_line_of_updates_fails_together_in_an_outage() {
     });
 }
 
-// promise: table.add
+// promise: table.add: Each `add` takes effect at most once, and returns the sum at that point. An addition that would
+// overflow changes nothing.
 #[test]
 fn additions_share_round_trips_and_each_gets_its_own_sum() {
     simulate(async |world| {

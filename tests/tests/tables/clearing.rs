@@ -6,7 +6,8 @@ use starlings::tables::WRITES_MAX;
 use crate::common::{LIST, alone, assert_fails, committed_rows, numbers};
 use crate::simulated::{simulate, three_voters_with};
 
-// promise: table.clear
+// promise: table.clear: `clear` and `drop_table` remove all rows of a table and of its indexes atomically. A
+// transaction that has read any of those rows conflicts with the removal.
 #[test]
 fn a_cleared_table_and_its_index_stay_empty_after_a_restart_and_without_one_voter() {
     simulate(async |world| {

@@ -42,7 +42,8 @@ async fn with_guests(world: &World) -> [Node; 3] {
     [leader, g, h]
 }
 
-// promise: table.guest
+// promise: table.guest: A node without a replica can write, run transactions, take locks and save state, with the same
+// guarantees as any other node.
 #[test]
 fn a_guest_runs_transactions_and_refuses_local_reads() {
     simulate(async |world| {

@@ -199,7 +199,8 @@ fn waiters_end_with_their_node() {
     });
 }
 
-// promise: lock.timeout
+// promise: lock.timeout: A request for a lock with a nonzero timeout keeps trying until that timeout passes, and no
+// longer, whether or not a quorum is reachable.
 #[test]
 fn the_timeout_of_a_lock_covers_an_outage() {
     for is_silent in [false, true] {
@@ -225,7 +226,9 @@ fn the_timeout_of_a_lock_covers_an_outage() {
 }
 
 /// Sequence: all nodes keep writing, so a release waits behind other writes, and the read of the next claim overtakes it.
-// promise: lock.release
+// promise: lock.release: After a lock is dropped, the next request for it on the same node does not fail with `Busy`
+// merely because the release is still in progress. The same holds for the strong name of an actor that has exited.
+// `register_strong` waits up to 5 s for such a release.
 #[test]
 fn a_single_try_waits_for_the_release_of_its_own_node() {
     simulate(async |world| {

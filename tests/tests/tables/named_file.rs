@@ -35,7 +35,9 @@ impl Clerk {
     }
 }
 
-// promise: value.evolves
+// promise: value.evolves: A value that was stored with `named_values`, or converted by `rewrite`, can still be read
+// after these changes to its type: adding optional fields, removing or reordering fields, inserting variants, and
+// widening numbers.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_file_with_named_values_is_read() {
     let folder = tempfile::tempdir().unwrap();

@@ -30,7 +30,10 @@ async fn voters_with_slow_disks(world: &World) -> ([Node; 3], Pid<Journal>) {
     (nodes, journal)
 }
 
-// promise: state.persist
+// promise: state.persist: While there is no quorum, the write is retried until the node stops its actors. If the state
+// cannot be stored for another reason, the held calls fail with `Down`, and the instance exits without writing again.
+// After `Down` or `Timeout`, the state may have been stored. While 1,024 replies are held, the instance takes no
+// further message. An instance that stops gracefully sends its held replies first.
 #[test]
 fn the_actor_continues_while_its_replies_wait_and_many_calls_share_a_write() {
     simulate(async |world| {

@@ -57,10 +57,15 @@ async fn all_nodes_killed_at_once_lose_nothing_that_was_acknowledged() {
 // promise: table.serial
 // promise: table.once
 // promise: table.fresh
-// promise: table.watch
+// promise: table.watch: A watch receives a snapshot, and then the events that are needed to keep that snapshot equal to
+// the node's replica. A watch that falls too far behind ends with `TableLagged`. It need not see every value that a row
+// has had.
 // promise: lock.one
 // promise: lock.fence
-// promise: state.saved
+// promise: state.saved: A `save` by the older instance fails with `Replaced`. The saves of one instance take effect in
+// the order of the calls. An instance waits for its pending saves before it exits, unless it is killed. Even an
+// instance on the majority side of a partition can be replaced, by one that waits in `saved` on the minority side until
+// the partition heals.
 #[tokio::test(flavor = "multi_thread")]
 async fn histories_under_faults_satisfy_the_outside_checkers() {
     let began = Instant::now();

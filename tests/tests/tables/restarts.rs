@@ -44,7 +44,9 @@ impl io::Write for Log {
     }
 }
 
-// promise: table.rolling
+// promise: table.rolling: Tables that are kept only in memory survive a graceful restart of one voter after another.
+// Each restarted voter must reconnect before the next voter's time for shutting down runs out; otherwise the voter that
+// is shutting down logs an error.
 #[test]
 fn a_voter_waits_for_a_restarted_one_that_has_not_connected_yet() {
     simulate(async |world| {

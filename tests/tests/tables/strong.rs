@@ -12,7 +12,8 @@ use tokio::time::sleep;
 use crate::common::{DEADLINE, Idle, IdleMethods as _, LIST, alone, assert_fails, numbers};
 use crate::simulated::{cut_off, heal, simulate, start, three_voters};
 
-// promise: name.strong
+// promise: name.strong: A child with `strong_name` does not start on a node without a quorum. `whereis_strong` can be
+// stale.
 #[test]
 fn a_strong_name_has_one_owner_until_that_exits() {
     simulate(async |world| {

@@ -37,7 +37,10 @@ enum Outage {
 
 /// Sequence: one node's instances have the oldest claims, so they win the name and the keys back when that node returns.
 /// Their successors have saved in the meantime.
-// promise: state.owner
+// promise: state.owner: The reply to a call reflects every save of the actor's state that was acknowledged more than 2
+// s before the call, as long as the actor's node can complete a `fresh` read within 250 ms. An instance whose state a
+// newer instance has taken over exits, and this exit does not count as a crash. The calls still in its mailbox fail
+// with `NoProc`, and the casts still in its mailbox go to the newer instance.
 #[test]
 fn all_nodes_read_the_latest_state_after_a_partition_or_a_pause() {
     for outage in [Outage::Partition, Outage::Pause] {

@@ -101,7 +101,9 @@ async fn a_row_without_names_is_refused_after_its_type_has_changed() {
     assert_eq!(table(&node).await.get(&7).unwrap(), Some(Status::Paid), "the row is intact");
 }
 
-// promise: value.readable
+// promise: value.readable: A row or a saved state is acknowledged only if it can be read back as its type. Otherwise
+// the write fails with `BadValue`, and the stored value is unchanged. `SaveState::save` documents one exception without
+// `named_values`.
 #[tokio::test]
 async fn a_write_is_acknowledged_only_if_it_can_be_read_back() {
     #[derive(Serialize, Deserialize)]

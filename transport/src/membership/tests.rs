@@ -96,7 +96,7 @@ impl Member {
 
 /// Goal: all other members declare a member down if its datagrams are lost, but a live session with that member stays
 /// open.
-// promise: node.crash
+// promise: node.crash: With gossip, all nodes of the cluster learn of a crashed node within about 20 s.
 #[tokio::test(flavor = "multi_thread")]
 async fn crash_of_one_of_eight_is_seen_by_all_others() {
     let mut members = Member::cluster(8).await;

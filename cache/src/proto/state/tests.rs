@@ -236,7 +236,7 @@ fn a_copy_continues_within_a_crowded_part() {
 }
 
 /// Sequence: b writes, and is started again with nothing.
-// promise: cache.restart
+// promise: cache.restart: A restarted node can read what it wrote before the restart, if another replica has it.
 #[test]
 fn a_restarted_replica_reads_what_the_one_before_wrote() {
     let mut net = Net::new(&["a", "b"]);
@@ -291,7 +291,8 @@ fn a_replica_that_is_opened_again_is_whole_at_once() {
 }
 
 /// Sequence: two halves are apart, and both write. Each side gets what it lacks, and nothing twice.
-// promise: cache.removal
+// promise: cache.removal: If a node removes a key before it has seen another node's write to that key, the write
+// survives the removal.
 #[test]
 fn halves_that_meet_exchange_the_difference() {
     let mut net = Net::new(&["a", "b", "c", "d"]);

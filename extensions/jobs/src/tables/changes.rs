@@ -10,6 +10,7 @@ use crate::proto::lifecycle::{Decision, Key, Phase, Status};
 use crate::proto::wire::AttemptId;
 use crate::store::{Addition, Change, Changed, Controls, OnKeyTaken, Target, encode};
 
+/// The most queues that a cluster may ever have used. A further one fails with `TooLarge`.
 const QUEUES_MAX: usize = 256;
 
 impl QueueRows {

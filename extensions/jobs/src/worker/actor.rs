@@ -241,6 +241,8 @@ impl WorkerActor {
             }
             Timer::GiveUp => {
                 let (node, source) = (cx.node().name(), Escaped(self.settings.source.name()));
+                // The queue had no dispatcher. To avoid this, list the `Queue` before the `Worker`, and stop the nodes
+                // that have only workers first.
                 tracing::warn!(%node, %source, count = self.attempts.ids().len(),
                     "a worker is stopping before it could report the outcomes of its last jobs; they will count as failed and run again");
                 cx.stop(self.stop_reason.clone().unwrap_or(ExitReason::Shutdown));

@@ -21,7 +21,8 @@ async fn sleep_until(cluster: &Cluster, second: u64) {
 }
 
 /// See riverqueue/river#791, sidekiq/sidekiq#6804 and timgit/pg-boss#557.
-// promise: job.cron
+// promise: job.cron: Runs of a cron job do not overlap, no instant is run twice apart from retries, and missed
+// occurrences are coalesced into one run.
 #[test]
 fn no_run_is_lost_or_repeated_in_a_failover_or_by_declaring_the_job_again() {
     simulate(async |world| {

@@ -150,7 +150,9 @@ fn a_deadline_between_two_microseconds_is_met_although_the_clocks_differ() {
     });
 }
 
-// promise: reminder.owner
+// promise: reminder.owner: If an actor's saved state and reminders are in the same store, an owner of the state that
+// was replaced cannot set or cancel a reminder, unless it has called `remove_saved`. It receives none later than 2 s
+// after it was replaced, unless it has set a longer `max_staleness`.
 #[test]
 fn an_instance_that_was_replaced_during_a_pause_neither_sets_nor_cancels_a_reminder() {
     simulate(async |world| {

@@ -9,7 +9,8 @@ use crate::common::Task::{Sleep, Succeed};
 use crate::common::{Cluster, DAY, QUEUE, secs, simulate, work};
 
 /// See graphile/worker#222 and oban-bg/oban#603.
-// promise: job.lease
+// promise: job.lease: A job is taken from a worker only after the worker has exited or was disconnected for 15 s, or
+// after the job's timeout.
 #[test]
 fn the_jobs_of_a_killed_worker_restart_after_its_lease() {
     simulate(async |world| {
@@ -28,7 +29,8 @@ fn the_jobs_of_a_killed_worker_restart_after_its_lease() {
 }
 
 /// See hexpm/hexpm#1825 and apalis-dev/apalis#530.
-// promise: job.failover
+// promise: job.failover: A running job continues while its queue moves to another node, and does not run again because
+// of that.
 #[test]
 fn a_long_job_runs_once_however_its_dispatcher_is_lost() {
     simulate(async |world| {

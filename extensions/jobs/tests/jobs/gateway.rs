@@ -49,7 +49,7 @@ fn worker(queue: &str) -> ChildSpec {
     Worker::of(queue).job(work).through("gate@h1").into_child()
 }
 
-// promise: job.gateway
+// promise: job.gateway: A gateway gives its workers only the jobs of the queues and pools that it lists.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_remote_worker_gets_the_jobs_of_the_listed_queues_and_pools_only() -> Fallible {
     let Site { inner, remote, log, .. } = start().await?;

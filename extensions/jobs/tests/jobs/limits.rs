@@ -6,7 +6,8 @@ use tokio::time::sleep;
 use crate::common::Task::{Sleep, Succeed};
 use crate::common::{Cluster, DAY, QUEUE, most_at_once, secs, simulate};
 
-// promise: job.limits
+// promise: job.limits: A queue's `limit` and `rate` hold in the whole cluster, also through a failover. Attempts whose
+// lease has ended do not count.
 #[test]
 fn the_limit_and_the_slots_hold_through_a_failover() {
     simulate(async |world| {

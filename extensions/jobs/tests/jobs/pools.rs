@@ -76,7 +76,7 @@ fn calls_go_to_whichever_worker_is_free() {
     });
 }
 
-// promise: pool.once
+// promise: pool.once: A pool runs each call at most once.
 #[test]
 fn no_call_runs_twice_when_a_worker_or_the_pool_is_lost() {
     for victim in [0, 2] {

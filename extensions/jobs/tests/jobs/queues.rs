@@ -24,7 +24,8 @@ async fn a_single_node_needs_no_configuration() -> Fallible {
     Ok(())
 }
 
-// promise: job.order
+// promise: job.order: No job starts early by the dispatcher's wall clock. Jobs finish in order only if `limit` is 1 and
+// none fails.
 #[test]
 fn jobs_start_by_priority_and_then_by_due_time_and_never_early() {
     simulate(async |world| {

@@ -178,7 +178,7 @@ fn a_reminder_without_a_host_waits_without_failures_and_delays_no_other() {
 
 /// A third of the reminders falls due after their actors were passivated, a third during a rolling restart, and a third while
 /// all nodes are down. See dotnet/orleans#4989 and dotnet/orleans#8867.
-// promise: reminder.once
+// promise: reminder.once: This holds even after passivation, a move, or a restart of all nodes with files.
 #[test]
 fn many_reminders_survive_passivation_a_rolling_restart_and_a_kill_of_all_nodes() {
     let count = std::env::var("STARLINGS_REMINDERS").map_or(MANY, |it| it.parse().unwrap());

@@ -31,7 +31,7 @@ fn the_delay_doubles_after_each_failure() {
 fn changed(_job: Job, _text: String) {}
 
 /// See restatedev/restate#885.
-// promise: job.dead
+// promise: job.dead: A job that keeps failing, also by crashing its worker, becomes dead and keeps its last error.
 #[test]
 fn each_kind_of_failure_ends_in_a_dead_job_that_names_it() {
     simulate(async |world| {

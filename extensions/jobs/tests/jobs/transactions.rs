@@ -8,7 +8,7 @@ use crate::common::Task::Succeed;
 use crate::common::{Cluster, Log, QUEUE, secs, simulate};
 
 /// See oban-bg/oban#1093 and oban-bg/oban#388.
-// promise: job.enqueue
+// promise: job.enqueue: The same holds for a unique key.
 #[test]
 fn an_aborted_transaction_leaves_no_job_and_no_key_and_keys_hold_within_one() {
     simulate(async |world| {
@@ -44,7 +44,7 @@ async fn count(job: Job, node: &Node) -> Result<(), TableError> {
     node.transaction(|tx| tx.finish(&job)).await
 }
 
-// promise: job.finish
+// promise: job.finish: This also holds for each run of a cron job.
 #[test]
 fn of_two_overlapping_attempts_only_the_current_one_can_finish() {
     simulate(async |world| {

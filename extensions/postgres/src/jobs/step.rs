@@ -27,6 +27,7 @@ const COMMIT: &str = "
     from starlings.write_step($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13) order by priority desc, due, id";
 
 /// The shortest time between two rechecks of the locked jobs. An idle dispatcher polls at the same interval.
+/// A job that was unlocked waits for the next recheck, so jobs that were read ahead may start first.
 const RECHECK_INTERVAL: Duration = Duration::from_millis(200);
 
 /// The most deferred outcomes that one recheck tries to apply. The others take their turns in later ones.

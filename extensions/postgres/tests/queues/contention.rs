@@ -13,7 +13,9 @@ use crate::common::{
 };
 use crate::servers::PostgresServer;
 
-// promise: store.transaction
+// promise: store.transaction: A job is added or finished if and only if the program's own SQL transaction commits, and
+// the queue continues while an open transaction has locked some of its jobs. Locked jobs slow the queue down, and stall
+// it only if one pass over them exceeds 5 s.
 #[tokio::test(flavor = "multi_thread")]
 async fn thousands_of_locked_jobs_do_not_stall_the_others() -> Fallible {
     let Some(server) = PostgresServer::start().await else { return Ok(()) };

@@ -13,6 +13,7 @@ use super::backlog::{Backlog, COUNTS_BYTES, ITEM_BYTES, Source, count_bytes};
 use super::wire::{Encoded, Item};
 
 /// The maximum size of the queue for one peer. It absorbs a burst of 14 of the largest events, or about 80,000 small ones.
+/// Beyond it, the topic with the largest backlog loses its newest events.
 pub(crate) const QUEUE_BYTES_MAX: usize = 16 << 20;
 
 /// The number of events that were dropped, for each topic.

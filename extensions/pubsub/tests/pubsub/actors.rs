@@ -44,7 +44,8 @@ impl Reader {
     }
 }
 
-// promise: task.stream
+// promise: task.stream: An actor polls a stream only when it can handle the item, in turn with its messages, and is
+// told once of its end or panic.
 #[tokio::test(start_paused = true)]
 async fn items_arrive_in_order_and_then_the_end_or_the_panic() {
     let node = alone().await;

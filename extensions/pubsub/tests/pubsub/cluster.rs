@@ -12,7 +12,8 @@ use tokio::time::{sleep, timeout};
 use crate::common::{DEADLINE, counted, lost, next, plain, published, rest, rows};
 
 /// Source: akka/akka-core#31035, where events are lost just after subscribing.
-// promise: topic.ready
+// promise: topic.ready: A subscription is in effect on its own node at once, and on all connected nodes when `ready`
+// returns. `ready` waits for at most 1 s, and a node that answers later causes a gap.
 #[test]
 fn an_event_right_after_ready_arrives_even_from_a_node_that_never_used_topics() {
     World::seeds(5).run(async |world| {
@@ -86,7 +87,8 @@ fn with_named_values_an_event_can_gain_a_field() {
     });
 }
 
-// promise: topic.gap
+// promise: topic.gap: The report comes before the publisher's next event. Events that a node publishes while it is cut
+// off are reported when a node of that name next connects. A `Node` gap does not prove that an event was lost.
 #[test]
 fn a_partition_is_a_gap_when_it_begins_and_when_it_heals() {
     World::seeds(3).run(async |world| {
@@ -139,7 +141,8 @@ fn a_crash_of_either_server_loses_nothing() {
     });
 }
 
-// promise: topic.shutdown
+// promise: topic.shutdown: A node that shuts down gracefully first sends its events to the nodes that answer, for at
+// most 20 s, and then ends its own streams. If it has sent them all, its exit causes no gap on those nodes.
 #[test]
 fn a_node_that_publishes_and_shuts_down_at_once_leaves_no_gap() {
     World::seeds(5).run(async |world| {
@@ -238,7 +241,8 @@ fn ready_waits_one_second_for_a_silent_node_whose_late_answer_is_a_gap() {
     });
 }
 
-// promise: topic.fair
+// promise: topic.fair: Topics with events waiting for a node get equal shares of the bytes that are sent to it. A full
+// queue drops only events of the topic with the largest backlog.
 #[test]
 fn a_quiet_topic_loses_nothing_when_a_hot_one_has_filled_the_queue() {
     World::seeds(1).allow_nondeterminism().run(async |world| {

@@ -48,7 +48,8 @@ async fn a_topic_has_one_type_while_it_is_in_use() {
 
 /// Source: actix/actix#534, where a full subscriber is silently detached, and asynkron/protoactor-dotnet#2021, where it
 /// cannot tell what it missed.
-// promise: topic.slow
+// promise: topic.slow: A slow subscriber delays nobody and stays subscribed, and `Slow` has the exact number of events
+// that it missed.
 #[tokio::test(start_paused = true)]
 async fn a_stalled_subscriber_delays_nobody_learns_what_it_missed_and_stays_subscribed() {
     let node = alone().await;

@@ -48,7 +48,8 @@ impl View {
     }
 }
 
-// promise: presence.diffs
+// promise: presence.diffs: A snapshot with the later diffs applied equals `list`, once the changes of the last 100 ms
+// have been reported.
 #[tokio::test(start_paused = true)]
 async fn changes_are_merged_and_a_reader_may_start_between_two_diffs() {
     let node = alone().await;

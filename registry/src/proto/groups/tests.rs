@@ -48,7 +48,8 @@ fn monitor(groups: &mut State, group: Option<&str>) -> (MonitorId, Vec<(Key, Any
     groups.monitor(group.map(key), pid(9), &mut Vec::new()).unwrap()
 }
 
-// promise: group.join
+// promise: group.join: A pid that has joined a group n times is listed once, and stays a member until it has left n
+// times.
 #[test]
 fn two_joins_need_two_leaves_and_show_once() {
     let mut groups = scope();

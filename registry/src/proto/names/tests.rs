@@ -179,7 +179,7 @@ fn of_equally_old_claims_the_one_that_knew_more_wins() {
     assert_eq!(owner(&nodes[1], "n"), Some(pid("a", 1)));
 }
 
-// promise: name.moved
+// promise: name.moved: Moving a name with `re_register` causes no conflict.
 #[test]
 fn a_name_that_is_moved_is_no_conflict_however_long_it_was_held() {
     let mut nodes = [scope("a"), scope("b")];
@@ -307,7 +307,7 @@ fn earlier_builds_read_claims_and_are_read() {
     }
 }
 
-// promise: name.metadata
+// promise: name.metadata: The metadata of a name can be replaced without losing the name.
 #[test]
 fn metadata_travels_with_the_name_and_changes_in_place() {
     let mut nodes = [scope("a"), scope("b")];

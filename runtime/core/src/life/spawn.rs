@@ -115,6 +115,7 @@ impl Options {
 ///
 /// If the spawn is awaited in the runtime of the node on which the actor starts, the first part of `init` runs in the
 /// awaiting task. If one task awaits several spawns concurrently, they therefore begin one after the other.
+/// Until it first waits, `init` then also sees that task's task-local values.
 #[must_use = "a spawn does nothing until it is awaited"]
 pub struct Spawn<A: Actor> {
     node: Node,

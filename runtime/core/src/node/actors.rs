@@ -337,6 +337,7 @@ impl Node {
                 let node = self.name();
                 let pid = core.pid();
                 let problem = Problem::error("NoThread", core.type_name(), &error).of(pid);
+                // The process is out of threads or memory: raise its limit, or give fewer actors `thread = true`.
                 crate::report_error!(self, problem, "cannot start a thread for an actor", %node, %pid, %error);
             }
         }

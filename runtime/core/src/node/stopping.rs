@@ -14,6 +14,7 @@ use crate::remote::peer::Peer;
 use crate::remote::wire::Header;
 
 /// The longest time that a voter waits for other nodes. Kubernetes kills a process 30 s after asking it to stop.
+/// After it, the voter leaves with a warning, and the saves of those nodes may find no quorum.
 const STAY_MAX: Duration = Duration::from_secs(20);
 
 /// If the shutdown has a deadline, a voter reserves the remaining time divided by this number for its own services.

@@ -190,6 +190,7 @@ pub enum ConnectError {
         why: String,
     },
     /// No connection could be made to that address.
+    /// Compare it with `Node::address` on the peer.
     #[error("{node} cannot be reached at {}: {}", Escaped(address), Escaped(why))]
     Unreachable {
         /// The node to connect to.

@@ -118,6 +118,7 @@ pub(crate) fn shared_slice(part: &[u8]) -> Option<Bytes> {
 /// A message argument that identifies the sending node, and that the sender cannot forge.
 ///
 /// It is encoded as zero bytes, and decodes to the peer of the session on which the message arrived.
+/// In a cast that an actor inherits from its previous instance, it does not identify the original sender.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Origin(Option<NodeInstance>);
 

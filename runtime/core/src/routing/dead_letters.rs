@@ -37,15 +37,26 @@ pub struct DeadLetter {
 #[non_exhaustive]
 pub enum DeadLetterReason {
     /// No actor had the key or name for 30 s.
+    /// Check the name, and that a connected node runs that singleton or keyed actor type.
     NoOwner,
     /// For about 30 s, the keyed actor failed to start, or its node was at `max_actors`. The text says why.
+    /// If each instance exits before it handles a message, check whether `init` stops the actor, or links it to an
+    /// actor that has exited.
     CannotStart(String),
     /// The cast could not be passed to the actor's next instance. The text says why. If it was sent to a node
     /// that did not confirm it, that node may still have handled it.
+    ///
+    /// - A cast above 8 MiB cannot be passed on: send it as a call, or in parts.
+    /// - If the waiting casts exceed 256 MiB, or the actor keeps crashing on them, fix the crash or send less.
+    /// - The actor type needs a `name`. One that is written by hand must implement `is_call` and set `HANDS_OFF_CASTS`.
+    /// - The next owner of a name must be started with `cluster_name`, on a node of 0.1.3 or later.
+    /// - If the actor was killed, or its node shut down before a confirmation, allow more time in `shutdown_within`.
+    /// - If another instance took over after a partition or a pause, use calls for messages that must not be lost.
     CannotHandOff(String),
     /// The cast does not match the actor that has the key or name. The text says why.
     BadMessage(String),
     /// The node that held the cast has shut down.
+    /// Stop nodes one at a time, so that another node can take the actor over.
     Shutdown,
 }
 

@@ -144,7 +144,7 @@ async fn a_large_answer_that_is_late_is_never_seen() {
 }
 
 /// process_SUITE: monitor_alias, with a session that is lost and re-established
-// promise: call.late
+// promise: call.late: A reply that arrives after its call has timed out or otherwise ended is discarded.
 #[tokio::test]
 async fn an_answer_of_an_earlier_session_is_never_seen() {
     let nodes = two_nodes();

@@ -28,7 +28,7 @@ fn picky() -> Node {
     parts.start()
 }
 
-// promise: spawn.allowed
+// promise: spawn.allowed: A node spawns actors and runs functions for a peer only if `allow_spawn` permits it.
 #[tokio::test]
 async fn a_peer_spawns_and_runs_only_what_it_is_allowed_to() {
     let (b, here) = (picky(), "b@h".parse().unwrap());

@@ -59,7 +59,7 @@ async fn held_up(a: &Node, b: &Node, gate: &Arc<Notify>) -> (Pid<Slow>, Pid<Slow
     (here, slow)
 }
 
-// promise: message.pause
+// promise: message.pause: The mailbox accepts messages that were in flight beyond its capacity.
 #[tokio::test]
 async fn senders_pause_and_nothing_that_was_accepted_is_lost() {
     let (a, b) = (node("a@h"), node("b@h"));

@@ -73,7 +73,8 @@ async fn pair() -> (Node, Node, Pid<Clerk>, Bridge) {
     (a, b, clerk, bridge)
 }
 
-// promise: end.drain
+// promise: end.drain: A drained actor accepts no more messages and handles those in its mailbox. It then waits until
+// its tasks have answered the calls that were left to them, and exits with `Shutdown`.
 #[tokio::test(start_paused = true)]
 async fn a_drain_waits_for_calls_that_tasks_answer_and_for_no_other_task() {
     for is_local in [true, false] {
@@ -100,7 +101,8 @@ async fn a_reply_that_does_not_come_has_no_drained_actor_killed() {
     assert_eq!(slow.await, Err(CallError::Down(ExitReason::Shutdown)));
 }
 
-// promise: supervisor.drained
+// promise: supervisor.drained: A drained child is not restarted, until `restart_child` or the restart of a sibling
+// under `one_for_all` or `rest_for_one` starts it again.
 #[tokio::test(start_paused = true)]
 async fn a_drained_child_is_not_started_again_until_that_is_asked_for() {
     let (a, b, _, _bridge) = pair().await;

@@ -176,7 +176,8 @@ async fn children_stop_in_reverse_order_each_within_its_time() {
     assert_eq!(node.actors_count(), 0);
 }
 
-// promise: supervisor.answers
+// promise: supervisor.answers: A supervisor can list and count its children while some of them are starting or
+// stopping.
 #[tokio::test(start_paused = true)]
 async fn a_supervisor_answers_while_a_child_takes_its_time_to_start() {
     let node = node("a@h");

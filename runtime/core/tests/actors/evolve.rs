@@ -115,7 +115,7 @@ fn two_versions() -> (Node, Node, Bridge) {
     (old, new, bridge)
 }
 
-// promise: message.evolve
+// promise: message.evolve: An `#[evolve]` method can have more arguments on one node than on another.
 #[tokio::test]
 async fn a_newer_receiver_makes_up_what_an_older_sender_does_not_have() {
     use first::TillMethods;

@@ -65,7 +65,7 @@ fn three() -> ([Node; 3], [Bridge; 3]) {
     (nodes, bridges)
 }
 
-// promise: call.forward
+// promise: call.forward: A forwarded call ends with the reply or error of the call that it was forwarded to.
 #[tokio::test]
 async fn the_answer_of_the_second_call_is_that_of_the_first() {
     let (nodes, _bridges) = three();

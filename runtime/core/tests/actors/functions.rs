@@ -35,7 +35,7 @@ async fn a_function_runs_where_it_is_asked_to() {
     eventually("nothing is left", async || a.actors_count() + b.actors_count() == 0).await;
 }
 
-// promise: run.output
+// promise: run.output: A call of a `#[remote]` function returns its output or one error, within its timeout.
 #[tokio::test]
 async fn a_run_without_an_output_says_why() {
     let (a, b) = (node("a@h"), node("b@h"));
@@ -186,7 +186,7 @@ async fn an_abandoned_remote_function_call_continues_and_leaves_nothing() {
     assert_eq!(a.on(b.name()).run(double, 4).await, Ok(8));
 }
 
-// promise: run.retry
+// promise: run.retry: `RunError::is_retry_safe` is true only if the function did not run.
 #[test]
 fn errors_tell_whether_a_function_may_have_run() {
     let node: NodeId = "a@h".parse().unwrap();
@@ -237,7 +237,7 @@ fn a_timeout_comes_on_time_from_a_peer_that_is_stuck() {
     runtime.shutdown_background();
 }
 
-// promise: run.many
+// promise: run.many: `multi_run` returns one result per node, in order, within a single timeout.
 #[tokio::test]
 async fn results_of_several_nodes_come_in_the_order_asked() {
     let (a, b, c) = (node("a@h"), node("b@h"), node("c@h"));

@@ -37,7 +37,9 @@ async fn busy() -> ([Node; 2], [Pid<Till>; 2], Bridge) {
     ([a, b], tills, bridge)
 }
 
-// promise: call.given-up
+// promise: call.given-up: A queued call is skipped if its timeout has passed or its session is lost. Two periods do not
+// count towards that timeout: the time in transit between nodes, and the time during which a caller on the same node
+// has sent the call but is not awaiting it.
 #[tokio::test(start_paused = true)]
 async fn a_call_whose_caller_has_given_up_is_not_begun() {
     let ([_, b], [remote, local], _bridge) = busy().await;

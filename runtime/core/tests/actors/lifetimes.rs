@@ -181,7 +181,7 @@ async fn a_panic_in_terminate_becomes_the_reason() {
 }
 
 /// signal_SUITE: pending_exit_gc: a panic while the state is dropped
-// promise: end.frees
+// promise: end.frees: This holds even if dropping the actor's state panics.
 #[tokio::test]
 async fn a_panic_while_the_state_is_dropped_leaves_nothing() {
     for how in [ExitKind::Normal, ExitKind::Error, ExitKind::Panic, ExitKind::Kill, ExitKind::Exit]
@@ -271,7 +271,8 @@ async fn the_name_is_free_once_the_exit_is_reported() {
 
 /// Goal: if a monitor is created while the node's services are being told of the exit, its `Down` waits until they are
 /// done.
-// promise: end.known
+// promise: end.known: Once a node has received an actor's `Down`, that node shows the actor's names as free and lists
+// the actor in no group.
 #[tokio::test]
 async fn a_monitor_of_an_actor_that_is_exiting_waits_until_it_has_given_up_what_it_held() {
     let node = node("a@h");

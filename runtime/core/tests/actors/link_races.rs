@@ -40,7 +40,7 @@ async fn after_unlink_nothing_comes() {
 }
 
 /// signal_SUITE: pending_exit_unlink_process, with the exit in the mailbox
-// promise: link.unlink
+// promise: link.unlink: After `unlink` returns, the actor sees no exit signal from that link.
 #[tokio::test]
 async fn unlink_takes_back_an_exit_that_waits() {
     for nodes in both() {

@@ -47,7 +47,7 @@ async fn a_link_is_symmetric() {
 }
 
 /// process_SUITE: t_exit_1; erl_link_SUITE: dist_links
-// promise: link.trap
+// promise: link.trap: An actor that traps exits receives an `Exit` event instead of exiting. A kill cannot be trapped.
 #[tokio::test]
 async fn a_trapped_exit_has_the_reason_for_every_kind_of_exit() {
     for (nodes, how) in EXIT_KINDS.into_iter().flat_map(|how| both().map(|nodes| (nodes, how))) {
@@ -60,7 +60,7 @@ async fn a_trapped_exit_has_the_reason_for_every_kind_of_exit() {
 }
 
 /// process_SUITE: t_exit_1; signal_SUITE: pending_exit_test
-// promise: link.exit
+// promise: link.exit: The linked actors exit with the same reason.
 #[tokio::test]
 async fn every_exit_but_a_normal_one_takes_the_linked_along() {
     for (nodes, how) in EXIT_KINDS.into_iter().flat_map(|how| both().map(|nodes| (nodes, how))) {

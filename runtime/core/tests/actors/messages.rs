@@ -31,7 +31,7 @@ async fn a_reply_may_come_from_a_later_message() {
     assert_eq!(parked.await, Ok(5));
 }
 
-// promise: call.timeout
+// promise: call.timeout: A call ends within its timeout: by default 5 s, or 10 s through a `Ref`.
 #[tokio::test(start_paused = true)]
 async fn a_call_that_is_not_answered_times_out() {
     let counter = node("a@h").spawn::<Counter>(0).await.unwrap();
@@ -45,7 +45,9 @@ async fn a_forgotten_reply_times_out_while_the_actor_is_alive() {
     assert_eq!(counter.get().await, Ok(0));
 }
 
-// promise: call.down
+// promise: call.down: When an actor exits, its pending calls fail with `Down` and the exit reason. In two cases, the
+// calls that the actor had not begun to handle fail with `NoProc` instead: if its node is draining for a shutdown, or
+// if the actor was started with a cluster name or a key.
 #[tokio::test]
 async fn calls_in_hand_and_queued_fail_with_the_true_reason() {
     let counter = node("a@h").spawn::<Counter>(0).await.unwrap();
@@ -92,7 +94,8 @@ async fn cast_wait_continues_when_there_is_room() {
     eventually("all are handled", async || counter.get().await == Ok(1000)).await;
 }
 
-// promise: message.fair
+// promise: message.fair: An actor with many messages does not starve other actors on its thread. A turn is counted in
+// messages, so slow handlers still delay the others.
 #[tokio::test(flavor = "current_thread")]
 async fn a_flooded_actor_does_not_starve_the_others_on_its_thread() {
     let node = node("a@h");

@@ -86,7 +86,8 @@ async fn an_actor_that_monitors_itself_gets_nothing_and_leaves_nothing() {
 }
 
 /// erl_link_SUITE: dist_process_monitors
-// promise: monitor.reason
+// promise: monitor.reason: `Down` carries the actor's actual exit reason. It carries `NoProc` instead if the actor had
+// exited before the monitor was set, and `NoConnection` if the session was lost.
 #[tokio::test]
 async fn a_cut_session_is_one_down_for_each_monitor() {
     let nodes = two_nodes();

@@ -167,7 +167,7 @@ async fn after_demonitor_no_down_comes() {
 }
 
 /// monitor_SUITE: demonitor_flush
-// promise: monitor.demonitor
+// promise: monitor.demonitor: After `demonitor` returns, the actor sees no `Down` from that monitor.
 #[tokio::test]
 async fn demonitor_takes_back_the_down_that_waits_and_no_other() {
     for nodes in both() {

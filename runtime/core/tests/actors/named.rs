@@ -46,7 +46,7 @@ async fn a_name_of_another_type_shows_when_it_is_used() {
     assert!(matches!(refused, Err(CallError::BadMessage(_))), "{refused:?}");
 }
 
-// promise: call.many
+// promise: call.many: `multi_call` returns one result per node, in order, within a single timeout.
 #[tokio::test]
 async fn answers_of_several_nodes_come_in_the_order_asked() {
     let (a, b, c) = (node("a@h"), node("b@h"), node("c@h"));

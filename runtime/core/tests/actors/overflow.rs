@@ -59,7 +59,10 @@ async fn busy(node: &Node, pid: &impl AsRef<starlings_runtime::AnyPid>) {
     .await;
 }
 
-// promise: message.overflow
+// promise: message.overflow: An actor can choose what happens when its mailbox is full: calls from its own node wait
+// for room, or the oldest message is dropped, or the newest message is dropped. With `DropOldest`, the actor takes all
+// waiting messages as its next batch as soon as it has handled or answered the last message of a batch, and those are
+// not dropped.
 #[tokio::test(start_paused = true)]
 async fn refuse_gives_back_what_is_too_much() {
     let node = node("a@h");

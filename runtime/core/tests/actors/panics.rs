@@ -100,7 +100,7 @@ async fn host_and_watcher(a: &Node, b: &Node) -> (Pid<Host>, Pid<Watcher>) {
     (host, watcher)
 }
 
-// promise: message.panic
+// promise: message.panic: A panic while a message is encoded, decoded or dropped does not end the session.
 #[tokio::test]
 async fn a_panic_while_decoding_is_answered_and_the_session_continues() {
     let (a, b) = (node("a@h"), host_node());

@@ -25,7 +25,8 @@ fn limited() -> ([Node; 3], [Bridge; 2]) {
     ([a, b, c], bridges)
 }
 
-// promise: node.limits
+// promise: node.limits: A function call, spawn, link or monitor beyond `peer_limits` is rejected with `Overloaded`. The
+// limits apply to each peer separately.
 #[tokio::test(start_paused = true)]
 async fn runs_count_until_they_end_though_their_callers_have_given_up() {
     let ([a, b, c], _bridges) = limited();

@@ -8,7 +8,8 @@ use crate::fixture::{
     node_at,
 };
 
-// promise: spawn.anywhere
+// promise: spawn.anywhere: `spawn` takes the same options locally and on another node: link, monitor, name, group and
+// timeout.
 #[tokio::test]
 async fn a_remote_actor_is_spawned_and_talked_to_like_a_local_one() {
     let (a, b) = (node("a@h"), node("b@h"));
@@ -19,7 +20,7 @@ async fn a_remote_actor_is_spawned_and_talked_to_like_a_local_one() {
     assert_eq!(counter.any().node(), b.name());
 }
 
-// promise: node.pid
+// promise: node.pid: A pid works on every node that it is sent to.
 #[tokio::test]
 async fn a_third_node_can_use_a_pid_it_was_sent() {
     let (a, b) = (node("a@h"), node("b@h"));
@@ -33,7 +34,7 @@ async fn a_third_node_can_use_a_pid_it_was_sent() {
     eventually("a down", async || watcher.downs().await.unwrap() == expected).await;
 }
 
-// promise: call.dead
+// promise: call.dead: A call to an actor that has exited fails immediately with `NoProc`.
 #[tokio::test]
 async fn calls_to_dead_and_unknown_pids_fail_at_once() {
     let (a, b) = (node("a@h"), node("b@h"));
@@ -127,7 +128,7 @@ async fn another_schema_is_refused_before_anything_is_sent() {
 }
 
 // promise: message.loss
-// promise: call.lost
+// promise: call.lost: A call whose session is lost fails with `NoConnection`.
 #[tokio::test]
 async fn links_and_monitors_cross_nodes_and_fire_when_the_session_goes() {
     let (a, b) = (node("a@h"), node("b@h"));
@@ -173,7 +174,7 @@ async fn a_pid_of_an_earlier_incarnation_reaches_nobody() {
     assert_eq!(same_serial.get().await, Ok(7));
 }
 
-// promise: node.events
+// promise: node.events: `NodeEvent::Up` arrives before all messages from that node, and `NodeEvent::Down` after them.
 #[tokio::test]
 async fn node_events_come_in_order() {
     let (a, b) = (node("a@h"), node_at("b@h", 3));
@@ -237,7 +238,8 @@ async fn bytes_that_do_not_decode_are_answered_and_hurt_nobody() {
     assert_eq!(picker.echo(Picky(7)).await, Ok(7));
 }
 
-// promise: spawn.dropped
+// promise: spawn.dropped: A spawn leaves no child running if its future is dropped or its parent exits. If a remote
+// `init` is running, the child is killed only when `init` returns or times out.
 #[tokio::test]
 async fn a_spawn_that_is_given_up_leaves_no_child() {
     let (a, b) = (node("a@h"), node("b@h"));

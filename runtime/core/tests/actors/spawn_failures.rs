@@ -126,7 +126,8 @@ async fn a_zero_timeout_is_a_timeout_and_leaves_nothing() {
 }
 
 /// erpc_SUITE: call_reqtmo
-// promise: spawn.timeout
+// promise: spawn.timeout: If `init` is still awaiting when the spawn's timeout passes (5 s by default), `init` is
+// cancelled and the spawn fails with `Timeout`.
 #[tokio::test(start_paused = true)]
 async fn an_init_that_hangs_is_given_up_in_time() {
     for nodes in both() {

@@ -56,7 +56,7 @@ async fn the_exit_of_a_child_causes_one_exit_signal_and_one_down() {
 }
 
 /// process_SUITE: spawn_request_link_child_exit, with a child that exits immediately
-// promise: spawn.bonds
+// promise: spawn.bonds: A link or monitor that is requested with the spawn covers the child from the moment it starts.
 #[tokio::test]
 async fn a_child_that_exits_at_once_takes_its_parent_along() {
     for nodes in both() {
@@ -212,7 +212,8 @@ impl Loud {
 }
 
 /// process_SUITE: spawn_request_bif: "the reply precedes any other signal of the child"
-// promise: spawn.reply
+// promise: spawn.reply: A handler that awaits a spawn receives the pid before any message, exit signal or `Down` from
+// the child.
 #[tokio::test]
 async fn a_parent_sees_nothing_of_its_child_before_the_spawn_reply() {
     let node = |name: &str| {

@@ -192,7 +192,7 @@ async fn a_name_is_held_by_one_and_goes_with_it() {
     assert_eq!(node.register("x", &counter), Err(RegisterError::NoProc));
 }
 
-// promise: shutdown.clean
+// promise: shutdown.clean: A node that has shut down leaves no actor or thread running, and releases its address.
 #[tokio::test]
 async fn shutdown_ends_everything() {
     let node = node("a@h");

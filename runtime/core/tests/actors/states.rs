@@ -56,7 +56,7 @@ impl Store {
 }
 
 /// `gen_statem_SUITE`: `postpone` and the order of what was postponed.
-// promise: message.guard
+// promise: message.guard: Messages for a method with a guard (`when = ..`) wait, in order, until the guard is true.
 #[tokio::test]
 async fn a_message_waits_until_its_guard_holds_and_keeps_its_order() {
     let node = node("a@h");

@@ -86,7 +86,7 @@ impl Boss {
     }
 }
 
-// promise: task.done
+// promise: task.done: A task's result is delivered once, even if the task panics.
 #[tokio::test]
 async fn what_a_task_comes_to_is_told_to_its_actor_which_answers_meanwhile() {
     let (node, gate) = (node("a@h"), Arc::new(Notify::new()));
@@ -124,7 +124,7 @@ async fn blocking_work_comes_back_too() {
     assert_eq!(results, [Ok(14), Err(ExitReason::Panic("zero".to_owned()))]);
 }
 
-// promise: task.end
+// promise: task.end: An actor's tasks are cancelled when it exits, except for work that blocks a thread.
 #[tokio::test]
 async fn a_task_ends_with_its_actor_and_when_it_is_cancelled() {
     let node = node("a@h");
@@ -197,7 +197,7 @@ impl Blocker {
 }
 
 /// The runtime of this test has one thread: an actor that blocked it would stop everything.
-// promise: task.blocking
+// promise: task.blocking: An actor with `thread = true` can block without delaying other actors.
 #[tokio::test]
 async fn an_actor_on_a_thread_of_its_own_may_block_it() {
     let node = node("a@h");

@@ -110,7 +110,7 @@ async fn seen(clock: &Pid<Clock>) -> Vec<(&'static str, u64)> {
 }
 
 /// `timer_SUITE`: `send_after1`, `send_after2`.
-// promise: timer.once
+// promise: timer.once: A timer fires once, and never early.
 #[tokio::test(start_paused = true)]
 async fn timers_ring_in_order_and_not_before_their_time() {
     let (_node, clock) = clock().await;
@@ -141,7 +141,7 @@ async fn a_cancelled_timer_is_not_seen_and_says_what_was_left() {
 
 /// The event waits in the mailbox while the actor is busy. If the timer is cancelled then, the event must not be
 /// delivered.
-// promise: timer.cancel
+// promise: timer.cancel: After a timer is cancelled, the actor does not see its event.
 #[tokio::test(start_paused = true)]
 async fn a_timer_that_has_rung_can_be_cancelled_until_its_event_is_handled() {
     let (_node, clock) = clock().await;
@@ -152,7 +152,7 @@ async fn a_timer_that_has_rung_can_be_cancelled_until_its_event_is_handled() {
 }
 
 /// `timer_SUITE`: `send_interval1` to `4`.
-// promise: timer.interval
+// promise: timer.interval: An interval does not drift, and skips the ticks that a slow actor missed.
 #[tokio::test(start_paused = true)]
 async fn an_interval_does_not_drift_skips_what_was_missed_and_ends_when_cancelled() {
     let (_node, clock) = clock().await;
@@ -174,7 +174,7 @@ async fn an_interval_does_not_drift_skips_what_was_missed_and_ends_when_cancelle
 }
 
 /// `gen_statem_SUITE`: `state_timeout`.
-// promise: timer.state
+// promise: timer.state: A `Timeout` that is stored in an actor's state is cancelled when that state is replaced.
 #[tokio::test(start_paused = true)]
 async fn a_timeout_goes_with_the_state_that_holds_it() {
     let (_node, clock) = clock().await;

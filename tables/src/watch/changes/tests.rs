@@ -22,7 +22,9 @@ fn is_idle(changes: &mut Changes) -> bool {
     Pin::new(changes).poll_next(&mut Context::from_waker(Waker::noop())).is_pending()
 }
 
-// promise: table.changes
+// promise: table.changes: `changes` returns a snapshot, and a stream of the changes that are needed to keep that
+// snapshot equal to the node's replica. The stream never ends because its reader is slow. It ends after an error, and
+// when the node has shut down.
 #[tokio::test]
 async fn a_slow_reader_gets_the_last_change_to_each_row_of_its_range() {
     let (_tables, table) = numbers().await;

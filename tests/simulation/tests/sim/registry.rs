@@ -91,7 +91,7 @@ fn run(label: &'static str, seed: u64, conditions: fn(&mut Random) -> NetworkCon
 }
 
 // promise: group.death
-// promise: group.local
+// promise: group.local: Joins and leaves are visible immediately on the node that made them.
 // promise: group.agree
 // promise: group.monitor
 // promise: name.owner

@@ -62,7 +62,8 @@ async fn refuses_writes(cache: &Cache) {
     until(DEADLINE, async || cache.try_remove("absent").is_err()).await.unwrap();
 }
 
-// promise: cache.independent
+// promise: cache.independent: Caches on one node do not affect each other, whatever their names are, and even if one
+// cache is slow to `close` or its internal actors fail. A failure of those actors does not close any cache.
 #[test]
 fn names_that_look_like_the_actors_of_other_caches_work() {
     simulate(async |world| {
@@ -87,7 +88,8 @@ fn names_that_look_like_the_actors_of_other_caches_work() {
     });
 }
 
-// promise: cache.handle
+// promise: cache.handle: A cancelled `open_cache` leaves the cache either fully open or not open at all. The handle of
+// a closed cache has no effect on a cache opened later under the same name.
 #[tokio::test]
 async fn a_leftover_handle_has_no_effect_on_a_later_opening() {
     let folder = tempfile::tempdir().unwrap();
@@ -191,7 +193,8 @@ fn a_cache_stays_open_however_often_its_actors_exit() {
     });
 }
 
-// promise: cache.durable
+// promise: cache.durable: With `stored_in`, a node restarts with the entries that it had, and then receives the changes
+// that it missed.
 #[tokio::test]
 async fn the_last_changes_are_saved_while_the_saver_is_down() {
     let folder = tempfile::tempdir().unwrap();
@@ -268,7 +271,8 @@ async fn futures_that_are_ready_at_once_let_other_tasks_run() {
 }
 
 /// Method: the peer's server is stopped, so the goodbye is still under way when the shutdown begins.
-// promise: shutdown.order
+// promise: shutdown.order: `shutdown` stops the program's actors, lets the internal services send their last updates to
+// other nodes, closes the sessions, and then stops the services.
 #[test]
 fn a_shutdown_waits_for_a_closing_that_is_under_way() {
     simulate(async |world| {

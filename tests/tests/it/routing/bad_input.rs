@@ -78,7 +78,7 @@ fn a_key_whose_init_always_fails_is_started_once_a_second_and_only_while_it_is_w
     });
 }
 
-// promise: ref.cast
+// promise: ref.cast: A cast through a `Ref` never waits for an actor: it is accepted or refused at once.
 #[test]
 fn a_sender_that_never_stops_is_refused_while_its_key_has_no_host() {
     simulate(async |world| {

@@ -63,7 +63,10 @@ fn the_casts_of_the_loser_of_a_conflict_reach_a_winner_that_has_handled_a_later_
     }
 }
 
-// promise: ref.order
+// promise: ref.order: If an instance loses its name, its shard or its saved state to another one, the casts that it
+// held may be handled after later messages of their sender, or become dead letters after a partition or a long pause.
+// There is no order between messages by pid and by key or name, between a call that is not awaited and later messages,
+// or between the casts of two instances of a sender.
 #[test]
 fn the_casts_of_an_instance_that_has_lost_its_strong_name_are_not_handed_off() {
     simulate(async |world| {

@@ -18,7 +18,9 @@ fn shards_on(node: &Node) -> usize {
     node.kinds()[0].nodes.get(node.name()).copied().unwrap_or_default()
 }
 
-// promise: keyed.evacuate
+// promise: keyed.evacuate: When `evacuate_keys` returns `Ok`, the node runs no keyed actors, and the messages and
+// handoff state of its former keyed actors have reached other nodes. No such message or state was lost during the
+// evacuation, unless a connection broke.
 #[test]
 fn an_evacuation_loses_no_message_and_no_state() {
     simulate_races(async |world| {

@@ -220,7 +220,9 @@ fn the_old_casts_of_a_replaced_instance_do_not_undo_a_later_write() {
 }
 
 /// The remover is the Raft leader, so it learns of the commit long before the actor's node does.
-// promise: state.outside
+// promise: state.outside: `get` and `range` of saved states see every state that was acknowledged before the call, and
+// start no actor. After `remove`, an instance that had loaded the state cannot save it again, and the next instance
+// starts without a state.
 #[test]
 fn a_cast_that_follows_a_removal_goes_to_a_new_instance() {
     simulate(async |world| {

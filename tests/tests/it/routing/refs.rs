@@ -122,7 +122,8 @@ fn an_invalid_kind_key_or_name_is_refused_at_once() {
 }
 
 /// The call waits 1 s for a host, 1 s for `init` and 1 s for its handler, so no step alone exceeds the timeout.
-// promise: ref.deadline
+// promise: ref.deadline: A call through a `Ref` has one deadline, which covers the queue, the start of the actor and
+// the handler. A call that fails with `Unavailable` is never handled.
 #[test]
 fn one_timeout_covers_the_queue_the_start_and_the_handler() {
     for sender in 0..2 {

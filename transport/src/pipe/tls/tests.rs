@@ -53,7 +53,8 @@ async fn try_dial(pipe: &TlsPipe, listener: &dyn PipeListener) -> Result<(), Str
     }
 }
 
-// promise: node.certificates
+// promise: node.certificates: Over TLS, QUIC and `wss://`, both ends need a certificate from a trusted certificate
+// authority.
 #[tokio::test]
 async fn certificates_that_are_not_good_are_refused_and_it_is_said_why() {
     let ours = Authority::new();

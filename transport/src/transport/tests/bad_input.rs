@@ -49,7 +49,7 @@ fn fragment(seq: u32, message: u32, bytes: Option<u32>, part: &[u8]) -> Vec<u8> 
 }
 
 // promise: message.loss
-// promise: node.garbage
+// promise: node.garbage: A peer that violates the protocol loses its own session. Other sessions are not affected.
 #[tokio::test]
 #[expect(clippy::too_many_lines, reason = "most of it is a table of cases")]
 async fn bytes_that_break_the_protocol_end_their_session_only() {

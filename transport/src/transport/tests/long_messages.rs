@@ -70,7 +70,8 @@ fn message(key: u64, place: u32, bytes: usize) -> Vec<u8> {
     message
 }
 
-// promise: message.long
+// promise: message.long: A message of more than 64 KiB delays only later messages from the same sender to the same
+// node.
 #[tokio::test]
 async fn messages_of_one_sender_keep_their_order_whatever_their_size() {
     const KEYS: u64 = 5;

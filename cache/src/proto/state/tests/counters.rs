@@ -51,7 +51,9 @@ fn pair() -> Net {
 }
 
 /// Sequence: b joins the period 30 ms late, and a hears of that 30 ms later. So b's share outlives a's by 60 ms.
-// promise: cache.period
+// promise: cache.period: A counter that `increment_with_ttl` created restarts from zero once per time to live, however
+// many connected nodes add to it. A rate limit that is built on such a counter therefore admits its limit in each
+// period, give or take the additions that are still in transit between nodes.
 #[test]
 fn the_first_share_that_expires_ends_the_period() {
     let mut net = pair();

@@ -178,7 +178,7 @@ impl Pair {
     }
 }
 
-// promise: topic.order
+// promise: topic.order: There is no order between publishers, between topics, or between events and casts.
 // promise: topic.gap
 #[test]
 fn no_event_is_repeated_reordered_or_lost_without_a_gap() {

@@ -151,7 +151,8 @@ async fn a_transient_child_elsewhere_that_is_terminated_or_has_done_its_work_sta
     eventually_at(&supervisor, &["a@h"]).await;
 }
 
-// promise: supervisor.otp
+// promise: supervisor.otp: Unlike in OTP, the loss of a node counts as at most one restart, however many children ran
+// there, and a child's loss of its cluster name does not count.
 #[tokio::test]
 async fn the_loss_of_a_node_counts_as_one_restart_however_many_children_it_had() {
     let (a, b) = (node("a@h"), node("b@h"));

@@ -60,7 +60,8 @@ async fn start(node: &Node, child: ChildSpec) -> Pid<Supervisor> {
     Supervisor::one_for_one().child(child.id("keeper")).start(node).await.unwrap()
 }
 
-// promise: supervisor.handover
+// promise: supervisor.handover: State that a child passes to `set_local_restart_state` reaches the child's next
+// instance after a restart, if the child runs on its supervisor's node.
 #[tokio::test]
 async fn local_restart_state_reaches_the_next_instance_of_a_child() {
     let node = node("a@h");

@@ -65,7 +65,8 @@ fn reasons() -> [(ExitReason, bool); 5] {
 }
 
 /// supervisor_SUITE: permanent_normal, permanent_shutdown, permanent_abnormal
-// promise: supervisor.restart
+// promise: supervisor.restart: `Permanent` children are always restarted, `Transient` children after an abnormal exit,
+// and `Temporary` children never.
 #[tokio::test]
 async fn a_permanent_child_is_always_restarted() {
     for (reason, _) in reasons() {
@@ -181,7 +182,7 @@ async fn a_dynamic_child_that_cannot_be_restarted_is_tried_until_the_intensity_i
 }
 
 /// The delays are 1, 2 and 4 s, without jitter, and requests are made during them.
-// promise: supervisor.backoff
+// promise: supervisor.backoff: With a backoff, a child that keeps failing waits longer before each restart.
 #[tokio::test(start_paused = true)]
 async fn a_backoff_delays_restarts_longer_and_longer() {
     let (node, log) = (node("a@h"), Log::default());

@@ -30,7 +30,8 @@ async fn start_held(node: &Node, log: &Log) {
     spec.start(node).await.unwrap();
 }
 
-// promise: shutdown.time
+// promise: shutdown.time: At shutdown, a supervisor gets enough time for each of its children to use its own shutdown
+// time. Other actors are killed after 5 s.
 #[tokio::test(start_paused = true)]
 async fn a_shutdown_waits_for_supervisors_as_long_as_their_children_may_take() {
     for shutdown in [Shutdown::After(2 * MINUTE), Shutdown::Infinity] {
@@ -64,7 +65,7 @@ async fn an_actor_without_a_supervisor_has_five_seconds_and_keeps_no_tree_waitin
     assert_eq!(written(&log), ["+held", "+slow", "-slow"], "the child that hangs was killed");
 }
 
-// promise: shutdown.within
+// promise: shutdown.within: `shutdown_within` kills whatever is still running when its time is up.
 #[tokio::test(start_paused = true)]
 async fn shutdown_within_kills_what_is_left_after_its_time() {
     let (node, log) = (node("a@h"), Log::default());

@@ -25,7 +25,8 @@ async fn start(node: &Node, log: &Log, when: AutoShutdown, restart: Restart) -> 
 }
 
 /// supervisor_SUITE: auto_shutdown any_significant; significant_temporary, significant_transient
-// promise: supervisor.significant
+// promise: supervisor.significant: With `auto_shutdown`, a supervisor exits when the children that are marked as
+// significant have exited.
 #[tokio::test]
 async fn any_significant_child_that_exits_permanently_stops_the_supervisor() {
     let cases = [

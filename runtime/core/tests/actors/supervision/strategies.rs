@@ -23,7 +23,8 @@ async fn three(node: &Node, log: &Log, spec: SupervisorSpec) -> Pid<Supervisor> 
 }
 
 /// supervisor_SUITE: one_for_one
-// promise: supervisor.strategy
+// promise: supervisor.strategy: `OneForOne` restarts only the child that exited. `OneForAll` restarts all children.
+// `RestForOne` restarts the child that exited and the children after it.
 #[tokio::test]
 async fn one_for_one_restarts_the_one_that_exited() {
     let (node, log) = (node("a@h"), Log::default());

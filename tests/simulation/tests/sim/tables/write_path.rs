@@ -34,7 +34,8 @@ fn is_guest(cluster: &Cluster, node: usize) -> bool {
     cluster.state(node).unwrap().is_guest()
 }
 
-// promise: table.slow-disk
+// promise: table.slow-disk: A slow disk on one of three or more voters does not cost the other nodes their locks, even
+// if that voter is the leader.
 #[test]
 fn a_leader_with_a_slow_disk_hands_over_and_costs_nobody_a_lock() {
     case("a_leader_with_a_slow_disk_hands_over_and_costs_nobody_a_lock", 3, |cluster| {

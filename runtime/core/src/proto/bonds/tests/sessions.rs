@@ -330,7 +330,7 @@ impl World {
     }
 }
 
-// promise: link.agree
+// promise: link.agree: A link exists on both sides or on neither, even when sessions are lost.
 #[test]
 fn bonds_agree_whatever_becomes_of_sessions_and_nodes() {
     let mut losses = 0_u32;

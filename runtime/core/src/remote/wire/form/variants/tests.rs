@@ -72,7 +72,10 @@ fn refusals<T: DeserializeOwned + Debug>() -> usize {
     refused
 }
 
-// promise: value.variants
+// promise: value.variants: After the variants of an enum were inserted, removed or reordered, reading a row, a saved
+// state or any value that was stored with its names either returns the variant that was written or fails with
+// `BadValue`, apart from the undetected changes of stored values. Cache entries and handoff values without
+// `named_values` are checked only in part.
 #[test]
 fn no_variant_is_read_as_another_after_the_enum_has_changed() {
     assert!(refusals::<Prepended>() > 0);
