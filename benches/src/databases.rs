@@ -1,5 +1,9 @@
 //! The command `databases`: saves and locks beside `pgbench` and `redis-benchmark`, which run the same statements and scripts,
 //! and the memory of a node whose database has many states.
+//!
+//! Starlings and `pgbench` each have 8 connections to PostgreSQL. Starlings sends all commands to Redis over one
+//! connection, whereas `redis-benchmark` has 64, and needs an extra command in each script to count. A ratio is the
+//! median of the rounds' ratios, and the times exclude opening the connections and starting the actors.
 
 use std::process::Command;
 use std::time::{Duration, Instant};

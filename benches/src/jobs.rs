@@ -1,4 +1,8 @@
 //! The command `jobs`: job queues beside Sidekiq, Graphile Worker and plain SQL, with the same durability and concurrency.
+//!
+//! A job of Starlings counts as run once its deletion is committed. Sidekiq takes a job with a single command, so it
+//! loses the job if its process is killed. The time to start in an idle queue is measured from the call that adds the
+//! job.
 
 mod graphile;
 pub mod open_transaction;

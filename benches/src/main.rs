@@ -4,6 +4,10 @@
 //! `jobs` and `jobs-with-open-transaction` compare job queues,
 //! `databases` measures the stores in Postgres and Redis, and `topics` measures topics and presence.
 //! `measure`, `serve`, `active-states` and `topics-process` are for the processes that the program starts.
+//!
+//! `STARLINGS_OBSERVED=1` runs the local and remote workloads with an observer whose page is open, and
+//! `STARLINGS_BENCH_NAMED_VALUES=1` stores rows with `named_values`. To count instructions or to profile, run `measure
+//! WORKLOAD starlings COUNT` under `valgrind --tool=callgrind` or `perf record`.
 
 mod child;
 mod cost;

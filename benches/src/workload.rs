@@ -404,7 +404,7 @@ pub static WORKLOADS: [Workload; 65] = [
         unit: Unit::PerSecond,
         count: 10_000,
         subjects: &[Starlings, Tokio, Erlang],
-        // Three times Erlang's rate would be at or above the tokio baseline; see README.md.
+        // Three times Erlang's rate would be at or above the tokio baseline.
         targets: &[Target::Times(Tokio, 0.6)],
     },
     Workload {

@@ -1,4 +1,8 @@
 //! What Starlings and etcd share in the workloads of the family `durable`.
+//!
+//! Each measurement starts a new cluster, whose files lie beside the benchmark program. Each caller waits for one
+//! operation before it starts the next. A measurement fails if an operation fails, if the stored rows differ from the
+//! acknowledged writes, or if the follower that takes the puts has become the leader.
 
 use std::time::Duration;
 

@@ -1,4 +1,8 @@
 //! etcd, if it is installed: three members in three processes, and the callers in this one.
+//!
+//! `lock_handover` uses etcd's lock service, with one lease for each caller. etcd serves waiters in order, whereas
+//! Starlings may grant the lock to the same node again, which counts only in `grants_per_s`. The callers of a hot row
+//! all race in a compare-and-swap loop, whereas `update` queues the callers of each node.
 
 mod client;
 mod members;

@@ -1,6 +1,10 @@
 //! The command `large-tables`: the time and memory that the maintenance of a large table takes, and its effect on a writer.
 //!
 //! This process holds no rows. It directs the voters through remote functions, and reads their memory from `/proc`.
+//!
+//! The peak of a step is Linux's `VmHWM`, which is reset before the step. The page cache is neither counted nor
+//! emptied, so files may be read from memory. The files lie in a folder `tables-PID` beside the benchmark program,
+//! which is left behind only if the command is killed or interrupted.
 
 pub mod cluster;
 mod functions;
