@@ -492,6 +492,7 @@ impl Cache {
     /// Sets a key only if it has no value on this node. Returns `false` if it has one.
     ///
     /// This is atomic only on this node. If two nodes call it concurrently, both may succeed, and the later write wins.
+    /// So it detects a duplicate request only if both reach the same node. To detect every duplicate, use a table.
     ///
     /// # Errors
     /// The same as [`Cache::put`].
@@ -613,8 +614,11 @@ impl Cache {
     /// Concurrent additions from different nodes are all counted, even across a partition. [`Cache::get`] reads a counter
     /// as an `i64`, and [`Cache::put`] replaces it. If the total of all nodes exceeds the range of `i64`, it saturates.
     ///
-    /// A counter keeps a part for each node that has added to it, and a new one after each restart of that node. Until the
-    /// counter expires, it therefore grows and `take` gets slower; `count` does not.
+    /// Reset a counter with [`Cache::remove`]. If two nodes `update` it to 0 at once, each subtracts the whole count.
+    ///
+    /// A counter keeps a part of about 200 bytes for each node that has added to it, and a new one after each restart of
+    /// that node. Until the counter expires, it therefore grows and `take` gets slower; `increment` does not. For
+    /// long-running counts, use a key per day or month, with a time to live.
     ///
     /// # Errors
     /// The errors of [`Cache::put`]. `BadValue` if the key holds a value that is not a counter. `Refused` if this node's
@@ -643,6 +647,9 @@ impl Cache {
     /// # }
     /// ```
     ///
+    /// The counter expires on all nodes together. The two sides of a partition may begin their periods at different times.
+    /// When it heals, counts of the newer period can be merged into the older one, and expire with it.
+    ///
     /// # Errors
     /// The same as [`Cache::increment`].
     pub fn increment_with_ttl(
@@ -670,6 +677,8 @@ impl Cache {
     }
 
     /// Removes a key, and returns its value.
+    ///
+    /// For a counter, it removes only the amount that it returns, so other nodes can keep counting.
     ///
     /// # Errors
     /// `BadValue` if the stored value is not a `T`, and `NotOpen`. The key is not removed.

@@ -223,6 +223,59 @@ impl NodeBuilder {
     /// `BadValue` on a named value, so upgrade all nodes first. Existing values keep their encoding until they are
     /// written again; `Table::rewrite` converts the rows of a table.
     ///
+    /// The setting also applies to the arguments of jobs, the values of reminders, the events of topics and presence
+    /// metadata. It does not affect messages, cache counters or raw bytes. Named values are larger: a small order takes
+    /// 156 bytes instead of 66. Store binary data as `Bytes`, because a named `Vec<u8>` can be 50% larger than its
+    /// data.
+    ///
+    /// # Values that need a particular encoding
+    ///
+    /// `serde_json::Value`, and types with `tag`, `untagged`, `flatten` or `skip_serializing_if`, can be stored only
+    /// with names. Tables and saved state then use names automatically, while caches and handoffs need this setting. A
+    /// `u128` cannot be stored inside an enum with `tag`.
+    ///
+    /// A row or saved state is refused with `BadValue` if it cannot be decoded again; cached and handed-on values are
+    /// not checked. Without this setting, an actor that saves a type which it has not loaded stores it by position even
+    /// if it is then unreadable, so call `saved` with the newest type first.
+    ///
+    /// Some values stay positional despite this setting:
+    ///
+    /// - The elements of a cache's sets.
+    /// - A value that names would push over its size limit, or that is nested more than 128 levels deep.
+    /// - A row or saved state that contains `Some(None)`, which the named encoding cannot tell from `None`. In cache
+    ///   entries, and in types that need names, `Some(None)` is read back as `None`.
+    ///
+    /// In the last two cases, the node logs one warning per type, and `rows_without_names` counts the rows.
+    ///
+    /// # Changing a positional type
+    ///
+    /// | Change | Result |
+    /// |---|---|
+    /// | rename a field, or append a variant | works |
+    /// | widen a number | works among `u16` to `u128`, and among `i16` to `i128`; otherwise `BadValue` |
+    /// | rename a variant | needs `#[serde(alias)]` |
+    /// | add or remove a field | not supported |
+    /// | reorder fields of the same type | **misread** |
+    /// | insert, remove or reorder variants | `BadValue`, but a cache or a handoff **can misread** |
+    ///
+    /// For other changes, store an enum with one variant for each version of the type, and start writing a new variant
+    /// one release after you have added it. Or try to read the new type, and fall back to the old one.
+    ///
+    /// # Changes that go undetected
+    ///
+    /// - With names, an integer can be read as an enum variant, a tuple as a struct, and a negative number as a `u128`.
+    /// - An untagged enum is read as the first variant that fits. A table refuses a row that would lose a field in this
+    ///   way, but `save` does not. Nor does `save` notice if a field of a tagged enum or a flattened struct is written
+    ///   under one name and read under another.
+    /// - In positional cache entries and handed-on values, a removed variant or a reordering can go unnoticed, and a
+    ///   variant is then read as the one that now has its index.
+    /// - In any positional value, reordered variants go unnoticed if it contains more than 12 different variants with
+    ///   aliases, or a variant that is read as `#[serde(other)]` or by a `Deserialize` that accepts only indices.
+    /// - Reading a value of another type as a type that can recurse without consuming bytes, such as
+    ///   `struct R(Option<Box<R>>)`, overflows the stack.
+    ///
+    /// # Examples
+    ///
     /// ```
     /// use starlings::prelude::*;
     ///

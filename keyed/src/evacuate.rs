@@ -21,6 +21,10 @@ pub trait Evacuate {
     /// The node takes shards again when [`Evacuate::resume_keys`] is called, when its `Keyed` child restarts, or when the
     /// last other host withdraws too. An evacuated node can still send to keys, and its singletons stay where they are.
     ///
+    /// To keep the keys available, the node also takes a kind's shards again if its evacuation fails. Call this again
+    /// once other nodes are back. A node that merely loses its connections to the other hosts stays empty, even if they
+    /// have crashed.
+    ///
     /// # Errors
     /// `Unavailable` if no other node hosts one of the keyed actor types. The actors of that type stay here, and those of
     /// the other types move. Also `Unavailable` if `resume_keys` is called before the evacuation is complete. `Undelivered` if

@@ -19,6 +19,8 @@ use crate::via::ViaKey;
 pub trait KeyedActors {
     /// Returns a handle to the actors of a keyed actor type (kind). The kind need not be declared on this node, or on
     /// any node yet.
+    ///
+    /// A hidden node cannot reach keyed actors.
     fn keyed<A: Remote>(&self, kind: &str) -> Kind<A>;
 
     /// Lists the kinds that connected nodes have declared, sorted by name. This reads local state, and sends no
@@ -107,6 +109,9 @@ impl<A: Remote> Kind<A> {
     /// The next message starts a new instance, and a [kept](Kind::keep) key gets one at once. An actor can passivate itself
     /// with [`Cx::passivate`](starlings_runtime::Cx::passivate).
     ///
+    /// The actor first sends the deferred replies that its tasks, timers and streams still owe, for at most the
+    /// `shutdown` time of its keyed actor type.
+    ///
     /// # Errors
     /// `BadKind`, `BadKey`, `Unavailable` or `Mismatch`. `Unsupported` if the key's host runs Starlings 0.1.2 or earlier.
     #[doc(alias("deactivate", "DeactivateOnIdle"))]
@@ -121,9 +126,15 @@ impl<A: Remote> Kind<A> {
     /// The set of kept keys is replicated in memory to all nodes that host the kind. When this returns, two of those
     /// nodes have recorded the key, or one if there is only one. The actor may still be starting.
     ///
-    /// If every node that hosts the kind passes the same voters to `.tables([..])`, the key is also recorded in the tables. It then survives
-    /// a restart of all nodes, provided that the tables are stored on disk. Neither this method nor [`Kind::release`] needs a
-    /// quorum: without one, the change is recorded later.
+    /// If every node that hosts the kind passes the same voters to `.tables([..])`, the key is also recorded in the
+    /// tables. It then survives a restart of all nodes, provided that the tables are stored on disk. Neither this
+    /// method nor [`Kind::release`] needs a quorum: without one, the change is recorded later, and a restart of all
+    /// nodes before that undoes it.
+    ///
+    /// Kept keys are never recorded in an external database, and no method lists them.
+    ///
+    /// Both methods wait for up to 30 s while the key's shard moves, and then for up to 4 s for a second node and the
+    /// tables. They are safe to repeat.
     ///
     /// # Errors
     /// Any [`KeyedError`] except `Start`, `Call` and `Cast`. After `Unavailable` or `Unconfirmed`, it is unknown
@@ -134,6 +145,10 @@ impl<A: Remote> Kind<A> {
     }
 
     /// Undoes [`Kind::keep`]. The actor continues to run until it is passivated or its shard moves.
+    ///
+    /// If a key is kept on one side of a partition and released on the other, the later call wins, by the two nodes'
+    /// clocks. The clocks also decide after a restart of all nodes, until the key's node has reached the tables'
+    /// leader. A release is remembered for only ten minutes, so repeat it after a longer partition.
     ///
     /// # Errors
     /// The same as [`Kind::keep`].

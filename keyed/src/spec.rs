@@ -73,6 +73,9 @@ type Start = dyn Fn(&Node, &str, Hosted) -> Option<AnyPid> + Send + Sync;
 impl<A: Remote> Keyed<A> {
     /// Declares keyed actors of type `A`. `args` turns a key into the arguments for that actor's `init`, and must not
     /// block.
+    ///
+    /// `args` can also pass local resources, such as a database pool. If they cannot be serialized, declare the actor
+    /// with `#[actor(name = "..", spawnable = false)]`.
     #[must_use]
     pub fn by(args: impl Fn(String) -> A::Args + Send + Sync + 'static) -> Self {
         let start = move |node: &Node, key: &str, hosted| {
@@ -107,6 +110,11 @@ impl<A: Remote> Keyed<A> {
     ///
     /// A shard moves between nodes as a whole. All nodes must use the same number, so to change it, first stop the kind
     /// on every node.
+    ///
+    /// Rebalancing begins once no node has joined or left for 10 s, or at once with `node.spread(kind)`. A moved actor
+    /// never starts before its previous instance has exited, unless the old node is lost or stays blocked. A busy actor
+    /// delays the other keys of its shard by at most 250 ms. A node logs a warning if nearly all its actors of the kind
+    /// are in one shard.
     #[must_use]
     pub const fn shards(mut self, count: u16) -> Self {
         self.rules.shape.slots = count;
@@ -182,6 +190,15 @@ impl<A: Remote> Keyed<A> {
     ///
     /// The child fails to start if the name or a setting is out of range, if this node already hosts the kind, or if a
     /// connected node has declared it with another number of shards or another actor type.
+    ///
+    /// The actors' saved states are stored under `kind`, so they start without them if you change the name.
+    ///
+    /// After a failed start, a key's next start is delayed by 1 s. So is the start that follows an instance which ran
+    /// for less than a second, if that instance took no message or its key is kept.
+    ///
+    /// If a partition has left two actors for a key, the one on the node that has held the shard longer keeps running.
+    /// The other stops after its current message and hands off the casts in its mailbox, except that casts which were
+    /// already queued when its node lost a connection become dead letters.
     #[must_use]
     pub fn into_child(mut self, kind: impl Into<String>) -> ChildSpec {
         self.rules.kind = kind.into().into();

@@ -65,6 +65,8 @@ pub enum TableError {
     },
     /// This node's write queue is full, and no queued write has finished for 5 s. The write was not sent.
     /// It is safe to retry; check the quorum and the disks.
+    ///
+    /// The queue holds 1,024 writes or 16 MiB. Further writers wait their turn for as long as it moves.
     #[error(
         "the write was not sent: this node's write queue is full, and no queued write has finished for 5 s"
     )]

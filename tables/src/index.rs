@@ -63,6 +63,9 @@ impl<K: TableKey, V: Serialize + DeserializeOwned + 'static> Table<K, V> {
     /// The index is maintained once [`Index::build`] has been called. From then on, a node that has not declared it cannot
     /// write to the table. So declare it in one release, and build it when all nodes run that release.
     ///
+    /// If a row's value cannot be decoded as a `V`, writing or removing that row fails with `BadValue` until the index
+    /// is removed.
+    ///
     /// # Errors
     /// `BadName`.
     pub fn index<I: TableKey>(

@@ -33,6 +33,9 @@ const FAR: Duration = Duration::from_secs(1_000_000_000);
 /// A fencing token, which increases each time a key's lock is granted.
 ///
 /// An external store should remember the highest token that it has seen, and reject writes that carry a lower one.
+///
+/// Tokens are compared by `epoch` first. A Raft group that is formed anew takes its epoch from the wall clock, so do
+/// not set that clock back, or new tokens could be lower than old ones.
 #[doc(alias("fencing token"))]
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Token {
@@ -55,6 +58,10 @@ pub struct Token {
 /// A lock is lost 8 s after its node last reached a quorum, and no other node can acquire it until 11 s after that
 /// contact. A holder can be paused between checking [`Lock::is_held`] and its next step. So mutual exclusion is
 /// guaranteed only by [`Tx::holds`], and by external stores that check the fencing token ([`Token`]).
+///
+/// The 3 s between the loss of a lock and its next grant allow for clocks that run up to 10% fast or slow. A lock
+/// survives a change of the Raft leader if its node can renew it in time, and a new leader waits 11 s before it frees
+/// any lock that is not renewed.
 ///
 /// # Examples
 ///
@@ -164,7 +171,8 @@ impl Lock {
     }
 
     /// Whether the lock is still held, so that no one else can have it at this moment. On Linux, the check accounts for
-    /// time during which the machine was suspended.
+    /// time during which the machine was suspended. On other systems, it can wrongly stay true for up to 8 s after the
+    /// machine wakes from sleep.
     #[must_use]
     pub fn is_held(&self) -> bool {
         let Granted { holder, until, .. } = &*self.0;

@@ -69,6 +69,9 @@ impl Tables {
     /// `T` is the type that they pass to [`saved`](crate::SaveState::saved). Running actors keep the ownership of their
     /// states, and no actor is started.
     ///
+    /// This method, `rewrite_singleton_state` and `saved_state_stats` work only on states in the tables, not in a
+    /// database.
+    ///
     /// # Errors
     /// The same as [`Table::rewrite`].
     pub async fn rewrite_keyed_states<T: Serialize + DeserializeOwned>(

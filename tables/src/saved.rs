@@ -64,6 +64,13 @@ use writer::{Awaiter, Change};
 pub trait SaveState {
     /// Makes this instance the owner of the state, and returns what was saved last. Call it in `init`.
     ///
+    /// It needs a quorum, so await `node.tables().ready()` before you start the actor, unless it has a strong name. A
+    /// singleton whose `init` fails for lack of a quorum does so about every 5 s. The default restart limit tolerates
+    /// that for only one singleton, so give each its own supervisor, or raise the limit.
+    ///
+    /// When many actors load or save at once, they wait in a queue instead of failing with `Overloaded`. An actor that
+    /// never saves leaves no rows when it exits.
+    ///
     /// # Errors
     /// `NoSuccessor`; `BadValue` if the state is not a `T`, in which case the state and its owner are unchanged; and the
     /// errors of a transaction.
@@ -77,14 +84,18 @@ pub trait SaveState {
     /// their futures are awaited. While one write is in flight, only the newest waiting state is kept, and its write
     /// completes all the saves that it has superseded. Unless the actor is killed, its exit waits for its saves.
     ///
+    /// Unlike `persist`, this holds no replies, so await it before you change the actor's memory. A failed save that
+    /// nobody awaits is logged. A save continues through a change of the Raft leader. If it is refused, the message
+    /// that was being handled is not retried on the successor, so use a call if the sender must learn of that.
+    ///
     /// # Errors
     /// `Replaced` if another instance has taken the state over: this instance exits after the current handler.
     /// `BadValue` if the state could not be read back as any type that this instance has passed to `saved`. Without
     /// `named_values`, a state of another type than those is saved anyway, with a warning.
     /// `NotTakenOver` before [`SaveState::saved`], and `PersistFailed` after a failed [`SaveState::persist`]. Otherwise the
     /// errors of a transaction. An unknown outcome is settled internally, so `Unknown` and `Forgotten` mean that the outage
-    /// has lasted for 15 s; it is safe to save again. A save that follows a `persist` waits for as long as that `persist` is
-    /// retried.
+    /// has lasted for 15 s. The stored state may then be newer than the actor's memory, so stop the actor, or save again
+    /// before it answers from memory. A save that follows a `persist` waits for as long as that `persist` is retried.
     fn save<T: Serialize + ?Sized>(&self, state: &T) -> BoxFuture<'static, Result<(), TableError>>;
 
     /// Saves the state in the background, and holds all later replies of this instance until the state is durable.
@@ -155,6 +166,9 @@ pub trait SaveState {
     ///
     /// By default, an instance asks for a confirmation when its last one is 2 s old, and answers from memory if none
     /// arrives within 250 ms. An actor type that has reminders waits instead, as with a `time` of 2 s.
+    ///
+    /// A successful save counts as a confirmation. When the node reaches the Raft leader again after an outage, the
+    /// actor pauses until the node's replica has caught up.
     fn max_staleness(&self, time: Duration) {
         let _ = time;
     }

@@ -107,6 +107,8 @@ impl Tables {
     /// This waits for up to 5 s until the local replica has caught up for the first time. Without a quorum the table still
     /// opens, so that nodes can start one after the other, but its reads fail until there is a quorum.
     ///
+    /// The first write determines the table's key type.
+    ///
     /// # Errors
     /// `BadName`, `WrongKey`, `Halted` or `Closed`.
     pub async fn open<K: TableKey, V: Serialize + DeserializeOwned>(

@@ -53,6 +53,20 @@ impl Tables {
 
     /// Whether this node has a replica or is going to get one. This is `false` once the leader has said that the Raft group is
     /// full, and local reads then fail with [`TableError::NoReplica`].
+    ///
+    /// Which nodes lack a replica depends on the order in which they join. One of them gets a replica when a node that
+    /// had one has shut down, or has been unreachable for a minute.
+    ///
+    /// | Works without a replica | Fails with `NoReplica` |
+    /// |---|---|
+    /// | all writes, `fetch` and transactions | `get`, `range`, `snapshot` and `fresh` |
+    /// | `tx.find` and `tx.find_range` | reading an index outside a transaction, and building or removing one |
+    /// | locks and strong names | watches and `changes` |
+    /// | saved state, and `get` and `remove` on it from outside | listing saved states, `rewrite` and `backup` |
+    ///
+    /// Without a replica, each read of a transaction costs one more round trip and one more run of the closure, so a
+    /// range read is far cheaper than many calls to `get`. A transaction can read at most 8 MiB there. The reports
+    /// `tables` and `locks` of such a node are empty.
     #[must_use]
     pub fn has_replica(&self) -> bool {
         !self.is_guest()

@@ -126,6 +126,8 @@ impl Cache {
     /// The loaded value is not cached if the key was written or removed during the load, on any node, because the value
     /// may be stale. To invalidate a key, therefore change the database first, and then remove the key.
     ///
+    /// Give `load` a timeout, because other callers wait for it. It must not load the same key, or it waits for itself.
+    ///
     /// # Errors
     /// Any [`LoadError`].
     ///

@@ -25,6 +25,10 @@ impl CacheOpening {
     /// Limits this node's replica to this many entries, by evicting those that are rarely read.
     ///
     /// Eviction is local: the entries stay on other nodes, and are not treated as removed.
+    ///
+    /// Entries are chosen by S3-FIFO, not LRU. To avoid losing a write, the node delays evicting it until the replicas
+    /// without a limit have received it, within a separate memory limit. On this node, `update`, `put_if_absent` and
+    /// `get_or_load` treat an evicted key as absent, and their write replaces the value on all nodes.
     pub const fn max_entries(mut self, entries: u64) -> Self {
         self.options.limit = Some(Limit::Entries(entries));
         self
@@ -56,6 +60,10 @@ impl CacheOpening {
     ///
     /// A new file is readable only by the user that runs the process. A damaged file is refused and left unchanged. If the
     /// file is moved or removed while the cache is open, it is created again.
+    ///
+    /// To replace a damaged file, move it away, and the node refills its replica from other nodes. Copy the file only
+    /// while the cache is closed, or the copy may fail to load. If the node's clock is ahead when it loads the file,
+    /// entries expire early on all nodes.
     #[cfg(feature = "durable")]
     pub fn stored_in(mut self, file: impl Into<std::path::PathBuf>) -> Self {
         self.options.file = Some(file.into());
@@ -90,6 +98,8 @@ pub trait OpenCaches {
     /// replicas, use [`Cache::ready`].
     ///
     /// The future has methods that set options, such as a size limit.
+    ///
+    /// Avoid names that start with `starlings.`, which the library uses for its own caches.
     ///
     /// # Cancel safety
     /// Once polled, the opening continues even if the future is dropped. [`OpenCaches::cache`] finds the cache only

@@ -34,6 +34,16 @@ pub(crate) const NAME: &str = "starlings.gateway";
 /// Remote workers connect to that node, and so never learn the cluster's cookie or hold a replica. They can read and complete the
 /// jobs of the listed queues, and can stop the gateway or take each other's jobs, so use one gateway for each group of workers
 /// that trust each other.
+///
+/// Give a gateway its own supervisor, with a backoff and a generous restart limit. A hostile worker can also shut the
+/// outer node down, and the gateway then fails to start until its supervisor gives up.
+///
+/// Any transport works, and each worker's node needs a name of its own. The outer node must be hidden, so that a worker
+/// can neither make it dial other addresses nor share groups and caches with it. If the process has
+/// `STARLINGS_DISCOVER`, pass `Hosts::list("")` to the outer node's `discover_by`, or it dials the cluster with the
+/// workers' cookie.
+///
+/// If a worker or a pool is lost while calls are running, a drain of the gateway's node waits for up to 15 s.
 #[derive(Debug, Clone)]
 #[must_use]
 #[doc(alias("remote worker", "WAN"))]

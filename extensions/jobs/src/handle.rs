@@ -156,6 +156,8 @@ impl QueueHandle {
 
     /// Lets no more jobs start, on any node, until [`QueueHandle::resume`]. Running jobs continue, and jobs can still be added.
     ///
+    /// The pause outlasts restarts.
+    ///
     /// # Errors
     /// See [`QueueHandle`].
     pub async fn pause(&self) -> Result<(), JobError> {

@@ -65,6 +65,10 @@ impl Due {
 /// Awaiting it returns the job's id once the job is as durable as its store is. Clones have the same id, and adding a job
 /// that is still in the queue changes nothing. A job that is added again after it has succeeded is a new job, and runs again.
 ///
+/// After an error that is not safe to retry, the job may have been added. A `unique` key does not make the retry
+/// idempotent, because a job that has succeeded leaves no trace. With tables, settle the outcome first. With any store,
+/// you can add the job in a transaction that also inserts a marker row, and skip both if that row exists.
+///
 /// # Errors
 /// `BadName`, `TooLarge`, `BadValue`, `BadSchedule`, `BadSetting`, `Full`, `NotShared` or `Table`.
 ///
@@ -120,6 +124,8 @@ impl NewJob {
     }
 
     /// Sets the priority.
+    ///
+    /// Due jobs start by priority and then by due time, so lower priorities can starve.
     pub const fn priority(mut self, priority: Priority) -> Self {
         self.priority = priority;
         self
@@ -133,6 +139,8 @@ impl NewJob {
     }
 
     /// Starts the job no earlier than this time. A time in the past makes it due at once.
+    ///
+    /// Due times are judged by the wall clock of the dispatcher's node, or of the database.
     #[doc(alias("perform_at", "scheduled_at"))]
     pub fn at(self, time: SystemTime) -> Self {
         self.due_at(Due::At(time).resolve(0))
@@ -151,6 +159,8 @@ impl NewJob {
 
     /// Replaces the waiting job that has this key, if there is one. If that job is running, its attempt continues, but is not
     /// retried.
+    ///
+    /// The attempt of a replaced job cannot be cancelled by the key.
     #[doc(alias = "debounce")]
     pub fn replace(self, key: impl Into<String>) -> Self {
         self.with_key(Key::Unique(key.into()), OnKeyTaken::Replace)
@@ -161,6 +171,18 @@ impl NewJob {
     /// The queue has one job for each `name`, so every node can declare it at each start. Declaring the same schedule again
     /// keeps the next due time, and everything else is updated. Runs do not overlap, and missed runs are merged into
     /// one. This overrides `after`, `at`, `unique` and `replace`.
+    ///
+    /// An expression has the five fields of a crontab, or six if it begins with seconds, or seven if it also ends with
+    /// the year. If it restricts both the day of the month and the day of the week, either may match; unlike in a
+    /// crontab, `*/2` counts as a restriction. The job becomes dead only if its schedule has no further occurrence.
+    ///
+    /// At a change of daylight saving time, a skipped time runs after the gap if that is on the same day, and a
+    /// repeated time runs once. But an expression with `*` or `/` in its hours, minutes or seconds misses the skipped
+    /// times, and runs twice at the repeated ones. Time zones are compiled in, so update your dependencies when a
+    /// zone's rules change.
+    ///
+    /// If the clock goes back, no occurrence is repeated. If the dispatcher's clock was ahead by more than two days,
+    /// declare the job again to bring its due time back.
     #[doc(alias("periodic", "recurring"))]
     pub fn cron(mut self, name: impl Into<String>, expression: &str, zone: &str) -> Self {
         self.schedule = None;
@@ -186,6 +208,12 @@ impl NewJob {
     /// Sets the number of failures after which the job is dead: 20 by default. With 1, it is never retried.
     ///
     /// For a cron job, this limits the failures of each run, and there is no limit by default.
+    ///
+    /// The delay before a retry doubles from 1 s up to an hour, with up to 25% of jitter. A queue keeps its latest
+    /// 10,000 dead jobs for seven days.
+    ///
+    /// Arguments that cannot be decoded count as a failure. So does the loss of a worker, for all its jobs, even one
+    /// that had not reached it yet. With a limit of 1, a job can therefore die without having run.
     #[doc(alias("max_attempts", "retries"))]
     pub const fn max_failures(mut self, count: u32) -> Self {
         self.failures_max = Some(count);

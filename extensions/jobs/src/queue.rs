@@ -25,6 +25,9 @@ pub(crate) use dispatcher::{Dispatcher, DispatcherMethods, progress, wake};
 ///
 /// Start it on several nodes, with the same settings. One of them dispatches the jobs to the [workers](crate::Worker), and
 /// another takes over if that node is lost. If the jobs are in the tables, a node without a replica never dispatches.
+///
+/// The settings of the dispatcher's node apply, and running jobs continue through a failover. A node whose threads are
+/// all blocked stays connected, so it keeps the dispatcher, and the queue waits for it.
 #[derive(Debug, Clone)]
 #[must_use]
 #[doc(alias("Oban", "Sidekiq", "background job", "task queue"))]
@@ -49,6 +52,8 @@ impl Queue {
 
     /// Starts at most `count` attempts in each `period` in the whole cluster. After a quiet period, `count` attempts may start
     /// at once.
+    ///
+    /// The limit is a token bucket, so up to twice `count` attempts can start within the period after a quiet one.
     #[doc(alias("throttle", "rate limit"))]
     pub const fn rate(mut self, count: u32, period: Duration) -> Self {
         self.rate = Some(Rate { count, period });

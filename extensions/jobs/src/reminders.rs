@@ -82,6 +82,14 @@ impl Reminder {
 /// The declaration of the actor types that have reminders, and of their handlers.
 ///
 /// Start it on every node that runs these actors, and list it before them.
+///
+/// With tables, at least one node with this child must have a replica, so start it on the voters too.
+///
+/// While no node runs an actor's keyed actor type or singleton, delivery is retried at least every 15 s, without
+/// counting failures. A singleton's reminders work only if its name is in the default scope.
+///
+/// An instance that was replaced must not judge a reminder by its outdated state. So an actor type with reminders and
+/// saved state behaves as if it had called `cx.max_staleness` with 2 s: without a quorum, its calls time out.
 #[derive(Clone)]
 #[must_use]
 #[doc(alias("alarm", "durable timer"))]
@@ -110,6 +118,11 @@ impl Reminders {
     /// Delivers the reminders of the actor type `A` with a call, as in `|cart: Ref<Cart>, reminder| cart.due(reminder)`.
     ///
     /// A reminder is done when the call has returned `()` or `Ok`. After an error, it is retried like a job.
+    ///
+    /// The call has the usual timeout of 10 s; for a slower handler, write `cart.due(reminder).timeout(time)`. Each
+    /// node delivers one reminder at a time to an actor, but a call also waits behind those of other nodes.
+    ///
+    /// Reminders are stored under the `name` of the actor type, so keep that name.
     pub fn deliver<A, C, R>(
         mut self,
         call: impl Fn(Ref<A>, Reminder) -> C + Send + Sync + 'static,
@@ -249,6 +262,19 @@ pub trait Remind {
     ///
     /// Setting it can fail with `Anonymous`, `NotDeclared`, and the errors of [`NewJob`]. Like a save, it also fails if another
     /// instance has taken the actor's saved state over.
+    ///
+    /// If the handler of a reminder sets the same name again, the current reminder is not retried when the handler
+    /// fails. `UNIX_EPOCH + node.unix_time()` is the current `SystemTime`, also in a simulation.
+    ///
+    /// Awaiting this or a cancellation first waits for earlier calls to `persist`, `save` and `remove_saved`, and for a
+    /// `persist` even through an outage. The reminder is changed even if an earlier `save` or `remove_saved` has
+    /// failed. After `remove_saved`, the change may succeed although a successor exists, if that successor has not
+    /// saved a state.
+    ///
+    /// If the state and the reminders are in different stores, they cannot be committed together, and a paused instance
+    /// can overwrite its successor's reminder. Then put the deadline into the reminder's name, set the new reminder,
+    /// save the state, and only then cancel the old reminder. A crash in between leaves a spare reminder instead of a
+    /// missing one.
     fn remind<T: Serialize + DeserializeOwned>(
         &self,
         name: &str,
@@ -257,6 +283,8 @@ pub trait Remind {
     ) -> NewJob;
 
     /// Prepares the cancellation of a reminder. Await the result, or pass it to [`JobsTx::cancel`](crate::JobsTx::cancel).
+    ///
+    /// If the state and the reminders are both in Postgres, the result is `true` even if there was no reminder.
     fn cancel_reminder(&self, name: &str) -> Cancel;
 }
 

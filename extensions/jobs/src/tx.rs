@@ -36,6 +36,9 @@ pub trait JobsTx {
     ///
     /// The job then counts as successful, whatever its function returns.
     ///
+    /// With tables, the worker's node needs the list of voters. For code that also works with Postgres, send the `Job`
+    /// to an actor, which calls this and `tx.save` in its `cx.transaction`.
+    ///
     /// # Errors
     /// `Stale` if the job is already finished, was cancelled, or was given to another worker.
     #[doc(alias = "exactly once")]

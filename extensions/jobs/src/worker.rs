@@ -41,6 +41,11 @@ pub(crate) type Handler =
 ///
 /// A worker gets only the jobs whose functions it lists. It needs no tables, and may run on any node of the cluster, or
 /// [outside of it](Worker::through).
+///
+/// A job whose function no worker lists waits, and other jobs continue. A worker gets no jobs while it cannot reach the
+/// dispatcher's node, but keeps its running ones for 15 s. There is no visibility timeout, so two attempts of a job
+/// overlap only if a worker is cut off or suspended for longer, or if a job blocks its thread for 15 s beyond its
+/// timeout.
 #[must_use]
 pub struct Worker<Of = Queue> {
     pub(crate) settings: Settings,
@@ -109,6 +114,10 @@ impl Worker<Queue> {
     /// the queue was paused, or a job of a higher priority was added. If it gets no slot, it returns to the queue within two
     /// seconds, without counting a failure. Nothing is prefetched while jobs take more than 250 ms, or from a queue with a `limit`
     /// or a `rate`.
+    ///
+    /// A worker prefetches no job for which another worker has a free slot. A job that returns to the queue has used an
+    /// attempt. In Postgres, a cancellation can take 250 ms to reach the worker, and a prefetched job can start in that
+    /// time.
     #[doc(alias("local queue", "batching"))]
     pub const fn prefetch(mut self, count: usize) -> Self {
         self.settings.prefetch = count;
@@ -186,6 +195,8 @@ impl<Of> Worker<Of> {
 
     /// Sets how long running jobs may continue once the worker is stopped: 5 s by default. They are then interrupted, and a
     /// durable job goes to another worker without counting a failure. In a shutdown of the node, this time follows the drain.
+    ///
+    /// If the shutdown has a deadline, each worker waits for at most half of the time that is left.
     pub const fn shutdown(mut self, time: Duration) -> Self {
         self.settings.shutdown = time;
         self
@@ -193,6 +204,9 @@ impl<Of> Worker<Of> {
 
     /// Makes the worker take its jobs from the [`Gateway`](crate::Gateway) on the node with this name, to which the worker's
     /// node must be connected.
+    ///
+    /// Such a worker cannot add jobs or call `tx.finish`. To keep working when a gateway is lost, start one worker for
+    /// each gateway; their slots add up.
     pub fn through(mut self, gateway: impl Into<String>) -> Self {
         self.settings.gateway = Some(gateway.into());
         self

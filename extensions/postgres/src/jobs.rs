@@ -61,6 +61,20 @@ impl Postgres {
 
     /// Returns a statement that adds a job or a reminder if its transaction commits. Its result is the job's id, as text.
     ///
+    /// The job can start within 200 ms of the commit. Uniqueness is checked when the statement runs: if a job already
+    /// has the key, none is added, and that job may finish without seeing the transaction's writes. Use `replace` if it
+    /// must see them.
+    ///
+    /// A job that the transaction has replaced, cancelled or finished stays locked until the transaction ends, so keep
+    /// it short:
+    ///
+    /// - Later jobs can overtake the locked job. If its attempt ends, the worker's slot is freed, but it shows as
+    ///   running.
+    /// - Other calls for the same key wait, and fail with `NoQuorum` after about 5 s. Hundreds of waiting `unique`
+    ///   calls delay changes to other queues by seconds.
+    /// - The dispatcher rechecks locked jobs up to five times a second, which can cost the queue half of its
+    ///   throughput. If one recheck takes more than 5 s, the queue stalls until the transaction ends.
+    ///
     /// # Errors
     /// Those of [`NewJob`], and `OtherStore` if the job's node keeps its jobs in the tables.
     #[doc(alias("outbox", "transactional enqueue"))]
@@ -81,6 +95,8 @@ impl Postgres {
     ///
     /// If the job is already finished, was cancelled, or was given to another worker, the statement fails with the SQLSTATE
     /// [`JOB_STALE`](Self::JOB_STALE), which aborts the transaction.
+    ///
+    /// After this statement, the server ends the transaction if it is idle for longer than the job's timeout.
     #[doc(alias = "exactly once")]
     pub fn finish(&self, job: &Job) -> Sql {
         statement(job.queue(), &job.to_change())

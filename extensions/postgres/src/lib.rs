@@ -43,6 +43,34 @@ use settings::Settings;
 /// A PostgreSQL database, of version 13 or later. It is cheap to clone, and clones share their connections.
 ///
 /// Pass it to `store` and `jobs_in` on the node builder. It works through PgBouncer in transaction mode.
+///
+/// Only `store` adds readiness checks and the report `store`. With `jobs_in` alone, a `Queue` reports a wrong password,
+/// privilege or schema as the error `JobStoreUnusable`, and its node stays ready.
+///
+/// Due times are judged by the database's clock, so keep the nodes' clocks close to it. A queue has no limit on its
+/// size. A transaction that stays open for minutes keeps autovacuum from removing finished jobs, which slows the queues
+/// down; the report `store_gauges` shows the dead rows and the age of the oldest transaction.
+///
+/// # Failures
+///
+/// An asynchronous failover can lose the latest saves and jobs, and give two attempts of a job the same number. Locks
+/// stay exclusive and their tokens keep rising, provided that the old primary has stopped. While a synchronous standby
+/// is absent, writes fail, and a read may show a write that the standby lacks.
+///
+/// If the server's clock jumps ahead by more than 3 s, a lock can be granted early; fencing tokens and
+/// [`holds`](Self::holds) still protect writes. If a partition separates nodes that all reach the database, a strong
+/// name stays where it is, and a job queue moves to the side with more nodes, or stays in a tie.
+///
+/// Nodes end their own abandoned statements with `pg_terminate_backend`, which needs `track_activities`.
+///
+/// # Restoring a backup
+///
+/// Stop all nodes first. Afterwards, fencing tokens still rise, and no lock is granted for 11 s. This holds for
+/// physical backups, `pg_restore --clean`, `create database … template`, and a restore of only the data into truncated
+/// tables. After any other kind of restore, restart the server before the nodes.
+///
+/// `starlings.meta` must have one row, so empty it before you restore only the data, and use a dump of the same schema
+/// version. `vacuum full` on `starlings.boot` counts as a restore, and ends all locks.
 #[derive(Clone)]
 #[doc(alias("PostgreSQL", "SQL", "database"))]
 pub struct Postgres(Arc<Inner>);
@@ -68,6 +96,13 @@ pub struct Sql {
 impl Postgres {
     /// The scripts that create and upgrade the schema `starlings`, for use with your own migration tool. Run each of them once, in
     /// order, in a transaction with a short `lock_timeout`. Later releases only append to this list.
+    ///
+    /// Migrations only add to the schema, so the statements of older builds keep working. The program's user needs
+    /// these rights:
+    ///
+    /// - `grant usage on schema starlings to shop`
+    /// - `grant select, insert, update, delete on all tables in schema starlings to shop`
+    /// - `grant usage on all sequences in schema starlings to shop`
     pub const MIGRATIONS: &[&str] = schema::MIGRATIONS;
 
     /// The SQLSTATE with which the statement of [`holds`](Self::holds) fails.
@@ -77,6 +112,19 @@ impl Postgres {
     ///
     /// With several hosts, separated by commas, the first one that accepts writes is used. `sslmode`, `sslrootcert`, `sslcert` and
     /// `sslkey` are those of `psql`, with stricter rules for certificates, and `pool_size` changes the number of connections from 8.
+    ///
+    /// | Parameter | Effect |
+    /// |---|---|
+    /// | `sslmode=prefer` (the default), `require` | encrypts if the server can, or always; authenticates it only with `sslrootcert` |
+    /// | `sslmode=verify-ca`, `verify-full` | checks the certificate, or also the name, against `sslrootcert` or the system's roots |
+    /// | `sslcert`, `sslkey` | the PEM files of a client certificate |
+    /// | `connect_timeout` | applies to each host, and is at most 5 s |
+    ///
+    /// Certificates must be of X.509 version 3, with a `subjectAltName`. `prefer` does not try again without TLS if the
+    /// server refuses an encrypted connection. One connection beyond `pool_size` renews the node's locks.
+    ///
+    /// The other parameters of `tokio-postgres` work too, except that `load_balance_hosts` has no effect: the addresses
+    /// of a host are always tried in a random order. The `PG*` environment variables and `.pgpass` are not read.
     ///
     /// # Errors
     /// `Misconfigured` if the URL is malformed, or a certificate cannot be read. The error never contains the password.

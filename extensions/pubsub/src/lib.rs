@@ -64,6 +64,10 @@ pub trait PubSub {
     ///
     /// A topic does not have to be created, and takes no memory once its handles and subscriptions are dropped.
     ///
+    /// A node cannot start to use topics while it shuts down, so get the topic in an actor's `init`, not first in
+    /// `terminate`. Subscriptions and presence entries keep sessions from being closed as idle, and with gossip they
+    /// connect their node to all others.
+    ///
     /// # Errors
     /// `BadKey`, or `WrongType` while this node uses the topic with another type.
     fn topic<T>(&self, name: &str) -> Result<Topic<T>, TopicError>

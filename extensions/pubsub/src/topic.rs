@@ -63,6 +63,16 @@ impl<T: Serialize + DeserializeOwned + Send + Sync + 'static> Topic<T> {
     /// Delivery is at most once. The events of one publisher arrive in order, and a subscriber that misses some gets
     /// [`TopicEvent::Missed`](crate::TopicEvent::Missed) in their place.
     ///
+    /// There is no order between publishers, between topics, or between events and casts. An actor that moves to
+    /// another node is a new publisher, so put a version into its events if subscribers must recognize older ones.
+    ///
+    /// The event is encoded like a stored value, decoded once as a check, and sent once to each node that has
+    /// subscribers. Between two nodes, about 1,000 events are sent for each round trip, shared fairly among the topics.
+    /// For higher throughput, batch small updates into one event.
+    ///
+    /// A short-lived publisher must await `node.ready()` first. Otherwise it may exit before it has found the other
+    /// nodes, whose subscribers then get neither the event nor a gap.
+    ///
     /// # Errors
     /// `TooLarge`, `BadValue` or `Closed`; no subscriber gets the event.
     pub fn publish(&self, event: T) -> Result<(), TopicError> {

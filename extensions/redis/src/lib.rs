@@ -41,7 +41,18 @@ use scripts::Scripts;
 /// | locks and strong names | `maxmemory-policy noeviction`, and no replicas |
 /// | discovery | nothing |
 ///
-/// Redis Cluster is not supported.
+/// Redis Cluster, Sentinel and Redlock are not supported.
+///
+/// A node reads the settings every second. Saved state also needs `no-appendfsync-on-rewrite no`. Locks need a server
+/// without replicas because a primary that was replaced could keep granting them. The ACL must allow the keys
+/// `starlings:*`, Lua scripts and `INFO`, and for saved state also `CONFIG GET`, unless you call
+/// [`accept_lost_writes`](Self::accept_lost_writes).
+///
+/// No lock is granted for 11 s after the first use, because an empty server looks like one that has lost its locks. At
+/// `maxmemory`, saves and new locks fail, but held locks stay, and states can still be loaded and removed.
+///
+/// After `CONFIG SET appendonly yes`, no save is durable until Redis has rewritten its file once. A node notices that
+/// only if it has used the server while the setting was off, so stop the nodes until the rewrite has finished.
 #[derive(Clone)]
 #[doc(alias = "Valkey")]
 pub struct Redis {
@@ -60,6 +71,9 @@ struct Inner {
 
 impl Redis {
     /// Parses a URL such as `redis://user:password@host:6379/0`. It does not connect yet.
+    ///
+    /// With the feature `tls`, `rediss://` checks the server's certificate against the system's roots. A program that
+    /// enables a second crypto provider of rustls must install one as the default.
     ///
     /// # Errors
     /// `Misconfigured` if the URL is malformed. The error never contains the password.

@@ -43,7 +43,32 @@ const VARIABLE: &str = "STARLINGS_SCHEMAS";
 /// The messages and stored values of a program, for a test that fails when a change would break an upgrade.
 ///
 /// [`Schemas::check`] compares them with a lock file that you commit, and says what each change would do to running
-/// nodes and stored data. `docs/schema-lock.md` lists the verdicts.
+/// nodes and stored data. `docs/schema-lock.md` is the guide.
+///
+/// Messages are compared by the fingerprints that nodes use. For a stored type, the file keeps encoded samples of every
+/// variant, which the test decodes with the current type, and records what the old build accepts.
+///
+/// # Blind spots
+///
+/// The test passes, or reports a compatible change, in these cases:
+///
+/// - The name or the number of shards of a keyed actor type changes, or the name of a cache, cache key or singleton.
+/// - A table is renamed in the program but not in the test. Use one constant for both.
+/// - A message's argument or reply gets stricter validation, such as `NonZeroU32` in place of `u32`.
+/// - A stored type gains or loses a validation rule that every sample passes, such as a maximum length or an upper
+///   bound above 127. Add a [sample](Self::sample) that the rule could refuse before you change the type.
+/// - A `Pid` or `Ref` gets another actor type. It is still decoded, but calls through it fail.
+/// - Two types of one shape change places, and serde shows no names that differ: with `transparent`, with two uses of
+///   one generic type, and within tagged, untagged or flattened types.
+/// - Two types of one shape, or two positional fields of one type, change places, and the same build renames them or
+///   changes what surrounds them. Accept one change at a time.
+/// - Two types of one shape change places, and their entry in the file has no `type` line. Accept once to add it.
+/// - `skip_serializing_if` leaves out a value that no sample has, or the default of such a field changes.
+/// - An untagged enum gains a variant of which the test has no sample.
+/// - A value changes its meaning but not its type.
+/// - A value is stored without names because it is too large or too deeply nested.
+/// - Table indexes or the elements of a cache's sets change.
+/// - Values were stored before the file was created, by a build with other types.
 ///
 /// # Examples
 ///
@@ -133,6 +158,10 @@ impl Schemas {
     ///
     /// `T` must be a whole stored type, argument or reply. Give a sample for each variant, and fill its options and
     /// collections, since the lock sees only what the samples contain. Their values are written to the lock file.
+    ///
+    /// The lock also needs samples for `serde_json::Value`, for types with `untagged` or `flatten`, and for options and
+    /// collections that are nested more than six levels deep. The test fails and names any part that nothing covers,
+    /// but it cannot list the parts of a tagged, untagged or flattened type.
     pub fn sample<T: Serialize + DeserializeOwned + 'static>(mut self, value: T) -> Self {
         self.samples.push(Sample::new(value));
         self
@@ -174,6 +203,9 @@ impl Schemas {
     ///
     /// The file keeps earlier samples of stored values for as long as they can be read, since such values may still be
     /// on a disk.
+    ///
+    /// After you turn on `named_values`, the lock assumes that positional values are still stored, so rewrite them
+    /// before you accept a change that makes them unreadable.
     ///
     /// # Errors
     /// Any [`SchemaError`] but `Missing`; the file is unchanged.

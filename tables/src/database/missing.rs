@@ -1,5 +1,9 @@
 //! Notices that a node keeps saved states or locks in the tables, although its peers keep them in a database.
 //!
+//! The node asks its peers when an actor first uses saved state or a lock is first taken, and again after each readiness
+//! probe. It then logs an error and fails the probe, but keeps running its actors. The check passes if more nodes share
+//! these tables without a store, counting this one, than have a store, so losing a peer can change its result.
+//!
 //! A node is asked only until it has answered, since its store cannot change while it runs.
 
 use std::collections::BTreeMap;

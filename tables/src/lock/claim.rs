@@ -38,6 +38,9 @@ impl Tables {
     ///
     /// Awaiting the request waits until all keys are free, for up to 30 s by default. Waiters on different nodes are served
     /// in no particular order. Locks are not reentrant: a task that already holds a key waits for it like any other.
+    ///
+    /// Waiters on one node are served in order. Two tasks that take the same keys one by one can block each other until
+    /// they time out. Locks are advisory: their keys are just names, and do not stop anyone from writing a row.
     pub fn lock(&self, keys: impl IntoIterator<Item = impl Into<String>>) -> Locking {
         self.locking(
             LOCKS,
@@ -66,7 +69,7 @@ impl Locking {
     /// within that time, so a long timeout can outlast an outage.
     ///
     /// With zero, one full attempt is made, which can take as long as a transaction. That attempt first waits for keys
-    /// that this node is still releasing.
+    /// that this node is still releasing. Any other timeout is strict, so the request fails if a commit takes longer.
     pub fn timeout(mut self, wait: Duration) -> Self {
         self.wait = wait.min(FAR);
         self

@@ -155,10 +155,11 @@ impl<T: DeserializeOwned> SavedStates<T> {
     /// A running instance loses its ownership, as if another instance had taken the state over, and can never write its old
     /// state back. The next instance starts without a state.
     ///
-    /// The handle that `saved` on a kind returns also passivates the key, so later messages go to a new instance. It waits
-    /// up to 5 s for the key's node. With other handles, an instance on another node may still handle messages until the
-    /// removal has reached that node, and their changes are discarded: [`max_staleness`](crate::SaveState::max_staleness)
-    /// describes the bound.
+    /// The handle that `saved` on a kind returns also passivates the key, so later messages go to a new instance. It
+    /// waits up to 5 s for the key's node. With other handles, an instance on another node may still handle messages
+    /// until the removal has reached that node, and their changes are discarded:
+    /// [`max_staleness`](crate::SaveState::max_staleness) describes the bound. So reset a singleton that is in use
+    /// through a method of its own that calls `remove_saved`.
     ///
     /// # Errors
     /// `BadName` if the name of the kind is empty, and the errors of [`Tables::transaction`].

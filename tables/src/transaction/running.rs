@@ -89,6 +89,9 @@ impl Tables {
     /// writes, and must not block. Transactions that conflict on a row are queued, to prevent starvation. A transaction that
     /// writes nothing, or aborts, has also seen every write that was acknowledged before the call.
     ///
+    /// After 10,000 reads, a transaction conflicts with any write to a table that it reads further, so scan large
+    /// tables in a snapshot instead. A transaction that only reads needs a quorum too.
+    ///
     /// # Errors
     /// Nothing is written after an error of the closure, such as `Aborted`, `TooLarge` or `BadValue`, or after `NoQuorum`,
     /// `Contended`, `Overloaded`, `Storage`, `Halted` or `Closed`. After `Unknown` or `Forgotten`, the transaction may have

@@ -18,6 +18,12 @@ pub enum Gap {
     /// An unknown number of events from this node may be missing, usually because the session with it was lost or has just
     /// been established, or because it acknowledged the subscription late. A subscriber that has also fallen behind gets one
     /// such gap for several nodes.
+    ///
+    /// A partition or a crash causes one such gap when it is noticed, and one or two more when the node returns. They
+    /// go to the subscribers of all topics, because this node cannot know what the other one has published. A node that
+    /// has just started causes a gap too, since an earlier incarnation may have published while it was cut off. So does
+    /// a node whose session was closed as idle before this node first used topics. A graceful shutdown causes a gap
+    /// only if the node cannot send its remaining events within 20 s.
     Node(NodeId),
 }
 

@@ -15,13 +15,29 @@ pub struct SchemaChange {
 #[non_exhaustive]
 pub enum Verdict {
     /// A message or stored value is accepted without an error, but with another meaning.
+    ///
+    /// Examples are two swapped arguments of one type, a list that becomes a set, and a field with a default that is
+    /// renamed without an alias or moved into a nested struct. The lock cannot tell a renamed field from a replaced
+    /// one, or two swapped types from a type that takes another's former name, so it reports those too.
     Misread,
     /// Old and new nodes reject each other's messages, or the new build cannot read what the old one has stored.
+    ///
+    /// Examples are a method that is removed, renamed or retyped, a removed variant or `#[serde(default)]`, a narrowed
+    /// or newly validated number, and a table that is renamed or gets another key type. A type with an
+    /// `Option<Option<_>>` is judged by the positional rules too, even with `named_values`.
     Breaks,
     /// The new build reads all old values, but old builds cannot read some new ones. This matters during a rolling
     /// upgrade and after a rollback.
+    ///
+    /// Examples are a new variant, a widened number, a removed field without a default, a new field under
+    /// `deny_unknown_fields`, and a field that is renamed with an alias or gains `skip_serializing_if`. Deploy the type
+    /// first, and write the new values in the next release. The lock also gives this verdict where it cannot show that
+    /// old builds read the new values, as for new content in a tagged, untagged or flattened type.
     OldBuildsCannotRead,
     /// Both builds work together. The change only needs to be recorded.
+    ///
+    /// Examples are a new method, a renamed argument or type, an appended `#[evolve]` argument, and, with
+    /// `named_values`, a new field that has a default.
     Compatible,
 }
 

@@ -14,6 +14,16 @@
 //! written. A value with too many variants of one enum for that search gets a lenient form instead. So does a value with a
 //! single variant, since a lenient form covers that variant and also identifies its enum.
 //!
+//! Rows and saved states are read back before they are stored, and get a strict form if their names stay the same. For
+//! cache entries and handed-on values, the check has these gaps:
+//!
+//! - A lenient form detects that its variant has moved, or is read as an enum with another name. It misses the removal of
+//!   that variant, and moves of earlier variants only.
+//! - A tolerant form detects one moved variant, up to eight variants inserted at one place, and any reordering of a small
+//!   enum. It misses a removed variant, a move together with a renaming, and a value that is read as other enums.
+//! - An enum is small if it has at most 64 names for a value with two distinct variants, 16 for three, 8 for four, 5 for
+//!   five and 4 for six. Aliases count as names, and in larger enums they can also hide an insertion or a single move.
+//!
 //! Earlier builds write lenient forms only. They read a value with another form without checking its variants.
 //!
 //! serde gives a reader the names of an enum's variants as one list, with the aliases among them. Without aliases, the
