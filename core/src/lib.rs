@@ -13,6 +13,11 @@
 //! No feature is enabled by default. Without any, a node has local actors, timers, links, monitors and supervisors.
 //! Nodes with different features can form one cluster; each takes part in the services that it has.
 //!
+//! The registry, caches, keyed actors and tables work on a single node without `net`. A node with only `net` can call
+//! any pid, but cannot look up a cluster name or use a `Ref`. The options `cluster_name`, `strong_name` and `group`
+//! always compile; without their feature, the actor fails to start with an error that names the feature. With a
+//! database, `store` needs the feature `tables`, and `discover_by` needs `net`.
+//!
 //! | Feature | Adds | Also enables |
 //! |---|---|---|
 //! | `net` | connections between nodes, remote actors and discovery | `reports` |
