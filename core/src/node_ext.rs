@@ -88,6 +88,9 @@ pub trait NodeExt {
     /// With gossip, this waits a few probe intervals at most for the seeds, and then connects to every member once.
     ///
     /// A connected peer that does not answer delays this; use `tokio::time::timeout` to limit the wait.
+    ///
+    /// With gossip, the wait for the seeds is 3 s by default; in a large cluster, call this only on nodes that use cluster
+    /// names, groups or keyed actors. It cannot wait for a node that does not listen.
     fn ready(&self) -> impl Future<Output = ()> + Send;
 
     /// Returns what each discovery strategy has found: see [`NodeBuilder::discover`](crate::NodeBuilder::discover).

@@ -54,6 +54,9 @@ pub use via::Via;
 /// brain). When they reconnect, one actor keeps the name, and by default the other exits. [`claim`](Self::claim) has
 /// options for resolving the conflict differently.
 ///
+/// The winner is the actor that has held the name longer, and one that has held it for 5 s never loses it to a node that
+/// has just joined. The loser has 5 s to stop, and runs `terminate`.
+///
 /// # Examples
 ///
 #[cfg_attr(not(doctest), doc = include_str!("examples/names.md"))]

@@ -251,6 +251,9 @@ impl NodeBuilder {
     ///
     /// Gossip needs [`NodeBuilder::listen`], and receives datagrams on the same port. It works over TCP and TLS; with
     /// another [`NodeBuilder::pipe`], the node does not start.
+    ///
+    /// The failure detector is SWIM, with Lifeguard's refinements. A node that has cluster names, group members, caches,
+    /// subscriptions or presence entries still connects to all others, so that this data reaches them.
     pub fn gossip(mut self, config: MembershipConfig) -> Self {
         self.net.gossip = Some(config);
         self

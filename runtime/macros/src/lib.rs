@@ -35,6 +35,11 @@ use proc_macro::TokenStream;
 /// first runs, and the second gets a `deprecated` warning. An argument of a `#[call]` method must not be named `reply`,
 /// unless it is the `Reply`.
 ///
+/// A handler that awaits a call to its own actor gets `BadMessage` at once, and the call is not handled. Without the macro
+/// it gets `Timeout`, and the call may still be handled. A self-call through `send`, `call_all` or a `FuturesUnordered` is
+/// not refused, because the handler may not need its answer. `init` must not block, because it may begin in the task that
+/// awaits the spawn.
+///
 /// # Options
 ///
 /// - `name = "…"`: the name by which nodes identify this actor type; keep it the same in every release. Without it,
@@ -60,6 +65,11 @@ use proc_macro::TokenStream;
 ///
 /// For large binary data, use `bytes::Bytes` as an argument or a return value. From 64 KiB, one such value in each
 /// message is sent and received without being copied.
+///
+/// A method is identified by the actor's `name`, its own name, and the types of its arguments and reply, including the
+/// names of structs, fields and variants. If two builds differ in these, a call fails with `BadMessage`, and a spawn with
+/// `BadArguments`. Unless the receiving node has the type as `spawnable`, a mismatched cast returns `Ok`, and the receiver
+/// drops it and counts it as `refused`.
 ///
 /// `#[evolve(N)]` lets other versions of a method have more arguments. Every version must have the first N, with the
 /// same types. A receiver skips later arguments that it does not know, and fills in missing ones with `Default`, so give

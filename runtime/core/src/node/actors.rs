@@ -64,6 +64,7 @@ impl Node {
     ///
     /// If the actor has tasks or timers, the drain also waits for its unanswered calls, for up to nine tenths of `within`.
     /// The actor's supervisor does not restart it, just as after `terminate_child`.
+    /// It starts again with `restart_child`, or when a sibling's restart includes it under `one_for_all` or `rest_for_one`.
     pub async fn drain(&self, pid: &impl AsRef<AnyPid>, within: Duration) -> ExitReason {
         let pid = self.bind(pid.as_ref());
         let mut ended = self.monitor(&pid);

@@ -42,6 +42,14 @@ impl Node {
     /// is killed if it does not stop within 5 s. Any number of callers can wait for the same shutdown. An actor or
     /// remote function on the node can call this too, and is stopped by the shutdown. Modelled on OTP's `init:stop/0`.
     ///
+    /// Before the sessions close, the node sends other nodes its queued casts, handoff state, cache writes and published
+    /// events. It waits up to 20 s for a silent peer that lacks cache writes, but only until 2 s of
+    /// [`Node::shutdown_within`] are left. If several nodes shut down at once, a voter of the tables waits up to 20 s for
+    /// the others to stop their actors, so that those can still save their state.
+    ///
+    /// If the tokio runtime is dropped without a shutdown, actors are killed without `terminate`, and caches do not save
+    /// their last changes. Acknowledged table writes are safe, and files, ports and threads are released.
+    ///
     /// # Cancel safety
     /// Once polled, the shutdown continues even if the future is dropped.
     pub async fn shutdown(&self) {

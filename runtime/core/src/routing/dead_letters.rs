@@ -52,6 +52,7 @@ pub enum DeadLetterReason {
     /// - The next owner of a name must be started with `cluster_name`, on a node of 0.1.3 or later.
     /// - If the actor was killed, or its node shut down before a confirmation, allow more time in `shutdown_within`.
     /// - If another instance took over after a partition or a pause, use calls for messages that must not be lost.
+    /// - If the next instance's build cannot decode the cast, make the builds agree on the method.
     CannotHandOff(String),
     /// The cast does not match the actor that has the key or name. The text says why.
     BadMessage(String),
@@ -82,6 +83,8 @@ impl Node {
     /// also counted in [`Counts::undeliverable`](crate::Counts), and at most one is logged every 10 s. Casts that are lost
     /// with a node or a connection are not reported. A receiver that falls 4,096 dead letters behind gets `Lagged` with the
     /// number that it has missed.
+    ///
+    /// Nor is a cast reported that a running actor's node rejects because two builds differ.
     #[doc(alias("DLQ", "undeliverable"))]
     #[must_use]
     pub fn dead_letters(&self) -> broadcast::Receiver<DeadLetter> {

@@ -42,6 +42,22 @@ use crate::remote::decoding::decoding_node;
 ///
 /// If the actor has a method named `pid`, `bind` or `cast_wait`, call it as `(*cart).pid()`.
 ///
+/// It corresponds to Akka's `EntityRef` or singleton proxy, and to a grain reference in Orleans. It is encoded as its kind
+/// and key, or its scope and name, so it also survives a restart of the whole cluster.
+///
+/// Casts that were sent by pid, or that a guard had postponed, go to the next instance too; a queued call that was sent by
+/// pid fails with `NoProc`. There is no order between messages by pid and through a `Ref`, and an actor that moves is a new
+/// sender. An instance that loses its name, shard or saved state to another hands its casts to the winner, which may handle
+/// them after later messages of their sender.
+///
+/// The queues of one kind, or of one actor type's names in a scope, share a limit of 65,536 casts or 64 MiB on each node.
+/// One address can queue at most 24,576 casts or 24 MiB, and less while others have long queues.
+///
+/// Before an instance moves or is passivated, it waits for the replies that its tasks and timers owe. Meanwhile it handles
+/// messages, except new calls to methods that take a `Reply`. If the tasks of two stopping actors call such methods on each
+/// other, both wait out their `shutdown` time, and their callers get `Down`. In a move or passivation, a call from
+/// `terminate` whose callee has not started fails with `Unavailable` after half of the time that is left.
+///
 /// # Examples
 ///
 #[cfg_attr(not(doctest), doc = include_str!("../examples/ref.md"))]
