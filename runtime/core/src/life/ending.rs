@@ -11,7 +11,6 @@ use crate::life::core::StartWait;
 use crate::life::spawn::SPAWN_TIMEOUT_DEFAULT;
 use crate::life::spawn_reply::{Answer, SpawnReceiver, SpawnReply};
 use crate::node::Node;
-use crate::node::registry::SpawnName;
 use crate::node::timers::Timed;
 use crate::pid::AnyPid;
 use crate::reason::ExitReason;
@@ -86,12 +85,10 @@ impl ExitReporter {
         }
     }
 
-    /// Completes the start: joins the process group, if any, and answers the spawner. On an error, the spawn has
+    /// Completes the start: joins the process groups, and answers the spawner. On an error, the spawn has
     /// failed.
     pub(super) fn complete_start(&mut self) -> Result<(), SpawnError> {
-        if let Some(group) =
-            self.spawn_reply.as_ref().and_then(|spawn_reply| spawn_reply.options.group.as_ref())
-        {
+        for group in self.spawn_reply.iter().flat_map(|it| &it.options.names.groups) {
             self.node.join(group, self.cell.core().pid())?;
         }
         if let Some(spawn_reply) = self.spawn_reply.take() {
@@ -104,8 +101,7 @@ impl ExitReporter {
     /// channel for that answer, if the spawner did not have one yet.
     pub(crate) fn fail(&mut self, (error, reason): FailedStart) -> Option<SpawnReceiver> {
         let later = self.defer();
-        let name = self.spawn_reply.as_ref().and_then(|it| it.options.name.as_ref());
-        if name.and_then(SpawnName::in_cluster).is_some() {
+        if self.spawn_reply.as_ref().is_some_and(|it| it.options.names.cluster.is_some()) {
             self.cell.reject_queued();
         }
         self.report_once(reason, Some(error));

@@ -2,6 +2,7 @@
 
 pub(crate) mod encoded;
 mod monitored;
+pub(crate) mod names;
 
 use std::fmt;
 use std::future::{Future, IntoFuture};
@@ -12,6 +13,7 @@ use std::time::Duration;
 
 use encoded::{EncodedArgs, spawn_encoded_on};
 pub use monitored::MonitoredSpawn;
+use names::{ClusterName, SpawnNames};
 use tokio::task::coop;
 
 use crate::actor::context::Cx;
@@ -25,7 +27,7 @@ use crate::life::handoff::Handoff;
 use crate::life::spawn_reply::{Answer, PendingChild, SpawnReceiver, SpawnReply};
 use crate::node::Node;
 use crate::node::actors::Started;
-use crate::node::registry::{GroupName, OnConflict, SpawnName};
+use crate::node::registry::OnConflict;
 use crate::node::timers::Timed;
 use crate::pid::{AnyPid, Pid};
 use crate::remote::carrier::BoxFuture;
@@ -45,8 +47,7 @@ pub(crate) struct Options {
     pub(crate) parent: Option<AnyPid>,
     pub(crate) link: bool,
     pub(crate) monitor: Option<MonitorRef>,
-    pub(crate) name: Option<SpawnName>,
-    pub(crate) group: Option<GroupName>,
+    pub(crate) names: SpawnNames,
     pub(crate) timeout: Duration,
     /// Whether `init` runs in its own task from the start, so that the spawner's timeout works even if `init` blocks.
     pub(crate) apart: bool,
@@ -69,8 +70,7 @@ impl Default for Options {
             parent: None,
             link: false,
             monitor: None,
-            name: None,
-            group: None,
+            names: SpawnNames::default(),
             timeout: SPAWN_TIMEOUT_DEFAULT,
             apart: false,
             capacity: None,
@@ -201,29 +201,33 @@ impl<A: Actor> Spawn<A> {
 
     /// Registers the child under a local name, on the node where it runs.
     pub fn name(mut self, name: impl Into<String>) -> Self {
-        self.options.name = Some(SpawnName::Local(name.into()));
+        self.options.names.local = Some(name.into());
         self
     }
 
-    /// Gives the child a cluster name, instead of a local name, before its `init` runs.
+    /// Gives the child a cluster name before its `init` runs. It may have a local [`name`](Self::name) as well.
     ///
     /// If the name is taken, the spawn fails with `NameTaken`, and there is no child. If the child later loses the name to
     /// an actor that registered it concurrently on another node, it exits with `NameConflict`.
     pub fn cluster_name(mut self, name: impl AsRef<str>) -> Self {
-        self.options.name = Some(SpawnName::Cluster(name.as_ref().to_owned(), OnConflict::Exit));
+        self.options.names.cluster =
+            Some(ClusterName::Registered(name.as_ref().to_owned(), OnConflict::Exit));
         self
     }
 
     /// Adds the child to a process group in the default scope. The child joins on its own node, before the spawn
     /// completes. If the child cannot join the group, the spawn fails with `BadArguments`, and there is no child.
+    ///
+    /// Call this once for each group. A node of release 0.1.3 or earlier takes only one group and one name: a spawn
+    /// there with more fails with `BadArguments`.
     pub fn group(mut self, group: impl Into<String>) -> Self {
-        self.options.group = Some((None, group.into()));
+        self.options.names.join((None, group.into()));
         self
     }
 
     /// Like [`Spawn::group`], but in the given scope.
     pub fn group_in(mut self, scope: impl Into<String>, group: impl Into<String>) -> Self {
-        self.options.group = Some((Some(scope.into()), group.into()));
+        self.options.names.join((Some(scope.into()), group.into()));
         self
     }
 

@@ -356,10 +356,8 @@ impl Node {
         options: &Options,
     ) -> Result<Option<Arc<Handoff>>, SpawnError> {
         let pid = cell.core().pid();
-        let handoff = match &options.name {
-            Some(name) => self.register_spawn_name(name, pid)?,
-            None => options.handoff.clone(),
-        };
+        let handoff = self.register_spawn_names(&options.names, pid)?;
+        let handoff = handoff.or_else(|| options.handoff.clone());
         if let Some(parent) = options.parent.as_ref().filter(|_| options.link) {
             // If the parent exits during `init`, so does the child.
             let _ = cell.core().with_bonds(|bonds| bonds.link(parent.clone()));

@@ -11,6 +11,7 @@ use super::Node;
 use crate::error::SpawnError;
 use crate::identity::NodeInstance;
 use crate::life::handoff::Handoff;
+use crate::life::spawn::names::{ClusterName, SpawnNames};
 use crate::node::names::RegisterError;
 use crate::pid::AnyPid;
 use crate::remote::carrier::BoxFuture;
@@ -220,53 +221,9 @@ pub enum OnConflict {
     Notify,
 }
 
-/// A name that an actor is given before its `init` runs. On the wire it is a single string, because a spawn request has
-/// one field for it: cluster names are marked by a prefix.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum SpawnName {
-    /// A name on the actor's own node.
-    Local(String),
-    /// A cluster name.
-    Cluster(String, OnConflict),
-    /// A cluster name that a quorum agrees on before `init`. It is never sent to another node.
-    Strong(String),
-}
-
 /// How long a start waits for its strong name, in addition to its own timeout. 4 s is enough, because a node that takes
 /// over keeps retrying until the lost node's name is free.
 pub const STRONG_NAME_WAIT: Duration = Duration::from_secs(4);
-
-/// The prefixes of cluster names. They are part of the wire format, and must not change.
-const PREFIXES: [(&str, OnConflict); 2] =
-    [("\u{1}cluster:", OnConflict::Exit), ("\u{1}cluster-notify:", OnConflict::Notify)];
-
-impl SpawnName {
-    pub(crate) fn in_cluster(&self) -> Option<&str> {
-        match self {
-            Self::Local(_) => None,
-            Self::Cluster(name, _) | Self::Strong(name) => Some(name),
-        }
-    }
-
-    /// Returns the wire form of the name, or `None` for a strong name, which is never sent.
-    pub(crate) fn encode(&self) -> Option<String> {
-        match self {
-            Self::Local(name) => Some(name.clone()),
-            Self::Strong(_) => None,
-            Self::Cluster(name, on_conflict) => {
-                let prefix = PREFIXES.iter().find(|(_, it)| it == on_conflict);
-                prefix.map(|(prefix, _)| format!("{prefix}{name}"))
-            }
-        }
-    }
-
-    pub(crate) fn decode(text: String) -> Self {
-        let in_cluster = |(prefix, on_conflict)| {
-            Some(Self::Cluster(text.strip_prefix::<&str>(prefix)?.to_owned(), on_conflict))
-        };
-        PREFIXES.into_iter().find_map(in_cluster).unwrap_or(Self::Local(text))
-    }
-}
 
 /// A group that a spawned actor joins: the scope (`None` for the default scope), and the group's name.
 pub(crate) type GroupName = (Option<String>, String);
@@ -278,19 +235,21 @@ impl Node {
         self.0.registry.set(groups).is_ok()
     }
 
-    /// Registers the local or cluster name of an actor that is about to start. For a cluster name, returns the actor's
-    /// handoff.
-    pub(crate) fn register_spawn_name(
+    /// Registers the names of an actor that is about to start. If it has a cluster name, returns the actor's handoff.
+    pub(crate) fn register_spawn_names(
         &self,
-        name: &SpawnName,
+        names: &SpawnNames,
         pid: &AnyPid,
     ) -> Result<Option<Arc<Handoff>>, SpawnError> {
-        let (text, on_conflict) = match name {
-            SpawnName::Local(name) => return self.name_locally(name, pid).map(|()| None),
-            SpawnName::Cluster(name, on_conflict) => (name, *on_conflict),
-            SpawnName::Strong(name) => (name, OnConflict::Exit),
+        // The local name comes first, because the cluster name makes the actor the heir of a backlog.
+        if let Some(name) = &names.local {
+            self.name_locally(name, pid)?;
+        }
+        let (text, on_conflict, is_strong) = match &names.cluster {
+            Some(ClusterName::Registered(name, on_conflict)) => (name, *on_conflict, false),
+            Some(ClusterName::Strong(name)) => (name, OnConflict::Exit, true),
+            None => return Ok(None),
         };
-        let is_strong = matches!(name, SpawnName::Strong(_));
         let missing = if is_strong { name_needs_tables } else { name_needs_registry };
         let registry = self.registry().ok_or_else(|| missing(self, text))?;
         let handoff =

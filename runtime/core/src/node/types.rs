@@ -144,7 +144,8 @@ impl TypeTable {
 
     /// The schemas that this node sends when a session opens.
     pub(crate) fn schemas(&self) -> Schemas {
-        let marks = [NOTICES, RETURNS, TRACED_REQUESTS, WIDE_TRACES].map(ToOwned::to_owned);
+        let marks =
+            [NOTICES, RETURNS, SEVERAL_NAMES, TRACED_REQUESTS, WIDE_TRACES].map(ToOwned::to_owned);
         let types = marks.into_iter().chain(self.names()).collect();
         Schemas { types, keys: self.listed.iter().copied().collect() }
     }
@@ -180,6 +181,9 @@ const NOTICES: &str = ".notices";
 /// A capability flag: this node returns routed casts that reach a closed mailbox, and answers flushes.
 const RETURNS: &str = ".returns";
 
+/// A capability flag: this node accepts a spawn or a child spec with two names, or with more than one group.
+const SEVERAL_NAMES: &str = ".several-names";
+
 /// The type names and method keys that a node announces when a session opens.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Schemas {
@@ -199,6 +203,8 @@ pub(crate) struct PeerSchemas {
     pub(crate) accepts_notices: bool,
     /// See [`RETURNS`].
     pub(crate) returns_casts: bool,
+    /// See [`SEVERAL_NAMES`].
+    pub(crate) accepts_several_names: bool,
     /// Whether the peer accepts envelopes that begin with a check.
     accepts_checks: bool,
     methods: HashMap<MethodKey, Listed, foldhash::fast::RandomState>,
@@ -229,6 +235,7 @@ impl PeerSchemas {
         let accepts_wide_traces = types.remove(WIDE_TRACES);
         let accepts_notices = types.remove(NOTICES);
         let returns_casts = types.remove(RETURNS);
+        let accepts_several_names = types.remove(SEVERAL_NAMES);
         let accepts_checks = checks.is_some();
         let mut checks = checks.into_iter().flatten();
         let listed = |index| Listed { index, check: checks.next().unwrap_or_default().into() };
@@ -239,6 +246,7 @@ impl PeerSchemas {
             accepts_wide_traces,
             accepts_notices,
             returns_casts,
+            accepts_several_names,
             accepts_checks,
             methods,
         }

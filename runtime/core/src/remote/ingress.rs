@@ -16,11 +16,11 @@ use crate::life::arrival::Cast;
 use crate::life::cell::AnyCell;
 use crate::life::spawn::Options;
 use crate::life::spawn::encoded::start_encoded;
+use crate::life::spawn::names::SpawnNames;
 use crate::life::spawn_reply::{Answer, RemoteSpawner, SpawnReply};
 use crate::message::reply::RemoteCall;
 use crate::node::Node;
 use crate::node::problems::Problem;
-use crate::node::registry::SpawnName;
 use crate::node::types::PeerSchemas;
 use crate::pid::AnyPid;
 use crate::reason::{DownReason, ExitReason};
@@ -404,8 +404,7 @@ impl SessionIngress {
             parent,
             link: request.link,
             monitor: request.monitor,
-            name: request.name.map(SpawnName::decode),
-            group: request.group,
+            names: SpawnNames::decode((request.name, request.group)),
             timeout: Duration::from_millis(request.timeout_ms.into()),
             ..Options::default()
         };

@@ -11,9 +11,10 @@ use crate::actor::{Actor, Spawnable};
 use crate::error::SpawnError;
 use crate::identity::NodeId;
 use crate::life::spawn::encoded::EncodedArgs;
+use crate::life::spawn::names::{ClusterName, SpawnNames};
 use crate::life::spawn::{Options, SPAWN_TIMEOUT_DEFAULT, Spawn};
 use crate::node::Node;
-use crate::node::registry::{OnConflict, STRONG_NAME_WAIT, SpawnName};
+use crate::node::registry::{OnConflict, STRONG_NAME_WAIT};
 use crate::pid::AnyPid;
 use crate::proto::supervision::{Backoff, ChildRules, Restart, Shutdown, Strategy};
 use crate::remote::carrier::BoxFuture;
@@ -60,10 +61,8 @@ pub struct ChildSpec {
     pub(super) is_supervisor: bool,
     pub(super) placement: Option<Placement>,
     pub(super) start_timeout: Duration,
-    pub(super) name: Option<SpawnName>,
+    pub(super) names: SpawnNames,
     pub(super) on_conflict: OnConflict,
-    /// The process group to join: its scope (`None` for the default scope) and its name.
-    pub(super) group: Option<(Option<String>, String)>,
     pub(super) start: Arc<Start>,
     /// Set by [`spec_on`].
     pub(super) encode: Option<Arc<Encode>>,
@@ -123,9 +122,8 @@ impl ChildSpec {
             is_supervisor: false,
             placement,
             start_timeout: SPAWN_TIMEOUT_DEFAULT,
-            name: None,
+            names: SpawnNames::default(),
             on_conflict: OnConflict::Exit,
-            group: None,
             start,
             encode: None,
         }
@@ -224,18 +222,19 @@ impl ChildSpec {
     /// instance may still have the name there, so set a [`ChildSpec::backoff`] for that case.
     #[must_use]
     pub fn name(mut self, name: impl Into<String>) -> Self {
-        self.name = Some(SpawnName::Local(name.into()));
+        self.names.local = Some(name.into());
         self
     }
 
-    /// Makes the child a cluster singleton: each instance takes this cluster name, instead of a local name.
+    /// Makes the child a cluster singleton: each instance takes this cluster name, beside any local name.
     ///
     /// While another actor has the name, the child is a standby. When that actor has exited for good, one of the standbys
     /// in the cluster starts. An explicit start, by `start_child` or `restart_child`, fails instead of becoming a standby.
     #[doc(alias("singleton", "leader election"))]
     #[must_use]
     pub fn cluster_name(mut self, name: impl AsRef<str>) -> Self {
-        self.name = Some(SpawnName::Cluster(name.as_ref().to_owned(), OnConflict::Exit));
+        self.names.cluster =
+            Some(ClusterName::Registered(name.as_ref().to_owned(), OnConflict::Exit));
         self
     }
 
@@ -246,7 +245,7 @@ impl ChildSpec {
     /// the node of its supervisor, so give each candidate node a supervisor with this spec.
     #[must_use]
     pub fn strong_name(mut self, name: impl Into<String>) -> Self {
-        self.name = Some(SpawnName::Strong(name.into()));
+        self.names.cluster = Some(ClusterName::Strong(name.into()));
         self
     }
 
@@ -262,17 +261,17 @@ impl ChildSpec {
     }
 
     /// Adds each instance of the child to a process group in the default scope. The child joins on its own node, before its
-    /// supervisor learns that it has started.
+    /// supervisor learns that it has started. Call this once for each group.
     #[must_use]
     pub fn group(mut self, group: impl Into<String>) -> Self {
-        self.group = Some((None, group.into()));
+        self.names.join((None, group.into()));
         self
     }
 
     /// Like [`ChildSpec::group`], but in the given scope.
     #[must_use]
     pub fn group_in(mut self, scope: impl Into<String>, group: impl Into<String>) -> Self {
-        self.group = Some((Some(scope.into()), group.into()));
+        self.names.join((Some(scope.into()), group.into()));
         self
     }
 
@@ -293,30 +292,26 @@ impl ChildSpec {
 
     /// The child's cluster name, if it has one.
     pub(super) fn name_in_cluster(&self) -> Option<&str> {
-        self.name.as_ref()?.in_cluster()
+        self.names.cluster.as_ref().map(ClusterName::as_str)
     }
 
     pub(super) const fn has_strong_name(&self) -> bool {
-        matches!(self.name, Some(SpawnName::Strong(_)))
+        matches!(self.names.cluster, Some(ClusterName::Strong(_)))
     }
 
     /// The spawn options of one start.
     pub(super) fn options(&self, supervisor: AnyPid, slot: Option<LentSlot>) -> Box<Options> {
-        let (name, timeout) = match self.name.clone() {
-            Some(SpawnName::Cluster(name, _)) => {
-                (Some(SpawnName::Cluster(name, self.on_conflict)), self.start_timeout)
-            }
-            name @ Some(SpawnName::Strong(_)) => {
-                (name, self.start_timeout.saturating_add(STRONG_NAME_WAIT))
-            }
-            name @ (Some(SpawnName::Local(_)) | None) => (name, self.start_timeout),
-        };
+        let (mut names, mut timeout) = (self.names.clone(), self.start_timeout);
+        match &mut names.cluster {
+            Some(ClusterName::Registered(_, on_conflict)) => *on_conflict = self.on_conflict,
+            Some(ClusterName::Strong(_)) => timeout = timeout.saturating_add(STRONG_NAME_WAIT),
+            None => {}
+        }
         Box::new(Options {
             parent: Some(supervisor),
             link: true,
             supervised: true,
-            name,
-            group: self.group.clone(),
+            names,
             timeout,
             apart: true,
             slot,

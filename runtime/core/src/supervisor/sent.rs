@@ -10,7 +10,8 @@ use super::child::{ChildSpec, ChildStart};
 use super::placement::Placement;
 use crate::identity::{NodeId, NodeInstance};
 use crate::life::spawn::encoded::{EncodedArgs, spawn_encoded_on};
-use crate::node::registry::{OnConflict, SpawnName};
+use crate::life::spawn::names::SpawnNames;
+use crate::node::registry::OnConflict;
 use crate::proto::supervision::{Backoff, Restart, Shutdown};
 
 /// A [`ChildSpec`] as it is sent to another node, with encoded arguments.
@@ -47,6 +48,7 @@ impl ChildSpec {
         };
         let encode = self.encode.as_ref().filter(|_| self.on_conflict == OnConflict::Exit);
         let encode = encode.ok_or(StartChildError::StaysHere)?;
+        let (name, group) = self.names.encode().ok_or(StartChildError::StaysHere)?;
         Ok(SentSpec {
             id: self.id.clone(),
             restart: self.restart,
@@ -56,12 +58,8 @@ impl ChildSpec {
             handover: self.handover,
             placement,
             start_timeout: self.start_timeout,
-            name: self
-                .name
-                .as_ref()
-                .map(|name| name.encode().ok_or(StartChildError::StaysHere))
-                .transpose()?,
-            group: self.group.clone(),
+            name,
+            group,
             child: encode().map_err(StartChildError::Failed)?,
         })
     }
@@ -99,8 +97,7 @@ impl SentSpec {
             backoff: self.backoff.map(Box::new),
             handover: self.handover,
             start_timeout: self.start_timeout,
-            name: self.name.map(SpawnName::decode),
-            group: self.group,
+            names: SpawnNames::decode((self.name, self.group)),
             ..ChildSpec::new(type_name, Some(placement), Arc::new(start))
         }
     }

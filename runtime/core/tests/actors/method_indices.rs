@@ -181,6 +181,19 @@ async fn only_peers_that_support_them_are_sent_spawns_within_a_trace() {
     }
 }
 
+/// Goal: an older node would take the encoded names for one local name, so the spawn is refused before it is sent.
+#[tokio::test]
+async fn an_older_peer_is_not_sent_a_second_name_or_group() {
+    let (a, b) = (node("a@h"), node("b@h"));
+    let (_session, kept) = session_with(&a, &b, vec![0, 0]);
+    let spawn = || a.on(b.name()).spawn::<Counter>(0);
+    for spawn in [spawn().group("one").group("two"), spawn().name("one").cluster_name("two")] {
+        let refused = spawn.await.unwrap_err().to_string();
+        assert!(refused.contains("b@h runs an older release"), "{refused}");
+    }
+    assert!(kept.0.lock().is_empty());
+}
+
 /// Goal: an older node gets the lower half of a long trace id, in the envelope that it knows.
 #[tokio::test]
 async fn only_peers_that_support_them_are_sent_long_trace_ids() {
@@ -242,10 +255,12 @@ async fn the_greeting_of_a_node_has_golden_bytes() {
     ];
     let keys = keys.map(u64::to_be_bytes).concat();
     let marks = [
-        &[5, 8],
+        &[6, 8],
         &b".notices"[..],
         &[8],
         b".returns",
+        &[14],
+        b".several-names",
         &[16],
         b".traced-requests",
         &[12],

@@ -14,7 +14,6 @@ use crate::error::{CallError, SpawnError};
 use crate::identity::NodeId;
 use crate::life::arrival::Cast;
 use crate::life::spawn_reply::{PendingChild, SpawnReply, bind_and_deliver_child};
-use crate::node::registry::{OnConflict, SpawnName};
 use crate::node::{Node, types};
 use crate::panics::wake;
 use crate::pid::AnyPid;
@@ -68,14 +67,9 @@ async fn spawn_encoded(
             "a child with a strong name must run on the node of its supervisor".to_owned(),
         )
     };
-    let name = options.name.as_ref().map(|name| name.encode().ok_or_else(stays)).transpose()?;
+    let (name, group) = options.names.encode().ok_or_else(stays)?;
     let peer = node.reach(on).await.map_err(|_| SpawnError::NoConnection(on.clone()))?;
-    if let Some(SpawnName::Cluster(_, OnConflict::Notify)) = options.name
-        && peer.session().is_some_and(|session| !session.schemas.accepts_notices)
-    {
-        let why = format!("{on} runs an older release, which does not support `on_conflict`");
-        return Err(SpawnError::BadArguments(why));
-    }
+    options.names.check_with(&peer)?;
     let call = node.next_call();
     let request = SpawnRequest {
         call,
@@ -85,7 +79,7 @@ async fn spawn_encoded(
         link: options.link,
         monitor: options.monitor,
         name,
-        group: options.group.clone(),
+        group,
         timeout_ms: u32::try_from(options.timeout.as_millis()).unwrap_or(u32::MAX),
     };
     let answer = Arc::new(AnswerCell::new());

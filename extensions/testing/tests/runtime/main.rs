@@ -1,0 +1,23 @@
+//! Tests of the runtime and the registry that need several nodes and virtual time.
+
+#![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test fails by panicking")]
+
+mod spawn_names;
+
+use std::time::Duration;
+
+use tokio::time::{sleep, timeout};
+
+const fn secs(count: u64) -> Duration {
+    Duration::from_secs(count)
+}
+
+/// Waits until `holds` returns `true`, for up to 20 s of virtual time.
+async fn eventually(what: &str, mut holds: impl FnMut() -> bool) {
+    let wait = async {
+        while !holds() {
+            sleep(Duration::from_millis(10)).await;
+        }
+    };
+    assert!(timeout(secs(20), wait).await.is_ok(), "not in time: {what}");
+}
