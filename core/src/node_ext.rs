@@ -182,8 +182,8 @@ pub trait NodeExt {
     /// Requests a report, which is a table of diagnostic rows, from this node or another. A node answers even while its
     /// program has blocked all its threads.
     ///
-    /// Every node has the reports `node`, `actors`, `tree`, `events`, `sessions` and more: see `docs/reports.md`. A program
-    /// can add its own with [`Reports`](crate::inspection::Reports).
+    /// Every node has the reports `node`, `actors`, `tree`, `events`, `sessions` and more, which the module
+    /// `inspection` describes. A program can add its own with [`Reports`](crate::inspection::Reports).
     ///
     /// ```
     /// # use starlings::prelude::*;

@@ -1,8 +1,9 @@
 //! Transports (*pipes*) that connect nodes. Choose one with [`NodeBuilder::pipe`](crate::NodeBuilder::pipe), for example
 //! to encrypt traffic with TLS.
 //!
-//! All transports give the same delivery guarantees. `docs/security.md` compares them, and has examples with
-//! certificates and proxies. To write your own transport, implement [`Pipe`].
+//! All transports give the same delivery guarantees. `docs/security.md` compares them, and shows how to make
+//! certificates. To write your own transport, implement [`Pipe`], [`PipeListener`] and the halves of a [`Connection`].
+//! Set its `identity` if your transport authenticates the peer, and its `channel` if it encrypts end to end.
 //!
 //! [`TcpPipe`] is the default, and [`MemoryPipe`] is for tests. TLS, QUIC and WebSocket are [features](crate#features).
 //! Gossip ([`NodeBuilder::gossip`](crate::NodeBuilder::gossip)) works over TCP and TLS.

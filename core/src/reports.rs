@@ -1,4 +1,4 @@
-//! The reports that every node has; `docs/reports.md` lists them.
+//! The reports that every node has; the module `inspection` describes them.
 
 mod actor;
 mod actors;

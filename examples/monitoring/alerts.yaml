@@ -1,4 +1,10 @@
 # Alert rules for Prometheus. `promtool test rules alerts_test.yaml` shows when each fires.
+# The rules and the dashboard's queries are tested against a real Prometheus, but the dashboard is not tested in Grafana.
+# One job may scrape several clusters and other programs, if the clusters differ in the label `namespace` or `app`.
+# No rule covers these conditions, of which the shell's `holdings` shows the last two:
+# - a node that disappears from service discovery;
+# - a peer that stays behind for a minute, although lost updates are resent within 30 s;
+# - names, group members or cache entries that reach half of their limit, at which new ones are rejected.
 groups:
   - name: starlings
     rules:

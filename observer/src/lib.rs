@@ -26,6 +26,23 @@
 //!                ├──────▶ api, metrics ──▶ answers ──▶ the reports of the nodes
 //!                └──────▶ health               a heartbeat, and the program's checks
 //! ```
+//!
+//! The token follows the `#` in the page's link and travels in a header, so it is in no request's URL, nor in a saved page.
+//! The page shows the first 256 bytes of exit reasons and errors. Metrics reveal the names of the node, its actor types,
+//! methods, scopes, caches, tables and replicas, but no keys. A failing probe reveals its cause, which can name the
+//! database, its host and its user, but never a password. Probes are exempt from the check of the `Host` header.
+//!
+//! The page polls every 2 s while its tab is in the foreground, and all browsers share the cached answers. Its findings
+//! have these limits:
+//!
+//! - A lost node is shown as gone for an hour, and a problem as a warning for 10 minutes. *Dismiss* affects one browser,
+//!   and not an error that is still in effect. A node that shuts down gracefully is never shown as gone.
+//! - A node whose report fails or is late is shown as *not checked*, and the cluster is then not called healthy.
+//! - One pair of nodes that have never connected is not reported. A cluster in separate parts is, unless it uses gossip.
+//! - A call cycle is seen only if it has lasted 250 ms at a poll, and is among each handler's eight oldest calls. Waits for
+//!   a spawn, a lock, a transaction, `cast_wait`, `via` or a moving address are not seen. A call that a handler has polled
+//!   and then stored, or that a task or stream holds, can wrongly appear as awaited.
+//! - An actor's own state cannot be measured, so the *Memory* tab lists it under *Rest*.
 
 mod access;
 mod answers;

@@ -105,6 +105,10 @@ impl Observer {
     /// [`Observer::startup`].
     ///
     /// The check should not depend on other nodes, or a partition would take all of them out of service.
+    ///
+    /// Even without checks, the probe fails until the node has the names, groups and open caches of its connected peers,
+    /// for at most 30 s. It does not wait for caches that are opened later, so open them before the startup checks pass. It
+    /// also fails while `Tables::check_ready` does. Probes that overlap share one call of a check.
     pub fn ready(mut self, name: &str, holds: impl Fn() -> bool + Send + Sync + 'static) -> Self {
         self.probes.ready.push(Check::new(name, holds));
         self
@@ -218,6 +222,12 @@ impl Observing {
     }
 
     /// Returns the text that `/metrics` serves to Prometheus, so that a program can append it to its own metrics endpoint.
+    ///
+    /// Every series has the label `node`. Other labels keep their 50 largest series, and the first 200 methods; the rest
+    /// are summed as `other`. Metrics that visit every actor are refreshed less often on a large node, but at least every
+    /// two minutes. After each scrape, the first 256 runs of a method are all timed, and later ones are sampled. A call is
+    /// timed until its caller takes the outcome or drops the call. All `#[info]` methods of a type appear as `(events)`,
+    /// and an actor without the macro has the one method `handle`.
     pub async fn metrics(&self) -> String {
         crate::metrics::text(&self.site.answers, &self.site.health).await
     }

@@ -6,6 +6,30 @@
 //!                    │                                    │ events
 //!                 output ◀──answer──            relay ◀───┘ the shell's own actor
 //! ```
+//!
+//! `--help` and `help` describe the options and commands. Scripts can also rely on these rules:
+//!
+//! - Each argument after `attach NODE` is one word of a command. A single argument is a whole line, and may hold several
+//!   commands. Standard input is not read then.
+//! - `--eval` continues after a failure, and then reads standard input, unless it ends with `quit`. Piped commands affect
+//!   the exit status only if `--eval` is given, even as `--eval ''`. A signal that interrupts a command is a failure, while
+//!   a failed `--connect`, a result of `null` and a reply of `Err` are not.
+//! - Results go to standard output. Errors and the greeting go to standard error, except that `starlings shell` without
+//!   `--eval` prints its greeting to standard output, for its address. With `--json`, each is a line on standard output.
+//! - A pid must have been printed by the same shell, so a one-shot command needs `'info PID; kill PID'`. The node logs each
+//!   `kill` and `exit` with the shell's name.
+//! - Built-in commands take precedence over a program's own, except for `placed`, `backup` and those on jobs and queues. A
+//!   program's command has 30 s unless `timeout MS` precedes it, and keeps running afterwards.
+//! - `tree` shows at most 100,000 actors, and counts the rest as `omitted`. `placed` lists nodes that gave no report within
+//!   3 s as `not_asked`, and its `evening` is the state of rebalancing.
+//! - Without `--tables`, table commands fail with `NotShared` if a connected node has replicated tables or does not answer,
+//!   and `backup` always does unless there is a `--tables-file`. With `--tables`, the shell votes if the list names it.
+//! - `verify` and `restore` start no node, and need a regular file. They and `backup` remove their temporary file on
+//!   SIGTERM or Ctrl-C.
+//!
+//! A cookie file must not be accessible to other users, and `attach` never creates one. To attach by name alone, `--name`
+//! must have the same host as that node. `--discover` needs the feature `dns` for SRV records, and `kubernetes` for that
+//! strategy.
 
 mod args;
 mod backups;

@@ -91,6 +91,13 @@ impl Tables {
     /// That backup must be of the same Raft group, or of one from which it was reformed, so that a cluster that has lost
     /// its rows cannot overwrite their last copy. On Unix, only its owner can read the file.
     ///
+    /// Nor is a backup with later writes or of a newer format replaced, although a cluster that started from old files can
+    /// replace one once it has committed more writes. Use a new path after a restore. The disk needs room for both files,
+    /// and a killed process leaves one whose name ends in `.partial`, which you can delete.
+    ///
+    /// Rows that are replaced meanwhile stay in memory until the backup ends. The file is neither compressed nor encrypted,
+    /// and anyone with the cookie can fetch a backup. There is no point-in-time recovery between backups.
+    ///
     /// ```
     /// # async fn f(tables: &starlings_tables::Tables) -> Result<(), starlings_tables::TableError> {
     /// let summary = tables.backup("shop.backup").await?;

@@ -22,6 +22,10 @@ pub struct TablesConfig {
 
 impl TablesConfig {
     /// Configures tables that this node shares with no other, as it does by default.
+    ///
+    /// Such a node does not log that it starts empty, and has no metrics about voters until it has opened a table. To
+    /// monitor a single node, list it as the only voter instead. It warns when it connects to another node that uses
+    /// tables.
     pub fn alone() -> Self {
         Self::default()
     }
@@ -43,6 +47,17 @@ impl TablesConfig {
     ///
     /// Give all nodes the same list. Nodes that are not on it hold replicas, but do not vote. A write needs a majority of the
     /// list to be connected.
+    ///
+    /// Two nodes share tables only if their lists have a name in common, so replace all voters in several overlapping
+    /// steps. A new list takes effect once every node that it names, and a majority of the current voters, have it. While a
+    /// new voter is too far behind to vote, the leader slows writers to half of the rate at which that voter catches up.
+    /// The rows of two Raft groups that meet are never merged.
+    ///
+    /// A voter without a file delays its shutdown while the other voters would have no quorum without it: for up to 20 s,
+    /// or until 2 s of `shutdown_within` are left. It does not wait if nothing was ever written, or if all other voters are
+    /// shutting down or have shut down; a restarted voter counts as running from its first connection to a waiting voter.
+    /// So stop all such voters at the same time. A sole voter without a file starts empty, and needs `reform` if a replica
+    /// still has rows.
     pub fn voters(nodes: impl IntoIterator<Item = impl AsRef<str>>) -> Self {
         let mut config = Self::alone();
         config.voters =
@@ -52,6 +67,20 @@ impl TablesConfig {
 
     /// Persists all tables in this file, which is created if it does not exist. A write is acknowledged once a majority of
     /// the voters has saved it. Needs the feature `durable`.
+    ///
+    /// The file can be more than twice as large as its rows (60 MB of rows took 130 MiB in one test), and has two
+    /// write-ahead logs of 2 MiB each. It is compacted once more than two thirds of it are free, and writes may wait for
+    /// that. With more than 8 MiB of rows, this happens only at the first write after a start, and never while cleared rows
+    /// are still being deleted. A failed compaction is logged, and loses no data. The file is not encrypted, and removed
+    /// values can remain in its free pages.
+    ///
+    /// The node fails to start with `Storage` if the file is damaged, in use, of a newer format, or belongs to another
+    /// node. Only a node without a list of voters accepts a file under another name. If the disk is full or the file was
+    /// moved, the node stops participating and retries every second, and its writes fail with `Storage` or `Unknown`. A
+    /// leader that saves over 1 s later than a quorum hands over to another voter. A node that has lost its file joins as a
+    /// new member, and replaces the voter of the same name.
+    ///
+    /// If the last write before a power failure is corrupted on the disk, it can be mistaken for one that never completed.
     #[cfg(feature = "durable")]
     pub fn stored_in(mut self, path: impl Into<PathBuf>) -> Self {
         self.path = Some(path.into());

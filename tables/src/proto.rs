@@ -151,6 +151,10 @@ pub enum Event {
 #[non_exhaustive]
 pub enum HaltReason {
     /// This node's file is an old copy, such as a restored backup: other nodes have seen a later state of it.
+    ///
+    /// Nodes remember each other's write counts only in memory. An old copy therefore goes unnoticed if its node runs
+    /// alone, or reaches only nodes that have restarted or never learned the later count. Acknowledged writes may then be
+    /// lost, and fencing tokens may decrease.
     #[error(
         "the tables file is an old copy, and lacks votes or writes that this node has acknowledged: move the file away and restart the node, which will then rejoin"
     )]

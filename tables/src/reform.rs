@@ -56,6 +56,15 @@ impl Tables {
     /// seconds. It also counts as lost when a connected quorum has elected no leader for 15 s. The only member of a group may
     /// always reform it. Locks are lost, and later fencing tokens have a new epoch.
     ///
+    /// A write whose outcome was unknown, or that the other voters refused, may turn out committed. Of several directly
+    /// connected survivors, only one succeeds. If this node disappears before the others have its rows, reform another
+    /// survivor. A node that was not connected keeps its old rows, and stays outside the new group until it restarts
+    /// without them. Old voters that form a second group keep accepting writes even after they connect to the new one.
+    ///
+    /// To rename all nodes without a backup, stop the writers, wait until `voters` on the leader shows no lag, and stop the
+    /// nodes. Start one under its new name with its file and no list of voters, reform it, and stop it. Then move the other
+    /// files away, and start all nodes with the new list.
+    ///
     /// # Errors
     /// `Reform` if the group is not lost, or another node has more of its log or is reforming it: nothing has changed.
     /// `Storage` or `NoQuorum` if a connected survivor does not answer, or the new group could not be saved within 5 s.

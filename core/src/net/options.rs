@@ -128,6 +128,14 @@ impl NodeBuilder {
     ///
     /// You can pass the contents of a variable or file as they are: surrounding white space and a byte order mark are
     /// ignored. See [`Cookie`].
+    ///
+    /// Use at least 16 random bytes; a shorter cookie is logged as a warning. A peer with the cookie can stop, kill and
+    /// message actors, call supervisors, spawn and run what is registered, read reports and run commands. It can use all
+    /// names, groups, caches, topics, tables, locks, saved state and jobs, run `reform`, pose as a voter or leader, start
+    /// keyed actors up to `max_actors`, and receive or forge handoff state.
+    ///
+    /// Anyone who reaches the port learns the node's name, start time and protocol versions; over TLS and QUIC, only a
+    /// client with a valid certificate does.
     pub fn cookie(mut self, cookie: impl AsRef<[u8]>) -> Self {
         self.net.cookie = Some(Cookie::new(cookie.as_ref()));
         self
@@ -137,6 +145,7 @@ impl NodeBuilder {
     ///
     /// Use this to rotate the cookie without splitting the cluster. Restart the nodes one by one in three rounds: with
     /// `[old, new]`, then with `[new, old]`, and then with only the new cookie.
+    /// A leaked old cookie keeps working until the third round has reached every node.
     pub fn cookies(mut self, cookies: impl IntoIterator<Item = impl AsRef<[u8]>>) -> Self {
         let cookies = cookies.into_iter().map(|cookie| Cookie::new(cookie.as_ref()));
         self.net.cookie = cookies.reduce(Cookie::or);
@@ -172,6 +181,14 @@ impl NodeBuilder {
     /// The URL begins with `hosts:`, `dns:`, `kubernetes:`, `rancher:`, `multicast:` or `machine:`, which
     /// `docs/discovery.md` explains. If the program sets no strategy, the node reads them from the environment variable
     /// `STARLINGS_DISCOVER`, separated by white space.
+    ///
+    /// Further forms are `dns:NAME?server=127.0.0.1:8600` for one DNS server such as Consul, `kubernetes:shop:4040` for a
+    /// port, `kubernetes:app=shop,tier=web:4040` for labels, `?namespace=NAME` after either, `multicast:239.1.2.3:5000` for
+    /// another group, and `rancher:4040`. The text after `hosts:` is a path if it begins with `/`, `.` or `~`, or if such a
+    /// file exists when the node starts. `hosts:` works with any transport, and the others with TCP, TLS and QUIC.
+    ///
+    /// A failed poll is logged once, and retried after a delay that grows from 1 s to 30 s. The address of a peer that has
+    /// shut down gracefully is dialled again after 30 s. With gossip, the addresses serve as seeds.
     pub fn discover(mut self, url: impl Into<String>) -> Self {
         self.net.discovery.urls.push(url.into());
         self
@@ -190,6 +207,11 @@ impl NodeBuilder {
     /// One of the machine's nodes serves the port mapper for all of them. By default, only nodes that listen on a loopback
     /// address register with it; other nodes do so if they set this option or use the strategy `machine:`. The environment
     /// variable `STARLINGS_NAMES` sets the same option, as `IP:PORT` or `off`.
+    ///
+    /// With `0.0.0.0:4368`, other machines can list the nodes with `starlings names HOST`. To connect by name alone, the
+    /// host in the name must be `localhost` or that of the connecting node. Of two processes with one name and cookie, the
+    /// later is found, and a warning is logged. Every local process can read the names and addresses, and can test guesses
+    /// of the cookie against their authentication codes.
     pub fn port_mapper(mut self, address: impl Into<Option<SocketAddr>>) -> Self {
         self.net.discovery.port_mapper = address.into().map_or(PortMapper::Off, PortMapper::At);
         self

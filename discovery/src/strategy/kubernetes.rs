@@ -55,6 +55,9 @@ const WATCH_MIN: Duration = Duration::from_secs(5);
 /// queried resources.
 ///
 /// Needs the feature `kubernetes`.
+///
+/// Those are `endpointslices` for a service, and `pods` for a selector. Without `watch`, they are listed every 5 s. A
+/// service with several ports must name the nodes' port `starlings`. The connection uses TLS 1.2 or 1.3.
 #[derive(Debug)]
 pub struct Kubernetes {
     query: Query,

@@ -54,6 +54,9 @@ const SILENCE_MAX: Duration = Duration::from_secs(15);
 const ANSWER_PAUSE: Duration = Duration::from_millis(50);
 
 /// Uses UDP multicast to discover the nodes on the local network that have the same cookie.
+///
+/// Every 2 s, a node announces its address on all interfaces, to 239.192.83.84 and `ff12::5354:4c47` on UDP port 4367.
+/// Announcements are authenticated, but not encrypted.
 #[derive(Debug)]
 pub struct Multicast {
     group: SocketAddrV4,

@@ -27,7 +27,13 @@
 //! });
 //! ```
 //!
-//! The manual's page "Testing your program" explains what a world simulates, and what it does not.
+//! The manual's page "Testing your program" is the guide, and [`World`] lists the limits of the simulation.
+//!
+//! Outside a world, pause tokio's clock before the node starts, and let time pass with `sleep`: to a node,
+//! `tokio::time::advance` looks like a suspended process, so its locks can expire. The wall clock, which orders cache
+//! writes and makes jobs due, is not paused, and calls to an actor with `thread = true` time out. Build several nodes with
+//! `without_own_threads`; otherwise handshakes run in real time, and tables follow the paused clock only on a sole voter.
+//! To test gossip, listen on `127.0.0.1:0`, with `port_mapper(None)` if parallel tests share node names.
 
 mod disk;
 mod failure;

@@ -30,6 +30,9 @@ const WAIT_MIN: Duration = Duration::from_millis(1);
 /// No code of `A` runs, so guards do not postpone messages, and events such as `Down` are dropped. Dropping the probe
 /// stops its actor with `Normal`. All waiting uses tokio's clock, so it takes no real time if that clock is paused.
 ///
+/// A probe exits if more than 65,536 messages are unread. A node that shuts down does not wait for the calls that a probe
+/// has received, so test a drain with real actors.
+///
 /// # Examples
 ///
 /// ```

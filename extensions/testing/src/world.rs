@@ -31,6 +31,23 @@ use crate::scheduler::{ProcessId, Scheduler, TaskHandle};
 ///
 /// Methods that take a [`Node`] panic if it was not started in this world. Except for [`World::on`], they use only the
 /// node's name, so a handle from before a restart also refers to the restarted node.
+///
+/// Virtual time advances only when every task is waiting, and then jumps to the next timer. Computation takes no time,
+/// delays are whole milliseconds, and all clocks run at the same rate. Messages are encoded as in production, and the
+/// folder of a simulated file need not exist. A call through a pid is sent from the node on which the pid was obtained.
+///
+/// - A fault needs a [`Node`], so to disturb an early step such as the first election, leave it out of the startup function
+///   and run it with [`World::on`].
+/// - A shutdown does not end the process: its tasks and unfinished saves continue until the restart or [`World::kill`]. The
+///   values of a crashed node are dropped only when the run is over.
+/// - Tasks from `tokio::spawn` and `spawn_blocking` are not controlled. They outlive a crash, their panics do not fail the
+///   run, and if they never wait or never return, the test hangs without a report.
+/// - Actors with `thread = true` share the one thread, so the test hangs if code blocks while it waits for another task.
+/// - A panic in a message's `Serialize` or `Deserialize`, or in a closure such as `allow_peers`, becomes an error as in
+///   production, and does not fail the run.
+/// - A node with `gossip` does not start, because gossip needs a real UDP socket.
+///
+/// A debug build is many times slower, so use `cargo test --release` for long runs.
 #[doc(alias("simulation", "deterministic", "DST"))]
 #[derive(Clone)]
 pub struct World(Rc<Inner>);

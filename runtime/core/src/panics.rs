@@ -1,4 +1,7 @@
 //! Catches panics in user code, so that a panic fails only the operation that called the code.
+//!
+//! Rust's default hook prints a panic's message unescaped. To keep it on one line, a program can set a hook that logs
+//! `panic.to_string().escape_debug()`.
 
 use std::any::Any;
 use std::future::Future;

@@ -49,6 +49,9 @@ impl TablesConfig {
     /// Only the voter whose name sorts first can restore, because a restore on several voters would create several Raft
     /// groups. Without a list of voters, that rule applies to the backup's list if `node` is on it.
     ///
+    /// The backup may come from any node, but a copy of a tables file is refused. The epoch of the tokens comes from this
+    /// machine's clock, so they exceed those of a later `reform` or restore only if the clocks are right.
+    ///
     /// ```
     /// # async fn f() -> Result<(), starlings_tables::TableError> {
     /// use starlings_tables::TablesConfig;

@@ -22,6 +22,11 @@ enum Removal {
 impl<K: TableKey, V: Serialize + DeserializeOwned> Table<K, V> {
     /// Removes all rows atomically, however many there are. The table's indexes stay, and are empty.
     ///
+    /// Each node with a file removes the rows from it in one transaction, and writes pause once they have filled a log of 2
+    /// MiB. The pause grows with the smaller of this table and all rows that stay, each row counting as its size plus 1
+    /// KiB. It takes seconds if both have hundreds of thousands of rows, or hundreds of megabytes; after 5 s the disk
+    /// counts as stuck, and after 8 s locks are lost. To avoid that, remove about a thousand rows per transaction instead.
+    ///
     /// # Errors
     /// The same as [`Tables::clear`].
     ///

@@ -76,6 +76,11 @@ const PROBE_INTERVAL: Duration = Duration::from_millis(200);
 ///
 /// Needs the feature `quic`.
 ///
+/// Unlike with TCP, a killed process is detected only by missed heartbeats, and a connection is lost after 30 s without a
+/// packet. A connection survives an address change of the node that dialled, but not of the other node. Source addresses
+/// are validated, which adds a round trip to each dial. The port of a dropped listener stays in use until the connections
+/// that it accepted have closed.
+///
 /// ```no_run
 /// use starlings_transport::pipe::{Credentials, QuicPipe};
 ///

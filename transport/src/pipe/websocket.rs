@@ -50,6 +50,10 @@ const SUBPROTOCOL: &str = "starlings";
 ///
 /// Needs the feature `websocket`.
 ///
+/// The default port is 443 for `wss://`, and 80 for `ws://`, to which most proxies refuse to open a tunnel. Both ends use
+/// the subprotocol `starlings`, and ping every 20 s so that proxies keep idle connections open. A listener whose address
+/// has a path accepts only exactly that path and query, so omit the path behind a reverse proxy that rewrites it.
+///
 /// ```
 /// use starlings_transport::pipe::{Pipe, WebSocketPipe};
 ///
@@ -79,6 +83,9 @@ impl WebSocketPipe {
     /// to node names, it cannot listen at `ws://`, because it would not see its peers' certificates.
     ///
     /// Needs the feature `tls`.
+    ///
+    /// Behind a reverse proxy, which must support TLS 1.3, other nodes see the proxy's certificate, so use
+    /// `Binding::Authority` or `Binding::Address`. Any proxy whose certificate they accept can read and alter the traffic.
     #[cfg(feature = "tls")]
     #[must_use]
     pub fn secure(credentials: Credentials) -> Self {

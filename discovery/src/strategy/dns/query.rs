@@ -29,6 +29,9 @@ const AGAIN_MAX: Duration = Duration::from_secs(30);
 /// choose. Truncated responses are retried over TCP.
 ///
 /// Needs the feature `dns`.
+///
+/// Records are looked up again when they expire, but after 1 s to 30 s, and after 5 s if their TTL is zero. An SRV record
+/// counts as one node and yields a host name. With [`DnsQuery::server`], each IP address counts as one node instead.
 #[derive(Debug)]
 pub struct DnsQuery {
     question: Question,

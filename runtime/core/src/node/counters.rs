@@ -22,6 +22,9 @@ pub struct Counters {
 }
 
 /// A snapshot of a node's [`Counters`].
+///
+/// They include the library's own actors. A cast from another node that finds a full mailbox is counted in both `overflows`
+/// and `refused`, so do not add those two.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Counts {
@@ -39,11 +42,13 @@ pub struct Counts {
     /// Messages that arrived at a full mailbox, and were refused or dropped.
     pub overflows: u64,
     /// Incoming connections that were refused, whether or not they sent any data.
+    /// If it grows, something is scanning the port, or a node has a different cookie.
     pub refused_connections: u64,
     /// Calls that were skipped because their callers had stopped waiting.
     pub given_up: u64,
     /// Remote function calls, spawns, links and monitors that were refused because a peer had reached its
     /// [`PeerLimits`](crate::PeerLimits).
+    /// If it grows, a peer is leaking those, or is retrying in a loop.
     pub over_limit: u64,
     /// Messages that were still in the mailbox when their actor exited. A keyed actor or a singleton passes such messages
     /// to its next instance instead.

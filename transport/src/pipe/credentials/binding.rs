@@ -32,6 +32,8 @@ pub enum Binding {
     Authority,
     /// The certificate of a dialled node must match the host in its address, as a DNS name or an IP address. A node
     /// that dials needs to prove nothing further. This is the usual TLS check, and the default.
+    ///
+    /// A node whose certificate has a DNS name must `listen` on that name or `advertise` it, so that its peers dial it.
     #[default]
     Address,
     /// The certificate must match the host in the node's name: `shop@h1.example.org` needs the DNS name

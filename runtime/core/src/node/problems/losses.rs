@@ -1,4 +1,6 @@
 //! The ways in which a message can be lost.
+//!
+//! The sender of a cast is told only of `SendQueueFull`, and of `MailboxFull` on its own node.
 
 use std::fmt;
 
@@ -25,6 +27,10 @@ pub(crate) enum Loss {
     /// A cast was buffered for a session that could not be established.
     NoConnection,
     /// A session ended before the peer had acknowledged a cast. Unlike the other kinds, the cast may have been handled.
+    ///
+    /// The count is an upper bound: casts are acknowledged with each heartbeat, so it may include those of the last second
+    /// or two. A disconnect or shutdown acknowledges all, unless the close fails or takes over a second. A broadcast counts
+    /// once for each node.
     Unconfirmed,
     /// A cast to a key or a cluster name could not be delivered.
     DeadLetter,
