@@ -12,12 +12,16 @@ fn main() -> Result<(), Box<dyn Error>> {
     let page = fs::read_to_string(PAGE)?.replace("\r\n", "\n");
     let mut files = BTreeMap::new();
     for section in page.split("\n## ") {
-        let mut rest = section;
-        while let Some((before, after)) = rest.split_once("```rust\n") {
+        // The parts alternate between prose and the content of a code block.
+        let parts: Vec<&str> = section.split("```").collect();
+        for pair in parts.chunks_exact(2) {
+            let [before, block] = pair else { continue };
+            let Some((language @ ("rust" | "diff"), code)) = block.split_once('\n') else {
+                continue;
+            };
             let name = file_name(before).ok_or("a listing must follow \"`src/NAME`:\"")?;
-            let (code, after) = after.split_once("```").ok_or("a listing has no end")?;
-            files.insert(name, code);
-            rest = after;
+            let file: &mut String = files.entry(name).or_default();
+            *file = if language == "diff" { patched(file, code)? } else { code.to_owned() };
         }
         let Some(step) = step_number(section) else { continue };
         let folder = PathBuf::from(env::var("OUT_DIR")?).join(format!("step{step}"));
@@ -30,6 +34,22 @@ fn main() -> Result<(), Box<dyn Error>> {
         }
     }
     Ok(())
+}
+
+/// Applies a diff whose hunks are separated by `@@` lines. Each hunk must match in exactly one place.
+fn patched(file: &str, diff: &str) -> Result<String, String> {
+    let mut file = file.to_owned();
+    for hunk in diff.split("@@\n") {
+        let side = |mark: char| -> String {
+            hunk.split_inclusive('\n').filter_map(|line| line.strip_prefix([' ', mark])).collect()
+        };
+        let old = side('-');
+        if file.matches(&old).count() != 1 {
+            return Err(format!("this change does not match in exactly one place:\n{hunk}"));
+        }
+        file = file.replace(&old, &side('+'));
+    }
+    Ok(file)
 }
 
 /// The number with which a section's heading starts.

@@ -47,11 +47,12 @@ impl Project {
         shop
     }
 
-    /// Starts the three voters, and waits until they can save a cart.
+    /// Starts the three voters together, and waits until they can save a cart.
     async fn start_voters(&self) -> Vec<Shop> {
-        let shops = vec![self.start("a").await, self.start("b").await, self.start("c").await];
+        let shops: [Shop; 3] =
+            tokio::join!(self.start("a"), self.start("b"), self.start("c")).into();
         shops[0].eventually("/cart/first/tea", "[\"tea\"").await;
-        shops
+        shops.into()
     }
 }
 
