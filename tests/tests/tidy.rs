@@ -6,6 +6,8 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 
+#[path = "tidy/budget.rs"]
+mod budget;
 #[path = "tidy/log_targets.rs"]
 mod log_targets;
 #[path = "tidy/manual.rs"]
