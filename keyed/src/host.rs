@@ -30,8 +30,8 @@ use starlings_registry::Key;
 use starlings_replication::proto::batch::encode;
 use starlings_runtime::service::{Need, Notice, RelayedCall};
 use starlings_runtime::{
-    AnyPid, CallError, Cx, Escaped, ExitReason, Node, NodeEvent, NodeInstance, Reply, Result,
-    SpawnError, actor,
+    AnyPid, Cx, Escaped, ExitReason, Node, NodeEvent, NodeInstance, Reply, Result, SpawnError,
+    actor,
 };
 use tokio::time::Instant;
 
@@ -237,14 +237,14 @@ impl Host {
     #[call]
     fn relay(&mut self, key: String, call: RelayedCall, reply: Reply<()>, cx: &mut Cx<Self>) {
         if self.settling_instance(&key, cx).is_some() {
-            return reply.fail(CallError::NoProc);
+            return RelayedCall::refuse(reply);
         }
         // The caller asks again after a refusal, which is counted then.
         let current =
             self.has_room_for(self.shard_of(&key), &key).then(|| self.instance_for(&key, cx).ok());
         match current.flatten().and_then(|current| current.instance.pid.as_ref()) {
             Some(pid) => call.deliver(cx.node(), pid, reply),
-            None => reply.fail(CallError::NoProc),
+            None => RelayedCall::refuse(reply),
         }
     }
 

@@ -84,7 +84,8 @@ pub enum CallError {
     /// The actor does not exist. The call was not handled.
     #[error("no such actor: it has exited, or never existed")]
     NoProc,
-    /// The actor exited before it replied. The call may have been handled.
+    /// The actor exited before it replied. The call may have been handled. Through a `Ref`, this also stands for a
+    /// handler that has [failed](crate::Reply::fail) the call with an error that would be safe to retry.
     #[error("the actor exited before it replied: {0}")]
     Down(ExitReason),
     /// The session with the actor's node was lost before the reply arrived, or could not be established. The call may
@@ -115,6 +116,9 @@ pub enum CallError {
 
 impl CallError {
     /// Whether the call was definitely not handled, so that a retry cannot execute it twice.
+    ///
+    /// For a call to a `Pid`, this takes a handler at its word if it [fails](crate::Reply::fail) or
+    /// [forwards](crate::Reply::forward) the call. For a call through a `Ref`, it is `false` once a handler has had the call.
     #[must_use]
     pub fn is_retry_safe(&self) -> bool {
         matches!(self, Self::NoProc | Self::Overloaded)

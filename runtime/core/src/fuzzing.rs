@@ -139,6 +139,8 @@ pub fn envelopes(
         Header::Flush { call },
         Header::Farewell { call },
         Header::Stopping { has_actors: true },
+        Header::Cancel { call },
+        Header::HandlerError { call, error: CallError::NoProc },
         Header::TracedWide(Trace { trace: 1, span: 2, parent: 3 }.into()),
     ];
     let mut envelopes = Vec::new();

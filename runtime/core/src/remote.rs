@@ -2,6 +2,7 @@
 
 pub(crate) mod answer;
 pub(crate) mod batch;
+mod cancels;
 pub(crate) mod carrier;
 pub(crate) mod decoding;
 pub(crate) mod envelope;

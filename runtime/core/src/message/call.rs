@@ -3,6 +3,7 @@
 //! [`Call`] is what a `#[call]` method of a pid returns. Await it, or set its `timeout` first, or `send` it
 //! now and await the [`PendingCall`] later. [`Reply`] is the callee's side.
 
+mod failed;
 mod forward;
 pub(crate) mod tracking;
 mod wait;
@@ -15,9 +16,11 @@ use std::sync::atomic::Ordering;
 use std::task::{Context, Poll, Waker, ready};
 use std::time::Duration;
 
+pub(crate) use failed::Failed;
 use serde::de::DeserializeOwned;
 use tokio::sync::oneshot;
 use tokio::task::coop::poll_proceed;
+use tokio::time::Instant;
 use tracking::{CalledMethod, Failure, Recorded, Tracking};
 
 use crate::actor::Actor;
@@ -46,7 +49,7 @@ pub const CALL_TIMEOUT_DEFAULT: Duration = Duration::from_secs(5);
 /// as a `u32` of milliseconds.
 pub const CALL_TIMEOUT_MAX: Duration = Duration::from_millis(u32::MAX as u64);
 
-pub(crate) type Answer<R> = Result<R, CallError>;
+pub(crate) type Answer<R> = Result<R, Failed>;
 
 /// The function that decodes a reply of type `R`, or `None` for an actor that other nodes cannot reach.
 pub type DecodeReply<R> = Option<fn(&[u8]) -> Result<R, postcard::Error>>;
@@ -68,7 +71,8 @@ pub struct Call<A: Actor, R> {
     pid: Pid<A>,
     answer: Option<oneshot::Receiver<Answer<R>>>,
     decode: DecodeReply<R>,
-    timeout: Duration,
+    /// `None` unless the caller has set one.
+    timeout: Option<Duration>,
     recorded: Recorded,
 }
 
@@ -88,20 +92,13 @@ impl<A: Actor, R: Send + 'static> Call<A, R> {
         };
         let message = make(reply);
         let pid = pid.clone();
-        Self {
-            message,
-            pid,
-            answer,
-            decode,
-            timeout: CALL_TIMEOUT_DEFAULT,
-            recorded: Recorded::Everything,
-        }
+        Self { message, pid, answer, decode, timeout: None, recorded: Recorded::Everything }
     }
 
     /// Sets how long to wait for the reply. The remaining time is sent with the call, and a call that expires in the
     /// mailbox is skipped.
     pub fn timeout(mut self, timeout: Duration) -> Self {
-        self.timeout = timeout;
+        self.timeout = Some(timeout);
         self
     }
 
@@ -109,10 +106,11 @@ impl<A: Actor, R: Send + 'static> Call<A, R> {
     #[doc(hidden)]
     #[must_use]
     pub fn time_limit(&self) -> Duration {
-        self.timeout.min(CALL_TIMEOUT_MAX)
+        self.timeout.unwrap_or(CALL_TIMEOUT_DEFAULT).min(CALL_TIMEOUT_MAX)
     }
 
     /// Marks a call that is sent to another instance if it fails with `NoProc`, so that this failure is not counted.
+    /// As for a `Ref`, an error from the handler is never one that is safe to retry.
     #[doc(hidden)]
     pub fn retried_after_no_proc(mut self) -> Self {
         self.recorded = Recorded::UnlessNoProc;
@@ -131,11 +129,12 @@ impl<A: Actor, R: Send + 'static> Call<A, R> {
 
     #[inline]
     fn send_until(self, deadline: Deadline, is_awaited: bool) -> PendingCall<R> {
-        let Self { message, pid, answer, decode, timeout, recorded } = self;
+        let timeout = self.time_limit();
+        let Self { message, pid, answer, decode, recorded, .. } = self;
         match (pid.into_locality(), answer) {
             (Locality::Local(cell), Some(answer)) => {
                 let tracking = Tracking::local(&cell, &message, recorded, is_awaited);
-                send_local(cell, message, answer, deadline, tracking)
+                send_local(cell, message, answer, timeout, deadline, tracking)
             }
             (Locality::Remote(any), _) => {
                 let mut tracking = Tracking::new(CalledMethod::of::<A>(&message), recorded);
@@ -155,11 +154,18 @@ impl<A: Actor, R: Send + 'static> Call<A, R> {
 #[inline]
 fn send_local<A: Actor, R>(
     cell: Arc<ActorCell<A>>,
-    message: A::Message,
+    mut message: A::Message,
     answer: oneshot::Receiver<Answer<R>>,
+    timeout: Duration,
     deadline: Deadline,
     tracking: Tracking,
 ) -> PendingCall<R> {
+    // Only a handler that takes the `Reply` can forward it, so other calls need not read the clock.
+    if A::defers_reply(&message)
+        && let Some(reply) = A::reply_of(&mut message)
+    {
+        reply.set_deadline(Instant::now() + timeout);
+    }
     let state = match cell.push_call(message) {
         Ok(None) => Pending::Local { answer, callee: cell },
         Ok(Some(pushing)) => Pending::Pushing { pushing, answer: Some(answer), callee: cell },
@@ -214,7 +220,7 @@ fn send_encoded<R: Send + 'static>(
         drop(peer.take_slot(call));
         return Err(error);
     }
-    Ok(Pending::Remote { answer, call, peer: Arc::clone(peer), serial: to })
+    Ok(Pending::Remote { answer, call, peer: Arc::clone(peer), serial: to, lane })
 }
 
 /// The slot in which the session reader puts the answer to a remote call.
@@ -233,17 +239,22 @@ impl<R: Send> ReplySlot for Slot<R> {
             decoding::decode_value_from(source, || (self.decode)(bytes))
                 .map_err(|error| CallError::BadMessage(format!("cannot decode the reply: {error}")))
         });
-        let waker = self.answer.put(answer);
+        let waker = self.answer.put(answer.map_err(Failed::from));
         // This also drops the answer if the caller has given up.
         discard(self);
         waker
+    }
+
+    fn fail(self: Box<Self>, _: Source<'_>, failed: Failed) -> Option<Waker> {
+        self.answer.put(Err(failed))
     }
 }
 
 /// A call that has been sent. Await it to get the reply.
 ///
-/// Dropping it abandons the reply, but the call may still be handled. A call that is sent and never awaited is handled
-/// as long as its timeout has not expired.
+/// Dropping it after its first poll cancels the call: the actor skips the call if its handler has not begun, and a
+/// running handler sees [`Reply::is_given_up`]. A call that is sent and never awaited is handled as long as its timeout
+/// has not expired.
 #[must_use = "await this to receive the reply"]
 pub struct PendingCall<R> {
     state: Pending<R>,
@@ -263,7 +274,7 @@ impl<R: Send + 'static> PendingCall<R> {
     ) -> Self {
         let deadline = Deadline::from_first_poll(timeout);
         let tracking = Tracking::local(&cell, &message, Recorded::WaitOnly, true);
-        send_local(cell, message, answer, deadline, tracking)
+        send_local(cell, message, answer, timeout, deadline, tracking)
     }
 
     /// Like [`PendingCall::local`], for an actor on another node. If this fails, nothing was sent.
@@ -325,6 +336,7 @@ enum Pending<R> {
         call: CallRef,
         peer: Arc<Peer>,
         serial: u64,
+        lane: LaneKey,
     },
     /// The actor dropped the reply without sending it, so it is either exiting or will never answer.
     Unanswered {
@@ -400,7 +412,7 @@ impl<R> PendingCall<R> {
                             let callee = Arc::clone(callee);
                             self.state = Pending::Local { answer, callee };
                         }
-                        (true | false, _) => return Poll::Ready(Err(CallError::NoProc)),
+                        (true | false, _) => return Poll::Ready(Err(CallError::NoProc.into())),
                     }
                 }
                 Pending::Local { answer, callee } => match Pin::new(answer).poll(cx) {
@@ -414,14 +426,14 @@ impl<R> PendingCall<R> {
                 },
                 Pending::Remote { answer, .. } => return answer.poll(cx),
                 Pending::Unanswered { ended, .. } => {
-                    return Pin::new(ended)
-                        .poll(cx)
-                        .map(|reason| Err(reason.map_or(CallError::NoProc, CallError::Down)));
+                    return Pin::new(ended).poll(cx).map(|reason| {
+                        Err(reason.map_or(CallError::NoProc, CallError::Down).into())
+                    });
                 }
                 Pending::Failed(error) => {
                     // Spend budget, or a retry loop would keep the callee's supervisor from running.
                     ready!(poll_proceed(cx)).made_progress();
-                    return Poll::Ready(Err(CallError::clone(error)));
+                    return Poll::Ready(Err(CallError::clone(error).into()));
                 }
             }
         }
@@ -447,7 +459,12 @@ impl<R> PendingCall<R> {
 
     #[cold]
     #[inline(never)]
-    fn fail(&mut self, error: CallError) -> Poll<Answer<R>> {
+    fn fail(&mut self, failed: Failed) -> Poll<Result<R, CallError>> {
+        // A timeout is not a cancellation: the callee knows the deadline, and may have forwarded the call with a later one.
+        if let Pending::Remote { call, peer, .. } = &self.state {
+            drop(peer.take_slot(*call));
+        }
+        let error = if self.tracking.is_attempt() { failed.into_trusted() } else { failed.error };
         self.tracking.on_failure(self.state.callee().as_ref(), Failure::of(&error));
         Poll::Ready(Err(error))
     }
@@ -475,9 +492,9 @@ impl<R> PendingCall<R> {
 }
 
 impl<R> Future for PendingCall<R> {
-    type Output = Answer<R>;
+    type Output = Result<R, CallError>;
 
-    fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Answer<R>> {
+    fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
         let this = self.get_mut();
         this.detach = None;
         match this.poll_answer(cx) {
@@ -485,9 +502,9 @@ impl<R> Future for PendingCall<R> {
                 this.tracking.on_end();
                 Poll::Ready(Ok(reply))
             }
-            Poll::Ready(Err(error)) => this.fail(error),
+            Poll::Ready(Err(failed)) => this.fail(failed),
             Poll::Pending => match this.poll_deadline(cx) {
-                Poll::Ready(error) => this.fail(error),
+                Poll::Ready(error) => this.fail(error.into()),
                 Poll::Pending => Poll::Pending,
             },
         }
@@ -506,8 +523,10 @@ impl<R> Drop for PendingCall<R> {
         }
         match &self.state {
             // An answered call has no slot, so it need not take the lock that all callers share.
-            Pending::Remote { answer, call, peer, .. } if answer.is_open() => {
-                drop(peer.take_slot(*call));
+            Pending::Remote { answer, call, peer, lane, .. } if answer.is_open() => {
+                if peer.take_slot(*call).is_some() && self.detach.is_none() {
+                    peer.cancel(*lane, *call);
+                }
             }
             Pending::Remote { .. }
             | Pending::Local { .. }
@@ -527,7 +546,7 @@ impl<R> fmt::Debug for PendingCall<R> {
 }
 
 impl<A: Actor, R: Send + 'static> IntoFuture for Call<A, R> {
-    type Output = Answer<R>;
+    type Output = Result<R, CallError>;
     type IntoFuture = PendingCall<R>;
 
     fn into_future(self) -> PendingCall<R> {

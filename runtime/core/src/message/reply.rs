@@ -3,6 +3,7 @@
 mod untyped;
 
 use std::fmt;
+use std::future::pending;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -18,7 +19,7 @@ use crate::error::{CallError, CastError};
 use crate::life::cell::AnyCell;
 use crate::life::draining::PendingReplies;
 use crate::life::handoff::Busy;
-use crate::message::call::Answer;
+use crate::message::call::{Answer, Failed};
 use crate::panics::{discard, send_answer};
 use crate::remote::carrier::LaneKey;
 use crate::remote::envelope::Envelope;
@@ -44,12 +45,14 @@ enum Destination<R> {
     Local(oneshot::Sender<Answer<R>>),
     /// Boxed to keep calls small, since they determine the size of the other messages in a mailbox.
     Remote(Box<(RemoteReply, Encode<R>)>),
-    /// A deferred reply, for which a drain waits.
+    /// A reply that a handler has received. A drain waits for it.
     Deferred(Box<Deferred<R>>),
     /// The caller wants its message back if the actor does not start to handle it.
     Returnable(Box<(Reply<R>, ReturnSlot)>),
     /// A reply that must pass the actor's output gate.
     Held(Box<Held<R>>),
+    /// A local call, with the deadline that it passes on if it is forwarded.
+    Timed(Box<(Reply<R>, Instant)>),
 }
 
 struct Deferred<R> {
@@ -70,8 +73,11 @@ impl<R> Destination<R> {
                 let (remote, encode) = *remote_call;
                 remote.send(&mut |out| encode(&value, out));
             }
-            (Self::Remote(remote_call), Err(error)) => remote_call.0.fail(error),
-            (Self::Deferred(deferred), answer) => deferred.reply.answer(answer),
+            (Self::Remote(remote_call), Err(failed)) => remote_call.0.fail(failed),
+            (Self::Deferred(deferred), answer) => {
+                deferred.reply.answer(answer.map_err(|failed| Failed::by_handler(failed.error)))
+            }
+            (Self::Timed(timed), answer) => timed.0.answer(answer),
             (Self::Returnable(returnable), answer) => returnable.0.answer(answer),
             (Self::Held(held), answer) => (held.pass)(*held, answer),
         }
@@ -95,8 +101,8 @@ impl<R> Reply<R> {
         }
     }
 
-    /// Whether the caller is known to have stopped waiting: its timeout has expired, its session is lost, or it runs on this
-    /// node and has stopped awaiting the call.
+    /// Whether the caller is known to have stopped waiting: its timeout has expired, it has dropped the call, or its
+    /// session is lost. A call that a node of release 0.1.3 or earlier has dropped is given up only at its timeout.
     ///
     /// Such a call is skipped if its handler has not started yet. Long-running work can check this to stop early.
     #[must_use]
@@ -108,7 +114,51 @@ impl<R> Reply<R> {
             Some(Destination::Deferred(deferred)) => deferred.reply.is_given_up(),
             Some(Destination::Returnable(returnable)) => returnable.0.is_given_up(),
             Some(Destination::Held(held)) => held.reply.is_given_up(),
+            Some(Destination::Timed(timed)) => timed.0.is_given_up() || timed.1 <= Instant::now(),
             None => false,
+        }
+    }
+
+    /// When the caller's timeout expires. This is not known for a local call to an actor that is written by hand.
+    pub(crate) fn deadline(&self) -> Option<Instant> {
+        match self.to.as_ref()? {
+            Destination::Local(_) => None,
+            Destination::Remote(remote_call) => Some(remote_call.0.0.deadline),
+            Destination::Timed(timed) => Some(timed.1),
+            Destination::Deferred(deferred) => deferred.reply.deadline(),
+            Destination::Returnable(returnable) => returnable.0.deadline(),
+            Destination::Held(held) => held.reply.deadline(),
+        }
+    }
+
+    /// Completes if the caller drops the call, or loses its session, before its deadline.
+    pub(crate) async fn cancelled(&mut self) {
+        let deadline = self.deadline();
+        let mut reply = self;
+        loop {
+            reply = match &mut reply.to {
+                Some(Destination::Local(sender)) => break sender.closed().await,
+                Some(Destination::Remote(remote_call)) => {
+                    let back = &remote_call.0.0;
+                    break back.peer.cancels.until(back.call, || back.is_cancelled()).await;
+                }
+                Some(Destination::Deferred(deferred)) => &mut deferred.reply,
+                Some(Destination::Returnable(returnable)) => &mut returnable.0,
+                Some(Destination::Held(held)) => &mut held.reply,
+                Some(Destination::Timed(timed)) => &mut timed.0,
+                None => pending().await,
+            };
+        }
+        if deadline.is_some_and(|deadline| deadline <= Instant::now()) {
+            pending::<()>().await;
+        }
+    }
+
+    /// Fails a call with `NoProc` on behalf of the runtime, although a handler has received it.
+    pub(crate) fn refuse(mut self) {
+        match self.to.take() {
+            Some(Destination::Deferred(deferred)) => deferred.reply.refuse(),
+            to => Self { to }.fail(CallError::NoProc),
         }
     }
 
@@ -123,7 +173,10 @@ impl<R> Reply<R> {
                 let state = Mutex::new(ReplyState::Arriving);
                 Some(Arc::new(RemoteCall { peer, callee: to, state, ..**back }))
             }
-            Destination::Local(_) | Destination::Returnable(_) | Destination::Held(_) => None,
+            Destination::Local(_)
+            | Destination::Returnable(_)
+            | Destination::Held(_)
+            | Destination::Timed(_) => None,
         }
     }
 
@@ -140,9 +193,12 @@ impl<R> Reply<R> {
 impl<R> Reply<R> {
     /// Makes the call fail with `error`, instead of replying with a value.
     ///
-    /// `NoProc` tells the caller that the call had no effect, so a [`Ref`](crate::Ref) may send it again.
+    /// The caller of a [`Pid`](crate::Pid) receives the error unchanged. A [`Ref`](crate::Ref) never sends a call again
+    /// that a handler has had, and never reports that a retry is safe: its caller receives `Down(NoProc)` for `NoProc`,
+    /// and `Down(Error(..))` for `Overloaded`. An actor that is written by hand must first pass the `Reply` to
+    /// [`Cx::defer`](crate::Cx::defer), or its error counts as one from [`Actor::refuse`](crate::Actor::refuse).
     pub fn fail(self, error: CallError) {
-        self.answer(Err(error));
+        self.answer(Err(error.into()));
     }
 
     /// Creates a placeholder for a message that will only be encoded. The answer comes back through the session
@@ -205,6 +261,8 @@ pub(crate) struct RemoteCall {
     deadline: Instant,
     /// The value of [`Peer::breaks`] when the call arrived.
     breaks: u64,
+    /// The number of the peer's cancellations when the call arrived.
+    cancels: u64,
     state: Mutex<ReplyState>,
 }
 
@@ -226,9 +284,19 @@ impl RemoteCall {
         time_left: Duration,
     ) -> Arc<Self> {
         let breaks = peer.breaks();
+        let cancels = peer.cancels.count();
         let state = Mutex::new(ReplyState::Arriving);
         let arrived = Instant::now();
-        Arc::new(Self { peer, call, callee, arrived, deadline: arrived + time_left, breaks, state })
+        Arc::new(Self {
+            peer,
+            call,
+            callee,
+            arrived,
+            deadline: arrived + time_left,
+            breaks,
+            cancels,
+            state,
+        })
     }
 
     pub(crate) fn peer(&self) -> &Arc<Peer> {
@@ -241,7 +309,11 @@ impl RemoteCall {
         // Read `breaks` last, because it is incremented before a session that was in doubt is removed.
         self.deadline <= now
             || (self.arrived + STANDSTILL_MIN <= now && is_in_doubt())
-            || self.breaks != self.peer.breaks()
+            || self.is_cancelled()
+    }
+
+    fn is_cancelled(&self) -> bool {
+        self.peer.cancels.contains(self.call, self.cancels) || self.breaks != self.peer.breaks()
     }
 
     /// Notes that the call is in the mailbox. Its reply may have been dropped already.
@@ -275,18 +347,26 @@ impl RemoteCall {
 
     fn refuse_on_exit(self: &Arc<Self>) {
         let late = Arc::clone(self);
-        let deadline = self.deadline;
+        let waiting = Arc::clone(self);
         self.callee.core().on_end(
             Box::new(move |reason| late.refuse(CallError::Down(reason.clone()))),
-            Box::new(move || Instant::now() >= deadline),
+            Box::new(move || Instant::now() >= waiting.deadline || waiting.is_cancelled()),
         );
     }
 }
 
 impl RemoteReply {
-    fn fail(self, error: CallError) {
-        *self.0.state.lock() = ReplyState::Sent;
-        self.0.refuse_by(LaneKey::of_sender(), error);
+    fn fail(self, failed: Failed) {
+        let back = &self.0;
+        let lane = LaneKey::of_sender();
+        *back.state.lock() = ReplyState::Sent;
+        let is_understood = || back.peer.session().is_some_and(|it| it.schemas.accepts_cancels);
+        if failed.is_misleading() && is_understood() {
+            let header = Header::HandlerError { call: back.call, error: failed.error };
+            let _ = back.peer.answer(lane, &header, &mut |_| Ok(()));
+        } else {
+            back.refuse_by(lane, failed.error);
+        }
     }
 
     fn send(self, encode: PutPayload<'_>) {

@@ -144,8 +144,8 @@ impl TypeTable {
 
     /// The schemas that this node sends when a session opens.
     pub(crate) fn schemas(&self) -> Schemas {
-        let marks =
-            [NOTICES, RETURNS, SEVERAL_NAMES, TRACED_REQUESTS, WIDE_TRACES].map(ToOwned::to_owned);
+        let marks = [CANCELS, NOTICES, RETURNS, SEVERAL_NAMES, TRACED_REQUESTS, WIDE_TRACES]
+            .map(ToOwned::to_owned);
         let types = marks.into_iter().chain(self.names()).collect();
         Schemas { types, keys: self.listed.iter().copied().collect() }
     }
@@ -184,6 +184,9 @@ const RETURNS: &str = ".returns";
 /// A capability flag: this node accepts a spawn or a child spec with two names, or with more than one group.
 const SEVERAL_NAMES: &str = ".several-names";
 
+/// A capability flag: this node accepts the cancellation of a call, and tells a handler's error from a refusal.
+const CANCELS: &str = ".cancels";
+
 /// The type names and method keys that a node announces when a session opens.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Schemas {
@@ -205,6 +208,8 @@ pub(crate) struct PeerSchemas {
     pub(crate) returns_casts: bool,
     /// See [`SEVERAL_NAMES`].
     pub(crate) accepts_several_names: bool,
+    /// See [`CANCELS`].
+    pub(crate) accepts_cancels: bool,
     /// Whether the peer accepts envelopes that begin with a check.
     accepts_checks: bool,
     methods: HashMap<MethodKey, Listed, foldhash::fast::RandomState>,
@@ -236,6 +241,7 @@ impl PeerSchemas {
         let accepts_notices = types.remove(NOTICES);
         let returns_casts = types.remove(RETURNS);
         let accepts_several_names = types.remove(SEVERAL_NAMES);
+        let accepts_cancels = types.remove(CANCELS);
         let accepts_checks = checks.is_some();
         let mut checks = checks.into_iter().flatten();
         let listed = |index| Listed { index, check: checks.next().unwrap_or_default().into() };
@@ -247,6 +253,7 @@ impl PeerSchemas {
             accepts_notices,
             returns_casts,
             accepts_several_names,
+            accepts_cancels,
             accepts_checks,
             methods,
         }

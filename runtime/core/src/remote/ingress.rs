@@ -8,7 +8,7 @@ use parking_lot::Mutex;
 use serde::Serialize;
 
 use crate::bond::signal::Signal;
-use crate::error::{CallError, SpawnError};
+use crate::error::SpawnError;
 use crate::function::error::RunError;
 use crate::function::registered;
 use crate::identity::NodeInstance;
@@ -18,6 +18,7 @@ use crate::life::spawn::Options;
 use crate::life::spawn::encoded::start_encoded;
 use crate::life::spawn::names::SpawnNames;
 use crate::life::spawn_reply::{Answer, RemoteSpawner, SpawnReply};
+use crate::message::call::Failed;
 use crate::message::reply::RemoteCall;
 use crate::node::Node;
 use crate::node::problems::Problem;
@@ -218,7 +219,11 @@ impl SessionIngress {
             }
             Header::Resume { key } => self.peer.pauses.resume(ReceiverKey(key)),
             Header::Reply { call } => wakes.add(self.answer(call, Ok(tail))),
-            Header::ReplyError { call, error } => wakes.add(self.answer(call, Err(error))),
+            Header::ReplyError { call, error } => wakes.add(self.answer(call, Err(error.into()))),
+            Header::HandlerError { call, error } => {
+                wakes.add(self.answer(call, Err(Failed::by_handler(error))))
+            }
+            Header::Cancel { call } => self.peer.cancels.insert(call),
             Header::Spawn(request) => self.on_spawn(*request, check, tail),
             Header::Spawned { call, serial } => match self.on_spawned(call, Ok(serial)) {
                 // An actor may have been woken for this answer, so stop batching wake-ups.
@@ -351,6 +356,8 @@ impl SessionIngress {
             | Header::Flush { .. }
             | Header::Farewell { .. }
             | Header::Stopping { .. }
+            | Header::Cancel { .. }
+            | Header::HandlerError { .. }
             | Header::Traced(_)
             | Header::TracedWide(_) => return,
         };
@@ -367,9 +374,13 @@ impl SessionIngress {
     }
 
     /// Hands an answer to its caller. Returns the caller's waker if it is still to be woken.
-    fn answer(&self, call: CallRef, answer: Result<&[u8], CallError>) -> Option<Waker> {
+    fn answer(&self, call: CallRef, answer: Result<&[u8], Failed>) -> Option<Waker> {
         // Without a slot, the caller has given up, and the late reply is dropped.
-        self.peer.take_slot(call)?.fill(self.source(), answer)
+        let slot = self.peer.take_slot(call)?;
+        match answer {
+            Ok(reply) => slot.fill(self.source(), Ok(reply)),
+            Err(failed) => slot.fail(self.source(), failed),
+        }
     }
 
     fn on_run_failed(&self, call: CallRef, error: RunError) {

@@ -36,6 +36,7 @@ impl Peer {
         self.pauses.clear();
         if !matches!(reason, DownReason::Idle | DownReason::Shutdown) {
             self.breaks.fetch_add(1, Ordering::Relaxed);
+            self.cancels.clear();
         }
         if let Some(session) = self.session() {
             self.report_casts(Loss::Unconfirmed, session.outlet.unconfirmed_casts());

@@ -19,6 +19,7 @@ use crate::node::problems::Loss;
 use crate::node::timers::Timers;
 use crate::node::{Node, NodeInner};
 use crate::reason::ExitReason;
+use crate::remote::cancels::Cancels;
 use crate::remote::carrier::{LaneKey, OutletError, Urgency};
 use crate::remote::envelope::Envelope;
 use crate::remote::limits::Quota;
@@ -57,6 +58,8 @@ pub(crate) struct Peer {
     /// The receivers on this peer that cannot accept more messages at the moment.
     pub(crate) pauses: Pauses,
     pub(crate) flushes: Flushes,
+    /// The calls from this peer that their callers have dropped.
+    pub(crate) cancels: Cancels,
     /// Number of sessions so far.
     sessions: AtomicU64,
     /// See [`Peer::epoch`]. It changes under the lock of the route.
@@ -94,6 +97,7 @@ impl Peer {
             bonded: Mutex::default(),
             pauses: Pauses::default(),
             flushes: Flushes::default(),
+            cancels: Cancels::default(),
             sessions: AtomicU64::new(0),
             epoch: AtomicU64::new(1),
             breaks: AtomicU64::new(0),
@@ -264,7 +268,10 @@ impl Peer {
         header: &Header,
         payload: PutPayload<'_>,
     ) -> Result<(), CastError> {
-        let lane = if let Header::Reply { call } | Header::ReplyError { call, .. } = header {
+        let lane = if let Header::Reply { call }
+        | Header::ReplyError { call, .. }
+        | Header::HandlerError { call, .. } = header
+        {
             lane.answering(*call)
         } else {
             lane

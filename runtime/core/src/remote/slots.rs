@@ -9,6 +9,7 @@ use parking_lot::Mutex;
 
 use crate::error::{CallError, SpawnError};
 use crate::function::error::RunError;
+use crate::message::call::Failed;
 use crate::node::Node;
 use crate::panics::wake;
 use crate::reason::ExitReason;
@@ -28,6 +29,11 @@ pub(crate) trait ReplySlot: Send {
     /// if the caller still needs to be woken.
     fn fill(self: Box<Self>, source: Source<'_>, answer: Result<&[u8], CallError>)
     -> Option<Waker>;
+
+    /// Receives an error that the peer has sent. Only the slot of a call needs to know who has caused it.
+    fn fail(self: Box<Self>, source: Source<'_>, failed: Failed) -> Option<Waker> {
+        self.fill(source, Err(failed.error))
+    }
 
     /// Receives the outcome of a spawn. A slot for any other kind of request treats this as a malformed answer.
     fn spawned(

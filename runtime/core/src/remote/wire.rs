@@ -187,6 +187,15 @@ pub(crate) enum Header {
     Stopping {
         has_actors: bool,
     },
+    /// The caller has dropped a call. This header and the next are only for peers that announce support.
+    Cancel {
+        call: CallRef,
+    },
+    /// Like `ReplyError`, for an error that says "not handled", but comes from the call's handler.
+    HandlerError {
+        call: CallRef,
+        error: CallError,
+    },
 }
 
 impl Header {

@@ -11,7 +11,6 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use crate::actor::Actor;
-use crate::error::CallError;
 use crate::life::arrival::Cast;
 use crate::message::call::tracking::{CalledMethod, Recorded, Tracking};
 use crate::message::call::{DecodeReply, PendingCall};
@@ -57,13 +56,18 @@ impl RelayedCall {
     /// Puts the call into the mailbox of a local actor. `reply` belongs to the request to the host, and the actor
     /// answers it.
     pub fn deliver(&self, node: &Node, to: &AnyPid, reply: Reply<()>) {
-        let Some(cell) = node.cell_of(to) else { return reply.fail(CallError::NoProc) };
+        let Some(cell) = node.cell_of(to) else { return Self::refuse(reply) };
         let Some(back) = reply.transfer(Arc::clone(&cell)) else { return };
         let peer = Arc::clone(back.peer());
         let to = ReceiverKey::of_actor(to.serial());
         let cast = Cast { key: self.method, check: Check(&self.check), payload: &self.payload };
         let verdict = cell.deliver_call(Source { node, from: &peer }, to, cast, back);
         peer.on_verdict(node, &*cell, verdict);
+    }
+
+    /// Tells the caller that no actor has received the call, so that it is sent again by the ordinary path.
+    pub fn refuse(reply: Reply<()>) {
+        reply.refuse();
     }
 }
 

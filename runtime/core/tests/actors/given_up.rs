@@ -46,9 +46,11 @@ async fn a_call_whose_caller_has_given_up_is_not_begun() {
     for till in [&remote, &local] {
         assert_eq!(till.sell().timeout(SECOND).await, Err(CallError::Timeout));
     }
-    timeout(SECOND / 2, local.sell()).await.unwrap_err();
+    for till in [&remote, &local] {
+        timeout(SECOND / 4, till.sell()).await.unwrap_err();
+    }
     assert_eq!(remote.sell().await, Ok(1));
-    assert_eq!(b.counters().read().given_up, 3);
+    assert_eq!(b.counters().read().given_up, 4);
 }
 
 #[tokio::test(start_paused = true)]

@@ -194,6 +194,19 @@ async fn an_older_peer_is_not_sent_a_second_name_or_group() {
     assert!(kept.0.lock().is_empty());
 }
 
+/// Goal: an older node would close the session at a cancellation.
+#[tokio::test]
+async fn only_peers_that_support_them_are_sent_cancellations() {
+    let (a, b) = (node("a@h"), node("b@h"));
+    let counter = b.spawn::<Counter>(0).await.unwrap();
+    for (greeting, kinds) in [(vec![0, 0], &[2][..]), (b.ingress().greeting(), &[2, 33])] {
+        let (session, kept) = session_with(&a, &b, greeting);
+        drop(a.pid::<Counter>(counter.any()).get().into_future());
+        assert_eq!(kept.0.lock().iter().map(|it| it[0]).collect::<Vec<_>>(), kinds);
+        session.down(DownReason::Closed);
+    }
+}
+
 /// Goal: an older node gets the lower half of a long trace id, in the envelope that it knows.
 #[tokio::test]
 async fn only_peers_that_support_them_are_sent_long_trace_ids() {
@@ -255,8 +268,10 @@ async fn the_greeting_of_a_node_has_golden_bytes() {
     ];
     let keys = keys.map(u64::to_be_bytes).concat();
     let marks = [
-        &[6, 8],
-        &b".notices"[..],
+        &[7, 8],
+        &b".cancels"[..],
+        &[8],
+        b".notices",
         &[8],
         b".returns",
         &[14],

@@ -169,6 +169,11 @@ impl Tracking {
         matches!(self.recorded, Recorded::Everything | Recorded::UnlessNoProc)
     }
 
+    /// Whether the call is one attempt of a caller that tries again if it was not handled.
+    pub(super) fn is_attempt(&self) -> bool {
+        self.recorded != Recorded::Everything
+    }
+
     /// Called before the call is sent to another node.
     pub(super) fn on_remote_send(&mut self, node: &Node) {
         if self.is_open() {

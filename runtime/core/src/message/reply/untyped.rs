@@ -4,6 +4,7 @@ use std::any::Any;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
+use tokio::time::Instant;
 
 use super::{Destination, Reply};
 use crate::error::CallError;
@@ -20,6 +21,9 @@ pub trait AnyReply: Any {
 
     /// Makes the reply pass an output gate when it is sent.
     fn hold_behind(&mut self, gate: Arc<dyn Gate>);
+
+    /// Records the deadline of a local call.
+    fn set_deadline(&mut self, _deadline: Instant) {}
 }
 
 /// The slot in which a local actor puts a call that it has not started to handle, so that the caller can send the call
@@ -70,6 +74,15 @@ impl<R: Send + 'static> AnyReply for Reply<R> {
         }))
     }
 
+    fn set_deadline(&mut self, deadline: Instant) {
+        // `take_return` looks only at the outermost destination.
+        if let Some(Destination::Returnable(returnable)) = &mut self.to {
+            return returnable.0.set_deadline(deadline);
+        }
+        let reply = Self { to: self.to.take() };
+        self.to = Some(Destination::Timed(Box::new((reply, deadline))));
+    }
+
     fn hold_behind(&mut self, gate: Arc<dyn Gate>) {
         let reply = Self { to: self.to.take() };
         self.to = Some(Destination::Held(Box::new(Held { reply, gate, pass })));
@@ -78,7 +91,8 @@ impl<R: Send + 'static> AnyReply for Reply<R> {
 
 fn pass<R: Send + 'static>(Held { reply, gate, .. }: Held<R>, answer: Answer<R>) {
     if gate.holds_replies() {
-        gate.hold(Box::new(|durable| reply.answer(durable.map_err(CallError::Down).and(answer))));
+        let down = |reason| CallError::Down(reason).into();
+        gate.hold(Box::new(move |durable| reply.answer(durable.map_err(down).and(answer))));
     } else {
         reply.answer(answer);
     }

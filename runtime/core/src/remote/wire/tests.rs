@@ -97,6 +97,8 @@ fn header_of_a_long_trace_id_has_golden_bytes() {
     has_bytes(Header::Flush { call: CallRef(4) }, &[30, 4]);
     has_bytes(Header::Farewell { call: CallRef(4) }, &[31, 4]);
     has_bytes(Header::Stopping { has_actors: true }, &[32, 1]);
+    has_bytes(Header::Cancel { call: CallRef(4) }, &[33, 4]);
+    has_bytes(Header::HandlerError { call: CallRef(4), error: CallError::NoProc }, &[34, 4, 1]);
 }
 
 #[test]
