@@ -4,8 +4,8 @@
 use std::sync::Arc;
 
 use starlings_registry::{
-    DEFAULT_SCOPE, Groups, NameError, Names, NamesError, Registry, STANDBYS_SCOPE, candidates,
-    fanout,
+    CLOSING_SCOPE, DEFAULT_SCOPE, Groups, NameError, Names, NamesError, Registry, STANDBYS_SCOPE,
+    candidates, fanout,
 };
 use starlings_replication::Services;
 use starlings_runtime::service::{Handoff, Locator, Namespace};
@@ -20,13 +20,14 @@ use {
 };
 
 /// Adds the registry and its reports to a node, and returns the child specs of its servers.
-pub(crate) fn install(node: &Node) -> [ChildSpec; 4] {
+pub(crate) fn install(node: &Node) -> [ChildSpec; 5] {
     node.set_groups(Arc::new(NodeRegistry));
     starlings_registry::add_reports(node);
     [
         fanout(),
         Groups::child(DEFAULT_SCOPE),
         Groups::child(STANDBYS_SCOPE),
+        Groups::child(CLOSING_SCOPE),
         Names::child(DEFAULT_SCOPE),
     ]
 }
@@ -181,6 +182,10 @@ impl RegistryPort for NodeRegistry {
         if node.is_leaving() {
             starlings_keyed::withdraw(node);
         }
+    }
+
+    fn on_closing(&self, node: &Node, pid: &AnyPid) {
+        Groups::mark_closing(node, pid);
     }
 
     fn is_known(&self, node: &Node) -> bool {

@@ -11,7 +11,7 @@ mod fanout;
 mod pick;
 
 use std::fmt;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use dashmap::DashMap;
 use starlings_replication::proto::Output;
@@ -29,7 +29,7 @@ use crate::proto::groups::{
     Change, Event, Group, GroupError, Members, MonitorId, Outbox, Snapshot, State, TooManyMonitors,
 };
 pub use fanout::fanout;
-pub use pick::Pick;
+pub use pick::{CLOSING_SCOPE, Pick};
 
 /// Process groups: named sets of actors on any nodes. `node.groups()` returns this handle, which is cheap to clone.
 ///
@@ -100,6 +100,8 @@ struct GroupsEffects {
     scope: String,
     /// The non-empty groups. Lookups read this table without locking the state machine.
     table: DashMap<Key, Arc<Group>, foldhash::fast::RandomState>,
+    /// The groups of [`CLOSING_SCOPE`], from the first pick on.
+    closing: OnceLock<Groups>,
 }
 
 impl Scoped<State> for GroupsEffects {
@@ -107,7 +109,10 @@ impl Scoped<State> for GroupsEffects {
     const VERSION: u32 = 1;
 
     fn create(scope: &str, me: AnyPid) -> (State, Self) {
-        (State::new(me), Self { scope: scope.to_owned(), table: DashMap::default() })
+        (
+            State::new(me),
+            Self { scope: scope.to_owned(), table: DashMap::default(), closing: OnceLock::new() },
+        )
     }
 }
 
@@ -182,7 +187,8 @@ impl Groups {
     /// Removes local actors that are about to exit from the groups of all scopes: see [`State::retire`].
     #[doc(hidden)]
     pub fn retire(node: &Node, ends: &dyn Fn(&AnyPid) -> bool) {
-        for driver in GroupsEffects::scopes(node) {
+        let scopes = GroupsEffects::scopes(node).into_iter();
+        for driver in scopes.filter(|driver| driver.effects().scope != CLOSING_SCOPE) {
             driver.apply(|state, _, outbox| state.retire(ends, outbox));
         }
     }
@@ -242,6 +248,7 @@ impl Groups {
         // Follow before joining, so that a member's exit undoes the join before anyone receives its `Down`.
         for pid in &pids {
             self.0.follow(pid);
+            node.note_group_member(pid);
         }
         self.0.apply(|state, _, outbox| {
             if !pids.iter().all(|pid| node.is_alive(pid)) {
@@ -444,7 +451,7 @@ impl<'a> IntoIterator for &'a Members {
 #[expect(clippy::disallowed_methods, reason = "a report sorts, and need not be of one moment")]
 pub(crate) fn visit_all(node: &Node, mut visit: impl FnMut(&str, &str, Members)) {
     for driver in GroupsEffects::scopes(node) {
-        let GroupsEffects { scope, table } = driver.effects();
+        let GroupsEffects { scope, table, .. } = driver.effects();
         let groups: Vec<_> = table.iter().map(|it| (it.key().clone(), Arc::clone(&it))).collect();
         let groups = groups.into_iter().map(|(key, group)| (key, group.members()));
         for (key, members) in groups.filter(|(_, members)| !members.is_empty()) {

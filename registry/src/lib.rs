@@ -9,7 +9,7 @@ mod names;
 pub mod proto;
 mod reports;
 
-pub use groups::{GroupEvent, GroupLagged, Groups, GroupsError, Pick, fanout};
+pub use groups::{CLOSING_SCOPE, GroupEvent, GroupLagged, Groups, GroupsError, Pick, fanout};
 pub use key::{KEY_BYTES_MAX, Key, KeyError, METADATA_BYTES_MAX, Metadata};
 pub use names::{
     Claim, NameConflict, Names, NamesError, RESOLVE_MAX, STANDBYS_SCOPE, Standbys, Via, candidates,

@@ -1,10 +1,17 @@
 //! Picking one member of a group.
 
-use starlings_runtime::{Actor, AnyPid, Pid};
+use starlings_runtime::{Actor, AnyPid, Node, Pid};
 use xxhash_rust::xxh3::{Xxh3, xxh3_64};
 
 use super::Groups;
 use crate::proto::groups::Members;
+
+/// The scope in which the members of all other scopes announce that they take no more messages, by joining [`CLOSING`].
+/// They stay in their groups until they exit.
+#[doc(hidden)]
+pub const CLOSING_SCOPE: &str = "starlings.closing";
+
+const CLOSING: &str = "closing";
 
 /// How to choose one member of a process group.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -28,8 +35,10 @@ pub enum Pick<'a> {
 }
 
 impl Groups {
-    /// Chooses one member of a group, or returns `None` if the group is empty.
+    /// Chooses one member of a group, or returns `None` if no member takes messages.
     ///
+    /// An actor that is being drained or stopped, or is running `terminate`, stays a member until it exits, but is not
+    /// chosen. Other nodes learn of that a moment later, unless one of the two runs release 0.1.3 or earlier.
     /// A member on a draining node is chosen only if all members are on draining nodes.
     #[must_use]
     pub fn pick(&self, group: &str, pick: Pick<'_>) -> Option<AnyPid> {
@@ -47,8 +56,22 @@ impl Groups {
             Pick::ByKey(key) => members.iter().max_by_key(|pid| weight(key, pid)),
         };
         let picked = among(&members)?;
-        let other = picked.is_on_leaving_node().then(|| among(&members.staying()));
-        other.flatten().or(Some(picked))
+        let of_node = || Self::in_scope(self.0.node(), CLOSING_SCOPE);
+        let closing = self.0.effects().closing.get_or_init(of_node).group(CLOSING);
+        let closing = closing.map(|group| group.members());
+        if !picked.is_on_leaving_node() && !closing.as_ref().is_some_and(|it| it.contains(&picked))
+        {
+            return Some(picked);
+        }
+        let open = members.without(&closing.unwrap_or_default());
+        among(&open.staying()).or_else(|| among(&open))
+    }
+
+    /// Keeps all nodes from picking a local actor, in any group.
+    #[doc(hidden)]
+    pub fn mark_closing(node: &Node, pid: &AnyPid) {
+        // This fails if the actor has exited, or the node has stopped its services. Nobody picks the actor then.
+        let _ = Self::in_scope(node, CLOSING_SCOPE).join(CLOSING, pid);
     }
 
     /// Like [`Groups::pick`], but returns the pid of an actor of type `A`.

@@ -6,6 +6,7 @@ pub(crate) mod arrival;
 pub(crate) mod awaiting;
 pub(crate) mod backlog;
 pub(crate) mod cell;
+mod closing;
 pub(crate) mod core;
 pub(crate) mod crash_history;
 pub(crate) mod draining;

@@ -3,14 +3,22 @@
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test fails by panicking")]
 
 mod calls;
+mod picks;
 mod spawn_names;
 
 use std::time::Duration;
 
+use starlings::{Node, NodeBuilder};
 use tokio::time::{sleep, timeout};
 
 const fn secs(count: u64) -> Duration {
     Duration::from_secs(count)
+}
+
+async fn plain(builder: NodeBuilder) -> Result<Node, Box<dyn std::error::Error>> {
+    let node = builder.start().await?;
+    node.ready().await;
+    Ok(node)
 }
 
 /// Waits until `holds` returns `true`, for up to 20 s of virtual time.

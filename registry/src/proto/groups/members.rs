@@ -87,6 +87,19 @@ impl Members {
         Self { parts: Arc::new(parts.cloned().collect()) }
     }
 
+    /// Returns the members that are not among `others`.
+    pub(crate) fn without(&self, others: &Self) -> Self {
+        let mut rest = self.clone();
+        for part in self.parts() {
+            for other in others.parts().filter(|it| it.home.instance() == part.home.instance()) {
+                for serial in other.serials.iter() {
+                    rest.remove(&part.home, serial);
+                }
+            }
+        }
+        rest
+    }
+
     /// Returns the member at this index, in pid order.
     #[must_use]
     pub fn get(&self, mut place: usize) -> Option<AnyPid> {

@@ -117,7 +117,12 @@ impl<A: Actor> Cx<A> {
 
     /// Stops this actor after the current message. Its `terminate` runs.
     pub fn stop(&self, reason: ExitReason) {
+        self.note_closing();
         self.cell.mailbox.stop(reason);
+    }
+
+    pub(crate) fn note_closing(&self) {
+        self.cell.core().note_closing();
     }
 
     /// Passivates this keyed actor after the current message, to free its memory. It exits with the reason `Idle`, and its
@@ -624,6 +629,7 @@ impl<A: Actor> Cx<A> {
         }
         if !self.awaits_replies() {
             let reason = self.handoff().and_then(Handoff::drain_reason);
+            self.note_closing();
             self.cell.mailbox.drain(reason.unwrap_or(ExitReason::Shutdown));
             if let Some(handoff) = self.handoff() {
                 handoff.end_settling(&self.node);

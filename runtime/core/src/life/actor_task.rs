@@ -333,6 +333,7 @@ impl<A: Actor> Drop for TakenMessages<'_, A> {
 /// crashed. Then decides whether the exit counts towards the restart limit.
 fn note_exit<A: Actor>(cx: &Cx<A>, reason: &mut ExitReason) {
     cx.activity().note_terminating();
+    cx.note_closing();
     if matches!(reason, ExitReason::Error(_)) && cx.any_gate().is_some_and(|it| it.is_replaced()) {
         *reason = gate::replaced();
     }

@@ -426,6 +426,7 @@ impl<A: Actor> AnyCell for ActorCell<A> {
         if A::STOP_KILLS {
             self.core.kill(reason);
         } else if !self.core.intercept_stop(&reason) {
+            self.core.note_closing();
             self.mailbox.stop(reason);
         }
     }
@@ -461,6 +462,7 @@ impl<A: Actor> AnyCell for ActorCell<A> {
         } else {
             draining::notify_parent(&self.core);
             if !self.core.intercept_stop(&reason) && self.mailbox.shut() {
+                self.core.note_closing();
                 self.mailbox.push_info(Info::new(CheckDrained));
             }
         }

@@ -11,6 +11,7 @@ use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
 use crate::actor::tasks::TasksStopped;
+use crate::life::closing::Closing;
 use crate::life::handoff::{Busy, Handoff};
 use crate::life::hosting::KillSwitch;
 use crate::life::spawn::Options;
@@ -30,6 +31,7 @@ pub(crate) struct Core {
     supervised: bool,
     /// See `Cx::serve_until_stopped`.
     pub(crate) is_exempt_from_drain: std::sync::atomic::AtomicBool,
+    pub(super) closing: Closing,
     slot: Option<LentSlot>,
     /// The actor that spawned this one with a link. This actor exits with its parent, even if it traps exits.
     parent: Option<AnyPid>,
@@ -116,6 +118,7 @@ impl Core {
                 || options.is_stopped_by_owner
                 || options.handoff.is_some(),
             is_exempt_from_drain: false.into(),
+            closing: Closing::default(),
             slot: options.slot.clone(),
             parent: options.parent.clone().filter(|_| options.link),
             lifecycle: Mutex::new(lifecycle),
@@ -179,6 +182,7 @@ impl Core {
 
     /// Kills the actor at its next await point. `reason` becomes the exit reason, unless one is already decided.
     pub(crate) fn kill(&self, reason: ExitReason) {
+        self.note_closing();
         let mut lifecycle = self.lifecycle.lock();
         if matches!(lifecycle.exit_state, ExitState::Running) {
             lifecycle.exit_state = ExitState::Decided(reason);

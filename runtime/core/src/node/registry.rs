@@ -193,6 +193,12 @@ pub trait RegistryPort: Send + Sync + fmt::Debug + 'static {
         let _ = (node, ends);
     }
 
+    /// Called once when a local actor that has joined a group takes no more messages. It must not block.
+    #[doc(hidden)]
+    fn on_closing(&self, node: &Node, pid: &AnyPid) {
+        let _ = (node, pid);
+    }
+
     /// Whether all connected nodes have the current state of this node's names and groups.
     fn is_known(&self, node: &Node) -> bool {
         let _ = node;
