@@ -149,7 +149,7 @@ impl Effects<State> for NamesEffects {
     }
 
     fn on_handled(&self, node: &Node, state: &mut State) {
-        self.successors.handle_news(node, state);
+        self.successors.handle_news(node, &self.scope, state);
     }
 
     fn answer(

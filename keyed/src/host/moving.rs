@@ -82,7 +82,7 @@ impl Host {
         if self.table.all_stopping(shard).all(|(_, stopping)| stopping.is_late) {
             self.release(shard);
         } else {
-            cx.send_after(DRAIN_WAIT_MAX, Overdue(shard));
+            self.table.limit_stage(shard, cx.timeout(DRAIN_WAIT_MAX, Overdue(shard)));
         }
         if let Some(leaving) = &mut self.leaving {
             leaving.on_drained(shard);

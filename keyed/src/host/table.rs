@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use starlings_registry::proto::names::Value;
 use starlings_runtime::service::{Encoded, Handoff, QueuedStart};
-use starlings_runtime::{AnyPid, NodeInstance, Reply};
+use starlings_runtime::{AnyPid, NodeInstance, Reply, Timeout};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
@@ -50,6 +50,8 @@ pub(super) enum Stage {
 #[derive(Default)]
 struct ShardKeys {
     stage: Stage,
+    /// Limits the time in this stage.
+    deadline: Option<Timeout>,
     current: BTreeMap<Arc<str>, Current>,
     stopping: BTreeMap<Arc<str>, Stopping>,
     paused: BTreeMap<Arc<str>, Pause>,
@@ -173,6 +175,14 @@ impl Table {
     pub(super) fn set_stage(&mut self, shard: Shard, stage: Stage) {
         if let Some(keys) = self.keys_mut(shard) {
             keys.stage = stage;
+            keys.deadline = None;
+        }
+    }
+
+    /// Keeps a timeout until the shard leaves its stage.
+    pub(super) fn limit_stage(&mut self, shard: Shard, deadline: Timeout) {
+        if let Some(keys) = self.keys_mut(shard) {
+            keys.deadline = Some(deadline);
         }
     }
 

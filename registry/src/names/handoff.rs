@@ -6,11 +6,11 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use starlings_runtime::service::Problem;
-use starlings_runtime::service::{CAST_WAIT_MAX, Handoff, Recipient};
+use starlings_runtime::service::{Handoff, Recipient};
 use starlings_runtime::{AnyPid, DeadLetterReason, Escaped, Node, OnConflict};
-use tokio::time::{Instant, timeout};
+use tokio::time::Instant;
 
-use super::locator::route_of;
+use super::standby::is_restarting;
 use super::{Names, NamesError, candidates};
 use crate::key::{Key, Metadata};
 use crate::proto::names::{News, State, Value};
@@ -25,13 +25,17 @@ pub(super) struct Successors(Mutex<BTreeMap<(Key, u64), Arc<Handoff>>>);
 
 impl Successors {
     /// Handles the state machine's pending [`News`] about handoff values.
-    pub(super) fn handle_news(&self, node: &Node, state: &mut State) {
+    pub(super) fn handle_news(&self, node: &Node, scope: &str, state: &mut State) {
         let mut all = state.take_news();
         while !all.is_empty() {
             for news in all {
                 match news {
                     News::Values(name) => self.deliver_values(node, state, name),
                     News::Metadata(_) => {}
+                    News::Overdue(name) if is_restarting(node, scope, name.as_str()) => {
+                        state.route_values(&name)
+                    }
+                    News::Overdue(name) => state.drop_backlog(&name, DeadLetterReason::NoOwner),
                     News::Dropped { name, count, why } => log_dropped(node, &name, count, why),
                     News::DeadLetters { name, backlog, reason } => {
                         let to = Recipient { kind: None, name: name.as_str() };
@@ -132,28 +136,12 @@ impl Names {
     }
 
     fn on_exit(&self, actor: &(Key, u64)) {
-        let has_backlog = self.0.apply(|state, _, _| {
+        self.0.apply(|state, _, _| {
             let handoff = self.0.effects().successors.0.lock().remove(actor);
             let left = handoff.into_iter().flat_map(|handoff| handoff.take_left());
-            let values: Vec<_> =
-                left.map(|encoded| Value { key: String::new(), encoded }).collect();
-            let has_backlog = values.iter().any(|value| value.encoded.is_backlog());
-            state.hand_on(&actor.0, values);
-            has_backlog
+            let values = left.map(|encoded| Value { key: String::new(), encoded });
+            state.hand_on(&actor.0, values.collect());
         });
-        if has_backlog {
-            self.0.node().run(self.clone().expire_backlog(actor.clone()));
-        }
-    }
-
-    /// Drops the casts that an actor left behind, unless its name gets a new owner in time.
-    async fn expire_backlog(self, (name, serial): (Key, u64)) {
-        let is_successor = |owner: &AnyPid| !owner.is_local() || owner.serial() != serial;
-        let successor = || self.whereis(name.as_str()).filter(is_successor);
-        let taken = self.0.effects().changes.until(route_of(name.as_str()), successor);
-        if timeout(CAST_WAIT_MAX, taken).await.is_err() {
-            self.0.apply(|state, _, _| state.drop_backlog(&name, DeadLetterReason::NoOwner));
-        }
     }
 
     async fn wait_for_values(self, name: Key) {

@@ -7,6 +7,7 @@ use foldhash::fast::FixedState;
 use starlings_runtime::service::{Address, Location, Locator, Namespace, Need};
 use starlings_runtime::{Actor, BoxFuture, RefError};
 
+use super::standby::is_restarting;
 use super::{Names, candidates};
 use crate::DEFAULT_SCOPE;
 use crate::key::Key;
@@ -58,6 +59,10 @@ impl Locator for NameLocator {
 
     fn changed<'a>(&'a self, name: &'a str) -> BoxFuture<'a, ()> {
         Box::pin(self.0.0.effects().changes.next(route_of(name)))
+    }
+
+    fn is_restarting(&self, name: &str) -> bool {
+        is_restarting(self.0.0.node(), &self.0.0.effects().scope, name)
     }
 
     fn has_candidates(&self, name: &str) -> bool {

@@ -9,10 +9,11 @@ use std::fmt;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-use starlings_runtime::service::Turns;
+use starlings_runtime::service::{Standing, Turns};
 use starlings_runtime::{AnyPid, Candidacy, Node, NodeInstance};
 
 use super::Names;
+use crate::DEFAULT_SCOPE;
 use crate::groups::Groups;
 use crate::key::{Key, Metadata};
 
@@ -27,6 +28,12 @@ pub fn candidates(node: &Node, name: &str) -> Vec<(AnyPid, u8)> {
     let members = Groups::in_scope(node, STANDBYS_SCOPE).snapshot(name);
     let all = members.with_metadata();
     all.filter_map(|(pid, metadata)| Some((pid, *metadata.as_bytes().first()?))).collect()
+}
+
+/// Whether the supervisor of the last owner of a free name is going to restart it, for example after a backoff.
+pub(super) fn is_restarting(node: &Node, scope: &str, name: &str) -> bool {
+    let is_holder = |(_, standing): &(AnyPid, u8)| *standing == Standing::Holder as u8;
+    scope == DEFAULT_SCOPE && candidates(node, name).iter().any(is_holder)
 }
 
 /// The current owner of a cluster singleton, and the standbys that can take it over.

@@ -609,6 +609,7 @@ impl Machine for State {
         relays
             .chain(others)
             .chain(self.handoffs.deadline())
+            .chain(self.handoffs.next_overdue_at())
             .chain(self.reachability.deadline())
             .min()
     }

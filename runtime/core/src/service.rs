@@ -44,6 +44,7 @@
 //! | `Node::at_end` | runs a callback when a local actor exits, before anything else is notified |
 //! | `Node::at_end_unless` | like `at_end`, but the callback may be dropped once it is obsolete |
 //! | `Node::at_stop` | intercepts the first request to stop or drain a local actor |
+//! | `Node::note_group_member` | has the registry told when an actor takes no more messages |
 //! | `Node::notify_failure` | sends an event, and logs a warning if the actor ignores it |
 //! | `Node::notify_lazily` | sends an event, and wakes an idle actor only if it is urgent |
 //! | `Node::offer` | sends an event unless the actor's mailbox is far over its capacity |
@@ -139,7 +140,7 @@
 //! | `Node::each_actor`, `Node::visit_actor` | visit each local actor, or one |
 //! | `Node::report_problem`, `Ingress::report_problem`, `Node::problems` | count a [`Problem`], and list the counts; an [`OpenCall`] counts the failure of a call |
 //! | `Actor::IS_BUILT_IN` | marks an actor type of the library, whose problems are internal |
-//! | `Call::retried_after_no_proc` | keeps a failure that the caller retries from being counted |
+//! | `Call::retried_after_no_proc` | marks a call that is retried after `NoProc`: that failure is not counted, and never comes from a handler |
 //! | `Node::timing`, `Node::read_timings` | return the [`Timing`] of a service's operation, and read all timings |
 //! | `Actor::METHOD_NAMES`, `Actor::method_index` | name the method that a message is for |
 //! | `Node::timers_count` | the number of timers that are set |

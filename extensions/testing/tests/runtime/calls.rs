@@ -7,7 +7,7 @@ use starlings::{CallError, Keyed, KeyedError, NodeBuilder};
 use starlings_testing::World;
 use tokio::time::{Instant, timeout};
 
-use crate::secs;
+use crate::{pass, secs};
 
 #[derive(Default)]
 struct Desk {
@@ -51,11 +51,6 @@ async fn host(builder: NodeBuilder) -> Result<Node, Box<dyn std::error::Error>> 
     let node = builder.spawnable::<Desk>().start().await?;
     node.ready().await;
     Ok(node)
-}
-
-/// Lets virtual time pass.
-async fn pass(time: Duration) {
-    timeout(time, std::future::pending::<()>()).await.unwrap_err();
 }
 
 // promise: message.once

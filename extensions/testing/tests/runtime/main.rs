@@ -2,13 +2,14 @@
 
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test fails by panicking")]
 
+mod backlogs;
 mod calls;
 mod picks;
 mod spawn_names;
 
 use std::time::Duration;
 
-use starlings::{Node, NodeBuilder};
+use starlings::{Node, NodeBuilder, NodeExt as _};
 use tokio::time::{sleep, timeout};
 
 const fn secs(count: u64) -> Duration {
@@ -19,6 +20,11 @@ async fn plain(builder: NodeBuilder) -> Result<Node, Box<dyn std::error::Error>>
     let node = builder.start().await?;
     node.ready().await;
     Ok(node)
+}
+
+/// Lets virtual time pass.
+async fn pass(time: Duration) {
+    timeout(time, std::future::pending::<()>()).await.unwrap_err();
 }
 
 /// Waits until `holds` returns `true`, for up to 20 s of virtual time.

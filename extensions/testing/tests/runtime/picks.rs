@@ -6,7 +6,7 @@ use starlings::groups::Pick;
 use starlings::prelude::*;
 use starlings_testing::World;
 
-use crate::{eventually, plain, secs};
+use crate::{eventually, pass, plain, secs};
 
 /// Never finishes its `terminate`, or the handler of `hang`.
 struct Clerk;
@@ -55,7 +55,7 @@ fn a_member_that_takes_no_more_messages_is_listed_and_not_picked() {
                 "crash" => closing.crash()?,
                 _ => closing.hang(how == "stop itself")?,
             }
-            eventually("it has begun", || b.actor_info(&closing).unwrap().mailbox == 0).await;
+            pass(secs(1)).await;
             let (node, pid) = (b.clone(), closing.clone());
             match how {
                 "drain" => drop(world.spawn(async move { node.drain(&pid, secs(600)).await })),

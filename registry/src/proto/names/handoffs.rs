@@ -25,7 +25,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use starlings_replication::proto::batch::{Batch, Need};
 use starlings_replication::proto::facts::Home;
-use starlings_runtime::service::{Encoded, backoff_delay};
+use starlings_runtime::service::{CAST_WAIT_MAX, Encoded, backoff_delay};
 use starlings_runtime::{NodeId, NodeInstance};
 
 use super::publishers::Publishers;
@@ -101,6 +101,9 @@ pub(super) struct Handoffs {
     /// The names of the queues, oldest first. The next field is the total size of all queues.
     ages: BTreeMap<u64, Key>,
     bytes: usize,
+    /// When each queued backlog whose name has no owner is overdue; `None` until the next [`Handoffs::take_overdue`]
+    /// brings the time. An entry is removed with its backlog, and when the name gets an owner.
+    overdue_at: BTreeMap<Key, Option<Duration>>,
     /// The connected nodes that accept values, each with the names of the queues that are routed to it.
     peers: BTreeMap<NodeInstance, BTreeSet<Key>>,
     /// The connected nodes that run a version before [`BACKLOGS_SINCE`].
@@ -162,6 +165,7 @@ impl Handoffs {
         let (backlog, others): (Vec<_>, Vec<_>) =
             queue.values.drain(..).partition(|value| value.encoded.is_backlog());
         queue.values = others.into();
+        self.overdue_at.remove(name);
         self.bytes -= backlog.iter().map(Value::weight).sum::<usize>();
         // Removes the queue if it is empty.
         self.take_some(name, 0);
@@ -186,6 +190,17 @@ impl Handoffs {
         self.ages.values().next().filter(|_| self.bytes > WAITING_BYTES_MAX).cloned()
     }
 
+    /// Returns the names whose backlogs have waited for an owner for [`CAST_WAIT_MAX`], and forgets their deadlines.
+    pub(super) fn take_overdue(&mut self, now: Duration) -> Vec<Key> {
+        let is_overdue =
+            |_: &Key, at: &mut Option<_>| *at.get_or_insert(now + CAST_WAIT_MAX) <= now;
+        self.overdue_at.extract_if(.., is_overdue).map(|(name, _)| name).collect()
+    }
+
+    pub(super) fn next_overdue_at(&self) -> Option<Duration> {
+        self.overdue_at.values().map(|at| at.unwrap_or_default()).min()
+    }
+
     /// Takes values from the front of a name's queue until they add up to at least `bytes_min`.
     fn take_some(&mut self, name: &Key, bytes_min: usize) -> Vec<Value> {
         let Some(queue) = self.queues.get_mut(name) else { return Vec::new() };
@@ -200,6 +215,7 @@ impl Handoffs {
         self.bytes -= bytes;
         if queue.values.is_empty() {
             self.ages.remove(&queue.age);
+            self.overdue_at.remove(name);
             self.set_receiver(name, None);
             self.queues.remove(name);
         }
@@ -256,6 +272,13 @@ impl Handoffs {
         let (backlog, others) = recalled.into_iter().partition(|value| value.encoded.is_backlog());
         self.add(name, others);
         self.set_receiver(name, to);
+        let has_backlog =
+            |queue: &ValueQueue| queue.values.iter().any(|it| it.encoded.is_backlog());
+        if to.is_some() {
+            self.overdue_at.remove(name);
+        } else if self.queues.get(name).is_some_and(has_backlog) {
+            self.overdue_at.entry(name.clone()).or_default();
+        }
         backlog
     }
 

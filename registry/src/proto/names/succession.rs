@@ -37,6 +37,9 @@ pub enum News {
         /// Why they were dropped.
         reason: DeadLetterReason,
     },
+    /// Casts have waited on this node for 30 s, during which their name has had no owner. They are kept unless the
+    /// caller [drops](State::drop_backlog) them.
+    Overdue(Key),
 }
 
 impl State {
@@ -142,8 +145,9 @@ impl State {
         std::mem::take(&mut self.news)
     }
 
-    /// Routes the values for a name to its owner, if it has one.
-    pub(super) fn route_values(&mut self, name: &Key) {
+    /// Routes the values for a name to its owner, if it has one. Otherwise, starts the wait of their backlog, unless it
+    /// is running.
+    pub(crate) fn route_values(&mut self, name: &Key) {
         if !self.handoffs.has(name) {
             return;
         }
@@ -194,6 +198,7 @@ impl State {
             Input::Refused(peer) => self.handoffs.on_refused(now, peer),
             Input::Leaving => self.handoffs.set_leaving(true),
             Input::Elapsed => {
+                self.news.extend(self.handoffs.take_overdue(now).into_iter().map(News::Overdue));
                 let sends = self.handoffs.sends(now).into_iter();
                 outbox.extend(sends.map(|(to, bytes)| Output::Send { to: vec![to], bytes }));
             }

@@ -87,8 +87,10 @@ impl<A: Actor> Driver<A> {
         let time_left = |cast: &Queued<A>| {
             CAST_WAIT_MAX.saturating_sub(clock.lock().elapsed_since(cast.metadata.accepted_at))
         };
+        let is_restarting = || router.context.locator.is_restarting(&router.key);
         clock.lock().start();
         let limit = router.route.lock().oldest().map_or(Duration::ZERO, time_left);
+        let limit = if limit.is_zero() && is_restarting() { CAST_WAIT_MAX } else { limit };
         let locating = router.context.locator.locate(&router.key, Need::Mailbox);
         match timeout(limit, locating).await {
             Ok(Ok(location)) => {
@@ -109,6 +111,9 @@ impl<A: Actor> Driver<A> {
             Err(_) => {}
         }
         clock.lock().stop();
+        if is_restarting() {
+            return;
+        }
         let expired = router.route.lock().expire(|cast| time_left(cast).is_zero());
         let cannot_start = |error: &RefError| DeadLetterReason::CannotStart(error.to_string());
         router.drop_casts(

@@ -15,7 +15,7 @@ use crate::proto::backoff::backoff_delay;
 use crate::remote::carrier::BoxFuture;
 
 /// How long a cast waits for an instance before it becomes a dead letter. It is long enough for a failover from a lost
-/// node.
+/// node. A cast also waits while a supervisor backs off before it restarts a singleton that has crashed.
 pub const CAST_WAIT_MAX: Duration = Duration::from_secs(30);
 
 /// A set of addresses. It is part of the encoding of a [`Ref`](crate::Ref), so variants are only appended.
@@ -58,6 +58,12 @@ pub trait Locator: Send + Sync + fmt::Debug {
 
     /// Whether a connected node runs an instance, or is ready to start one.
     fn has_candidates(&self, key: &str) -> bool;
+
+    /// Whether a supervisor is going to restart the last instance. Casts do not expire meanwhile.
+    fn is_restarting(&self, key: &str) -> bool {
+        let _ = key;
+        false
+    }
 }
 
 /// The state that the instance must have reached before a sender gets its pid.
