@@ -8,6 +8,8 @@
 //! `STARLINGS_OBSERVED=1` runs the local and remote workloads with an observer whose page is open, and
 //! `STARLINGS_BENCH_NAMED_VALUES=1` stores rows with `named_values`. To count instructions or to profile, run `measure
 //! WORKLOAD starlings COUNT` under `valgrind --tool=callgrind` or `perf record`.
+//!
+//! The rows are mostly `Bytes`, which have no field names, so rows that are structs cost more with `named_values`.
 
 mod child;
 mod cost;

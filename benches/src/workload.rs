@@ -13,8 +13,12 @@ pub enum Bench {
     /// Casts from four senders to one actor, until the last is handled.
     LocalCastFanin,
     /// Sequential local calls.
+    ///
+    /// Starlings can beat the bare channel, because it does not wake a second worker thread.
     LocalCall,
     /// Actors started, each called once and then told to stop.
+    ///
+    /// The exit of one actor and the start of the next make tokio wake a second thread, so this is faster on one core.
     Spawn,
     /// The resident memory of an idle actor that was called once.
     SpawnBytes,
@@ -23,6 +27,9 @@ pub enum Bench {
     /// The same with 4 KiB.
     RemoteCast4k,
     /// The same with 1 MiB.
+    ///
+    /// Starlings and Erlang apply backpressure, while `ractor_cluster` queues everything in memory. The baseline copies each
+    /// byte twice more, to encode and decode it.
     RemoteCast1m,
     /// Sequential remote calls.
     RemoteCall,
@@ -41,6 +48,8 @@ pub enum Bench {
     /// The CPU time of short timers that fire.
     TimersFire,
     /// A supervised child is killed and restarted, and each instance is called once.
+    ///
+    /// All supervisors restart one for one, with a restart limit. ractor is left out, as it restarts no children.
     SupervisorRestart,
     /// Children started one after the other, and stopped with their supervisor.
     SupervisorChildren,
@@ -49,6 +58,8 @@ pub enum Bench {
     /// Reads of a group with `count` members, while another actor joins and leaves.
     GroupMembers,
     /// A message to all members of a group on three nodes, until each has handled it.
+    ///
+    /// A round lasts only milliseconds, so comparing two builds takes hundreds of rounds.
     GroupCast,
     /// Cluster names registered, until two other nodes know them.
     NameRegister,
@@ -67,8 +78,12 @@ pub enum Bench {
     /// A graceful shutdown that hands `count` keyed actors, with their state, to another process.
     KeyedHandoff,
     /// Rows put into a table on one node, each in a separate write.
+    ///
+    /// A write is much slower than in the baseline, because it is a transaction and leaves existing snapshots intact.
     TablePut,
     /// The same rows in transactions of 1,000.
+    ///
+    /// The baseline still inserts the rows one by one.
     TableLoad,
     /// Rows read from a table with `count` rows.
     TableGet,
@@ -87,6 +102,8 @@ pub enum Bench {
     /// The same with atomic additions.
     HotRowAdd,
     /// Calls from 256 callers to one key that persists its state, on three voters with files.
+    ///
+    /// The files lie beside the benchmark program, so the result depends on how fast that disk syncs.
     Persist,
     /// The same with 1,000 keys.
     Persist1000,
@@ -108,6 +125,9 @@ pub enum Bench {
     CacheMemory,
     /// The highest latency of a put into a cache with `count` entries, while another node joins, keys are sorted, and a
     /// size limit is set.
+    ///
+    /// The long waits occur when mimalloc collects memory that other threads have freed. They occur in only some rounds, so
+    /// a few rounds cannot compare two builds. They are much shorter if the two processes do not compete for the cores.
     CacheWait,
     /// `count` nodes in one process start at once, until they form a full mesh.
     Mesh,
@@ -118,6 +138,8 @@ pub enum Bench {
     /// The CPU use of a node with `count` actors and an observer, while no page is open.
     ObserverIdle,
     /// The same while a page is open.
+    ///
+    /// The observer slows its polling only after it has produced each report twice, so a large node costs more at first.
     ObserverOpen,
 }
 

@@ -1,4 +1,6 @@
 //! The command `jobs-with-open-transaction`: how the queues in PostgreSQL slow down while no finished job can be vacuumed.
+//!
+//! Each search for due jobs then passes the index entries of all finished ones.
 
 use super::{JOBS, SLOTS, graphile};
 use crate::child::Result;

@@ -1,4 +1,5 @@
 //! etcd, if it is installed: three members in three processes, and the callers in this one.
+//! Like Starlings, etcd appends to a write-ahead log, and syncs once for each save.
 //!
 //! `lock_handover` uses etcd's lock service, with one lease for each caller. etcd serves waiters in order, whereas
 //! Starlings may grant the lock to the same node again, which counts only in `grants_per_s`. The callers of a hot row

@@ -1,5 +1,7 @@
 //! One publisher, and 1,000 subscribers in three other processes.
 //!
+//! A client of NATS could also receive each event once for its process, by distributing the events itself.
+//!
 //! Neither Starlings nor NATS slows a publisher down for its subscribers. So each process confirms a round of events once all
 //! its subscribers have them, and the publisher stays a few rounds ahead.
 

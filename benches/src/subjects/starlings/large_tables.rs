@@ -1,5 +1,7 @@
 //! The command `large-tables`: the time and memory that the maintenance of a large table takes, and its effect on a writer.
 //!
+//! It is not part of the default run, because three replicas need several times the size of the rows in memory and on disk.
+//!
 //! This process holds no rows. It directs the voters through remote functions, and reads their memory from `/proc`.
 //!
 //! The peak of a step is Linux's `VmHWM`, which is reset before the step. The page cache is neither counted nor
