@@ -127,6 +127,8 @@ impl Commands {
     /// `allows` receives the name of the shell's node, and either the name of a command or the names of a type and its
     /// method, as in `shop.prices get`.
     ///
+    /// It does not apply to the shell's built-in commands, such as `kill`.
+    ///
     /// This guards against mistakes but not against attackers, because anyone who has the cookie can choose the name of
     /// their node.
     pub fn allow(mut self, allows: impl Fn(&NodeId, &str) -> bool + Send + Sync + 'static) -> Self {

@@ -182,6 +182,8 @@ pub trait NodeExt {
     /// Requests a report, which is a table of diagnostic rows, from this node or another. A node answers even while its
     /// program has blocked all its threads.
     ///
+    /// A query travels on its own lane, so it can overtake messages that you sent to that node earlier.
+    ///
     /// Every node has the reports `node`, `actors`, `tree`, `events`, `sessions` and more, which the module
     /// `inspection` describes. A program can add its own with [`Reports`](crate::inspection::Reports).
     ///

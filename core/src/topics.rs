@@ -470,6 +470,28 @@ pub mod caches {
 /// assert_eq!(stock.get("tea")?, Some(6));
 /// # Ok(()) }
 /// ```
+///
+/// # Coming from Mnesia or ETS
+///
+/// A table belongs to its node, not to an actor. Each write is a transaction, so there are no dirty writes.
+///
+/// | Mnesia | ETS | Starlings |
+/// |---|---|---|
+/// | `create_schema`, `ram_copies` | | `.tables([..])` on the builder; not needed on one node |
+/// | `disc_copies` | `tab2file`, DETS | `stored_in(file)` |
+/// | `create_table`, `wait_for_tables` | `new` | `node.open_table(name)` |
+/// | `dirty_read`, `dirty_write`, `dirty_delete` | `lookup`, `insert`, `delete` | `table.get`, `put`, `remove` |
+/// | `transaction`, `abort` | | `node.transaction(closure)`, `Abort` |
+/// | `read`, `write`, `delete` | | `tx.get`, `tx.put`, `tx.remove` |
+/// | `dirty_update_counter` | `update_counter`, `insert_new`, `take` | `add`, `put_if_absent`, `take` |
+/// | `first`, `next`, `select`, `foldl` | the same functions | `table.range(..)`; `tx.range`, `tx.first` |
+/// | `activate_checkpoint` | `safe_fixtable`, which does not hide concurrent writes | `table.snapshot()` |
+/// | `add_table_index`, `index_read` | | `table.index(..)` and `build`; `index.get`, `tx.find` |
+/// | `subscribe` | | `table.watch(range, &pid)` |
+/// | `table_info` | `info` | `table.snapshot()?.stats()` |
+/// | `add_table_copy` | | start another node with the same list of voters |
+/// | `force_load_table` | | `node.tables().reform()` |
+/// | `lock({global, ..})`, `:global.trans` | | `node.lock(keys)` |
 #[cfg(feature = "tables")]
 #[doc(alias("raft", "consensus", "mnesia", "persistence"))]
 pub mod tables {

@@ -177,6 +177,7 @@ impl<A: Remote> Keyed<A> {
     ///
     /// A move never interrupts a handler. A handler is killed only when the `Keyed` child is stopped, after twice `time`. If
     /// the node shuts down with `shutdown_within`, the handler may run until `time` before that deadline.
+    /// An actor that waits for its state to be saved after `terminate` is treated as if it were running a handler.
     #[must_use]
     pub fn shutdown(mut self, time: Duration) -> Self {
         self.rules.shutdown = time.min(TIME_MAX);

@@ -361,6 +361,8 @@ impl Groups {
     /// misses it if its mailbox is full. Both are counted as lost messages, and so is a message that finds no member left
     /// on a node.
     ///
+    /// A new member misses the broadcasts of nodes that have not yet learned that it has joined.
+    ///
     /// # Errors
     /// Fails if the message cannot be encoded; nothing is sent.
     pub fn cast_all<A: Remote>(

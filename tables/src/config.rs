@@ -53,6 +53,8 @@ impl TablesConfig {
     /// new voter is too far behind to vote, the leader slows writers to half of the rate at which that voter catches up.
     /// The rows of two Raft groups that meet are never merged.
     ///
+    /// A table's rows and indexes, the locks of a node and the number of saved states are limited only by memory.
+    ///
     /// A voter without a file delays its shutdown while the other voters would have no quorum without it: for up to 20 s,
     /// or until 2 s of `shutdown_within` are left. It does not wait if nothing was ever written, or if all other voters are
     /// shutting down or have shut down; a restarted voter counts as running from its first connection to a waiting voter.

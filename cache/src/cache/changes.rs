@@ -49,6 +49,8 @@ pub enum CacheChange {
 }
 
 /// A stream of changes to a cache, returned by [`Cache::changes`]. It ends when the cache is closed on this node.
+///
+/// In a shutdown, it ends as the program's actors are stopped, so it may miss the writes that they make in `terminate`.
 pub struct Changes {
     /// The first item, until it is read.
     first: Option<Snapshot>,

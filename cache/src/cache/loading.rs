@@ -121,7 +121,7 @@ impl Cache {
     /// Returns the value of a key. On a miss, calls `load` and caches its result (read-through).
     ///
     /// If several callers on this node miss the same key at once, one of them loads, and the others wait for its result.
-    /// If that caller panics or is cancelled, another one loads.
+    /// If that caller panics or is cancelled, another one loads. Loads on different nodes are not merged.
     ///
     /// The loaded value is not cached if the key was written or removed during the load, on any node, because the value
     /// may be stale. To invalidate a key, therefore change the database first, and then remove the key.

@@ -244,6 +244,7 @@ impl NodeBuilder {
     /// considered dead after `missed_max` missed heartbeats.
     ///
     /// The defaults are 1 s and 5. If the two ends of a session have different settings, the longer times apply.
+    /// Shorter times detect a dead node sooner, at the risk of disconnecting a node that is only slow.
     pub fn heartbeat(mut self, interval: Duration, missed_max: u32) -> Self {
         self.net.heartbeat = Some(Heartbeat { interval, missed_max });
         self

@@ -15,6 +15,8 @@ const LINE_ENDS: [char; 7] = ['\n', '\r', '\u{b}', '\u{c}', '\u{85}', '\u{2028}'
 ///
 /// A node is written as its address, `shop.internal:4040`, or with its name, `a@shop=shop.internal:4040`. White space
 /// and commas separate them, and `#` begins a comment. A file is read again every second.
+///
+/// In a URL, a bare file name works only if the file exists. For a file that is created later, write `hosts:./hosts.txt`.
 #[derive(Debug, Clone)]
 pub struct Hosts(Source);
 

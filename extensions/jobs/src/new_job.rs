@@ -64,6 +64,7 @@ impl Due {
 ///
 /// Awaiting it returns the job's id once the job is as durable as its store is. Clones have the same id, and adding a job
 /// that is still in the queue changes nothing. A job that is added again after it has succeeded is a new job, and runs again.
+/// It keeps its id and counts its attempts from 1, so a service that uses them as an idempotency key may see a duplicate.
 ///
 /// After an error that is not safe to retry, the job may have been added. A `unique` key does not make the retry
 /// idempotent, because a job that has succeeded leaves no trace. With tables, settle the outcome first. With any store,

@@ -73,7 +73,8 @@ impl Postgres {
     /// - Other calls for the same key wait, and fail with `NoQuorum` after about 5 s. Hundreds of waiting `unique`
     ///   calls delay changes to other queues by seconds.
     /// - The dispatcher rechecks locked jobs up to five times a second, which can cost the queue half of its
-    ///   throughput. If one recheck takes more than 5 s, the queue stalls until the transaction ends.
+    ///   throughput. A recheck reads every locked job that is due before the first free one, so its time grows with their
+    ///   number. If one recheck takes more than 5 s, the queue stalls until the transaction ends.
     ///
     /// # Errors
     /// Those of [`NewJob`], and `OtherStore` if the job's node keeps its jobs in the tables.

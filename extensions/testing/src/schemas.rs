@@ -172,6 +172,8 @@ impl Schemas {
     ///
     /// `cargo test` resolves a relative path from the folder of the package.
     ///
+    /// After a merge conflict, take the file of the released branch, and run the test again.
+    ///
     /// # Panics
     /// If anything has changed, with the verdict of each change, and on any [`SchemaError`].
     #[track_caller]

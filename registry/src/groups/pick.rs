@@ -19,7 +19,7 @@ const CLOSING: &str = "closing";
 pub enum Pick<'a> {
     /// A random member.
     Random,
-    /// Each member in turn. Each node keeps its own position in the rotation.
+    /// Each member in turn. Each node keeps its own position in the rotation, which ignores how busy a member is.
     RoundRobin,
     /// A random member on this node, or on any node if there is no local member.
     Nearest,

@@ -170,6 +170,7 @@ pub(super) async fn reset(session: &mut Session, mut words: Words<'_>) -> Outcom
 }
 
 pub(super) async fn lock(session: &mut Session, mut words: Words<'_>) -> Outcome {
+    // Without `timeout`, the command makes only one attempt.
     let wait = words.take_timeout().unwrap_or(Duration::ZERO);
     let keys = keys(words)?;
     check_shared(session).await?;

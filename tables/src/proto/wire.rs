@@ -27,6 +27,8 @@ pub const COMMAND_OP: u32 = 6;
 pub const OP_MAX: u32 = COMMAND_OP;
 
 /// One memory of one node: the hash of the node's name, and 32 random bits.
+///
+/// The hash shows the leader whose place a new member takes, so the log needs no table of names.
 pub type MemberId = u64;
 
 /// One history of tables.

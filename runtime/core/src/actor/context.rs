@@ -288,8 +288,8 @@ impl<A: Actor> Cx<A> {
 
     /// Takes the value that the previous instance of this actor [handed on](Cx::hand_on).
     ///
-    /// Call this in `init`. If `init` fails afterwards, the value goes to the next instance. A value that is not taken
-    /// arrives as a [`HandedOn`](crate::HandedOn) event.
+    /// Call this in `init`. If `init` fails afterwards, the value goes to the next instance, even if it caused the
+    /// failure. A value that is not taken arrives as a [`HandedOn`](crate::HandedOn) event.
     ///
     /// # Errors
     /// `Nothing` if there is no value. `BadValue` if the value is not a `T`; it is kept, so you can try again with the type
@@ -344,6 +344,8 @@ impl<A: Actor> Cx<A> {
     ///
     /// An event from `init` is handled before the first message. Several events are handled in the order in which they
     /// were scheduled. Modelled on `gen_server`'s `continue` and `gen_statem`'s `next_event`.
+    ///
+    /// Use it in `init` for slow setup that should not delay the spawn.
     pub fn continue_with(&self, event: impl Event) {
         self.next.lock().push_back(Info::new(event));
     }
