@@ -33,7 +33,7 @@ impl Successors {
                     News::Values(name) => self.deliver_values(node, state, name),
                     News::Metadata(_) => {}
                     News::Overdue(name) if is_restarting(node, scope, name.as_str()) => {
-                        state.route_values(&name)
+                        state.route_values(&name);
                     }
                     News::Overdue(name) => state.drop_backlog(&name, DeadLetterReason::NoOwner),
                     News::Dropped { name, count, why } => log_dropped(node, &name, count, why),

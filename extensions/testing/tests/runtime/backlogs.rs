@@ -4,17 +4,17 @@ use starlings::actors::DeadLetterReason;
 use starlings::prelude::*;
 use starlings::supervision::Backoff;
 use starlings_testing::World;
-use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
+use tokio::sync::mpsc::{Sender, channel};
 use tokio::time::{Instant, timeout};
 
 use crate::{pass, plain, secs};
 
 /// Crashes on every tenth number, and reports the others.
-struct Importer(UnboundedSender<u32>);
+struct Importer(Sender<u32>);
 
 #[actor(name = "test.importer", spawnable = false)]
 impl Importer {
-    fn init(handled: UnboundedSender<u32>) -> Self {
+    fn init(handled: Sender<u32>) -> Self {
         Self(handled)
     }
 
@@ -23,7 +23,7 @@ impl Importer {
         if number.is_multiple_of(10) {
             return Err("a bad record");
         }
-        self.0.send(number).map_err(|_| "the test is over")
+        self.0.try_send(number).map_err(|_| "the test is over")
     }
 }
 
@@ -32,7 +32,7 @@ impl Importer {
 fn a_backlog_expires_30_s_after_its_last_owner_has_exited() {
     World::seeds(6).run(async |world| {
         let [a] = world.start(["a"], plain).await?;
-        let (handled, _received) = unbounded_channel();
+        let (handled, _received) = channel(64);
         let mut letters = a.dead_letters();
         let spawn = || a.spawn::<Importer>(handled.clone()).cluster_name("importer");
         let first = spawn().await?;
@@ -53,7 +53,7 @@ fn a_backlog_expires_30_s_after_its_last_owner_has_exited() {
 fn casts_wait_through_a_backoff_of_any_length() {
     World::seeds(2).run(async |world| {
         let [a, b] = world.start(["a", "b"], plain).await?;
-        let (handled, mut received) = unbounded_channel();
+        let (handled, mut received) = channel(64);
         let child = spec::<Importer>(handled).backoff(Backoff::new(secs(70), secs(100)));
         Supervisor::one_for_one().child(child.cluster_name("importer")).start(&a).await?;
         pass(secs(5)).await;

@@ -29,7 +29,7 @@ impl Desk {
 
     /// Forwards the call along `path`, whose last actor holds the reply.
     #[call]
-    fn pass(&mut self, mut path: Vec<Pid<Desk>>, within: Option<Duration>, reply: Reply<()>) {
+    fn pass(&mut self, mut path: Vec<Pid<Self>>, within: Option<Duration>, reply: Reply<()>) {
         self.runs += 1;
         let Some(next) = path.pop() else { return self.held.push(reply) };
         let call = next.pass(path, None);

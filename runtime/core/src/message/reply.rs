@@ -75,7 +75,7 @@ impl<R> Destination<R> {
             }
             (Self::Remote(remote_call), Err(failed)) => remote_call.0.fail(failed),
             (Self::Deferred(deferred), answer) => {
-                deferred.reply.answer(answer.map_err(|failed| Failed::by_handler(failed.error)))
+                deferred.reply.answer(answer.map_err(|failed| Failed::by_handler(failed.error)));
             }
             (Self::Timed(timed), answer) => timed.0.answer(answer),
             (Self::Returnable(returnable), answer) => returnable.0.answer(answer),

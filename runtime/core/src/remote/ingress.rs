@@ -221,7 +221,7 @@ impl SessionIngress {
             Header::Reply { call } => wakes.add(self.answer(call, Ok(tail))),
             Header::ReplyError { call, error } => wakes.add(self.answer(call, Err(error.into()))),
             Header::HandlerError { call, error } => {
-                wakes.add(self.answer(call, Err(Failed::by_handler(error))))
+                wakes.add(self.answer(call, Err(Failed::by_handler(error))));
             }
             Header::Cancel { call } => self.peer.cancels.insert(call),
             Header::Spawn(request) => self.on_spawn(*request, check, tail),
