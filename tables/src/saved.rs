@@ -64,9 +64,7 @@ use writer::{Awaiter, Change};
 pub trait SaveState {
     /// Makes this instance the owner of the state, and returns what was saved last. Call it in `init`.
     ///
-    /// It needs a quorum, so await `node.tables().ready()` before you start the actor, unless it has a strong name. A
-    /// singleton whose `init` fails for lack of a quorum does so about every 5 s. The default restart limit tolerates
-    /// that for only one singleton, so give each its own supervisor, or raise the limit.
+    /// It needs a quorum, so await `node.tables().ready()` before you start the actor, unless it has a strong name.
     ///
     /// When many actors load or save at once, they wait in a queue instead of failing with `Overloaded`. An actor that
     /// never saves leaves no rows when it exits.

@@ -60,6 +60,7 @@ impl Names {
             let weight = Turns::weights(&name);
             let mut next = candidates(node, &name);
             next.retain(|(pid, _)| owner.as_ref().is_none_or(|owner| owner.node() != pid.node()));
+            next.retain(|(_, standing)| *standing != Turns::FINISHED);
             next.sort_by_key(|(pid, standing)| Reverse(weight(pid, *standing)));
             Standbys { name, owner, next: next.into_iter().map(|(pid, _)| pid).collect() }
         };

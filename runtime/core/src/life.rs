@@ -11,6 +11,7 @@ pub(crate) mod core;
 pub(crate) mod crash_history;
 pub(crate) mod draining;
 pub(crate) mod ending;
+pub(crate) mod family;
 pub(crate) mod gate;
 pub(crate) mod handoff;
 pub(crate) mod hosted;

@@ -15,7 +15,7 @@ mod others;
 pub(crate) mod parts;
 pub(crate) mod problems;
 pub(crate) mod registry;
-mod shutdown;
+pub(crate) mod shutdown;
 mod stopping;
 pub(crate) mod timers;
 pub(crate) mod timings;

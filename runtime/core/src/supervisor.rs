@@ -8,9 +8,12 @@
 mod adding;
 mod adopted;
 pub(crate) mod child;
+mod failures;
+mod finished;
 pub(crate) mod handover;
 mod info;
 mod inline;
+mod outcomes;
 mod performing;
 pub(crate) mod placement;
 mod reports;
@@ -34,6 +37,8 @@ use crate::identity::NodeInstance;
 use crate::life::cell::type_name;
 use crate::life::core::Core;
 use crate::life::crash_history::Recovery;
+use crate::life::spawn::SPAWN_TIMEOUT_DEFAULT;
+use crate::life::spawn::names::SpawnNames;
 use crate::message::call::{CALL_TIMEOUT_MAX, Call};
 use crate::message::reply::Reply;
 use crate::node::alarm::Alarm;
@@ -63,7 +68,9 @@ use standby::WatchedName;
 /// add a [`ChildSpec`](crate::ChildSpec) for each child.
 ///
 /// Children start in order, and stop in reverse order. By default, a supervisor gives up after more than three restarts
-/// in five seconds: it stops its children and exits, so that its own supervisor can restart it.
+/// in five seconds: it stops its children and exits, so that its own supervisor can restart it. A child
+/// that cannot run at present, for example because its node is lost, is *pending* instead: see
+/// [`SupervisorSpec::intensity`].
 ///
 /// # Examples
 ///
@@ -74,6 +81,8 @@ pub struct Supervisor {
     rules: Rules,
     state: State,
     records: BTreeMap<ChildKey, ChildRecord>,
+    /// How many children the supervisor started with. They have the first keys.
+    initial_len: u64,
     placements: PlacementState,
     started: Instant,
     reports: Reports,
@@ -110,12 +119,15 @@ impl Supervisor {
     async fn init(spec: SupervisorSpec, cx: &mut Cx<Self>) -> Result<Self> {
         cx.trap_exits(true);
         if let Some(name) = &spec.name {
+            let names = SpawnNames { local: Some(name.clone()), ..SpawnNames::default() };
+            cx.node().wait_for_names(&names, SPAWN_TIMEOUT_DEFAULT).await;
             cx.node().register(name, &cx.pid())?;
         }
         let mut this = Self {
             rules: spec.rules,
-            state: State::new(cx.node().name().clone(), spec.rules, cx.node().platform().random()),
+            state: State::new(spec.rules, cx.node().platform().random()),
             records: BTreeMap::new(),
+            initial_len: spec.children.len() as u64,
             placements: PlacementState::default(),
             started: Instant::now(),
             reports: Reports::new(cx.pid().into()),
@@ -251,6 +263,14 @@ impl Supervisor {
         if self.drained.remove(&pid) {
             self.handle_input(Input::Drained { pid: pid.clone() }, cx);
         }
+        // An earlier release does not tell the shutdown of its node from a kill.
+        let is_unclear =
+            reason == ExitReason::Killed && !pid.is_local() && !pid.home().awaits_children();
+        let reason = if is_unclear || pid.has_exited_with_node(&reason) {
+            ExitReason::NoConnection
+        } else {
+            reason
+        };
         self.handle_input(Input::Exited { pid, reason }, cx);
     }
 
@@ -288,6 +308,7 @@ impl Supervisor {
         cx.ignore_exits();
         self.handle_input(Input::Terminate(reason.clone()), cx);
         self.wait_until_stopped(cx).await;
+        self.wait_until_finish_is_known(cx).await;
     }
 }
 

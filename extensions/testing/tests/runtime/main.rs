@@ -6,6 +6,7 @@ mod backlogs;
 mod calls;
 mod picks;
 mod spawn_names;
+mod supervision;
 
 use std::time::Duration;
 

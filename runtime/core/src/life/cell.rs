@@ -147,6 +147,7 @@ impl dyn AnyCell {
 
     fn on_bond_signal(&self, node: &Node, signal: Signal) {
         let core = self.core();
+        let ends_with_node = matches!(&signal, Signal::Exit { from, reason, linked: true } if from.has_exited_with_node(reason));
         let mut signal = Some(signal);
         let handle = |bonds: &mut Bonds| match signal
             .take()
@@ -156,6 +157,8 @@ impl dyn AnyCell {
             effect => (effect.unwrap_or(Effect::Nothing), None),
         };
         match (core.change_links(node, handle), signal) {
+            // To this actor's supervisor, a node that shuts down is the same as a lost one.
+            (Ok(Effect::Ends(_)), _) if ends_with_node => core.kill(ExitReason::NoConnection),
             (Ok(effect), _) => self.act(node, effect),
             // The actor has exited. The sender gets the same answer as from a pid that never existed, but only after
             // the actor has released everything that it held.
@@ -174,7 +177,12 @@ impl dyn AnyCell {
         match effect {
             Effect::Nothing => {}
             Effect::Ends(reason) => self.core().kill(reason),
-            Effect::LinkEnded(exit) => self.push_info(Info::new(exit)),
+            Effect::LinkEnded(exit) => {
+                if self.core().parent() == Some(&exit.exit.pid) {
+                    node.on_orphaned(self.core());
+                }
+                self.push_info(Info::new(exit));
+            }
             Effect::Exit(exit) => {
                 self.push_unasked(Info::new(exit));
             }

@@ -19,6 +19,11 @@ impl Core {
         self.note(IS_CLOSING, HAS_JOINED);
     }
 
+    /// Whether the actor is on its way to an exit, however long that takes.
+    pub(crate) fn is_exiting(&self) -> bool {
+        self.closing.0.load(Ordering::Acquire) & IS_CLOSING != 0 || self.is_doomed()
+    }
+
     fn note(&self, this: u8, other: u8) {
         if self.closing.0.fetch_or(this, Ordering::AcqRel) == other
             && let Some(node) = self.pid().home().owner()

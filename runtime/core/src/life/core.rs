@@ -1,6 +1,7 @@
 //! The part of an actor's record that does not depend on its type: its links and monitors, which are together called
 //! *bonds*, and its exit state.
 
+mod lingering;
 mod outgoing;
 
 use std::fmt;
@@ -75,6 +76,11 @@ enum ExitState {
     Running,
     /// The actor will exit with this reason, but has not done so yet.
     Decided(ExitReason),
+    /// The actor has stopped, and is waiting for its [children](super::family).
+    Lingering {
+        reason: ExitReason,
+        has_released_callers: bool,
+    },
     Exited(ExitReason),
 }
 
@@ -94,6 +100,8 @@ enum NotifyAt {
     Exited,
     /// When the actor has released everything that it held.
     TornDown,
+    /// Like `TornDown`, or earlier if the actor is waiting for a child that may be the waiter.
+    Unanswerable,
 }
 
 impl Core {
@@ -176,7 +184,7 @@ impl Core {
                 drop(lifecycle);
                 switch.kill();
             }
-            ExitState::Exited(_) => {}
+            ExitState::Lingering { .. } | ExitState::Exited(_) => {}
         }
     }
 
@@ -245,17 +253,34 @@ impl Core {
         notify: Box<dyn FnOnce(&ExitReason) + Send>,
         gave_up: Box<dyn Fn() -> bool + Send>,
     ) {
-        let ended = {
-            let mut lifecycle = self.lifecycle.lock();
-            match lifecycle.ended() {
-                Some(reason) if lifecycle.is_torn_down => reason.clone(),
-                Some(_) | None => {
-                    lifecycle.add_waiter(ExitWaiter { at: NotifyAt::TornDown, notify, gave_up });
-                    return;
-                }
+        self.wait(ExitWaiter { at: NotifyAt::TornDown, notify, gave_up });
+    }
+
+    /// Like [`Core::on_end`], for a call whose `Reply` was dropped. The caller may be a child that the actor waits for.
+    pub(crate) fn on_unanswerable(
+        &self,
+        notify: Box<dyn FnOnce(&ExitReason) + Send>,
+        gave_up: Box<dyn Fn() -> bool + Send>,
+    ) {
+        self.wait(ExitWaiter { at: NotifyAt::Unanswerable, notify, gave_up });
+    }
+
+    fn wait(&self, waiter: ExitWaiter) {
+        let mut lifecycle = self.lifecycle.lock();
+        let reason = match &lifecycle.exit_state {
+            ExitState::Exited(reason) if lifecycle.is_torn_down => reason.clone(),
+            ExitState::Lingering { reason, has_released_callers: true }
+                if waiter.at == NotifyAt::Unanswerable =>
+            {
+                reason.clone()
             }
+            ExitState::Running
+            | ExitState::Decided(_)
+            | ExitState::Lingering { .. }
+            | ExitState::Exited(_) => return lifecycle.add_waiter(waiter),
         };
-        notify(&ended);
+        drop(lifecycle);
+        (waiter.notify)(&reason);
     }
 
     /// Calls `act` when the actor has exited, before the exit is reported to others, or immediately if it has already
@@ -300,17 +325,29 @@ impl Core {
 
     /// Resolves to the exit reason once the actor has exited and has been torn down.
     pub(crate) fn when_exited(&self) -> oneshot::Receiver<ExitReason> {
+        self.when(NotifyAt::TornDown)
+    }
+
+    /// See [`Core::on_unanswerable`].
+    pub(crate) fn when_unanswerable(&self) -> oneshot::Receiver<ExitReason> {
+        self.when(NotifyAt::Unanswerable)
+    }
+
+    fn when(&self, at: NotifyAt) -> oneshot::Receiver<ExitReason> {
         let (sender, receiver) = oneshot::channel();
         let shared = Arc::new(Mutex::new(Some(sender)));
         let watched = Arc::clone(&shared);
-        self.on_end(
-            Box::new(move |reason| {
+        self.wait(ExitWaiter {
+            at,
+            notify: Box::new(move |reason| {
                 if let Some(sender) = shared.lock().take() {
                     send_answer(sender, reason.clone());
                 }
             }),
-            Box::new(move || watched.lock().as_ref().is_none_or(oneshot::Sender::is_closed)),
-        );
+            gave_up: Box::new(move || {
+                watched.lock().as_ref().is_none_or(oneshot::Sender::is_closed)
+            }),
+        });
         receiver
     }
 
@@ -319,7 +356,7 @@ impl Core {
         let mut lifecycle = self.lifecycle.lock();
         let reason = match std::mem::replace(&mut lifecycle.exit_state, ExitState::Running) {
             ExitState::Running => reason,
-            ExitState::Decided(earlier) => earlier,
+            ExitState::Decided(earlier) | ExitState::Lingering { reason: earlier, .. } => earlier,
             ended @ ExitState::Exited(_) => {
                 lifecycle.exit_state = ended;
                 return None;
@@ -334,22 +371,6 @@ impl Core {
             farewell: lifecycle.bonds.take().map(|mut bonds| bonds.take_all()),
             is_listed: lifecycle.is_listed,
         })
-    }
-
-    /// Records the tasks that must stop before the exit is reported.
-    pub(crate) fn set_stopping_tasks(&self, stopped: TasksStopped) {
-        self.lifecycle.lock().stopping_tasks = Some(stopped);
-    }
-
-    /// Takes the tasks that must stop before the exit is reported. If there are any, `reason` is fixed as the exit
-    /// reason unless one is already decided, so that later signals cannot change it.
-    pub(crate) fn take_stopping_tasks(&self, reason: &ExitReason) -> Option<TasksStopped> {
-        let mut lifecycle = self.lifecycle.lock();
-        let stopped = lifecycle.stopping_tasks.take()?;
-        if matches!(lifecycle.exit_state, ExitState::Running) {
-            lifecycle.exit_state = ExitState::Decided(reason.clone());
-        }
-        Some(stopped)
     }
 
     /// Notifies the exit waiters. Called after the actor has released everything that it held.
@@ -384,7 +405,7 @@ impl Lifecycle {
     fn ended(&self) -> Option<&ExitReason> {
         match &self.exit_state {
             ExitState::Exited(reason) => Some(reason),
-            ExitState::Running | ExitState::Decided(_) => None,
+            ExitState::Running | ExitState::Decided(_) | ExitState::Lingering { .. } => None,
         }
     }
 }

@@ -112,7 +112,7 @@ impl ExitReporter {
         self.report_once(reason, None);
     }
 
-    /// Reports the exit once, and only after all of the actor's tasks have stopped.
+    /// Reports the exit once, and only after the actor's tasks, and the children that exit with it, have stopped.
     fn report_once(&mut self, reason: ExitReason, error: Option<SpawnError>) {
         if std::mem::replace(&mut self.is_reported, true) {
             return;
@@ -120,14 +120,17 @@ impl ExitReporter {
         // Release the permit first, so that a peer which has seen the exit can spawn another actor.
         drop(std::mem::take(&mut self.permit));
         let spawner = self.spawn_reply.take().map(|spawn_reply| (spawn_reply, error));
-        let Some(mut stopped) = self.cell.core().take_stopping_tasks(&reason) else {
+        if !self.cell.core().must_delay_exit(&reason) {
             return report(&self.node, &*self.cell, reason, spawner);
-        };
+        }
         let node = self.node.clone();
         let cell = Arc::clone(&self.cell);
         let notifier = ExitNotifier { node, cell, reason, spawner };
         self.node.run(async move {
-            stopped.recv().await;
+            if let Some(mut stopped) = notifier.cell.core().take_stopping_tasks() {
+                stopped.recv().await;
+            }
+            notifier.node.linger(&*notifier.cell).await;
             drop(notifier);
         });
     }

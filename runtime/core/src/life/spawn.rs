@@ -4,6 +4,7 @@ pub(crate) mod encoded;
 mod monitored;
 pub(crate) mod names;
 
+use std::any::TypeId;
 use std::fmt;
 use std::future::{Future, IntoFuture};
 use std::pin::Pin;
@@ -25,16 +26,28 @@ use crate::identity::NodeId;
 use crate::life::cell::ActorCell;
 use crate::life::handoff::Handoff;
 use crate::life::spawn_reply::{Answer, PendingChild, SpawnReceiver, SpawnReply};
+use crate::message::call::CALL_TIMEOUT_MAX;
 use crate::node::Node;
 use crate::node::actors::Started;
 use crate::node::registry::OnConflict;
 use crate::node::timers::Timed;
 use crate::pid::{AnyPid, Pid};
+use crate::proto::supervision::Shutdown;
 use crate::remote::carrier::BoxFuture;
+use crate::supervisor::Supervisor;
 use crate::supervisor::handover::LentSlot;
 
 /// How long `init` may take if the spawn sets no `timeout`. It is 5 s, as for a call, so that no spawn waits forever.
 pub const SPAWN_TIMEOUT_DEFAULT: Duration = Duration::from_secs(5);
+
+/// The timeout of a spawn that sets none. A supervisor needs none, because the timeouts of its children limit its start.
+pub(crate) fn default_timeout<A: Actor>() -> Duration {
+    if TypeId::of::<A>() == TypeId::of::<Supervisor>() {
+        CALL_TIMEOUT_MAX
+    } else {
+        SPAWN_TIMEOUT_DEFAULT
+    }
+}
 
 /// How much longer than the timeout of `init` a spawner waits for the answer. The actor's own node enforces that
 /// timeout as well, up to 128 ms late, and its answer confirms that the name is free again. A retry before that answer
@@ -54,6 +67,10 @@ pub(crate) struct Options {
     pub(crate) capacity: Option<usize>,
     /// Whether a supervisor stops the actor, in which case the node's shutdown leaves that to the supervisor.
     pub(crate) supervised: bool,
+    /// The shutdown time of a supervisor's child, which the child's node enforces if the supervisor is gone.
+    pub(crate) shutdown: Option<Shutdown>,
+    /// Whether the start has already waited for an exiting actor to free its name.
+    pub(crate) has_waited_for_name: bool,
     /// Whether its spawner stops the actor instead, in which case it may also start during the shutdown.
     pub(crate) is_stopped_by_owner: bool,
     /// Set if the parent receives the reply as an event instead of awaiting it.
@@ -75,6 +92,8 @@ impl Default for Options {
             apart: false,
             capacity: None,
             supervised: false,
+            shutdown: None,
+            has_waited_for_name: false,
             is_stopped_by_owner: false,
             request: None,
             slot: None,
@@ -130,7 +149,8 @@ type EncodeArgs<A> = fn(<A as Actor>::Args) -> Result<EncodedArgs, SpawnError>;
 
 impl<A: Actor> Spawn<A> {
     pub(crate) fn local(node: Node, args: A::Args) -> Self {
-        Self { node, on: None, args, encode: None, options: Box::default() }
+        let options = Box::new(Options { timeout: default_timeout::<A>(), ..Options::default() });
+        Self { node, on: None, args, encode: None, options }
     }
 
     pub(crate) fn on(node: Node, peer: NodeId, args: A::Args) -> Self
@@ -186,6 +206,10 @@ impl<A: Actor> Spawn<A> {
     }
 
     /// Links the child to its parent, the actor that spawns it. This has no effect if the spawn has no parent.
+    ///
+    /// The child exits with its parent, unless the parent's reason is `Normal` and the child does not trap exits. The
+    /// parent's exit is reported, and its names are freed, only when the child has exited. The parent waits up to 5 s for
+    /// a child that is still running, and does not kill it. It waits for a supervisor until that has stopped its children.
     pub fn linked(mut self) -> Self {
         self.options.link = true;
         self
@@ -200,6 +224,8 @@ impl<A: Actor> Spawn<A> {
     }
 
     /// Registers the child under a local name, on the node where it runs.
+    ///
+    /// If an actor that is exiting still has the name, the spawn waits for that exit, within its timeout.
     pub fn name(mut self, name: impl Into<String>) -> Self {
         self.options.names.local = Some(name.into());
         self

@@ -262,6 +262,7 @@ fn bind_parent(node: &Node, options: &Options, child: &AnyPid) -> Option<Arc<dyn
 #[cfg(test)]
 mod tests {
     use std::future::IntoFuture as _;
+    use std::sync::Barrier;
     use std::time::Duration;
 
     use tokio::time::Instant;
@@ -279,6 +280,18 @@ mod tests {
         }
     }
 
+    /// Its `init` meets the test twice: when it begins, and before it returns.
+    struct Paced;
+
+    #[crate::actor(crate = crate)]
+    impl Paced {
+        fn init(test: Arc<Barrier>) -> Self {
+            test.wait();
+            test.wait();
+            Self
+        }
+    }
+
     /// Goal: an unlink that reaches the child just before the parent gets its half of the link leaves neither half behind.
     #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
     async fn a_link_that_is_removed_during_the_spawn_is_gone_on_both_sides() {
@@ -288,11 +301,15 @@ mod tests {
             let node = NodeParts::new(instance).start();
             let parent: AnyPid = node.spawn::<Empty>(()).await.unwrap().into();
             let cell = |pid: &AnyPid| node.cell(pid.serial()).unwrap();
-            let spawn = node.spawn::<Empty>(()).child_of(&parent).name("child").linked();
+            let init = Arc::new(Barrier::new(2));
+            let spawn =
+                node.spawn::<Paced>(Arc::clone(&init)).child_of(&parent).name("child").linked();
             let spawn = if is_apart { spawn.timeout(Duration::from_secs(10)) } else { spawn };
+            let spawned = tokio::spawn(spawn.monitored().into_future());
+            init.wait();
             // The start blocks on this lock, after the child's half of the monitor is installed.
             let spawned = cell(&parent).core().with_bonds(|_| {
-                let spawned = tokio::spawn(spawn.monitored().into_future());
+                init.wait();
                 let is_watched = |child: &AnyPid| {
                     cell(child).core().with_bonds(|it| it.watchers_count() == 1).unwrap()
                 };

@@ -418,7 +418,7 @@ impl<R> PendingCall<R> {
                 Pending::Local { answer, callee } => match Pin::new(answer).poll(cx) {
                     Poll::Ready(Ok(answer)) => return Poll::Ready(answer),
                     Poll::Ready(Err(_)) => {
-                        let ended = callee.core().when_exited();
+                        let ended = callee.core().when_unanswerable();
                         let callee = Arc::clone(callee);
                         self.state = Pending::Unanswered { ended, callee };
                     }

@@ -348,7 +348,7 @@ impl RemoteCall {
     fn refuse_on_exit(self: &Arc<Self>) {
         let late = Arc::clone(self);
         let waiting = Arc::clone(self);
-        self.callee.core().on_end(
+        self.callee.core().on_unanswerable(
             Box::new(move |reason| late.refuse(CallError::Down(reason.clone()))),
             Box::new(move || Instant::now() >= waiting.deadline || waiting.is_cancelled()),
         );

@@ -1,6 +1,7 @@
 //! Starting, stopping and tearing down actors.
 
 use std::sync::Arc;
+use std::task::{Context, Waker};
 use std::time::Duration;
 
 use tokio::runtime::Handle;
@@ -32,6 +33,7 @@ use crate::proto::bonds::ExitNotifications;
 use crate::reason::ExitReason;
 use crate::remote::carrier::{BoxFuture, LaneKey};
 use crate::remote::sender::{self, AsActor};
+use crate::remote::wire::Header;
 use crate::supervisor::is_supervisor;
 
 /// Stopping actors.
@@ -250,6 +252,9 @@ pub(crate) struct Started<A: Actor> {
     pub(crate) later: Option<SpawnReceiver>,
 }
 
+/// Repeats [`Node::start_actor`] with the same arguments.
+type StartLater = Box<dyn FnOnce(&Node, SpawnReply) + Send>;
+
 /// The threads that an actor type asks to run on.
 #[derive(Clone, Copy)]
 struct Threads {
@@ -272,6 +277,10 @@ impl Node {
             let later = spawn_reply.defer();
             spawn_reply.fail(SpawnError::ShuttingDown);
             return Started { cell: None, later };
+        }
+        if self.must_wait_for_name(&spawn_reply.options) {
+            let start = move |node: &Self, reply| drop(node.start_actor::<A>(args, reply));
+            return Started { cell: None, later: self.start_later(spawn_reply, Box::new(start)) };
         }
         let cell = self.add_endpoint(|pid| ActorCell::<A>::new(self, pid, &spawn_reply.options));
         self.0.counters.note_spawned();
@@ -303,6 +312,30 @@ impl Node {
         let threads = Threads { on_thread: A::ON_THREAD, on_service_thread: A::ON_SERVICE_THREAD };
         self.host(cell.core(), task, threads);
         Started { cell: Some(cell), later }
+    }
+
+    /// Whether an exiting actor, other than the spawner, has a name that a start asks for.
+    fn must_wait_for_name(&self, options: &Options) -> bool {
+        let is_spawner = |owner: &dyn AnyCell| options.parent.as_ref() == Some(owner.core().pid());
+        !options.has_waited_for_name
+            && self.exiting_owner(&options.names).is_some_and(|owner| !is_spawner(&*owner))
+    }
+
+    /// Calls `start` when the names are free. The wait counts towards the spawn's timeout, after which the start finds the
+    /// name taken.
+    fn start_later(&self, mut spawn_reply: SpawnReply, start: StartLater) -> Option<SpawnReceiver> {
+        let later = spawn_reply.defer();
+        let node = self.clone();
+        self.run(async move {
+            let (began, options) = (Instant::now(), &mut spawn_reply.options);
+            node.wait_for_names(&options.names, options.timeout).await;
+            options.timeout = options.timeout.saturating_sub(began.elapsed());
+            options.has_waited_for_name = true;
+            if spawn_reply.poll_given_up(&mut Context::from_waker(Waker::noop())).is_pending() {
+                start(&node, spawn_reply);
+            }
+        });
+        later
     }
 
     /// Whether an actor may start although the shutdown is stopping actors.
@@ -356,11 +389,18 @@ impl Node {
         options: &Options,
     ) -> Result<Option<Arc<Handoff>>, SpawnError> {
         let pid = cell.core().pid();
+        let parent = options.parent.as_ref().filter(|_| options.link);
+        if parent.is_some_and(|parent| !self.adopt(parent, pid.serial())) && options.supervised {
+            return Err(SpawnError::ShuttingDown);
+        }
         let handoff = self.register_spawn_names(&options.names, pid)?;
         let handoff = handoff.or_else(|| options.handoff.clone());
-        if let Some(parent) = options.parent.as_ref().filter(|_| options.link) {
+        if let Some(parent) = parent {
             // If the parent exits during `init`, so does the child.
-            let _ = cell.core().with_bonds(|bonds| bonds.link(parent.clone()));
+            let _ = cell.core().with_bonds(|bonds| {
+                bonds.family.shutdown = options.shutdown;
+                bonds.link(parent.clone())
+            });
             self.bond(pid, parent);
         }
         Ok(handoff)
@@ -383,6 +423,7 @@ impl Node {
             self.unsubscribe_nodes(pid.serial());
         }
         end.notify_services();
+        self.disown(cell.core());
         // The cell must not be removed earlier, because monitoring an actor that is not found yields a `Down` at once.
         self.0.cells.remove(&pid.serial());
         let ExitCleanup { reason, farewell, .. } = end;
@@ -411,6 +452,11 @@ impl Node {
         // sessions as soon as that actor exits.
         farewell.links.sort_by_key(AnyPid::is_local);
         farewell.watchers.sort_by_key(|(watcher, _)| watcher.is_local());
+        if let Some(parent) = cell.core().parent().filter(|it| !it.is_local() && self.is_closing())
+        {
+            // On the lane of the exit, so that a supervisor cannot mistake the exit for a crash.
+            parent.home().send_notice(cell.core().lane(), &Header::Leaving);
+        }
         let exits = farewell.links.into_iter().map(|other| {
             let reason = self.exit_reason_for(&other, cell.core(), reason);
             (other, Signal::Exit { from: pid.clone(), reason, linked: true })

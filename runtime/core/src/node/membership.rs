@@ -204,6 +204,16 @@ impl Node {
             && !membership.last.get(node).is_some_and(has_shut_down)
     }
 
+    /// Whether the session with this incarnation broke, and neither side had chosen to close it.
+    pub(crate) fn may_return(&self, instance: &NodeInstance) -> bool {
+        let membership = self.membership().lock();
+        let last = membership.last.get(&instance.node);
+        last.is_some_and(|gone| {
+            gone.peer.instance() == instance
+                && !matches!(gone.reason, DownReason::Shutdown | DownReason::Disconnected)
+        })
+    }
+
     /// Whether pids of this incarnation can no longer reach an actor, because a later incarnation is connected.
     pub(crate) fn is_superseded(&self, instance: &NodeInstance) -> bool {
         instance.node == *self.name()

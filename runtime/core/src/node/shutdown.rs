@@ -15,8 +15,8 @@ use crate::reason::ExitReason;
 use crate::remote::carrier::BoxFuture;
 use crate::supervisor::is_supervisor;
 
-/// How long actors without a supervisor may take to stop when the node shuts down.
-pub(super) const SHUTDOWN_GRACE: Duration = Duration::from_secs(5);
+/// How long actors without a supervisor may take to stop, when the node shuts down or their parent exits.
+pub(crate) const SHUTDOWN_GRACE: Duration = Duration::from_secs(5);
 
 /// How long to wait for killed actors to exit. An actor that never awaits cannot be killed.
 const KILL_GRACE: Duration = Duration::from_secs(1);

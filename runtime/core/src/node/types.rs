@@ -144,8 +144,9 @@ impl TypeTable {
 
     /// The schemas that this node sends when a session opens.
     pub(crate) fn schemas(&self) -> Schemas {
-        let marks = [CANCELS, NOTICES, RETURNS, SEVERAL_NAMES, TRACED_REQUESTS, WIDE_TRACES]
-            .map(ToOwned::to_owned);
+        let marks =
+            [CANCELS, CHILDREN, NOTICES, RETURNS, SEVERAL_NAMES, TRACED_REQUESTS, WIDE_TRACES]
+                .map(ToOwned::to_owned);
         let types = marks.into_iter().chain(self.names()).collect();
         Schemas { types, keys: self.listed.iter().copied().collect() }
     }
@@ -170,6 +171,9 @@ impl TypeTable {
 /// A capability flag, sent among the type names in a greeting: this node accepts spawns and remote function calls that
 /// carry a trace. A node without this capability closes the session when it receives one.
 const TRACED_REQUESTS: &str = ".traced-requests";
+
+/// A capability flag: this node enforces the shutdown time of a supervised child, and reports when children have exited.
+const CHILDREN: &str = ".children";
 
 /// A capability flag: this node accepts trace ids of more than 64 bits.
 const WIDE_TRACES: &str = ".wide-traces";
@@ -202,6 +206,8 @@ pub(crate) struct PeerSchemas {
     pub(crate) accepts_traced_requests: bool,
     /// Whether the peer accepts trace ids of more than 64 bits.
     pub(crate) accepts_wide_traces: bool,
+    /// See [`CHILDREN`].
+    pub(crate) awaits_children: bool,
     /// See [`NOTICES`].
     pub(crate) accepts_notices: bool,
     /// See [`RETURNS`].
@@ -238,6 +244,7 @@ impl PeerSchemas {
     pub(crate) fn new(Schemas { mut types, keys }: Schemas, checks: Option<Vec<&[u8]>>) -> Self {
         let accepts_traced_requests = types.remove(TRACED_REQUESTS);
         let accepts_wide_traces = types.remove(WIDE_TRACES);
+        let awaits_children = types.remove(CHILDREN);
         let accepts_notices = types.remove(NOTICES);
         let returns_casts = types.remove(RETURNS);
         let accepts_several_names = types.remove(SEVERAL_NAMES);
@@ -250,6 +257,7 @@ impl PeerSchemas {
             types,
             accepts_traced_requests,
             accepts_wide_traces,
+            awaits_children,
             accepts_notices,
             returns_casts,
             accepts_several_names,

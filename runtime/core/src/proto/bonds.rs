@@ -9,6 +9,7 @@
 //! entry when the unlink arrives, and both sides then agree that there is no link.
 
 mod exits;
+mod family;
 mod loss;
 
 use std::collections::btree_map::Entry;
@@ -16,6 +17,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use exits::PendingExits;
 pub(crate) use exits::QueuedExit;
+pub(crate) use family::Children;
+use family::Family;
 use loss::EPOCH_REMOTE_REQUEST;
 pub(crate) use loss::LostMonitors;
 
@@ -47,6 +50,7 @@ pub(crate) struct Bonds {
     bonded_after_sweep: usize,
     on_exit: OnExit,
     exits: PendingExits,
+    pub(crate) family: Family,
 }
 
 /// What the exit of a linked actor does to this one.

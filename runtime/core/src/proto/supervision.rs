@@ -11,7 +11,8 @@
 //! | `tracks` | the operations in progress, and the work that is queued behind them |
 //! | `operations` | how a sequence of stops and starts is run |
 //! | `restart` | whether a child that exited is restarted, and which siblings are restarted with it |
-//! | `restart_intensity`, `departures`, `backoff` | the restart limit, which restarts count towards it, and restart delays |
+//! | `restart_intensity`, `backoff` | the restart limit, and restart delays |
+//! | `pending` | which children wait and try again, without counting towards that limit |
 //! | `standby` | the rules for children whose cluster name is held by another actor |
 //! | `turns` | a separate state machine, the standby election: which node starts such a child, and when |
 //! | `requests` | the requests of callers |
@@ -23,8 +24,8 @@
 
 mod backoff;
 mod children;
-mod departures;
 mod operations;
+mod pending;
 mod requests;
 mod restart;
 mod restart_intensity;
@@ -41,19 +42,18 @@ use std::time::Duration;
 pub use backoff::Backoff;
 use backoff::JitterRng;
 pub(crate) use children::{Child, ChildKey, ChildStatus, Children};
-use departures::Departures;
 use restart_intensity::RecentRestarts;
 pub use rules::{AutoShutdown, ChildError, Intensity, Restart, Shutdown, SpecError, Strategy};
 pub(crate) use rules::{ChildRules, Rules};
 pub(crate) use shutdown::ExitCause;
 use shutdown::Phase;
-pub(crate) use stops::{StopInput, StopOutput, Stops};
+pub(crate) use stops::{KILL_TIME, StopInput, StopOutput, Stops};
 pub(crate) use tracks::{ChildSelector, Request, RequestId};
 use tracks::{Purpose, REQUESTS_WAITING_MAX, Tracks, Work};
+pub(crate) use turns::{LOST_NODE_WAIT, TURN};
 pub use turns::{Sight, Standing, Turns};
 
 use crate::error::SpawnError;
-use crate::identity::NodeId;
 use crate::pid::AnyPid;
 use crate::reason::ExitReason;
 
@@ -99,6 +99,10 @@ pub(crate) enum Input {
     NameFreed {
         key: ChildKey,
     },
+    /// The singleton that a child stands by for has finished its work under another supervisor.
+    FinishedElsewhere {
+        key: ChildKey,
+    },
     /// The time that `State::deadline` returned has been reached.
     Elapsed,
     /// The supervisor must stop its children and exit.
@@ -120,6 +124,10 @@ pub(crate) enum Output {
         key: ChildKey,
         pid: AnyPid,
         shutdown: Shutdown,
+    },
+    /// A child with a cluster name has exited, and its restart policy says that it is not restarted on any node.
+    Finished {
+        key: ChildKey,
     },
     /// The child has been removed, so the driver must drop its spec.
     Forget {
@@ -154,41 +162,41 @@ pub(crate) type Outbox = Vec<Output>;
 /// A supervisor's children, the operations in progress on them, and their recent restarts.
 #[derive(Debug)]
 pub(crate) struct State {
-    /// The supervisor's own node.
-    own_node: NodeId,
     rules: Rules,
     phase: Phase,
     children: Children,
     tracks: Tracks,
     recent_restarts: RecentRestarts,
-    departures: Departures,
     /// The children whose restart is delayed, by the time at which it is due.
     delayed_restarts: BTreeSet<(Duration, ChildKey)>,
     /// The backoff between the start attempts of a standby.
     standby_backoff: Backoff,
+    default_backoff: Backoff,
+    /// Since when the initial child that is being started has waited for a node.
+    waiting_since: Option<Duration>,
     rng: JitterRng,
     last_key: u64,
 }
 
 impl State {
-    /// Creates the state of a supervisor on `own_node`, which then waits for `Input::Init`. `seed` determines the
+    /// Creates the state of a supervisor, which then waits for `Input::Init`. `seed` determines the
     /// jitter of restart delays.
-    pub(crate) fn new(own_node: NodeId, rules: Rules, seed: u64) -> Self {
-        Self::with_requests_max(own_node, rules, seed, REQUESTS_WAITING_MAX)
+    pub(crate) fn new(rules: Rules, seed: u64) -> Self {
+        Self::with_requests_max(rules, seed, REQUESTS_WAITING_MAX)
     }
 
     /// Like `new`, but with a custom limit on waiting requests, so that tests can use a small one.
-    fn with_requests_max(own_node: NodeId, rules: Rules, seed: u64, requests_max: usize) -> Self {
+    fn with_requests_max(rules: Rules, seed: u64, requests_max: usize) -> Self {
         Self {
-            own_node,
             rules,
             phase: Phase::Initializing,
             children: Children::default(),
             tracks: Tracks::new(requests_max),
             recent_restarts: RecentRestarts::new(rules.intensity),
-            departures: Departures::new(rules.intensity.period),
             delayed_restarts: BTreeSet::new(),
             standby_backoff: standby::backoff(),
+            default_backoff: pending::default_backoff(),
+            waiting_since: None,
             rng: JitterRng::new(seed),
             last_key: 0,
         }
@@ -215,6 +223,10 @@ impl State {
             Input::Drained { pid } => self.on_drained(&pid),
             Input::InheritedCrash { pid } => self.on_inherited_crash(&pid),
             Input::NameFreed { key } => self.on_name_freed(now, key, outbox),
+            Input::FinishedElsewhere { key } => {
+                let sequence = self.tracks.next_sequence();
+                self.dispatch(now, sequence, Work::Finish(key), outbox);
+            }
             Input::Elapsed => self.on_elapsed(now, outbox),
             Input::Terminate(reason) => self.shut_down(reason, ExitCause::Asked, outbox),
         }
@@ -243,6 +255,7 @@ impl State {
             | Input::Ignored { key }
             | Input::StartFailed { key, .. }
             | Input::NameFreed { key }
+            | Input::FinishedElsewhere { key }
             | Input::Stopped { key, .. } => Some(*key),
             Input::Exited { pid, .. } | Input::Drained { pid } | Input::InheritedCrash { pid } => {
                 self.children.by_pid(pid)
@@ -260,18 +273,25 @@ impl State {
         restarts && self.is_starting(key)
     }
 
+    /// Whether a caller has asked for the operation that is in progress on this child, and receives its outcome.
+    pub(crate) fn is_requested(&self, key: ChildKey) -> bool {
+        let operation = self.tracks.operation(self.track_of(key));
+        operation.is_some_and(|operation| operation.purpose.request_id().is_some())
+    }
+
     /// Returns the child whose `Started` input the driver may put off until just before the next input.
     ///
     /// There is such a child if the only operation in progress is a restart that has reached its last child, and no
-    /// work waits for it. `Started` then has no outputs. A child with a backoff is excluded, because its uptime counts
-    /// from that input.
+    /// work waits for it. `Started` then has no outputs. A child whose restart was delayed is excluded, because its
+    /// uptime counts from that input, and resets its backoff.
     pub(crate) fn deferrable_start(&self) -> Option<ChildKey> {
         let (key, purpose) = self.tracks.only_remaining_start()?;
-        let has_backoff = self.children.get(key)?.rules.backoff.is_some();
-        (matches!(purpose, Purpose::Restart) && !has_backoff).then_some(key)
+        let was_delayed = self.children.get(key)?.streak > 0;
+        (matches!(purpose, Purpose::Restart) && !was_delayed).then_some(key)
     }
 
-    fn is_initializing(&self) -> bool {
+    /// Whether the initial children are still being started.
+    pub(crate) fn is_initializing(&self) -> bool {
         matches!(self.phase, Phase::Initializing)
     }
 
@@ -316,6 +336,9 @@ impl State {
             self.delayed_restarts.first().copied().filter(|(at, _)| *at <= now)
         {
             self.delayed_restarts.remove(&(at, key));
+            if self.is_initializing() {
+                return self.retry_first_start(key, outbox);
+            }
             let sequence = self.tracks.next_sequence();
             self.dispatch(now, sequence, Work::Due(key, at), outbox);
         }
@@ -337,6 +360,7 @@ impl State {
         match work {
             Work::Exited(key, pid) => self.handle_exit(now, key, &pid, outbox),
             Work::Retry(key) => self.retry_start(now, key, outbox),
+            Work::Finish(key) => self.finish_standby(key, outbox),
             Work::Due(key, at) => self.start_delayed(now, key, at, outbox),
             Work::Request(request_id, request) => {
                 self.execute_request(now, request_id, request, outbox);

@@ -24,6 +24,7 @@ use crate::node::Node;
 use crate::node::problems::Problem;
 use crate::node::types::PeerSchemas;
 use crate::pid::AnyPid;
+use crate::proto::supervision::Shutdown;
 use crate::reason::{DownReason, ExitReason};
 use crate::remote::answer::WakeBatch;
 use crate::remote::carrier::{LaneKey, Outlet, SessionInfo};
@@ -224,7 +225,13 @@ impl SessionIngress {
                 wakes.add(self.answer(call, Err(Failed::by_handler(error))));
             }
             Header::Cancel { call } => self.peer.cancels.insert(call),
-            Header::Spawn(request) => self.on_spawn(*request, check, tail),
+            Header::Spawn(request) => self.on_spawn(*request, None, check, tail),
+            Header::SpawnChild(request, time) => self.on_spawn(*request, Some(time), check, tail),
+            Header::ParentExited { call, from, reason } => {
+                let parent = AnyPid::new(Arc::clone(&self.peer), from);
+                self.node.on_parent_exited(&parent, &reason.bounded(), call);
+            }
+            Header::AwaitExit { call, to } => self.node.on_await_exit(&self.peer, to, call),
             Header::Spawned { call, serial } => match self.on_spawned(call, Ok(serial)) {
                 // An actor may have been woken for this answer, so stop batching wake-ups.
                 None => wakes.stop_batching(),
@@ -341,6 +348,9 @@ impl SessionIngress {
             | Header::Reply { .. }
             | Header::ReplyError { .. }
             | Header::Spawn(_)
+            | Header::SpawnChild(..)
+            | Header::ParentExited { .. }
+            | Header::AwaitExit { .. }
             | Header::Spawned { .. }
             | Header::SpawnFailed { .. }
             | Header::WhereIs { .. }
@@ -409,11 +419,18 @@ impl SessionIngress {
         None
     }
 
-    fn on_spawn(&self, request: SpawnRequest, check: Check<'_>, args: &[u8]) {
+    fn on_spawn(
+        &self,
+        request: SpawnRequest,
+        shutdown: Option<Shutdown>,
+        check: Check<'_>,
+        args: &[u8],
+    ) {
         let parent = request.parent.map(|serial| AnyPid::new(Arc::clone(&self.peer), serial));
         let options = Options {
             parent,
             link: request.link,
+            shutdown,
             monitor: request.monitor,
             names: SpawnNames::decode((request.name, request.group)),
             timeout: Duration::from_millis(request.timeout_ms.into()),

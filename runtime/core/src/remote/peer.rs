@@ -14,6 +14,7 @@ use crate::bond::signal::Signal;
 use crate::error::CastError;
 use crate::identity::NodeInstance;
 use crate::life::cell::AnyCell;
+use crate::life::family::RemoteChildren;
 use crate::message::trace;
 use crate::node::problems::Loss;
 use crate::node::timers::Timers;
@@ -55,6 +56,7 @@ pub(crate) struct Peer {
     pub(super) slots: Slots,
     /// Serials of local actors that have links or monitors to actors of this peer.
     pub(super) bonded: Mutex<BTreeSet<u64>>,
+    pub(crate) children: RemoteChildren,
     /// The receivers on this peer that cannot accept more messages at the moment.
     pub(crate) pauses: Pauses,
     pub(crate) flushes: Flushes,
@@ -95,6 +97,7 @@ impl Peer {
             route: CurrentRoute::default(),
             slots: Slots::default(),
             bonded: Mutex::default(),
+            children: RemoteChildren::default(),
             pauses: Pauses::default(),
             flushes: Flushes::default(),
             cancels: Cancels::default(),
@@ -210,22 +213,23 @@ impl Peer {
     /// Sends a request to spawn an actor or to run a function.
     pub(crate) fn request(
         self: &Arc<Self>,
+        lane: LaneKey,
         header: &Header,
         check: Check<'_>,
         payload: PutPayload<'_>,
     ) -> Result<(), CastError> {
         self.note_used();
         let open = self.route.open();
+        let options = SendOptions::message_by(lane);
         if open.as_ref().is_some_and(|session| session.schemas.accepts_traced_requests) {
-            return self.send_traced(
-                open.as_deref(),
-                SendOptions::message(),
-                check,
-                header,
-                payload,
-            );
+            return self.send_traced(open.as_deref(), options, check, header, payload);
         }
-        self.send_by(open.as_deref(), SendOptions::message(), check, header, payload).map(drop)
+        self.send_by(open.as_deref(), options, check, header, payload).map(drop)
+    }
+
+    /// Whether the peer is connected, and takes the headers of [`life::family`](crate::life::family).
+    pub(crate) fn awaits_children(&self) -> bool {
+        self.session().is_some_and(|session| session.schemas.awaits_children)
     }
 
     /// Sends an envelope that may be refused, with its trace if a subscriber wants traces.

@@ -107,12 +107,6 @@ pub(crate) struct SendOptions {
 impl SendOptions {
     /// The options for a message from the current actor or task. Such a message may be refused.
     #[inline]
-    pub(super) fn message() -> Self {
-        Self::message_by(LaneKey::of_sender())
-    }
-
-    /// Like [`SendOptions::message`], on the given lane.
-    #[inline]
     pub(crate) const fn message_by(lane: LaneKey) -> Self {
         Self {
             lane,

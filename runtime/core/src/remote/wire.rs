@@ -39,6 +39,7 @@ use crate::error::{CallError, SpawnError};
 use crate::function::error::RunError;
 use crate::message::trace::{Trace, TraceContext};
 use crate::panics::catch_panic;
+use crate::proto::supervision::Shutdown;
 use crate::reason::ExitReason;
 use crate::routing::returns::ReturnAddress;
 
@@ -158,7 +159,7 @@ pub(crate) enum Header {
         from: u64,
         to: u64,
     },
-    /// The sending node is draining, and will shut down. Only for peers that announce support.
+    /// The sending node is draining or stopping its actors, and will shut down. Only for peers that announce support.
     Leaving,
     /// Tail: a [`Check`] as bytes, then the envelope that it belongs to. Only for peers that announce support.
     /// [`Check::put`] writes it, and [`Check::split`] reads it.
@@ -196,6 +197,21 @@ pub(crate) enum Header {
         call: CallRef,
         error: CallError,
     },
+    /// Like `Spawn`, for a supervisor's child with this shutdown time. This header and the next two are only for peers that
+    /// announce support: see `life/family.rs`.
+    SpawnChild(Box<SpawnRequest>, Shutdown),
+    /// The exit of an actor, for the children that it spawned on the receiving node. The empty `Reply` says that those
+    /// which exit with it are gone.
+    ParentExited {
+        call: CallRef,
+        from: u64,
+        reason: ExitReason,
+    },
+    /// Asks for an empty `Reply`. If the actor is exiting, the reply waits for that exit.
+    AwaitExit {
+        call: CallRef,
+        to: u64,
+    },
 }
 
 impl Header {
@@ -216,6 +232,7 @@ impl Header {
                 | Self::RoutedCast { .. }
                 | Self::Call { .. }
                 | Self::Spawn(_)
+                | Self::SpawnChild(..)
                 | Self::Run(_)
         )
     }
@@ -314,6 +331,7 @@ pub(crate) fn split(envelope: &[u8]) -> Result<(Header, &[u8]), postcard::Error>
             | Header::Call { .. }
             | Header::Reply { .. }
             | Header::Spawn(_)
+            | Header::SpawnChild(..)
             | Header::Traced(_)
             | Header::TracedWide(_)
             | Header::Run(_)

@@ -151,7 +151,7 @@ impl Peer {
     }
 
     /// Sends a request without a payload. The result completes when the peer has answered, or cannot answer.
-    pub(super) fn ask(
+    pub(crate) fn ask(
         self: &Arc<Self>,
         node: &Node,
         lane: LaneKey,

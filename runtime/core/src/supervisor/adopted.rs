@@ -3,8 +3,10 @@
 use super::child::ChildSpec;
 use super::handover::Slot;
 use super::placement::Assignment;
+use crate::identity::NodeId;
 use crate::panics::catch_panic;
 use crate::pid::AnyPid;
+use crate::reason::ExitReason;
 
 /// A child's spec, its `handover` slot, and the node to which it is assigned.
 #[derive(Debug)]
@@ -13,18 +15,40 @@ pub(super) struct ChildRecord {
     pub(super) slot: Option<Slot>,
     /// The child's node. It is set only if the child has a placement, and is starting, running or stopping.
     pub(super) assignment: Option<Assignment>,
+    /// The latest instance, if it ran on another node.
+    pub(super) previous: Option<RemoteInstance>,
+    /// What has gone wrong since the latest successful start.
+    pub(super) setbacks: Option<Box<Setbacks>>,
+}
+
+/// An instance of a child on another node.
+#[derive(Debug, Clone)]
+pub(super) struct RemoteInstance {
+    pub(super) pid: AnyPid,
+    /// The connection epoch in which it started. If that has ended, the instance may be running without its link.
+    pub(super) epoch: u64,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Setbacks {
+    /// The nodes on which the child's first start has failed.
+    pub(super) tried: Vec<NodeId>,
+    /// The panic of the placement function in the current attempt.
+    pub(super) panic: Option<ExitReason>,
+    /// The cause that was logged last.
+    pub(super) logged: String,
 }
 
 impl ChildRecord {
     pub(super) fn new(spec: ChildSpec) -> Self {
         let slot = spec.handover.then(Slot::default);
-        Self { spec, slot, assignment: None }
+        Self { spec, slot, assignment: None, previous: None, setbacks: None }
     }
 
     /// Drops the record, and logs any panic. The child's arguments and the state that it left for its next instance are
     /// user values, and a panic in their `Drop` must not crash the supervisor.
     pub(super) fn discard(self, supervisor: &AnyPid) {
-        let Self { spec, slot, assignment: _ } = self;
+        let Self { spec, slot, .. } = self;
         let ChildSpec { id: child, start, encode, placement, .. } = spec;
         // Drop each value separately, because a second panic during unwinding would abort the process.
         let dropped = [

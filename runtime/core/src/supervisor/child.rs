@@ -12,7 +12,7 @@ use crate::error::SpawnError;
 use crate::identity::NodeId;
 use crate::life::spawn::encoded::EncodedArgs;
 use crate::life::spawn::names::{ClusterName, SpawnNames};
-use crate::life::spawn::{Options, SPAWN_TIMEOUT_DEFAULT, Spawn};
+use crate::life::spawn::{Options, SPAWN_TIMEOUT_DEFAULT, Spawn, default_timeout};
 use crate::node::Node;
 use crate::node::registry::{OnConflict, STRONG_NAME_WAIT};
 use crate::pid::AnyPid;
@@ -59,6 +59,8 @@ pub struct ChildSpec {
     pub(super) handover: bool,
     pub(super) type_name: Cow<'static, str>,
     pub(super) is_supervisor: bool,
+    /// Whether the child is a supervisor, one of whose initial children outlasts failed starts.
+    pub(super) has_patient_child: bool,
     pub(super) placement: Option<Placement>,
     pub(super) start_timeout: Duration,
     pub(super) names: SpawnNames,
@@ -79,8 +81,8 @@ where
 
 /// Like [`spec`], but for a child that may run on another node, which `placement` chooses.
 ///
-/// If that node has not registered the type, the start fails with [`SpawnError::NotSpawnable`], and the restart rules
-/// apply as after any failed start.
+/// The node must have registered the type with `spawnable`. While the child cannot start on any node, it is *pending*: its
+/// supervisor tries again after the child's backoff, or after 100 ms to 2 s if it has none.
 #[must_use]
 pub fn spec_on<A: Spawnable>(placement: Placement, args: A::Args) -> ChildSpec
 where
@@ -102,7 +104,9 @@ impl ChildSpec {
         let start = move |child_start: ChildStart| {
             spawn(&child_start).with_options(child_start.options).start_untyped()
         };
-        Self::new(crate::life::cell::type_name::<A>().into(), placement, Arc::new(start))
+        let spec =
+            Self::new(crate::life::cell::type_name::<A>().into(), placement, Arc::new(start));
+        spec.start_timeout(default_timeout::<A>())
     }
 
     /// Creates a spec with the default settings.
@@ -120,6 +124,7 @@ impl ChildSpec {
             handover: false,
             type_name,
             is_supervisor: false,
+            has_patient_child: false,
             placement,
             start_timeout: SPAWN_TIMEOUT_DEFAULT,
             names: SpawnNames::default(),
@@ -127,13 +132,6 @@ impl ChildSpec {
             start,
             encode: None,
         }
-    }
-
-    pub(super) fn supervisor(mut self, start_timeout: Duration) -> Self {
-        self.is_supervisor = true;
-        self.shutdown = Shutdown::Infinity;
-        self.start_timeout = start_timeout;
-        self
     }
 
     /// Sets the id that distinguishes the child from its siblings. Under a dynamic supervisor it has no effect.
@@ -168,7 +166,7 @@ impl ChildSpec {
         self.restart(Restart::Temporary)
     }
 
-    /// Sets how the child is stopped.
+    /// Sets how the child is stopped. If the supervisor is killed or its node is lost, the child's own node enforces this.
     #[must_use]
     pub fn shutdown(mut self, shutdown: Shutdown) -> Self {
         self.shutdown = shutdown;
@@ -184,7 +182,8 @@ impl ChildSpec {
         self
     }
 
-    /// Delays each restart of the child, with exponential backoff.
+    /// Delays each restart of the child, with exponential backoff. Under the default intensity, the supervisor then outlasts
+    /// any number of failed restarts, such as those during the outage of a database that `init` connects to.
     #[must_use]
     pub fn backoff(mut self, backoff: Backoff) -> Self {
         self.backoff = Some(Box::new(backoff));
@@ -208,8 +207,8 @@ impl ChildSpec {
         self.keep_local_restart_state()
     }
 
-    /// Limits how long the child's `init` may take before the start fails. The default is 5 s, or 60 s for a supervisor,
-    /// which must start its own children within that time.
+    /// Limits how long the child's `init` may take before the start fails. The default is 5 s, or no limit for a
+    /// supervisor. When its supervisor starts, a child with a placement also waits this long for a node.
     #[must_use]
     pub fn start_timeout(mut self, timeout: Duration) -> Self {
         self.start_timeout = timeout;
@@ -218,8 +217,7 @@ impl ChildSpec {
 
     /// Registers each instance of the child under a local name, on the node where it runs.
     ///
-    /// A start fails while another actor has that name. After a session with a remote child's node is lost, the previous
-    /// instance may still have the name there, so set a [`ChildSpec::backoff`] for that case.
+    /// A start fails while another actor has that name, unless that actor is exiting: then the start waits for the exit.
     #[must_use]
     pub fn name(mut self, name: impl Into<String>) -> Self {
         self.names.local = Some(name.into());
@@ -230,6 +228,22 @@ impl ChildSpec {
     ///
     /// While another actor has the name, the child is a standby. When that actor has exited for good, one of the standbys
     /// in the cluster starts. An explicit start, by `start_child` or `restart_child`, fails instead of becoming a standby.
+    ///
+    /// A singleton stays where it is when nodes join, and does not fail over while the node of any standby can reach it. A
+    /// supervisor that has terminated or drained it is no standby until `restart_child`. A standby whose `init` fails lets
+    /// the next one try, and waits for the child's backoff, or for 1 to 30 s if it has none.
+    ///
+    /// Under `one_for_all` and `rest_for_one`, the children that restart with a standby do not run. List the singleton before
+    /// them, or each attempt to start it also starts and stops the earlier children.
+    ///
+    /// After a split brain, the winning instance exits too if its saved state is outdated, and is restarted with the latest
+    /// state. Crashes on casts that the previous instance left do not count towards the restart intensity, unless they
+    /// recur 16 times without the queue getting shorter. After 16 crashes without a completed cast a standby takes over, and
+    /// after 16 more the casts become dead letters.
+    ///
+    /// The restart policy applies to the whole cluster. A transient singleton that has finished, or a temporary one that has
+    /// exited, does not start on another node while any supervisor that knows of this is running. `restart_child` starts it
+    /// again. A temporary singleton has no standbys: a supervisor that finds it running elsewhere leaves it out.
     #[doc(alias("singleton", "leader election"))]
     #[must_use]
     pub fn cluster_name(mut self, name: impl AsRef<str>) -> Self {
@@ -299,6 +313,19 @@ impl ChildSpec {
         matches!(self.names.cluster, Some(ClusterName::Strong(_)))
     }
 
+    /// Whether the child may run on another node than its supervisor.
+    pub(super) const fn is_placed(&self) -> bool {
+        !matches!(self.placement, None | Some(Placement::Here))
+    }
+
+    /// See [`ChildRules::outlasts_failed_starts`].
+    pub(super) const fn outlasts_failed_starts(&self) -> bool {
+        self.is_placed()
+            || self.backoff.is_some()
+            || self.names.cluster.is_some()
+            || self.has_patient_child
+    }
+
     /// The spawn options of one start.
     pub(super) fn options(&self, supervisor: AnyPid, slot: Option<LentSlot>) -> Box<Options> {
         let (mut names, mut timeout) = (self.names.clone(), self.start_timeout);
@@ -311,6 +338,7 @@ impl ChildSpec {
             parent: Some(supervisor),
             link: true,
             supervised: true,
+            shutdown: Some(self.shutdown),
             names,
             timeout,
             apart: true,
@@ -326,16 +354,17 @@ impl ChildSpec {
                 Some(self.id.as_str().into())
             }
         };
-        let stays = matches!(self.placement, None | Some(Placement::Here));
         ChildRules {
             id,
             restart: self.restart,
             shutdown: self.shutdown,
             significant: self.significant,
             is_supervisor: self.is_supervisor,
-            hands_over_elsewhere: self.handover && !stays,
+            hands_over_elsewhere: self.handover && self.is_placed(),
             has_cluster_name: self.name_in_cluster().is_some(),
             backoff: self.backoff.clone(),
+            outlasts_failed_starts: self.outlasts_failed_starts(),
+            start_timeout: self.start_timeout,
         }
     }
 }

@@ -33,7 +33,9 @@ pub enum ChildState {
     Running,
     /// The child is being stopped.
     Stopping,
-    /// The child has exited or failed to start, and will be started again.
+    /// The child will be started again. It has just exited, or it is *pending*: it waits for a node, for its cluster name,
+    /// or for the next attempt after a failed start.
+    #[doc(alias = "Pending")]
     Restarting,
     /// The child is stopped. It is started again only on request, or when the strategy restarts it together with its
     /// siblings.

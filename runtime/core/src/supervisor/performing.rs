@@ -66,6 +66,11 @@ impl Supervisor {
         if let Some(key) = about.filter(|key| !self.is_active(*key)) {
             self.release_assignment(key);
         }
+        for output in &outbox {
+            if let Output::Finished { key } = output {
+                self.announce_finished(*key);
+            }
+        }
         // Withdraw before stopping children, so that standbys on other nodes do not wait for a supervisor that is
         // giving up.
         self.withdraw_unwanted(about);
@@ -86,13 +91,12 @@ impl Supervisor {
                     self.turns.note_changed(key);
                     self.start_standby_if_due(key, cx);
                 }
-                Report::Start(mut input) => {
-                    if let Some(key) = self.state.child_of(&input)
-                        && self.screen_start_report(key, &mut input, cx)
-                    {
-                        self.note_start(key, &input, cx);
-                        self.handle_input(input, cx);
-                        self.check_name(key, cx);
+                Report::FinishedElsewhere(key) => {
+                    self.handle_input(Input::FinishedElsewhere { key }, cx);
+                }
+                Report::Start(input) => {
+                    if let Some(key) = self.state.child_of(&input) {
+                        self.on_start_report(key, input, cx);
                     }
                 }
             }
@@ -162,8 +166,13 @@ impl Supervisor {
                 }
             }
             Output::Stop { key, pid, shutdown } => self.stop_child(key, pid, shutdown, cx),
+            // `handle_input` has announced this already.
+            Output::Finished { .. } => {}
             Output::Forget { key } => {
-                self.withdraw(key);
+                // Only the initial children are few enough to remember.
+                if key.0 > self.initial_len || !self.has_finished(key) {
+                    self.withdraw(key);
+                }
                 self.release_assignment(key);
                 if let Some(record) = self.records.remove(&key) {
                     record.discard(cx.pid().any());

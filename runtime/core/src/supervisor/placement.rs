@@ -4,15 +4,19 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::Arc;
 
-use crate::error::SpawnError;
+use super::failures;
 use crate::identity::{NodeId, NodeInstance};
 use crate::node::Node;
 use crate::panics::catch_panic;
+use crate::reason::ExitReason;
 
 /// The node on which a supervisor starts a child.
 ///
 /// The placement is evaluated at every start. If a child's node is lost, the child is therefore restarted on the node
-/// that the placement chooses at that time.
+/// that the placement chooses at that time. Running children are never moved, so `Spread` does not rebalance when a node
+/// joins.
+///
+/// A node on which the child's actor type has failed to start is passed over for 30 s, as long as there is another.
 #[derive(Clone)]
 #[non_exhaustive]
 pub enum Placement {
@@ -68,46 +72,55 @@ impl fmt::Debug for Placement {
 impl Placement {
     /// Creates a placement in which a function chooses the node from the candidates, which are sorted by name.
     ///
-    /// If the function returns `None` or panics, the start fails with `NoPlace`. The function runs in the supervisor,
-    /// so it should return quickly.
+    /// The function is first offered only the nodes on which the type has not lately failed to start, and then all. If it
+    /// returns `None` or panics, the start fails with `NoPlace`. It runs in the supervisor, so it should return quickly.
     pub fn choose(
         function: impl Fn(&[Candidate]) -> Option<NodeId> + Send + Sync + 'static,
     ) -> Self {
         Self::Choose(Choice(Arc::new(function)))
     }
 
-    /// Chooses the node for the next start of a child of type `type_name`.
+    /// Chooses the node for the next start of a child of type `type_name`. An error is a panic of the program's function.
     pub(super) fn find(
         &self,
         node: &Node,
         type_name: &str,
         placements: &PlacementState,
-    ) -> Result<NodeId, SpawnError> {
+    ) -> Result<Option<NodeId>, ExitReason> {
         let own = node.name();
-        let none = || SpawnError::NoPlace { name: type_name.to_owned() };
-        let found = match self {
-            Self::Here => Some(own.clone()),
+        // `None` sorts first, so a healthy node precedes all others, and those take turns.
+        let failed_at = |target: &NodeId| failures::failed_at(node, type_name, target);
+        match self {
+            Self::Here => Ok(Some(own.clone())),
             Self::FirstOf(targets) => {
                 let stays = |target: &&NodeId| !placements.is_leaving(node, target);
                 let reachable = |target: &&NodeId| {
                     *target == own || (node.connected_instance(target).is_some() && stays(target))
                 };
-                let found = targets.iter().find(reachable).or_else(|| targets.iter().find(stays));
-                found.or_else(|| targets.first()).cloned()
+                let found = targets.iter().filter(reachable).min_by_key(|target| failed_at(target));
+                Ok(found
+                    .or_else(|| targets.iter().find(stays))
+                    .or_else(|| targets.first())
+                    .cloned())
             }
             Self::Spread => {
-                let candidates = candidates(node, type_name, placements);
-                let fewest = candidates
-                    .iter()
-                    .min_by_key(|candidate| (candidate.children, !candidate.is_own));
-                fewest.map(|candidate| candidate.node.clone())
+                let best = candidates(node, type_name, placements)
+                    .into_iter()
+                    .min_by_key(|it| (failed_at(&it.node), it.children, !it.is_own));
+                Ok(best.map(|candidate| candidate.node))
             }
             Self::Choose(Choice(function)) => {
-                let candidates = candidates(node, type_name, placements);
-                catch_panic(|| function(&candidates)).unwrap_or_default()
+                let all = candidates(node, type_name, placements);
+                let mut healthy = all.clone();
+                healthy.retain(|candidate| failed_at(&candidate.node).is_none());
+                if (1..all.len()).contains(&healthy.len())
+                    && let Ok(Some(found)) = catch_panic(|| function(&healthy))
+                {
+                    return Ok(Some(found));
+                }
+                catch_panic(|| function(&all))
             }
-        };
-        found.ok_or_else(none)
+        }
     }
 }
 

@@ -34,6 +34,8 @@ pub(super) enum Report {
     Exited(AnyPid),
     /// A child's cluster name has changed its owner, or has become free.
     OwnerChanged(ChildKey),
+    /// Another supervisor has announced that the singleton has finished.
+    FinishedElsewhere(ChildKey),
 }
 
 /// The report queue of one supervisor. It holds at most one report for each start or stop in progress, and one for each

@@ -5,9 +5,10 @@ use std::time::Duration;
 use super::Supervisor;
 use super::child::ChildSpec;
 use crate::error::SpawnError;
+use crate::life::spawn::default_timeout;
 use crate::node::Node;
 use crate::pid::Pid;
-use crate::proto::supervision::{AutoShutdown, Intensity, Rules, SpecError, Strategy};
+use crate::proto::supervision::{AutoShutdown, Intensity, Rules, Shutdown, SpecError, Strategy};
 
 /// Describes a supervisor that has not been started yet: its strategy, restart intensity and children.
 ///
@@ -53,17 +54,28 @@ impl SupervisorSpec {
     fn of(strategy: Strategy) -> Self {
         let intensity = Intensity::default();
         let auto_shutdown = AutoShutdown::default();
-        let rules = Rules { strategy, intensity, auto_shutdown, children_max: None };
+        let rules = Rules {
+            strategy,
+            intensity,
+            counts_failed_starts: false,
+            auto_shutdown,
+            children_max: None,
+        };
         Self { name: None, rules, children: Vec::new() }
     }
 
     /// Makes the supervisor give up, and exit with `Shutdown`, after more than `restarts` restarts within `period`.
     ///
     /// The default is 3 restarts within 5 s. `period` must be greater than zero. With 0 restarts, the supervisor gives up
-    /// at the first failure that needs one. The loss of a node counts once, however many children ran on it.
+    /// at the first failure that needs one.
+    ///
+    /// Every crash counts. The loss or lack of a node, and a taken cluster name, never do: the child is *pending*, and is
+    /// retried with its backoff. The default limit also leaves a child pending whose restart fails, if it has a placement,
+    /// a backoff or a cluster name. A limit that you set counts those failed starts, so that a lasting outage escalates.
     #[must_use]
     pub fn intensity(mut self, restarts: usize, period: Duration) -> Self {
         self.rules.intensity = Intensity { restarts, period };
+        self.rules.counts_failed_starts = true;
         self
     }
 
@@ -107,22 +119,22 @@ impl SupervisorSpec {
         self.rules.check_all(&rules.iter().collect::<Vec<_>>())
     }
 
-    /// Starts the supervisor and its children on a node.
+    /// Starts the supervisor and its children on a node. Only the [`start_timeout`](ChildSpec::start_timeout) of each
+    /// child limits how long this takes.
     ///
     /// # Errors
     /// `BadArguments` if [`SupervisorSpec::check`] refuses the spec; nothing was started. `InitFailed` if a child does
     /// not start: the children before it are then stopped, in reverse order.
     pub async fn start(self, node: &Node) -> Result<Pid<Supervisor>, SpawnError> {
         self.check().map_err(|error| SpawnError::BadArguments(error.to_string()))?;
-        node.spawn::<Supervisor>(self).timeout(START_TIMEOUT).await
+        node.spawn::<Supervisor>(self).timeout(default_timeout::<Supervisor>()).await
     }
 
     /// Converts this supervisor into a child of another: permanent, with `Shutdown::Infinity`.
     #[must_use]
     pub fn into_child(self, id: impl Into<String>) -> ChildSpec {
-        super::child::spec::<Supervisor>(self).id(id).supervisor(START_TIMEOUT)
+        let has_patient_child = self.children.iter().any(ChildSpec::outlasts_failed_starts);
+        let spec = super::child::spec::<Supervisor>(self).id(id).shutdown(Shutdown::Infinity);
+        ChildSpec { is_supervisor: true, has_patient_child, ..spec }
     }
 }
-
-/// How long a supervisor may take to start all its children. Each child's own start timeout applies as well.
-const START_TIMEOUT: Duration = Duration::from_secs(60);

@@ -13,10 +13,12 @@ use crate::proto::supervision::{ChildKey, Input, Sight, Standing, Turns};
 /// A cluster name for which the supervisor is a candidate.
 #[derive(Debug)]
 pub(super) struct WatchedName {
-    name: String,
-    candidacy: Box<dyn Candidacy>,
+    pub(super) name: String,
+    pub(super) candidacy: Box<dyn Candidacy>,
     /// The last owner that was seen.
     owner: Option<AnyPid>,
+    /// Whether the supervisor announces that the singleton has finished, instead of standing for its name.
+    pub(super) is_finished: bool,
 }
 
 impl Supervisor {
@@ -24,7 +26,9 @@ impl Supervisor {
     pub(super) fn check_turn(&mut self, key: ChildKey, cx: &Cx<Self>) -> Result<(), SpawnError> {
         let name = self.cluster_name_of(key);
         let Some((name, names)) = name.zip(cx.node().registry()) else { return Ok(()) };
-        let is_our_turn = if !self.state.must_wait_for_turn(key) {
+        let is_our_turn = if !self.state.is_requested(key) && self.has_finished_elsewhere(key, cx) {
+            false
+        } else if !self.state.must_wait_for_turn(key) {
             // A previous owner whose restart has failed, or that keeps crashing on its queued casts, yields to the candidates
             // ahead of it. If there are none, its normal restart rules continue to apply.
             let has_failed = self.state.is_restarting(key)
@@ -47,6 +51,9 @@ impl Supervisor {
                 let why = format_args!("a supervisor has started the singleton on {}", pid.node());
                 cx.node().journal().note((Topic::Names, "Taken"), &name, Some(pid), &why);
             }
+            if self.has_finished(key) {
+                self.withdraw(key);
+            }
             self.become_candidate(key, cx);
             self.turns.note_started(key);
         } else if is_taken {
@@ -57,7 +64,8 @@ impl Supervisor {
                 tracing::info!(%node, %supervisor, child, "another actor holds the singleton's name, or the name was not granted: this child waits as a standby");
             }
         } else {
-            self.turns.note_failed(self.started.elapsed(), key);
+            let backoff = self.records.get(&key).and_then(|it| it.spec.backoff.as_deref().copied());
+            self.turns.note_failed_with(self.started.elapsed(), key, backoff);
         }
     }
 
@@ -88,7 +96,7 @@ impl Supervisor {
             true => self.watched_names.keys().copied().collect(),
             false => about.into_iter().collect(),
         };
-        keys.retain(|key| !self.state.wants(*key));
+        keys.retain(|key| !self.state.wants(*key) && !self.has_finished(*key));
         for key in keys {
             self.withdraw(key);
         }
@@ -108,6 +116,10 @@ impl Supervisor {
     /// Checks a child's cluster name, and publishes this supervisor's priority. Returns whether it is this supervisor's
     /// turn to start the child.
     pub(super) fn check_name(&mut self, key: ChildKey, cx: &Cx<Self>) -> bool {
+        if self.has_finished(key) {
+            self.withdraw_if_started_again(key, cx);
+            return false;
+        }
         let Some(sight) = cx.node().registry().and_then(|names| self.observe_name(key, names, cx))
         else {
             return false;
@@ -132,6 +144,10 @@ impl Supervisor {
             watched.candidacy.publish(standing as u8);
         }
         self.set_alarm(cx);
+        if self.has_finished_elsewhere(key, cx) {
+            self.reports.push(Report::FinishedElsewhere(key));
+            return false;
+        }
         is_our_turn
     }
 
@@ -178,7 +194,8 @@ impl Supervisor {
         else {
             return false;
         };
-        self.watched_names.insert(key, WatchedName { name, candidacy, owner: None });
+        self.watched_names
+            .insert(key, WatchedName { name, candidacy, owner: None, is_finished: false });
         self.turns.enter(self.started.elapsed(), key);
         true
     }

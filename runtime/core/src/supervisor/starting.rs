@@ -1,4 +1,4 @@
-//! Starts children. Each start reports its outcome, and is retried on another node if the chosen node is shutting down.
+//! Starts children. Each start reports its outcome, and is repeated on another node if the chosen node is unfit.
 //!
 //! A start begins in a task, because cloning or decoding the child's arguments runs user code, which may be slow. For a
 //! local child, that task exits once the child is spawned, and the rest of the start runs `inline`.
@@ -16,8 +16,8 @@ use super::adopted::ChildRecord;
 use super::child::ChildStart;
 use super::handover::Slot;
 use super::performing::record_in_journal;
-use super::placement::{Assignment, session_with};
-use super::{Supervisor, inline};
+use super::placement::{Assignment, SessionId, session_with};
+use super::{Supervisor, failures, inline};
 use crate::actor::context::Cx;
 use crate::error::SpawnError;
 use crate::identity::NodeId;
@@ -26,7 +26,7 @@ use crate::node::alarm::Alarm;
 use crate::node::timers::saturating_add;
 use crate::panics::catch_panic;
 use crate::pid::AnyPid;
-use crate::proto::supervision::{ChildKey, Input, Shutdown};
+use crate::proto::supervision::{ChildKey, Input, LOST_NODE_WAIT, Shutdown};
 use crate::reason::ExitReason;
 
 impl Supervisor {
@@ -39,29 +39,38 @@ impl Supervisor {
         }
     }
 
-    /// Examines the report of a start before the state machine receives it. Returns `false` if the report must be
-    /// discarded, because the chosen node is leaving and the child is being started on another node instead.
-    pub(super) fn screen_start_report(
-        &mut self,
-        key: ChildKey,
-        report: &mut Input,
-        cx: &Cx<Self>,
-    ) -> bool {
+    /// Handles the outcome of a start.
+    pub(super) fn on_start_report(&mut self, key: ChildKey, mut report: Input, cx: &Cx<Self>) {
         let is_wanted = self.cancels.remove(&key).is_some();
-        if let Input::StartFailed { error, .. } = report
-            && self.was_node_unavailable(key, error, cx)
-        {
+        let is_own_attempt = !self.state.is_requested(key);
+        if let Input::StartFailed { error, .. } = &mut report {
             if is_wanted && self.start_elsewhere(key, error, cx) {
-                return false;
+                return;
             }
-            if let Some(record) = self.records.get(&key).filter(|_| self.state.is_restarting(key)) {
-                *error = SpawnError::NoPlace { name: record.spec.type_name.to_string() };
+            // The supervisor waits for another node, but not for its own, and not while its own is shutting down.
+            if let Some(record) = self.records.get(&key).filter(|it| it.spec.is_placed())
+                && is_own_attempt
+            {
+                let name = record.spec.type_name.to_string();
+                match (&*error, cx.node().is_leaving()) {
+                    (SpawnError::ShuttingDown, false) => *error = SpawnError::NoPlace { name },
+                    (SpawnError::NoPlace { .. } | SpawnError::NoConnection(_), true) => {
+                        *error = SpawnError::ShuttingDown;
+                    }
+                    _ => {}
+                }
+            }
+            if self.runs_once_elsewhere(key, error, cx) {
+                report = Input::Ignored { key };
             }
         }
-        if self.state.is_restarting(key) {
-            self.log_failed_restart(key, report);
+        self.note_start(key, &report, cx);
+        let failure = self.note_outcome(key, &report, cx);
+        self.handle_input(report, cx);
+        if let Some(failure) = failure {
+            self.log_failure(key, &failure, cx);
         }
-        true
+        self.check_name(key, cx);
     }
 
     /// Removes a child from the count of the node to which it was assigned.
@@ -72,62 +81,82 @@ impl Supervisor {
         }
     }
 
-    /// Whether a start failed because its node was already unreachable or is shutting down, as opposed to being lost
-    /// during the start.
-    fn was_node_unavailable(&self, key: ChildKey, error: &SpawnError, cx: &Cx<Self>) -> bool {
-        let Some(assignment) = self.records.get(&key).and_then(|record| record.assignment.as_ref())
-        else {
+    /// Repeats a failed start on another node at once, without counting it, and returns whether it has done so.
+    ///
+    /// It does so if the node is shutting down or its session is closing, and never tries that session again. It also does so
+    /// if an initial child fails, until that child has failed on each node that its placement chooses.
+    fn start_elsewhere(&mut self, key: ChildKey, error: &SpawnError, cx: &Cx<Self>) -> bool {
+        let node = cx.node();
+        let Some(record) = self.records.get_mut(&key).filter(|it| it.spec.is_placed()) else {
             return false;
         };
-        let was_lost =
-            || assignment.session.as_ref().is_some_and(|session| cx.node().has_lost(&session.peer));
-        *error == SpawnError::ShuttingDown
-            || (matches!(error, SpawnError::NoConnection(_)) && !was_lost())
-    }
-
-    /// Starts a child on another node, because its node is shutting down or the session with that node is closing. That
-    /// session is not tried again, and the attempt does not count as a restart. Returns `false` if no other node is
-    /// available.
-    fn start_elsewhere(&mut self, key: ChildKey, error: &SpawnError, cx: &Cx<Self>) -> bool {
-        let Some(record) = self.records.get(&key) else { return false };
         let Some(Assignment { node: peer, session }) = record.assignment.clone() else {
             return false;
         };
-        let answered =
-            || session_with(cx.node(), &peer).filter(|_| *error == SpawnError::ShuttingDown);
-        let Some(session) = session.or_else(answered) else { return false };
-        self.placements.note_leaving(cx.node(), session.clone());
+        let is_closing = |session: &SessionId| !node.has_lost(&session.peer);
+        let leaving = if *error == SpawnError::ShuttingDown {
+            session.or_else(|| session_with(node, &peer))
+        } else if let SpawnError::NoConnection(_) = error {
+            session.filter(is_closing)
+        } else if matches!(error, SpawnError::NameTaken(name) if record.spec.name_in_cluster() == Some(name))
+        {
+            return false;
+        } else {
+            failures::note_failed(node, &record.spec.type_name, &peer);
+            if !self.state.is_initializing() {
+                return false;
+            }
+            record.setbacks.get_or_insert_default().tried.push(peer.clone());
+            None
+        };
+        if let Some(session) = &leaving {
+            self.placements.note_leaving(node, session.clone());
+        } else if matches!(error, SpawnError::ShuttingDown | SpawnError::NoConnection(_)) {
+            return false;
+        }
         self.release_assignment(key);
         let Ok(Some(target)) = self.choose_node(key, cx) else { return false };
         let is_newer =
-            || cx.node().connected_instance(&peer).is_some_and(|current| current != session.peer);
-        let is_other = target != peer || is_newer();
-        if !is_other || self.placements.is_leaving(cx.node(), &target) {
+            |left: &SessionId| node.connected_instance(&peer).is_some_and(|it| it != left.peer);
+        let setbacks = self.records.get(&key).and_then(|record| record.setbacks.as_ref());
+        if (target == peer && !leaving.as_ref().is_some_and(is_newer))
+            || setbacks.is_some_and(|it| it.tried.contains(&target))
+            || self.placements.is_leaving(node, &target)
+        {
             return false;
         }
-        tracing::info!(
-            node = %cx.node().name(),
-            supervisor = %cx.pid(),
-            child = self.id_of(key),
-            %peer,
-            "the child's node is shutting down: starting the child on another node"
-        );
+        let child = self.id_of(key);
+        let (supervisor, node) = (cx.pid(), node.name());
+        if leaving.is_some() {
+            tracing::info!(%node, %supervisor, child, %peer, "the child's node is shutting down: starting the child on another node");
+        } else {
+            tracing::warn!(%node, %supervisor, child, %peer, %error, "child failed to start: trying another node");
+        }
         self.start_on_node(key, Some(target), cx);
         true
     }
 
     /// Chooses the node on which to start a child. Returns `None` for a child without a placement.
-    fn choose_node(&self, key: ChildKey, cx: &Cx<Self>) -> Result<Option<NodeId>, SpawnError> {
-        let Some(ChildRecord { spec, .. }) = self.records.get(&key) else { return Ok(None) };
+    fn choose_node(&mut self, key: ChildKey, cx: &Cx<Self>) -> Result<Option<NodeId>, SpawnError> {
+        let Some(ChildRecord { spec, setbacks, .. }) = self.records.get_mut(&key) else {
+            return Ok(None);
+        };
         let Some(placement) = &spec.placement else { return Ok(None) };
-        placement.find(cx.node(), &spec.type_name, &self.placements).map(Some)
+        let found = placement.find(cx.node(), &spec.type_name, &self.placements);
+        let found = found.unwrap_or_else(|panic| {
+            setbacks.get_or_insert_default().panic = Some(panic);
+            None
+        });
+        found.map(Some).ok_or_else(|| SpawnError::NoPlace { name: spec.type_name.to_string() })
     }
 
     fn start_on_node(&mut self, key: ChildKey, target: Option<NodeId>, cx: &Cx<Self>) {
         let reporter = self.reports.reporter(key);
         let Some(record) = self.records.get_mut(&key) else { return };
         let restarted_id = self.state.is_restarting(key).then(|| record.spec.id.clone());
-        let is_local = target.as_ref().is_none_or(|target| target == cx.node().name());
+        let lost = record.previous.as_ref().filter(|it| it.epoch != it.pid.home().epoch());
+        let lost = lost.map(|instance| instance.pid.clone());
+        let is_local = lost.is_none() && target.as_ref().is_none_or(|it| it == cx.node().name());
         let child_start = ChildStart {
             node: cx.node().clone(),
             target: target.clone(),
@@ -145,7 +174,12 @@ impl Supervisor {
         let starting = async move {
             // Dropping the future kills a child whose start was abandoned, so the future must be dropped before the
             // report.
-            let start = async move { start(child_start).await };
+            let start = async move {
+                if let Some(pid) = lost {
+                    Box::pin(wait_for_lost_instance(&child_start.node, &pid)).await;
+                }
+                start(child_start).await
+            };
             let outcome = start_unless_cancelled(&node, start, cancelled).await;
             // The start logs its own success, because the supervisor may read the report much later.
             if let (Ok(pid), Some(child)) = (&outcome, &restarted_id) {
@@ -161,36 +195,15 @@ impl Supervisor {
             cx.node().run(starting);
         }
     }
+}
 
-    fn log_failed_restart(&self, key: ChildKey, report: &Input) {
-        let supervisor = self.reports.supervisor();
-        let child = self.id_of(key);
-        let node = supervisor.node();
-        match report {
-            Input::Ignored { .. } => {
-                tracing::info!(%node, %supervisor, child, "child declined to restart: its `init` exited with `Normal`");
-            }
-            Input::StartFailed { error, .. }
-                if self.state.children().get(key).is_some_and(|child| child.expects(error)) =>
-            {
-                tracing::debug!(%node, %supervisor, child, %error, "child is still waiting to start");
-            }
-            Input::StartFailed { error, .. } => {
-                tracing::warn!(%node, %supervisor, child, %error, "child failed to restart");
-                record_in_journal(supervisor, "NotStarted", child.unwrap_or_default(), error);
-            }
-            Input::Init(_)
-            | Input::Requested(..)
-            | Input::Started { .. }
-            | Input::Exited { .. }
-            | Input::Stopped { .. }
-            | Input::Drained { .. }
-            | Input::InheritedCrash { .. }
-            | Input::NameFreed { .. }
-            | Input::Elapsed
-            | Input::Terminate(_) => {}
-        }
+/// Waits for an instance whose session was lost, because it may still be stopping. If its node cannot be reached within
+/// the time that a reset connection takes to return, the child is restarted without waiting.
+async fn wait_for_lost_instance(node: &Node, pid: &AnyPid) {
+    if node.may_return(pid.instance()) {
+        node.timeout(LOST_NODE_WAIT, node.reach(pid.node())).await;
     }
+    node.wait_if_exiting(pid).await;
 }
 
 /// Reports a panic that was caught during a start.

@@ -1,6 +1,8 @@
 //! The driver of `proto::supervision::stops`: it monitors a child, asks it to stop, and kills it if it exceeds its
 //! shutdown time.
 
+use std::time::Duration;
+
 use super::Supervisor;
 use super::reports::Report;
 use crate::actor::context::Cx;
@@ -44,6 +46,18 @@ impl Supervisor {
         cx.node().run(async move { node.drain(&pid, within).await });
     }
 
+    /// Stops waiting for a killed child, unless the child is only waiting for its own children.
+    fn wait_for_descendants(&self, pid: AnyPid, cx: &Cx<Self>) {
+        let (node, reports) = (cx.node().clone(), self.reports.clone());
+        cx.node().run(async move {
+            match node.cell_of(&pid) {
+                Some(cell) => node.wait_for_exit(cell.core(), Duration::ZERO).await,
+                None => node.wait_if_exiting(&pid).await,
+            }
+            reports.push(Report::Exited(pid));
+        });
+    }
+
     /// Passes one input to the `Stops` state machine, and performs the outputs.
     pub(super) fn handle_stop_input(&mut self, input: StopInput, cx: &Cx<Self>) {
         let mut outbox = Vec::new();
@@ -52,7 +66,9 @@ impl Supervisor {
             match output {
                 StopOutput::RequestStop { pid } => self.ask_to_stop(pid, cx),
                 StopOutput::Kill { key, pid, is_late } => {
-                    if is_late {
+                    let has_stopped =
+                        || cx.node().cell_of(&pid).is_some_and(|it| it.core().has_stopped());
+                    if is_late && !has_stopped() {
                         tracing::warn!(
                             node = %cx.node().name(),
                             supervisor = %cx.pid(),
@@ -63,6 +79,7 @@ impl Supervisor {
                     }
                     cx.node().kill(&pid);
                 }
+                StopOutput::Overdue { pid } => self.wait_for_descendants(pid, cx),
                 StopOutput::Finished { key, pid } => {
                     self.handle_input(Input::Stopped { key, pid }, cx);
                 }

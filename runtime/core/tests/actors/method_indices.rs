@@ -268,8 +268,10 @@ async fn the_greeting_of_a_node_has_golden_bytes() {
     ];
     let keys = keys.map(u64::to_be_bytes).concat();
     let marks = [
-        &[7, 8],
+        &[8, 8],
         &b".cancels"[..],
+        &[9],
+        b".children",
         &[8],
         b".notices",
         &[8],

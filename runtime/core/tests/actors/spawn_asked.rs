@@ -182,9 +182,9 @@ async fn a_child_that_its_parent_has_not_heard_of_exits_with_it() {
     parent.ask(place, Plan::Be(7)).await.unwrap();
     eventually("the reply is held", async || nodes.bridge().held(&nodes.b) == 1).await;
     nodes.a.kill(&parent);
-    eventually("it has ended", async || !nodes.a.is_alive(parent.any())).await;
-    nodes.bridge().release(&nodes.b);
     eventually("the child is gone", async || nodes.b.actors_count() == 0).await;
+    nodes.bridge().release(&nodes.b);
+    eventually("it has ended", async || !nodes.a.is_alive(parent.any())).await;
 }
 
 /// Goal: if a parent unlinks from a child before the spawn's reply arrives, neither side keeps the link.

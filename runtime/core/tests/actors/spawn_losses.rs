@@ -56,10 +56,16 @@ async fn a_parent_that_exits_during_init_stops_a_linked_child_that_traps_exits()
         parent.play(spawn_script).unwrap();
         let spawned = tokio::spawn(spawn.await.unwrap().into_future());
         reached(&nodes.b, &gate).await;
-        end(&nodes.a, &parent, ExitKind::Normal).await;
-        gate.release().unwrap();
+        let release = async {
+            eventually("the parent has stopped", async || {
+                parent.play(script(|_| Box::pin(async { Ok(()) }))).is_err()
+            })
+            .await;
+            gate.release().unwrap();
+        };
+        tokio::join!(end(&nodes.a, &parent, ExitKind::Normal), release);
         assert!(spawned.await.unwrap().is_ok());
-        eventually("no child is left", async || nodes.b.actors_count() == 1).await;
+        assert_eq!(nodes.b.actors_count(), 1, "the parent has waited for its child");
     }
 }
 

@@ -260,10 +260,12 @@ async fn a_child_whose_parent_exited_before_the_reply_came_does_not_stay() {
     nodes.bridge().hold(&nodes.b);
     let _born = begin_spawn(&parent, &nodes.b, Plan::Be(1));
     eventually("the reply is held", async || nodes.bridge().held(&nodes.b) == 1).await;
-    end(&nodes.a, &parent, ExitKind::Exit).await;
     assert_eq!(nodes.b.actors_count(), 1);
-    nodes.bridge().release(&nodes.b);
-    eventually("the child is gone", async || nodes.b.actors_count() == 0).await;
+    let release = async {
+        eventually("the child is gone", async || nodes.b.actors_count() == 0).await;
+        nodes.bridge().release(&nodes.b);
+    };
+    tokio::join!(end(&nodes.a, &parent, ExitKind::Exit), release);
 }
 
 /// process_SUITE: spawn_request_link_child_exit: the child exits while the reply is in flight

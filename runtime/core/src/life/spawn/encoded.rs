@@ -19,6 +19,7 @@ use crate::panics::wake;
 use crate::pid::AnyPid;
 use crate::reason::ExitReason;
 use crate::remote::answer::AnswerCell;
+use crate::remote::carrier::LaneKey;
 use crate::remote::decoding::Source;
 use crate::remote::peer::Peer;
 use crate::remote::round_trip;
@@ -82,11 +83,21 @@ async fn spawn_encoded(
         group,
         timeout_ms: u32::try_from(options.timeout.as_millis()).unwrap_or(u32::MAX),
     };
+    let parent = options.parent.as_ref().filter(|_| options.link);
+    if parent.is_some_and(|parent| !node.adopt_on(parent, &peer)) && options.supervised {
+        return Err(SpawnError::ShuttingDown);
+    }
+    // The request must not be overtaken by the parent's exit.
+    let lane = parent.map_or_else(LaneKey::of_sender, |parent| LaneKey::of_actor(parent.serial()));
+    let header = match options.shutdown.filter(|_| peer.awaits_children()) {
+        Some(shutdown) => Header::SpawnChild(Box::new(request), shutdown),
+        None => Header::Spawn(Box::new(request)),
+    };
     let answer = Arc::new(AnswerCell::new());
     let slot = SpawnSlot { peer: Arc::clone(&peer), options, answer: Arc::clone(&answer) };
     peer.wait_for(call, Box::new(slot));
     let _forget = peer.slot_guard(call);
-    peer.request(&Header::Spawn(Box::new(request)), args.check, &mut copied(&args.bytes))?;
+    peer.request(lane, &header, args.check, &mut copied(&args.bytes))?;
     poll_fn(|cx| answer.poll(cx)).await.map(PendingChild::claim)
 }
 

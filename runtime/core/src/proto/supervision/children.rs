@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::rules::{ChildRules, NAMELESS, Restart};
-use crate::identity::NodeId;
 use crate::pid::AnyPid;
 use crate::reason::ExitReason;
 
@@ -18,23 +17,17 @@ pub(crate) struct Child {
     pub(crate) status: ChildStatus,
     /// How many times the child has been restarted.
     pub(crate) restarts: u64,
-    /// The number of consecutive restarts, which determines the backoff delay.
+    /// The number of consecutive delayed restarts, which determines the backoff delay.
     pub(super) streak: u32,
     /// The number of start attempts since the child became a standby, because another actor has its cluster name. It is
     /// `None` if the child is not a standby, and a successful start resets it to `None`.
     pub(super) standby_attempts: Option<u32>,
-    /// The sequence number (`Tracks::next_sequence`) at which the child's latest start began.
-    pub(super) start_sequence: u64,
-    /// Whether the child's latest start failed because no node was available.
-    pub(super) lacks_node: bool,
-    /// The node whose loss made the child's latest start fail.
-    pub(super) lost_node: Option<NodeId>,
-    /// How many restarts have been delayed because no node was available, since the last successful start.
-    pub(super) pauses: u32,
+    /// Whether the child is [pending](super::pending).
+    pub(super) is_pending: bool,
     /// Whether the child's latest instance was drained, in which case it is not restarted.
     pub(super) is_drained: bool,
-    /// Whether the child's next restart is exempt from the restart intensity.
-    pub(super) is_exempt_from_intensity: bool,
+    /// Whether the child's latest instance crashed on an inherited cast, in which case its restart is not counted.
+    pub(super) is_inherited_crash: bool,
 }
 
 impl Child {
@@ -149,12 +142,9 @@ impl Children {
             restarts: 0,
             streak: 0,
             standby_attempts: None,
-            start_sequence: 0,
-            lacks_node: false,
-            lost_node: None,
-            pauses: 0,
+            is_pending: false,
             is_drained: false,
-            is_exempt_from_intensity: false,
+            is_inherited_crash: false,
         };
         self.table.insert(key, child);
     }

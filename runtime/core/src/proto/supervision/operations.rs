@@ -5,7 +5,6 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use super::children::{ChildKey, ChildStatus};
-use super::departures::{lacks_node, lost_node};
 use super::rules::{ChildRules, Strategy};
 use super::shutdown::{ExitCause, Phase};
 use super::tracks::{ChildSelector, Operation, Purpose, Request, TrackKey, Work};
@@ -57,9 +56,8 @@ impl State {
             } else if let Some(key) = operation.starts.pop_front() {
                 operation.starting = Some(key);
                 // The child may be gone, because a temporary child is removed when its group is stopped.
-                let start_sequence = self.tracks.next_sequence();
-                if let Some(child) = self.children.get_mut(key) {
-                    child.start_sequence = start_sequence;
+                if self.children.get(key).is_some() {
+                    self.waiting_since = None;
                     self.children.set_status(key, ChildStatus::Starting);
                     return outbox.push(Output::Start { key });
                 }
@@ -110,8 +108,7 @@ impl State {
         self.children.set_status(key, ChildStatus::Running { pid: pid.clone(), since: now });
         if let Some(child) = self.children.get_mut(key) {
             child.standby_attempts = None;
-            child.pauses = 0;
-            child.lacks_node = false;
+            child.is_pending = false;
             child.is_drained = false;
         }
         if self.phase.is_shutting_down() {
@@ -158,7 +155,14 @@ impl State {
         }
         match operation.purpose {
             Purpose::Init if !child.is_standby() => {
-                return self.shut_down(ExitReason::error(error), ExitCause::StartFailed, outbox);
+                let why = format_args!("the child {:?} did not start: {error}", child.label());
+                let reason = ExitReason::error(why);
+                let lacks_node =
+                    matches!(error, SpawnError::NoPlace { .. } | SpawnError::NoConnection(_));
+                if !(lacks_node && self.wait_for_first_node(now, key)) {
+                    self.shut_down(reason, ExitCause::StartFailed, outbox);
+                }
+                return;
             }
             Purpose::Add(_) => {
                 self.answer(track, Answer::Failed(error), outbox);
@@ -170,8 +174,7 @@ impl State {
                 if is_grouped || !matches!(operation.purpose, Purpose::Init) {
                     operation.starts.clear();
                 }
-                child.lacks_node = lacks_node(&error);
-                child.lost_node = lost_node(error).filter(|node| *node != self.own_node);
+                child.note_failed_restart(&error, self.rules.counts_failed_starts);
                 self.children.set_status(key, ChildStatus::Retrying);
                 let sequence = self.tracks.next_sequence();
                 self.tracks.wait(track, sequence, Work::Retry(key));
@@ -240,7 +243,9 @@ impl State {
 
     pub(super) fn track_for(&self, work: &Work) -> TrackKey {
         let key = match work {
-            Work::Exited(key, _) | Work::Retry(key) | Work::Due(key, _) => Some(*key),
+            Work::Exited(key, _) | Work::Retry(key) | Work::Due(key, _) | Work::Finish(key) => {
+                Some(*key)
+            }
             Work::Request(_, Request::Add(key, rules)) => {
                 let same_id = rules.id.as_deref().and_then(|id| self.children.by_id(id));
                 Some(same_id.unwrap_or(*key))

@@ -1,16 +1,15 @@
 //! Decides whether a child that exited is restarted, and which siblings are restarted with it.
 //!
-//! Source: OTP's `supervisor:do_restart/3`. For children on other nodes, see D43 in `docs/contributing/decisions.md`.
+//! Source: OTP's `supervisor:do_restart/3`.
 
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use super::children::{Child, ChildKey, ChildStatus};
-use super::departures::{Evidence, EvidenceKind};
+use super::children::{ChildKey, ChildStatus};
 use super::rules::{Restart, Strategy};
 use super::shutdown::ExitCause;
 use super::tracks::Purpose;
-use super::{Outbox, State};
+use super::{Outbox, Output, State};
 use crate::pid::AnyPid;
 use crate::reason::ExitReason;
 
@@ -29,13 +28,6 @@ impl State {
         if exited != pid {
             return;
         }
-        let is_remote = *pid.node() != self.own_node;
-        let kind = EvidenceKind::from_exit_reason(reason).filter(|_| is_remote);
-        let evidence = kind.map(|kind| Evidence {
-            node: pid.node().clone(),
-            kind,
-            start_sequence: child.start_sequence,
-        });
         let abnormal = match reason {
             ExitReason::Normal | ExitReason::Shutdown => false,
             ExitReason::Killed
@@ -46,7 +38,8 @@ impl State {
             | ExitReason::Custom { .. } => true,
         };
         let uptime = now.saturating_sub(*since);
-        if child.rules.backoff.as_ref().is_some_and(|backoff| uptime >= backoff.reset_after) {
+        child.is_pending = *reason == ExitReason::NoConnection;
+        if uptime >= child.rules.backoff.as_deref().unwrap_or(&self.default_backoff).reset_after {
             child.streak = 0;
         }
         let is_wanted = match child.rules.restart {
@@ -55,7 +48,17 @@ impl State {
             Restart::Temporary => false,
         };
         if is_wanted && !child.is_drained {
-            return self.restart(now, key, evidence, outbox);
+            return self.restart(now, key, outbox);
+        }
+        self.retire(key, outbox);
+    }
+
+    /// Leaves a child stopped that has exited by itself, here or under another supervisor.
+    pub(super) fn retire(&mut self, key: ChildKey, outbox: &mut Outbox) {
+        let Some(child) = self.children.get(key) else { return };
+        // A drained singleton has not finished: it makes way for a standby.
+        if child.rules.has_cluster_name && !child.is_drained {
+            outbox.push(Output::Finished { key });
         }
         let significant = child.rules.significant;
         self.mark_stopped(key, outbox);
@@ -71,15 +74,10 @@ impl State {
         }
     }
 
-    /// Retries a start that failed during a restart. The retry counts as another restart.
+    /// Retries a start that failed during a restart.
     pub(super) fn retry_start(&mut self, now: Duration, key: ChildKey, outbox: &mut Outbox) {
-        let Some(child) = self.children.get(key) else { return };
-        if child.status == ChildStatus::Retrying {
-            let kind = EvidenceKind::Lost;
-            let start_sequence = child.start_sequence;
-            let evidence =
-                child.lost_node.clone().map(|node| Evidence { node, kind, start_sequence });
-            self.restart(now, key, evidence, outbox);
+        if self.children.get(key).is_some_and(|child| child.status == ChildStatus::Retrying) {
+            self.restart(now, key, outbox);
         }
     }
 
@@ -105,31 +103,21 @@ impl State {
     /// One burst of bad casts counts as one failure. The runtime reports only a limited number of these crashes.
     pub(super) fn on_inherited_crash(&mut self, pid: &AnyPid) {
         if let Some(child) = self.children.by_pid(pid).and_then(|key| self.children.get_mut(key)) {
-            child.is_exempt_from_intensity = true;
+            child.is_inherited_crash = true;
         }
     }
 
-    fn restart(
-        &mut self,
-        now: Duration,
-        key: ChildKey,
-        evidence: Option<Evidence>,
-        outbox: &mut Outbox,
-    ) {
-        let is_exempt_from_intensity = |child: &mut Child| {
-            std::mem::take(&mut child.is_exempt_from_intensity)
-                || child.is_standby()
-                || child.lacks_node
-        };
-        if !self.children.get_mut(key).is_some_and(is_exempt_from_intensity)
-            && !self.is_within_intensity(now, evidence)
-        {
+    /// Restarts a child with its group, at once or after a delay, unless that exceeds the intensity.
+    fn restart(&mut self, now: Duration, key: ChildKey, outbox: &mut Outbox) {
+        let Some(child) = self.children.get_mut(key) else { return };
+        let is_inherited_crash = std::mem::take(&mut child.is_inherited_crash);
+        let counts = !(child.is_pending || child.is_standby() || is_inherited_crash);
+        if counts && !self.recent_restarts.allows(now) {
             self.mark_stopped(key, outbox);
             return self.shut_down(ExitReason::Shutdown, ExitCause::Intensity, outbox);
         }
-        let Some(child) = self.children.get_mut(key) else { return };
         child.restarts += 1;
-        let delay = child.next_delay(&self.standby_backoff, || self.rng.next_fraction());
+        let delay = self.next_delay(key);
         if delay.is_zero() {
             return self.start_group(now, key, self.group(key).collect(), outbox);
         }
@@ -137,22 +125,6 @@ impl State {
         let stops = self.siblings_to_stop(key);
         let purpose = Purpose::Delay(key, now.saturating_add(delay));
         self.start_operation(now, self.track_of(key), purpose, stops, VecDeque::new(), outbox);
-    }
-
-    /// Counts one more restart, unless it belongs to a node's departure that was counted before. Returns
-    /// whether the restarts are still within the intensity.
-    fn is_within_intensity(&mut self, now: Duration, evidence: Option<Evidence>) -> bool {
-        let sequence = self.tracks.next_sequence();
-        if evidence
-            .as_ref()
-            .is_some_and(|evidence| self.departures.is_already_counted(now, evidence, sequence))
-        {
-            return true;
-        }
-        if let Some(evidence) = evidence {
-            self.departures.record(now, evidence, sequence);
-        }
-        self.recent_restarts.allows(now)
     }
 
     /// Stops the rest of a child's group, and starts the children in `starts`.

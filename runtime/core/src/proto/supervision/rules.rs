@@ -70,8 +70,8 @@ pub enum AutoShutdown {
     AllSignificant,
 }
 
-/// How often children may be restarted before the supervisor gives up. The loss of a node counts once, however many
-/// children ran on it.
+/// How often children may be restarted before the supervisor gives up: see
+/// [`SupervisorSpec::intensity`](crate::SupervisorSpec::intensity).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Intensity {
     /// The number of restarts that are allowed within `period`. One more makes the supervisor exit with `Shutdown`.
@@ -101,6 +101,11 @@ pub(crate) struct ChildRules {
     /// Whether each instance of the child registers a cluster name.
     pub(crate) has_cluster_name: bool,
     pub(crate) backoff: Option<Box<Backoff>>,
+    /// Whether a failed restart makes the child pending under the default intensity. That is so for a child that has a
+    /// placement, a backoff or a cluster name, and for a supervisor that starts such a child.
+    pub(crate) outlasts_failed_starts: bool,
+    /// How long the child's first start waits for a node.
+    pub(crate) start_timeout: Duration,
 }
 
 /// How error messages refer to a child that has no id.
@@ -111,6 +116,8 @@ pub(super) const NAMELESS: &str = "without an id";
 pub(crate) struct Rules {
     pub(crate) strategy: Strategy,
     pub(crate) intensity: Intensity,
+    /// Whether the program has set the intensity, which then counts the failed starts of all children.
+    pub(crate) counts_failed_starts: bool,
     pub(crate) auto_shutdown: AutoShutdown,
     /// The most children that the supervisor may have at once.
     pub(crate) children_max: Option<usize>,

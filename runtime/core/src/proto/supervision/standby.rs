@@ -10,7 +10,6 @@ use std::time::Duration;
 
 use super::backoff::Backoff;
 use super::children::{Child, ChildKey, ChildStatus};
-use super::departures::{lacks_node, pause};
 use super::tracks::{Purpose, Work};
 use super::{Outbox, State};
 use crate::error::SpawnError;
@@ -72,6 +71,15 @@ impl State {
             self.dispatch(now, sequence, due, outbox);
         }
     }
+
+    /// Treats a child that waits to start as if it had finished here.
+    pub(super) fn finish_standby(&mut self, key: ChildKey, outbox: &mut Outbox) {
+        let Some(child) = self.children.get_mut(key) else { return };
+        if matches!(child.status, ChildStatus::Retrying | ChildStatus::Waiting { .. }) {
+            child.standby_attempts = None;
+            self.retire(key, outbox);
+        }
+    }
 }
 
 impl Child {
@@ -97,33 +105,5 @@ impl Child {
     /// Whether another actor has the child's cluster name, as far as this supervisor knows.
     pub(crate) fn is_standby(&self) -> bool {
         self.standby_attempts.is_some()
-    }
-
-    /// Whether this start error is expected, because the child is already waiting for its name or for a node.
-    pub(crate) fn expects(&self, error: &SpawnError) -> bool {
-        // A child that registers its name itself fails in `init`.
-        let is_taken = matches!(error, SpawnError::NameTaken(_)) || !self.rules.has_cluster_name;
-        (self.is_standby() && is_taken) || (self.lacks_node && lacks_node(error))
-    }
-
-    /// Returns the delay before the child's next restart, and advances the backoff that applies.
-    pub(super) fn next_delay(
-        &mut self,
-        standby_backoff: &Backoff,
-        random: impl FnOnce() -> f64,
-    ) -> Duration {
-        let (backoff, streak) = match (&mut self.standby_attempts, &self.rules.backoff) {
-            (Some(attempts), _) => (standby_backoff, attempts),
-            (None, _) if self.lacks_node => {
-                let pause = pause(self.pauses);
-                self.pauses = self.pauses.saturating_add(1);
-                return pause;
-            }
-            (None, Some(backoff)) => (&**backoff, &mut self.streak),
-            (None, None) => return Duration::ZERO,
-        };
-        let delay = backoff.delay(*streak, random());
-        *streak = streak.saturating_add(1);
-        delay
     }
 }

@@ -13,7 +13,7 @@ use crate::pid::AnyPid;
 
 /// How long to wait for a killed child to exit. A child that never awaits cannot be killed, and must not keep its
 /// supervisor from stopping the other children.
-const KILL_TIME: Duration = Duration::from_secs(1);
+pub(crate) const KILL_TIME: Duration = Duration::from_secs(1);
 
 /// The most overdue children that one `Elapsed` handles. While more remain, the deadline stays in the past. The limit
 /// keeps the outputs below 100 KiB.
@@ -35,6 +35,9 @@ pub(crate) enum StopOutput {
     RequestStop { pid: AnyPid },
     /// Kill the child. `is_late` means that it was asked to stop first, and has exceeded its shutdown time.
     Kill { key: ChildKey, pid: AnyPid, is_late: bool },
+    /// The killed child has not exited. The driver must report `Exited` as soon as it stops waiting for the child, which
+    /// may itself be waiting for its own children.
+    Overdue { pid: AnyPid },
     /// The child has exited, or the supervisor has stopped waiting for it.
     Finished { key: ChildKey, pid: AnyPid },
 }
@@ -123,7 +126,7 @@ impl Stops {
                 }
                 Some(PendingStop { due, .. }) => {
                     *due = None;
-                    self.on_exited(pid, outbox);
+                    outbox.push(StopOutput::Overdue { pid });
                 }
                 None => {}
             }

@@ -1,9 +1,9 @@
 //! Step-by-step tests of the state machine. `model` compares it with OTP's rules on random traces.
 
 mod backoff;
-mod departures;
 mod ending;
 mod model;
+mod pending;
 mod standby;
 mod steps;
 mod stops;

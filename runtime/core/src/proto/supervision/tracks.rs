@@ -50,6 +50,8 @@ pub(super) enum Work {
     Retry(ChildKey),
     /// The delay of a restart has elapsed.
     Due(ChildKey, Duration),
+    /// The singleton has finished under another supervisor.
+    Finish(ChildKey),
     Request(RequestId, Request),
 }
 
@@ -115,8 +117,7 @@ impl Tracks {
         Self { busy: BTreeMap::new(), last_sequence: 0, requests_waiting: 0, requests_max }
     }
 
-    /// Returns the next sequence number. These numbers put queued work, starts and node departures in chronological
-    /// order.
+    /// Returns the next sequence number. These numbers put queued work in chronological order.
     pub(super) fn next_sequence(&mut self) -> u64 {
         self.last_sequence += 1;
         self.last_sequence

@@ -17,15 +17,15 @@ use std::time::Duration;
 
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
-use super::standby;
+use super::{Backoff, standby};
 use crate::pid::AnyPid;
 
 /// How long a candidate waits for each candidate ahead of it. Nodes may detect a silent peer up to 2 s apart.
-const TURN: Duration = Duration::from_secs(2);
+pub(crate) const TURN: Duration = Duration::from_secs(2);
 
 /// The extra time that all candidates wait if the owner's node was lost. After a connection reset, sessions are
 /// re-established within 250 ms, and the owner reappears with them.
-const LOST_NODE_WAIT: Duration = Duration::from_secs(1);
+pub(crate) const LOST_NODE_WAIT: Duration = Duration::from_secs(1);
 
 /// How long a new candidate waits before it may start the child. Until the other candidates know of the new one, one of
 /// them may also consider itself first.
@@ -98,6 +98,9 @@ impl<K> Default for Turns<K> {
 }
 
 impl Turns<()> {
+    /// What a supervisor publishes in place of a [`Standing`] once the singleton has finished its work.
+    pub const FINISHED: u8 = 1;
+
     /// Returns how many candidates come before `me`. `all` lists the candidates with their published priorities.
     #[must_use]
     pub fn rank(name: &str, me: (&AnyPid, Standing), all: &[(AnyPid, u8)]) -> u32 {
@@ -156,8 +159,14 @@ impl<K: Ord + Copy> Turns<K> {
 
     /// Records that the child failed to start. The supervisor moves behind the other candidates, and backs off.
     pub fn note_failed(&mut self, now: Duration, key: K) {
+        self.note_failed_with(now, key, None);
+    }
+
+    /// Like [`Turns::note_failed`], with the child's own backoff if it has one.
+    pub(crate) fn note_failed_with(&mut self, now: Duration, key: K, backoff: Option<Backoff>) {
         if let Some(turn) = self.turns.get_mut(&key) {
-            turn.not_before = now + standby::backoff().delay(turn.failures, 0.0);
+            let backoff = backoff.unwrap_or_else(standby::backoff);
+            turn.not_before = now + backoff.delay(turn.failures, 0.0);
             let was_holder = turn.standing == Standing::Holder;
             turn.standing = if was_holder { Standing::Yielding } else { Standing::Unfit };
             turn.failures = turn.failures.saturating_add(1);

@@ -38,7 +38,7 @@ fn headers_have_golden_bytes() {
         (Header::Reply { call }, &[3, 172, 2]),
         (Header::ReplyError { call, error: CallError::NoProc }, &[4, 172, 2, 1]),
         (
-            Header::Spawn(Box::new(request)),
+            Header::Spawn(Box::new(request.clone())),
             &[5, 172, 2, 1, 116, 1, 2, 3, 4, 5, 6, 7, 8, 1, 3, 1, 1, 9, 0, 136, 39, 0],
         ),
         (Header::Spawned { call, serial: 7 }, &[6, 172, 2, 7]),
@@ -69,6 +69,11 @@ fn headers_have_golden_bytes() {
         (Header::Pause { key: 300 }, &[22, 172, 2]),
         (Header::Resume { key: 300 }, &[23, 172, 2]),
     ];
+    let child = Header::SpawnChild(Box::new(request), Shutdown::After(Duration::from_secs(5)));
+    has_bytes(
+        child,
+        &[35, 172, 2, 1, 116, 1, 2, 3, 4, 5, 6, 7, 8, 1, 3, 1, 1, 9, 0, 136, 39, 0, 1, 5, 0],
+    );
     for (header, golden) in table {
         has_bytes(header, golden);
     }
@@ -99,6 +104,11 @@ fn header_of_a_long_trace_id_has_golden_bytes() {
     has_bytes(Header::Stopping { has_actors: true }, &[32, 1]);
     has_bytes(Header::Cancel { call: CallRef(4) }, &[33, 4]);
     has_bytes(Header::HandlerError { call: CallRef(4), error: CallError::NoProc }, &[34, 4, 1]);
+    has_bytes(
+        Header::ParentExited { call: CallRef(4), from: 7, reason: ExitReason::Killed },
+        &[36, 4, 7, 2],
+    );
+    has_bytes(Header::AwaitExit { call: CallRef(4), to: 7 }, &[37, 4, 7]);
 }
 
 #[test]

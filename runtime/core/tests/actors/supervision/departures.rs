@@ -151,15 +151,14 @@ async fn a_transient_child_elsewhere_that_is_terminated_or_has_done_its_work_sta
     eventually_at(&supervisor, &["a@h"]).await;
 }
 
-// promise: supervisor.otp: Unlike in OTP, the loss of a node counts as at most one restart, however many children ran
-// there, and a child's loss of its cluster name does not count.
+// promise: supervisor.otp: Unlike in OTP, the loss of a node does not count as a restart.
 #[tokio::test]
-async fn the_loss_of_a_node_counts_as_one_restart_however_many_children_it_had() {
+async fn the_loss_of_a_node_does_not_count_but_a_kill_on_another_node_does() {
     let (a, b) = (node("a@h"), node("b@h"));
     let bridge = Bridge::between(&a, &b);
-    let dynamic = Supervisor::dynamic().intensity(1, MINUTE).start(&a).await.unwrap();
+    let dynamic = Supervisor::dynamic().intensity(0, MINUTE).start(&a).await.unwrap();
     let spec = four(Supervisor::one_for_one(), &first_of(&[&b, &a]), Restart::Permanent);
-    let fixed = spec.intensity(1, MINUTE).start(&a).await.unwrap();
+    let fixed = spec.intensity(0, MINUTE).start(&a).await.unwrap();
     for _ in IDS {
         dynamic.start_child(spec_on::<Counter>(first_of(&[&b, &a]), 1)).await.unwrap();
     }
@@ -170,9 +169,10 @@ async fn the_loss_of_a_node_counts_as_one_restart_however_many_children_it_had()
         assert_all_answer(&a, supervisor).await;
         assert_eq!(restarts(supervisor).await, [1; 4], "each of them was restarted");
     }
-    let ended = a.monitor(&fixed);
-    a.kill(&child(&fixed, "one").await.unwrap().pid.unwrap());
-    assert_eq!(ended.await.reason, ExitReason::Shutdown, "the departure was counted");
+    let _bridge = Bridge::between(&a, &b);
+    let ended = a.monitor(&dynamic);
+    a.kill(&dynamic.start_child(spec_on::<Counter>(first_of(&[&b]), 1)).await.unwrap());
+    assert_eq!(ended.await.reason, ExitReason::Shutdown);
 }
 
 #[tokio::test]

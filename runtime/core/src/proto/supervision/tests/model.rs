@@ -11,7 +11,7 @@
 //! | `independent` | one such supervisor for each child, sharing the list of children and the limits | independent children |
 //!
 //! Traces of independent children in which only one operation runs at a time are checked against both models, which
-//! also checks the models against each other. The models share the code for counting node losses (`losses`), for
+//! also checks the models against each other. The models share the code for counting restarts (`restarts`), for
 //! standbys (`standby`), and for the supervisor's shutdown (`ending`).
 //!
 //! In all traces, time also passes during starts and stops. Children run on several nodes, which crash or shut down
@@ -27,8 +27,8 @@
 mod ending;
 mod independent;
 mod log;
-mod losses;
 mod otp;
+mod restarts;
 mod setup;
 mod standby;
 mod world;
@@ -58,8 +58,8 @@ struct Figures {
     with_both: u64,
     entries: u64,
     restarts: u64,
-    /// Restarts that were not counted, because they belonged to a node loss that had already been counted.
-    explained: u64,
+    /// Restarts that were not counted, because the child was pending.
+    pending: u64,
     /// Restarts that did not count, since the child had lost a cluster name.
     standby: u64,
     cancelled: u64,
@@ -92,7 +92,7 @@ fn decisions_are_those_of_an_independent_model_of_otp() {
         );
         let tried = [
             figures.restarts,
-            figures.explained,
+            figures.pending,
             figures.standby,
             figures.cancelled,
             figures.busy,
@@ -125,7 +125,7 @@ fn compare(seed: u64, strategy: Strategy, figures: &mut Figures) {
     let independent = with_independent.then(|| Independent::new(&setup, log.clone()).run());
     for (model, theirs) in [("otp", otp), ("independent", independent)] {
         let Some(theirs) = theirs else { continue };
-        let History { mut report, restarts, explained, standby, differs } = theirs;
+        let History { mut report, restarts, pending, standby, differs } = theirs;
         if report.ended.is_some() {
             for request in log.requests() {
                 report.answers.entry(request).or_insert(Answered::Ending);
@@ -136,7 +136,7 @@ fn compare(seed: u64, strategy: Strategy, figures: &mut Figures) {
         assert!(same, "ours: {ours:#?}\nmodel: {report:#?}\n{differs:?}\n{trace}");
         if model == "independent" || !with_independent {
             figures.restarts += restarts;
-            figures.explained += explained;
+            figures.pending += pending;
             figures.standby += standby;
         }
     }

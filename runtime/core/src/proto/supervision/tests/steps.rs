@@ -25,6 +25,8 @@ pub(super) fn child(id: &str, restart: Restart) -> ChildRules {
         hands_over_elsewhere: false,
         has_cluster_name: false,
         backoff: None,
+        outlasts_failed_starts: false,
+        start_timeout: Duration::ZERO,
     }
 }
 
@@ -45,8 +47,15 @@ impl Run {
     pub(super) fn before(strategy: Strategy, restarts: usize) -> Self {
         let intensity = Intensity { restarts, period: Duration::from_secs(5) };
         let auto_shutdown = AutoShutdown::Never;
-        let rules = Rules { strategy, intensity, auto_shutdown, children_max: None };
-        let state = State::new("a@h".parse().unwrap(), rules, 7);
+        let rules = Rules {
+            strategy,
+            intensity,
+            counts_failed_starts: true,
+            auto_shutdown,
+            children_max: None,
+        };
+        let mut state = State::new(rules, 7);
+        state.default_backoff = state.default_backoff.jitter(0.0);
         Self { state, now: Duration::ZERO, requests: 0 }
     }
 
@@ -127,7 +136,6 @@ fn restart_type_and_reason_decide_over_a_restart() {
         (Restart::Transient, ExitReason::Normal, false),
         (Restart::Transient, ExitReason::Shutdown, false),
         (Restart::Transient, ExitReason::Killed, true),
-        (Restart::Transient, ExitReason::NoConnection, true),
         (Restart::Transient, panicked(), true),
         (Restart::Transient, custom, true),
         (Restart::Temporary, ExitReason::Normal, false),
@@ -281,6 +289,7 @@ fn specs_that_cannot_be_are_refused_and_change_nothing() {
         [Output::Forget { key }, run.answer(Answer::Refused(ChildError::BadSpec(why)))]
     );
     let mut rules = Rules {
+        counts_failed_starts: true,
         strategy: Strategy::OneForOne,
         intensity: Intensity::default(),
         auto_shutdown: AutoShutdown::AnySignificant,

@@ -49,6 +49,10 @@ fn over(child: u64) -> StopOutput {
     StopOutput::Finished { key: ChildKey(child), pid: pid(child) }
 }
 
+fn overdue(child: u64) -> StopOutput {
+    StopOutput::Overdue { pid: pid(child) }
+}
+
 #[test]
 fn child_that_stops_in_time_is_not_killed() {
     for shutdown in [Shutdown::After(SECOND), Shutdown::Infinity] {
@@ -68,9 +72,9 @@ fn child_that_is_late_is_killed_and_then_waited_for_a_second() {
     assert_eq!(run.input(StopInput::Elapsed), []);
     assert_eq!(run.elapse(), [kill(1, true)]);
     assert_eq!(run.now, 5 * SECOND);
-    assert_eq!(run.elapse(), [over(1)]);
+    assert_eq!(run.elapse(), [overdue(1)]);
     assert_eq!(run.now, 6 * SECOND);
-    assert_eq!((run.stops.deadline(), run.ended(1)), (None, vec![]));
+    assert_eq!((run.stops.deadline(), run.ended(1)), (None, vec![over(1)]));
 }
 
 #[test]
@@ -79,7 +83,7 @@ fn child_that_is_killed_at_once_is_waited_for_a_second() {
     assert_eq!(run.stop(1, Shutdown::Brutal), [kill(1, false)]);
     assert_eq!(run.stop(2, Shutdown::Brutal), [kill(2, false)]);
     assert_eq!(run.ended(1), [over(1)]);
-    assert_eq!(run.elapse(), [over(2)]);
+    assert_eq!(run.elapse(), [overdue(2)]);
     assert_eq!(run.now, SECOND);
 }
 
@@ -104,7 +108,7 @@ fn each_child_has_its_own_time() {
     run.stop(2, Shutdown::After(SECOND));
     assert_eq!(run.elapse(), [kill(2, true)]);
     assert_eq!(run.now, 2 * SECOND);
-    assert_eq!(run.elapse(), [kill(1, true), over(2)]);
+    assert_eq!(run.elapse(), [kill(1, true), overdue(2)]);
     assert_eq!(run.now, 3 * SECOND);
 }
 

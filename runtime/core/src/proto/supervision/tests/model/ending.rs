@@ -3,7 +3,7 @@
 
 use super::super::super::Strategy;
 use super::log::{Attempt, Entry, Go, History, Log, Message, Name, Op, Outcome, Report, Stop};
-use super::losses::Restarts;
+use super::restarts::Restarts;
 
 /// The state of a child during its supervisor's shutdown.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -36,8 +36,8 @@ pub(super) fn conclude(
         }
         Err(Stop::Differs(why)) => differs = Some(why),
     }
-    let Restarts { count, explained, standby, .. } = restarts;
-    History { report, restarts: count, explained, standby, differs }
+    let Restarts { count, pending, standby, .. } = restarts;
+    History { report, restarts: count, pending, standby, differs }
 }
 
 /// Reads the rest of a trace and records the operations of the shutdown. `children` must be in start order.

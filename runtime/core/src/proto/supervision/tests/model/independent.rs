@@ -15,7 +15,7 @@ use super::ending::{self, Left};
 use super::log::{
     Answered, Asked, Attempt, Entry, Go, History, Log, Message, Name, Op, Place, Report, Stop,
 };
-use super::losses::{Restarts, Why};
+use super::restarts::{Restarts, Setbacks};
 use super::setup::{Setup, Spec};
 use super::standby::loser;
 
@@ -26,8 +26,8 @@ enum ChildState {
     Up(Attempt, Duration),
     /// The instance being stopped, and the request to answer afterwards.
     Stopping(Attempt, u64),
-    /// The child's start failed. The flag says whether its node was lost.
-    Restarting(bool),
+    /// The child's start failed.
+    Restarting,
     Waiting(Duration),
 }
 
@@ -69,16 +69,14 @@ struct Child {
     /// The request that added the child, or 0 for an initial child. Children are sorted by this number.
     asked: u64,
     state: ChildState,
-    streak: u32,
+    setbacks: Setbacks,
     /// The number of restarts since the child lost a cluster name, until a start succeeds.
     standby: Option<u32>,
-    /// How many times the child has waited for a node, until a start succeeds.
-    pauses: usize,
 }
 
 impl Child {
     fn new(spec: Spec, asked: u64) -> Self {
-        Self { spec, asked, state: ChildState::Down, streak: 0, standby: None, pauses: 0 }
+        Self { spec, asked, state: ChildState::Down, setbacks: Setbacks::default(), standby: None }
     }
 }
 
@@ -132,7 +130,7 @@ impl<'a> Independent<'a> {
             ChildState::Stopping(attempt, _) => Left::Stopping(attempt),
             ChildState::Down
             | ChildState::Up(..)
-            | ChildState::Restarting(_)
+            | ChildState::Restarting
             | ChildState::Waiting(_) => Left::Down,
         }
     }
@@ -196,7 +194,7 @@ impl<'a> Independent<'a> {
                     | ChildState::Starting(..)
                     | ChildState::Up(..)
                     | ChildState::Stopping(..)
-                    | ChildState::Restarting(_) => None,
+                    | ChildState::Restarting => None,
                 });
                 let mut due = waiting.collect::<Vec<_>>();
                 due.sort_by_key(|(at, _)| *at);
@@ -287,11 +285,7 @@ impl<'a> Independent<'a> {
             (Message::Exit(_, attempt, reason), ChildState::Up(up, since)) if up == attempt => {
                 self.ended(name, &reason, self.now.saturating_sub(since))
             }
-            (Message::TryAgain(_), ChildState::Restarting(lost)) => self.restart(
-                name,
-                lost.then_some(Why::Lost),
-                lost && self.restarts.was_unsent(name),
-            ),
+            (Message::TryAgain(_), ChildState::Restarting) => self.restart(name),
             (Message::Due(_, at), ChildState::Waiting(until)) if at == until => {
                 self.start(name, For::Restart);
                 Ok(())
@@ -341,6 +335,6 @@ fn place(child: &Child) -> Place {
         ChildState::Down
         | ChildState::Starting(..)
         | ChildState::Stopping(..)
-        | ChildState::Restarting(_) => Place::Stopped,
+        | ChildState::Restarting => Place::Stopped,
     }
 }

@@ -158,7 +158,7 @@ pub(super) struct Report {
 pub(super) struct History {
     pub(super) report: Report,
     pub(super) restarts: u64,
-    pub(super) explained: u64,
+    pub(super) pending: u64,
     pub(super) standby: u64,
     /// How the trace differs from the model, if it does.
     pub(super) differs: Option<String>,

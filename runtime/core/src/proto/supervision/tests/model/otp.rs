@@ -1,7 +1,7 @@
 //! A model of a supervisor as OTP's manual describes it: a list of children, a mailbox, and one operation at a time.
 //!
-//! Source: `supervisor.erl` of OTP 27 and its documentation. Our additions are restart delays, the counting of node
-//! losses (`losses`), refusing requests when too many are waiting, and stopping on request in the middle of an
+//! Source: `supervisor.erl` of OTP 27 and its documentation. Our additions are restart delays, pending
+//! children (`restarts`), refusing requests when too many are waiting, and stopping on request in the middle of an
 //! operation.
 
 mod calls;
@@ -16,15 +16,15 @@ use super::log::{
     Answered, Asked, Attempt, Entry, Go, History, Log, Message, Name, Op, Outcome, Place, Report,
     Stop,
 };
-use super::losses::{Restarts, Why};
+use super::restarts::{Restarts, Setbacks};
 use super::setup::{Setup, Spec};
 use super::standby::loser;
 
 #[derive(Debug, Clone, Copy, PartialEq)]
 enum Pid {
     Undefined,
-    /// The child's start failed. The flag says whether its node was lost.
-    Restarting(bool),
+    /// The child's start failed.
+    Restarting,
     Waiting(Duration),
     Up(Attempt, Duration),
 }
@@ -33,16 +33,14 @@ enum Pid {
 struct Child {
     spec: Spec,
     pid: Pid,
-    streak: u32,
+    setbacks: Setbacks,
     /// The number of starts since the child lost a cluster name, until one succeeds.
     standby: Option<u32>,
-    /// How many times the child has waited for a node, until a start succeeds.
-    pauses: usize,
 }
 
 impl Child {
     fn new(spec: Spec) -> Self {
-        Self { spec, pid: Pid::Undefined, streak: 0, standby: None, pauses: 0 }
+        Self { spec, pid: Pid::Undefined, setbacks: Setbacks::default(), standby: None }
     }
 }
 
@@ -91,7 +89,7 @@ impl<'a> Otp<'a> {
                 Pid::Up(attempt, _) if !self.has_exited(child.spec.name, attempt) => {
                     Left::Up(attempt)
                 }
-                Pid::Up(..) | Pid::Undefined | Pid::Restarting(_) | Pid::Waiting(_) => Left::Down,
+                Pid::Up(..) | Pid::Undefined | Pid::Restarting | Pid::Waiting(_) => Left::Down,
             },
         }
     }
@@ -159,7 +157,7 @@ impl<'a> Otp<'a> {
             Message::Elapsed => {
                 let waiting = self.children.iter().filter_map(|child| match child.pid {
                     Pid::Waiting(at) if at <= self.now => Some((at, child.spec.name)),
-                    Pid::Waiting(_) | Pid::Undefined | Pid::Restarting(_) | Pid::Up(..) => None,
+                    Pid::Waiting(_) | Pid::Undefined | Pid::Restarting | Pid::Up(..) => None,
                 });
                 let mut due = waiting.collect::<Vec<_>>();
                 due.sort_by_key(|(at, _)| *at);
@@ -182,11 +180,7 @@ impl<'a> Otp<'a> {
                 Some(_) | None => Ok(()),
             },
             Message::TryAgain(name) => match self.find(name).map(|child| child.pid) {
-                Some(Pid::Restarting(lost)) => self.restart(
-                    name,
-                    lost.then_some(Why::Lost),
-                    lost && self.restarts.was_unsent(name),
-                ),
+                Some(Pid::Restarting) => self.restart(name),
                 Some(_) | None => Ok(()),
             },
             Message::Due(name, at) => match self.find(name).map(|child| child.pid) {
@@ -246,7 +240,9 @@ impl<'a> Otp<'a> {
         };
         if outcome == Outcome::Up {
             self.set_pid(name, Pid::Up(attempt, self.now));
-            self.find(name).into_iter().for_each(|child| (child.standby, child.pauses) = (None, 0));
+            self.find(name)
+                .into_iter()
+                .for_each(|child| (child.standby, child.setbacks.is_pending) = (None, false));
         }
         Ok(outcome)
     }
@@ -311,6 +307,6 @@ fn place(child: &Child) -> Place {
     match child.pid {
         Pid::Up(attempt, _) => Place::Up(attempt),
         Pid::Waiting(at) => Place::Waiting(at),
-        Pid::Undefined | Pid::Restarting(_) => Place::Stopped,
+        Pid::Undefined | Pid::Restarting => Place::Stopped,
     }
 }

@@ -28,6 +28,7 @@ pub(super) struct Spec {
     pub(super) shutdown: Shutdown,
     pub(super) significant: bool,
     pub(super) backoff: Option<Backoff>,
+    pub(super) outlasts_failed_starts: bool,
 }
 
 /// The supervisor's configuration in one trace.
@@ -37,6 +38,7 @@ pub(super) struct Setup {
     pub(super) auto_shutdown: AutoShutdown,
     pub(super) restarts: usize,
     pub(super) period: Duration,
+    pub(super) counts_failed_starts: bool,
     pub(super) children: Vec<Spec>,
     pool: Vec<Spec>,
     pub(super) fails_one_in: usize,
@@ -60,6 +62,7 @@ impl Setup {
             restart: random.pick(&[Restart::Permanent, Restart::Transient, Restart::Temporary]),
             shutdown: random.pick(&[Shutdown::Brutal, Shutdown::After(SECOND), Shutdown::Infinity]),
             significant: random.one_in(3),
+            outlasts_failed_starts: random.one_in(3),
             backoff: random
                 .one_in(5)
                 .then(|| Backoff::new(SECOND, 3 * SECOND).jitter(0.0).reset_after(2 * SECOND)),
@@ -83,6 +86,7 @@ impl Setup {
             salt: random.next(),
             restarts: random.below(8),
             period: 5 * SECOND,
+            counts_failed_starts: random.one_in(2),
             children,
             pool,
             fails_one_in: 4 + random.below(16),
@@ -94,7 +98,13 @@ impl Setup {
         let intensity = Intensity { restarts: self.restarts, period: self.period };
         let strategy = self.strategy;
         let auto_shutdown = self.auto_shutdown;
-        Rules { strategy, intensity, auto_shutdown, children_max: self.children_max }
+        Rules {
+            strategy,
+            intensity,
+            counts_failed_starts: self.counts_failed_starts,
+            auto_shutdown,
+            children_max: self.children_max,
+        }
     }
 
     /// The index of the node on which this instance of a child is started. 0 is the supervisor's own node.
@@ -128,5 +138,7 @@ pub(super) fn rules(spec: &Spec, strategy: Strategy) -> ChildRules {
         hands_over_elsewhere: false,
         has_cluster_name: true,
         backoff: spec.backoff.map(Box::new),
+        outlasts_failed_starts: spec.outlasts_failed_starts,
+        start_timeout: Duration::ZERO,
     }
 }

@@ -53,9 +53,9 @@ pub(super) struct World<'a> {
 
 impl<'a> World<'a> {
     pub(super) fn new(setup: &'a Setup, random: Random) -> Self {
-        let mut state =
-            State::with_requests_max(setup.node(0), setup.rules(), 1, setup.requests_max);
+        let mut state = State::with_requests_max(setup.rules(), 1, setup.requests_max);
         state.standby_backoff = state.standby_backoff.jitter(0.0);
+        state.default_backoff = state.default_backoff.jitter(0.0);
         Self {
             setup,
             random,
@@ -256,7 +256,7 @@ impl<'a> World<'a> {
                 let error = SpawnError::NameTaken(String::new());
                 Input::StartFailed { key, error }
             }
-            Outcome::Lost if super::losses::is_unsent(attempt) => {
+            Outcome::Lost if super::restarts::is_unsent(attempt) => {
                 Input::StartFailed { key, error: SpawnError::NoPlace { name: String::new() } }
             }
             Outcome::Lost => {

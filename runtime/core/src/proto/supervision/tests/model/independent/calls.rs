@@ -21,7 +21,7 @@ impl Independent<'_> {
             (_, ChildState::Up(..) | ChildState::Starting(..) | ChildState::Stopping(..)) => {
                 Some(Answered::Running)
             }
-            (_, ChildState::Restarting(_) | ChildState::Waiting(_)) => Some(Answered::Restarting),
+            (_, ChildState::Restarting | ChildState::Waiting(_)) => Some(Answered::Restarting),
             (Asked::StartAgain(_), ChildState::Down) => {
                 self.start(name, For::StartAgain(request));
                 None

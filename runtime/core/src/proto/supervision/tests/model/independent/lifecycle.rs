@@ -2,9 +2,8 @@
 
 use std::time::Duration;
 
-use super::super::super::super::{AutoShutdown, Backoff, ExitCause, Restart, Strategy};
+use super::super::super::super::{AutoShutdown, ExitCause, Restart, Strategy};
 use super::super::log::{Answered, Attempt, Go, Message, Name, Op, Outcome, Stop};
-use super::super::losses::{Why, pause};
 use super::super::standby;
 use super::{Child, ChildState, For, Independent, calls};
 use crate::reason::ExitReason;
@@ -13,9 +12,7 @@ impl Independent<'_> {
     /// Handles a child that exited by itself.
     pub(super) fn ended(&mut self, name: Name, reason: &ExitReason, up: Duration) -> Go {
         let Some(child) = self.find(name) else { return Ok(()) };
-        if child.spec.backoff.is_some_and(|backoff| up >= backoff.reset_after) {
-            child.streak = 0;
-        }
+        child.setbacks.exited(&child.spec, reason, up);
         let restart = child.spec.restart;
         let significant = child.spec.significant;
         let normal = matches!(reason, ExitReason::Normal | ExitReason::Shutdown);
@@ -25,7 +22,7 @@ impl Independent<'_> {
             Restart::Temporary => false,
         };
         if restarts {
-            return self.restart(name, Why::of(reason), false);
+            return self.restart(name);
         }
         self.put_down(name);
         let mut left = self.children.iter().filter(|child| child.state != ChildState::Down);
@@ -39,7 +36,7 @@ impl Independent<'_> {
         if ends { Err(Stop::For(ExitCause::AutoShutdown)) } else { Ok(()) }
     }
 
-    pub(super) fn restart(&mut self, name: Name, why: Option<Why>, lacks_node: bool) -> Go {
+    pub(super) fn restart(&mut self, name: Name) -> Go {
         let now = self.now;
         if let Some(child) = self.find(name)
             && let Some(starts) = child.standby
@@ -49,19 +46,13 @@ impl Independent<'_> {
             self.restarts.standby += 1;
             return Ok(());
         }
-        if let Some(child) = self.find(name).filter(|_| lacks_node) {
-            child.state = ChildState::Waiting(now + pause(child.pauses));
-            child.pauses += 1;
-            return Ok(());
-        }
-        if self.restarts.is_too_often(now, name, why) {
+        let is_pending = self.find(name).is_some_and(|child| child.setbacks.is_pending);
+        if self.restarts.is_too_often(now, is_pending) {
             self.put_down(name);
             return Err(Stop::For(ExitCause::Intensity));
         }
         let Some(child) = self.find(name) else { return Ok(()) };
-        if let Some(Backoff { base, max, .. }) = child.spec.backoff {
-            let delay = (0..child.streak).fold(base, |delay, _| (delay * 2).min(max)).min(max);
-            child.streak += 1;
+        if let Some(delay) = child.setbacks.delay(&child.spec) {
             child.state = ChildState::Waiting(now + delay);
         } else {
             self.start(name, For::Restart);
@@ -87,11 +78,11 @@ impl Independent<'_> {
                 self.set_state(name, ChildState::Up(attempt, self.now));
                 self.find(name)
                     .into_iter()
-                    .for_each(|child| (child.standby, child.pauses) = (None, 0));
+                    .for_each(|child| (child.standby, child.setbacks.is_pending) = (None, false));
             }
             Outcome::Ignored => self.put_down(name),
             Outcome::Taken if self.waits(name, what_for) => {
-                self.set_state(name, ChildState::Restarting(false));
+                self.set_state(name, ChildState::Restarting);
                 if let Some(child) = self.find(name) {
                     child.standby = child.standby.or(Some(0));
                 }
@@ -109,7 +100,11 @@ impl Independent<'_> {
                 For::Add(_) => self.children.retain(|child| child.spec.name != name),
                 For::StartAgain(_) => self.set_state(name, ChildState::Down),
                 For::Restart => {
-                    self.set_state(name, ChildState::Restarting(outcome == Outcome::Lost));
+                    let setup = self.setup;
+                    if let Some(child) = self.find(name) {
+                        child.setbacks.failed(setup, &child.spec, outcome);
+                    }
+                    self.set_state(name, ChildState::Restarting);
                     let mailbox = self.mailboxes.entry(name).or_default();
                     mailbox.push_back(Message::TryAgain(name));
                 }

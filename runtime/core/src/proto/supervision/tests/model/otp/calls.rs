@@ -19,7 +19,7 @@ impl Otp<'_> {
                 match self.find(name).map(|child| child.pid) {
                     None => Ok(Answered::NotFound),
                     Some(Pid::Up(..)) => Ok(Answered::Running),
-                    Some(Pid::Restarting(_) | Pid::Waiting(_)) => Ok(Answered::Restarting),
+                    Some(Pid::Restarting | Pid::Waiting(_)) => Ok(Answered::Restarting),
                     Some(Pid::Undefined) if asked == Asked::Delete(name) => {
                         self.children.retain(|child| child.spec.name != name);
                         Ok(Answered::Done)

@@ -2,9 +2,8 @@
 
 use std::time::Duration;
 
-use super::super::super::super::{AutoShutdown, Backoff, ExitCause, Restart, Strategy};
+use super::super::super::super::{AutoShutdown, ExitCause, Restart, Strategy};
 use super::super::log::{Go, Message, Name, Outcome, Stop};
-use super::super::losses::{Why, pause};
 use super::super::standby;
 use super::{Child, Otp, Pid};
 use crate::reason::ExitReason;
@@ -13,14 +12,12 @@ impl Otp<'_> {
     /// `supervisor:do_restart/3`.
     pub(super) fn do_restart(&mut self, name: Name, reason: &ExitReason, up: Duration) -> Go {
         let Some(child) = self.find(name) else { return Ok(()) };
-        if child.spec.backoff.is_some_and(|backoff| up >= backoff.reset_after) {
-            child.streak = 0;
-        }
+        child.setbacks.exited(&child.spec, reason, up);
         let restart = child.spec.restart;
         let significant = child.spec.significant;
         let normal = matches!(reason, ExitReason::Normal | ExitReason::Shutdown);
         if restart == Restart::Permanent || (restart == Restart::Transient && !normal) {
-            return self.restart(name, Why::of(reason), false);
+            return self.restart(name);
         }
         self.del_child(name);
         let others = self.children.iter().any(|child| {
@@ -36,29 +33,20 @@ impl Otp<'_> {
     }
 
     /// `supervisor:restart/2`, with delays.
-    pub(super) fn restart(&mut self, name: Name, why: Option<Why>, lacks_node: bool) -> Go {
+    pub(super) fn restart(&mut self, name: Name) -> Go {
         let now = self.now;
         let standby = self.find(name).and_then(|child| child.standby);
-        if standby.is_none() && !lacks_node && self.restarts.is_too_often(now, name, why) {
+        let is_pending = self.find(name).is_some_and(|child| child.setbacks.is_pending);
+        if standby.is_none() && self.restarts.is_too_often(now, is_pending) {
             self.del_child(name);
             return Err(Stop::For(ExitCause::Intensity));
         }
         self.restarts.standby += u64::from(standby.is_some());
         let Some(child) = self.find(name) else { return Ok(()) };
-        let delay = match (standby, child.spec.backoff) {
-            (Some(starts), _) => {
-                child.standby = Some(starts + 1);
-                standby::delay(starts)
-            }
-            (None, _) if lacks_node => {
-                child.pauses += 1;
-                pause(child.pauses - 1)
-            }
-            (None, Some(Backoff { base, max, .. })) => {
-                child.streak += 1;
-                (1..child.streak).fold(base, |delay, _| (delay * 2).min(max)).min(max)
-            }
-            (None, None) => return self.restart_group(name, |_| true),
+        child.standby = standby.map(|starts| starts + 1);
+        let Some(delay) = standby.map(standby::delay).or_else(|| child.setbacks.delay(&child.spec))
+        else {
+            return self.restart_group(name, |_| true);
         };
         child.pid = Pid::Undefined;
         let others = self.group(name).into_iter().filter(|other| *other != name).collect();
@@ -89,7 +77,11 @@ impl Otp<'_> {
                     return Ok(());
                 }
                 outcome @ (Outcome::Failed | Outcome::Lost) => {
-                    self.set_pid(member, Pid::Restarting(outcome == Outcome::Lost));
+                    let setup = self.setup;
+                    if let Some(child) = self.find(member) {
+                        child.setbacks.failed(setup, &child.spec, outcome);
+                    }
+                    self.set_pid(member, Pid::Restarting);
                     self.mailbox.push_back(Message::TryAgain(member));
                     return Ok(());
                 }
@@ -103,7 +95,7 @@ impl Otp<'_> {
         if let Some(child) = self.find(name) {
             child.standby = child.standby.or(Some(0));
         }
-        self.set_pid(name, Pid::Restarting(false));
+        self.set_pid(name, Pid::Restarting);
         self.mailbox.push_back(Message::TryAgain(name));
     }
 

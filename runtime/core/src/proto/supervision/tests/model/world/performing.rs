@@ -72,6 +72,7 @@ impl World<'_> {
                 self.report.ops.push(Op::Stop(name, attempt));
                 self.stops.insert((name, attempt), (key, false));
             }
+            Output::Finished { .. } => {}
             Output::Forget { key } => {
                 self.placed.remove(&key);
             }

@@ -1,0 +1,72 @@
+//! Pending children: those that cannot run at present for a reason that a restart of their supervisor would not cure.
+//!
+//! A child becomes pending when a node is lost, when no node is available, or when the restart of a child that
+//! [outlasts failed starts](super::ChildRules::outlasts_failed_starts) fails. It stays pending until a start succeeds. Its
+//! attempts are delayed by a backoff, and do not count towards the restart intensity. A [standby](super::standby) is
+//! pending in the same sense, but the election decides when it starts.
+//!
+//! This is our own design: see D43 in `docs/contributing/decisions.md`.
+
+use std::time::Duration;
+
+use super::backoff::Backoff;
+use super::children::{Child, ChildKey, ChildStatus};
+use super::{Outbox, State};
+use crate::error::SpawnError;
+
+/// The backoff of a pending child that has none of its own. The first delay is long enough for a closing session to be
+/// gone, and the longest bounds how long the child takes to start on a node that has returned.
+pub(super) fn default_backoff() -> Backoff {
+    Backoff::new(Duration::from_millis(100), Duration::from_secs(2))
+}
+
+impl Child {
+    /// Decides whether a failed restart leaves the child pending. Under an intensity that the program has set, only the
+    /// lack or loss of a node does.
+    pub(super) fn note_failed_restart(&mut self, error: &SpawnError, counts_failed_starts: bool) {
+        let lacks_node = matches!(
+            error,
+            SpawnError::NoPlace { .. } | SpawnError::NoConnection(_) | SpawnError::ShuttingDown
+        );
+        let is_patient = self.is_pending || self.rules.outlasts_failed_starts;
+        self.is_pending = lacks_node || (is_patient && !counts_failed_starts);
+    }
+}
+
+impl State {
+    /// Returns the delay before a child's next restart, and advances its backoff.
+    pub(super) fn next_delay(&mut self, key: ChildKey) -> Duration {
+        let Some(child) = self.children.get_mut(key) else { return Duration::ZERO };
+        let (backoff, streak) = match (&mut child.standby_attempts, &child.rules.backoff) {
+            (Some(attempts), _) => (&self.standby_backoff, attempts),
+            (None, Some(backoff)) => (&**backoff, &mut child.streak),
+            (None, None) if child.is_pending => (&self.default_backoff, &mut child.streak),
+            (None, None) => return Duration::ZERO,
+        };
+        let delay = backoff.delay(*streak, self.rng.next_fraction());
+        *streak = streak.saturating_add(1);
+        delay
+    }
+
+    /// Holds up the supervisor's start until the next attempt to place a child. Returns `false` if the child's
+    /// `start_timeout` has passed since its first attempt.
+    pub(super) fn wait_for_first_node(&mut self, now: Duration, key: ChildKey) -> bool {
+        let Some(child) = self.children.get(key) else { return false };
+        let waited = now.saturating_sub(*self.waiting_since.get_or_insert(now));
+        let left = child.rules.start_timeout.saturating_sub(waited);
+        if left.is_zero() {
+            return false;
+        }
+        let delay = waited.clamp(self.default_backoff.base, self.default_backoff.max);
+        let at = now.saturating_add(delay.min(left));
+        self.children.set_status(key, ChildStatus::Waiting { at });
+        self.delayed_restarts.insert((at, key));
+        true
+    }
+
+    /// Makes the next attempt after [`State::wait_for_first_node`].
+    pub(super) fn retry_first_start(&mut self, key: ChildKey, outbox: &mut Outbox) {
+        self.children.set_status(key, ChildStatus::Starting);
+        outbox.push(super::Output::Start { key });
+    }
+}
