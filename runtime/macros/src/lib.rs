@@ -29,7 +29,7 @@ use proc_macro::TokenStream;
 /// | `#[call] fn slow(&self, reply: Reply<i64>)` | handles a request, and replies later |
 /// | `#[cast(when = is_open)] fn enter(&mut self)` | postpones the message until `is_open(&self)` is true |
 /// | `#[info] fn down(&mut self, down: Down)` | handles events of its argument's type |
-/// | `fn terminate(&mut self, reason: &ExitReason)` | runs last, unless the actor is killed |
+/// | `fn terminate(&mut self, reason: &ExitReason)` | runs last, unless the actor is killed or exits because of a link |
 ///
 /// Each method may be `async`, and may take `cx: &mut Cx<Self>`. If two `#[info]` methods take the same type, only the
 /// first runs, and the second gets a `deprecated` warning. An argument of a `#[call]` method must not be named `reply`,
