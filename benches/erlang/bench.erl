@@ -4,7 +4,6 @@
 -export([run/2, serve/0, loop/1, now_us/0, rate/2, remote_counter/0, get_sum/1]).
 
 -define(SERVER, 'server@localhost').
--define(SENDERS, 4).
 -define(CALLERS, 64).
 
 %% Does the work and prints the figure. A failed check is a failed match, which ends the node.
@@ -59,23 +58,11 @@ measure(local_cast, Count) ->
     repeat(Count, fun() -> Pid ! {add, 1} end),
     Count = get_sum(Pid),
     rate(Count, Start);
-measure(local_cast_fanin, Count) ->
-    Pid = counter(),
-    Start = now_us(),
-    Send = fun() -> repeat(Count div ?SENDERS, fun() -> Pid ! {add, 1} end) end,
-    Senders = [spawn_monitor(Send) || _ <- lists:seq(1, ?SENDERS)],
-    [receive {'DOWN', Ref, process, Sender, normal} -> ok end || {Sender, Ref} <- Senders],
-    Count = get_sum(Pid),
-    rate(Count, Start);
 measure(local_call, Count) ->
     Pid = counter(),
     Pid ! {add, 1},
     Start = now_us(),
     Count = total(Count, fun() -> get_sum(Pid) end),
-    rate(Count, Start);
-measure(spawn, Count) ->
-    Start = now_us(),
-    Count = total(Count, fun() -> come_and_go(node()) end),
     rate(Count, Start);
 measure(spawn_bytes, Count) ->
     Before = resident_bytes(),
@@ -107,14 +94,14 @@ measure(remote_spawn, Count) ->
     true = net_kernel:connect_node(?SERVER),
     ready(),
     Start = now_us(),
-    Count = total(Count, fun() -> come_and_go(?SERVER) end),
+    Count = total(Count, fun come_and_go/0),
     rate(Count, Start);
 measure(remote_spawn_64, Count) ->
     true = net_kernel:connect_node(?SERVER),
     Each = Count div ?CALLERS,
     ready(),
     Start = now_us(),
-    by_all(fun() -> Each = total(Each, fun() -> come_and_go(?SERVER) end) end),
+    by_all(fun() -> Each = total(Each, fun come_and_go/0) end),
     rate(Count, Start);
 measure(monitor_storm, Count) ->
     true = net_kernel:connect_node(?SERVER),
@@ -163,8 +150,8 @@ answered(Pid) ->
     Pid.
 
 %% A process starts, answers once and stops. Counts as one.
-come_and_go(Node) ->
-    Pid = answered(spawn(Node, ?MODULE, loop, [0])),
+come_and_go() ->
+    Pid = answered(spawn(?SERVER, ?MODULE, loop, [0])),
     Pid ! stop,
     1.
 

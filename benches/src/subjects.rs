@@ -15,9 +15,6 @@ use crate::cost::cpu_nanos;
 use crate::figure::Figure;
 use crate::workload::Bench;
 
-/// How many senders `local_cast_fanin` has.
-const SENDERS: u64 = 4;
-
 /// How many actors monitor the others in `monitor_storm`.
 const WATCHERS: u64 = 100;
 

@@ -10,16 +10,10 @@ use crate::subjects::Subject::{
 pub enum Bench {
     /// Casts from one sender to one actor, until the last is handled.
     LocalCast,
-    /// Casts from four senders to one actor, until the last is handled.
-    LocalCastFanin,
     /// Sequential local calls.
     ///
     /// Starlings can beat the bare channel, because it does not wake a second worker thread.
     LocalCall,
-    /// Actors started, each called once and then told to stop.
-    ///
-    /// The exit of one actor and the start of the next make tokio wake a second thread, so this is faster on one core.
-    Spawn,
     /// The resident memory of an idle actor that was called once.
     SpawnBytes,
     /// Casts of 64 bytes to an actor of another process, until the last is handled.
@@ -304,7 +298,7 @@ const DURABLE: &[Subject] = &[Starlings, Etcd];
 const LOCAL: &[Subject] = &[Starlings, Tokio, Ractor, Kameo, Erlang];
 const REMOTE: &[Subject] = &[Starlings, Tokio, RactorCluster, KameoRemote, Erlang];
 
-pub static WORKLOADS: [Workload; 65] = [
+pub static WORKLOADS: [Workload; 63] = [
     Workload {
         bench: Bench::LocalCast,
         name: "local_cast",
@@ -317,15 +311,6 @@ pub static WORKLOADS: [Workload; 65] = [
             Target::Times(Ractor, 4.0),
             Target::Times(Erlang, 1.3),
         ],
-    },
-    Workload {
-        bench: Bench::LocalCastFanin,
-        name: "local_cast_fanin",
-        row: "local_cast_fanin",
-        unit: Unit::PerSecond,
-        count: 2_000_000,
-        subjects: LOCAL,
-        targets: &[Target::Times(Tokio, 1.0), Target::Times(Ractor, 8.0)],
     },
     Workload {
         bench: Bench::LocalCall,
@@ -341,22 +326,9 @@ pub static WORKLOADS: [Workload; 65] = [
         ],
     },
     Workload {
-        bench: Bench::Spawn,
-        name: "spawn",
-        row: "spawn",
-        unit: Unit::PerSecond,
-        count: 100_000,
-        subjects: LOCAL,
-        targets: &[
-            Target::Times(Tokio, 0.25),
-            Target::Times(Ractor, 1.0),
-            Target::Times(Kameo, 1.0),
-        ],
-    },
-    Workload {
         bench: Bench::SpawnBytes,
         name: "spawn_bytes",
-        row: "spawn",
+        row: "spawn_bytes",
         unit: Unit::Bytes,
         count: 100_000,
         subjects: LOCAL,

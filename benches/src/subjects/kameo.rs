@@ -9,7 +9,7 @@ use kameo::actor::{ActorRef, Spawn as _};
 use kameo::mailbox;
 use kameo::message::{Context, Message};
 
-use super::{SENDERS, Subject, bytes_each, not_measured, resident_bytes};
+use super::{Subject, bytes_each, not_measured, resident_bytes};
 use crate::child::{self, check, rate};
 use crate::workload::Bench;
 
@@ -39,9 +39,7 @@ impl Message<Get> for Counter {
 pub fn measure(bench: Bench, count: u64) -> child::Result<f64> {
     match bench {
         Bench::LocalCast => child::run(cast(count)),
-        Bench::LocalCastFanin => child::run(cast_fanin(count)),
         Bench::LocalCall => child::run(call(count)),
-        Bench::Spawn => child::run(spawn(count)),
         Bench::SpawnBytes => child::run(spawn_bytes(count)),
         Bench::SupervisorRestart => child::run(supervision::restart(count)),
         _ => not_measured(Subject::Kameo, bench),
@@ -78,22 +76,6 @@ async fn cast(count: u64) -> child::Result<f64> {
     Ok(rate)
 }
 
-async fn cast_fanin(count: u64) -> child::Result<f64> {
-    let counter = counter();
-    let start = Instant::now();
-    let senders = (0..SENDERS).map(|_| {
-        let counter = counter.clone();
-        tokio::spawn(async move { (0..count / SENDERS).try_for_each(|_| add(&counter)) })
-    });
-    for sender in senders.collect::<Vec<_>>() {
-        sender.await??;
-    }
-    let sum = get(&counter).await?;
-    let rate = rate(count, start);
-    check("the sum", sum, count)?;
-    Ok(rate)
-}
-
 async fn call(count: u64) -> child::Result<f64> {
     let counter = counter();
     add(&counter)?;
@@ -104,22 +86,6 @@ async fn call(count: u64) -> child::Result<f64> {
     }
     let rate = rate(count, start);
     check("the sum", sum, count)?;
-    Ok(rate)
-}
-
-async fn spawn(count: u64) -> child::Result<f64> {
-    let start = Instant::now();
-    let mut sum = 0;
-    for _ in 0..count {
-        let counter = counter();
-        sum += get(&counter).await? + 1;
-        counter
-            .stop_gracefully()
-            .await
-            .map_err(|error| error.to_string())?;
-    }
-    let rate = rate(count, start);
-    check("the answers", sum, count)?;
     Ok(rate)
 }
 

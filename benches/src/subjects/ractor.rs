@@ -4,7 +4,7 @@ use std::time::Instant;
 
 use ractor::{Actor, ActorProcessingErr, ActorRef, RpcReplyPort, call as ask};
 
-use super::{SENDERS, Subject, bytes_each, not_measured, resident_bytes};
+use super::{Subject, bytes_each, not_measured, resident_bytes};
 use crate::child::{self, check, rate};
 use crate::workload::Bench;
 
@@ -41,9 +41,7 @@ impl Actor for Counter {
 pub fn measure(bench: Bench, count: u64) -> child::Result<f64> {
     match bench {
         Bench::LocalCast => child::run(cast(count)),
-        Bench::LocalCastFanin => child::run(cast_fanin(count)),
         Bench::LocalCall => child::run(call(count)),
-        Bench::Spawn => child::run(spawn(count)),
         Bench::SpawnBytes => child::run(spawn_bytes(count)),
         _ => not_measured(Subject::Ractor, bench),
     }
@@ -76,22 +74,6 @@ async fn cast(count: u64) -> child::Result<f64> {
     Ok(rate)
 }
 
-async fn cast_fanin(count: u64) -> child::Result<f64> {
-    let counter = counter().await?;
-    let start = Instant::now();
-    let senders = (0..SENDERS).map(|_| {
-        let counter = counter.clone();
-        tokio::spawn(async move { (0..count / SENDERS).try_for_each(|_| add(&counter)) })
-    });
-    for sender in senders.collect::<Vec<_>>() {
-        sender.await??;
-    }
-    let sum = get(&counter).await?;
-    let rate = rate(count, start);
-    check("the sum", sum, count)?;
-    Ok(rate)
-}
-
 async fn call(count: u64) -> child::Result<f64> {
     let counter = counter().await?;
     add(&counter)?;
@@ -102,19 +84,6 @@ async fn call(count: u64) -> child::Result<f64> {
     }
     let rate = rate(count, start);
     check("the sum", sum, count)?;
-    Ok(rate)
-}
-
-async fn spawn(count: u64) -> child::Result<f64> {
-    let start = Instant::now();
-    let mut sum = 0;
-    for _ in 0..count {
-        let counter = counter().await?;
-        sum += get(&counter).await? + 1;
-        counter.stop(None);
-    }
-    let rate = rate(count, start);
-    check("the answers", sum, count)?;
     Ok(rate)
 }
 

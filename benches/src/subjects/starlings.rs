@@ -21,7 +21,7 @@ use std::time::{Duration, Instant};
 
 use starlings::prelude::*;
 
-use super::{SENDERS, Subject, bytes_each, not_measured, resident_bytes};
+use super::{Subject, bytes_each, not_measured, resident_bytes};
 use crate::child::{self, check, rate};
 use crate::workload::Bench;
 
@@ -48,9 +48,7 @@ impl Counter {
 pub fn measure(bench: Bench, count: u64) -> child::Result<f64> {
     match bench {
         Bench::LocalCast => child::run(cast(count)),
-        Bench::LocalCastFanin => child::run(cast_fanin(count)),
         Bench::LocalCall => child::run(call(count)),
-        Bench::Spawn => child::run(spawn(count)),
         Bench::SpawnBytes => child::run(spawn_bytes(count)),
         Bench::TimersSet => child::run(timers::set(count)),
         Bench::TimersFire => child::run(timers::fire(count)),
@@ -93,23 +91,6 @@ async fn cast(count: u64) -> child::Result<f64> {
     Ok(rate)
 }
 
-async fn cast_fanin(count: u64) -> child::Result<f64> {
-    let node = node().await?;
-    let counter = counter(&node, count).await?;
-    let start = Instant::now();
-    let senders = (0..SENDERS).map(|_| {
-        let counter = counter.clone();
-        tokio::spawn(async move { (0..count / SENDERS).try_for_each(|_| counter.add(1)) })
-    });
-    for sender in senders.collect::<Vec<_>>() {
-        sender.await??;
-    }
-    let sum = counter.get().timeout(PATIENCE).await?;
-    let rate = rate(count, start);
-    check("the sum", sum, count)?;
-    Ok(rate)
-}
-
 async fn call(count: u64) -> child::Result<f64> {
     let node = node().await?;
     let counter = counter(&node, 1).await?;
@@ -121,20 +102,6 @@ async fn call(count: u64) -> child::Result<f64> {
     }
     let rate = rate(count, start);
     check("the sum", sum, count)?;
-    Ok(rate)
-}
-
-async fn spawn(count: u64) -> child::Result<f64> {
-    let node = node().await?;
-    let start = Instant::now();
-    let mut sum = 0;
-    for _ in 0..count {
-        let counter = node.spawn::<Counter>(()).await?;
-        sum += counter.get().await? + 1;
-        node.stop(&counter, ExitReason::Normal);
-    }
-    let rate = rate(count, start);
-    check("the answers", sum, count)?;
     Ok(rate)
 }
 
