@@ -44,11 +44,12 @@ use crate::{actors::Ref, *};
 pub mod actors {
     pub use starlings_runtime::{
         Actor, Addressable, AnyPid, CALL_TIMEOUT_DEFAULT, CALL_TIMEOUT_MAX, CAPACITY_DEFAULT, Call,
-        CallError, CastError, Cx, DeadLetter, DeadLetterReason, Down, Event, Exit, ExitReason,
-        HAND_ON_BYTES_MAX, HandOnError, HandedOn, Info, Monitor, MonitorRef, Overflow, PendingCall,
-        Pid, PidParseError, PidText, PidTextError, REASON_BYTES_MAX, REF_TIMEOUT_DEFAULT,
-        REMOTE_BYTES_MAX, Recipient, Ref, RefCall, RefError, RegisterError, Remote, Reply, Result,
-        Spawnable, TRACE_TARGET, Trace, TraceContext, TraceContextError,
+        CallError, CastError, Casts, Cx, DeadLetter, DeadLetterReason, Down, Event, Exit,
+        ExitReason, HAND_ON_BYTES_MAX, HandOnError, HandedOn, Info, Monitor, MonitorRef, Overflow,
+        PendingCall, Pid, PidExtras, PidParseError, PidText, PidTextError, REASON_BYTES_MAX,
+        REF_TIMEOUT_DEFAULT, REMOTE_BYTES_MAX, Recipient, Ref, RefCall, RefError, RegisterError,
+        Remote, Reply, Result, Spawnable, TRACE_TARGET, Trace, TraceContext, TraceContextError,
+        WaitingCast,
     };
 }
 
@@ -553,8 +554,9 @@ pub mod tables {
 ///   first query that saw it. An actor that constantly handles events can also look busy.
 /// - `key`, `method`: the actor's `kind/key` or cluster name, and the method that it is in, which can also be `init`,
 ///   `terminate`, `(events)` or `(waiting for its store)`.
-/// - `waits_for`, `waits_for_key`, `called`, `waited`: the callee, method and age of the call that the handler has awaited
-///   for longest. The pid is missing while the caller looks for a key or name.
+/// - `waits_for`, `waits_for_key`, `called`, `waited`: the callee, method and age of the handler's oldest wait: for a
+///   call, for room to send a cast, or for the `init` of a child. The pid is missing while the caller looks for a key or
+///   name, and for a spawn on another node, whose name is then the key.
 /// - `slowest` and `busiest_key`, in `types`: the actor with the greatest `busy` or `oldest`, and the key with the greatest
 ///   `rate`.
 /// - `bytes`: for an actor, its waiting messages, without the heap data of local ones; for a cache, its keys and values,
@@ -584,7 +586,7 @@ pub mod tables {
 /// attempt of a save, a start or a reminder is counted, but a call that a `Ref` sends again only if it fails in the end. A
 /// failed call is counted under its error, as `SelfCall`, or as `Abandoned` if its caller dropped it. A reply of `Err`, or
 /// a call that was sent with `send` and never awaited, is no failure. The library's own actors retry, so their problems
-/// have the topic `internal`.
+/// have the topic `internal`. `WaitCycle` (a deadlock) and `LongWaitForRoom` are counted twice a second while they last.
 ///
 /// # Examples
 ///

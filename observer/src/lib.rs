@@ -39,8 +39,8 @@
 //!   and not an error that is still in effect. A node that shuts down gracefully is never shown as gone.
 //! - A node whose report fails or is late is shown as *not checked*, and the cluster is then not called healthy.
 //! - One pair of nodes that have never connected is not reported. A cluster in separate parts is, unless it uses gossip.
-//! - A call cycle is seen only if it has lasted 250 ms at a poll, and is among each handler's eight oldest calls. Waits for
-//!   a spawn, a lock, a transaction, `cast_wait`, `via` or a moving address are not seen. A call that a handler has polled
+//! - A call cycle is seen only if it has lasted 250 ms at a poll, and is among each handler's eight oldest waits. Waits for
+//!   a lock, a transaction, `via` or a moving address are not seen. A call that a handler has polled
 //!   and then stored, or that a task or stream holds, can wrongly appear as awaited.
 //! - An actor's own state cannot be measured, so the *Memory* tab lists it under *Rest*.
 

@@ -1,4 +1,4 @@
-//! What an actor is doing, as cells of several reports, and the report `waits`, which lists the actors that await a call.
+//! What an actor is doing, as cells of several reports, and the report `waits`, which lists the actors that wait for others.
 
 use starlings_replication::{Cell, Reports};
 use starlings_runtime::service::{AwaitedCall, Seen};
@@ -13,7 +13,7 @@ pub(super) use columns_after;
 
 const WAITS: &[&str] = columns_after!["pid", "type"];
 
-/// Most calls of one actor that the report `waits` lists.
+/// Most waits of one actor that the report `waits` lists.
 const WAITS_PER_ACTOR_MAX: usize = 8;
 
 pub(super) fn add(reports: &Reports) {
@@ -28,7 +28,7 @@ pub(super) fn add(reports: &Reports) {
     });
 }
 
-/// The actor's key and method, and the call that it has awaited for longest.
+/// The actor's key and method, and its oldest wait.
 pub(super) fn cells(seen: &Seen<'_>) -> Vec<Cell> {
     cells_with(seen, seen.awaited_calls(1).pop())
 }

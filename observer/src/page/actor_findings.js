@@ -35,7 +35,7 @@ function slow({ types, waits }) {
   });
 }
 
-/** Returns cycles among the rows of the report `waits`, which has a row for each call that an actor awaits. */
+/** Returns cycles among the rows of the report `waits`, which has a row for each wait of an actor for another. */
 function cyclesIn(waits) {
   const byPid = groupBy(waits, row => row.pid), pidOfKey = new Map(waits.filter(row => row.key).map(row => [row.key, row.pid]));
   const finished = new Set(), path = [], cycles = [];
@@ -68,7 +68,7 @@ function cycles({ waits }) {
   return [...recentCycles.values()].map(({ rows, at: seenAt }) => ({
     level: seenAt === at ? 'bad' : 'warn', state: 'call cycle', nodes: nodesOf(rows), place: { view: 'actors', sort: 'busy' },
     title: `A call cycle (deadlock) of ${counted(rows.length, 'actor')} on ${some(nodesOf(rows))}${seenAt === at ? '' : ` was last seen at ${clock(seenAt, at)}`}`,
-    detail: `${rows.map(step).slice(0, 6).join(' ')}${rows.length > 6 ? ' …' : ''} None can answer until a call times out: use a cast or cx.task for one of the calls.`,
+    detail: `${rows.map(step).slice(0, 6).join(' ')}${rows.length > 6 ? ' …' : ''} None can continue unless a wait times out: use a plain cast or cx.task for one of the waits.`,
   }));
 }
 

@@ -17,7 +17,7 @@ const MAILBOX = [
 const KEY = { key: 'key', title: 'Key or cluster name', long: true };
 const DOING = [
   { key: 'method', title: 'In method' },
-  { key: 'waits_for', title: 'Awaits', long: true, hint: 'The call that the handler is waiting for',
+  { key: 'waits_for', title: 'Awaits', long: true, hint: 'The call, cast or spawn that the handler is waiting for',
     show: ({ waits_for, waits_for_key, called }) => called ? [`${called} of `, link({ view: 'actors', q: waits_for ?? waits_for_key }, waits_for_key ?? el('code', null, waits_for))] : el('span', { class: 'soft' }, '–') },
 ];
 

@@ -18,7 +18,7 @@ pub enum CastError {
     NoProc,
     /// The actor's mailbox, or the outgoing queue to its node, is full.
     #[error(
-        "overloaded: the actor's mailbox, or the send queue to its node, is full; `cast_wait` waits for room"
+        "overloaded: the actor's mailbox, or the send queue to its node, is full; to wait for room, write `actor.waiting().method(..).await`"
     )]
     Overloaded,
     /// The actor's node is not connected, and no session with it can be established.

@@ -8,7 +8,7 @@
 //! | identities and errors | `identity`, `pid`, `reason`, `error` |
 //! | writing an actor | `actor`: its traits, context and events |
 //! | sending messages | `message`: casts, calls, replies, the mailbox |
-//! | the lifecycle of an actor | `life`: spawning, the message loop (`actor_task`), its task or thread (`hosting`), its shared state (`cell`, `core`), messages from other nodes (`arrival`), state and casts for the next instance (`handoff`, `backlog`), the gates of saved state (`gate`), what it is doing (`activity`, `awaiting`) |
+//! | the lifecycle of an actor | `life`: spawning, the message loop (`actor_task`), its task or thread (`hosting`), its shared state (`cell`, `core`), messages from other nodes (`arrival`), state and casts for the next instance (`handoff`, `backlog`), the gates of saved state (`gate`), what it is doing (`activity`, `awaiting`, `deadlocks`) |
 //! | messages to a key or a cluster name | `proto::routing` (state machine), `routing` |
 //! | running functions on other nodes | `function`: `run` (the caller), `running` (the actor for one call), `registered` |
 //! | links and monitors | `proto::bonds` (state machine), `bond` |
@@ -70,6 +70,7 @@ pub use message::mailbox::{CAPACITY_DEFAULT, Overflow, REMOTE_BYTES_MAX};
 pub use message::recipient::Recipient;
 pub use message::reply::{Reply, ReplyTo};
 pub use message::trace::{TRACE_TARGET, Trace, TraceContext, TraceContextError};
+pub use message::waiting_cast::{Casts, WaitingCast};
 pub use node::actors::DelayedCast;
 pub use node::alarm::Alarm;
 pub use node::counters::{Counters, Counts};
@@ -79,7 +80,7 @@ pub use node::parts::NodeParts;
 pub use node::registry::{Candidacy, OnConflict, RegistryPort, STRONG_NAME_WAIT};
 pub use node::types::DuplicateType;
 pub use node::{Node, PidTextError};
-pub use pid::{AnyPid, Pid, PidParseError, PidText};
+pub use pid::{AnyPid, Pid, PidExtras, PidParseError, PidText};
 pub use postcard::Error as WireError;
 pub use proto::supervision::{
     AutoShutdown, Backoff, ChildError, Intensity, Restart, Shutdown, SpecError, Strategy,
@@ -120,6 +121,8 @@ pub use actor::returned;
 pub use function::{FunctionTrips, function_key_of};
 #[doc(hidden)]
 pub use message::reply::AnyReply;
+#[doc(hidden)]
+pub use message::waiting_cast::CastTo;
 #[doc(hidden)]
 pub use remote::fingerprint::{Checks, method_key_of};
 #[doc(hidden)]

@@ -9,6 +9,7 @@ pub(crate) mod cell;
 mod closing;
 pub(crate) mod core;
 pub(crate) mod crash_history;
+mod deadlocks;
 pub(crate) mod draining;
 pub(crate) mod ending;
 pub(crate) mod family;

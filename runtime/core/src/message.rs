@@ -7,3 +7,4 @@ pub(crate) mod recipient;
 pub(crate) mod reply;
 pub(crate) mod sending;
 pub(crate) mod trace;
+pub(crate) mod waiting_cast;

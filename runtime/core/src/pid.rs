@@ -7,6 +7,7 @@
 use std::cmp::Ordering;
 use std::fmt;
 use std::hash::{Hash, Hasher};
+use std::ops::Deref;
 use std::str::FromStr;
 use std::sync::Arc;
 
@@ -218,10 +219,14 @@ impl<'de> Deserialize<'de> for AnyPid {
 #[cfg_attr(not(doctest), doc = include_str!("examples/pid.md"))]
 #[doc(alias("ActorRef", "Addr", "address"))]
 pub struct Pid<A: Actor> {
-    locality: Locality<A>,
+    extras: PidExtras<A>,
     /// Set only in the pid that a closure of `via` receives. Boxed, so that every other pid grows by just one word.
     redirect: Option<Box<Arc<dyn Redirect<A::Message>>>>,
 }
+
+/// Further methods of a [`Pid`], which dereferences to this type. An actor's own method of the same name takes
+/// precedence; write `(*pid).waiting()` to call the one here.
+pub struct PidExtras<A: Actor>(pub(crate) Locality<A>);
 
 pub(crate) enum Locality<A: Actor> {
     Local(Arc<ActorCell<A>>),
@@ -230,7 +235,7 @@ pub(crate) enum Locality<A: Actor> {
 
 impl<A: Actor> Pid<A> {
     pub(crate) fn local(cell: Arc<ActorCell<A>>) -> Self {
-        Self { locality: Locality::Local(cell), redirect: None }
+        Self { extras: PidExtras(Locality::Local(cell)), redirect: None }
     }
 
     /// Gives an untyped pid the type `A`.
@@ -239,11 +244,14 @@ impl<A: Actor> Pid<A> {
     /// of a remote actor is not checked, but its node answers a message that does not match with `BadMessage`.
     pub(crate) fn typed(any: AnyPid) -> Self {
         let cell = any.home().local_cell(any.serial()).and_then(ActorCell::downcast);
-        Self { locality: cell.map_or(Locality::Remote(any), Locality::Local), redirect: None }
+        Self {
+            extras: PidExtras(cell.map_or(Locality::Remote(any), Locality::Local)),
+            redirect: None,
+        }
     }
 
     pub(crate) fn redirected(self, to: Arc<dyn Redirect<A::Message>>) -> Self {
-        Self { locality: self.locality, redirect: Some(Box::new(to)) }
+        Self { extras: self.extras, redirect: Some(Box::new(to)) }
     }
 
     #[inline]
@@ -252,20 +260,40 @@ impl<A: Actor> Pid<A> {
     }
 
     pub(crate) fn locality(&self) -> &Locality<A> {
-        &self.locality
+        &self.extras.0
     }
 
     pub(crate) fn into_locality(self) -> Locality<A> {
-        self.locality
+        self.extras.0
     }
 
     /// The same pid without its type.
     #[must_use]
     pub fn any(&self) -> &AnyPid {
-        match &self.locality {
-            Locality::Local(cell) => cell.core().pid(),
-            Locality::Remote(any) => any,
+        self.locality().any()
+    }
+}
+
+impl<A: Actor> Locality<A> {
+    pub(crate) fn any(&self) -> &AnyPid {
+        match self {
+            Self::Local(cell) => cell.core().pid(),
+            Self::Remote(any) => any,
         }
+    }
+}
+
+impl<A: Actor> Deref for Pid<A> {
+    type Target = PidExtras<A>;
+
+    fn deref(&self) -> &PidExtras<A> {
+        &self.extras
+    }
+}
+
+impl<A: Actor> fmt::Debug for PidExtras<A> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.any().fmt(f)
     }
 }
 
@@ -289,11 +317,11 @@ impl<A: Actor> From<Pid<A>> for AnyPid {
 
 impl<A: Actor> Clone for Pid<A> {
     fn clone(&self) -> Self {
-        let locality = match &self.locality {
+        let locality = match &self.extras.0 {
             Locality::Local(cell) => Locality::Local(Arc::clone(cell)),
             Locality::Remote(any) => Locality::Remote(any.clone()),
         };
-        Self { locality, redirect: None }
+        Self { extras: PidExtras(locality), redirect: None }
     }
 }
 

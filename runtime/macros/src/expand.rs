@@ -6,6 +6,7 @@
 mod calling;
 mod reference;
 mod remote;
+mod waiting;
 
 use calling::{context, invoke, outcome};
 use proc_macro2::TokenStream;
@@ -23,6 +24,7 @@ pub(crate) fn actor(actor: &Actor) -> TokenStream {
     let behaviour = behaviour(actor);
     let remote = remote::remote(actor);
     let reference = reference::methods(actor);
+    let waiting = waiting::casts(actor);
     quote! {
         #block
         #message
@@ -30,6 +32,7 @@ pub(crate) fn actor(actor: &Actor) -> TokenStream {
         #behaviour
         #remote
         #reference
+        #waiting
     }
 }
 

@@ -20,6 +20,7 @@ use proc_macro::TokenStream;
 ///
 /// For a type `Counter`, the attribute generates the message enum `CounterMessage` and the trait `CounterMethods`, which
 /// gives `Pid<Counter>` a method for each handler. Import that trait to use the actor from another module.
+/// Each cast also has a form that waits for room in the mailbox: `counter.waiting().add(1).await`.
 ///
 /// | Method | Purpose |
 /// |---|---|

@@ -60,6 +60,7 @@ programs! {
     tls
     topics
     voters
+    waiting
 }
 
 fn run(program: &str) {

@@ -134,5 +134,7 @@ async fn a_call_in_the_init_of_a_child_is_not_shown_as_the_parents() {
     stuck.hang().unwrap();
     node.spawn::<Replica>(None).await.unwrap().adopt(stuck).unwrap();
     row_where(&node, "waits", |row| text(row, "method") == "init").await;
-    assert_eq!(rows(&node, "waits").await.len(), 1);
+    let parent = row_where(&node, "waits", |row| text(row, "method") == "adopt").await;
+    assert_eq!(text(&parent, "called"), "init");
+    assert_eq!(rows(&node, "waits").await.len(), 2);
 }

@@ -1,4 +1,4 @@
-//! What an actor is doing: the method that it is in, since when, and the calls that it awaits.
+//! What an actor is doing: the method that it is in, since when, and its waits for other actors.
 //!
 //! Only the actor's own task writes these facts, and reports read them. A message costs one store and one comparison,
 //! unless it is [sampled](crate::node::timings).
@@ -41,6 +41,8 @@ struct Details {
     sample: Option<Sample>,
     /// The oldest first. Some may have ended.
     waits: Vec<Weak<Wait>>,
+    /// Whether the node checks this actor for [deadlocks](super::deadlocks).
+    is_listed: bool,
 }
 
 /// Methods that the actor's task calls.
@@ -115,11 +117,13 @@ impl Activity {
         self.is_terminating.store(true, Relaxed);
     }
 
-    /// Records calls that the actor has begun to await.
-    pub(crate) fn add_waits(&self, begun: impl Iterator<Item = Weak<Wait>>) {
+    /// Records waits that the actor has begun. Returns `true` if the caller must list the actor for deadlock checks.
+    pub(crate) fn add_waits(&self, begun: impl Iterator<Item = Weak<Wait>>) -> bool {
         let mut details = self.details.lock();
+        let mut must_be_listed = false;
         for wait in begun {
-            let waits = &mut details.get_or_insert_default().waits;
+            let Details { waits, is_listed, .. } = &mut **details.get_or_insert_default();
+            must_be_listed |= !std::mem::replace(is_listed, true);
             if waits.len() == waits.capacity() {
                 waits.retain(|wait| wait.strong_count() > 0);
                 waits.shrink_to(2 * waits.len() + 4);
@@ -127,6 +131,7 @@ impl Activity {
             }
             waits.push(wait);
         }
+        must_be_listed
     }
 
     /// Records that the actor has failed. Returns the method in which it failed, if it was in one.
@@ -164,11 +169,20 @@ impl Activity {
         self.details.lock().as_ref()?.sample.as_ref().map(Sample::elapsed)
     }
 
-    /// The calls that the actor has awaited for longest, at most `count_max` of them.
+    /// The actor's oldest waits, at most `count_max` of them.
     pub(crate) fn waits(&self, count_max: usize) -> Vec<Arc<Wait>> {
         let details = self.details.lock();
         let waits = details.iter().flat_map(|details| &details.waits);
         waits.filter_map(Weak::upgrade).take(count_max).collect()
+    }
+
+    /// Returns all of the actor's waits. If there are none, the caller must take the actor off its list.
+    pub(super) fn waits_or_unlist(&self) -> Option<Vec<Arc<Wait>>> {
+        let mut details = self.details.lock();
+        let details = details.as_mut()?;
+        let waits: Vec<_> = details.waits.iter().filter_map(Weak::upgrade).collect();
+        details.is_listed = !waits.is_empty();
+        details.is_listed.then_some(waits)
     }
 
     fn running(&self) -> Option<&MethodTimings> {

@@ -1,21 +1,28 @@
-//! Finds out which calls an actor awaits.
+//! Records the waits of an actor for others: for the answer to a call, for room to send a cast, and for a spawn.
 //!
-//! A call does not know its caller. When an actor's code polls a call that is not ready, the call creates a [`Waiting`],
-//! and leaves a weak reference to it on the thread. After each poll of the actor, [`collect`] moves those references to
-//! the actor's record. A wait ends when its call is dropped, so nothing has to remove it.
+//! A future does not know who awaits it. When an actor's code polls one that is not ready, the future's [`Waiting`] creates
+//! a [`Wait`], and leaves a weak reference to it on the thread. After each poll of the actor, [`collect`] moves those
+//! references to the actor's record. A wait ends when its future is dropped, so nothing has to remove it.
 
 use std::cell::{Cell, RefCell};
-use std::pin::Pin;
+use std::future::poll_fn;
+use std::pin::{Pin, pin};
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering::Relaxed};
 use std::sync::{Arc, Weak};
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, Waker};
 
+use parking_lot::Mutex;
 use pin_project_lite::pin_project;
 
 use crate::actor::Actor;
 use crate::life::activity::Activity;
 use crate::life::cell::{ActorCell, AnyCell};
+use crate::life::deadlocks;
 use crate::message::call::tracking::CalledMethod;
-use crate::pid::AnyPid;
+use crate::node::Node;
+use crate::node::timers::DeadlineKey;
+use crate::panics::wake;
+use crate::pid::{AnyPid, Locality};
 use crate::remote::sender::current_actor;
 
 thread_local! {
@@ -26,41 +33,151 @@ thread_local! {
     static HAS_BEGUN: Cell<bool> = const { Cell::new(false) };
 }
 
-/// A call that an actor awaits.
+/// One wait of an actor for another.
 #[derive(Debug)]
 pub(crate) struct Wait {
     pub(crate) callee: Callee,
-    pub(crate) method: CalledMethod,
+    pub(crate) awaited: Awaited,
     pub(crate) since: coarsetime::Instant,
+    /// The serial of the actor that waits.
+    actor: u64,
+    /// A call's deadline holds its waker, so a call need not clone one. Other waits use `waker`.
+    deadline: Option<DeadlineKey>,
+    waker: Mutex<Option<Waker>>,
+    checks_count: AtomicU32,
+    /// Whether the future was polled again since the last check.
+    was_polled: AtomicBool,
+    is_reported: AtomicBool,
 }
 
 #[derive(Debug)]
 pub(crate) enum Callee {
     Local(Arc<dyn AnyCell>),
     Remote(AnyPid),
-    /// A `kind/key` or a cluster name whose pid the caller does not know yet.
+    /// A `kind/key` or a cluster name whose pid the caller does not know yet. For a spawn, the name of the child's node.
     Key(String),
 }
 
-/// While this exists, the actor that has created it is shown as awaiting a call.
-#[derive(Debug)]
-pub(crate) struct Waiting {
-    _wait: Arc<Wait>,
+/// What an actor waits for.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Awaited {
+    Call {
+        method: CalledMethod,
+        /// If the call may be answered after its handler has returned: how many messages the callee accepted before it.
+        position: Option<u64>,
+    },
+    Room(CalledMethod),
+    Spawn,
 }
 
+/// Where the waker of a pending future is.
+#[derive(Clone, Copy)]
+pub(crate) enum WakeBy<'a> {
+    Deadline(Option<DeadlineKey>),
+    Waker(&'a Waker),
+}
+
+/// The part of a future that records a [`Wait`], from the first poll that finds the future pending until this is dropped.
+#[derive(Debug, Default)]
+pub(crate) struct Waiting(Option<Arc<Wait>>);
+
 impl Waiting {
-    /// Returns `None` if this thread is not running an actor's code.
-    pub(crate) fn begin(
-        method: CalledMethod,
-        callee: impl FnOnce() -> Option<Callee>,
-    ) -> Option<Self> {
-        let actor = current_actor()?;
-        let since = coarsetime::Instant::now_without_cache_update();
-        let wait = Arc::new(Wait { callee: callee()?, method, since });
+    /// Called whenever the future is pending. Nothing is recorded unless an actor's code is polling it.
+    pub(crate) fn on_pending(
+        &mut self,
+        wake_by: WakeBy<'_>,
+        describe: impl FnOnce() -> Option<(Callee, Awaited)>,
+    ) {
+        let actor = current_actor();
+        // The actor may have passed the future to a task.
+        match self.0.as_ref().filter(|wait| Some(wait.actor) == actor) {
+            Some(wait) => wait.was_polled.store(true, Relaxed),
+            None => self.0 = actor.and_then(|actor| Wait::begin(actor, describe()?, wake_by)),
+        }
+        if let (Some(wait), WakeBy::Waker(waker)) = (&self.0, wake_by) {
+            let _earlier = wait.waker.lock().replace(waker.clone());
+        }
+    }
+
+    /// Awaits `future`, and records the wait.
+    pub(crate) async fn during<F: Future>(
+        future: F,
+        describe: impl Fn() -> (Callee, Awaited),
+    ) -> F::Output {
+        let mut future = pin!(future);
+        let mut waiting = Self::default();
+        poll_fn(|cx| {
+            let polled = future.as_mut().poll(cx);
+            if polled.is_pending() {
+                waiting.on_pending(WakeBy::Waker(cx.waker()), || Some(describe()));
+            }
+            polled
+        })
+        .await
+    }
+}
+
+impl Wait {
+    fn begin(
+        actor: u64,
+        (callee, awaited): (Callee, Awaited),
+        wake_by: WakeBy<'_>,
+    ) -> Option<Arc<Self>> {
+        let wait = Arc::new(Self {
+            callee,
+            awaited,
+            since: coarsetime::Instant::now_without_cache_update(),
+            actor,
+            deadline: if let WakeBy::Deadline(key) = wake_by { key } else { None },
+            waker: Mutex::default(),
+            checks_count: 0.into(),
+            was_polled: false.into(),
+            is_reported: false.into(),
+        });
         // The thread may be exiting.
         BEGUN.try_with(|begun| begun.borrow_mut().push((actor, Arc::downgrade(&wait)))).ok()?;
         HAS_BEGUN.set(true);
-        Some(Self { _wait: wait })
+        Some(wait)
+    }
+
+    /// Counts a check for deadlocks. Returns the number of earlier ones, and whether the future was polled since the last.
+    pub(super) fn note_checked(&self) -> (u32, bool) {
+        (self.checks_count.fetch_add(1, Relaxed), self.was_polled.swap(false, Relaxed))
+    }
+
+    /// Returns `true` the first time.
+    pub(super) fn note_reported(&self) -> bool {
+        !self.is_reported.swap(true, Relaxed)
+    }
+
+    /// Wakes the future, which is then polled if its actor is awaiting it.
+    pub(super) fn wake(&self) {
+        let waker = match (self.deadline, &self.callee) {
+            (Some(key), Callee::Local(cell)) => {
+                cell.core().pid().home().timers().and_then(|timers| timers.waker_of(key))
+            }
+            _ => self.waker.lock().clone(),
+        };
+        waker.into_iter().for_each(wake);
+    }
+}
+
+impl Callee {
+    pub(crate) fn of<A: Actor>(locality: &Locality<A>) -> Self {
+        match locality {
+            Locality::Local(cell) => Self::Local(Arc::clone(cell) as _),
+            Locality::Remote(pid) => Self::Remote(pid.clone()),
+        }
+    }
+}
+
+impl Awaited {
+    /// Returns the name of the callee's method.
+    pub(crate) fn method_name(self, node: &Node) -> Option<&'static str> {
+        match self {
+            Self::Call { method, .. } | Self::Room(method) => method.name(node),
+            Self::Spawn => Some("init"),
+        }
     }
 }
 
@@ -68,19 +185,24 @@ impl Waiting {
 #[inline]
 pub(crate) fn collect<A: Actor>(actor: &ActorCell<A>) {
     if HAS_BEGUN.get() {
-        move_waits(actor.core().pid().serial(), &actor.activity);
+        move_waits(actor.core().pid(), &actor.activity);
     }
 }
 
 #[inline(never)]
-fn move_waits(serial: u64, activity: &Activity) {
-    let _ = BEGUN.try_with(|begun| {
+fn move_waits(pid: &AnyPid, activity: &Activity) {
+    let must_be_listed = BEGUN.try_with(|begun| {
         let mut begun = begun.borrow_mut();
-        activity
-            .add_waits(begun.extract_if(.., |(actor, _)| *actor == serial).map(|(_, wait)| wait));
+        let own = begun.extract_if(.., |(actor, _)| *actor == pid.serial());
+        let must_be_listed = activity.add_waits(own.map(|(_, wait)| wait));
         begun.retain(|(_, wait)| wait.strong_count() > 0);
         HAS_BEGUN.set(!begun.is_empty());
+        must_be_listed
     });
+    // Some of the library's own actors stay in one handler, and have calls in progress, for as long as they run.
+    if must_be_listed == Ok(true) && !activity.is_built_in() {
+        deadlocks::watch(pid);
+    }
 }
 
 pin_project! {

@@ -23,6 +23,7 @@ use crate::actor::tasks::{Request, TaskRef};
 use crate::actor::{Actor, Spawnable};
 use crate::error::SpawnError;
 use crate::identity::NodeId;
+use crate::life::awaiting::{Awaited, Callee, Waiting, WakeBy};
 use crate::life::cell::ActorCell;
 use crate::life::handoff::Handoff;
 use crate::life::spawn_reply::{Answer, PendingChild, SpawnReceiver, SpawnReply};
@@ -328,6 +329,9 @@ pub struct Spawning<A: Actor> {
     unstarted: Option<Spawn<A>>,
     state: SpawnState,
     cell: Option<Arc<ActorCell<A>>>,
+    /// The child's node, if the spawn names one.
+    on: Option<NodeId>,
+    waiting: Waiting,
 }
 
 enum SpawnState {
@@ -407,7 +411,16 @@ impl<A: Actor> Future for Spawning<A> {
                 }
             }
         }
-        let child = ready!(this.state.poll(cx))?;
+        let Poll::Ready(child) = this.state.poll(cx) else {
+            this.waiting.on_pending(WakeBy::Waker(cx.waker()), || {
+                let node = || Some(Callee::Key(this.on.as_ref()?.to_string()));
+                let child = this.cell.clone().map(|cell| Callee::Local(cell)).or_else(node)?;
+                Some((child, Awaited::Spawn))
+            });
+            return Poll::Pending;
+        };
+        this.waiting = Waiting::default();
+        let child = child?;
         Poll::Ready(Ok(this.cell.take().map_or_else(|| Pid::typed(child), Pid::local)))
     }
 }
@@ -425,7 +438,8 @@ impl<A: Actor> IntoFuture for Spawn<A> {
     type IntoFuture = Spawning<A>;
 
     fn into_future(self) -> Spawning<A> {
-        Spawning { unstarted: Some(self), state: SpawnState::Idle, cell: None }
+        let (on, waiting) = (self.on.clone(), Waiting::default());
+        Spawning { unstarted: Some(self), state: SpawnState::Idle, cell: None, on, waiting }
     }
 }
 

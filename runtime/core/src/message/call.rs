@@ -442,19 +442,21 @@ impl<R> PendingCall<R> {
     /// Polls the deadline of a call that has no answer yet.
     #[inline]
     fn poll_deadline(&mut self, cx: &mut Context<'_>) -> Poll<CallError> {
+        let Some(timers) = self.state.timers() else {
+            // A call that has failed is only waiting for its task to be scheduled again.
+            let has_failed = matches!(self.state, Pending::Failed(_));
+            return if has_failed { Poll::Pending } else { Poll::Ready(CallError::NoProc) };
+        };
+        let polled = self.deadline.poll(timers, cx);
         if self.tracking.watches_pending()
-            && let Some(error) = self.tracking.on_pending(&self.state, cx.waker())
+            && let Some(error) = self.tracking.on_pending(&self.state, &self.deadline, cx.waker())
         {
+            self.deadline.cancel(timers);
             // This drops the receiver of the answer, so the actor will skip the call.
             self.state = Pending::Failed(Box::new(error.clone()));
             return Poll::Ready(error);
         }
-        match self.state.timers() {
-            Some(timers) => self.deadline.poll(timers, cx).map(|()| self.state.overdue()),
-            // The call has failed, and is only waiting for its task to be scheduled again.
-            None if matches!(self.state, Pending::Failed(_)) => Poll::Pending,
-            None => Poll::Ready(CallError::NoProc),
-        }
+        polled.map(|()| self.state.overdue())
     }
 
     #[cold]

@@ -1,13 +1,18 @@
 //! Sending through a pid: casts, and calls written by hand.
 
+use std::future::poll_fn;
+use std::pin::pin;
 use std::sync::Arc;
+use std::task::Poll;
 
 use tokio::task::coop::consume_budget;
 
 use crate::actor::{Actor, Wire};
 use crate::error::CastError;
-use crate::life::cell::type_name;
+use crate::life::awaiting::{Awaited, Callee, Waiting, WakeBy};
+use crate::life::cell::{ActorCell, AnyCell, type_name};
 use crate::message::call::Call;
+use crate::message::call::tracking::CalledMethod;
 use crate::message::reply::Reply;
 use crate::node::problems::Loss;
 use crate::pid::{AnyPid, Locality, Pid};
@@ -15,7 +20,12 @@ use crate::remote::carrier::LaneKey;
 use crate::remote::envelope::Envelope;
 use crate::remote::pause::ReceiverKey;
 use crate::remote::route::SendOptions;
+use crate::remote::sender::current_actor;
 use crate::remote::wire::{Header, MethodId};
+
+/// The text of the error for a cast that would wait for its own sender.
+const WAITS_FOR_ITSELF: &str = "an actor cannot wait for room in its own mailbox, because it handles one message at a \
+                                time: call the method on `self`, or wait in `cx.task`";
 
 /// Receives the casts that are sent through a pid which represents a key or a cluster name.
 pub(crate) trait Redirect<M>: Send + Sync {
@@ -39,38 +49,28 @@ impl<A: Actor> Pid<A> {
         }
         match self.locality() {
             Locality::Local(cell) => cell.push(message),
-            Locality::Remote(_) => self.cast_remote(&message).map_err(|error| {
-                report_if_full(error, self.any(), type_name::<A>(), A::IS_BUILT_IN)
-            }),
+            Locality::Remote(any) => cast_remote::<A>(any, &message)
+                .map_err(|error| report_if_full(error, any, type_name::<A>(), A::IS_BUILT_IN)),
         }
     }
 
     /// Sends a one-way message, and waits if the mailbox or the outgoing queue to the actor's node is full
     /// (backpressure).
     ///
-    /// Senders that wait for the same mailbox are woken in order of arrival, as the actor takes messages out of it.
+    /// [`waiting`](crate::PidExtras::waiting) does the same with the actor's own methods, and can have a timeout. Senders
+    /// that wait for the same mailbox are woken in order of arrival, as the actor takes messages out of it.
+    ///
+    /// There is no time limit. If actors of one node wait for each other in a cycle, the node logs a warning and reports the
+    /// problem `WaitCycle`. If an actor waits 30 s for room on another node, the problem is `LongWaitForRoom`.
     ///
     /// # Errors
-    /// Any [`CastError`] except `Overloaded`; the message was not enqueued.
+    /// Any [`CastError`] except `Overloaded`; the message was not enqueued. An actor that would wait for room in its own
+    /// mailbox gets `BadMessage` at once.
     ///
     /// # Cancel safety
     /// If the future is dropped early, the message is not sent.
     pub async fn cast_wait(&self, message: A::Message) -> Result<(), CastError> {
-        consume_budget().await;
-        match self.locality() {
-            Locality::Local(cell) => {
-                cell.mailbox.push_wait(message, cell.trace()).await.map_err(|_| CastError::NoProc)
-            }
-            Locality::Remote(any) => loop {
-                match self.cast_remote(&message) {
-                    Err(CastError::Overloaded) => {
-                        let (_, method) = method::<A>(&message)?;
-                        any.home().ready(ReceiverKey::of_actor(any.serial()), method.key).await;
-                    }
-                    sent => return sent,
-                }
-            },
-        }
+        self.locality().cast_wait(message).await
     }
 
     /// Builds a call by hand, for actors written without the macro. `make` receives the reply handle, and returns the
@@ -80,20 +80,73 @@ impl<A: Actor> Pid<A> {
     pub fn call<R: Send + 'static>(&self, make: impl FnOnce(Reply<R>) -> A::Message) -> Call<A, R> {
         Call::new(self, None, make)
     }
+}
 
-    fn cast_remote(&self, message: &A::Message) -> Result<(), CastError> {
-        let any = self.any();
-        if any.is_local() {
-            return Err(CastError::NoProc);
+impl<A: Actor> Locality<A> {
+    pub(crate) async fn cast_wait(&self, message: A::Message) -> Result<(), CastError> {
+        consume_budget().await;
+        let called = CalledMethod::of::<A>(&message);
+        let receiver = || Callee::of(self);
+        match self {
+            Self::Local(cell) => {
+                let pushing = pin!(cell.mailbox.push_wait(message, cell.trace()));
+                let pushed = wait_for_room(pushing, called, receiver, || Some(Arc::clone(cell)));
+                pushed.await?.map_err(|_| CastError::NoProc)
+            }
+            Self::Remote(any) => {
+                let sending = pin!(async move {
+                    loop {
+                        match cast_remote::<A>(any, &message) {
+                            Err(CastError::Overloaded) => {}
+                            sent => return sent,
+                        }
+                        let (_, method) = method::<A>(&message)?;
+                        any.home().ready(ReceiverKey::of_actor(any.serial()), method.key).await;
+                    }
+                });
+                wait_for_room::<A, _>(sending, called, receiver, || None).await?
+            }
         }
-        let (wire, method) = method::<A>(message)?;
-        let to = any.serial();
-        let header = |method| Header::Cast { to, method };
-        let mut payload = |out: &mut Envelope| (wire.encode)(message, out);
-        let receiver = ReceiverKey::of_actor(to);
-        let options = SendOptions::cast_to::<A>(LaneKey::of_sender().to::<A>());
-        any.home().send_method(options, receiver, method, header, &mut payload)
     }
+}
+
+/// Awaits `room` for a cast to `receiver`, and records the wait. `full` returns the receiver if it is local and its
+/// mailbox is full.
+///
+/// Fails if that actor's own task is the one that waits. As for a call, a poll with another waker is not such a wait.
+pub(crate) fn wait_for_room<A: Actor, F: Future + Unpin>(
+    mut room: F,
+    method: CalledMethod,
+    receiver: impl Fn() -> Callee,
+    full: impl Fn() -> Option<Arc<ActorCell<A>>>,
+) -> impl Future<Output = Result<F::Output, CastError>> {
+    let mut waiting = Waiting::default();
+    poll_fn(move |cx| {
+        if let Poll::Ready(output) = pin!(&mut room).poll(cx) {
+            return Poll::Ready(Ok(output));
+        }
+        if current_actor().is_some()
+            && let Some(own) = full().filter(|cell| cell.activity.is_woken_by(cx.waker()))
+        {
+            own.report_loss(Loss::MailboxFull, 1, &WAITS_FOR_ITSELF);
+            return Poll::Ready(Err(CastError::BadMessage(WAITS_FOR_ITSELF.to_owned())));
+        }
+        waiting.on_pending(WakeBy::Waker(cx.waker()), || Some((receiver(), Awaited::Room(method))));
+        Poll::Pending
+    })
+}
+
+fn cast_remote<A: Actor>(any: &AnyPid, message: &A::Message) -> Result<(), CastError> {
+    if any.is_local() {
+        return Err(CastError::NoProc);
+    }
+    let (wire, method) = method::<A>(message)?;
+    let to = any.serial();
+    let header = |method| Header::Cast { to, method };
+    let mut payload = |out: &mut Envelope| (wire.encode)(message, out);
+    let receiver = ReceiverKey::of_actor(to);
+    let options = SendOptions::cast_to::<A>(LaneKey::of_sender().to::<A>());
+    any.home().send_method(options, receiver, method, header, &mut payload)
 }
 
 /// Counts a cast that was refused with `Overloaded`. The error is passed by value, so that a successful cast copies no

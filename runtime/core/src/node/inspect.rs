@@ -68,14 +68,15 @@ pub struct Seen<'a> {
     cell: &'a dyn AnyCell,
 }
 
-/// A call that an actor awaits in its handler.
+/// A call, a cast that waits for room, or a spawn, which an actor awaits in its handler.
 #[derive(Debug, Clone)]
 pub struct AwaitedCall {
     /// The callee, unless only its key is known.
     pub pid: Option<AnyPid>,
-    /// The callee's `kind/key` or cluster name, if it has one and the caller's node knows it.
+    /// The callee's `kind/key` or cluster name, if it has one and the caller's node knows it. For a spawn without a
+    /// pid, the child's node.
     pub key: Option<String>,
-    /// The method that was called.
+    /// The method that the message is for, or `init`.
     pub method: Option<&'static str>,
     /// How long the actor has waited.
     pub time: Duration,
@@ -106,7 +107,7 @@ impl Seen<'_> {
         self.activity()?.sampled_time()
     }
 
-    /// The calls that a busy actor has awaited for longest, at most `count_max` of them.
+    /// The oldest waits of a busy actor, at most `count_max` of them.
     #[must_use]
     pub fn awaited_calls(&self, count_max: usize) -> Vec<AwaitedCall> {
         let describe = |wait: &Arc<Wait>| {
@@ -115,7 +116,7 @@ impl Seen<'_> {
                 Callee::Remote(pid) => (Some(pid.clone()), None),
                 Callee::Key(key) => (None, Some(key.clone())),
             };
-            let method = wait.method.name(self.node);
+            let method = wait.awaited.method_name(self.node);
             AwaitedCall { pid, key, method, time: wait.since.elapsed().into() }
         };
         let waits = self.activity().map(|activity| activity.waits(count_max));
@@ -133,7 +134,7 @@ impl Seen<'_> {
     }
 }
 
-fn key_of(cell: &dyn AnyCell) -> Option<String> {
+pub(crate) fn key_of(cell: &dyn AnyCell) -> Option<String> {
     cell.core().handoff().map(|handoff| handoff.address())
 }
 

@@ -16,7 +16,7 @@ use std::sync::{Arc, OnceLock};
 use std::task::Waker;
 use std::time::Duration;
 
-pub(crate) use deadline::{Deadline, Timed};
+pub(crate) use deadline::{Deadline, DeadlineKey, Timed};
 use parking_lot::Mutex;
 use wake_batch::DeferredWakes;
 

@@ -83,7 +83,7 @@ impl Share {
         self.is_short() && self.has_room()
     }
 
-    fn is_short(&self) -> bool {
+    pub(super) fn is_short(&self) -> bool {
         self.used.lock().has_room(LONG_DIVISOR)
     }
 
@@ -92,12 +92,6 @@ impl Share {
         self.used.lock().add(bytes);
         self.budget.used.lock().add(bytes);
         Room { share: Arc::clone(self), bytes }
-    }
-
-    pub(super) async fn wait_for_room_if_long(&self) {
-        if !self.is_short() {
-            self.wait_for_room().await;
-        }
     }
 
     pub(super) async fn wait_for_room(&self) {

@@ -14,8 +14,8 @@ use super::reference::Target;
 use super::router::Router;
 use crate::actor::Actor;
 use crate::error::CallError;
-use crate::life::awaiting::{Callee, Waiting};
-use crate::message::call::tracking::{CalledMethod, Failure};
+use crate::life::awaiting::{Awaited, Callee, Waiting};
+use crate::message::call::tracking::{CalledMethod, Failure, may_answer_later};
 use crate::message::call::{CALL_TIMEOUT_MAX, DecodeReply, PendingCall};
 use crate::message::reply::{Reply, ReturnSlot};
 use crate::node::timings::Sample;
@@ -106,16 +106,21 @@ impl<A: Actor, R: Send + 'static> RefCall<A, R> {
         let start_wait_max = router.context.node.start_wait_max();
         let need = if start_wait_max.is_some() { Need::Started } else { Need::Mailbox };
         let found_by = start_wait_max.map_or(until, |max| until - timeout.saturating_sub(max));
-        let key = || Some(Callee::Key(router.context.address_of(&router.key)));
-        let wait_for_key = || Waiting::begin(method, key);
+        let wait_for_key = |position| {
+            (
+                Callee::Key(router.context.address_of(&router.key)),
+                Awaited::Call { method, position },
+            )
+        };
         let mut bound = router.pid_now(need);
         if bound.is_none()
             && need == Need::Mailbox
             && let Some(pending) =
                 router.relay(&message).and_then(|it| it.send(decode, timeout, method))
         {
-            let _waiting = wait_for_key();
-            match pending.await {
+            // The position of a relayed call is unknown, but it is usually the first message of its instance.
+            let position = may_answer_later::<A>(&message).then_some(0);
+            match Box::pin(Waiting::during(pending, || wait_for_key(position))).await {
                 Err(CallError::NoProc) => {}
                 answer => return Ok(answer?),
             }
@@ -124,9 +129,9 @@ impl<A: Actor, R: Send + 'static> RefCall<A, R> {
             let pid = if let Some(pid) = bound.take() {
                 pid
             } else {
-                let _waiting = wait_for_key();
+                let finding = timeout_at(found_by, router.pid(need));
                 // Boxed, so that the future of a call to a known instance stays small.
-                let found = Box::pin(timeout_at(found_by, router.pid(need))).await;
+                let found = Box::pin(Waiting::during(finding, || wait_for_key(None))).await;
                 left = until.saturating_duration_since(Instant::now());
                 found.map_err(unavailable)??
             };

@@ -18,6 +18,7 @@ use crate::error::CastError;
 use crate::escaped::Escaped;
 use crate::message::call::DecodeReply;
 use crate::message::reply::Reply;
+use crate::message::waiting_cast::{CastTo, Casts};
 use crate::node::Node;
 use crate::pid::Pid;
 use crate::remote::decoding::decoding_node;
@@ -31,6 +32,7 @@ use crate::remote::decoding::decoding_node;
 /// - A **call** waits for the actor to start or move, within one timeout of 10 s by default: see [`RefCall`].
 /// - A **cast** never waits. While there is no instance, it is queued on this node for up to 30 s, and then becomes a
 ///   [dead letter](Node::dead_letters).
+/// - A cast through `waiting()` waits for room in that queue: see [`WaitingCast`](crate::WaitingCast).
 ///
 /// Casts and awaited calls of one sender are handled in the order sent, and at most once. A sender is one task, or one
 /// instance of an actor. Messages that an instance has
@@ -114,7 +116,17 @@ impl Target {
         RefCall::new(self.clone(), make(Reply::nowhere()), decode)
     }
 
-    pub(super) fn node(&self) -> Option<&Node> {
+    /// Returns the actor's casts in the form that waits for room. The macro's method `waiting` calls this.
+    #[must_use]
+    pub fn waiting<A: Casts>(&self) -> A::Waiting<'_> {
+        A::waiting(CastTo::of_ref(self))
+    }
+
+    pub(crate) async fn cast_wait<A: Actor>(&self, message: A::Message) -> Result<(), CastError> {
+        self.router::<A>().map_err(|error| bad_address(&error))?.cast_wait(message).await
+    }
+
+    pub(crate) fn node(&self) -> Option<&Node> {
         match &self.0 {
             Place::Bound(address) => Some(&address.context().node),
             Place::Unbound(_) => None,
@@ -168,15 +180,18 @@ impl<A: Addressable> Ref<A> {
     /// Sends a cast, and waits for room instead of failing with `Overloaded` (backpressure). It waits while 256 casts or
     /// 256 KiB are queued for this address on this node.
     ///
+    /// `cart.waiting().add(item)` does the same with the actor's own methods; see [`WaitingCast`](crate::WaitingCast).
+    /// Deadlocks are reported as for [`Pid::cast_wait`].
+    ///
     /// # Errors
-    /// `BadMessage` or `TooLarge`, or `NoProc` if this node has shut down; the message was not sent.
+    /// `BadMessage` or `TooLarge`, or `NoProc` if this node has shut down; the message was not sent. An actor that
+    /// would wait for room in its own mailbox gets `BadMessage`.
     ///
     /// # Cancel safety
     /// If the future is dropped early, the message is not sent.
     #[doc(alias = "backpressure")]
     pub async fn cast_wait(&self, message: A::Message) -> Result<(), CastError> {
-        let router = self.target().router::<A>().map_err(|error| bad_address(&error))?;
-        router.cast_wait(message).await
+        self.target().cast_wait::<A>(message).await
     }
 
     /// Returns the same address for use from `node`.

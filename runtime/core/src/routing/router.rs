@@ -2,6 +2,7 @@
 //! senders send directly. Otherwise they queue their casts, and `driver` sends them.
 
 use std::any::Any;
+use std::pin::pin;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 
@@ -19,9 +20,11 @@ use super::wait_clock::{Stamp, WaitClock};
 use crate::actor::Actor;
 use crate::error::CastError;
 use crate::life::arrival::{Cast, decode_cast};
+use crate::life::awaiting::Callee;
 use crate::life::cell::type_name;
-use crate::message::mailbox::Refused;
-use crate::message::sending::{Redirect, method};
+use crate::message::call::tracking::CalledMethod;
+use crate::message::mailbox::{Fill, Overflow, Refused};
+use crate::message::sending::{Redirect, method, wait_for_room};
 use crate::message::trace::CapturedTrace;
 use crate::node::problems::Loss;
 use crate::panics::discard;
@@ -283,9 +286,12 @@ impl<A: Actor> Router<A> {
         self: &Arc<Self>,
         mut message: A::Message,
     ) -> Result<(), CastError> {
+        let method = CalledMethod::of::<A>(&message);
         loop {
             tokio::task::coop::consume_budget().await;
-            self.casting().share.wait_for_room_if_long().await;
+            if !self.casting().share.is_short() {
+                self.wait_for_room(method).await?;
+            }
             // A cast that finds the mailbox full goes into the router's queue, so the sender only ever waits for room
             // there.
             let unsent = match self.try_cast(message) {
@@ -298,8 +304,20 @@ impl<A: Actor> Router<A> {
                 Err(Unsent::Closed(_)) => return Err(CastError::NoProc),
                 Err(Unsent::Invalid(_, error)) => return Err(error),
             };
-            self.casting().share.wait_for_room().await;
+            self.wait_for_room(method).await?;
         }
+    }
+
+    async fn wait_for_room(self: &Arc<Self>, method: CalledMethod) -> Result<(), CastError> {
+        let key = || Callee::Key(self.context.address_of(&self.key));
+        let receiver = || self.target().map_or_else(key, |pid| Callee::of(pid.locality()));
+        let full = || {
+            let Locality::Local(cell) = self.target()?.into_locality() else { return None };
+            let Fill { len, capacity, .. } = cell.mailbox.fill();
+            let refuses = matches!(A::OVERFLOW, Overflow::Refuse | Overflow::Wait);
+            (refuses && len >= capacity).then_some(cell)
+        };
+        wait_for_room(pin!(self.casting().share.wait_for_room()), method, receiver, full).await
     }
 
     fn try_cast(self: &Arc<Self>, message: A::Message) -> Result<(), Unsent<A::Message>> {

@@ -55,3 +55,4 @@ mod supervision;
 mod tasks;
 mod timers;
 mod traces;
+mod waits;

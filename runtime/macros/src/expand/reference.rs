@@ -16,6 +16,7 @@ pub(super) fn methods(actor: &Actor) -> Option<TokenStream> {
     let doc =
         format!("The calls and casts that can be sent to [`{}`] through a `Ref`.", actor.ident);
     let methods = actor.methods.iter().map(|it| method(actor, it));
+    let waiting = super::waiting::method_of_ref(actor);
     Some(quote! {
         #[doc = #doc]
         #[derive(::core::fmt::Debug)]
@@ -29,6 +30,7 @@ pub(super) fn methods(actor: &Actor) -> Option<TokenStream> {
         )]
         impl #name {
             #(#methods)*
+            #waiting
         }
 
         #[automatically_derived]

@@ -7,10 +7,11 @@ use std::task::Waker;
 use super::Pending;
 use crate::actor::Actor;
 use crate::error::CallError;
-use crate::life::awaiting::{Callee, Waiting};
+use crate::life::awaiting::{Awaited, Callee, Waiting, WakeBy};
 use crate::life::cell::ActorCell;
 use crate::node::Node;
 use crate::node::problems::Problem;
+use crate::node::timers::Deadline;
 use crate::node::timings::{MethodTimings, Sample, Timing, TypeTimings};
 use crate::pid::AnyPid;
 use crate::remote::sender::current_actor;
@@ -60,7 +61,9 @@ pub(crate) struct Tracking {
 #[derive(Debug, Default)]
 struct Extras {
     sample: Option<Sample>,
-    waiting: Option<Waiting>,
+    waiting: Waiting,
+    /// See [`Awaited::Call`].
+    position: Option<u64>,
     self_call: Option<SelfCall>,
 }
 
@@ -71,6 +74,12 @@ struct SelfCall {
     taken: u64,
     /// Whether the callee skips a call whose caller has gone. One that is written by hand may not.
     can_be_skipped: bool,
+}
+
+/// Whether a call may be answered after its handler has returned. In an actor without the macro, any call may be.
+#[inline]
+pub(crate) fn may_answer_later<A: Actor>(message: &A::Message) -> bool {
+    !A::EXPOSES_REPLIES || A::defers_reply(message)
 }
 
 impl CalledMethod {
@@ -145,9 +154,12 @@ impl Tracking {
         if recorded != Recorded::WaitOnly {
             extras = method.due(callee.activity.methods()).map(Extras::sampled);
         }
-        if is_awaited
-            && current_actor().is_some_and(|caller| caller == callee.core().pid().serial())
-        {
+        let caller = current_actor();
+        if caller.is_some() && may_answer_later::<A>(message) {
+            let fill = callee.mailbox.fill();
+            extras.get_or_insert_default().position = Some(fill.handled + fill.len);
+        }
+        if is_awaited && caller.is_some_and(|caller| caller == callee.core().pid().serial()) {
             let taken = callee.mailbox.handled();
             extras = Some(Extras::of_self_call(
                 extras,
@@ -189,24 +201,29 @@ impl Tracking {
 
     /// Called when a poll finds the call not ready. Returns an error if the call must fail.
     #[inline(never)]
-    pub(super) fn on_pending<R>(&mut self, state: &Pending<R>, waker: &Waker) -> Option<CallError> {
+    pub(super) fn on_pending<R>(
+        &mut self,
+        state: &Pending<R>,
+        deadline: &Deadline,
+        waker: &Waker,
+    ) -> Option<CallError> {
         if let Some(error) = self.refuse_self_call(state, waker) {
             return Some(error);
         }
+        if self.recorded == Recorded::Nothing {
+            return None;
+        }
         let method = self.method();
-        let waiting = &mut self.extras.get_or_insert_default().waiting;
-        if current_actor().is_none() {
-            // The actor may have passed the call to a task.
-            *waiting = None;
-        } else if waiting.is_none() && self.recorded != Recorded::Nothing {
-            *waiting = Waiting::begin(method, || match state {
+        let Extras { waiting, position, .. } = &mut **self.extras.get_or_insert_default();
+        waiting.on_pending(WakeBy::Deadline(deadline.key()), || {
+            let callee = match state {
                 Pending::Pushing { callee, .. }
                 | Pending::Local { callee, .. }
-                | Pending::Unanswered { callee, .. } => Some(Callee::Local(Arc::clone(callee))),
-                Pending::Remote { .. } => state.callee().map(Callee::Remote),
-                Pending::Failed(_) => None,
-            });
-        }
+                | Pending::Unanswered { callee, .. } => Callee::Local(Arc::clone(callee)),
+                Pending::Remote { .. } | Pending::Failed(_) => Callee::Remote(state.callee()?),
+            };
+            Some((callee, Awaited::Call { method, position: *position }))
+        });
         None
     }
 

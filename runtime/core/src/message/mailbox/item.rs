@@ -10,7 +10,7 @@ use crate::message::trace::TraceContext;
 
 /// What happens to a message that arrives when the mailbox is full.
 ///
-/// A cast never waits for room; use [`Pid::cast_wait`](crate::Pid::cast_wait) for that. Dropped messages are counted in
+/// A cast never waits for room; use a [`WaitingCast`](crate::WaitingCast) for that. Dropped messages are counted in
 /// [`Counts::overflows`](crate::Counts), and a dropped call fails with `Overloaded`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Overflow {

@@ -4,7 +4,7 @@ use std::fmt;
 use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 use pin_project_lite::pin_project;
@@ -22,7 +22,7 @@ const SLACK_DIVISOR: u64 = 64;
 /// must cancel it.
 pub(crate) struct Deadline {
     when: When,
-    set: Option<Key>,
+    set: Option<DeadlineKey>,
 }
 
 enum When {
@@ -34,7 +34,9 @@ enum When {
     AfterFirstPoll(Duration),
 }
 
-enum Key {
+/// Identifies the timer of a [`Deadline`].
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum DeadlineKey {
     Timer(TimerKey),
     Wait(usize),
 }
@@ -66,13 +68,13 @@ impl Deadline {
                 if is_first {
                     timers.wake_task();
                 }
-                Key::Wait(slot)
+                DeadlineKey::Wait(slot)
             }
-            (When::AfterFirstPoll(_), Some(Key::Wait(slot))) => {
+            (When::AfterFirstPoll(_), Some(DeadlineKey::Wait(slot))) => {
                 let expires_at = timers.shared.set.lock().waits.renew(*slot, cx.waker());
                 return poll_expired(expires_at);
             }
-            (When::At { at, .. }, Some(Key::Timer(key))) => {
+            (When::At { at, .. }, Some(DeadlineKey::Timer(key))) => {
                 if let Some(TimerAction::Wake(waker)) =
                     timers.shared.set.lock().wheel.find_mut(*key)
                 {
@@ -82,21 +84,40 @@ impl Deadline {
             }
             (When::At { at, granule_ms }, _) => {
                 let tick = timers.tick(*at).next_multiple_of(*granule_ms);
-                Key::Timer(timers.set_tick(tick, TimerAction::Wake(cx.waker().clone())))
+                DeadlineKey::Timer(timers.set_tick(tick, TimerAction::Wake(cx.waker().clone())))
             }
-            (When::AfterFirstPoll(_), Some(Key::Timer(_))) => return Poll::Ready(()),
+            (When::AfterFirstPoll(_), Some(DeadlineKey::Timer(_))) => return Poll::Ready(()),
         };
         self.set = Some(key);
         Poll::Pending
+    }
+
+    /// Returns `None` before the first poll.
+    pub(crate) const fn key(&self) -> Option<DeadlineKey> {
+        self.set
     }
 
     /// Cancels the timer.
     #[inline]
     pub(crate) fn cancel(&mut self, timers: &Timers) {
         match self.set.take() {
-            Some(Key::Timer(key)) => drop(timers.cancel(key)),
-            Some(Key::Wait(slot)) => timers.shared.set.lock().waits.end(slot),
+            Some(DeadlineKey::Timer(key)) => drop(timers.cancel(key)),
+            Some(DeadlineKey::Wait(slot)) => timers.shared.set.lock().waits.end(slot),
             None => {}
+        }
+    }
+}
+
+impl Timers {
+    /// Returns the waker with which a deadline was last polled. After its cancellation, this may be another's waker.
+    pub(crate) fn waker_of(&self, key: DeadlineKey) -> Option<Waker> {
+        let mut set = self.shared.set.lock();
+        match key {
+            DeadlineKey::Wait(slot) => set.waits.waker(slot).cloned(),
+            DeadlineKey::Timer(key) => match set.wheel.find_mut(key)? {
+                TimerAction::Wake(waker) => Some(waker.clone()),
+                TimerAction::Timer(..) | TimerAction::Run(_) => None,
+            },
         }
     }
 }

@@ -45,6 +45,10 @@ impl Waits {
         wait.expires_at
     }
 
+    pub(super) fn waker(&self, slot: usize) -> Option<&Waker> {
+        self.slots.get(slot).map(|wait| &wait.waker)
+    }
+
     pub(super) fn end(&mut self, slot: usize) {
         self.slots.try_remove(slot);
     }
