@@ -1,4 +1,4 @@
-//! Casts that wait for room, beside a program's own methods that are named `waiting`.
+//! Casts that wait for room, beside a program's own methods that are named `waiting`, and a spawn without a wait.
 
 use std::time::Duration;
 
@@ -66,7 +66,7 @@ mod extended {
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let node = Node::builder("waiting@localhost").start().await?;
-    let counter = node.spawn::<Counter>(()).await?;
+    let counter = node.spawn::<Counter>(()).start();
     for _ in 0..100 {
         counter.waiting().add(1).await?;
     }

@@ -33,7 +33,9 @@ pub(crate) struct ExitReporter {
 impl ExitReporter {
     pub(crate) fn new(node: Node, cell: Arc<dyn AnyCell>, mut spawn_reply: SpawnReply) -> Self {
         let permit = match &mut spawn_reply.answer {
-            Answer::Returned | Answer::Local(_) | Answer::Host(_) => Permit::default(),
+            Answer::Returned | Answer::Nobody | Answer::Local(_) | Answer::Host(_) => {
+                Permit::default()
+            }
             Answer::Remote(asker) => std::mem::take(&mut asker.permit),
         };
         Self { node, cell, spawn_reply: Some(spawn_reply), permit, is_reported: false }
@@ -104,6 +106,8 @@ impl ExitReporter {
         if self.spawn_reply.as_ref().is_some_and(|it| it.options.names.cluster.is_some()) {
             self.cell.reject_queued();
         }
+        let reason =
+            self.spawn_reply.as_ref().and_then(|it| it.exit_reason(&error)).unwrap_or(reason);
         self.report_once(reason, Some(error));
         later
     }

@@ -1,5 +1,6 @@
 //! Spawns actors on this node or on another, and sets up their link, monitor and name in the same step.
 
+mod at_once;
 pub(crate) mod encoded;
 mod monitored;
 pub(crate) mod names;
@@ -127,7 +128,7 @@ impl Options {
     }
 }
 
-/// A spawn that has not started yet. Set its options, then await it.
+/// A spawn that has not started yet. Set its options, then await it, or call [`Spawn::start`].
 ///
 /// If a handler of the parent awaits the spawn, the parent receives the pid before any message or signal from the
 /// child. With [`Spawn::request`], only messages that `init` sends can arrive before the pid. On failure there is no
@@ -287,13 +288,13 @@ impl<A: Actor> Spawn<A> {
 
     /// Starts the spawn immediately, for a spawner that does not know the actor type.
     pub(crate) fn start_untyped(self) -> BoxFuture<'static, Result<AnyPid, SpawnError>> {
-        match self.start() {
+        match self.begin() {
             SpawnProgress::Running(cell) => SpawnState::done(Ok(cell.core().pid().clone())).boxed(),
             SpawnProgress::InProgress(state, _) => state.boxed(),
         }
     }
 
-    fn start(self) -> SpawnProgress<A> {
+    fn begin(self) -> SpawnProgress<A> {
         let Self { node, on, args, encode, mut options } = self;
         if let Err(error) = options.check_parent(&node) {
             return SpawnProgress::InProgress(SpawnState::done(Err(error)), None);
@@ -399,7 +400,7 @@ impl<A: Actor> Future for Spawning<A> {
     fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
         let this = self.get_mut();
         if let Some(unstarted) = this.unstarted.take() {
-            match unstarted.start() {
+            match unstarted.begin() {
                 SpawnProgress::Running(cell) => {
                     // Spend budget, or a loop of spawns would starve all other tasks on its thread.
                     let _ = coop::poll_proceed(cx).map(|unit| unit.made_progress());

@@ -64,6 +64,8 @@ pub(crate) enum Answer {
     /// The spawner has called `start_actor`, and takes the child from its return value. Most children have started by
     /// then, and need no channel. For any other outcome, `start_actor` calls [`SpawnReply::defer`].
     Returned,
+    /// The spawner has the pid and its bonds already, so a failed start is an exit. See `Spawn::start`.
+    Nobody,
     Local(ReplySender),
     /// Boxed to keep the actor's task small.
     Remote(Box<RemoteSpawner>),
@@ -107,7 +109,9 @@ impl SpawnReply {
     pub(crate) fn poll_given_up(&mut self, cx: &mut Context<'_>) -> Poll<()> {
         match &mut self.answer {
             Answer::Local(sender) => sender.poll_closed(cx),
-            Answer::Returned | Answer::Remote(_) | Answer::Host(_) => Poll::Pending,
+            Answer::Returned | Answer::Nobody | Answer::Remote(_) | Answer::Host(_) => {
+                Poll::Pending
+            }
         }
     }
 
@@ -148,6 +152,7 @@ impl SpawnReply {
                     panics::send_answer(sender, Ok(pending_child));
                 }
             }
+            Answer::Nobody => {}
             Answer::Host(on_start) => on_start(Ok(pid)),
             Answer::Remote(asker) => {
                 let header = Header::Spawned { call: asker.call, serial: pid.serial() };
@@ -164,8 +169,8 @@ impl SpawnReply {
     /// Reports to the spawner that the spawn has failed.
     pub(crate) fn fail(self, error: SpawnError) {
         match self.answer {
-            // This happens only while a panic unwinds through the spawner.
-            Answer::Returned => {}
+            // `Returned` happens only while a panic unwinds through the spawner.
+            Answer::Returned | Answer::Nobody => {}
             Answer::Local(sender) => panics::send_answer(sender, Err(error)),
             Answer::Host(on_start) => on_start(Err(error)),
             Answer::Remote(asker) => {
@@ -233,7 +238,11 @@ fn deliver_child(
 }
 
 /// Installs the parent's half of the bonds that the spawn requested. Returns the parent, if it is on this node.
-fn bind_parent(node: &Node, options: &Options, child: &AnyPid) -> Option<Arc<dyn AnyCell>> {
+pub(super) fn bind_parent(
+    node: &Node,
+    options: &Options,
+    child: &AnyPid,
+) -> Option<Arc<dyn AnyCell>> {
     let parent = options.parent.as_ref()?;
     let cell = node.cell(parent.serial()).filter(|_| parent.is_local());
     let bound = cell.as_ref().map(|cell| {

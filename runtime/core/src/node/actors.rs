@@ -283,6 +283,16 @@ impl Node {
             return Started { cell: None, later: self.start_later(spawn_reply, Box::new(start)) };
         }
         let cell = self.add_endpoint(|pid| ActorCell::<A>::new(self, pid, &spawn_reply.options));
+        self.start_in(cell, args, spawn_reply)
+    }
+
+    /// The part of [`Node::start_actor`] that follows the creation of the actor's record.
+    pub(crate) fn start_in<A: Actor>(
+        &self,
+        cell: Arc<ActorCell<A>>,
+        args: A::Args,
+        spawn_reply: SpawnReply,
+    ) -> Started<A> {
         self.0.counters.note_spawned();
         let prepared = self.prepare(&*cell, &spawn_reply.options);
         let runs_inline = spawn_reply.is_awaited() && !A::ON_THREAD && self.is_entered();
@@ -343,7 +353,7 @@ impl Node {
     /// An actor with a handoff may start: the host of a key stops that actor itself, and serves the children that stop
     /// before the host does. The node's built-in services may start too: the shutdown needs them, so they are restarted
     /// until their supervisor stops.
-    fn starts_while_closing(&self, options: &Options) -> bool {
+    pub(crate) fn starts_while_closing(&self, options: &Options) -> bool {
         let supervisor = options.parent.as_ref().filter(|pid| options.supervised && pid.is_local());
         let supervisor = supervisor.and_then(|pid| self.cell(pid.serial()));
         options.handoff.is_some()

@@ -46,6 +46,7 @@ mod planned_child;
 mod puppet;
 mod remote;
 mod spawn_asked;
+mod spawn_at_once;
 mod spawn_failures;
 mod spawn_losses;
 mod spawn_request;

@@ -40,6 +40,12 @@ impl<A: Actor> MonitoredSpawn<A> {
         (self.spawn.request(cx), self.monitor)
     }
 
+    /// Like [`Spawn::start`], but also returns the monitor, whose `Down` reports a failed start too.
+    #[expect(clippy::must_use_candidate, reason = "the actor runs without its pid")]
+    pub fn start(self) -> (Pid<A>, MonitorRef) {
+        (self.spawn.start(), self.monitor)
+    }
+
     /// See [`Spawn::linked`].
     pub fn linked(self) -> Self {
         self.with(Spawn::linked)

@@ -1,0 +1,75 @@
+//! A local spawn that returns its pid before `init` has run.
+
+use std::sync::Arc;
+
+use super::{Options, Spawn};
+use crate::actor::Actor;
+use crate::error::SpawnError;
+use crate::life::cell::ActorCell;
+use crate::life::core::Core;
+use crate::life::ending::ExitReporter;
+use crate::life::spawn_reply::{Answer, SpawnReply, bind_parent};
+use crate::node::Node;
+use crate::panics::discard;
+use crate::pid::Pid;
+use crate::reason::ExitReason;
+
+impl<A: Actor> Spawn<A> {
+    /// Starts the actor on this node, and returns its pid at once, without waiting for `init`.
+    ///
+    /// Use it in a synchronous handler, or to start many actors whose `init`s run concurrently. Messages are queued until
+    /// `init` has returned. The actor has its link, monitor and names when this method returns, and joins its groups after
+    /// `init`.
+    ///
+    /// A failed start is an exit, which links and monitors report, and which fails the queued calls with `Down`. If `init`
+    /// fails, its error is the exit reason. Otherwise the reason is an `ExitReason::Error` with the text of the
+    /// [`SpawnError`]: `init` has exceeded its timeout, the node is shutting down, a name is taken, even by an actor that is
+    /// exiting, or the spawn is for another node. Await the spawn instead to handle such errors.
+    #[expect(clippy::must_use_candidate, reason = "the actor runs without its pid")]
+    pub fn start(self) -> Pid<A> {
+        let Self { node, on, args, mut options, .. } = self;
+        let refusal = if let Err(error) = options.check_parent(&node) {
+            options.parent = None;
+            Some(error)
+        } else if let Some(peer) = on.filter(|peer| peer != node.name()) {
+            let why = format!("a spawn on another node, here {peer}, must be awaited");
+            Some(SpawnError::BadArguments(why))
+        } else {
+            (node.is_closing() && !node.starts_while_closing(&options))
+                .then_some(SpawnError::ShuttingDown)
+        };
+        let cell = node.add_endpoint(|pid| ActorCell::<A>::new(&node, pid, &options));
+        let pid = Pid::local(Arc::clone(&cell));
+        bind(&node, cell.core(), &options);
+        options.monitor = None;
+        let reply = SpawnReply { options, answer: Answer::Nobody };
+        if let Some(error) = refusal {
+            discard(args);
+            node.counters().note_spawned();
+            ExitReporter::new(node, cell, reply).fail((error, ExitReason::Killed));
+        } else {
+            node.start_in(cell, args, reply);
+        }
+        pid
+    }
+}
+
+impl SpawnReply {
+    /// If nobody receives the error of a failed start, returns an exit reason that describes the error.
+    pub(crate) fn exit_reason(&self, error: &SpawnError) -> Option<ExitReason> {
+        let is_needed = matches!(self.answer, Answer::Nobody);
+        (is_needed && !matches!(error, SpawnError::InitFailed(_))).then(|| ExitReason::error(error))
+    }
+}
+
+/// Installs both halves of the bonds with the parent before the child runs, so that the parent learns why a start failed.
+fn bind(node: &Node, child: &Core, options: &Options) {
+    let Some(parent) = &options.parent else { return };
+    if options.link {
+        let _ = child.with_bonds(|bonds| bonds.link(parent.clone()));
+    }
+    if let Some(monitor) = options.monitor {
+        let _ = child.with_bonds(|bonds| bonds.add_watcher(parent.clone(), monitor));
+    }
+    bind_parent(node, options, child.pid());
+}
