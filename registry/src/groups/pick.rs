@@ -26,7 +26,8 @@ pub enum Pick<'a> {
     /// Consistent hashing: all nodes choose the same member for a key, as long as they see the same members.
     ///
     /// When a member joins or leaves, only the keys that it gains or had move. The cost is linear in the number of
-    /// members.
+    /// members. A member loses its keys as soon as it begins to drain or stop, so a key's next member may handle new
+    /// messages while the draining member still handles earlier ones.
     ByKey(&'a str),
     /// The earlier name of [`Pick::RoundRobin`].
     #[doc(hidden)]

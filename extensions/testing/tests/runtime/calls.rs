@@ -36,6 +36,17 @@ impl Desk {
         reply.forward(if let Some(within) = within { call.timeout(within) } else { call });
     }
 
+    #[cast]
+    async fn dawdle(&self, time: Duration) {
+        pass(time).await;
+    }
+
+    #[call]
+    fn serve(&self, reply: Reply<bool>) {
+        let is_given_up = reply.is_given_up();
+        reply.send(is_given_up);
+    }
+
     #[call]
     fn take_runs(&mut self) -> u32 {
         std::mem::take(&mut self.runs)
@@ -158,6 +169,49 @@ fn a_forwarded_call_is_given_up_when_the_node_of_its_caller_is_lost() {
         world.kill(&a);
         pass(secs(30)).await;
         assert_eq!(last.awaited().await, Ok(0));
+        Ok(())
+    });
+}
+
+#[test]
+fn a_call_that_is_dropped_while_it_is_queued_behind_a_hop_is_still_handled() {
+    on_each_path(async |first, path, last| {
+        for within in [None, Some(secs(600))] {
+            last.dawdle(secs(3)).unwrap();
+            timeout(secs(1), first.pass(path.clone(), within)).await.unwrap_err();
+            pass(secs(3)).await;
+            assert_eq!((last.take_runs().await, last.awaited().await), (Ok(1), Ok(0)));
+        }
+    });
+}
+
+#[test]
+fn a_forwarded_call_is_still_handled_when_the_session_of_its_caller_is_lost() {
+    World::seeds(1).run(async |world| {
+        let [a, b] = world.start(["a", "b"], host).await?;
+        let first = a.on(b.name()).spawn::<Desk>(String::new()).await?;
+        let last = b.spawn::<Desk>(String::new()).await?;
+        last.dawdle(secs(3))?;
+        for within in [None, Some(secs(600))] {
+            drop(first.pass(vec![last.clone()], within).send());
+        }
+        pass(secs(1)).await;
+        world.reset(&a, &b);
+        assert_eq!(last.take_runs().await, Ok(2));
+        Ok(())
+    });
+}
+
+// promise: call.given-up
+#[test]
+fn a_local_call_that_is_awaited_after_its_timeout_is_not_given_up_before_that() {
+    World::seeds(1).run(async |world| {
+        let [a] = world.start(["a"], host).await?;
+        let desk = a.spawn::<Desk>(String::new()).await?;
+        desk.dawdle(secs(8))?;
+        let call = desk.serve().send();
+        pass(secs(10)).await;
+        assert_eq!(call.await, Ok(false));
         Ok(())
     });
 }

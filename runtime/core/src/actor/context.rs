@@ -325,7 +325,8 @@ impl<A: Actor> Cx<A> {
 /// For actors written by hand: the step that `#[actor]` performs before it passes a call to its method.
 impl<A: Actor> Cx<A> {
     /// Declares that a call will be answered after its handler has returned, so that a drain of the actor or of its node
-    /// waits for the reply. From here on, no error that is sent through `reply` makes a `Ref` send the call again.
+    /// waits for the reply. From here on, no error that is sent through `reply` makes a `Ref` send the call again,
+    /// and [`Reply::is_given_up`] also reports a cancellation from another node or through a forwarding actor.
     pub fn defer<R>(&mut self, reply: &mut Reply<R>) {
         let pending = self.deferred().add();
         reply.mark_deferred(pending, self.handoff().map(Handoff::add_pending_reply));

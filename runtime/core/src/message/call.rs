@@ -8,6 +8,7 @@ mod forward;
 pub(crate) mod tracking;
 mod wait;
 
+use std::any::Any;
 use std::fmt;
 use std::future::{Future, IntoFuture};
 use std::pin::Pin;
@@ -20,13 +21,12 @@ pub(crate) use failed::Failed;
 use serde::de::DeserializeOwned;
 use tokio::sync::oneshot;
 use tokio::task::coop::poll_proceed;
-use tokio::time::Instant;
 use tracking::{CalledMethod, Failure, Recorded, Tracking};
 
 use crate::actor::Actor;
 use crate::error::{CallError, CastError};
 use crate::life::cell::{ActorCell, AnyCell};
-use crate::message::reply::Reply;
+use crate::message::reply::{LocalCaller, Reply};
 use crate::message::sending::local_only;
 use crate::node::timers::{Deadline, Timers};
 use crate::panics::discard;
@@ -70,6 +70,8 @@ pub struct Call<A: Actor, R> {
     message: A::Message,
     pid: Pid<A>,
     answer: Option<oneshot::Receiver<Answer<R>>>,
+    /// `None` unless the call is local, and its handler may take the `Reply`.
+    caller: Option<Arc<LocalCaller>>,
     decode: DecodeReply<R>,
     /// `None` unless the caller has set one.
     timeout: Option<Duration>,
@@ -83,16 +85,21 @@ impl<A: Actor, R: Send + 'static> Call<A, R> {
         decode: DecodeReply<R>,
         make: impl FnOnce(Reply<R>) -> A::Message,
     ) -> Self {
-        let (reply, answer) = match pid.locality() {
+        let (mut reply, answer) = match pid.locality() {
             Locality::Local(_) => {
                 let (reply, answer) = Reply::pair();
                 (reply, Some(answer))
             }
             Locality::Remote(_) => (Reply::nowhere(), None),
         };
-        let message = make(reply);
+        // The reply of an actor that is written by hand cannot be reached once it is in the message.
+        let mut caller = (!A::EXPOSES_REPLIES && answer.is_some()).then(|| reply.attach_caller());
+        let mut message = make(reply);
+        if A::DEFERS_REPLIES && answer.is_some() {
+            caller = attach_caller::<A, R>(&mut message);
+        }
         let pid = pid.clone();
-        Self { message, pid, answer, decode, timeout: None, recorded: Recorded::Everything }
+        Self { message, pid, answer, caller, decode, timeout: None, recorded: Recorded::Everything }
     }
 
     /// Sets how long to wait for the reply. The remaining time is sent with the call, and a call that expires in the
@@ -130,11 +137,11 @@ impl<A: Actor, R: Send + 'static> Call<A, R> {
     #[inline]
     fn send_until(self, deadline: Deadline, is_awaited: bool) -> PendingCall<R> {
         let timeout = self.time_limit();
-        let Self { message, pid, answer, decode, recorded, .. } = self;
+        let Self { message, pid, answer, caller, decode, recorded, .. } = self;
         match (pid.into_locality(), answer) {
             (Locality::Local(cell), Some(answer)) => {
                 let tracking = Tracking::local(&cell, &message, recorded, is_awaited);
-                send_local(cell, message, answer, timeout, deadline, tracking)
+                send_local(cell, message, answer, caller, deadline, tracking)
             }
             (Locality::Remote(any), _) => {
                 let mut tracking = Tracking::new(CalledMethod::of::<A>(&message), recorded);
@@ -151,20 +158,27 @@ impl<A: Actor, R: Send + 'static> Call<A, R> {
     }
 }
 
+/// Only a handler that takes the `Reply` can ask about its caller, so other calls need no allocation and no clock.
+#[inline]
+fn attach_caller<A: Actor, R: 'static>(message: &mut A::Message) -> Option<Arc<LocalCaller>> {
+    if !A::defers_reply(message) {
+        return None;
+    }
+    let reply: &mut dyn Any = A::reply_of(message)?;
+    reply.downcast_mut().map(Reply::<R>::attach_caller)
+}
+
 #[inline]
 fn send_local<A: Actor, R>(
     cell: Arc<ActorCell<A>>,
-    mut message: A::Message,
+    message: A::Message,
     answer: oneshot::Receiver<Answer<R>>,
-    timeout: Duration,
+    caller: Option<Arc<LocalCaller>>,
     deadline: Deadline,
     tracking: Tracking,
 ) -> PendingCall<R> {
-    // Only a handler that takes the `Reply` can forward it, so other calls need not read the clock.
-    if A::defers_reply(&message)
-        && let Some(reply) = A::reply_of(&mut message)
-    {
-        reply.set_deadline(Instant::now() + timeout);
+    if let Some(caller) = caller {
+        caller.set_deadline(deadline.earliest());
     }
     let state = match cell.push_call(message) {
         Ok(None) => Pending::Local { answer, callee: cell },
@@ -252,9 +266,9 @@ impl<R: Send> ReplySlot for Slot<R> {
 
 /// A call that has been sent. Await it to get the reply.
 ///
-/// Dropping it after its first poll cancels the call: the actor skips the call if its handler has not begun, and a
-/// running handler sees [`Reply::is_given_up`]. A call that is sent and never awaited is handled as long as its timeout
-/// has not expired.
+/// If it is dropped after its first poll, the call's handler sees [`Reply::is_given_up`]. An actor on this node skips the
+/// call if it is still queued, but an actor on another node handles it. A call that is sent and never awaited is handled
+/// as long as its timeout has not expired.
 #[must_use = "await this to receive the reply"]
 pub struct PendingCall<R> {
     state: Pending<R>,
@@ -268,13 +282,14 @@ impl<R: Send + 'static> PendingCall<R> {
     /// Sends one attempt of a call through a `Ref` to a local actor. The message holds the other end of `answer`.
     pub(crate) fn local<A: Actor>(
         cell: Arc<ActorCell<A>>,
-        message: A::Message,
+        mut message: A::Message,
         answer: oneshot::Receiver<Answer<R>>,
         timeout: Duration,
     ) -> Self {
         let deadline = Deadline::from_first_poll(timeout);
         let tracking = Tracking::local(&cell, &message, Recorded::WaitOnly, true);
-        send_local(cell, message, answer, timeout, deadline, tracking)
+        let caller = attach_caller::<A, R>(&mut message);
+        send_local(cell, message, answer, caller, deadline, tracking)
     }
 
     /// Like [`PendingCall::local`], for an actor on another node. If this fails, nothing was sent.

@@ -1,12 +1,13 @@
 //! The callee's side of calls: replies to callers on this node and on others.
 
+mod caller;
 mod untyped;
 
 use std::fmt;
-use std::future::pending;
 use std::sync::Arc;
 use std::time::Duration;
 
+pub(crate) use caller::LocalCaller;
 use parking_lot::Mutex;
 use serde::Serialize;
 use tokio::sync::oneshot;
@@ -51,8 +52,8 @@ enum Destination<R> {
     Returnable(Box<(Reply<R>, ReturnSlot)>),
     /// A reply that must pass the actor's output gate.
     Held(Box<Held<R>>),
-    /// A local call, with the deadline that it passes on if it is forwarded.
-    Timed(Box<(Reply<R>, Instant)>),
+    /// A local call whose handler may take the `Reply`, and so may forward it or check for a cancellation.
+    Attached(Box<(Reply<R>, Arc<LocalCaller>)>),
 }
 
 struct Deferred<R> {
@@ -77,7 +78,7 @@ impl<R> Destination<R> {
             (Self::Deferred(deferred), answer) => {
                 deferred.reply.answer(answer.map_err(|failed| Failed::by_handler(failed.error)));
             }
-            (Self::Timed(timed), answer) => timed.0.answer(answer),
+            (Self::Attached(attached), answer) => attached.0.answer(answer),
             (Self::Returnable(returnable), answer) => returnable.0.answer(answer),
             (Self::Held(held), answer) => (held.pass)(*held, answer),
         }
@@ -102,55 +103,28 @@ impl<R> Reply<R> {
     }
 
     /// Whether the caller is known to have stopped waiting: its timeout has expired, it has dropped the call, or its
-    /// session is lost. A call that a node of release 0.1.3 or earlier has dropped is given up only at its timeout.
+    /// session is lost. Long-running work can check this to stop early.
     ///
-    /// Such a call is skipped if its handler has not started yet. Long-running work can check this to stop early.
+    /// A call that is still queued is skipped if its timeout has expired, its session is lost, or a caller on the same node
+    /// has dropped it while awaiting it. If a caller on another node drops a call, or the original caller of a
+    /// [forwarded](Self::forward) call is gone, the call is still handled, and only its handler sees `true` here.
+    ///
+    /// An actor that is written by hand sees those last two cases after it has passed the `Reply` to
+    /// [`Cx::defer`](crate::Cx::defer). A node of release 0.1.3 or earlier does not report them.
     #[must_use]
     #[inline]
     pub fn is_given_up(&self) -> bool {
         match &self.to {
             Some(Destination::Local(sender)) => sender.is_closed(),
             Some(Destination::Remote(remote_call)) => remote_call.0.0.is_given_up(),
-            Some(Destination::Deferred(deferred)) => deferred.reply.is_given_up(),
+            // A queued call is never `Deferred`, so a cancellation cannot make an actor skip it.
+            Some(Destination::Deferred(deferred)) => {
+                deferred.reply.is_given_up() || deferred.reply.is_cancelled()
+            }
             Some(Destination::Returnable(returnable)) => returnable.0.is_given_up(),
             Some(Destination::Held(held)) => held.reply.is_given_up(),
-            Some(Destination::Timed(timed)) => timed.0.is_given_up() || timed.1 <= Instant::now(),
+            Some(Destination::Attached(attached)) => attached.0.is_given_up(),
             None => false,
-        }
-    }
-
-    /// When the caller's timeout expires. This is not known for a local call to an actor that is written by hand.
-    pub(crate) fn deadline(&self) -> Option<Instant> {
-        match self.to.as_ref()? {
-            Destination::Local(_) => None,
-            Destination::Remote(remote_call) => Some(remote_call.0.0.deadline),
-            Destination::Timed(timed) => Some(timed.1),
-            Destination::Deferred(deferred) => deferred.reply.deadline(),
-            Destination::Returnable(returnable) => returnable.0.deadline(),
-            Destination::Held(held) => held.reply.deadline(),
-        }
-    }
-
-    /// Completes if the caller drops the call, or loses its session, before its deadline.
-    pub(crate) async fn cancelled(&mut self) {
-        let deadline = self.deadline();
-        let mut reply = self;
-        loop {
-            reply = match &mut reply.to {
-                Some(Destination::Local(sender)) => break sender.closed().await,
-                Some(Destination::Remote(remote_call)) => {
-                    let back = &remote_call.0.0;
-                    break back.peer.cancels.until(back.call, || back.is_cancelled()).await;
-                }
-                Some(Destination::Deferred(deferred)) => &mut deferred.reply,
-                Some(Destination::Returnable(returnable)) => &mut returnable.0,
-                Some(Destination::Held(held)) => &mut held.reply,
-                Some(Destination::Timed(timed)) => &mut timed.0,
-                None => pending().await,
-            };
-        }
-        if deadline.is_some_and(|deadline| deadline <= Instant::now()) {
-            pending::<()>().await;
         }
     }
 
@@ -176,7 +150,7 @@ impl<R> Reply<R> {
             Destination::Local(_)
             | Destination::Returnable(_)
             | Destination::Held(_)
-            | Destination::Timed(_) => None,
+            | Destination::Attached(_) => None,
         }
     }
 
@@ -309,7 +283,7 @@ impl RemoteCall {
         // Read `breaks` last, because it is incremented before a session that was in doubt is removed.
         self.deadline <= now
             || (self.arrived + STANDSTILL_MIN <= now && is_in_doubt())
-            || self.is_cancelled()
+            || self.breaks != self.peer.breaks()
     }
 
     fn is_cancelled(&self) -> bool {

@@ -15,7 +15,8 @@ use crate::proto::backoff::backoff_delay;
 use crate::remote::carrier::BoxFuture;
 
 /// How long a cast waits for an instance before it becomes a dead letter. It is long enough for a failover from a lost
-/// node. A cast also waits while a supervisor backs off before it restarts a singleton that has crashed.
+/// node. A cast also waits while a supervisor backs off before it restarts a singleton that has crashed. That
+/// extension ends when a start fails, so that the casts for a singleton that can never start do not wait forever.
 pub const CAST_WAIT_MAX: Duration = Duration::from_secs(30);
 
 /// A set of addresses. It is part of the encoding of a [`Ref`](crate::Ref), so variants are only appended.

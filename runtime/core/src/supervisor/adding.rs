@@ -129,10 +129,7 @@ impl Pid<Supervisor> {
         }
         spec.names.check_with(self.any().home()).map_err(StartChildError::Failed)?;
         sent.child.check_with(self.any().home()).map_err(StartChildError::Failed)?;
-        // A task awaits the call, because dropping a call would cancel it.
-        let added = node.run(self.add_child(sent, Origin::of(&node)).timeout(within).send()).await;
-        let added =
-            added.unwrap_or_else(|_| Err(CallError::NoConnection(self.any().node().clone())));
+        let added = self.add_child(sent, Origin::of(&node)).timeout(within).await;
         added.unwrap_or_else(|error| {
             let is_gone = matches!(error, CallError::NoProc | CallError::Down(_));
             let unanswered = StartChildError::Unanswered(error);

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use starlings_runtime::{CallError, Node, Pid, actor};
-use tokio::time::{sleep, timeout};
+use starlings_runtime::{Actor, CallError, Cx, Node, Pid, Reply, Result, actor};
+use tokio::time::{Instant, sleep, timeout};
 
 use crate::bridge::Bridge;
 use crate::fixture::{eventually, node};
@@ -49,8 +49,8 @@ async fn a_call_whose_caller_has_given_up_is_not_begun() {
     for till in [&remote, &local] {
         timeout(SECOND / 4, till.sell()).await.unwrap_err();
     }
-    assert_eq!(remote.sell().await, Ok(1));
-    assert_eq!(b.counters().read().given_up, 4);
+    assert_eq!(remote.sell().await, Ok(2), "the remote call that was dropped is handled");
+    assert_eq!(b.counters().read().given_up, 3);
 }
 
 #[tokio::test(start_paused = true)]
@@ -81,4 +81,54 @@ async fn the_time_that_a_call_has_waited_for_a_session_counts() {
     bridge.thaw(&a);
     eventually("it has come", async || b.counters().read().given_up == 1).await;
     assert_eq!(remote.sell().await, Ok(1));
+}
+
+/// Written by hand. Sending a call to it takes 50 ms, as if the caller's thread were descheduled.
+struct Clerk(Option<Reply<()>>);
+
+enum Errand {
+    Forward(Pid<Clerk>, Reply<()>),
+    Hold(Reply<()>),
+    IsGivenUp(Reply<Option<bool>>),
+}
+
+impl Actor for Clerk {
+    type Args = ();
+    type Message = Errand;
+
+    async fn init((): (), _: &mut Cx<Self>) -> Result<Self> {
+        Ok(Self(None))
+    }
+
+    async fn handle(&mut self, errand: Errand, cx: &mut Cx<Self>) -> Result<()> {
+        match errand {
+            Errand::Forward(to, reply) => {
+                reply.forward(to.call(Errand::Hold).timeout(600 * SECOND))
+            }
+            Errand::Hold(reply) => cx.defer(self.0.insert(reply)),
+            Errand::IsGivenUp(reply) => reply.send(self.0.as_ref().map(Reply::is_given_up)),
+        }
+        Ok(())
+    }
+
+    fn method_index(errand: &Errand) -> usize {
+        let until = Instant::now() + SECOND / 20;
+        while matches!(errand, Errand::Forward(..)) && Instant::now() < until {}
+        0
+    }
+}
+
+/// Sequence: the caller's thread stalls between the start of its timeout and the sending of the call. The clock is real.
+#[tokio::test]
+async fn a_timeout_is_not_taken_for_a_cancellation() {
+    let a = node("a@h");
+    let (first, last) = (a.spawn::<Clerk>(()).await.unwrap(), a.spawn::<Clerk>(()).await.unwrap());
+    let forward = || first.call(|reply| Errand::Forward(last.clone(), reply));
+    assert_eq!(forward().timeout(SECOND / 5).send().await, Err(CallError::Timeout));
+    for _ in 0..10 {
+        assert_eq!(last.call(Errand::IsGivenUp).await, Ok(Some(false)));
+    }
+    timeout(SECOND / 5, forward().timeout(600 * SECOND)).await.unwrap_err();
+    eventually("it is cancelled", async || last.call(Errand::IsGivenUp).await == Ok(Some(true)))
+        .await;
 }

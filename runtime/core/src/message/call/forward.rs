@@ -6,7 +6,7 @@ use std::task::Poll;
 
 use tokio::time::Instant;
 
-use super::{CALL_TIMEOUT_MAX, Call, Failed};
+use super::{Call, Failed, Pending, PendingCall};
 use crate::actor::Actor;
 use crate::error::CallError;
 use crate::message::reply::Reply;
@@ -19,8 +19,8 @@ impl<R: Send + 'static> Reply<R> {
     /// on this node, it is cheaper to send it the `Reply` itself in a message.
     ///
     /// `call` inherits the deadline of the original call, unless it sets its own [`timeout`](Call::timeout), which may be
-    /// shorter or longer. If the original caller drops its call, `call` is dropped too, so its handler sees
-    /// [`is_given_up`](Self::is_given_up).
+    /// shorter or longer. If the original caller drops its call or loses its session before its deadline, `call` is still
+    /// handled, and its handler sees [`is_given_up`](Self::is_given_up).
     ///
     /// An error of `call` reaches the original caller as if it were passed to [`Reply::fail`].
     ///
@@ -28,7 +28,8 @@ impl<R: Send + 'static> Reply<R> {
     /// Modelled on calling OTP's `gen_server:reply/2` from another process, and on ractor's `call_and_forward`.
     pub fn forward<A: Actor>(mut self, mut call: Call<A, R>) {
         let time_left = |deadline: Instant| deadline.saturating_duration_since(Instant::now());
-        call.timeout.get_or_insert_with(|| self.deadline().map_or(CALL_TIMEOUT_MAX, time_left));
+        call.timeout = call.timeout.or_else(|| self.deadline().map(time_left));
+        let caller = call.caller.clone();
         let node = call.pid.any().home().owner();
         let mut pending = call.send();
         let Some(node) = node else {
@@ -39,16 +40,33 @@ impl<R: Send + 'static> Reply<R> {
         node.run(async move {
             let answer = {
                 let mut cancelled = pin!(self.cancelled());
-                // The call is polled first, because one that is dropped before its first poll is not cancelled.
                 poll_fn(|task| match Pin::new(&mut pending).poll(task) {
-                    Poll::Pending => {
-                        cancelled.as_mut().poll(task).map(|()| Err(CallError::Timeout))
-                    }
-                    answer @ Poll::Ready(_) => answer,
+                    Poll::Pending => cancelled.as_mut().poll(task).map(|()| None),
+                    Poll::Ready(answer) => Poll::Ready(Some(answer)),
                 })
                 .await
             };
-            self.answer(answer.map_err(Failed::by_handler));
+            if let Some(answer) = answer {
+                return self.answer(answer.map_err(Failed::by_handler));
+            }
+            if let Some(caller) = caller {
+                caller.cancel();
+            }
+            self.fail(CallError::Timeout);
+            pending.release().await;
         });
+    }
+}
+
+impl<R> PendingCall<R> {
+    /// Drops a call as soon as that cannot make the actor skip it. For a remote call, that is at once, and cancels it.
+    async fn release(mut self) {
+        poll_fn(|task| {
+            let is_pending = Pin::new(&mut self).poll(task).is_pending();
+            let may_be_queued =
+                matches!(self.state, Pending::Local { .. } | Pending::Pushing { .. });
+            if is_pending && may_be_queued { Poll::Pending } else { Poll::Ready(()) }
+        })
+        .await;
     }
 }

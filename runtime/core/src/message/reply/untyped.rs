@@ -4,7 +4,6 @@ use std::any::Any;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-use tokio::time::Instant;
 
 use super::{Destination, Reply};
 use crate::error::CallError;
@@ -21,9 +20,6 @@ pub trait AnyReply: Any {
 
     /// Makes the reply pass an output gate when it is sent.
     fn hold_behind(&mut self, gate: Arc<dyn Gate>);
-
-    /// Records the deadline of a local call.
-    fn set_deadline(&mut self, _deadline: Instant) {}
 }
 
 /// The slot in which a local actor puts a call that it has not started to handle, so that the caller can send the call
@@ -72,15 +68,6 @@ impl<R: Send + 'static> AnyReply for Reply<R> {
             *slot.message.lock() = Some(message);
             reply.fail(CallError::NoProc);
         }))
-    }
-
-    fn set_deadline(&mut self, deadline: Instant) {
-        // `take_return` looks only at the outermost destination.
-        if let Some(Destination::Returnable(returnable)) = &mut self.to {
-            return returnable.0.set_deadline(deadline);
-        }
-        let reply = Self { to: self.to.take() };
-        self.to = Some(Destination::Timed(Box::new((reply, deadline))));
     }
 
     fn hold_behind(&mut self, gate: Arc<dyn Gate>) {

@@ -59,6 +59,14 @@ impl Deadline {
         Self { when: When::AfterFirstPoll(timeout), set: None }
     }
 
+    /// Returns a time before which the deadline does not pass. Call this before the first poll.
+    pub(crate) fn earliest(&self) -> Instant {
+        match self.when {
+            When::At { at, .. } => at,
+            When::AfterFirstPoll(timeout) => saturating_add(Instant::now(), timeout),
+        }
+    }
+
     /// Returns `Ready` if the deadline has passed. Otherwise, the task is woken when it passes.
     pub(crate) fn poll(&mut self, timers: &Timers, cx: &mut Context<'_>) -> Poll<()> {
         let key = match (&self.when, &self.set) {
