@@ -25,7 +25,6 @@ impl<A: Actor> Spawn<A> {
     /// fails, its error is the exit reason. Otherwise the reason is an `ExitReason::Error` with the text of the
     /// [`SpawnError`]: `init` has exceeded its timeout, the node is shutting down, a name is taken, even by an actor that is
     /// exiting, or the spawn is for another node. Await the spawn instead to handle such errors.
-    #[expect(clippy::must_use_candidate, reason = "the actor runs without its pid")]
     pub fn start(self) -> Pid<A> {
         let Self { node, on, args, mut options, .. } = self;
         let refusal = if let Err(error) = options.check_parent(&node) {

@@ -41,7 +41,6 @@ impl<A: Actor> MonitoredSpawn<A> {
     }
 
     /// Like [`Spawn::start`], but also returns the monitor, whose `Down` reports a failed start too.
-    #[expect(clippy::must_use_candidate, reason = "the actor runs without its pid")]
     pub fn start(self) -> (Pid<A>, MonitorRef) {
         (self.spawn.start(), self.monitor)
     }
