@@ -125,8 +125,6 @@ pub struct Driver<M: Machine, S: Effects<M>> {
     last_holding: Mutex<Holding>,
     /// Whether the server has been told that there is work to do.
     is_poked: AtomicBool,
-    /// See [`Service::sent`].
-    sent: AtomicU64,
     /// The serials of the local actors whose exits are passed to the machine.
     followed: Followed,
     reported: Reported,
@@ -201,7 +199,7 @@ pub trait Service: Send + Sync + fmt::Debug + 'static {
         0
     }
 
-    /// A counter that changes when the service sends something to another node.
+    /// Unused. It remains for implementations that override it.
     #[doc(hidden)]
     fn sent(&self) -> u64 {
         0
@@ -278,7 +276,6 @@ impl<M: Machine, S: Effects<M>> Driver<M, S> {
             last_needs: AtomicBool::new(false),
             last_holding: Mutex::default(),
             is_poked: AtomicBool::new(false),
-            sent: AtomicU64::new(0),
             followed: Followed::default(),
             reported: Reported::default(),
         })
@@ -506,7 +503,6 @@ impl<M: Machine, S: Effects<M>> Driver<M, S> {
 
     fn send(&self, sends: Sends) {
         for (to, batch) in sends {
-            self.sent.fetch_add(1, Ordering::Relaxed);
             for peer in to {
                 let server = self.address();
                 if let Err(error) = server::send(&self.node, &peer.node, server, batch.clone()) {
@@ -670,10 +666,6 @@ impl<M: Machine, S: Effects<M>> Service for Driver<M, S> {
                 }
             },
         );
-    }
-
-    fn sent(&self) -> u64 {
-        self.sent.load(Ordering::Relaxed)
     }
 
     fn wakes_waiters(&self) -> bool {

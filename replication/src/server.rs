@@ -11,14 +11,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use starlings_runtime::service::spawn_boxed;
 use starlings_runtime::{
     Actor, AnyPid, BoxFuture, CALL_TIMEOUT_DEFAULT, Call, CallError, CastError, ChildError,
     ChildSpec, Cx, ExitReason, Node, NodeId, Origin, Pid, RegisterError, Reply, Shutdown,
     SpawnError, StartChildError, Supervisor, SupervisorMethods as _, actor, spec,
 };
-use tokio::runtime::Handle;
-use tokio::time::Instant;
 
 use crate::driver::Service;
 use crate::services::{LEAVE_MAX, Services, leave};
@@ -218,26 +215,6 @@ async fn call_named<A: Actor>(
 #[derive(Debug)]
 pub(crate) struct Poked;
 
-/// After a step of at least this length, its messages are written by another thread. It equals the time to handle a few
-/// hundred small messages.
-const STEP_LONG: Duration = Duration::from_micros(30);
-
-/// Runs a step of a service. `sent` counts what the service has sent.
-///
-/// The writer task is woken into this thread's LIFO slot, from which tokio lets no other thread steal. The writer would
-/// wait for the server's next steps, so the sender and the receiver of a cache's full sync would alternate instead of
-/// working in parallel. Spawning an empty task moves the writer into the run queue, where an idle thread finds it.
-///
-/// The server does not yield instead: on a busy thread a yield takes seconds, which a leaving node cannot spare.
-fn step(sent: impl Fn() -> u64, act: impl FnOnce()) {
-    let began = Instant::now();
-    let sent_before = sent();
-    act();
-    if sent() != sent_before && began.elapsed() >= STEP_LONG {
-        spawn_boxed(&Handle::current(), Box::pin(async {}));
-    }
-}
-
 macro_rules! server {
     ($(#[$doc:meta])* $name:ident, service_thread = $is_on_service_thread:tt) => {
         $(#[$doc])*
@@ -265,7 +242,7 @@ macro_rules! server {
             #[cast]
             fn receive(&mut self, from: Origin, batch: Bytes) {
                 if let Some(from) = from.instance() {
-                    step(|| self.service.sent(), || self.service.receive(from, &batch));
+                    self.service.receive(from, &batch);
                 }
             }
 
@@ -280,7 +257,7 @@ macro_rules! server {
 
             #[info]
             fn poked(&mut self, _poked: Poked) {
-                step(|| self.service.sent(), || Arc::clone(&self.service).run());
+                Arc::clone(&self.service).run();
             }
 
             fn terminate(&mut self, reason: &ExitReason, cx: &mut Cx<Self>) {
@@ -321,29 +298,4 @@ fn leave_before_stop(node: &Node, server: &AnyPid, service: Arc<dyn Service>) {
             node.stop(&stopped, reason);
         });
     });
-}
-
-#[cfg(test)]
-mod tests {
-    use std::cell::Cell;
-    use std::sync::mpsc;
-
-    use super::*;
-
-    /// Method: the server keeps its thread busy after the step, as it would with the next step.
-    #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-    async fn what_a_long_step_has_sent_is_written_while_the_server_works_on() {
-        let server = tokio::spawn(async {
-            let ((write, written), sent) = (mpsc::channel(), Cell::new(0));
-            let send = || {
-                let began = Instant::now();
-                while began.elapsed() < 1000 * STEP_LONG {}
-                tokio::spawn(async move { write.send(()) });
-                sent.set(1);
-            };
-            step(|| sent.get(), send);
-            written.recv_timeout(Duration::from_secs(10))
-        });
-        assert_eq!(server.await.unwrap(), Ok(()));
-    }
 }

@@ -93,6 +93,10 @@ pub trait Actor: Sized + Send + 'static {
     #[doc(hidden)]
     const DEFERS_REPLIES: bool = false;
 
+    /// Whether the future of [`Actor::init`] is ready at its first poll. The macro sets this.
+    #[doc(hidden)]
+    const HAS_SYNC_INIT: bool = false;
+
     /// The names of the methods, for reports and metrics. An actor that is written by hand has one method.
     #[doc(hidden)]
     const METHOD_NAMES: &'static [&'static str] = &["handle"];

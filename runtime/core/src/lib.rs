@@ -30,6 +30,7 @@ pub mod fuzzing;
 mod identity;
 #[cfg(feature = "ractor")]
 pub mod interop;
+mod lazy;
 mod life;
 mod message;
 mod node;

@@ -23,3 +23,4 @@ pub(crate) mod slice;
 pub(crate) mod spawn;
 pub(crate) mod spawn_reply;
 mod stand_in;
+pub(crate) mod turn;

@@ -63,6 +63,12 @@ impl Platform {
         self.on(Handle::current())
     }
 
+    /// Whether the runtime has worker threads, among which it moves tasks.
+    #[inline]
+    pub(crate) fn is_multi_threaded(&self) -> bool {
+        self.runtime.runtime_flavor() != tokio::runtime::RuntimeFlavor::CurrentThread
+    }
+
     /// The runtime. Pass a task through [`Platform::adopt`] before you spawn it there.
     #[must_use]
     pub const fn runtime(&self) -> &Handle {

@@ -96,6 +96,8 @@ pub struct Supervisor {
     drained: BTreeSet<AnyPid>,
     /// The same for the linked actors whose exit does not count towards the restart limit.
     inherited_crashes: BTreeMap<AnyPid, Recovery>,
+    /// The same for those that exit with `Shutdown` although they have not finished.
+    interrupted: BTreeSet<AnyPid>,
     /// Receives the `Down` of each child that is being stopped. It is created by the first stop.
     listener: Option<DownListener>,
     /// The callers that are waiting for an answer.
@@ -137,6 +139,7 @@ impl Supervisor {
             watched_names: BTreeMap::new(),
             drained: BTreeSet::new(),
             inherited_crashes: BTreeMap::new(),
+            interrupted: BTreeSet::new(),
             listener: None,
             pending_replies: BTreeMap::new(),
             last_request_id: 0,
@@ -263,6 +266,7 @@ impl Supervisor {
         if self.drained.remove(&pid) {
             self.handle_input(Input::Drained { pid: pid.clone() }, cx);
         }
+        self.note_singleton_exit(&pid, &reason);
         // An earlier release does not tell the shutdown of its node from a kill.
         let is_unclear =
             reason == ExitReason::Killed && !pid.is_local() && !pid.home().awaits_children();
@@ -277,6 +281,11 @@ impl Supervisor {
     #[info]
     fn child_drained(&mut self, drained: Drained) {
         self.drained.insert(drained.0);
+    }
+
+    #[info]
+    fn child_interrupted(&mut self, interrupted: Interrupted) {
+        self.interrupted.insert(interrupted.0);
     }
 
     #[info]
@@ -351,6 +360,10 @@ impl Pid<Supervisor> {
 #[derive(Debug)]
 struct Drained(AnyPid);
 
+/// The event that a linked actor is about to exit with `Shutdown`, but not of its own accord.
+#[derive(Debug)]
+struct Interrupted(AnyPid);
+
 /// The event that a linked actor is exiting while it handles casts inherited from its previous instance.
 #[derive(Debug)]
 struct InheritedCrash {
@@ -366,6 +379,13 @@ pub(crate) fn report_inherited_crash(parent: &AnyPid, child: AnyPid, recovery: R
 /// Tells the parent, if it is a supervisor on this node, not to restart its drained child.
 pub(crate) fn report_drained(parent: &AnyPid, child: AnyPid) {
     tell_before_exit(parent, &child.clone(), Info::new(Drained(child)));
+}
+
+/// Tells the parent, if it is a supervisor on this node, that its child's exit does not mean that the child has finished.
+pub(crate) fn report_interrupted(child: &Core) {
+    if let Some(parent) = child.parent() {
+        tell_before_exit(parent, child.pid(), Info::new(Interrupted(child.pid().clone())));
+    }
 }
 
 /// Sends an event to a local supervisor, which keeps it until the child's exit. So the two must be linked.

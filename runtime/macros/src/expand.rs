@@ -174,6 +174,7 @@ fn behaviour(actor: &Actor) -> TokenStream {
         }
     });
     let constants = option_constants(actor);
+    let has_sync_init = !actor.init.is_async;
     let cx = context();
     let info = info(actor);
     let terminate = terminate(actor);
@@ -193,6 +194,7 @@ fn behaviour(actor: &Actor) -> TokenStream {
             type Message = #message;
             const HANDS_OFF_CASTS: bool = true;
             const EXPOSES_REPLIES: bool = true;
+            const HAS_SYNC_INIT: bool = #has_sync_init;
             #constants
 
             async fn init(#args_pat: #args_ty, #cx: &mut #rt::Cx<Self>) -> #rt::Result<Self> {

@@ -19,6 +19,7 @@ use crate::actor::timing::{self, ActorTimers, Timeout, TimerRef};
 use crate::bond::signal::Signal;
 use crate::life::activity::Activity;
 use crate::life::cell::{ActorCell, AnyCell};
+use crate::life::core::Core;
 use crate::life::draining::{CheckDrained, DeferredReplies, DrainMarker};
 use crate::life::gate::{AskGate, Gate};
 use crate::life::handoff::{self, HandOnError, Handoff, ValueReceived};
@@ -29,7 +30,6 @@ use crate::panics::discard;
 use crate::pid::{AnyPid, Pid};
 use crate::proto::bonds::{Bonds, LostMonitors, QueuedExit};
 use crate::reason::ExitReason;
-use crate::supervisor::handover::LentSlot;
 
 /// The context of a running actor, through which it spawns, links, monitors, sets timers, runs tasks and stops.
 ///
@@ -52,14 +52,20 @@ use crate::supervisor::handover::LentSlot;
 pub struct Cx<A: Actor> {
     node: Node,
     cell: Arc<ActorCell<A>>,
+    /// What a handler can set up through a shared reference, allocated on first use.
+    started: OnceLock<Box<Started>>,
+    extras: Option<Box<Extras>>,
+}
+
+/// The work that an actor has started for itself.
+#[derive(Default)]
+struct Started {
     /// Events to be handled before the rest of the mailbox.
     next: Mutex<VecDeque<Info>>,
-    /// Monitors of actors on lost nodes. Their `Down`s are handled after the events in `next`. Boxed, because this is
-    /// rare.
-    lost: Option<Box<LostMonitors>>,
+    /// Monitors of actors on lost nodes. Their `Down`s are handled after the events in `next`.
+    lost: Option<LostMonitors>,
     timers: OnceLock<Arc<ActorTimers>>,
     tasks: Tasks,
-    extras: Option<Box<Extras>>,
 }
 
 /// State that most actors do not need. It is boxed because the context is stored in every actor's task.
@@ -78,15 +84,16 @@ struct Extras {
 
 impl<A: Actor> Cx<A> {
     pub(crate) fn new(node: Node, cell: Arc<ActorCell<A>>, handoff: Option<Arc<Handoff>>) -> Self {
-        let next = Mutex::default();
-        let timers = OnceLock::new();
-        let tasks = Tasks::default();
         let extras = handoff.map(|handoff| {
             cell.core().set_handoff(Arc::clone(&handoff));
             node.note_routed_actor();
             Box::new(Extras { handoff: Some(handoff), ..Extras::default() })
         });
-        Self { node, cell, next, lost: None, timers, tasks, extras }
+        Self { node, cell, started: OnceLock::new(), extras }
+    }
+
+    fn started(&self) -> &Started {
+        self.started.get_or_init(Box::default)
     }
 
     pub(crate) fn cell(&self) -> Arc<ActorCell<A>> {
@@ -251,7 +258,7 @@ impl<A: Actor> Cx<A> {
     /// Call this in `init`. If `init` fails afterwards, the value is lost unless it is set again.
     #[must_use]
     pub fn take_local_restart_state<T: Any + Send>(&self) -> Option<T> {
-        self.cell.core().slot().and_then(LentSlot::take)
+        self.cell.core().slot()?.take()
     }
 
     /// The earlier name of [`Self::take_local_restart_state`].
@@ -348,7 +355,7 @@ impl<A: Actor> Cx<A> {
     ///
     /// Use it in `init` for slow setup that should not delay the spawn.
     pub fn continue_with(&self, event: impl Event) {
-        self.next.lock().push_back(Info::new(event));
+        self.started().next.lock().push_back(Info::new(event));
     }
 
     /// Sends an event to this actor after a delay, accurate to a millisecond. Modelled on `erlang:send_after/3`.
@@ -398,7 +405,7 @@ impl<A: Actor> Cx<A> {
         &self,
         work: impl Future<Output = T> + Send + 'static,
     ) -> TaskRef {
-        self.tasks.start(&self.node, Arc::clone(&self.cell) as Arc<dyn AnyCell>, work)
+        self.started().tasks.start(&self.node, Arc::clone(&self.cell) as Arc<dyn AnyCell>, work)
     }
 
     /// Delivers each item of a stream to this actor as an event, for an `#[info]` method that takes the item's type.
@@ -414,7 +421,11 @@ impl<A: Actor> Cx<A> {
         &self,
         stream: impl futures_core::Stream<Item: Send + fmt::Debug + 'static> + Send + 'static,
     ) -> TaskRef {
-        self.tasks.start_stream(&self.node, &(Arc::clone(&self.cell) as Arc<dyn AnyCell>), stream)
+        self.started().tasks.start_stream(
+            &self.node,
+            &(Arc::clone(&self.cell) as Arc<dyn AnyCell>),
+            stream,
+        )
     }
 
     /// Runs a spawn as a task.
@@ -422,7 +433,11 @@ impl<A: Actor> Cx<A> {
         &self,
         spawn: impl FnOnce(Request) -> Spawning<B>,
     ) -> TaskRef {
-        self.tasks.start_spawn(&self.node, Arc::clone(&self.cell) as Arc<dyn AnyCell>, spawn)
+        self.started().tasks.start_spawn(
+            &self.node,
+            Arc::clone(&self.cell) as Arc<dyn AnyCell>,
+            spawn,
+        )
     }
 
     /// Like [`Cx::task`], for work that blocks its thread. Once started, the work runs to completion, even if this actor
@@ -431,17 +446,21 @@ impl<A: Actor> Cx<A> {
         &self,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> TaskRef {
-        self.tasks.start_blocking(&self.node, Arc::clone(&self.cell) as Arc<dyn AnyCell>, work)
+        self.started().tasks.start_blocking(
+            &self.node,
+            Arc::clone(&self.cell) as Arc<dyn AnyCell>,
+            work,
+        )
     }
 
     /// Cancels a task, and removes its result if that is already in the mailbox. Returns `false` if the actor has already
     /// handled the result.
     pub fn cancel_task(&self, task: TaskRef) -> bool {
-        self.tasks.cancel(task)
+        self.started().tasks.cancel(task)
     }
 
     fn timers(&self) -> &Arc<ActorTimers> {
-        self.timers.get_or_init(|| {
+        self.started().timers.get_or_init(|| {
             let cell = Arc::clone(&self.cell) as Arc<dyn AnyCell>;
             Arc::new(ActorTimers::new(self.node.clone(), cell))
         })
@@ -530,17 +549,18 @@ impl<A: Actor> Cx<A> {
     }
 
     pub(crate) fn has_next(&mut self) -> bool {
-        !self.next.get_mut().is_empty() || self.lost.is_some()
+        self.started.get_mut().is_some_and(|it| !it.next.get_mut().is_empty() || it.lost.is_some())
     }
 
     pub(crate) fn take_next(&mut self) -> Option<Info> {
-        if let Some(event) = self.next.get_mut().pop_front() {
+        let started = self.started.get_mut()?;
+        if let Some(event) = started.next.get_mut().pop_front() {
             return Some(event);
         }
-        let lost = self.lost.as_mut()?;
+        let lost = started.lost.as_mut()?;
         let down = self.cell.core().with_bonds(|bonds| bonds.take_lost(lost)).ok().flatten();
         if down.is_none() {
-            self.lost = None;
+            started.lost = None;
         }
         down.map(Info::down)
     }
@@ -561,12 +581,17 @@ impl<A: Actor> Cx<A> {
             }
             Err(info) => info,
         };
-        let info = match timing::unwrap_fired(info, self.timers.get()) {
+        let mut no_tasks = Tasks::default();
+        let (timers, tasks) = self
+            .started
+            .get_mut()
+            .map_or((None, &mut no_tasks), |it| (it.timers.get(), &mut it.tasks));
+        let info = match timing::unwrap_fired(info, timers) {
             Ok(event) => return event,
             Err(info) => info,
         };
         #[cfg(feature = "streams")]
-        let info = match self.tasks.unwrap_item(&self.node, info, self.cell.mailbox.handled()) {
+        let info = match tasks.unwrap_item(&self.node, info, self.cell.mailbox.handled()) {
             Ok(event) => {
                 if event.as_ref().is_some_and(Info::is::<crate::TaskDone<()>>) {
                     self.queue_drain_check();
@@ -575,7 +600,7 @@ impl<A: Actor> Cx<A> {
             }
             Err(info) => info,
         };
-        let info = match self.tasks.unwrap_done(info) {
+        let info = match tasks.unwrap_done(info) {
             Ok(event) => {
                 self.queue_drain_check();
                 return event;
@@ -593,7 +618,8 @@ impl<A: Actor> Cx<A> {
             }
             None => match info.downcast::<LostMonitors>() {
                 Ok(lost) => {
-                    self.lost = Some(Box::new(lost));
+                    self.started();
+                    self.started.get_mut()?.lost = Some(lost);
                     None
                 }
                 Err(info) => Some(info),
@@ -613,7 +639,9 @@ impl<A: Actor> Cx<A> {
     /// only a new message could complete.
     fn awaits_replies(&self) -> bool {
         self.extras.as_ref().is_some_and(|extras| extras.deferred.has_any())
-            && (self.tasks.has_any() || self.timers.get().is_some_and(|it| it.has_any()))
+            && self.started.get().is_some_and(|it| {
+                it.tasks.has_any() || it.timers.get().is_some_and(|it| it.has_any())
+            })
     }
 
     /// Consumes the events of [`draining`](crate::life::draining), and returns any other event.
@@ -645,16 +673,24 @@ impl<A: Actor> Cx<A> {
     }
 }
 
-impl<A: Actor> Drop for Cx<A> {
-    fn drop(&mut self) {
+impl Started {
+    fn cancel(&mut self, core: &Core) {
         if let Some(stopped) = self.tasks.cancel_all() {
-            self.cell.core().set_stopping_tasks(stopped);
+            core.set_stopping_tasks(stopped);
         }
         if let Some(timers) = self.timers.get() {
             timers.cancel_all();
         }
         for event in self.next.get_mut().drain(..) {
             discard(event);
+        }
+    }
+}
+
+impl<A: Actor> Drop for Cx<A> {
+    fn drop(&mut self) {
+        if let Some(started) = self.started.get_mut() {
+            started.cancel(self.cell.core());
         }
         if let Some(gate) = self.any_gate() {
             drop(gate.close());

@@ -13,6 +13,7 @@ use tokio::sync::oneshot;
 use crate::actor::info::{Down, Info};
 use crate::error::CallError;
 use crate::life::arrival::Cast;
+use crate::life::awaiting::{Awaited, Callee, Waiting, WakeBy};
 use crate::life::cell::AnyCell;
 use crate::life::core::Core;
 use crate::life::spawn::Options;
@@ -34,6 +35,8 @@ use crate::remote::pause::ReceiverKey;
 pub struct Monitor {
     listener: DownListener,
     down: oneshot::Receiver<Down>,
+    pid: AnyPid,
+    waiting: Waiting,
 }
 
 impl Node {
@@ -48,7 +51,7 @@ impl Node {
             }
         });
         listener.monitor(pid.as_ref());
-        Monitor { listener, down }
+        Monitor { listener, down, pid: pid.as_ref().clone(), waiting: Waiting::default() }
     }
 }
 
@@ -64,7 +67,7 @@ pub(crate) struct DownListener {
 impl DownListener {
     /// `on_down` is called on the thread that reports an exit, and must not block.
     pub(crate) fn new(node: &Node, on_down: impl Fn(Down) + Send + Sync + 'static) -> Self {
-        let core = |pid| Core::new(pid, "monitor", &Options::default());
+        let core = |pid| Core::new(pid, || "monitor", &Options::default());
         let cell = node.add_endpoint(|pid| Watcher { core: core(pid), on_down });
         Self { node: node.clone(), cell, lane: LaneKey::of_sender() }
     }
@@ -91,11 +94,17 @@ impl Future for Monitor {
     type Output = Down;
 
     fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Down> {
-        match Pin::new(&mut self.get_mut().down).poll(cx) {
-            Poll::Ready(Ok(down)) => Poll::Ready(down),
-            // `listener` keeps the sender alive, so the sender cannot have been dropped unsent.
-            Poll::Ready(Err(_)) | Poll::Pending => Poll::Pending,
+        let Self { listener, down, pid, waiting } = self.get_mut();
+        // `listener` keeps the sender alive, so the sender cannot have been dropped unsent.
+        if let Poll::Ready(Ok(down)) = Pin::new(down).poll(cx) {
+            *waiting = Waiting::default();
+            return Poll::Ready(down);
         }
+        waiting.on_pending(WakeBy::Waker(cx.waker()), || {
+            let local = listener.node.cell_of(pid).map(Callee::Local);
+            Some((local.unwrap_or_else(|| Callee::Remote(pid.clone())), Awaited::Exit))
+        });
+        Poll::Pending
     }
 }
 
@@ -161,7 +170,9 @@ impl<F: Fn(Down) + Send + Sync + 'static> AnyCell for Watcher<F> {
 
     fn stop(&self, _: ExitReason) {}
 
-    fn close_mailbox(&self) {}
+    fn close_mailbox(&self) -> u64 {
+        0
+    }
 
     fn drain(&self, _: ExitReason) {}
 

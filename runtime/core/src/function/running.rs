@@ -15,6 +15,7 @@ use crate::actor::{Actor, Method, Remote, Result, Wire};
 use crate::error::CastError;
 use crate::function::RemoteFunction;
 use crate::function::error::RunError;
+use crate::lazy::LazyBox;
 use crate::life::cell::AnyCell as _;
 use crate::life::spawn_reply::SpawnReply;
 use crate::message::reply::ReplyTo;
@@ -147,7 +148,7 @@ pub(crate) fn start<F: RemoteFunction>(node: &Node, args: F::Args, reply: RunRep
     let task_node = node.clone();
     let reply = Arc::new(reply);
     node.run(CapturedTrace::carry(async move {
-        let (spawn_reply, spawned) = SpawnReply::with_channel(Box::default());
+        let (spawn_reply, spawned) = SpawnReply::with_channel(LazyBox::default());
         let start = FunctionArgs { args, reply: Some(Arc::clone(&reply)) };
         task_node.start_actor::<Running<F>>(start, spawn_reply);
         match spawned.await {

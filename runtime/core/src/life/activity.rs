@@ -11,6 +11,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 
 use crate::life::awaiting::Wait;
+use crate::life::turn;
 use crate::node::timings::{GOLDEN_STEP, MethodTimings, Sample, TypeTimings};
 use crate::proto::splitmix::splitmix64;
 
@@ -27,8 +28,8 @@ pub(crate) struct Activity {
     /// The index of the method that is running, or that ran last in the current batch.
     handler: AtomicU16,
     is_terminating: AtomicBool,
-    /// Whether `details` has a sample, so that the actor can usually skip the lock.
-    is_sampled: AtomicBool,
+    /// Whether the running handler is sampled or slow, so that the clock must be read after it.
+    is_timed: AtomicBool,
     /// The address of the data of the waker of the actor's task, or 0 before that task runs.
     waker: AtomicUsize,
     /// Allocated on first use, because most actors of a large node never need it.
@@ -54,7 +55,7 @@ impl Activity {
             drawn: (splitmix64(&mut serial) as u32).into(),
             handler: INIT.into(),
             is_terminating: false.into(),
-            is_sampled: false.into(),
+            is_timed: false.into(),
             waker: 0.into(),
             details: Mutex::default(),
         }
@@ -71,34 +72,57 @@ impl Activity {
         let drawn = self.drawn.load(Relaxed).wrapping_add(GOLDEN_STEP);
         self.drawn.store(drawn, Relaxed);
         if let Some(method) = self.methods.get(method)
-            && method.handlers.is_due(drawn)
+            && (method.handlers.is_due(drawn) || method.slow_for.load(Relaxed) > 0)
         {
-            self.begin_sample(method);
+            self.begin_timed(method, drawn);
         }
     }
 
-    /// Records that the handler has returned.
+    /// Records that the handler has returned. Returns whether it was timed.
     #[inline]
-    pub(crate) fn finish(&self) {
-        if self.is_sampled.load(Relaxed) {
-            self.finish_sample();
+    pub(crate) fn finish(&self) -> bool {
+        let is_timed = self.is_timed.load(Relaxed);
+        if is_timed {
+            self.finish_timed();
         }
+        is_timed
     }
 
     #[cold]
     #[inline(never)]
-    fn begin_sample(&self, method: &MethodTimings) {
-        self.details.lock().get_or_insert_default().sample = Some(method.handlers.begin());
-        self.is_sampled.store(true, Relaxed);
+    fn begin_timed(&self, method: &MethodTimings, drawn: u32) {
+        turn::start_clock();
+        if method.handlers.is_due(drawn) {
+            self.details.lock().get_or_insert_default().sample = Some(method.handlers.begin());
+        }
+        self.is_timed.store(true, Relaxed);
     }
 
     #[cold]
     #[inline(never)]
-    fn finish_sample(&self) {
-        self.is_sampled.store(false, Relaxed);
+    fn finish_timed(&self) {
+        self.is_timed.store(false, Relaxed);
         let sample = self.details.lock().as_mut().and_then(|details| details.sample.take());
         if let Some(sample) = sample {
-            sample.finish();
+            let elapsed = sample.elapsed();
+            sample.record(elapsed);
+            self.note_time(elapsed);
+        }
+    }
+
+    /// Whether the actor's turn is over. An overrun shows that a method has become slow since its last sample.
+    #[cold]
+    pub(crate) fn is_turn_over(&self) -> bool {
+        turn::is_over(|overrun| self.note_time(overrun))
+    }
+
+    fn note_time(&self, handler: Duration) {
+        let Some(method) = self.running() else { return };
+        let before = method.slow_for.load(Relaxed);
+        let after = turn::slow_for(handler).max(before.saturating_sub(1));
+        // All actors of the type read this count for each message, so it is written only if it changes.
+        if after != before {
+            method.slow_for.store(after, Relaxed);
         }
     }
 

@@ -2,7 +2,7 @@
 
 use std::convert::Infallible;
 use std::future::{Future, poll_fn};
-use std::pin::Pin;
+use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 
@@ -18,6 +18,7 @@ use crate::life::gate::{self, Admission, Gate};
 use crate::life::handoff::Handoff;
 use crate::life::postponed::{Postponed, waits_for};
 use crate::life::slice::Last;
+use crate::life::turn::{self, MESSAGES_PER_CHECK};
 use crate::message::mailbox::Item;
 use crate::message::queue::Queue;
 use crate::message::trace;
@@ -80,6 +81,24 @@ impl<A: Actor> ActorTask<A> {
         Self { stage: Stage::Starting(init), ending }
     }
 
+    /// Like [`ActorTask::new`] and [`ActorTask::begin`], for an `init` that never waits, and so needs no boxed future.
+    pub(crate) fn begin_sync(
+        ending: ExitReporter,
+        cell: Arc<ActorCell<A>>,
+        args: A::Args,
+    ) -> (Self, Result<(), FailedStart>) {
+        let mut cx = Cx::new(ending.node.clone(), cell, None);
+        let outcome = catch_panic(|| {
+            match pin!(A::init(args, &mut cx)).poll(&mut Context::from_waker(Waker::noop())) {
+                Poll::Ready(outcome) => outcome,
+                Poll::Pending => unreachable!("the macro has found that `init` is not async"),
+            }
+        });
+        let mut this = Self { stage: Stage::Gone, ending };
+        let begun = this.finish_init(InitResult(outcome, cx));
+        (this, begun)
+    }
+
     /// Polls `init` once in the task of the waiting spawner. Most actors are ready after that, so no task has to be
     /// woken for the answer. The caller must report a failure.
     ///
@@ -99,34 +118,35 @@ impl<A: Actor> ActorTask<A> {
     #[expect(clippy::manual_async_fn, reason = "arguments of an async fn are stored twice")]
     pub(crate) fn live(mut self) -> impl Future<Output = ()> + Send {
         async move {
-            let this = &mut self;
             poll_fn(|task| {
-                if let Some(activity) = this.ending.cell.activity() {
+                if let Some(activity) = self.ending.cell.activity() {
                     activity.set_waker(task.waker());
                 }
                 Poll::Ready(())
             })
             .await;
-            if let Stage::Starting(init) = &mut this.stage {
-                let started = match this.ending.wait_for(init).await {
-                    Some(result) => this.finish_init(result),
+            if let Stage::Starting(init) = &mut self.stage {
+                let started = match self.ending.wait_for(init).await {
+                    Some(result) => self.finish_init(result),
                     None => {
-                        let _ = this.drop_state();
+                        let _ = self.drop_state();
                         Err((SpawnError::Timeout, ExitReason::Killed))
                     }
                 };
                 if let Err(failed) = started {
-                    this.ending.fail(failed);
+                    self.ending.fail(failed);
                     return;
                 }
             }
-            let Stage::Alive(actor, cx) = &mut this.stage else { return };
-            let mut reason = match caught(serve(actor, cx, &this.ending.node)).await {
+            let Stage::Alive(actor, cx) = &mut self.stage else { return };
+            let mut reason = match caught(serve(actor, cx, &self.ending.node)).await {
                 Ok(Err(reason)) | Err(reason) => reason,
                 Ok(Ok(never)) => match never {},
             };
+            // Borrow again, so that the references are not stored beside the message loop.
+            let Stage::Alive(actor, cx) = &mut self.stage else { return };
             // Record the exit now, because the actor may be killed, or its node may crash, before `terminate` returns.
-            this.ending.node.platform().note_exit(std::any::type_name::<A>(), &reason);
+            self.ending.node.platform().note_exit(std::any::type_name::<A>(), &reason);
             note_exit(cx, &mut reason);
             // Keep this to one await point. A value that is live across two cannot share memory with the message loop,
             // so the task would grow.
@@ -143,10 +163,10 @@ impl<A: Actor> ActorTask<A> {
             if let Err(panic) = finishing.await {
                 reason = panic;
             }
-            if let Err(panic) = this.drop_state() {
+            if let Err(panic) = self.drop_state() {
                 reason = panic;
             }
-            this.ending.end(reason);
+            self.ending.end(reason);
         }
     }
 
@@ -196,10 +216,9 @@ impl<A: Actor> Drop for ActorTask<A> {
     }
 }
 
-/// How many messages are handled for one unit of tokio's cooperative budget. A task has 128 units before it must yield,
-/// so it handles about a thousand messages. At about 50 ns each, that is far less than a scheduler tick. Spending a
-/// unit on every message would cost 7 to 9% of a small cast.
-const MESSAGES_PER_BUDGET_UNIT: u32 = 8;
+/// How many messages are handled for one unit of tokio's cooperative budget. A task has 128 units, so a turn has at most
+/// about a thousand messages. Spending a unit on every message would cost 7 to 9% of a small cast.
+const MESSAGES_PER_BUDGET_UNIT: u8 = 8;
 
 /// Handles messages until the actor exits, and returns the exit reason. This is not an `async fn`, whose arguments
 /// would be stored twice.
@@ -215,8 +234,9 @@ fn serve<'a, A: Actor>(
         taken.batch.push_back(Item::Info(Info::new(Inherit)));
     }
     async move {
-        let mut since_last_unit = 0;
+        let mut handled: u8 = 0;
         let mut waited = false;
+        let mut eager_turns = 0;
         loop {
             if begin_first(actor, &mut taken, &counter.cell) {
                 let Some(Item::Message(message)) = taken.batch.pop_front() else { continue };
@@ -249,8 +269,10 @@ fn serve<'a, A: Actor>(
                         // Keep the time slice after the first messages. A spawner that makes a single call often continues
                         // immediately, while another thread handles the actor's exit.
                         let gives_up = || {
-                            std::mem::replace(&mut waited, true)
-                                || counter.cell.mailbox.handled() == 0
+                            (std::mem::replace(&mut waited, true)
+                                || counter.cell.mailbox.handled() == 0)
+                                && counter.node.platform().is_multi_threaded()
+                                && !turn::is_worth_a_thread()
                         };
                         let refilled =
                             Last::new(counter.cell.mailbox.take(&mut taken.batch), gives_up).await;
@@ -262,16 +284,25 @@ fn serve<'a, A: Actor>(
                     }
                 }
             }
-            counter.cell.activity.finish();
-            // Messages do not arrive through a tokio channel, so nothing else spends the budget that keeps a busy actor
-            // from starving the others on its thread.
-            since_last_unit += 1;
-            if since_last_unit == MESSAGES_PER_BUDGET_UNIT {
-                since_last_unit = 0;
+            handled = handled.wrapping_add(1);
+            if (counter.cell.activity.finish() || handled.is_multiple_of(MESSAGES_PER_CHECK))
+                && must_step_aside(&counter.cell, &mut taken)
+            {
+                turn::step_aside(&mut eager_turns).await;
+            } else if handled.is_multiple_of(MESSAGES_PER_BUDGET_UNIT) {
                 tokio::task::coop::consume_budget().await;
             }
         }
     }
+}
+
+/// Whether the actor's turn is over, and it would not wait for a message anyway.
+#[cold]
+fn must_step_aside<A: Actor>(cell: &ActorCell<A>, taken: &mut TakenMessages<'_, A>) -> bool {
+    cell.activity.is_turn_over()
+        && (!taken.batch.is_empty()
+            || has_priority_items(taken.cx, &taken.postponed)
+            || cell.mailbox.has_queued())
 }
 
 /// The messages that an actor has taken from its mailbox, but has not started to handle.

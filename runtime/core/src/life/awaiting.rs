@@ -18,6 +18,7 @@ use crate::actor::Actor;
 use crate::life::activity::Activity;
 use crate::life::cell::{ActorCell, AnyCell};
 use crate::life::deadlocks;
+use crate::life::turn;
 use crate::message::call::tracking::CalledMethod;
 use crate::node::Node;
 use crate::node::timers::DeadlineKey;
@@ -68,6 +69,7 @@ pub(crate) enum Awaited {
     },
     Room(CalledMethod),
     Spawn,
+    Exit,
 }
 
 /// Where the waker of a pending future is.
@@ -177,6 +179,7 @@ impl Awaited {
         match self {
             Self::Call { method, .. } | Self::Room(method) => method.name(node),
             Self::Spawn => Some("init"),
+            Self::Exit => Some("terminate"),
         }
     }
 }
@@ -226,6 +229,7 @@ impl<A: Actor, F: Future> Future for Observed<A, F> {
     #[inline]
     fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<F::Output> {
         let this = self.project();
+        turn::reset();
         let polled = this.future.poll(cx);
         collect(this.cell);
         polled

@@ -117,7 +117,8 @@ pub(crate) trait AnyCell: Send + Sync + fmt::Debug {
     }
 
     /// Closes the mailbox. The casts of a keyed or named actor go to its backlog, and other messages are dropped.
-    fn close_mailbox(&self);
+    /// Returns how many accepted messages the actor has not begun.
+    fn close_mailbox(&self) -> u64;
 
     /// Closes the mailbox, and fails the calls in it, so that their callers can retry with a successor.
     fn reject_queued(&self) {}
@@ -176,7 +177,12 @@ impl dyn AnyCell {
     pub(crate) fn act(&self, node: &Node, effect: Effect) {
         match effect {
             Effect::Nothing => {}
-            Effect::Ends(reason) => self.core().kill(reason),
+            Effect::Ends(reason) => {
+                if reason == ExitReason::Shutdown {
+                    crate::supervisor::report_interrupted(self.core());
+                }
+                self.core().kill(reason);
+            }
             Effect::LinkEnded(exit) => {
                 if self.core().parent() == Some(&exit.exit.pid) {
                     node.on_orphaned(self.core());
@@ -246,7 +252,7 @@ impl<A: Actor> ActorCell<A> {
     pub(crate) fn new(node: &Node, pid: AnyPid, options: &Options) -> Self {
         let capacity = options.capacity.unwrap_or(A::CAPACITY);
         let activity = Activity::new(node.timings_of::<A>(), pid.serial());
-        let core = Core::new(pid, type_name::<A>(), options);
+        let core = Core::new(pid, type_name::<A>, options);
         let mailbox = Mailbox::new(capacity, A::OVERFLOW).guarded(A::guarded);
         Self { mailbox, activity, core }
     }
@@ -443,21 +449,22 @@ impl<A: Actor> AnyCell for ActorCell<A> {
         Some(&self.activity)
     }
 
-    fn close_mailbox(&self) {
+    fn close_mailbox(&self) -> u64 {
         self.mailbox.close_with(|mut queue| {
             if let Some(handoff) = (!queue.is_empty()).then(|| self.core.handoff()).flatten() {
                 backlog::hand_off_unhandled(self, &handoff, Part::Queued, &mut || {
                     queue.pop_front()
                 });
             }
-        });
+        })
     }
 
     fn reject_queued(&self) {
         if self.core.handoff().is_some() {
-            return self.close_mailbox();
+            self.close_mailbox();
+        } else {
+            self.mailbox.close_with(|mut queue| self.reject_unhandled(&mut || queue.pop_front()));
         }
-        self.mailbox.close_with(|mut queue| self.reject_unhandled(&mut || queue.pop_front()));
     }
 
     fn fill(&self) -> Fill {

@@ -12,6 +12,7 @@ use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
 use crate::actor::tasks::TasksStopped;
+use crate::lazy::{LazyBox, SmallReason, Unset};
 use crate::life::closing::Closing;
 use crate::life::handoff::{Busy, Handoff};
 use crate::life::hosting::KillSwitch;
@@ -24,16 +25,15 @@ use crate::remote::carrier::LaneKey;
 use crate::supervisor::handover::LentSlot;
 
 /// Waiters that have given up are removed only once the list of exit waiters has at least this many entries.
-const END_WAITERS_SWEEP: u32 = 64;
+const END_WAITERS_SWEEP: usize = 64;
 
 pub(crate) struct Core {
     pid: AnyPid,
-    type_name: &'static str,
+    type_name: fn() -> &'static str,
     supervised: bool,
     /// See `Cx::serve_until_stopped`.
     pub(crate) is_exempt_from_drain: std::sync::atomic::AtomicBool,
     pub(super) closing: Closing,
-    slot: Option<LentSlot>,
     /// The actor that spawned this one with a link. This actor exits with its parent, even if it traps exits.
     parent: Option<AnyPid>,
     lifecycle: Mutex<Lifecycle>,
@@ -46,20 +46,38 @@ struct Lifecycle {
     bonds: Option<Box<Bonds>>,
     /// Signals about links that wait to be sent; `None` if there are none.
     outgoing: Option<Box<Outgoing>>,
-    exit_waiters: Vec<ExitWaiter>,
-    sweep_at: u32,
     exit_state: ExitState,
     /// Set while the actor runs, unless it was killed.
     kill: Option<KillSwitch>,
-    /// The actor's cancelled tasks that have not stopped yet.
-    stopping_tasks: Option<TasksStopped>,
     /// Whether the actor has released everything that it held, so that its exit waiters can be notified.
     is_torn_down: bool,
     /// See [`ExitCleanup::is_listed`].
     is_listed: bool,
     start_wait: StartWait,
+    extras: LazyBox<Extras>,
+}
+
+/// The parts of the lifecycle that a plain actor does not have.
+#[derive(Default)]
+struct Extras {
+    exit_waiters: Vec<ExitWaiter>,
+    /// The length of `exit_waiters` after the last sweep.
+    swept_len: usize,
+    /// The actor's cancelled tasks that have not stopped yet.
+    stopping_tasks: Option<TasksStopped>,
     /// Set for an actor with a key or a cluster name.
     handoff: Option<Arc<Handoff>>,
+    slot: Option<LentSlot>,
+}
+
+impl Unset for Extras {
+    const UNSET: &'static Self = &Self {
+        exit_waiters: Vec::new(),
+        swept_len: 0,
+        stopping_tasks: None,
+        handoff: None,
+        slot: None,
+    };
 }
 
 /// Whether `init` is waiting in one of the node's queues. If so, its timeout starts again when it expires.
@@ -75,13 +93,13 @@ pub(crate) enum StartWait {
 enum ExitState {
     Running,
     /// The actor will exit with this reason, but has not done so yet.
-    Decided(ExitReason),
+    Decided(SmallReason),
     /// The actor has stopped, and is waiting for its [children](super::family).
     Lingering {
-        reason: ExitReason,
+        reason: SmallReason,
         has_released_callers: bool,
     },
-    Exited(ExitReason),
+    Exited(SmallReason),
 }
 
 /// A callback that waits for an actor to stop or exit.
@@ -105,20 +123,20 @@ enum NotifyAt {
 }
 
 impl Core {
-    pub(crate) fn new(pid: AnyPid, type_name: &'static str, options: &Options) -> Self {
-        let lifecycle = Lifecycle {
+    pub(crate) fn new(pid: AnyPid, type_name: fn() -> &'static str, options: &Options) -> Self {
+        let mut lifecycle = Lifecycle {
             bonds: None,
             outgoing: None,
-            exit_waiters: Vec::new(),
-            sweep_at: END_WAITERS_SWEEP,
             exit_state: ExitState::Running,
             kill: None,
-            stopping_tasks: None,
             is_torn_down: false,
             is_listed: false,
             start_wait: StartWait::None,
-            handoff: None,
+            extras: LazyBox::default(),
         };
+        if let Some(slot) = &options.slot {
+            lifecycle.extras.slot = Some(slot.clone());
+        }
         Self {
             pid,
             type_name,
@@ -127,8 +145,7 @@ impl Core {
                 || options.handoff.is_some(),
             is_exempt_from_drain: false.into(),
             closing: Closing::default(),
-            slot: options.slot.clone(),
-            parent: options.parent.clone().filter(|_| options.link),
+            parent: options.parent.as_ref().filter(|_| options.link).cloned(),
             lifecycle: Mutex::new(lifecycle),
         }
     }
@@ -138,7 +155,7 @@ impl Core {
     }
 
     pub(crate) fn type_name(&self) -> &'static str {
-        self.type_name
+        (self.type_name)()
     }
 
     /// The actor's lane. Signals that others send on the actor's behalf use it too, so that they do not overtake the
@@ -158,16 +175,16 @@ impl Core {
     }
 
     /// The slot in which the actor leaves state for its next instance, if its supervisor provides one.
-    pub(crate) fn slot(&self) -> Option<&LentSlot> {
-        self.slot.as_ref()
+    pub(crate) fn slot(&self) -> Option<LentSlot> {
+        self.lifecycle.lock().extras.slot.clone()
     }
 
     pub(crate) fn set_handoff(&self, handoff: Arc<Handoff>) {
-        self.lifecycle.lock().handoff = Some(handoff);
+        self.lifecycle.lock().extras.handoff = Some(handoff);
     }
 
     pub(crate) fn handoff(&self) -> Option<Arc<Handoff>> {
-        self.lifecycle.lock().handoff.clone()
+        self.lifecycle.lock().extras.handoff.clone()
     }
 
     /// Keeps a keyed actor from being passivated until the result is dropped.
@@ -193,7 +210,7 @@ impl Core {
         self.note_closing();
         let mut lifecycle = self.lifecycle.lock();
         if matches!(lifecycle.exit_state, ExitState::Running) {
-            lifecycle.exit_state = ExitState::Decided(reason);
+            lifecycle.exit_state = ExitState::Decided(reason.into());
             let switch = lifecycle.kill.take();
             // Release the lock first: if the runtime has shut down, the kill drops the actor on this thread.
             drop(lifecycle);
@@ -268,11 +285,11 @@ impl Core {
     fn wait(&self, waiter: ExitWaiter) {
         let mut lifecycle = self.lifecycle.lock();
         let reason = match &lifecycle.exit_state {
-            ExitState::Exited(reason) if lifecycle.is_torn_down => reason.clone(),
+            ExitState::Exited(reason) if lifecycle.is_torn_down => reason.to_reason(),
             ExitState::Lingering { reason, has_released_callers: true }
                 if waiter.at == NotifyAt::Unanswerable =>
             {
-                reason.clone()
+                reason.to_reason()
             }
             ExitState::Running
             | ExitState::Decided(_)
@@ -304,7 +321,7 @@ impl Core {
         let mut lifecycle = self.lifecycle.lock();
         if lifecycle.ended().is_none() {
             let gave_up = Box::new(|| false);
-            lifecycle.exit_waiters.push(ExitWaiter {
+            lifecycle.extras.exit_waiters.push(ExitWaiter {
                 at: NotifyAt::StopRequested,
                 notify: act,
                 gave_up,
@@ -356,14 +373,16 @@ impl Core {
         let mut lifecycle = self.lifecycle.lock();
         let reason = match std::mem::replace(&mut lifecycle.exit_state, ExitState::Running) {
             ExitState::Running => reason,
-            ExitState::Decided(earlier) | ExitState::Lingering { reason: earlier, .. } => earlier,
+            ExitState::Decided(earlier) | ExitState::Lingering { reason: earlier, .. } => {
+                earlier.to_reason()
+            }
             ended @ ExitState::Exited(_) => {
                 lifecycle.exit_state = ended;
                 return None;
             }
         };
         let reason = reason.bounded();
-        lifecycle.exit_state = ExitState::Exited(reason.clone());
+        lifecycle.exit_state = ExitState::Exited(reason.clone().into());
         let first = lifecycle.take_waiters(NotifyAt::Exited);
         Some(ExitCleanup {
             reason,
@@ -378,7 +397,8 @@ impl Core {
         let waiters = {
             let mut lifecycle = self.lifecycle.lock();
             lifecycle.is_torn_down = true;
-            std::mem::take(&mut lifecycle.exit_waiters)
+            let Some(extras) = lifecycle.extras.if_set() else { return };
+            std::mem::take(&mut extras.exit_waiters)
         };
         for waiter in waiters.into_iter().filter(|waiter| waiter.at != NotifyAt::StopRequested) {
             (waiter.notify)(reason);
@@ -388,18 +408,18 @@ impl Core {
 
 impl Lifecycle {
     fn add_waiter(&mut self, waiter: ExitWaiter) {
-        if self.exit_waiters.len() >= self.sweep_at as usize {
-            self.exit_waiters.retain(|waiter| !(waiter.gave_up)());
-            self.sweep_at = END_WAITERS_SWEEP.max(2 * self.exit_waiters.len() as u32);
+        let Extras { exit_waiters, swept_len, .. } = &mut *self.extras;
+        if exit_waiters.len() >= END_WAITERS_SWEEP.max(2 * *swept_len) {
+            exit_waiters.retain(|waiter| !(waiter.gave_up)());
+            *swept_len = exit_waiters.len();
         }
-        self.exit_waiters.push(waiter);
+        exit_waiters.push(waiter);
     }
 
+    #[inline]
     fn take_waiters(&mut self, at: NotifyAt) -> Vec<ExitWaiter> {
-        if self.exit_waiters.is_empty() {
-            return Vec::new();
-        }
-        self.exit_waiters.extract_if(.., |waiter| waiter.at == at).collect()
+        let Some(extras) = self.extras.if_set() else { return Vec::new() };
+        extras.exit_waiters.extract_if(.., |waiter| waiter.at == at).collect()
     }
 
     fn ended(&self) -> Option<&ExitReason> {

@@ -239,7 +239,7 @@ fn describe(node: &Node, steps: &[Step<'_>]) -> String {
             Callee::Key(key) => key.clone(),
         };
         let verb = match wait.awaited {
-            Awaited::Call { .. } | Awaited::Spawn => "awaits",
+            Awaited::Call { .. } | Awaited::Spawn | Awaited::Exit => "awaits",
             Awaited::Room(_) => "waits for room for",
         };
         let method = wait.awaited.method_name(node).unwrap_or_default();

@@ -90,6 +90,9 @@ impl ExitReporter {
     /// Completes the start: joins the process groups, and answers the spawner. On an error, the spawn has
     /// failed.
     pub(super) fn complete_start(&mut self) -> Result<(), SpawnError> {
+        if self.spawn_reply.take_if(|it| it.needs_no_answer()).is_some() {
+            return Ok(());
+        }
         for group in self.spawn_reply.iter().flat_map(|it| &it.options.names.groups) {
             self.node.join(group, self.cell.core().pid())?;
         }

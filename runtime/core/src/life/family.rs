@@ -215,6 +215,13 @@ impl Node {
                 None if is_supervisor(cell.core()) => Duration::MAX,
                 None => SHUTDOWN_GRACE,
             };
+            let warn_in = SHUTDOWN_GRACE.saturating_sub(began.elapsed());
+            if time == Duration::MAX
+                && self.timeout_from_now(warn_in, cell.core().when_exited()).await.is_none()
+            {
+                let (pid, kind) = (cell.core().pid(), cell.core().type_name());
+                tracing::warn!(node = %self.name(), %pid, kind, "a child that has no shutdown time is slow to stop, and its parent's exit and restart are waiting for it");
+            }
             self.wait_for_exit(cell.core(), time.saturating_sub(began.elapsed())).await;
         }
     }

@@ -24,6 +24,7 @@ use crate::actor::tasks::{Request, TaskRef};
 use crate::actor::{Actor, Spawnable};
 use crate::error::SpawnError;
 use crate::identity::NodeId;
+use crate::lazy::{LazyBox, Unset};
 use crate::life::awaiting::{Awaited, Callee, Waiting, WakeBy};
 use crate::life::cell::ActorCell;
 use crate::life::handoff::Handoff;
@@ -85,23 +86,27 @@ pub(crate) struct Options {
 
 impl Default for Options {
     fn default() -> Self {
-        Self {
-            parent: None,
-            link: false,
-            monitor: None,
-            names: SpawnNames::default(),
-            timeout: SPAWN_TIMEOUT_DEFAULT,
-            apart: false,
-            capacity: None,
-            supervised: false,
-            shutdown: None,
-            has_waited_for_name: false,
-            is_stopped_by_owner: false,
-            request: None,
-            slot: None,
-            handoff: None,
-        }
+        Self::UNSET.clone()
     }
+}
+
+impl Unset for Options {
+    const UNSET: &'static Self = &Self {
+        parent: None,
+        link: false,
+        monitor: None,
+        names: SpawnNames { local: None, cluster: None, groups: Vec::new() },
+        timeout: SPAWN_TIMEOUT_DEFAULT,
+        apart: false,
+        capacity: None,
+        supervised: false,
+        shutdown: None,
+        has_waited_for_name: false,
+        is_stopped_by_owner: false,
+        request: None,
+        slot: None,
+        handoff: None,
+    };
 }
 
 impl Options {
@@ -110,8 +115,11 @@ impl Options {
         self.timeout.saturating_add(ANSWER_TIME)
     }
 
-    /// Refuses a parent on another node. If there is no parent, clears the link and the monitor.
-    fn check_parent(&mut self, node: &Node) -> Result<(), SpawnError> {
+    /// Sets the parent to the local actor `serial`, if any. Refuses a parent on another node. If there is no parent, clears the link and the monitor.
+    fn settle_parent(&mut self, node: &Node, serial: Option<u64>) -> Result<(), SpawnError> {
+        if let Some(serial) = serial {
+            self.parent = Some(node.own_pid(serial));
+        }
         match &self.parent {
             Some(parent) if parent.instance() != node.instance() => {
                 let why =
@@ -143,16 +151,20 @@ pub struct Spawn<A: Actor> {
     on: Option<NodeId>,
     args: A::Args,
     encode: Option<EncodeArgs<A>>,
-    /// Boxed, because the options are moved several times before the actor starts.
-    options: Box<Options>,
+    /// The serial of a parent on this node. It matters only together with another option, so it is stored apart.
+    parent: Option<u64>,
+    options: LazyBox<Options>,
 }
 
 type EncodeArgs<A> = fn(<A as Actor>::Args) -> Result<EncodedArgs, SpawnError>;
 
 impl<A: Actor> Spawn<A> {
     pub(crate) fn local(node: Node, args: A::Args) -> Self {
-        let options = Box::new(Options { timeout: default_timeout::<A>(), ..Options::default() });
-        Self { node, on: None, args, encode: None, options }
+        let mut options = LazyBox::<Options>::default();
+        if default_timeout::<A>() != options.timeout {
+            options.timeout = default_timeout::<A>();
+        }
+        Self { node, on: None, args, encode: None, parent: None, options }
     }
 
     pub(crate) fn on(node: Node, peer: NodeId, args: A::Args) -> Self
@@ -160,15 +172,22 @@ impl<A: Actor> Spawn<A> {
         A: Spawnable,
     {
         let encode = Some(EncodedArgs::of::<A> as EncodeArgs<A>);
-        Self { node, on: Some(peer), args, encode, options: Box::default() }
+        Self { node, on: Some(peer), args, encode, parent: None, options: LazyBox::default() }
     }
 
     pub(crate) fn child_of(mut self, parent: &AnyPid) -> Self {
-        self.options.parent = Some(parent.clone());
+        self.parent = parent
+            .home()
+            .is_owned_by(&self.node)
+            .then_some(parent.serial())
+            .filter(|_| parent.is_local());
+        if self.parent.is_none() {
+            self.options.parent = Some(parent.clone());
+        }
         self
     }
 
-    pub(crate) fn with_options(mut self, options: Box<Options>) -> Self {
+    pub(crate) fn with_options(mut self, options: LazyBox<Options>) -> Self {
         self.options = options;
         self
     }
@@ -202,7 +221,7 @@ impl<A: Actor> Spawn<A> {
 
     /// Exempts the actor from the stop of all unsupervised actors at a shutdown. The caller must stop it in its own turn.
     #[doc(hidden)]
-    pub const fn stopped_by_owner(mut self) -> Self {
+    pub fn stopped_by_owner(mut self) -> Self {
         self.options.is_stopped_by_owner = true;
         self
     }
@@ -295,8 +314,8 @@ impl<A: Actor> Spawn<A> {
     }
 
     fn begin(self) -> SpawnProgress<A> {
-        let Self { node, on, args, encode, mut options } = self;
-        if let Err(error) = options.check_parent(&node) {
+        let Self { node, on, args, encode, parent, mut options } = self;
+        if let Some(Err(error)) = options.if_set().map(|it| it.settle_parent(&node, parent)) {
             return SpawnProgress::InProgress(SpawnState::done(Err(error)), None);
         }
         if let Some((peer, encode)) = on.filter(|peer| peer != node.name()).zip(encode) {
@@ -367,7 +386,7 @@ impl SpawnState {
         node: Node,
         on: NodeId,
         args: Result<EncodedArgs, SpawnError>,
-        options: Box<Options>,
+        options: LazyBox<Options>,
     ) -> Self {
         Self::Remote(Box::pin(async move {
             coop::consume_budget().await;

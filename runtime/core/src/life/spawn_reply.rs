@@ -7,6 +7,7 @@ use tokio::sync::oneshot;
 
 use crate::bond::signal::Signal;
 use crate::error::SpawnError;
+use crate::lazy::LazyBox;
 use crate::life::cell::AnyCell;
 use crate::life::core::Core;
 use crate::life::hosted::OnStart;
@@ -24,7 +25,7 @@ use crate::remote::wire::{CallRef, Header};
 /// A child that its spawner has not received yet. If this is dropped before it is claimed, the spawner has given up, so
 /// the child is killed and the parent's bonds with it are removed.
 #[derive(Debug)]
-pub(crate) struct PendingChild(Option<(AnyPid, Box<Options>)>);
+pub(crate) struct PendingChild(Option<(AnyPid, LazyBox<Options>)>);
 
 impl PendingChild {
     pub(crate) fn claim(mut self) -> AnyPid {
@@ -55,8 +56,7 @@ pub(crate) type SpawnReceiver = oneshot::Receiver<Result<PendingChild, SpawnErro
 
 /// Where the outcome of a spawn goes, and the bonds to install if there is a child.
 pub(crate) struct SpawnReply {
-    /// Boxed, because the options stay in the actor's task until it has started, and that task is kept small.
-    pub(crate) options: Box<Options>,
+    pub(crate) options: LazyBox<Options>,
     pub(crate) answer: Answer,
 }
 
@@ -86,7 +86,7 @@ pub(crate) struct RemoteSpawner {
 
 impl SpawnReply {
     /// Creates a reply for a spawner on this node that waits on a channel for every outcome.
-    pub(crate) fn with_channel(options: Box<Options>) -> (Self, SpawnReceiver) {
+    pub(crate) fn with_channel(options: LazyBox<Options>) -> (Self, SpawnReceiver) {
         let (sender, born) = oneshot::channel();
         (Self { options, answer: Answer::Local(sender) }, born)
     }
@@ -94,6 +94,12 @@ impl SpawnReply {
     /// Whether the spawner waits on this node, so that `init` may begin in its task.
     pub(crate) fn is_awaited(&self) -> bool {
         matches!(self.answer, Answer::Returned | Answer::Local(_)) && !self.options.apart
+    }
+
+    /// Whether a success needs no further step, because the spawner is still on the stack and has set no option.
+    #[inline]
+    pub(crate) fn needs_no_answer(&self) -> bool {
+        matches!(self.answer, Answer::Returned) && !self.options.is_set()
     }
 
     /// Opens a channel for the outcome, if the spawner has none yet.
@@ -123,7 +129,9 @@ impl SpawnReply {
         let parent = options.parent.clone().filter(|_| options.link);
         let has_unlinked =
             |parent: &AnyPid| core.with_bonds(|bonds| bonds.is_unlinked(parent)).unwrap_or(false);
-        options.link &= !parent.as_ref().is_some_and(has_unlinked);
+        if parent.as_ref().is_some_and(has_unlinked) {
+            options.link = false;
+        }
         if let Some(parent) = &options.parent {
             if let Some(monitor) = options.monitor {
                 let _ = core.with_bonds(|bonds| bonds.add_watcher(parent.clone(), monitor));
@@ -215,7 +223,7 @@ fn unbind_parent(node: &Node, options: &Options, child: &AnyPid) {
 /// after this has returned.
 pub(crate) fn bind_and_deliver_child(
     node: &Node,
-    options: Box<Options>,
+    options: LazyBox<Options>,
     child: AnyPid,
 ) -> Option<PendingChild> {
     let parent = bind_parent(node, &options, &child);
@@ -224,11 +232,11 @@ pub(crate) fn bind_and_deliver_child(
 
 /// Delivers the child to a parent that receives the reply as an event. For any other spawner, returns the child.
 fn deliver_child(
-    mut options: Box<Options>,
+    mut options: LazyBox<Options>,
     child: AnyPid,
     parent: Option<Arc<dyn AnyCell>>,
 ) -> Option<PendingChild> {
-    let Some(request) = options.request.take() else {
+    let Some(request) = options.if_set().and_then(|it| it.request.take()) else {
         return Some(PendingChild(Some((child, options))));
     };
     // If there is no parent, the pending child is dropped here, which kills it.
@@ -343,20 +351,20 @@ mod tests {
     /// Goal: a task does not grow unnoticed. A message to an idle actor waits for the cache lines of its task: with
     /// 520 bytes, `group_cast` was a tenth slower than with 432.
     #[test]
-    fn the_task_of_an_actor_without_state_fits_into_seven_cache_lines() {
+    fn the_task_of_an_actor_without_state_fits_into_five_cache_lines() {
         fn size_of_output<T, F>(_: fn(T) -> F) -> usize {
             size_of::<crate::remote::sender::AsActor<crate::life::awaiting::Observed<Empty, F>>>()
         }
         let bytes = size_of_output(ActorTask::<Empty>::live);
-        assert!(bytes <= 7 * 64, "{bytes}");
+        assert!(bytes <= 5 * 64, "{bytes}");
     }
 
-    /// Goal: neither crosses a size at which it costs more. mimalloc rounds 640 bytes up to 768, and a move of more than
+    /// Goal: neither crosses a size at which it costs more. mimalloc rounds 385 bytes up to 448, and a move of more than
     /// 128 bytes calls `memcpy`.
     #[test]
     fn the_record_of_an_actor_and_the_future_of_a_call_stay_small() {
         let record = 2 * size_of::<usize>() + size_of::<crate::life::cell::ActorCell<Empty>>();
-        assert!(record < 640, "{record}");
+        assert!(record <= 384, "{record}");
         assert!(size_of::<crate::PendingCall<u64>>() <= 128);
     }
 }

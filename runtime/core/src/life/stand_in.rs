@@ -7,6 +7,7 @@ use std::sync::Arc;
 use crate::actor::context::Cx;
 use crate::actor::{Actor, Result, Wire};
 use crate::error::SpawnError;
+use crate::lazy::LazyBox;
 use crate::life::cell::ActorCell;
 use crate::life::ending::ExitReporter;
 use crate::life::hosting::KillSwitch;
@@ -27,7 +28,7 @@ impl Node {
         &self,
         receive: impl FnMut(A::Message) -> Result<()> + Send + 'static,
     ) -> Pid<A> {
-        let spawn_reply = SpawnReply { options: Box::default(), answer: Answer::Returned };
+        let spawn_reply = SpawnReply { options: LazyBox::default(), answer: Answer::Returned };
         let cell = self.add_endpoint(|pid| ActorCell::<A>::new(self, pid, &spawn_reply.options));
         self.counters().note_spawned();
         let mut ending = ExitReporter::new(self.clone(), Arc::clone(&cell) as _, spawn_reply);

@@ -112,7 +112,9 @@ impl<M> Mailbox<M> {
             if !has_bytes || !self.has_room_for(&message, &mut state) {
                 return self.push_when_full(state, message, trace, has_bytes.then_some(bytes));
             }
-            state.queue_bytes += bytes;
+            if bytes > 0 {
+                state.pressure.queue_bytes += bytes;
+            }
         }
         append(state, Item::new(message, trace));
         Ok(None)
@@ -133,7 +135,7 @@ impl<M> Mailbox<M> {
         match (self.overflow, bytes) {
             (Overflow::DropOldest, Some(bytes)) => {
                 let dropped = state.take_oldest();
-                state.queue_bytes += bytes;
+                state.pressure.queue_bytes += bytes;
                 append(state, Item::new(message, trace));
                 Ok(dropped)
             }
@@ -141,7 +143,7 @@ impl<M> Mailbox<M> {
                 Err(Refused::Full(message))
             }
             (Overflow::DropNewest, _) => {
-                state.dropped += 1;
+                state.pressure.dropped += 1;
                 Ok(Some(message))
             }
         }
@@ -189,7 +191,7 @@ impl<M> Mailbox<M> {
     pub(crate) fn stop(&self, reason: ExitReason) {
         let mut state = self.state.lock();
         if !state.closed && !matches!(state.stop_request, StopRequest::Now(_)) {
-            state.stop_request = StopRequest::Now(reason);
+            state.stop_request = StopRequest::Now(reason.into());
             self.update_attention(&state);
             wake(state);
         }
@@ -203,7 +205,9 @@ impl<M> Mailbox<M> {
         }
         let wakeups = state.take_waiting();
         drop(state);
-        wakeups.wake(self);
+        if let Some(wakeups) = wakeups {
+            wakeups.wake(self);
+        }
         true
     }
 
@@ -212,7 +216,7 @@ impl<M> Mailbox<M> {
         self.shut();
         let mut state = self.state.lock();
         if !state.closed && matches!(state.stop_request, StopRequest::No) {
-            state.stop_request = StopRequest::WhenDone(reason);
+            state.stop_request = StopRequest::WhenDone(reason.into());
             wake(state);
         }
     }
@@ -257,7 +261,7 @@ impl<M> Mailbox<M> {
 
     /// Returns the average encoded size of a message in the actor's current batch. Local messages count as 0 bytes.
     pub(crate) fn batch_bytes_each(&self) -> u64 {
-        self.state.lock().batch_bytes_each
+        self.state.lock().pressure.batch_bytes_each
     }
 
     /// How many messages the mailbox holds. The same number may be postponed in addition.
@@ -272,7 +276,7 @@ impl<M> Mailbox<M> {
 
     /// Counts a postponed message that was dropped.
     pub(crate) fn note_dropped(&self) {
-        self.state.lock().dropped += 1;
+        self.state.lock().pressure.dropped += 1;
     }
 
     /// Returns the number of messages handled so far.
@@ -284,20 +288,27 @@ impl<M> Mailbox<M> {
     /// actor has to stop.
     ///
     /// Only the actor's own loop calls this. It is cancel safe, because nothing is taken until the future completes.
-    pub(crate) async fn take(&self, batch: &mut Queue<Item<M>>) -> Result<(), ExitReason> {
-        poll_fn(|cx| {
+    pub(crate) fn take(
+        &self,
+        batch: &mut Queue<Item<M>>,
+    ) -> impl Future<Output = Result<(), ExitReason>> {
+        poll_fn(move |cx| {
             let mut state = self.state.lock();
-            if let Some(reason) = state.take_exit_reason() {
+            if !matches!(state.stop_request, StopRequest::No)
+                && let Some(reason) = state.take_exit_reason()
+            {
                 state.closed = true;
                 return Poll::Ready(Err(reason));
             }
             let ready = !state.queue.is_empty();
-            state.batch_bytes_each = state.queue_bytes_each();
-            state.queue_bytes = 0;
-            state.batch_queued_at = (state.queued() > 0).then_some(state.queued_at);
+            if state.pressure.is_set() {
+                state.pressure.batch_bytes_each = state.queue_bytes_each();
+                state.pressure.queue_bytes = 0;
+            }
+            state.batch_queued_at = state.queued_at;
             state.taken = state.pushed;
-            let wakeups =
-                (!state.waiting.is_empty()).then(|| self.take_waiters_for_batch(&mut state));
+            let wakeups = (!state.pressure.waiting.is_empty())
+                .then(|| self.take_waiters_for_batch(&mut state));
             if ready {
                 std::mem::swap(&mut state.queue, batch);
                 state.actor_waker = None;
@@ -314,7 +325,6 @@ impl<M> Mailbox<M> {
             }
             if ready { Poll::Ready(Ok(())) } else { Poll::Pending }
         })
-        .await
     }
 
     /// Refuses all further messages and events, and drops the queued ones. Callers notice, because their replies are
@@ -324,17 +334,27 @@ impl<M> Mailbox<M> {
         self.close_with(drop);
     }
 
-    /// Refuses all further messages and events, and passes the queued ones to `take`.
-    pub(crate) fn close_with(&self, take: impl FnOnce(Queue<Item<M>>)) {
+    /// Refuses all further messages and events, and passes the queued ones to `take`. Returns how many accepted messages
+    /// the actor has not begun.
+    pub(crate) fn close_with(&self, take: impl FnOnce(Queue<Item<M>>)) -> u64 {
         let mut state = self.state.lock();
         state.closed = true;
         state.is_shut = true;
         state.actor_waker = None;
+        let unhandled = state.pushed.saturating_sub(self.handled());
         let queue = std::mem::take(&mut state.queue);
         let wakeups = state.take_waiting();
         drop(state);
         take(queue);
-        wakeups.wake(self);
+        if let Some(wakeups) = wakeups {
+            wakeups.wake(self);
+        }
+        unhandled + self.postponed.load(Ordering::Relaxed)
+    }
+
+    /// Whether messages or events have arrived since the actor took its batch.
+    pub(crate) fn has_queued(&self) -> bool {
+        !self.state.lock().queue.is_empty()
     }
 
     /// Returns how full the mailbox is, and how long the oldest message has waited.
@@ -343,15 +363,15 @@ impl<M> Mailbox<M> {
         let handled = self.handled();
         let len = state.pushed.saturating_sub(handled);
         let in_batch = len.saturating_sub(state.queued());
-        let since = if in_batch > 0 { state.batch_queued_at } else { Some(state.queued_at) };
-        let oldest = since.filter(|_| len > 0).map(|since| since.elapsed().into());
+        let since = if in_batch > 0 { state.batch_queued_at } else { state.queued_at };
+        let oldest = (len > 0 && since.as_ticks() > 0).then(|| since.elapsed().into());
         Fill {
             len,
             bytes: len * size_of::<Item<M>>() as u64 + state.held_bytes(handled),
             handled,
             postponed: self.postponed.load(Ordering::Relaxed),
             is_waiting: state.actor_waker.is_some(),
-            dropped: state.dropped,
+            dropped: state.pressure.dropped,
             capacity: self.capacity,
             oldest,
         }

@@ -20,16 +20,21 @@ const BLOCK_SLOTS_MIN: usize = 16;
 pub(crate) struct Queue<T> {
     /// The last block, to which items are appended. It comes first in memory, because a push touches nothing else.
     tail: VecDeque<T>,
+    /// The blocks before it. Hardly any queue has them, and each actor has two queues.
+    earlier: Option<Box<Earlier<T>>>,
+}
+
+#[derive(Debug)]
+struct Earlier<T> {
     /// The first block, from which items are taken.
     head: VecDeque<T>,
-    /// The blocks between them, none of which is empty.
-    #[expect(clippy::box_collection, reason = "hardly any queue has them, and each actor has two")]
-    between: Option<Box<VecDeque<VecDeque<T>>>>,
+    /// The blocks between it and the last, none of which is empty.
+    between: VecDeque<VecDeque<T>>,
 }
 
 impl<T> Default for Queue<T> {
     fn default() -> Self {
-        Self { tail: VecDeque::new(), head: VecDeque::new(), between: None }
+        Self { tail: VecDeque::new(), earlier: None }
     }
 }
 
@@ -52,25 +57,25 @@ impl<T> Queue<T> {
     }
 
     pub(crate) fn push_front(&mut self, item: T) {
-        self.head.push_front(item);
+        self.earlier.as_mut().map_or(&mut self.tail, |it| &mut it.head).push_front(item);
     }
 
+    #[inline]
     pub(crate) fn pop_front(&mut self) -> Option<T> {
-        match self.head.pop_front() {
-            Some(item) => Some(item),
-            None => {
-                self.advance_head();
-                self.head.pop_front()
-            }
-        }
+        let block = match &mut self.earlier {
+            Some(earlier) if !earlier.head.is_empty() => &mut earlier.head,
+            Some(earlier) => earlier.advance_head(&mut self.tail),
+            None => &mut self.tail,
+        };
+        block.pop_front()
     }
 
     /// Removes the first item for which `is_wanted` holds.
     pub(crate) fn remove_first(&mut self, is_wanted: fn(&T) -> bool) -> Option<T> {
-        if let Some(item) = remove(&mut self.head, is_wanted) {
-            return Some(item);
-        }
-        if let Some(between) = &mut self.between {
+        if let Some(Earlier { head, between }) = self.earlier.as_deref_mut() {
+            if let Some(item) = remove(head, is_wanted) {
+                return Some(item);
+            }
             for at in 0..between.len() {
                 let block = between.get_mut(at)?;
                 if let Some(item) = remove(block, is_wanted) {
@@ -84,9 +89,12 @@ impl<T> Queue<T> {
         remove(&mut self.tail, is_wanted)
     }
 
+    #[inline]
     pub(crate) fn front(&self) -> Option<&T> {
-        let between = || self.between.as_ref().and_then(|between| between.front());
-        self.head.front().or_else(|| between().unwrap_or(&self.tail).front())
+        let Some(Earlier { head, between }) = self.earlier.as_deref() else {
+            return self.tail.front();
+        };
+        head.front().or_else(|| between.front().unwrap_or(&self.tail).front())
     }
 
     pub(crate) fn is_empty(&self) -> bool {
@@ -95,13 +103,13 @@ impl<T> Queue<T> {
 
     /// Returns the number of items. This visits every block.
     pub(crate) fn len(&self) -> usize {
-        let between = self.between.iter().flat_map(|between| between.iter());
-        self.tail.len() + self.head.len() + between.map(VecDeque::len).sum::<usize>()
+        let earlier = self.earlier.iter().flat_map(|it| it.between.iter().chain([&it.head]));
+        self.tail.len() + earlier.map(VecDeque::len).sum::<usize>()
     }
 
     /// Frees the memory of an empty queue if it has room for more than `slots` items.
     pub(crate) fn shrink(&mut self, slots: usize) {
-        if self.tail.capacity() + self.head.capacity() > slots {
+        if self.earlier.is_some() || self.tail.capacity() > slots {
             *self = Self::default();
         }
     }
@@ -112,28 +120,35 @@ impl<T> Queue<T> {
         let slots = self.tail.capacity();
         if slots < Self::BLOCK_SLOTS {
             // Most queues stay short; a long one soon reaches a whole block.
-            let wanted = (4 * slots).clamp(4, Self::BLOCK_SLOTS);
+            let wanted = (4 * slots).clamp(2, Self::BLOCK_SLOTS);
             return self.tail.reserve_exact(wanted - slots);
         }
-        let mut block = VecDeque::new();
-        if self.head.is_empty() {
-            // The memory of the emptied block is still in the cache.
-            std::mem::swap(&mut block, &mut self.head);
-        }
-        if block.capacity() < Self::BLOCK_SLOTS {
-            block = VecDeque::with_capacity(Self::BLOCK_SLOTS);
-        }
-        let full = std::mem::replace(&mut self.tail, block);
-        self.between.get_or_insert_default().push_back(full);
+        let Earlier { head, between } = &mut **self.earlier.get_or_insert_with(|| {
+            Box::new(Earlier { head: VecDeque::new(), between: VecDeque::new() })
+        });
+        // The memory of an emptied block is still in the cache.
+        let mut block = if head.is_empty() { std::mem::take(head) } else { VecDeque::new() };
+        block.reserve_exact(Self::BLOCK_SLOTS);
+        between.push_back(std::mem::replace(&mut self.tail, block));
     }
 
-    /// Makes the next block the first one.
     #[cold]
-    fn advance_head(&mut self) {
-        match self.between.as_mut().and_then(|between| between.pop_front()) {
-            Some(block) => self.head = block,
-            None => std::mem::swap(&mut self.head, &mut self.tail),
+    fn discard_all(&mut self) {
+        while let Some(item) = self.pop_front() {
+            discard(item);
         }
+    }
+}
+
+impl<T> Earlier<T> {
+    /// Makes the next block the first one, and returns it.
+    #[cold]
+    fn advance_head(&mut self, tail: &mut VecDeque<T>) -> &mut VecDeque<T> {
+        match self.between.pop_front() {
+            Some(block) => self.head = block,
+            None => std::mem::swap(&mut self.head, tail),
+        }
+        &mut self.head
     }
 }
 
@@ -159,11 +174,10 @@ impl<T> FromIterator<T> for Queue<T> {
 }
 
 impl<T> Drop for Queue<T> {
+    #[inline]
     fn drop(&mut self) {
-        while !self.is_empty()
-            && let Some(item) = self.pop_front()
-        {
-            discard(item);
+        if !self.tail.is_empty() || self.earlier.is_some() {
+            self.discard_all();
         }
     }
 }
@@ -187,9 +201,9 @@ mod tests {
             assert_eq!(drain(&mut queue), (0..MANY).collect::<Vec<_>>());
             assert!(queue.is_empty());
         }
-        assert!(queue.between.as_ref().unwrap().is_empty());
+        assert!(queue.earlier.as_ref().unwrap().between.is_empty());
         queue.shrink(4);
-        assert_eq!(queue.tail.capacity() + queue.head.capacity(), 0);
+        assert!(queue.tail.capacity() == 0 && queue.earlier.is_none());
     }
 
     #[test]
@@ -216,7 +230,7 @@ mod tests {
         for even in (2..4 * MANY).step_by(2) {
             assert_eq!(queue.remove_first(|item| *item > 0), Some(even));
         }
-        let blocks = queue.between.as_ref().unwrap().len();
+        let blocks = queue.earlier.as_ref().unwrap().between.len();
         assert!(blocks <= 1, "{blocks} blocks");
         assert_eq!(drain(&mut queue), [0]);
     }

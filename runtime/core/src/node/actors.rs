@@ -23,8 +23,7 @@ use crate::life::handoff::Handoff;
 use crate::life::hosting;
 use crate::life::spawn::Options;
 use crate::life::spawn_reply::{SpawnReceiver, SpawnReply};
-use crate::message::mailbox::Fill;
-use crate::message::trace::CapturedTrace;
+use crate::message::trace::{self, CapturedTrace};
 use crate::node::problems::{Loss, Problem};
 use crate::node::timers::{TimerAction, TimerKey, saturating_add};
 use crate::panics::discard;
@@ -92,7 +91,8 @@ impl Node {
         }
         self.kill(pid);
         let down = self.timeout(after, ended).await;
-        down.map_or(ExitReason::Killed, |down| down.reason)
+        let lingering = || self.cell_of(pid)?.core().lingering_reason();
+        down.map(|down| down.reason).or_else(lingering).unwrap_or(ExitReason::Killed)
     }
 
     /// Casts a message to a local or remote actor after a delay, even if the caller has exited by then.
@@ -278,7 +278,7 @@ impl Node {
             spawn_reply.fail(SpawnError::ShuttingDown);
             return Started { cell: None, later };
         }
-        if self.must_wait_for_name(&spawn_reply.options) {
+        if spawn_reply.options.is_set() && self.must_wait_for_name(&spawn_reply.options) {
             let start = move |node: &Self, reply| drop(node.start_actor::<A>(args, reply));
             return Started { cell: None, later: self.start_later(spawn_reply, Box::new(start)) };
         }
@@ -294,28 +294,35 @@ impl Node {
         spawn_reply: SpawnReply,
     ) -> Started<A> {
         self.0.counters.note_spawned();
-        let prepared = self.prepare(&*cell, &spawn_reply.options);
+        let options = &spawn_reply.options;
+        let prepared = if options.is_set() { self.prepare(&*cell, options) } else { Ok(None) };
         let runs_inline = spawn_reply.is_awaited() && !A::ON_THREAD && self.is_entered();
         // A caller should not have to wait for the service thread: under a paused clock, its timeout would expire at
         // once.
         let runs_inline = runs_inline || A::ON_SERVICE_THREAD;
         let mut ending = ExitReporter::new(self.clone(), Arc::clone(&cell) as _, spawn_reply);
-        let mut actor_task = match prepared {
-            Ok(handoff) => ActorTask::new(ending, Arc::clone(&cell), args, handoff),
+        let handoff = match prepared {
+            Ok(handoff) => handoff,
             Err(error) => {
                 discard(args);
                 return Started { cell: None, later: ending.fail((error, ExitReason::Normal)) };
             }
         };
         let serial = cell.core().pid().serial();
-        let begin = || {
-            let begun = actor_task.begin();
-            awaiting::collect(&cell);
-            begun.map_err(|failed| actor_task.ending.fail(failed))
-        };
-        if runs_inline && let Some(Err(later)) = sender::begin(serial, begin) {
-            return Started { cell: None, later };
+        let inline = runs_inline.then(|| sender::begin_inline(serial)).flatten();
+        let (mut actor_task, begun) =
+            if A::HAS_SYNC_INIT && inline.is_some() && handoff.is_none() && !trace::is_wanted() {
+                ActorTask::begin_sync(ending, Arc::clone(&cell), args)
+            } else {
+                let mut actor_task = ActorTask::new(ending, Arc::clone(&cell), args, handoff);
+                let begun = if inline.is_some() { actor_task.begin() } else { Ok(()) };
+                (actor_task, begun)
+            };
+        awaiting::collect(&cell);
+        if let Err(failed) = begun {
+            return Started { cell: None, later: actor_task.ending.fail(failed) };
         }
+        drop(inline);
         let later = actor_task.ending.defer();
         let task =
             Box::pin(AsActor::new(serial, Observed::new(Arc::clone(&cell), actor_task.live())));
@@ -337,7 +344,7 @@ impl Node {
         let later = spawn_reply.defer();
         let node = self.clone();
         self.run(async move {
-            let (began, options) = (Instant::now(), &mut spawn_reply.options);
+            let (began, options) = (Instant::now(), &mut *spawn_reply.options);
             node.wait_for_names(&options.names, options.timeout).await;
             options.timeout = options.timeout.saturating_sub(began.elapsed());
             options.has_waited_for_name = true;
@@ -426,8 +433,8 @@ impl Node {
         if cell.is_actor() {
             self.journal().note_end(cell, &end.reason);
         }
-        cell.close_mailbox();
-        report_discarded(cell, &end.reason);
+        let unhandled = cell.close_mailbox();
+        report_discarded(cell, unhandled, &end.reason);
         if end.is_listed {
             self.0.names.forget(pid.serial());
             self.unsubscribe_nodes(pid.serial());
@@ -491,10 +498,9 @@ impl Node {
 ///
 /// They are found by subtraction, so it does not matter where they were dropped. A keyed actor or a singleton has passed
 /// them to its [backlog](crate::life::backlog), which reports its own losses.
-fn report_discarded(cell: &dyn AnyCell, reason: &ExitReason) {
-    let Fill { len, postponed, .. } = cell.fill();
-    if len + postponed > 0 && cell.core().handoff().is_none() {
-        cell.report_loss(Loss::Discarded, len + postponed, &format_args!("exit reason: {reason}"));
+fn report_discarded(cell: &dyn AnyCell, count: u64, reason: &ExitReason) {
+    if count > 0 && cell.core().handoff().is_none() {
+        cell.report_loss(Loss::Discarded, count, &format_args!("exit reason: {reason}"));
     }
 }
 

@@ -12,7 +12,7 @@ use std::any::TypeId;
 use std::cell::Cell;
 use std::hash::BuildHasher as _;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU32, AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::{AtomicU8, AtomicU32, AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
 use foldhash::fast::FixedState;
@@ -112,6 +112,8 @@ pub(crate) struct MethodTimings {
     pub(crate) is_built_in: bool,
     /// The runs of its handler on this node.
     pub(crate) handlers: Timing,
+    /// For how many more samples the method counts as slow: see [`turn`](crate::life::turn).
+    pub(crate) slow_for: AtomicU8,
     /// The calls that this node has made to it.
     pub(crate) calls: Timing,
 }
@@ -213,7 +215,10 @@ impl Sample {
 
     /// Records the time since the sample began.
     pub fn finish(self) {
-        let elapsed = self.elapsed();
+        self.record(self.elapsed());
+    }
+
+    pub(crate) fn record(&self, elapsed: Duration) {
         let index = BUCKET_BOUNDS.partition_point(|bound| *bound < elapsed);
         if let Some(bucket) = self.histogram.buckets.get(index) {
             bucket.fetch_add(self.weight.into(), Relaxed);
@@ -241,6 +246,7 @@ impl Timings {
                 name,
                 is_built_in,
                 handlers: Timing::default(),
+                slow_for: AtomicU8::new(0),
                 calls: Timing::default(),
             };
             let timings: TypeTimings = names.iter().chain([&EVENTS]).map(method).collect();

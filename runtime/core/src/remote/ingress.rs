@@ -211,13 +211,7 @@ impl SessionIngress {
             }
             Header::Flush { call } => self.peer.acknowledge(call),
             Header::Farewell { call } => self.peer.on_farewell(&self.node, call),
-            Header::Pause { key } => {
-                if !self.peer.pauses.pause(ReceiverKey(key)) {
-                    return Err(ProtocolViolation(
-                        "the peer applied backpressure for too many receivers at once".to_owned(),
-                    ));
-                }
-            }
+            Header::Pause { key } => self.on_pause(ReceiverKey(key))?,
             Header::Resume { key } => self.peer.pauses.resume(ReceiverKey(key)),
             Header::Reply { call } => wakes.add(self.answer(call, Ok(tail))),
             Header::ReplyError { call, error } => wakes.add(self.answer(call, Err(error.into()))),
@@ -227,10 +221,7 @@ impl SessionIngress {
             Header::Cancel { call } => self.peer.cancels.insert(call),
             Header::Spawn(request) => self.on_spawn(*request, None, check, tail),
             Header::SpawnChild(request, time) => self.on_spawn(*request, Some(time), check, tail),
-            Header::ParentExited { call, from, reason } => {
-                let parent = AnyPid::new(Arc::clone(&self.peer), from);
-                self.node.on_parent_exited(&parent, &reason.bounded(), call);
-            }
+            Header::ParentExited { call, from, reason } => self.on_parent_exit(from, reason, call),
             Header::AwaitExit { call, to } => self.node.on_await_exit(&self.peer, to, call),
             Header::Spawned { call, serial } => match self.on_spawned(call, Ok(serial)) {
                 // An actor may have been woken for this answer, so stop batching wake-ups.
@@ -265,6 +256,16 @@ impl SessionIngress {
             }
         }
         Ok(())
+    }
+
+    fn on_pause(&self, key: ReceiverKey) -> Result<(), ProtocolViolation> {
+        let why = "the peer applied backpressure for too many receivers at once";
+        self.peer.pauses.pause(key).then_some(()).ok_or_else(|| ProtocolViolation(why.to_owned()))
+    }
+
+    fn on_parent_exit(&self, serial: u64, reason: ExitReason, call: CallRef) {
+        let parent = AnyPid::new(Arc::clone(&self.peer), serial);
+        self.node.on_parent_exited(&parent, &reason.bounded(), call);
     }
 
     #[inline]
@@ -444,7 +445,7 @@ impl SessionIngress {
         let permit = permit.unwrap_or_default();
         let asker = RemoteSpawner { peer: asker, call: request.call, _session: session, permit };
         let answer = Answer::Remote(Box::new(asker));
-        let spawn_reply = SpawnReply { options: Box::new(options), answer };
+        let spawn_reply = SpawnReply { options: options.into(), answer };
         // Any peer may learn that a type does not exist, even one that may not spawn.
         if self.node.types().has(&request.type_name)
             && !self.node.allows_spawn(peer, &request.type_name)

@@ -186,22 +186,20 @@ impl Drop for Entered {
     }
 }
 
-/// Runs the start of an actor inline, on the stack of the task that spawned it. Anything sent meanwhile counts as sent
-/// by that actor.
+/// Marks this thread as running the start of an actor inline, on the stack of the task that spawned it, until the result is
+/// dropped. Anything sent meanwhile counts as sent by that actor.
 ///
 /// Within another inline start, this returns `None`, and the caller leaves the work to a task. Otherwise, a chain of
 /// actors that each spawn the next as they start would overflow the stack.
-pub(crate) fn begin<T>(serial: u64, act: impl FnOnce() -> T) -> Option<T> {
-    if STARTS_INLINE.replace(true) {
-        return None;
-    }
-    let _inline_start = InlineStart;
-    let _entered = enter(serial);
-    Some(act())
+#[inline]
+pub(crate) fn begin_inline(serial: u64) -> Option<InlineStart> {
+    (!STARTS_INLINE.replace(true)).then(|| InlineStart { _entered: enter(serial) })
 }
 
 /// Marks an inline start, until it is dropped.
-struct InlineStart;
+pub(crate) struct InlineStart {
+    _entered: Entered,
+}
 
 impl Drop for InlineStart {
     fn drop(&mut self) {

@@ -10,6 +10,7 @@ use super::placement::Placement;
 use crate::actor::{Actor, Spawnable};
 use crate::error::SpawnError;
 use crate::identity::NodeId;
+use crate::lazy::LazyBox;
 use crate::life::spawn::encoded::EncodedArgs;
 use crate::life::spawn::names::{ClusterName, SpawnNames};
 use crate::life::spawn::{Options, SPAWN_TIMEOUT_DEFAULT, Spawn, default_timeout};
@@ -28,7 +29,9 @@ pub(super) struct ChildStart {
     pub(super) node: Node,
     /// The chosen node, for children with a placement.
     pub(super) target: Option<NodeId>,
-    pub(super) options: Box<Options>,
+    pub(super) options: LazyBox<Options>,
+    /// Whether the child, or a supervisor above it, is being restarted.
+    pub(super) is_restart: bool,
 }
 
 /// Encodes the arguments of a child, for a supervisor on another node.
@@ -59,8 +62,6 @@ pub struct ChildSpec {
     pub(super) handover: bool,
     pub(super) type_name: Cow<'static, str>,
     pub(super) is_supervisor: bool,
-    /// Whether the child is a supervisor, one of whose initial children outlasts failed starts.
-    pub(super) has_patient_child: bool,
     pub(super) placement: Option<Placement>,
     pub(super) start_timeout: Duration,
     pub(super) names: SpawnNames,
@@ -97,7 +98,7 @@ where
 }
 
 impl ChildSpec {
-    fn of<A: Actor>(
+    pub(super) fn of<A: Actor>(
         placement: Option<Placement>,
         spawn: impl Fn(&ChildStart) -> Spawn<A> + Send + Sync + 'static,
     ) -> Self {
@@ -124,7 +125,6 @@ impl ChildSpec {
             handover: false,
             type_name,
             is_supervisor: false,
-            has_patient_child: false,
             placement,
             start_timeout: SPAWN_TIMEOUT_DEFAULT,
             names: SpawnNames::default(),
@@ -318,23 +318,15 @@ impl ChildSpec {
         !matches!(self.placement, None | Some(Placement::Here))
     }
 
-    /// See [`ChildRules::outlasts_failed_starts`].
-    pub(super) const fn outlasts_failed_starts(&self) -> bool {
-        self.is_placed()
-            || self.backoff.is_some()
-            || self.names.cluster.is_some()
-            || self.has_patient_child
-    }
-
     /// The spawn options of one start.
-    pub(super) fn options(&self, supervisor: AnyPid, slot: Option<LentSlot>) -> Box<Options> {
+    pub(super) fn options(&self, supervisor: AnyPid, slot: Option<LentSlot>) -> LazyBox<Options> {
         let (mut names, mut timeout) = (self.names.clone(), self.start_timeout);
         match &mut names.cluster {
             Some(ClusterName::Registered(_, on_conflict)) => *on_conflict = self.on_conflict,
             Some(ClusterName::Strong(_)) => timeout = timeout.saturating_add(STRONG_NAME_WAIT),
             None => {}
         }
-        Box::new(Options {
+        LazyBox::from(Options {
             parent: Some(supervisor),
             link: true,
             supervised: true,
@@ -363,7 +355,9 @@ impl ChildSpec {
             hands_over_elsewhere: self.handover && self.is_placed(),
             has_cluster_name: self.name_in_cluster().is_some(),
             backoff: self.backoff.clone(),
-            outlasts_failed_starts: self.outlasts_failed_starts(),
+            outlasts_failed_starts: self.is_placed()
+                || self.backoff.is_some()
+                || self.names.cluster.is_some(),
             start_timeout: self.start_timeout,
         }
     }

@@ -11,12 +11,25 @@ use tokio::time::Instant;
 use crate::identity::{NodeId, NodeInstance};
 use crate::node::Node;
 
-/// How long a failed start is held against a node. A node that is still broken costs one attempt in this time.
-const REMEMBERED_FOR: Duration = Duration::from_secs(30);
+/// The longest time for which a failed start is held against a node. A node that is still broken costs one attempt in this
+/// time.
+const HELD_MAX: Duration = Duration::from_secs(30);
 
-/// When each actor type last failed to start on each node. A node that has restarted has a clean record.
+/// The last failed start of each actor type on each node. A node that has restarted has a clean record.
 #[derive(Debug, Default)]
-struct Failures(Mutex<BTreeMap<String, BTreeMap<NodeInstance, Instant>>>);
+struct Failures(Mutex<BTreeMap<String, BTreeMap<NodeInstance, Failure>>>);
+
+#[derive(Debug, Clone, Copy)]
+struct Failure {
+    at: Instant,
+    held_for: Duration,
+}
+
+impl Failure {
+    fn is_held(self) -> bool {
+        self.at.elapsed() < self.held_for
+    }
+}
 
 fn instance_of(node: &Node, target: &NodeId) -> Option<NodeInstance> {
     if target == node.name() {
@@ -26,29 +39,41 @@ fn instance_of(node: &Node, target: &NodeId) -> Option<NodeInstance> {
     }
 }
 
-pub(super) fn note_failed(node: &Node, type_name: &str, target: &NodeId) {
+/// A start that a caller has requested may fail because of its arguments, so it is held against the node only if the
+/// previous start there failed too, and for longer each time.
+pub(super) fn note_failed(node: &Node, type_name: &str, target: &NodeId, is_requested: bool) {
     let Some(instance) = instance_of(node, target) else { return };
     let failures = node.extension(Failures::default);
     let mut types = failures.0.lock();
     types.retain(|_, nodes| {
-        nodes.retain(|_, at| at.elapsed() < REMEMBERED_FOR);
+        nodes.retain(|_, failure| failure.at.elapsed() < failure.held_for + HELD_MAX);
         !nodes.is_empty()
     });
-    types.entry(type_name.to_owned()).or_default().insert(instance, Instant::now());
+    let nodes = types.entry(type_name.to_owned()).or_default();
+    let held_for = match nodes.get(&instance) {
+        _ if !is_requested => HELD_MAX,
+        Some(previous) => (previous.held_for * 2).clamp(HELD_MAX / 32, HELD_MAX),
+        None => Duration::ZERO,
+    };
+    nodes.insert(instance, Failure { at: Instant::now(), held_for });
 }
 
-/// A success on a node that had failed shows that the cause has passed, and it was probably shared by the other nodes.
-/// Their failures are forgotten too, or all waiting children would gather on the first node that recovers.
+/// A success on a node that was being avoided shows that the cause has passed, and it was probably shared by the other
+/// nodes. Their failures are forgotten too, or all waiting children would gather on the first node that recovers.
 pub(super) fn note_started(node: &Node, type_name: &str, target: &NodeId) {
-    if failed_at(node, type_name, target).is_some() {
-        node.extension(Failures::default).0.lock().remove(type_name);
+    let Some(failures) = node.find_extension::<Failures>() else { return };
+    let Some(instance) = instance_of(node, target) else { return };
+    if let Some(nodes) = failures.0.lock().get_mut(type_name)
+        && nodes.remove(&instance).is_some_and(Failure::is_held)
+    {
+        nodes.clear();
     }
 }
 
-/// Returns when the type last failed to start on `target`, if that was recent.
+/// Returns when the type last failed to start on `target`, if that is still held against the node.
 pub(super) fn failed_at(node: &Node, type_name: &str, target: &NodeId) -> Option<Instant> {
     let failures = node.find_extension::<Failures>()?;
     let instance = instance_of(node, target)?;
-    let at = *failures.0.lock().get(type_name)?.get(&instance)?;
-    (at.elapsed() < REMEMBERED_FOR).then_some(at)
+    let failure = *failures.0.lock().get(type_name)?.get(&instance)?;
+    failure.is_held().then_some(failure.at)
 }

@@ -9,15 +9,31 @@
 use super::Supervisor;
 use crate::actor::context::Cx;
 use crate::error::SpawnError;
+use crate::pid::AnyPid;
 use crate::proto::supervision::{ChildKey, Restart, Standing, TURN, Turns};
+use crate::reason::ExitReason;
 
 impl Supervisor {
     pub(super) fn has_finished(&self, key: ChildKey) -> bool {
         self.watched_names.get(&key).is_some_and(|watched| watched.is_finished)
     }
 
+    /// Called for the exit of each linked actor, before the state machine learns of it.
+    ///
+    /// `Shutdown` does not mean finished if it came through a link, or from a supervisor that gave up. A remote child does
+    /// not report those cases, so its `Shutdown` never does.
+    pub(super) fn note_singleton_exit(&mut self, pid: &AnyPid, reason: &ExitReason) {
+        let was_interrupted = self.interrupted.remove(pid) || !pid.is_local();
+        if !self.watched_names.is_empty()
+            && let Some(key) = self.state.children().by_pid(pid)
+            && let Some(watched) = self.watched_names.get_mut(&key)
+        {
+            watched.was_interrupted = was_interrupted && *reason == ExitReason::Shutdown;
+        }
+    }
+
     pub(super) fn announce_finished(&mut self, key: ChildKey) {
-        if let Some(watched) = self.watched_names.get_mut(&key) {
+        if let Some(watched) = self.watched_names.get_mut(&key).filter(|it| !it.was_interrupted) {
             watched.is_finished = true;
             watched.candidacy.publish(Turns::FINISHED);
             self.turns.leave(key);

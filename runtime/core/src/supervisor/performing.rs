@@ -8,7 +8,7 @@ use tokio::time::Instant;
 use super::adopted::ChildRecord;
 use super::child::ChildSpec;
 use super::reports::Report;
-use super::{PendingReply, Supervisor, send_event};
+use super::{PendingReply, Supervisor, report_interrupted, send_event};
 use crate::actor::context::Cx;
 use crate::node::journal::Topic;
 use crate::node::timers::saturating_add;
@@ -187,6 +187,9 @@ impl Supervisor {
                 let node = cx.node().name();
                 let supervisor = cx.pid();
                 if cause == ExitCause::Intensity {
+                    if let Some(cell) = cx.node().cell_of(supervisor.any()) {
+                        report_interrupted(cell.core());
+                    }
                     tracing::warn!(%node, %supervisor, "supervisor gives up: its children needed more restarts than allowed by `intensity`");
                     record_in_journal(
                         supervisor.any(),

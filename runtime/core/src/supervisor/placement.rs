@@ -16,7 +16,7 @@ use crate::reason::ExitReason;
 /// that the placement chooses at that time. Running children are never moved, so `Spread` does not rebalance when a node
 /// joins.
 ///
-/// A node on which the child's actor type has failed to start is passed over for 30 s, as long as there is another.
+/// A node on which the child's actor type has failed to start is passed over for up to 30 s, as long as there is another.
 #[derive(Clone)]
 #[non_exhaustive]
 pub enum Placement {

@@ -84,7 +84,7 @@ impl SentSpec {
                 let child = Arc::clone(&child);
                 let from = child_start.node.peer(&from);
                 Box::pin(async move {
-                    let ChildStart { node, target, options } = child_start;
+                    let ChildStart { node, target, options, .. } = child_start;
                     let target = target.unwrap_or_else(|| node.name().clone());
                     spawn_encoded_on(&node, &target, (&child, &from), options).await
                 })

@@ -58,6 +58,7 @@ impl SupervisorSpec {
             strategy,
             intensity,
             counts_failed_starts: false,
+            is_restart: false,
             auto_shutdown,
             children_max: None,
         };
@@ -133,8 +134,10 @@ impl SupervisorSpec {
     /// Converts this supervisor into a child of another: permanent, with `Shutdown::Infinity`.
     #[must_use]
     pub fn into_child(self, id: impl Into<String>) -> ChildSpec {
-        let has_patient_child = self.children.iter().any(ChildSpec::outlasts_failed_starts);
-        let spec = super::child::spec::<Supervisor>(self).id(id).shutdown(Shutdown::Infinity);
-        ChildSpec { is_supervisor: true, has_patient_child, ..spec }
+        let spec = ChildSpec::of(None, move |start| {
+            let rules = Rules { is_restart: start.is_restart, ..self.rules };
+            start.node.spawn::<Supervisor>(Self { rules, ..self.clone() })
+        });
+        ChildSpec { is_supervisor: true, ..spec.id(id).shutdown(Shutdown::Infinity) }
     }
 }

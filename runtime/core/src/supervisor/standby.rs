@@ -19,6 +19,8 @@ pub(super) struct WatchedName {
     owner: Option<AnyPid>,
     /// Whether the supervisor announces that the singleton has finished, instead of standing for its name.
     pub(super) is_finished: bool,
+    /// Whether the child's last exit was a `Shutdown` that left its work unfinished.
+    pub(super) was_interrupted: bool,
 }
 
 impl Supervisor {
@@ -194,8 +196,14 @@ impl Supervisor {
         else {
             return false;
         };
-        self.watched_names
-            .insert(key, WatchedName { name, candidacy, owner: None, is_finished: false });
+        let watched = WatchedName {
+            name,
+            candidacy,
+            owner: None,
+            is_finished: false,
+            was_interrupted: false,
+        };
+        self.watched_names.insert(key, watched);
         self.turns.enter(self.started.elapsed(), key);
         true
     }

@@ -60,6 +60,13 @@ impl Supervisor {
                     _ => {}
                 }
             }
+            // Only a taken cluster name makes a singleton a standby.
+            let cluster_name = self.records.get(&key).and_then(|it| it.spec.name_in_cluster());
+            if is_own_attempt
+                && matches!((&*error, cluster_name), (SpawnError::NameTaken(taken), Some(name)) if taken != name)
+            {
+                *error = SpawnError::InitFailed(ExitReason::error(&*error));
+            }
             if self.runs_once_elsewhere(key, error, cx) {
                 report = Input::Ignored { key };
             }
@@ -102,7 +109,12 @@ impl Supervisor {
         {
             return false;
         } else {
-            failures::note_failed(node, &record.spec.type_name, &peer);
+            failures::note_failed(
+                node,
+                &record.spec.type_name,
+                &peer,
+                self.state.is_requested(key),
+            );
             if !self.state.is_initializing() {
                 return false;
             }
@@ -161,6 +173,8 @@ impl Supervisor {
             node: cx.node().clone(),
             target: target.clone(),
             options: record.spec.options(cx.pid().into(), record.slot.as_ref().map(Slot::lend)),
+            is_restart: restarted_id.is_some()
+                || (self.rules.is_restart && self.state.is_initializing()),
         };
         if let Some(node) = target {
             self.placements.add(node.clone());

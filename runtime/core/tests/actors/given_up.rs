@@ -103,7 +103,7 @@ impl Actor for Clerk {
     async fn handle(&mut self, errand: Errand, cx: &mut Cx<Self>) -> Result<()> {
         match errand {
             Errand::Forward(to, reply) => {
-                reply.forward(to.call(Errand::Hold).timeout(600 * SECOND))
+                reply.forward(to.call(Errand::Hold).timeout(600 * SECOND));
             }
             Errand::Hold(reply) => cx.defer(self.0.insert(reply)),
             Errand::IsGivenUp(reply) => reply.send(self.0.as_ref().map(Reply::is_given_up)),

@@ -1,5 +1,8 @@
 //! Casts, calls and their answers.
 
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::task::Poll;
 use std::time::Duration;
 
 use starlings_runtime::{CallError, CastError, ExitReason};
@@ -94,8 +97,67 @@ async fn cast_wait_continues_when_there_is_room() {
     eventually("all are handled", async || counter.get().await == Ok(1000)).await;
 }
 
-// promise: message.fair: An actor with many messages does not starve other actors on its thread. A turn is counted in
-// messages, so slow handlers still delay the others.
+/// An actor whose handler keeps its thread busy.
+#[derive(Debug)]
+struct Busy(Arc<AtomicU64>);
+
+#[starlings_runtime::actor(crate = starlings_runtime)]
+impl Busy {
+    fn init(handled: Arc<AtomicU64>) -> Self {
+        Self(handled)
+    }
+
+    #[cast]
+    fn work(&self, time: Duration) {
+        let began = tokio::time::Instant::now();
+        while began.elapsed() < time {}
+        self.0.fetch_add(1, Ordering::Relaxed);
+    }
+}
+
+// promise: message.fair
+/// Method: the handlers last a known time, so their number is a measure of time that a loaded machine cannot increase.
+#[tokio::test(flavor = "current_thread")]
+async fn a_busy_actor_steps_aside_after_100_microseconds_or_one_handler() {
+    for (micros, per_turn) in [(20, 5), (1000, 1)] {
+        let handled = Arc::new(AtomicU64::new(0));
+        let busy = node("a@h").spawn::<Busy>(Arc::clone(&handled)).await.unwrap();
+        for _ in 0..200 {
+            busy.work(Duration::from_micros(micros)).unwrap();
+        }
+        let mut seen = 0;
+        while seen < 200 {
+            tokio::task::yield_now().await;
+            let before = std::mem::replace(&mut seen, handled.load(Ordering::Relaxed));
+            // The runtime has to notice first that the method is slow. tokio may run two turns between two yields.
+            assert!(before < 64 || seen - before <= 2 * per_turn, "{before} to {seen}");
+            assert!(seen - before <= 128, "{before} to {seen}");
+        }
+    }
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn an_actor_with_a_backlog_gets_its_share_beside_a_task_that_is_always_ready() {
+    let handled = Arc::new(AtomicU64::new(0));
+    let busy = node("a@h").spawn::<Busy>(Arc::clone(&handled)).await.unwrap();
+    let time = Duration::from_micros(200);
+    for _ in 0..400 {
+        busy.work(time).unwrap();
+    }
+    let other = Busy(Arc::default());
+    let other_turns = tokio::spawn(std::future::poll_fn(move |task| {
+        if handled.load(Ordering::Relaxed) == 400 {
+            return Poll::Ready(other.0.load(Ordering::Relaxed));
+        }
+        Busy::work(&other, time);
+        task.waker().wake_by_ref();
+        Poll::Pending
+    }));
+    // The other task would get 61 turns for each of the actor's if the actor always yielded.
+    let other_turns = other_turns.await.unwrap();
+    assert!(other_turns < 400 * 15, "{other_turns}");
+}
+
 #[tokio::test(flavor = "current_thread")]
 async fn a_flooded_actor_does_not_starve_the_others_on_its_thread() {
     let node = node("a@h");

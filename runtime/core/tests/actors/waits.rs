@@ -174,6 +174,18 @@ async fn a_cycle_of_a_call_a_ref_and_a_spawn_is_reported() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_cycle_through_a_wait_for_an_exit_is_reported() {
+    let (node, log) = (node("a@h"), Log::default());
+    let _listening = log.listen_at(Level::WARN);
+    let [watcher, sender] = [runner(&node).await, runner(&node).await];
+    watcher.run(job(node.monitor(&sender))).unwrap();
+    sender.run(job(flood(watcher))).unwrap();
+    sleep(SOON).await;
+    let [warning] = &warnings(&log)[..] else { panic!("{}", log.text()) };
+    assert!(warning.contains(&format!("awaits `terminate` of {sender}")), "{warning}");
+}
+
+#[tokio::test(start_paused = true)]
 async fn cycles_that_form_again_and_again_are_logged_seldom() {
     let (node, log) = (node("a@h"), Log::default());
     let _listening = log.listen_at(Level::WARN);

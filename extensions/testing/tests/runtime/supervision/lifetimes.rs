@@ -152,3 +152,16 @@ fn a_start_waits_within_its_timeout_for_an_exiting_actor_that_has_its_name() {
         Ok(())
     });
 }
+
+#[test]
+fn a_clean_stop_is_not_reported_as_a_kill_because_a_helper_is_slow() {
+    World::seeds(1).run(async |world| {
+        let [a] = world.start(["a"], host).await?;
+        let ledger = Ledger::new();
+        let helper = Helper::Linked(ledger.plan("helper").slow(secs(4)));
+        let service = a.spawn::<Part>(ledger.plan("service").with(helper)).await?;
+        let reason = a.stop_within(&service, ExitReason::Shutdown, secs(1)).await;
+        assert_eq!(reason, ExitReason::Shutdown);
+        Ok(())
+    });
+}

@@ -232,3 +232,62 @@ fn a_placement_function_that_panics_is_named_as_the_cause() {
         Ok(())
     });
 }
+
+#[test]
+fn a_node_is_avoided_after_two_failed_requests_in_a_row_but_not_after_one() {
+    World::seeds(1).run(async |world| {
+        let [a, b] = world.start(["a", "b"], host).await?;
+        let ledger = Ledger::new();
+        let top = Supervisor::dynamic().start(&a).await?;
+        let in_order = Placement::FirstOf(vec![a.name().clone(), b.name().clone()]);
+        for (failures, expected) in [(1, &a), (2, &b)] {
+            let start = || top.start_child(ledger.plan("w").placed(in_order.clone()));
+            ledger.with(|it| it.broken.insert(a.name().clone()));
+            for _ in 0..failures {
+                start().await.unwrap_err();
+            }
+            ledger.with(|it| it.broken.clear());
+            assert_eq!(start().await?.node(), expected.name());
+        }
+        Ok(())
+    });
+}
+
+#[test]
+fn a_branch_that_restarts_while_a_child_has_no_node_starts_its_other_children_once() {
+    World::seeds(1).run(async |world| {
+        let [boss] = world.start(["boss"], boss).await?;
+        let [a] = world.start(["a"], host).await?;
+        let ledger = Ledger::new();
+        let pool = farm(ledger, 1, &Placement::Spread).into_child("pool");
+        let branch = Supervisor::one_for_one().name("branch").child(ledger.plan("plain").child());
+        let tree = Supervisor::one_for_one().child(branch.child(pool).into_child("branch"));
+        tree.start(&boss).await?;
+        world.kill(&a);
+        sleep(secs(10)).await;
+        boss.kill(&boss.whereis("branch").unwrap());
+        sleep(secs(120)).await;
+        assert_eq!(ledger.with(|it| it.starts.len()), 3);
+        world.restart(&a).await?;
+        sleep(secs(10)).await;
+        assert_eq!(ledger.ids(), ["plain", "w0"]);
+        Ok(())
+    });
+}
+
+#[test]
+fn a_plain_child_that_cannot_start_escalates_although_its_sibling_could_be_pending() {
+    World::seeds(1).run(async |world| {
+        let [a] = world.start(["a"], host).await?;
+        let ledger = Ledger::new();
+        let branch = Supervisor::one_for_one()
+            .child(ledger.plan("singleton").child().cluster_name("singleton"))
+            .child(ledger.plan("plain").child());
+        let top = Supervisor::one_for_one().child(branch.into_child("branch")).start(&a).await?;
+        ledger.with(|it| it.broken.insert(a.name().clone()));
+        ledger.one("plain").fail()?;
+        sleep(secs(10)).await;
+        assert!(!a.is_alive(top.any()));
+        Ok(())
+    });
+}

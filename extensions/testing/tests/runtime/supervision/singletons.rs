@@ -119,3 +119,55 @@ fn a_standby_waits_for_the_helpers_of_the_old_instance() {
         Ok(())
     });
 }
+
+#[test]
+fn a_transient_singleton_that_is_stopped_with_shutdown_does_not_run_again() {
+    World::seeds(1).run(async |world| {
+        let nodes = world.start(["a", "b"], host).await?;
+        let ledger = Ledger::new();
+        let child = ledger.plan("payout").child().cluster_name("payout").transient();
+        start_on_each(&nodes, &child).await?;
+        nodes[0].stop(&ledger.one("payout"), ExitReason::Shutdown);
+        sleep(secs(60)).await;
+        assert_eq!(ledger.with(|it| it.starts.len()), 1);
+        Ok(())
+    });
+}
+
+#[test]
+fn a_transient_singleton_that_is_interrupted_moves_to_a_standby() {
+    for cause in ["link", "gives up", "node"] {
+        World::seeds(1).run(async |world| {
+            let nodes = world.start(["a", "b"], host).await?;
+            let ledger = Ledger::new();
+            let mut child = ledger.plan("import").with(Helper::Linked(ledger.plan("db"))).child();
+            if cause == "gives up" {
+                let branch = Supervisor::one_for_one().intensity(0, secs(1));
+                child = branch.child(child).into_child("branch");
+            }
+            start_on_each(&nodes, &child.cluster_name("import").transient()).await?;
+            match cause {
+                "link" => nodes[0].stop(&ledger.one("db"), ExitReason::Shutdown),
+                "gives up" => ledger.one("import").fail()?,
+                _ => nodes[0].shutdown().await,
+            }
+            sleep(secs(1)).await;
+            assert_eq!(ledger.one("import").any().node(), nodes[1].name(), "{cause}");
+            Ok(())
+        });
+    }
+}
+
+#[test]
+fn a_singleton_whose_local_name_is_taken_fails_its_tree() {
+    World::seeds(1).run(async |world| {
+        let [a] = world.start(["a"], host).await?;
+        let ledger = Ledger::new();
+        let tree = Supervisor::one_for_one()
+            .child(ledger.plan("first").child().name("db"))
+            .child(ledger.plan("second").child().name("db").cluster_name("billing"));
+        let error = tree.start(&a).await.unwrap_err().to_string();
+        assert!(error.contains(r#""second""#) && error.contains(r#""db""#), "{error}");
+        Ok(())
+    });
+}

@@ -10,11 +10,11 @@ use crate::reason::ExitReason;
 impl Core {
     /// Records the tasks that must stop before the exit is reported.
     pub(crate) fn set_stopping_tasks(&self, stopped: TasksStopped) {
-        self.lifecycle.lock().stopping_tasks = Some(stopped);
+        self.lifecycle.lock().extras.stopping_tasks = Some(stopped);
     }
 
     pub(crate) fn take_stopping_tasks(&self) -> Option<TasksStopped> {
-        self.lifecycle.lock().stopping_tasks.take()
+        self.lifecycle.lock().extras.if_set()?.stopping_tasks.take()
     }
 
     /// Changes the record of the actor's children. Returns `None` if the actor takes no more children.
@@ -30,7 +30,7 @@ impl Core {
     pub(crate) fn must_delay_exit(&self, reason: &ExitReason) -> bool {
         let lifecycle = &mut *self.lifecycle.lock();
         let family = lifecycle.bonds.as_mut().map(|bonds| &mut bonds.family);
-        if lifecycle.stopping_tasks.is_none()
+        if lifecycle.extras.stopping_tasks.is_none()
             && family.as_ref().is_none_or(|family| family.children.is_empty())
         {
             if let Some(family) = family {
@@ -39,7 +39,7 @@ impl Core {
             return false;
         }
         if matches!(lifecycle.exit_state, ExitState::Running) {
-            lifecycle.exit_state = ExitState::Decided(reason.clone());
+            lifecycle.exit_state = ExitState::Decided(reason.clone().into());
         }
         true
     }
@@ -51,10 +51,18 @@ impl Core {
         let family = &mut lifecycle.bonds.as_mut()?.family;
         family.is_closed = true;
         let children = Some(std::mem::take(&mut family.children)).filter(|it| !it.is_empty())?;
-        let reason = reason.clone().bounded();
+        let reason = reason.to_reason().bounded();
         lifecycle.exit_state =
-            ExitState::Lingering { reason: reason.clone(), has_released_callers: false };
+            ExitState::Lingering { reason: reason.clone().into(), has_released_callers: false };
         Some((reason, children))
+    }
+
+    /// The exit reason of an actor that is only waiting for its children.
+    pub(crate) fn lingering_reason(&self) -> Option<ExitReason> {
+        match &self.lifecycle.lock().exit_state {
+            ExitState::Lingering { reason, .. } => Some(reason.to_reason()),
+            ExitState::Running | ExitState::Decided(_) | ExitState::Exited(_) => None,
+        }
     }
 
     /// Fails the calls that a lingering actor has left unanswered. Returns `false` if the actor is not lingering, or has
@@ -67,7 +75,7 @@ impl Core {
             return false;
         };
         *is_done = true;
-        let reason = reason.clone();
+        let reason = reason.to_reason();
         let waiters = lifecycle.take_waiters(NotifyAt::Unanswerable);
         drop(lifecycle);
         for waiter in waiters {

@@ -26,21 +26,24 @@ impl<A: Actor> Spawn<A> {
     /// [`SpawnError`]: `init` has exceeded its timeout, the node is shutting down, a name is taken, even by an actor that is
     /// exiting, or the spawn is for another node. Await the spawn instead to handle such errors.
     pub fn start(self) -> Pid<A> {
-        let Self { node, on, args, mut options, .. } = self;
-        let refusal = if let Err(error) = options.check_parent(&node) {
-            options.parent = None;
-            Some(error)
-        } else if let Some(peer) = on.filter(|peer| peer != node.name()) {
-            let why = format!("a spawn on another node, here {peer}, must be awaited");
-            Some(SpawnError::BadArguments(why))
-        } else {
-            (node.is_closing() && !node.starts_while_closing(&options))
-                .then_some(SpawnError::ShuttingDown)
-        };
+        let Self { node, on, args, parent, mut options, .. } = self;
+        let refusal =
+            if let Some(Err(error)) = options.if_set().map(|it| it.settle_parent(&node, parent)) {
+                options.parent = None;
+                Some(error)
+            } else if let Some(peer) = on.filter(|peer| peer != node.name()) {
+                let why = format!("a spawn on another node, here {peer}, must be awaited");
+                Some(SpawnError::BadArguments(why))
+            } else {
+                (node.is_closing() && !node.starts_while_closing(&options))
+                    .then_some(SpawnError::ShuttingDown)
+            };
         let cell = node.add_endpoint(|pid| ActorCell::<A>::new(&node, pid, &options));
         let pid = Pid::local(Arc::clone(&cell));
         bind(&node, cell.core(), &options);
-        options.monitor = None;
+        if let Some(options) = options.if_set() {
+            options.monitor = None;
+        }
         let reply = SpawnReply { options, answer: Answer::Nobody };
         if let Some(error) = refusal {
             discard(args);

@@ -12,6 +12,7 @@ use super::Options;
 use crate::actor::Spawnable;
 use crate::error::{CallError, SpawnError};
 use crate::identity::NodeId;
+use crate::lazy::LazyBox;
 use crate::life::arrival::Cast;
 use crate::life::spawn_reply::{PendingChild, SpawnReply, bind_and_deliver_child};
 use crate::node::{Node, types};
@@ -61,7 +62,7 @@ async fn spawn_encoded(
     node: &Node,
     on: &NodeId,
     args: &EncodedArgs,
-    options: Box<Options>,
+    options: LazyBox<Options>,
 ) -> Result<AnyPid, SpawnError> {
     let stays = || {
         SpawnError::BadArguments(
@@ -130,7 +131,7 @@ pub(crate) async fn spawn_encoded_on(
     node: &Node,
     on: &NodeId,
     (args, from): (&EncodedArgs, &Arc<Peer>),
-    options: Box<Options>,
+    options: LazyBox<Options>,
 ) -> Result<AnyPid, SpawnError> {
     let within = options.answer_timeout();
     let spawned = async {
@@ -149,7 +150,7 @@ pub(crate) async fn spawn_encoded_on(
 /// later signal from the child can be read.
 pub(crate) struct SpawnSlot {
     peer: Arc<Peer>,
-    options: Box<Options>,
+    options: LazyBox<Options>,
     answer: Arc<AnswerCell<Result<PendingChild, SpawnError>>>,
 }
 

@@ -55,8 +55,8 @@ impl<M> Mailbox<M> {
     #[cold]
     fn lock_contended(&self) -> MutexGuard<'_, State<M>> {
         let mut state = self.back_off();
-        self.backoff.adapt(state.pushed.saturating_sub(state.contended_at));
-        state.contended_at = state.pushed;
+        self.backoff.adapt(state.pushed.saturating_sub(state.pressure.contended_at));
+        state.pressure.contended_at = state.pushed;
         state
     }
 

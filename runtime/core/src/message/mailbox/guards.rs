@@ -20,11 +20,11 @@ pub(super) struct Guards {
 
 impl<M> State<M> {
     pub(super) fn has_full_methods(&self) -> bool {
-        self.guards.as_ref().is_some_and(|guards| !guards.full.is_empty())
+        self.pressure.guards.as_ref().is_some_and(|guards| !guards.full.is_empty())
     }
 
     pub(super) fn is_full(&self, method: Option<usize>) -> bool {
-        let full = self.guards.as_ref().map(|guards| &guards.full);
+        let full = self.pressure.guards.as_ref().map(|guards| &guards.full);
         method.zip(full).is_some_and(|(method, full)| full.contains(&method))
     }
 }
@@ -35,7 +35,7 @@ impl<M> Mailbox<M> {
     pub(crate) fn shut_method(&self, method: usize) {
         let mut state = self.state.lock();
         if !state.is_full(Some(method)) {
-            state.guards.get_or_insert_default().full.push(method);
+            state.pressure.guards.get_or_insert_default().full.push(method);
         }
         self.recheck_room(&mut state);
     }
@@ -45,7 +45,7 @@ impl<M> Mailbox<M> {
     #[cold]
     pub(crate) fn open_methods(&self) {
         let mut state = self.state.lock();
-        let wakeups = state.guards.as_mut().map(|guards| {
+        let wakeups = state.pressure.guards.as_mut().map(|guards| {
             guards.full.clear();
             guards.waiting.take_all()
         });
@@ -59,7 +59,7 @@ impl<M> Mailbox<M> {
     #[cold]
     pub(crate) fn open_method(&self, method: usize) {
         let mut state = self.state.lock();
-        let wakeups = state.guards.as_mut().map(|guards| {
+        let wakeups = state.pressure.guards.as_mut().map(|guards| {
             guards.full.retain(|full| *full != method);
             guards.waiting.take_all_but(&|paused| paused.cause != Cause::Method(method))
         });

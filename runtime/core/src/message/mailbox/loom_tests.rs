@@ -258,7 +258,7 @@ fn senders_that_meet_at_the_lock_lose_nothing() {
             mailbox.push(message, None).expect("the mailbox should have room");
         }
         sender.join().expect("the thread should not panic");
-        let contended_at = mailbox.state.lock().contended_at;
+        let contended_at = mailbox.state.lock().pressure.contended_at;
         counted.fetch_add(usize::from(contended_at > 0), Order::Relaxed);
         mailbox.drain(ExitReason::Shutdown);
         let (seen, _) = work_off(&mailbox);
@@ -320,7 +320,7 @@ fn peer_is_told_last_whether_it_is_to_pause() {
         let reader = thread::spawn(fill);
         handle_once(&mailbox);
         reader.join().expect("the thread should not panic");
-        let is_paused = !mailbox.state.lock().waiting.is_empty();
+        let is_paused = !mailbox.state.lock().pressure.waiting.is_empty();
         assert_eq!(recorder.told().last(), Some(&is_paused));
     });
 }

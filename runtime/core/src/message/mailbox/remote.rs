@@ -96,12 +96,12 @@ impl<M> Mailbox<M> {
         let has_room = state.has_bytes(bytes, self.handled()) && self.has_room(&mut state);
         let taken = arrival.bytes + messages.len() * size_of::<Item<M>>();
         state.note_pushed(messages.len());
-        state.queue_bytes += bytes;
+        state.pressure.queue_bytes += bytes;
         let mut full = self.append_all(&mut state, messages);
         let mut verdict = Verdict::Go;
         if !has_room {
             let cause = Cause::Mailbox(self.handled());
-            verdict = state.waiting.note_full(arrival, cause, taken);
+            verdict = state.pressure.waiting.note_full(arrival, cause, taken);
             self.update_attention(&state);
         }
         // Only one full method is reported at a time. The others are reported when more messages arrive for them.
@@ -122,8 +122,8 @@ impl<M> Mailbox<M> {
         messages: impl Iterator<Item = Item<M>>,
     ) -> Vec<usize> {
         let mut full_methods = Vec::new();
-        let State { queue, guards, .. } = state;
-        match guards.as_ref().map(|guards| &guards.full).filter(|full| !full.is_empty()) {
+        let State { queue, pressure, .. } = state;
+        match pressure.guards.as_ref().map(|guards| &guards.full).filter(|full| !full.is_empty()) {
             None => queue.extend(messages),
             Some(full) => queue.extend(messages.inspect(|item| {
                 let method = item.message().and_then(self.guarded);
@@ -152,9 +152,9 @@ impl<M> Mailbox<M> {
 
     fn is_paused(&self, peer: &Arc<Peer>, key: ReceiverKey) -> bool {
         let state = self.state.lock();
-        let guards = state.guards.as_ref().map(|guards| &guards.waiting);
+        let guards = state.pressure.guards.as_ref().map(|guards| &guards.waiting);
         let mut paused =
-            std::iter::once(&state.waiting).chain(guards).flat_map(|list| &list.paused);
+            std::iter::once(&state.pressure.waiting).chain(guards).flat_map(|list| &list.paused);
         paused.any(|paused| paused.is(peer, key))
     }
 }

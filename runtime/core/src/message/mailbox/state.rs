@@ -8,6 +8,7 @@ use super::guards::Guards;
 use super::sync::MutexGuard;
 use super::waiting::{WaitFor, WaitList, Wakeups};
 use super::{Item, REMOTE_BYTES_MAX};
+use crate::lazy::{LazyBox, SmallReason, Unset};
 use crate::message::queue::Queue;
 use crate::reason::ExitReason;
 
@@ -31,6 +32,22 @@ pub(super) struct State<M> {
     pub(super) queue: Queue<Item<M>>,
     /// The value of `pushed` when the actor last took the queue. Later messages are still in the queue.
     pub(super) taken: u64,
+    /// When the first message of the queue arrived, and when that of the actor's current batch did. These use the
+    /// system's coarse clock, because reading the exact one takes three times as long while others wait for the lock.
+    /// Neither has a meaning while there is no such message.
+    pub(super) queued_at: Instant,
+    pub(super) batch_queued_at: Instant,
+    pub(super) pressure: LazyBox<Pressure>,
+    pub(super) stop_request: StopRequest,
+}
+
+/// What a mailbox needs only once it has been full or contended, or has received a message from another node.
+#[derive(Debug, Default)]
+pub(super) struct Pressure {
+    /// Senders that wait for room.
+    pub(super) waiting: WaitList,
+    /// `None` for nearly all actors.
+    pub(super) guards: Option<Box<Guards>>,
     /// The value of `pushed` when a sender last found the lock held.
     pub(super) contended_at: u64,
     /// Messages dropped because the mailbox was full.
@@ -39,27 +56,28 @@ pub(super) struct State<M> {
     /// batch.
     pub(super) queue_bytes: u64,
     pub(super) batch_bytes_each: u64,
-    /// When the first message of the queue arrived, and when that of the actor's current batch did. These use the
-    /// system's coarse clock, because reading the exact one takes three times as long while others wait for the lock.
-    /// `queued_at` has no meaning while the queue has no messages.
-    pub(super) queued_at: Instant,
-    pub(super) batch_queued_at: Option<Instant>,
-    /// Senders that wait for room.
-    pub(super) waiting: WaitList,
-    /// `None` for nearly all actors.
-    pub(super) guards: Option<Box<Guards>>,
-    pub(super) stop_request: StopRequest,
+}
+
+impl Unset for Pressure {
+    const UNSET: &'static Self = &Self {
+        waiting: WaitList::EMPTY,
+        guards: None,
+        contended_at: 0,
+        dropped: 0,
+        queue_bytes: 0,
+        batch_bytes_each: 0,
+    };
 }
 
 /// Whether, and when, the actor has been asked to stop.
 pub(super) enum StopRequest {
     No,
     /// After the queued messages. No more are accepted.
-    WhenDone(ExitReason),
+    WhenDone(SmallReason),
     /// After the current batch, regardless of any events that have arrived since.
-    AfterBatch(ExitReason),
+    AfterBatch(SmallReason),
     /// After the current message.
-    Now(ExitReason),
+    Now(SmallReason),
 }
 
 impl<M> State<M> {
@@ -74,25 +92,17 @@ impl<M> State<M> {
             is_drained: false,
             queue: Queue::default(),
             taken: 0,
-            contended_at: 0,
-            dropped: 0,
-            queue_bytes: 0,
-            batch_bytes_each: 0,
             queued_at: Instant::from_ticks(0),
-            batch_queued_at: None,
-            waiting: WaitList::default(),
-            guards: None,
+            batch_queued_at: Instant::from_ticks(0),
+            pressure: LazyBox::default(),
             stop_request: StopRequest::No,
         }
     }
 
     /// Called when the actor asks for its next batch, which is the whole queue. Returns the exit reason if the actor
     /// must exit now.
+    #[cold]
     pub(super) fn take_exit_reason(&mut self) -> Option<ExitReason> {
-        // This runs for every batch, so return early to avoid a move in the usual case.
-        if matches!(self.stop_request, StopRequest::No) {
-            return None;
-        }
         match std::mem::replace(&mut self.stop_request, StopRequest::No) {
             StopRequest::No => None,
             StopRequest::WhenDone(reason) if !self.queue.is_empty() => {
@@ -101,9 +111,9 @@ impl<M> State<M> {
             }
             StopRequest::WhenDone(reason) | StopRequest::AfterBatch(reason) => {
                 self.is_drained = true;
-                Some(reason)
+                Some(reason.to_reason())
             }
-            StopRequest::Now(reason) => Some(reason),
+            StopRequest::Now(reason) => Some(reason.to_reason()),
         }
     }
 
@@ -122,23 +132,23 @@ impl<M> State<M> {
 
     pub(super) fn wait_list(&mut self, wait_for: WaitFor) -> &mut WaitList {
         match wait_for {
-            WaitFor::Room => &mut self.waiting,
-            WaitFor::Method => &mut self.guards.get_or_insert_default().waiting,
+            WaitFor::Room => &mut self.pressure.waiting,
+            WaitFor::Method => &mut self.pressure.guards.get_or_insert_default().waiting,
         }
     }
 
     /// Takes all waiting senders, so that they can learn that no more messages are accepted.
-    pub(super) fn take_waiting(&mut self) -> Wakeups {
-        let guards = self.guards.as_mut().map(|guards| guards.waiting.take_all());
-        self.waiting.take_all().and(guards)
+    pub(super) fn take_waiting(&mut self) -> Option<Wakeups> {
+        let Pressure { waiting, guards, .. } = self.pressure.if_set()?;
+        Some(waiting.take_all().and(guards.as_mut().map(|guards| guards.waiting.take_all())))
     }
 
     /// Returns the count of handled messages at which the actor must start checking for a stop request and for waiting
     /// senders.
     pub(super) fn attention_at(&self, capacity: u64) -> u64 {
-        if matches!(self.stop_request, StopRequest::Now(_)) || self.waiting.has_senders() {
+        if matches!(self.stop_request, StopRequest::Now(_)) || self.pressure.waiting.has_senders() {
             0
-        } else if self.waiting.is_empty() {
+        } else if self.pressure.waiting.is_empty() {
             u64::MAX
         } else {
             self.pushed.saturating_sub(capacity / 2)
@@ -158,12 +168,13 @@ impl<M> State<M> {
     }
 
     pub(super) fn held_bytes(&self, handled: u64) -> u64 {
-        self.queue_bytes + self.batch_bytes_each * self.taken.saturating_sub(handled)
+        self.pressure.queue_bytes
+            + self.pressure.batch_bytes_each * self.taken.saturating_sub(handled)
     }
 
     /// Returns the average size of a queued message. The sizes of individual messages are not stored.
     pub(super) fn queue_bytes_each(&self) -> u64 {
-        match self.queue_bytes {
+        match self.pressure.queue_bytes {
             0 => 0,
             bytes => bytes.div_ceil(self.queued()),
         }
@@ -173,9 +184,9 @@ impl<M> State<M> {
     /// positions.
     pub(super) fn take_oldest(&mut self) -> Option<M> {
         let message = self.queue.remove_first(Item::is_message)?.into_message()?;
-        self.queue_bytes -= self.queue_bytes_each();
+        self.pressure.queue_bytes -= self.queue_bytes_each();
         self.pushed -= 1;
-        self.dropped += 1;
+        self.pressure.dropped += 1;
         Some(message)
     }
 }

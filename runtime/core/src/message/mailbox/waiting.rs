@@ -30,6 +30,9 @@ pub(super) struct WaitList {
 }
 
 impl WaitList {
+    pub(super) const EMPTY: Self =
+        Self { wakers: BTreeMap::new(), count: 0, woken: 0, paused: Vec::new() };
+
     pub(super) fn is_empty(&self) -> bool {
         self.wakers.is_empty() && self.paused.is_empty()
     }
@@ -253,6 +256,9 @@ impl<M> Mailbox<M> {
     /// Wakes a waiting sender for the room that the actor has made by taking one message.
     pub(crate) fn make_room(&self) {
         let mut state = self.state.lock();
+        if !state.pressure.is_set() {
+            return;
+        }
         let room = self.room(&state).min(1);
         let wakeups = self.take_ready_waiters(&mut state, room);
         drop(state);
@@ -263,7 +269,7 @@ impl<M> Mailbox<M> {
     /// for, after subtracting those that were already woken.
     #[cold]
     pub(super) fn take_waiters_for_batch(&self, state: &mut MutexGuard<'_, State<M>>) -> Wakeups {
-        let room = self.room(state).saturating_sub(state.waiting.woken);
+        let room = self.room(state).saturating_sub(state.pressure.waiting.woken);
         self.take_ready_waiters(state, room)
     }
 
@@ -275,12 +281,12 @@ impl<M> Mailbox<M> {
     /// mailbox is half empty, or if the actor has handled a mailbox's worth of messages since the pause. Without the
     /// second condition, local senders could starve it.
     fn take_ready_waiters(&self, state: &mut MutexGuard<'_, State<M>>, room: u64) -> Wakeups {
-        let senders = state.waiting.take_first(room);
+        let senders = state.pressure.waiting.take_first(room);
         let handled = self.handled();
         let capacity = self.capacity;
         let is_half_empty = state.is_half_empty(handled, capacity);
         let may_resume = |paused: &Paused| is_half_empty || paused.has_waited(handled, capacity);
-        let paused = state.waiting.take_paused(&may_resume);
+        let paused = state.pressure.waiting.take_paused(&may_resume);
         self.update_attention(state);
         Wakeups { senders, paused }
     }

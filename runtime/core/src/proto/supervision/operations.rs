@@ -152,9 +152,12 @@ impl State {
         let Some(child) = self.children.get_mut(key) else { return };
         if operation.purpose.request_id().is_none() {
             child.note_start_failure(&error);
+            if self.rules.is_restart || !matches!(operation.purpose, Purpose::Init) {
+                child.note_failed_restart(&error, self.rules.counts_failed_starts);
+            }
         }
         match operation.purpose {
-            Purpose::Init if !child.is_standby() => {
+            Purpose::Init if !(child.is_standby() || child.is_pending) => {
                 let why = format_args!("the child {:?} did not start: {error}", child.label());
                 let reason = ExitReason::error(why);
                 let lacks_node =
@@ -170,11 +173,10 @@ impl State {
             }
             Purpose::StartAgain(_) => self.answer(track, Answer::Failed(error), outbox),
             Purpose::Init | Purpose::Restart | Purpose::Delay(..) | Purpose::Terminate(_) => {
-                // During initialization, later children wait for a standby only if they are in its restart group.
+                // During initialization, later children wait for this one only if they are in its restart group.
                 if is_grouped || !matches!(operation.purpose, Purpose::Init) {
                     operation.starts.clear();
                 }
-                child.note_failed_restart(&error, self.rules.counts_failed_starts);
                 self.children.set_status(key, ChildStatus::Retrying);
                 let sequence = self.tracks.next_sequence();
                 self.tracks.wait(track, sequence, Work::Retry(key));

@@ -102,7 +102,7 @@ pub(crate) struct ChildRules {
     pub(crate) has_cluster_name: bool,
     pub(crate) backoff: Option<Box<Backoff>>,
     /// Whether a failed restart makes the child pending under the default intensity. That is so for a child that has a
-    /// placement, a backoff or a cluster name, and for a supervisor that starts such a child.
+    /// placement, a backoff or a cluster name.
     pub(crate) outlasts_failed_starts: bool,
     /// How long the child's first start waits for a node.
     pub(crate) start_timeout: Duration,
@@ -118,6 +118,8 @@ pub(crate) struct Rules {
     pub(crate) intensity: Intensity,
     /// Whether the program has set the intensity, which then counts the failed starts of all children.
     pub(crate) counts_failed_starts: bool,
+    /// Whether the supervisor replaces an earlier instance. An initial child that cannot start may then become pending.
+    pub(crate) is_restart: bool,
     pub(crate) auto_shutdown: AutoShutdown,
     /// The most children that the supervisor may have at once.
     pub(crate) children_max: Option<usize>,

@@ -70,10 +70,9 @@ fn headers_have_golden_bytes() {
         (Header::Resume { key: 300 }, &[23, 172, 2]),
     ];
     let child = Header::SpawnChild(Box::new(request), Shutdown::After(Duration::from_secs(5)));
-    has_bytes(
-        child,
-        &[35, 172, 2, 1, 116, 1, 2, 3, 4, 5, 6, 7, 8, 1, 3, 1, 1, 9, 0, 136, 39, 0, 1, 5, 0],
-    );
+    let golden =
+        [35, 172, 2, 1, 116, 1, 2, 3, 4, 5, 6, 7, 8, 1, 3, 1, 1, 9, 0, 136, 39, 0, 1, 5, 0];
+    has_bytes(child, &golden);
     for (header, golden) in table {
         has_bytes(header, golden);
     }

@@ -51,6 +51,7 @@ impl Run {
             strategy,
             intensity,
             counts_failed_starts: true,
+            is_restart: false,
             auto_shutdown,
             children_max: None,
         };
@@ -290,6 +291,7 @@ fn specs_that_cannot_be_are_refused_and_change_nothing() {
     );
     let mut rules = Rules {
         counts_failed_starts: true,
+        is_restart: false,
         strategy: Strategy::OneForOne,
         intensity: Intensity::default(),
         auto_shutdown: AutoShutdown::AnySignificant,

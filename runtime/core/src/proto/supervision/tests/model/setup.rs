@@ -102,6 +102,7 @@ impl Setup {
             strategy,
             intensity,
             counts_failed_starts: self.counts_failed_starts,
+            is_restart: false,
             auto_shutdown,
             children_max: self.children_max,
         }
