@@ -18,7 +18,7 @@ use crate::message::call::{CALL_TIMEOUT_DEFAULT, decode_reply};
 use crate::node::Node;
 use crate::node::problems::OpenCall;
 use crate::panics::send_answer;
-use crate::remote::carrier::{BoxFuture, LaneKey};
+use crate::remote::carrier::BoxFuture;
 use crate::remote::decoding::{self, Source};
 use crate::remote::fingerprint::Checks;
 use crate::remote::on::On;
@@ -177,7 +177,7 @@ async fn run_remote<F: RemoteFunction>(
     let _forget = peer.slot_guard(call);
     let request = RunRequest { call, name: F::NAME.to_owned(), key: F::key() };
     let header = Header::Run(request);
-    peer.request(LaneKey::of_sender(), &header, Checks::method(F::checks(), 0), &mut copied(args))
+    peer.request(&header, Checks::method(F::checks(), 0), &mut copied(args))
         .map_err(|error| RunError::from_cast_error(error, target))?;
     answer.await.map_err(|_closed| no_connection())?
 }

@@ -213,14 +213,13 @@ impl Peer {
     /// Sends a request to spawn an actor or to run a function.
     pub(crate) fn request(
         self: &Arc<Self>,
-        lane: LaneKey,
         header: &Header,
         check: Check<'_>,
         payload: PutPayload<'_>,
     ) -> Result<(), CastError> {
         self.note_used();
         let open = self.route.open();
-        let options = SendOptions::message_by(lane);
+        let options = SendOptions::message_by(LaneKey::of_sender());
         if open.as_ref().is_some_and(|session| session.schemas.accepts_traced_requests) {
             return self.send_traced(open.as_deref(), options, check, header, payload);
         }

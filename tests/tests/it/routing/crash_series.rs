@@ -105,11 +105,12 @@ impl Failing {
 }
 
 #[test]
-fn failed_starts_count_as_usual_if_a_singleton_has_no_standby_to_give_way_to() {
+fn an_intensity_counts_the_failed_starts_of_a_singleton_that_has_no_standby_to_give_way_to() {
     World::seeds(1).allow_nondeterminism().run(async |world| {
         let [node] = world.start(["a"], async |builder: NodeBuilder| builder.start().await).await?;
         let child = spec::<Failing>(()).cluster_name("failing");
-        let supervisor = Supervisor::one_for_one().child(child).start(&node).await?;
+        let tree = Supervisor::one_for_one().intensity(3, Duration::from_secs(5));
+        let supervisor = tree.child(child).start(&node).await?;
         for _ in 0..100 {
             node.names().get::<Failing>("failing").run()?;
         }

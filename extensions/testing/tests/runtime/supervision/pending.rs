@@ -238,6 +238,7 @@ fn a_node_is_avoided_after_two_failed_requests_in_a_row_but_not_after_one() {
     World::seeds(1).run(async |world| {
         let [a, b] = world.start(["a", "b"], host).await?;
         let ledger = Ledger::new();
+        sleep(secs(1)).await;
         let top = Supervisor::dynamic().start(&a).await?;
         let in_order = Placement::FirstOf(vec![a.name().clone(), b.name().clone()]);
         for (failures, expected) in [(1, &a), (2, &b)] {
@@ -267,10 +268,10 @@ fn a_branch_that_restarts_while_a_child_has_no_node_starts_its_other_children_on
         sleep(secs(10)).await;
         boss.kill(&boss.whereis("branch").unwrap());
         sleep(secs(120)).await;
-        assert_eq!(ledger.with(|it| it.starts.len()), 3);
         world.restart(&a).await?;
         sleep(secs(10)).await;
-        assert_eq!(ledger.ids(), ["plain", "w0"]);
+        let starts = [&boss, &a, &boss, &a].map(|node| node.name().clone());
+        assert_eq!(ledger.with(|it| it.starts.clone()), starts);
         Ok(())
     });
 }

@@ -20,7 +20,6 @@ use crate::panics::wake;
 use crate::pid::AnyPid;
 use crate::reason::ExitReason;
 use crate::remote::answer::AnswerCell;
-use crate::remote::carrier::LaneKey;
 use crate::remote::decoding::Source;
 use crate::remote::peer::Peer;
 use crate::remote::round_trip;
@@ -88,8 +87,6 @@ async fn spawn_encoded(
     if parent.is_some_and(|parent| !node.adopt_on(parent, &peer)) && options.supervised {
         return Err(SpawnError::ShuttingDown);
     }
-    // The request must not be overtaken by the parent's exit.
-    let lane = parent.map_or_else(LaneKey::of_sender, |parent| LaneKey::of_actor(parent.serial()));
     let header = match options.shutdown.filter(|_| peer.awaits_children()) {
         Some(shutdown) => Header::SpawnChild(Box::new(request), shutdown),
         None => Header::Spawn(Box::new(request)),
@@ -98,7 +95,7 @@ async fn spawn_encoded(
     let slot = SpawnSlot { peer: Arc::clone(&peer), options, answer: Arc::clone(&answer) };
     peer.wait_for(call, Box::new(slot));
     let _forget = peer.slot_guard(call);
-    peer.request(lane, &header, args.check, &mut copied(&args.bytes))?;
+    peer.request(&header, args.check, &mut copied(&args.bytes))?;
     poll_fn(|cx| answer.poll(cx)).await.map(PendingChild::claim)
 }
 
