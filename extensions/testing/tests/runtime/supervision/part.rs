@@ -59,6 +59,12 @@ impl Ledger {
         self.with(|it| it.live.iter().flat_map(|(id, all)| vec![id.clone(); all.len()]).collect())
     }
 
+    /// Removes the instances on a killed node, whose destructors do not run.
+    pub(super) fn forget(self, node: &Node) {
+        let is_elsewhere = |pid: &Pid<Part>| pid.any().node() != node.name();
+        self.with(|it| it.live.values_mut().for_each(|all| all.retain(is_elsewhere)));
+    }
+
     #[track_caller]
     pub(super) fn assert_no_overlap(self) {
         assert_eq!(self.with(|it| it.overlaps.clone()), [""; 0]);

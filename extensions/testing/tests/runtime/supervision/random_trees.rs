@@ -145,7 +145,10 @@ async fn fault_of_a_node(
     world.note(format_args!("fault {kind} with {} for {lasts:?}", host.name()));
     match kind {
         0 => hosts.iter().for_each(|host| world.reset(boss, host)),
-        1 => world.kill(&host),
+        1 => {
+            world.kill(&host);
+            tree.ledger.forget(&host);
+        }
         2 => host.shutdown().await,
         3 => {
             tree.ledger.with(|it| it.broken.insert(host.name().clone()));
