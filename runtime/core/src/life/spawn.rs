@@ -115,7 +115,8 @@ impl Options {
         self.timeout.saturating_add(ANSWER_TIME)
     }
 
-    /// Sets the parent to the local actor `serial`, if any. Refuses a parent on another node. If there is no parent, clears the link and the monitor.
+    /// Sets the parent to the local actor `serial`, if any. Refuses a parent on another node. If there is no parent,
+    /// clears the link and the monitor.
     fn settle_parent(&mut self, node: &Node, serial: Option<u64>) -> Result<(), SpawnError> {
         if let Some(serial) = serial {
             self.parent = Some(node.own_pid(serial));

@@ -22,10 +22,12 @@ const HANDLER_SLOW: Duration = TURN.checked_div(32).unwrap();
 /// How many messages of fast methods an actor handles between two readings of the clock.
 pub(super) const MESSAGES_PER_CHECK: u8 = 32;
 
-/// A yield is too long if it lasts this many times the turn before it, which is half of tokio's limit. See [`step_aside`].
+/// A yield is too long if it lasts this many times as long as the turn before it. tokio resumes a task after at most 61
+/// other tasks have run. See [`step_aside`].
 const YIELD_TURNS_MAX: u32 = 32;
 
-/// With this many, the occasional long yield costs an actor at most a third of its share beside eight other tasks.
+/// For how many turns an actor avoids yielding after a long yield. More would raise its share of the thread, but would
+/// delay timers for longer.
 const EAGER_TURNS: u8 = 16;
 
 thread_local! {
