@@ -13,6 +13,7 @@ pub(crate) mod names;
 mod orphaned;
 mod others;
 pub(crate) mod parts;
+pub(crate) mod per_thread;
 pub(crate) mod problems;
 pub(crate) mod registry;
 pub(crate) mod shutdown;
@@ -46,6 +47,7 @@ use crate::node::journal::Journal;
 use crate::node::leaving::Progress;
 use crate::node::membership::Membership;
 use crate::node::names::{NameTable, RegisterError};
+use crate::node::per_thread::{Handles, NodeHandle, Padded, PerThread};
 use crate::node::problems::Problems;
 use crate::node::registry::RegistryPort;
 use crate::node::timings::Timings;
@@ -85,11 +87,13 @@ type Table<K, V> = DashMap<K, V, foldhash::fast::RandomState>;
 #[cfg_attr(not(doctest), doc = include_str!("examples/node.md"))]
 #[doc(alias("ActorSystem", "silo"))]
 #[derive(Clone)]
-pub struct Node(pub(crate) Arc<NodeInner>);
+pub struct Node(pub(crate) Arc<NodeHandle>);
 
 pub(crate) struct NodeInner {
     me: Arc<Peer>,
-    serials: AtomicU64,
+    handles: PerThread<Handles>,
+    /// One counter for all threads, so that pids are ordered by their creation.
+    serials: Padded<AtomicU64>,
     refs: AtomicU64,
     cells: Table<u64, Arc<dyn AnyCell>>,
     peers: Table<NodeInstance, Arc<Peer>>,
@@ -161,7 +165,7 @@ impl Node {
 impl Node {
     /// Spawns an actor on this node.
     pub fn spawn<A: Actor>(&self, args: A::Args) -> Spawn<A> {
-        Spawn::local(self.clone(), args)
+        Spawn::local(self.for_this_thread(), args)
     }
 
     /// Runs a future as a tokio task that belongs to this node. It can be called from any thread.
@@ -274,7 +278,7 @@ impl Node {
 impl Node {
     /// Whether `self` and `other` are handles to the same node.
     pub(crate) fn is(&self, other: &Self) -> bool {
-        Arc::ptr_eq(&self.0, &other.0)
+        Arc::ptr_eq(self.original(), other.original())
     }
 
     /// The same as [`Node::task`].
@@ -413,7 +417,7 @@ impl Node {
         make: impl FnOnce(AnyPid) -> C,
     ) -> Arc<C> {
         let serial = self.0.serials.fetch_add(1, Ordering::Relaxed);
-        let cell = Arc::new(make(self.own_pid(serial)));
+        let cell = Arc::new(make(AnyPid::new(self.own_peer_alias(), serial)));
         self.0.cells.insert(serial, Arc::clone(&cell) as Arc<dyn AnyCell>);
         cell
     }

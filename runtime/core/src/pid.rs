@@ -77,14 +77,14 @@ impl AnyPid {
     }
 
     pub(crate) fn home(&self) -> &Arc<Peer> {
-        &self.home
+        self.home.original.as_ref().unwrap_or(&self.home)
     }
 }
 
 impl PartialEq for AnyPid {
     fn eq(&self, other: &Self) -> bool {
         self.serial == other.serial
-            && (Arc::ptr_eq(&self.home, &other.home) || self.instance() == other.instance())
+            && (Arc::ptr_eq(self.home(), other.home()) || self.instance() == other.instance())
     }
 }
 
@@ -100,7 +100,7 @@ impl Hash for AnyPid {
 impl Ord for AnyPid {
     fn cmp(&self, other: &Self) -> Ordering {
         let by_serial = || self.serial.cmp(&other.serial);
-        if Arc::ptr_eq(&self.home, &other.home) {
+        if Arc::ptr_eq(self.home(), other.home()) {
             return by_serial();
         }
         self.instance().cmp(other.instance()).then_with(by_serial)

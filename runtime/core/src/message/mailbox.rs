@@ -1,8 +1,8 @@
 //! The bounded queue of one actor.
 //!
 //! Senders push under a short lock, and wake the actor only if it is waiting. The actor takes the whole queue at once,
-//! and handles that batch outside of the lock. The waker is under the same lock as the queue, so no wake-up can be
-//! lost, and correctness does not depend on the ordering of atomics.
+//! and handles that batch outside of the lock. Whether it is waiting is recorded under the same lock as the queue,
+//! so no wake-up can be lost, and correctness does not depend on the ordering of atomics.
 //!
 //! Messages count against the capacity. Events (an [`Info`], such as a down, an exit, a timer or a node event) do not,
 //! because there are never more of them than the actor has asked for. Exit signals that are sent with `exit` are the
@@ -17,13 +17,14 @@ mod sync;
 mod waiting;
 
 use std::future::poll_fn;
-use std::task::Poll;
+use std::sync::OnceLock;
+use std::task::{Poll, Waker};
 
 use contention::Backoff;
 pub use item::Overflow;
 pub(crate) use item::{Dropped, Fill, Item, Refused};
 pub(crate) use remote::{Arrival, Verdict};
-use state::{State, StopRequest, append, wake};
+use state::{State, StopRequest};
 use sync::{AtomicU64, Mutex, MutexGuard, Ordering};
 
 use crate::actor::info::Info;
@@ -50,6 +51,8 @@ const IDLE_SLOTS_MAX: usize = 32;
 
 #[repr(C)]
 pub(crate) struct Mailbox<M> {
+    /// The waker of the actor's task. It is kept, because a clone for each wait would cost two atomic operations.
+    waker: OnceLock<Waker>,
     state: Mutex<State<M>>,
     backoff: Backoff,
     overflow: Overflow,
@@ -69,6 +72,7 @@ impl<M> Mailbox<M> {
     pub(crate) fn new(capacity: usize, overflow: Overflow) -> Self {
         let capacity = capacity.max(1) as u64;
         Self {
+            waker: OnceLock::new(),
             state: Mutex::new(State::new(capacity)),
             backoff: Backoff::new(),
             overflow,
@@ -116,7 +120,7 @@ impl<M> Mailbox<M> {
                 state.pressure.queue_bytes += bytes;
             }
         }
-        append(state, Item::new(message, trace));
+        self.append(state, Item::new(message, trace));
         Ok(None)
     }
 
@@ -136,7 +140,7 @@ impl<M> Mailbox<M> {
             (Overflow::DropOldest, Some(bytes)) => {
                 let dropped = state.take_oldest();
                 state.pressure.queue_bytes += bytes;
-                append(state, Item::new(message, trace));
+                self.append(state, Item::new(message, trace));
                 Ok(dropped)
             }
             (Overflow::Refuse | Overflow::Wait | Overflow::DropOldest, _) => {
@@ -161,7 +165,7 @@ impl<M> Mailbox<M> {
         if !state.closed {
             state.queue.push_back(Item::Info(info));
             if is_urgent() {
-                wake(state);
+                self.wake(state);
             }
         }
     }
@@ -173,7 +177,7 @@ impl<M> Mailbox<M> {
         let has_room = self.takes_unasked(&state);
         if has_room && !state.closed {
             state.queue.push_back(Item::Info(info));
-            wake(state);
+            self.wake(state);
         }
         has_room
     }
@@ -193,7 +197,7 @@ impl<M> Mailbox<M> {
         if !state.closed && !matches!(state.stop_request, StopRequest::Now(_)) {
             state.stop_request = StopRequest::Now(reason.into());
             self.update_attention(&state);
-            wake(state);
+            self.wake(state);
         }
     }
 
@@ -217,7 +221,7 @@ impl<M> Mailbox<M> {
         let mut state = self.state.lock();
         if !state.closed && matches!(state.stop_request, StopRequest::No) {
             state.stop_request = StopRequest::WhenDone(reason.into());
-            wake(state);
+            self.wake(state);
         }
     }
 
@@ -287,7 +291,7 @@ impl<M> Mailbox<M> {
     /// Waits for messages, and swaps the queue into `batch`, which must be empty. Fails with the exit reason if the
     /// actor has to stop.
     ///
-    /// Only the actor's own loop calls this. It is cancel safe, because nothing is taken until the future completes.
+    /// Only the actor's own task calls this. It is cancel safe, because nothing is taken until the future completes.
     pub(crate) fn take(
         &self,
         batch: &mut Queue<Item<M>>,
@@ -309,15 +313,13 @@ impl<M> Mailbox<M> {
             state.taken = state.pushed;
             let wakeups = (!state.pressure.waiting.is_empty())
                 .then(|| self.take_waiters_for_batch(&mut state));
+            state.is_actor_waiting = !ready;
             if ready {
                 std::mem::swap(&mut state.queue, batch);
-                state.actor_waker = None;
             } else {
                 state.queue.shrink(IDLE_SLOTS_MAX);
                 batch.shrink(IDLE_SLOTS_MAX);
-                if !state.actor_waker.as_ref().is_some_and(|waker| waker.will_wake(cx.waker())) {
-                    state.actor_waker = Some(cx.waker().clone());
-                }
+                self.waker.get_or_init(|| cx.waker().clone());
             }
             drop(state);
             if let Some(wakeups) = wakeups {
@@ -340,7 +342,7 @@ impl<M> Mailbox<M> {
         let mut state = self.state.lock();
         state.closed = true;
         state.is_shut = true;
-        state.actor_waker = None;
+        state.is_actor_waiting = false;
         let unhandled = state.pushed.saturating_sub(self.handled());
         let queue = std::mem::take(&mut state.queue);
         let wakeups = state.take_waiting();
@@ -370,10 +372,26 @@ impl<M> Mailbox<M> {
             bytes: len * size_of::<Item<M>>() as u64 + state.held_bytes(handled),
             handled,
             postponed: self.postponed.load(Ordering::Relaxed),
-            is_waiting: state.actor_waker.is_some(),
+            is_waiting: state.is_actor_waiting,
             dropped: state.pressure.dropped,
             capacity: self.capacity,
             oldest,
+        }
+    }
+
+    /// Always inlined, because a call would copy the message once more.
+    #[inline(always)]
+    fn append(&self, mut state: MutexGuard<'_, State<M>>, message: Item<M>) {
+        state.note_pushed(1);
+        state.queue.push_back(message);
+        self.wake(state);
+    }
+
+    fn wake(&self, mut state: MutexGuard<'_, State<M>>) {
+        let was_waiting = std::mem::take(&mut state.is_actor_waiting);
+        drop(state);
+        if was_waiting && let Some(waker) = self.waker.get() {
+            waker.wake_by_ref();
         }
     }
 

@@ -3,22 +3,29 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 
+use crate::node::per_thread::PerThread;
 use crate::node::problems::Loss;
 
 /// A node's counters, which accumulate from its start.
 #[derive(Debug, Default)]
 pub struct Counters {
-    spawned: AtomicU64,
-    exited: AtomicU64,
+    actors: PerThread<ActorCounters>,
     refused: AtomicU64,
     undeliverable: AtomicU64,
-    messages: AtomicU64,
     overflows: AtomicU64,
     given_up: AtomicU64,
     over_limit: AtomicU64,
     discarded: AtomicU64,
     /// Shared with the transport, if there is one.
     refused_connections: OnceLock<Arc<AtomicU64>>,
+}
+
+/// The counters that every actor writes.
+#[derive(Debug, Default)]
+struct ActorCounters {
+    spawned: AtomicU64,
+    exited: AtomicU64,
+    messages: AtomicU64,
 }
 
 /// A snapshot of a node's [`Counters`].
@@ -57,11 +64,11 @@ pub struct Counts {
 
 impl Counters {
     pub(crate) fn note_spawned(&self) {
-        self.spawned.fetch_add(1, Ordering::Relaxed);
+        self.actors.here().spawned.fetch_add(1, Ordering::Relaxed);
     }
 
     pub(crate) fn note_exited(&self) {
-        self.exited.fetch_add(1, Ordering::Relaxed);
+        self.actors.here().exited.fetch_add(1, Ordering::Relaxed);
     }
 
     /// Only [`Node::report_problem`](crate::Node::report_problem) calls this.
@@ -84,7 +91,7 @@ impl Counters {
     }
 
     pub(crate) fn note_messages(&self, count: u64) {
-        self.messages.fetch_add(count, Ordering::Relaxed);
+        self.actors.here().messages.fetch_add(count, Ordering::Relaxed);
     }
 
     /// Returns the new count.
@@ -101,12 +108,17 @@ impl Counters {
     /// Returns a snapshot of the counters.
     #[must_use]
     pub fn read(&self) -> Counts {
+        let sum = |counter: fn(&ActorCounters) -> &AtomicU64| {
+            self.actors.all().map(|it| counter(it).load(Ordering::Relaxed)).sum()
+        };
+        // Exits are read first, so that they never exceed the spawns.
+        let exited = sum(|it| &it.exited);
         Counts {
-            spawned: self.spawned.load(Ordering::Relaxed),
-            exited: self.exited.load(Ordering::Relaxed),
+            spawned: sum(|it| &it.spawned),
+            exited,
             refused: self.refused.load(Ordering::Relaxed),
             undeliverable: self.undeliverable.load(Ordering::Relaxed),
-            messages: self.messages.load(Ordering::Relaxed),
+            messages: sum(|it| &it.messages),
             overflows: self.overflows.load(Ordering::Relaxed),
             given_up: self.given_up.load(Ordering::Relaxed),
             discarded: self.discarded.load(Ordering::Relaxed),

@@ -5,14 +5,15 @@
 
 use std::sync::{Arc, Weak};
 
+use super::Node;
 use super::leaving::Stage;
-use super::{Node, NodeInner};
+use super::per_thread::NodeHandle;
 use crate::reason::ExitReason;
 
 impl Node {
     /// Starts a task that cleans up the node when the runtime drops the task. The task does not keep the node alive.
     pub(super) fn release_on_runtime_drop(&self) {
-        let guard = RuntimeGuard(Arc::downgrade(&self.0));
+        let guard = RuntimeGuard(Arc::downgrade(self.original()));
         let mut is_shut_down = self.0.is_shut_down.subscribe();
         self.run(async move {
             let _guard = guard;
@@ -22,7 +23,7 @@ impl Node {
 }
 
 /// On drop, kills the actors of a node that has not shut down, and releases the node's resources.
-struct RuntimeGuard(Weak<NodeInner>);
+struct RuntimeGuard(Weak<NodeHandle>);
 
 impl Drop for RuntimeGuard {
     fn drop(&mut self) {

@@ -163,7 +163,7 @@ impl Node {
         }
         let make = || {
             let timers = Some(Arc::clone(self.timers()));
-            let peer = Peer::new(instance.clone(), false, Arc::downgrade(&self.0), timers);
+            let peer = Peer::new(instance.clone(), false, Arc::downgrade(self.original()), timers);
             Arc::new(peer.with_limits(self.0.peer_limits))
         };
         Arc::clone(&*self.0.peers.entry(instance.clone()).or_insert_with(make))

@@ -16,6 +16,7 @@ use crate::node::journal::Journal;
 use crate::node::leaving::Progress;
 use crate::node::names::NameTable;
 use crate::node::others::PEERS_PRUNE_MIN;
+use crate::node::per_thread::{NodeHandle, Padded, PerThread};
 use crate::node::problems::Problems;
 use crate::node::timers::Timers;
 use crate::node::timings::Timings;
@@ -115,35 +116,38 @@ impl NodeParts {
     pub fn start_on(self, platform: Platform) -> Node {
         let timers = Arc::new(Timers::new(platform.clone()));
         let waiters = Waiters::new();
-        let node = Node(Arc::new_cyclic(|weak| NodeInner {
-            me: Arc::new(Peer::new(self.instance, true, weak.clone(), Some(timers))),
-            serials: AtomicU64::new(1),
-            refs: AtomicU64::new(1),
-            cells: Table::default(),
-            peers: Table::default(),
-            prune_at: AtomicUsize::new(PEERS_PRUNE_MIN),
-            membership: Mutex::default(),
-            names: NameTable::default(),
-            types: self.types.sealed(),
-            carrier: RwLock::default(),
-            registry: OnceLock::new(),
-            extensions: Table::default(),
-            counters: Counters::default(),
-            journal: Journal::new(),
-            problems: Problems::default(),
-            timings: Timings::default(),
-            peer_limits: self.peer_limits,
-            drain_time: self.drain_time,
-            has_named_values: self.has_named_values,
-            stage: Progress::default(),
-            has_routed_actors: false.into(),
-            kill_deadline: Mutex::default(),
-            is_shut_down: watch::Sender::new(false),
-            needs: Needs::default(),
-            followers: RwLock::default(),
-            waiters,
-            platform,
-            system: OnceLock::new(),
+        let node = Node(Arc::new_cyclic(|weak| {
+            NodeHandle::new(NodeInner {
+                me: Arc::new(Peer::new(self.instance, true, weak.clone(), Some(timers))),
+                handles: PerThread::default(),
+                serials: Padded(AtomicU64::new(1)),
+                refs: AtomicU64::new(1),
+                cells: Table::default(),
+                peers: Table::default(),
+                prune_at: AtomicUsize::new(PEERS_PRUNE_MIN),
+                membership: Mutex::default(),
+                names: NameTable::default(),
+                types: self.types.sealed(),
+                carrier: RwLock::default(),
+                registry: OnceLock::new(),
+                extensions: Table::default(),
+                counters: Counters::default(),
+                journal: Journal::new(),
+                problems: Problems::default(),
+                timings: Timings::default(),
+                peer_limits: self.peer_limits,
+                drain_time: self.drain_time,
+                has_named_values: self.has_named_values,
+                stage: Progress::default(),
+                has_routed_actors: false.into(),
+                kill_deadline: Mutex::default(),
+                is_shut_down: watch::Sender::new(false),
+                needs: Needs::default(),
+                followers: RwLock::default(),
+                waiters,
+                platform,
+                system: OnceLock::new(),
+            })
         }));
         node.release_on_runtime_drop();
         if cfg!(panic = "abort") {

@@ -15,11 +15,13 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, AtomicU32, AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
+use foldhash::HashMap;
 use foldhash::fast::FixedState;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use super::{Node, Table};
+use super::Node;
+use super::per_thread::{Padded, PerThread};
 use crate::actor::{Actor, Method};
 use crate::life::cell::type_name;
 use crate::proto::splitmix::splitmix64;
@@ -118,8 +120,9 @@ pub(crate) struct MethodTimings {
     pub(crate) calls: Timing,
 }
 
-/// The timings of each of an actor type's `METHOD_NAMES`, followed by those of its events.
-pub(crate) type TypeTimings = Arc<[MethodTimings]>;
+/// The timings of each of an actor type's `METHOD_NAMES`, followed by those of its events. The outer `Arc` belongs to
+/// [one thread](super::per_thread).
+pub(crate) type TypeTimings = Arc<Padded<Arc<[MethodTimings]>>>;
 
 /// Returns the methods of an actor type that other nodes can reach.
 type WireMethods = fn() -> &'static [Method];
@@ -127,10 +130,17 @@ type WireMethods = fn() -> &'static [Method];
 /// The timings of one node. Their number is bounded by the program's code.
 #[derive(Debug, Default)]
 pub(crate) struct Timings {
-    by_type: Table<TypeId, TypeTimings>,
-    /// The values of `by_type`, in the order of their first use.
-    types: Mutex<Vec<(TypeTimings, Option<WireMethods>)>>,
+    by_type: PerThread<Mutex<HashMap<TypeId, TypeTimings>>>,
+    /// In the order of their first use.
+    types: Mutex<Vec<TimedType>>,
     by_name: Mutex<Vec<(&'static str, Arc<Timing>)>>,
+}
+
+#[derive(Debug, Clone)]
+struct TimedType {
+    id: TypeId,
+    methods: Arc<[MethodTimings]>,
+    wire_methods: Option<WireMethods>,
 }
 
 /// Draws the next number of this thread's sequence.
@@ -236,10 +246,11 @@ impl Timings {
         describe: fn() -> (&'static str, bool, Option<WireMethods>),
         names: &[&'static str],
     ) -> TypeTimings {
-        if let Some(known) = self.by_type.get(&id) {
-            return Arc::clone(&known);
-        }
-        let add = || {
+        let find_or_add = || {
+            let mut types = self.types.lock();
+            if let Some(known) = types.iter().find(|it| it.id == id) {
+                return Arc::clone(&known.methods);
+            }
             let (type_name, is_built_in, wire_methods) = describe();
             let method = |name: &&'static str| MethodTimings {
                 type_name,
@@ -249,11 +260,12 @@ impl Timings {
                 slow_for: AtomicU8::new(0),
                 calls: Timing::default(),
             };
-            let timings: TypeTimings = names.iter().chain([&EVENTS]).map(method).collect();
-            self.types.lock().push((Arc::clone(&timings), wire_methods));
-            timings
+            let methods: Arc<[_]> = names.iter().chain([&EVENTS]).map(method).collect();
+            types.push(TimedType { id, methods: Arc::clone(&methods), wire_methods });
+            methods
         };
-        Arc::clone(&self.by_type.entry(id).or_insert_with(add))
+        let mut known = self.by_type.here().lock();
+        Arc::clone(known.entry(id).or_insert_with(|| Arc::new(Padded(find_or_add()))))
     }
 }
 
@@ -269,8 +281,8 @@ impl Node {
         // The first use of a type's methods runs the program's `Deserialize`, so the lock is released before.
         let types = self.0.timings.types.lock().clone();
         let has_method = |methods: WireMethods| methods().iter().any(|method| method.key == key);
-        let (timings, _) = types.iter().find(|(_, methods)| methods.is_some_and(has_method))?;
-        timings.first().map(|method| (method.type_name, method.is_built_in))
+        let found = types.iter().find(|it| it.wire_methods.is_some_and(has_method))?;
+        found.methods.first().map(|method| (method.type_name, method.is_built_in))
     }
 
     /// Returns the timing of one of a service's operations, such as `save`.
@@ -292,7 +304,7 @@ impl Node {
     pub fn read_timings(&self) -> Vec<TimingSummary> {
         let Timings { types, by_name, .. } = &self.0.timings;
         let mut all: Vec<_> = by_name.lock().iter().map(|(name, it)| it.read(name, None)).collect();
-        for method in types.lock().iter().flat_map(|(methods, _)| methods.iter()) {
+        for method in types.lock().iter().flat_map(|it| it.methods.iter()) {
             all.push(method.handlers.read("handler", Some(method)));
             all.push(method.calls.read("call", Some(method)));
         }

@@ -16,9 +16,10 @@ use crate::identity::NodeInstance;
 use crate::life::cell::AnyCell;
 use crate::life::family::RemoteChildren;
 use crate::message::trace;
+use crate::node::Node;
+use crate::node::per_thread::NodeHandle;
 use crate::node::problems::Loss;
 use crate::node::timers::Timers;
-use crate::node::{Node, NodeInner};
 use crate::reason::ExitReason;
 use crate::remote::cancels::Cancels;
 use crate::remote::carrier::{LaneKey, OutletError, Urgency};
@@ -48,7 +49,9 @@ fn put_envelope(
 pub(crate) struct Peer {
     instance: NodeInstance,
     own: bool,
-    node: Weak<NodeInner>,
+    /// Set in an [alias](Peer::alias).
+    pub(crate) original: Option<Arc<Self>>,
+    node: Weak<NodeHandle>,
     /// The timers of the local node, or `None` if this peer is not bound to a node.
     timers: Option<Arc<Timers>>,
     pub(super) route: CurrentRoute,
@@ -86,12 +89,13 @@ impl Peer {
     pub(crate) fn new(
         instance: NodeInstance,
         own: bool,
-        node: Weak<NodeInner>,
+        node: Weak<NodeHandle>,
         timers: Option<Arc<Timers>>,
     ) -> Self {
         Self {
             instance,
             own,
+            original: None,
             node,
             timers,
             route: CurrentRoute::default(),
@@ -111,6 +115,12 @@ impl Peer {
             notifying_loss: Mutex::default(),
             used: AtomicBool::new(false),
         }
+    }
+
+    /// Returns a peer that only stands for `original` in pids, with [reference counts of its own](crate::node::per_thread).
+    pub(crate) fn alias(original: &Arc<Self>) -> Self {
+        let alias = Self::new(original.instance.clone(), original.own, Weak::new(), None);
+        Self { original: Some(Arc::clone(original)), ..alias }
     }
 
     pub(crate) fn unbound(instance: NodeInstance) -> Self {
@@ -135,7 +145,7 @@ impl Peer {
     }
 
     pub(crate) fn is_owned_by(&self, node: &Node) -> bool {
-        std::ptr::eq(self.node.as_ptr(), Arc::as_ptr(&node.0))
+        std::ptr::eq(self.node.as_ptr(), Arc::as_ptr(node.original()))
     }
 
     /// The live actor with this serial, if this is the local node.

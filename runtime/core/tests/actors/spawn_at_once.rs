@@ -87,3 +87,21 @@ async fn no_actor_starts_after_the_shutdown() {
     node.shutdown().await;
     assert_eq!(node.spawn::<Counter>(0).start().get().await, Err(CallError::NoProc));
 }
+
+/// Goal: each thread spawns through its own handles of the node, and none of that shows.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn actors_from_many_threads_belong_to_one_node() {
+    let node = node();
+    let before = node.counters().read().spawned;
+    let spawn_on_thread = |_| {
+        let node = node.clone();
+        std::thread::spawn(move || node.spawn::<Counter>(1).start()).join().unwrap()
+    };
+    let pids: Vec<_> = (0..100).map(spawn_on_thread).collect();
+    assert!(pids.is_sorted(), "pids are ordered by their creation");
+    assert_eq!(node.counters().read().spawned - before, 100);
+    for pid in &pids {
+        assert_eq!(node.parse_pid(&pid.to_string()).as_ref(), Ok(pid.any()));
+        assert_eq!(pid.get().await, Ok(1));
+    }
+}

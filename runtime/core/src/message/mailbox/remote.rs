@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use super::state::{State, wake};
+use super::state::State;
 use super::waiting::{WaitFor, WaitList};
 use super::{Item, Mailbox};
 use crate::actor::Method;
@@ -111,7 +111,7 @@ impl<M> Mailbox<M> {
             let cause = Cause::Method(method);
             verdict = state.wait_list(WaitFor::Method).note_full(arrival, cause, taken);
         }
-        wake(state);
+        self.wake(state);
         Ok(verdict)
     }
 

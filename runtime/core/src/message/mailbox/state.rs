@@ -1,11 +1,8 @@
 //! The data under a mailbox's lock.
 
-use std::task::Waker;
-
 use coarsetime::Instant;
 
 use super::guards::Guards;
-use super::sync::MutexGuard;
 use super::waiting::{WaitFor, WaitList, Wakeups};
 use super::{Item, REMOTE_BYTES_MAX};
 use crate::lazy::{LazyBox, SmallReason, Unset};
@@ -22,8 +19,7 @@ pub(super) struct State<M> {
     /// The value of `pushed` at which the next check for room is due. It is 0 while some methods are full, so that
     /// every message is checked.
     pub(super) next_check_at: u64,
-    /// The waker of the actor, while it waits.
-    pub(super) actor_waker: Option<Waker>,
+    pub(super) is_actor_waiting: bool,
     /// Whether the mailbox has stopped accepting messages. It accepts events until it is closed.
     pub(super) is_shut: bool,
     pub(super) closed: bool,
@@ -86,7 +82,7 @@ impl<M> State<M> {
         Self {
             pushed: 0,
             next_check_at: capacity,
-            actor_waker: None,
+            is_actor_waiting: false,
             is_shut: false,
             closed: false,
             is_drained: false,
@@ -188,21 +184,5 @@ impl<M> State<M> {
         self.pushed -= 1;
         self.pressure.dropped += 1;
         Some(message)
-    }
-}
-
-/// Always inlined, because a call would copy the message once more.
-#[inline(always)]
-pub(super) fn append<M>(mut state: MutexGuard<'_, State<M>>, message: Item<M>) {
-    state.note_pushed(1);
-    state.queue.push_back(message);
-    wake(state);
-}
-
-pub(super) fn wake<M>(mut state: MutexGuard<'_, State<M>>) {
-    let actor_waker = state.actor_waker.take();
-    drop(state);
-    if let Some(waker) = actor_waker {
-        waker.wake();
     }
 }

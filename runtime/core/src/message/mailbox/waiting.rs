@@ -12,7 +12,7 @@ use std::future::poll_fn;
 use std::task::{Poll, Waker};
 
 use super::remote::Paused;
-use super::state::{State, append};
+use super::state::State;
 use super::sync::{MutexGuard, Ordering};
 use super::{Item, Mailbox, Refused};
 use crate::message::trace::TraceContext;
@@ -228,7 +228,7 @@ impl<M> Mailbox<M> {
                 return Poll::Ready(Err(Refused::Full(message)));
             }
             if waiter.may_claim_room(&mut state) && self.has_room(&mut state) {
-                append(state, Item::new(message, trace));
+                self.append(state, Item::new(message, trace));
                 return Poll::Ready(Ok(()));
             }
             unsent = Some(message);
