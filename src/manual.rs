@@ -36,6 +36,8 @@ pages! {
 pages! {
     PidExample "../runtime/core/src/examples/pid.md"
     RefExample "../runtime/core/src/examples/ref.md"
+    StreamExample "../runtime/core/src/examples/stream.md"
+    ChildExample "../runtime/core/src/examples/child.md"
     SupervisorExample "../runtime/core/src/examples/supervisor.md"
     ActorMacroExample "../runtime/macros/src/examples/actor.md"
     KeyedExample "../keyed/src/examples/keyed.md"

@@ -64,6 +64,7 @@ impl StartNode for Node {
 pub struct NodeBuilder {
     name: String,
     types: Vec<AddType>,
+    resources: Vec<Resource>,
     allows: Option<SpawnRule>,
     peer_limits: PeerLimits,
     drain_time: Duration,
@@ -99,6 +100,15 @@ pub(crate) struct PartsConfig {
 
 /// See [`NodeBuilder::extension`].
 struct Extension(Box<dyn FnOnce(&Node) + Send + Sync>);
+
+/// Adds a provided value to a node.
+struct Resource(Box<dyn FnOnce(&mut NodeParts) + Send + Sync>);
+
+impl fmt::Debug for Resource {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Resource")
+    }
+}
 
 impl fmt::Debug for Extension {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -158,6 +168,9 @@ pub enum StartNodeError {
         "gossip needs a real UDP socket, so it cannot run in a simulation: leave out `gossip` in this test"
     )]
     SimulatedGossip,
+    /// A spawnable type or a function has a `#[local]` parameter that the node does not provide.
+    #[error(transparent)]
+    NotProvided(#[from] starlings_runtime::NotProvided),
 }
 
 impl NodeBuilder {
@@ -168,6 +181,7 @@ impl NodeBuilder {
         Self {
             name: name.to_owned(),
             types: Vec::new(),
+            resources: Vec::new(),
             allows: None,
             peer_limits: PeerLimits::default(),
             drain_time: Duration::ZERO,
@@ -286,6 +300,17 @@ impl NodeBuilder {
     #[doc(alias = "schema evolution", alias = "MessagePack")]
     pub fn named_values(mut self) -> Self {
         self.has_named_values = true;
+        self
+    }
+
+    /// Provides a resource of this node, such as a pool or a client, to every `#[local]` parameter of type `T`: those of
+    /// `init`, of remote functions and of jobs. Each gets a clone.
+    ///
+    /// The type must match exactly, so name it for a trait object: `provide::<Arc<dyn Engine>>(..)`. Wrap values of the same
+    /// type in types of their own, since a later value replaces an earlier one.
+    #[doc(alias("resource", "dependency injection", "local"))]
+    pub fn provide<T: Clone + Send + Sync + 'static>(mut self, value: T) -> Self {
+        self.resources.push(Resource(Box::new(|parts| parts.provide(value))));
         self
     }
 
@@ -426,6 +451,7 @@ impl NodeBuilder {
         if let Some(SpawnRule(allows)) = self.allows.take() {
             parts.allow_spawn(allows);
         }
+        self.resources.drain(..).for_each(|Resource(add)| add(&mut parts));
         parts.peer_limits(self.peer_limits);
         parts.drain_within(self.drain_time);
         if self.has_named_values {
@@ -446,6 +472,7 @@ impl NodeBuilder {
         };
 
         let node = parts.start_on(platform);
+        node.check_provided()?;
         for Extension(install) in self.extensions {
             install(&node);
         }

@@ -45,20 +45,20 @@ pub mod actors {
     pub use starlings_runtime::{
         Actor, Addressable, AnyPid, CALL_TIMEOUT_DEFAULT, CALL_TIMEOUT_MAX, CAPACITY_DEFAULT, Call,
         CallError, CastError, Casts, Cx, DeadLetter, DeadLetterReason, Down, Event, Exit,
-        ExitReason, HAND_ON_BYTES_MAX, HandOnError, HandedOn, Info, Monitor, MonitorRef, Overflow,
-        PendingCall, Pid, PidExtras, PidParseError, PidText, PidTextError, REASON_BYTES_MAX,
-        REF_TIMEOUT_DEFAULT, REMOTE_BYTES_MAX, Recipient, Ref, RefCall, RefError, RegisterError,
-        Remote, Reply, Result, Spawnable, TRACE_TARGET, Trace, TraceContext, TraceContextError,
-        WaitingCast,
+        ExitReason, HAND_ON_BYTES_MAX, HandOnError, HandedOn, Info, ItemStream, Items, Monitor,
+        MonitorRef, Overflow, PendingCall, Pid, PidExtras, PidParseError, PidText, PidTextError,
+        REASON_BYTES_MAX, REF_TIMEOUT_DEFAULT, REMOTE_BYTES_MAX, Recipient, Ref, RefCall, RefError,
+        Referable, RegisterError, Remote, Reply, Result, SendItemError, Spawnable, StreamError,
+        TRACE_TARGET, Trace, TraceContext, TraceContextError, WaitingCast,
     };
 }
 
 /// The building blocks of the code that `#[actor]` and `#[remote]` generate.
 ///
 /// Most programs never need this module. Use it to implement [`Remote`] by hand, so that other nodes can reach an
-/// actor that the macro cannot express, such as a generic one. An actor that stays on its own node needs only the
+/// actor that the macro cannot express. An actor that stays on its own node needs only the
 /// trait [`Actor`], whose documentation has an example.
-#[doc(alias("generic actor", "without macro"))]
+#[doc(alias("without macro"))]
 pub mod by_hand {
     pub use starlings_runtime::{
         CallRef, DecodeReply, Envelope, FunctionArgs, InitOutcome, LaneKey, Method, MethodKey,
@@ -179,6 +179,7 @@ pub mod supervision {
         AutoShutdown, Backoff, Candidate, ChildCounts, ChildError, ChildInfo, ChildSpec,
         ChildState, Choice, Intensity, Placement, Restart, SentSpec, Shutdown, SpecError,
         StartChildError, Strategy, Supervisor, SupervisorMethods, SupervisorSpec, spec, spec_on,
+        spec_once,
     };
 }
 
@@ -212,7 +213,7 @@ pub mod nodes {
     pub use crate::system::has_peer_data;
     pub use starlings_runtime::{
         ConnectError, DownReason, DuplicateType, Hold, Incarnation, NodeEvent, NodeId, NodeIdError,
-        NodeInstance, PeerLimits,
+        NodeInstance, NotProvided, PeerLimits,
     };
     /// How quickly gossip probes members, suspects them and spreads news: the field `timings` of [`MembershipConfig`].
     #[cfg(feature = "net")]

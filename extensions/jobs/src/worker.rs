@@ -16,7 +16,9 @@ use std::marker::PhantomData;
 use std::sync::Arc;
 use std::time::Duration;
 
-use starlings_runtime::{AnyPid, BoxFuture, ChildSpec, Node, RemoteFunction, Shutdown, spec};
+use starlings_runtime::{
+    AnyPid, BoxFuture, ChildSpec, ExitReason, Node, NotProvided, RemoteFunction, Shutdown, spec,
+};
 
 use crate::endpoint::Source;
 use crate::error::JobError;
@@ -57,6 +59,8 @@ pub(crate) struct Settings {
     source: Source,
     handlers: BTreeMap<&'static str, Handler>,
     has_duplicate_function: bool,
+    /// Each checks that the node provides the `#[local]` parameters of one function.
+    resource_checks: Vec<fn(&Node) -> Result<(), NotProvided>>,
     slots: usize,
     prefetch: usize,
     shutdown: Duration,
@@ -77,11 +81,12 @@ impl Worker<Queue> {
     /// Lets the worker run the jobs of a `#[remote]` function, whose first parameter is a [`Job`].
     ///
     /// An attempt fails if the function returns an error, panics or times out.
-    pub fn job<F>(self, function: F) -> Self
+    pub fn job<F>(mut self, function: F) -> Self
     where
         F: RemoteFunction<Args: JobArgs, Output: JobResult>,
     {
         let _ = function;
+        self.settings.resource_checks.push(F::check_provided);
         self.handler(
             F::NAME,
             Arc::new(|node, job, args| {
@@ -139,8 +144,9 @@ impl Worker<Pool> {
     }
 
     /// Lets the worker run a `#[remote]` function for the pool's callers. Unlike a job, the function takes no [`Job`].
-    pub fn function<F: RemoteFunction>(self, function: F) -> Self {
+    pub fn function<F: RemoteFunction>(mut self, function: F) -> Self {
         let _ = function;
+        self.settings.resource_checks.push(F::check_provided);
         self.handler(
             F::NAME,
             Arc::new(|node, _, args| {
@@ -169,6 +175,7 @@ impl<Of> Worker<Of> {
             source,
             handlers: BTreeMap::new(),
             has_duplicate_function: false,
+            resource_checks: Vec::new(),
             slots: SLOTS_DEFAULT,
             prefetch: 0,
             shutdown: SHUTDOWN_DEFAULT,
@@ -212,7 +219,8 @@ impl<Of> Worker<Of> {
         self
     }
 
-    /// Returns the child spec. The child fails to start if a name or a setting is invalid, or if it has no function.
+    /// Returns the child spec. The child fails to start if a name or a setting is invalid, if it has no function,
+    /// or if its node does not provide a function's `#[local]` parameter.
     #[must_use]
     pub fn into_child(self) -> ChildSpec {
         let Settings { source, shutdown, gateway, .. } = &self.settings;
@@ -228,6 +236,11 @@ impl<Of> Worker<Of> {
 }
 
 impl Settings {
+    fn check_on(&self, node: &Node) -> Result<(), ExitReason> {
+        self.check()?;
+        Ok(self.resource_checks.iter().try_for_each(|check| check(node))?)
+    }
+
     fn check(&self) -> Result<(), JobError> {
         JobError::check_name(self.source.name())?;
         self.handlers.keys().try_for_each(|function| JobError::check_name(function))?;

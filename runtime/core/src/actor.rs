@@ -19,6 +19,8 @@ use crate::actor::info::Info;
 use crate::error::{CallError, CastError};
 use crate::message::mailbox::{self, Overflow};
 use crate::message::reply::{AnyReply, ReplyTo};
+use crate::node::Node;
+use crate::node::resources::NotProvided;
 use crate::reason::ExitReason;
 use crate::remote::envelope::Envelope;
 use crate::remote::fingerprint::Checks;
@@ -31,7 +33,8 @@ pub type Result<T, E = ExitReason> = std::result::Result<T, E>;
 
 /// State that handles one message at a time.
 ///
-/// Most actors get this trait from `#[actor]`. Implement it by hand for a generic type, which the macro does not support.
+/// Most actors get this trait from `#[actor]`. An actor that implements it by hand has no [`Ref`](crate::Ref), and must set
+/// [`Actor::HANDS_OFF_CASTS`] to pass its queued casts to a successor.
 ///
 /// The value itself is the state, and the actor runs as one task on its node's tokio runtime. Handlers must not block.
 /// A handler that computes for a long time without awaiting also delays the actor that it woke last, and callers whose
@@ -107,6 +110,13 @@ pub trait Actor: Sized + Send + 'static {
     fn method_index(message: &Self::Message) -> usize {
         let _ = message;
         0
+    }
+
+    /// Checks that the node provides the `#[local]` parameters of `init`. The macro generates this function.
+    #[doc(hidden)]
+    fn check_provided(node: &Node) -> Result<(), NotProvided> {
+        let _ = node;
+        Ok(())
     }
 
     /// Creates the state. The spawn completes when `init` returns; if `init` fails, the spawn fails and no actor remains.

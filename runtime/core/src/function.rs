@@ -26,6 +26,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::node::Node;
+use crate::node::resources::NotProvided;
 use crate::remote::fingerprint::{self, Checks, Shape};
 use crate::remote::round_trip::RoundTrip;
 use crate::remote::wire::MethodKey;
@@ -69,6 +70,13 @@ pub trait RemoteFunction: Send + Sync + 'static {
     #[must_use]
     fn checks() -> Option<&'static Checks> {
         None
+    }
+
+    /// Checks that the node provides the `#[local]` parameters. The macro generates this function.
+    #[doc(hidden)]
+    fn check_provided(node: &Node) -> Result<(), NotProvided> {
+        let _ = node;
+        Ok(())
     }
 
     /// Runs the function on `node`.

@@ -7,7 +7,7 @@
 //! |---|---|
 //! | identities and errors | `identity`, `pid`, `reason`, `error` |
 //! | writing an actor | `actor`: its traits, context and events |
-//! | sending messages | `message`: casts, calls, replies, the mailbox |
+//! | sending messages | `message`: casts, calls, replies, streams, the mailbox |
 //! | the lifecycle of an actor | `life`: spawning, the message loop (`actor_task`), its task or thread (`hosting`), its shared state (`cell`, `core`), messages from other nodes (`arrival`), state and casts for the next instance (`handoff`, `backlog`), the gates of saved state (`gate`), what it is doing (`activity`, `awaiting`, `deadlocks`) |
 //! | messages to a key or a cluster name | `proto::routing` (state machine), `routing` |
 //! | running functions on other nodes | `function`: `run` (the caller), `running` (the actor for one call), `registered` |
@@ -70,6 +70,7 @@ pub use message::call::{
 pub use message::mailbox::{CAPACITY_DEFAULT, Overflow, REMOTE_BYTES_MAX};
 pub use message::recipient::Recipient;
 pub use message::reply::{Reply, ReplyTo};
+pub use message::stream::{ItemStream, Items, SendItemError, StreamError};
 pub use message::trace::{TRACE_TARGET, Trace, TraceContext, TraceContextError};
 pub use message::waiting_cast::{Casts, WaitingCast};
 pub use node::actors::DelayedCast;
@@ -79,6 +80,7 @@ pub use node::inspect::ActorInfo;
 pub use node::names::{NAME_BYTES_MAX, RegisterError};
 pub use node::parts::NodeParts;
 pub use node::registry::{Candidacy, OnConflict, RegistryPort, STRONG_NAME_WAIT};
+pub use node::resources::NotProvided;
 pub use node::types::DuplicateType;
 pub use node::{Node, PidTextError};
 pub use pid::{AnyPid, Pid, PidExtras, PidParseError, PidText};
@@ -104,9 +106,9 @@ pub use remote::wire::{CallRef, MethodKey, append, append_bytes, decode};
 pub use routing::dead_letters::{DeadLetter, DeadLetterReason};
 pub use routing::error::RefError;
 pub use routing::ref_call::{REF_TIMEOUT_DEFAULT, RefCall};
-pub use routing::reference::{Addressable, Ref};
+pub use routing::reference::{Addressable, Ref, Referable};
 pub use starlings_macros::{actor, remote};
-pub use supervisor::child::{ChildSpec, spec, spec_on};
+pub use supervisor::child::{ChildSpec, spec, spec_on, spec_once};
 pub use supervisor::placement::{Candidate, Choice, Placement};
 pub use supervisor::{
     ChildCounts, ChildInfo, ChildState, SentSpec, StartChildError, Supervisor, SupervisorMethods,
@@ -122,6 +124,10 @@ pub use actor::returned;
 pub use function::{FunctionTrips, function_key_of};
 #[doc(hidden)]
 pub use message::reply::AnyReply;
+#[doc(hidden)]
+pub use message::stream::OpenStream;
+#[doc(hidden)]
+pub use message::unmarked::{HasUnmarked, IsMessage};
 #[doc(hidden)]
 pub use message::waiting_cast::CastTo;
 #[doc(hidden)]

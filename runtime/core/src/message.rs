@@ -6,5 +6,7 @@ pub(crate) mod queue;
 pub(crate) mod recipient;
 pub(crate) mod reply;
 pub(crate) mod sending;
+pub(crate) mod stream;
 pub(crate) mod trace;
+pub(crate) mod unmarked;
 pub(crate) mod waiting_cast;

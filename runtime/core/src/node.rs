@@ -16,6 +16,7 @@ pub(crate) mod parts;
 pub(crate) mod per_thread;
 pub(crate) mod problems;
 pub(crate) mod registry;
+pub(crate) mod resources;
 pub(crate) mod shutdown;
 mod stopping;
 pub(crate) mod timers;
@@ -50,6 +51,7 @@ use crate::node::names::{NameTable, RegisterError};
 use crate::node::per_thread::{Handles, NodeHandle, Padded, PerThread};
 use crate::node::problems::Problems;
 use crate::node::registry::RegistryPort;
+use crate::node::resources::Resources;
 use crate::node::timings::Timings;
 use crate::node::types::{SpawnableType, TypeTable};
 use crate::node::waiters::Waiters;
@@ -74,7 +76,7 @@ type Table<K, V> = DashMap<K, V, foldhash::fast::RandomState>;
 /// | To | Use |
 /// |---|---|
 /// | start an actor here, or on another node | [`Node::spawn`], [`Node::on`] |
-/// | find an actor by its local name | [`Node::named`] |
+/// | find an actor by its local name | [`Node::get`], [`Node::named`] |
 /// | wait for an actor to exit | [`Node::monitor`] |
 /// | stop an actor | [`Node::stop`], [`Node::drain`], [`Node::kill`] |
 /// | connect to other nodes, and list them | [`Node::connect`], [`Node::nodes`] |
@@ -102,6 +104,7 @@ pub(crate) struct NodeInner {
     membership: Mutex<Membership>,
     names: NameTable,
     types: TypeTable,
+    resources: Resources,
     carrier: RwLock<Option<Arc<dyn Carrier>>>,
     registry: OnceLock<Arc<dyn RegistryPort>>,
     extensions: Table<TypeId, Arc<dyn Any + Send + Sync>>,
@@ -252,7 +255,9 @@ impl Node {
         }
         let cell = self.cell(pid.serial()).ok_or(RegisterError::NoProc)?;
         let register = || self.0.names.register(name, &pid);
-        cell.core().list(register).unwrap_or(Err(RegisterError::NoProc))
+        cell.core().list(register).unwrap_or(Err(RegisterError::NoProc))?;
+        self.name_changes().notify_waiters();
+        Ok(())
     }
 
     /// Frees a local name. Returns `false` if no actor had it.
@@ -334,6 +339,11 @@ impl Node {
         if !self.0.has_routed_actors.load(Ordering::Relaxed) {
             self.0.has_routed_actors.store(true, Ordering::Relaxed);
         }
+    }
+
+    /// Notified when a local name is registered.
+    pub(crate) fn name_changes(&self) -> &tokio::sync::Notify {
+        &self.0.names.changes
     }
 
     pub(crate) fn needs(&self) -> &Needs {

@@ -1,4 +1,4 @@
-//! Delivery to an address that outlives its actor: a key, or a cluster name.
+//! Delivery to an address that outlives its actor: a key, a name, or a supervised child.
 //!
 //! ```text
 //!   Ref, Via, ViaKey ──▶ Address ──▶ Router ── cast ──▶ the mailbox of the current instance
@@ -12,6 +12,7 @@
 //! | `reference`, `ref_call`, `error` | [`Ref`](crate::Ref), its calls and their errors |
 //! | `address` | the routers of a node, by kind and key |
 //! | `locator` | the interface through which keyed actors and cluster names find instances |
+//! | `local` | the locators of local names and of supervised children |
 //! | `router`, `driver` | one router: what senders do, and the task that empties its queue; `proto::routing` decides |
 //! | `relay` | the first call to a key, which its host passes on |
 //! | `budget` | the limits on queued casts |
@@ -24,6 +25,7 @@ mod budget;
 pub(crate) mod dead_letters;
 mod driver;
 pub(crate) mod error;
+pub(crate) mod local;
 pub(crate) mod locator;
 pub(crate) mod ref_call;
 pub(crate) mod reference;

@@ -14,6 +14,7 @@ pub(crate) mod handover;
 mod info;
 mod inline;
 mod outcomes;
+mod owned;
 mod performing;
 pub(crate) mod placement;
 mod reports;
@@ -108,6 +109,9 @@ pub struct Supervisor {
     /// When the alarm will fire, or `None` if it is not set or has already fired.
     alarm_at: Option<Instant>,
     exit_reason: Option<ExitReason>,
+    /// Whether it supervises the children that its parent [owns](owned).
+    is_owned: bool,
+    has_given_up: bool,
 }
 
 #[derive(Debug)]
@@ -146,6 +150,8 @@ impl Supervisor {
             alarm: Alarm::default(),
             alarm_at: None,
             exit_reason: None,
+            is_owned: spec.is_owned,
+            has_given_up: false,
         };
         let strategy = spec.rules.strategy;
         let entries = spec.children.into_iter().map(|child| {
@@ -318,6 +324,9 @@ impl Supervisor {
         self.handle_input(Input::Terminate(reason.clone()), cx);
         self.wait_until_stopped(cx).await;
         self.wait_until_finish_is_known(cx).await;
+        if self.is_owned && self.has_given_up {
+            owned::fail_owner(cx);
+        }
     }
 }
 

@@ -4,16 +4,19 @@
 //! not enough: it does not cover items, and a binding cannot shadow a constant or a unit struct, such as a remote function.
 
 mod calling;
+mod codec;
 mod reference;
 mod remote;
+mod unmarked;
 mod waiting;
 
 use calling::{context, invoke, outcome};
+pub(crate) use codec::wire_call;
 use proc_macro2::TokenStream;
 use quote::{format_ident, quote};
-pub(crate) use remote::{checks_function, wire_call};
-use syn::Ident;
+pub(crate) use remote::checks_function;
 use syn::ext::IdentExt as _;
+use syn::{Ident, Path, Type};
 
 use crate::parse::{Actor, Argument, Function, Kind, Method};
 
@@ -25,6 +28,7 @@ pub(crate) fn actor(actor: &Actor) -> TokenStream {
     let remote = remote::remote(actor);
     let reference = reference::methods(actor);
     let waiting = waiting::casts(actor);
+    let unmarked = unmarked::stubs(actor);
     quote! {
         #block
         #message
@@ -33,11 +37,25 @@ pub(crate) fn actor(actor: &Actor) -> TokenStream {
         #remote
         #reference
         #waiting
+        #unmarked
     }
 }
 
 fn message_ident(actor: &Actor) -> Ident {
     format_ident!("{}Message", actor.ident)
+}
+
+/// The message enum with the actor's generic arguments.
+fn message_type(actor: &Actor) -> TokenStream {
+    let (ident, arguments) = (message_ident(actor), actor.block.generics.split_for_impl().1);
+    quote!(#ident #arguments)
+}
+
+/// Generates the match arm for the uninhabited variant that uses a generic actor's parameters.
+fn unused_arm(actor: &Actor) -> Option<TokenStream> {
+    actor.block.generics.params.first()?;
+    let message = message_ident(actor);
+    Some(quote!(#message::__StarlingsUnused(__starlings_never, _) => match __starlings_never {},))
 }
 
 /// Converts a method name such as `add_item` to a variant name such as `AddItem`.
@@ -76,16 +94,21 @@ fn message(actor: &Actor) -> TokenStream {
         };
         quote!(#(#docs)* #name { #(#fields,)* #reply })
     });
+    let (generics, arguments, bounds) = actor.block.generics.split_for_impl();
+    let unused = actor.block.generics.params.first().map(|_| {
+        let ty = &actor.ty;
+        quote!(#[doc(hidden)] __StarlingsUnused(::core::convert::Infallible, ::core::marker::PhantomData<fn() -> #ty>))
+    });
     quote! {
         #[doc = #doc]
         #[allow(
-            missing_docs, unreachable_pub, private_interfaces, unnameable_types, dead_code,
+            missing_docs, unreachable_pub, private_interfaces, private_bounds, unnameable_types, dead_code,
             reason = "`pub` even if the actor is private"
         )]
-        pub enum #ident { #(#variants),* }
+        pub enum #ident #generics #bounds { #(#variants,)* #unused }
 
         #[automatically_derived]
-        impl ::core::fmt::Debug for #ident {
+        impl #generics ::core::fmt::Debug for #ident #arguments #bounds {
             fn fmt(&self, __starlings_f: &mut ::core::fmt::Formatter<'_>) -> ::core::fmt::Result {
                 __starlings_f.write_str(::core::stringify!(#ident))
             }
@@ -109,32 +132,27 @@ fn methods(actor: &Actor) -> TokenStream {
         match &method.kind {
             Kind::Cast => quote!(self.cast(#message::#variant { #(#args),* })),
             Kind::Call(reply) => {
-                let decode = match actor.options.name {
-                    Some(_) => {
-                        let decode = wire_call(rt, reply, &quote!(decode_reply));
-                        quote!(::core::option::Option::Some(#decode))
-                    }
-                    None => quote!(::core::option::Option::None),
-                };
+                let decode = codec::reply_decoder(actor, method, reply);
                 let make = quote!(|__starlings_reply| #message::#variant { #(#args,)* reply: __starlings_reply });
                 quote!(#rt::Call::new(self, #decode, #make))
             }
         }
     });
+    let (generics, arguments, bounds) = actor.block.generics.split_for_impl();
     quote! {
         #[doc = #doc]
         #[allow(
-            missing_docs, unreachable_pub, private_interfaces, unnameable_types, dead_code,
+            missing_docs, unreachable_pub, private_interfaces, private_bounds, unnameable_types, dead_code,
             clippy::too_many_arguments, clippy::needless_pass_by_value,
             reason = "mirrors the actor's own methods"
         )]
-        pub trait #name {
+        pub trait #name #generics #bounds {
             #(#(#docs)* #signatures;)*
         }
 
         #[automatically_derived]
         #[allow(clippy::too_many_arguments, reason = "mirrors the actor's own methods")]
-        impl #name for #rt::Pid<#ty> {
+        impl #generics #name #arguments for #rt::Pid<#ty> #bounds {
             #(#signatures { #bodies })*
         }
     }
@@ -156,15 +174,9 @@ fn signature(actor: &Actor, method: &Method) -> TokenStream {
 fn behaviour(actor: &Actor) -> TokenStream {
     let ty = &actor.ty;
     let rt = &actor.options.runtime;
-    let message = message_ident(actor);
-    let init_args: Vec<_> = actor.init.arguments().collect();
-    let names: Vec<_> = init_args.iter().map(|(name, _)| name).collect();
-    let types: Vec<_> = init_args.iter().map(|(_, ty)| ty).collect();
-    let (args_pat, args_ty) = match (&*names, &*types) {
-        ([name], [ty]) => (quote!(#name), quote!(#ty)),
-        _ => (quote!((#(#names),*)), quote!((#(#types),*))),
-    };
-    let init = outcome(&quote!(#rt::InitOutcome::<Self>::init_outcome), rt, &actor.init);
+    let message = message_type(actor);
+    let (generics, _, bounds) = actor.block.generics.split_for_impl();
+    let (init, unused) = (init(actor), unused_arm(actor));
     let arms = actor.methods.iter().map(|method| arm(actor, method));
     let wire = actor.options.name.as_ref().map(|_| {
         quote! {
@@ -174,7 +186,6 @@ fn behaviour(actor: &Actor) -> TokenStream {
         }
     });
     let constants = option_constants(actor);
-    let has_sync_init = !actor.init.is_async;
     let cx = context();
     let info = info(actor);
     let terminate = terminate(actor);
@@ -185,21 +196,16 @@ fn behaviour(actor: &Actor) -> TokenStream {
     quote! {
         #[automatically_derived]
         #[allow(
-            unused_imports, unused_variables, private_interfaces, clippy::let_unit_value,
+            unused_imports, unused_variables, private_interfaces, private_bounds, clippy::let_unit_value,
             unused_mut, clippy::unused_async, clippy::needless_borrow,
             reason = "not every method takes everything"
         )]
-        impl #rt::Actor for #ty {
-            type Args = #args_ty;
+        impl #generics #rt::Actor for #ty #bounds {
             type Message = #message;
             const HANDS_OFF_CASTS: bool = true;
             const EXPOSES_REPLIES: bool = true;
-            const HAS_SYNC_INIT: bool = #has_sync_init;
             #constants
-
-            async fn init(#args_pat: #args_ty, #cx: &mut #rt::Cx<Self>) -> #rt::Result<Self> {
-                #init
-            }
+            #init
 
             async fn handle(
                 &mut self,
@@ -207,7 +213,7 @@ fn behaviour(actor: &Actor) -> TokenStream {
                 #cx: &mut #rt::Cx<Self>,
             ) -> #rt::Result<()> {
                 #defer
-                match __starlings_message { #(#arms)* }
+                match __starlings_message { #(#arms)* #unused }
             }
 
             #info
@@ -218,6 +224,48 @@ fn behaviour(actor: &Actor) -> TokenStream {
             #wire
         }
     }
+}
+
+/// Generates `init`, and the other items of `Actor` that follow from its signature.
+fn init(actor: &Actor) -> TokenStream {
+    let (rt, cx, function) = (&actor.options.runtime, context(), &actor.init);
+    let (names, types): (Vec<_>, Vec<_>) = function.arguments().unzip();
+    let (args_pat, args_ty) = match (&*names, &*types) {
+        ([name], [ty]) => (quote!(#name), quote!(#ty)),
+        _ => (quote!((#(#names),*)), quote!((#(#types),*))),
+    };
+    let resources = function
+        .resources()
+        .map(|Argument { binding, ty, .. }| quote!(let #binding = #cx.node().provided::<#ty>()?;));
+    let check = check_provided(rt, function.resources().map(|it| &it.ty));
+    let init = outcome(&quote!(#rt::InitOutcome::<Self>::init_outcome), rt, function);
+    let has_sync_init = !function.is_async;
+    quote! {
+        type Args = #args_ty;
+        const HAS_SYNC_INIT: bool = #has_sync_init;
+
+        async fn init(#args_pat: #args_ty, #cx: &mut #rt::Cx<Self>) -> #rt::Result<Self> {
+            #(#resources)*
+            #init
+        }
+
+        #check
+    }
+}
+
+/// Generates the function `check_provided` of an actor or a remote function, if it has `#[local]` parameters.
+pub(crate) fn check_provided<'a>(
+    rt: &Path,
+    types: impl Iterator<Item = &'a Type>,
+) -> Option<TokenStream> {
+    let types: Vec<_> = types.collect();
+    types.first()?;
+    Some(quote! {
+        fn check_provided(__starlings_node: &#rt::Node) -> ::core::result::Result<(), #rt::NotProvided> {
+            #(let _ = __starlings_node.provided::<#types>()?;)*
+            ::core::result::Result::Ok(())
+        }
+    })
 }
 
 /// Generates the associated constants of `Actor` that the options of the attribute set.
@@ -250,13 +298,13 @@ fn method_names(actor: &Actor) -> TokenStream {
     let functions = || actor.methods.iter().map(|method| &method.function);
     let names = functions().map(|function| function.ident.unraw().to_string());
     let variants = functions().map(variant);
-    let indices = 0..actor.methods.len();
+    let (indices, unused) = (0..actor.methods.len(), unused_arm(actor));
     quote! {
         const METHOD_NAMES: &'static [&'static str] = &[#(#names),*];
 
         #[inline]
-        fn method_index(__starlings_message: &#message) -> usize {
-            match *__starlings_message { #(#message::#variants { .. } => #indices,)* }
+        fn method_index(__starlings_message: &Self::Message) -> usize {
+            match *__starlings_message { #(#message::#variants { .. } => #indices,)* #unused }
         }
     }
 }
@@ -273,7 +321,7 @@ fn guards(actor: &Actor) -> Option<TokenStream> {
     });
     let admits = guarded().map(|(index, _, guard)| quote!(#index => Self::#guard(self),));
     Some(quote! {
-        fn guarded(__starlings_message: &#message) -> ::core::option::Option<usize> {
+        fn guarded(__starlings_message: &Self::Message) -> ::core::option::Option<usize> {
             #[allow(unreachable_patterns, reason = "all methods may have guards")]
             match __starlings_message {
                 #(#indices)*
@@ -299,7 +347,7 @@ fn refuse(actor: &Actor) -> TokenStream {
         quote! {
             const DEFERS_REPLIES: bool = true;
 
-            fn defers_reply(__starlings_message: &#message) -> bool {
+            fn defers_reply(__starlings_message: &Self::Message) -> bool {
                 ::core::matches!(__starlings_message, #(#message::#deferring { .. })|*)
             }
         }
@@ -309,7 +357,7 @@ fn refuse(actor: &Actor) -> TokenStream {
         #defers
 
         #[inline]
-        fn is_given_up(__starlings_message: &#message) -> bool {
+        fn is_given_up(__starlings_message: &Self::Message) -> bool {
             #[allow(unreachable_patterns, reason = "an actor may have calls only")]
             match __starlings_message {
                 #(#message::#calls { reply: __starlings_reply, .. } => __starlings_reply.is_given_up(),)*
@@ -317,7 +365,7 @@ fn refuse(actor: &Actor) -> TokenStream {
             }
         }
 
-        fn is_call(__starlings_message: &#message) -> bool {
+        fn is_call(__starlings_message: &Self::Message) -> bool {
             #[allow(unreachable_patterns, reason = "an actor may have calls only")]
             match __starlings_message {
                 #(#message::#calls { .. } => true,)*
@@ -326,7 +374,7 @@ fn refuse(actor: &Actor) -> TokenStream {
         }
 
         #[inline]
-        fn reply_of(__starlings_message: &mut #message) -> ::core::option::Option<&mut dyn #rt::AnyReply> {
+        fn reply_of(__starlings_message: &mut Self::Message) -> ::core::option::Option<&mut dyn #rt::AnyReply> {
             #[allow(unreachable_patterns, reason = "an actor may have calls only")]
             match __starlings_message {
                 #(#message::#calls { reply: __starlings_reply, .. } => ::core::option::Option::Some(__starlings_reply),)*
@@ -334,7 +382,7 @@ fn refuse(actor: &Actor) -> TokenStream {
             }
         }
 
-        fn refuse(__starlings_message: #message, __starlings_error: #rt::CallError) {
+        fn refuse(__starlings_message: Self::Message, __starlings_error: #rt::CallError) {
             #[allow(unreachable_patterns, reason = "an actor may have calls only")]
             match __starlings_message {
                 #(#message::#calls { reply: __starlings_reply, .. } => __starlings_reply.fail(__starlings_error),)*
@@ -371,6 +419,17 @@ fn arm(actor: &Actor, method: &Method) -> TokenStream {
     let function = &method.function;
     let variant = variant(function);
     let args = bound_fields(function, None);
+    if let Some(item) = function.item() {
+        let (cx, outcome) = (context(), outcome(&quote!(#rt::Outcome::outcome), rt, function));
+        let encode = codec::if_remote(actor, method, &codec::encoder(actor, item));
+        return quote! {
+            #message::#variant { #(#args,)* reply: __starlings_reply } => {
+                let (__starlings_items, __starlings_open) = #cx.open_stream(__starlings_reply, #encode);
+                __starlings_open.finish(#outcome);
+                ::core::result::Result::Ok(())
+            }
+        };
+    }
     match &method.kind {
         Kind::Cast => {
             let outcome = outcome(&quote!(#rt::Outcome::outcome), rt, function);

@@ -10,8 +10,8 @@ use syn::{
     parse_quote, parse2,
 };
 
-use crate::expand::{checks_function, wire_call};
-use crate::parse::wire_name;
+use crate::expand::{check_provided, checks_function, wire_call};
+use crate::parse::{take_local, wire_name};
 
 /// The options in `#[remote(…)]`.
 struct Options {
@@ -23,19 +23,21 @@ struct Options {
 enum Param {
     /// `node: &Node`: the node on which the function runs.
     Node,
+    /// `#[local] pool: Pool`: a value that the node provides.
+    Local(Box<Type>),
     /// Anything else: an argument, which is serialized.
     Argument(Box<Type>),
 }
 
 pub(crate) fn remote(options: TokenStream, item: TokenStream) -> Result<TokenStream> {
     let options: Options = parse2(options)?;
-    let function: ItemFn = parse2(item).map_err(|error| {
+    let mut function: ItemFn = parse2(item).map_err(|error| {
         let help =
             "#[remote] must be placed on a function: #[remote] async fn total(items: Vec<u32>) -> u32";
         Error::new(error.span(), help)
     })?;
     check(&function)?;
-    let params = function.sig.inputs.iter().map(param).collect::<Result<Vec<_>>>()?;
+    let params = function.sig.inputs.iter_mut().map(param).collect::<Result<Vec<_>>>()?;
     let output = match &function.sig.output {
         ReturnType::Default => parse_quote!(()),
         ReturnType::Type(_, ty) => owned(ty, "its output").map(|()| (**ty).clone())?,
@@ -90,7 +92,7 @@ fn check(function: &ItemFn) -> Result<()> {
     Ok(())
 }
 
-fn param(input: &FnArg) -> Result<Param> {
+fn param(input: &mut FnArg) -> Result<Param> {
     let FnArg::Typed(typed) = input else {
         let help = "a remote function must be a free function without self: pass its data as \
                     arguments, and add node: &Node if it needs the node";
@@ -102,7 +104,8 @@ fn param(input: &FnArg) -> Result<Param> {
         return Ok(Param::Node);
     }
     owned(&typed.ty, "its arguments")?;
-    Ok(Param::Argument(typed.ty.clone()))
+    let kind = if take_local(&mut typed.attrs).is_some() { Param::Local } else { Param::Argument };
+    Ok(kind(typed.ty.clone()))
 }
 
 fn is_node(reference: &TypeReference) -> bool {
@@ -149,19 +152,6 @@ fn expand(options: &Options, function: &ItemFn, params: &[Param], output: &Type)
         }
     };
     let types: Vec<&Type> = arguments(params).collect();
-    let names: Vec<Ident> =
-        (0..types.len()).map(|n| hygienic_ident(&format!("argument{n}"))).collect();
-    let (args_pat, args_ty) = match (&*names, &*types) {
-        ([name], [ty]) => (quote!(#name), quote!(#ty)),
-        _ => (quote!((#(#names),*)), quote!((#(#types),*))),
-    };
-    let node = hygienic_ident("node");
-    let mut given = names.iter();
-    let passed: Vec<&Ident> = params
-        .iter()
-        .filter_map(|it| if it.is_node() { Some(&node) } else { given.next() })
-        .collect();
-    let wait = function.sig.asyncness.map(|_| quote!(.await));
     let shapes: Vec<_> = types.iter().map(|ty| wire_call(rt, ty, &quote!(shape()))).collect();
     let output_shape = wire_call(rt, output, &quote!(shape()));
     let written = written_names(function, params);
@@ -170,11 +160,7 @@ fn expand(options: &Options, function: &ItemFn, params: &[Param], output: &Type)
             .with_names("", &[#(#written),*])
     };
     let checks = checks_function(rt, &checks);
-    let run = quote! {
-        async fn run(#args_pat: #args_ty, #node: &#rt::Node) -> #output {
-            Self::here(#(#passed),*) #wait
-        }
-    };
+    let run = run(rt, function, params, output);
     quote! {
         #(#docs)*
         #[allow(non_camel_case_types, reason = "it stands for a function")]
@@ -191,7 +177,6 @@ fn expand(options: &Options, function: &ItemFn, params: &[Param], output: &Type)
         #[allow(unused_variables, clippy::unused_async, clippy::unit_arg, reason = "not every function takes everything")]
         impl #rt::RemoteFunction for #ident {
             const NAME: &'static str = #name;
-            type Args = #args_ty;
             type Output = #output;
 
             fn key() -> #rt::MethodKey {
@@ -212,16 +197,53 @@ fn expand(options: &Options, function: &ItemFn, params: &[Param], output: &Type)
     }
 }
 
+/// Generates `run`, and the other items of `RemoteFunction` that follow from the parameters.
+fn run(rt: &Path, function: &ItemFn, params: &[Param], output: &Type) -> TokenStream {
+    let variables: Vec<_> =
+        (0..params.len()).map(|at| hygienic_ident(&format!("argument{at}"))).collect();
+    let node = hygienic_ident("node");
+    let (mut names, mut resources, mut others) = (Vec::new(), Vec::new(), Vec::new());
+    for (param, variable) in params.iter().zip(&variables) {
+        match param {
+            Param::Node => others.push(quote!(let #variable = #node;)),
+            Param::Local(ty) => {
+                resources.push(&**ty);
+                // Whoever runs the function has called `check_provided`.
+                others.push(quote!(let #variable = #node.provided::<#ty>().unwrap_or_else(|it| ::core::panic!("{}", it));));
+            }
+            Param::Argument(_) => names.push(variable),
+        }
+    }
+    let types: Vec<&Type> = arguments(params).collect();
+    let (args_pat, args_ty) = match (&*names, &*types) {
+        ([name], [ty]) => (quote!(#name), quote!(#ty)),
+        _ => (quote!((#(#names),*)), quote!((#(#types),*))),
+    };
+    let wait = function.sig.asyncness.map(|_| quote!(.await));
+    let check = check_provided(rt, resources.into_iter());
+    quote! {
+        type Args = #args_ty;
+
+        async fn run(#args_pat: #args_ty, #node: &#rt::Node) -> #output {
+            #(#others)*
+            Self::here(#(#variables),*) #wait
+        }
+
+        #check
+    }
+}
+
 fn arguments(params: &[Param]) -> impl Iterator<Item = &Type> {
     params.iter().filter_map(|param| match param {
-        Param::Node => None,
+        Param::Node | Param::Local(_) => None,
         Param::Argument(ty) => Some(&**ty),
     })
 }
 
 /// Returns the names of the arguments as written. An argument that is a pattern is named by its position.
 fn written_names(function: &ItemFn, params: &[Param]) -> Vec<String> {
-    let inputs = function.sig.inputs.iter().zip(params).filter(|(_, param)| !param.is_node());
+    let inputs =
+        function.sig.inputs.iter().zip(params).filter(|it| matches!(it.1, Param::Argument(_)));
     let names = inputs.enumerate().map(|(position, (input, _))| {
         if let FnArg::Typed(typed) = input
             && let Pat::Ident(name) = &*typed.pat
@@ -236,10 +258,4 @@ fn written_names(function: &ItemFn, params: &[Param]) -> Vec<String> {
 /// A name that cannot clash with one in the user's code.
 pub(crate) fn hygienic_ident(name: &str) -> Ident {
     Ident::new(&format!("__starlings_{name}"), Span::mixed_site())
-}
-
-impl Param {
-    fn is_node(&self) -> bool {
-        matches!(self, Self::Node)
-    }
 }

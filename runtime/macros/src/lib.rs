@@ -9,6 +9,7 @@
     reason = "the syntax tree of Rust grows, and syn's enums grow, and every variant that is not listed is rejected"
 )]
 
+mod conditions;
 mod expand;
 mod function;
 mod parse;
@@ -28,6 +29,7 @@ use proc_macro::TokenStream;
 /// | `#[cast] fn add(&mut self, k: i64)` | handles a one-way message |
 /// | `#[call] fn get(&self) -> i64` | handles a request; the return value is the reply |
 /// | `#[call] fn slow(&self, reply: Reply<i64>)` | handles a request, and replies later |
+/// | `#[call(stream)] async fn rows(&self, out: Items<Row>)` | replies with a stream of items |
 /// | `#[cast(when = is_open)] fn enter(&mut self)` | postpones the message until `is_open(&self)` is true |
 /// | `#[info] fn down(&mut self, down: Down)` | handles events of its argument's type |
 /// | `fn terminate(&mut self, reason: &ExitReason)` | runs last, unless the actor is killed or exits because of a link |
@@ -35,6 +37,14 @@ use proc_macro::TokenStream;
 /// Each method may be `async`, and may take `cx: &mut Cx<Self>`. If two `#[info]` methods take the same type, only the
 /// first runs, and the second gets a `deprecated` warning. An argument of a `#[call]` method must not be named `reply`,
 /// unless it is the `Reply`.
+///
+/// The block may be generic, and its methods may have `#[cfg]`. The macro adds the bounds `Send + 'static`. In a named actor,
+/// only the state and the `#[local]` parts may depend on the generic parameters.
+///
+/// `#[local]` marks a part that never leaves the actor's node, and so needs no serde. A local parameter of `init` is not an
+/// argument of the spawn: it is cloned from the value that `provide` on the node builder has set for its type. A local method
+/// fails with `BadMessage` when it is sent to another node. A local cast that a keyed actor or a singleton leaves in its
+/// mailbox becomes a dead letter.
 ///
 /// A handler that awaits a call to its own actor gets `BadMessage` at once, and the call is not handled. Without the macro
 /// it gets `Timeout`, and the call may still be handled. A self-call through `send`, `call_all` or a `FuturesUnordered` is
@@ -45,6 +55,7 @@ use proc_macro::TokenStream;
 ///
 /// - `name = "…"`: the name by which nodes identify this actor type; keep it the same in every release. Without it,
 ///   other nodes cannot spawn or reach actors of this type. To name one running actor, use `cluster_name`.
+/// - `evolve = true`: messages may differ between builds as stored values do; see below.
 /// - `capacity = N`: how many messages the mailbox holds.
 /// - `overflow = DropOldest`: a variant of `Overflow`, which says what happens when the mailbox is full.
 /// - `thread = true`: the actor runs on its own thread, and may block.
@@ -61,8 +72,8 @@ use proc_macro::TokenStream;
 /// # Messages between nodes
 ///
 /// The arguments and replies of a named actor need serde's `Serialize` and `Deserialize`, and are sent without field
-/// names. Attributes that need names, such as `skip_serializing_if` and `untagged`, make the send fail with
-/// `BadMessage`. So does a variant that follows one marked `#[serde(skip)]`.
+/// names. A value that needs them, as with `skip_serializing_if`, `untagged` or `serde_json::Value`, is sent with its names,
+/// which is slower. A node of release 0.1.3 or earlier cannot read such a value, so sending it there fails with `BadMessage`.
 ///
 /// For large binary data, use `bytes::Bytes` as an argument or a return value. From 64 KiB, one such value in each
 /// message is sent and received without being copied.
@@ -72,7 +83,12 @@ use proc_macro::TokenStream;
 /// `BadArguments`. Unless the receiving node has the type as `spawnable`, a mismatched cast returns `Ok`, and the receiver
 /// drops it and counts it as `refused`.
 ///
-/// `#[evolve(N)]` lets other versions of a method have more arguments. Every version must have the first N, with the
+/// With `evolve = true`, a method is identified only by its name and kind, and arguments and replies are always sent with
+/// their names. A receiver ignores arguments and fields that it does not know, and reads a missing `Option` as `None`. A
+/// variant that it does not know fails only the message that contains it. Set the option before the first release, since
+/// adding it changes every method. The arguments of `init` must still be the same.
+///
+/// Without that option, `#[evolve(N)]` lets other versions of a method have more arguments. Every version must have the first N, with the
 /// same types. A receiver skips later arguments that it does not know, and fills in missing ones with `Default`, so give
 /// them types such as `Option<T>`. An argument whose type has changed is refused with `BadMessage`. The attribute must be
 /// present from the first version; without a number, N is the current number of arguments.
@@ -93,8 +109,13 @@ use proc_macro::TokenStream;
 #[doc(alias("handler", "GenServer"))]
 #[proc_macro_attribute]
 pub fn actor(options: TokenStream, item: TokenStream) -> TokenStream {
-    let parsed = parse::actor(options.into(), item.into());
-    let expanded = parsed.map(|actor| expand::actor(&actor));
+    let written = options.into();
+    let expanded = parse::block(&written, item.into()).and_then(|(options, block)| {
+        match conditions::split(&options.runtime, &written, &block) {
+            Some(copies) => Ok(copies),
+            None => Ok(expand::actor(&parse::actor(options, block)?)),
+        }
+    });
     expanded.unwrap_or_else(|error| error.into_compile_error()).into()
 }
 
@@ -109,8 +130,8 @@ pub fn actor(options: TokenStream, item: TokenStream) -> TokenStream {
 /// calls the function as written, `node.on(&peer).run(total, cart)` runs it on another node, and `.function(total)` on
 /// a node's builder lets other nodes run it on that node.
 ///
-/// The function may be `async`, and may take `node: &Node`, the node on which it runs. All other parameters
-/// are arguments; they are serialized, and so is the output. A function that does not await blocks a thread
+/// The function may be `async`, and may take `node: &Node`, the node on which it runs. A `#[local]` parameter
+/// is cloned from the value that the node provides for its type. All other parameters are arguments; they are serialized, and so is the output. A function that does not await blocks a thread
 /// of its node while it computes.
 ///
 /// Options:

@@ -2,15 +2,19 @@
 
 mod concrete;
 mod evolve;
+mod generics;
 mod mark;
+mod mistakes;
 mod options;
 
 use concrete::concrete;
 pub(crate) use evolve::Evolves;
 use evolve::{Evolve, check_evolve, evolves, take_evolve};
-use mark::{Guard, Mark, take_mark};
+pub(crate) use mark::take_local;
+use mark::{Mark, MarkOptions, take_mark};
 pub(crate) use options::{Options, wire_name};
 use proc_macro2::{Span, TokenStream};
+use quote::ToTokens as _;
 use syn::spanned::Spanned;
 use syn::{
     Attribute, Error, FnArg, GenericArgument, Ident, ImplItem, ImplItemFn, ItemImpl, Pat,
@@ -22,14 +26,22 @@ use crate::function::hygienic_ident;
 /// An actor as written by the user.
 pub(crate) struct Actor {
     pub(crate) options: Options,
-    /// The block without the attributes of this macro, otherwise unchanged.
+    /// The block without the attributes of this macro. If it is generic, it has the bounds that an actor needs.
     pub(crate) block: ItemImpl,
     pub(crate) ty: Type,
     pub(crate) ident: Ident,
     pub(crate) init: Function,
+    /// Those that other nodes can send to come first, so that they have the same indices in `Actor` and `Remote`.
     pub(crate) methods: Vec<Method>,
     pub(crate) infos: Vec<Function>,
     pub(crate) terminate: Option<Function>,
+    pub(crate) unmarked: Vec<Unmarked>,
+}
+
+/// A method that is not a handler.
+pub(crate) struct Unmarked {
+    pub(crate) ident: Ident,
+    pub(crate) arguments_count: usize,
 }
 
 /// A function of the block, with its parameters classified.
@@ -47,6 +59,10 @@ pub(crate) enum Param {
     Context,
     /// `reply: Reply<R>`
     Reply(Type),
+    /// `out: Items<T>`, in a streaming call.
+    Items(Type),
+    /// `#[local] pool: Pool`, in `init`.
+    Local(Argument),
     /// Anything else: part of the message.
     Argument(Argument),
 }
@@ -70,6 +86,7 @@ pub(crate) struct Method {
     pub(crate) guard: Option<Ident>,
     /// Set if other versions of the method may have different arguments, as in `#[evolve(1)]`.
     pub(crate) evolves: Option<Evolves>,
+    pub(crate) is_local: bool,
 }
 
 #[expect(clippy::large_enum_variant, reason = "a handful of them, at compile time")]
@@ -79,38 +96,53 @@ pub(crate) enum Kind {
     Call(Type),
 }
 
-pub(crate) fn actor(options: TokenStream, item: TokenStream) -> Result<Actor> {
-    let options: Options = parse2(options)?;
-    let mut block: ItemImpl = parse2(item).map_err(|error| {
+pub(crate) fn block(options: &TokenStream, item: TokenStream) -> Result<(Options, ItemImpl)> {
+    let options = parse2(options.clone())?;
+    let block: ItemImpl = parse2(item).map_err(|error| {
         let help = "#[actor] must be placed on the inherent impl block of the actor: #[actor] \
                     impl Counter { … }";
         Error::new(error.span(), help)
     })?;
-    check_block(&block)?;
+    if let Some((path, _)) = &block.trait_ {
+        let help = "#[actor] must be placed on an inherent impl block, not on a trait impl";
+        return Err(Error::new(path.span(), help));
+    }
+    Ok((options, block))
+}
+
+pub(crate) fn actor(options: Options, mut block: ItemImpl) -> Result<Actor> {
     let ty = (*block.self_ty).clone();
     let ident = type_ident(&ty)?;
-    let mut init = None;
-    let mut terminate = None;
-    let mut methods = Vec::new();
-    let mut infos = Vec::new();
-    for item in &mut block.items {
-        let ImplItem::Fn(item) = item else { continue };
-        let mark = take_mark(item)?;
-        let evolve = take_evolve(item)?;
-        let item = &concrete(item, &ty)?;
+    let (mut init, mut terminate, mut must_be_sync) = (None, None, false);
+    let (mut methods, mut infos, mut unmarked) = (Vec::new(), Vec::new(), Vec::new());
+    for written in &mut block.items {
+        let ImplItem::Fn(written) = written else { continue };
+        let mark = take_mark(written)?;
+        let evolve = take_evolve(written)?;
+        let local = take_local(&mut written.attrs);
+        let item = &concrete(written, &ty)?;
         let name = item.sig.ident.to_string();
-        check_evolve(evolve.as_ref(), mark.as_ref().map(|(mark, _)| *mark))?;
+        let kind = mark.as_ref().map(|(mark, _)| *mark);
+        check_evolve(evolve.as_ref(), kind)?;
+        mistakes::check_local(local.as_ref(), kind, written)?;
+        if kind.is_some() || name == "init" || name == "terminate" {
+            mistakes::check_context(item, &ty)?;
+            must_be_sync |= item.sig.asyncness.is_some() && takes_shared_self(item);
+        }
         match (mark, name.as_str()) {
-            (Some((Mark::Info, Guard(Some(guard)))), _) => {
+            (Some((Mark::Info, MarkOptions { guard: Some(guard), .. })), _) => {
                 let help =
                     "an #[info] method must not have a `when` guard: events cannot be postponed";
                 return Err(Error::new(guard.span(), help));
             }
-            (Some((Mark::Info, Guard(None))), _) => infos.push(info(item)?),
-            (Some((mark, guard)), _) => methods.push(method(item, mark, guard, evolve)?),
+            (Some((Mark::Info, _)), _) => infos.push(info(item)?),
+            (Some(mark), _) => {
+                let method = method(item, mark, evolve, &options)?;
+                methods.push(Method { is_local: local.is_some(), ..method });
+            }
             (None, "init") => init = Some(self::init(item)?),
             (None, "terminate") => terminate = Some(self::terminate(item)?),
-            (None, _) => {}
+            (None, _) => unmarked.extend(self::unmarked(item)),
         }
     }
     let Some(init) = init else {
@@ -118,20 +150,25 @@ pub(crate) fn actor(options: TokenStream, item: TokenStream) -> Result<Actor> {
                     init(args: Args) -> Self, with or without arguments";
         return Err(Error::new(ident.span(), help));
     };
-    Ok(Actor { options, block, ty, ident, init, methods, infos, terminate })
+    methods.sort_by_key(|method| method.is_local);
+    let mut actor = Actor { options, block, ty, ident, init, methods, infos, terminate, unmarked };
+    generics::add_bounds(&mut actor, must_be_sync)?;
+    if actor.options.name.is_some() {
+        generics::check_sent_types(&actor)?;
+        actor.remote_methods().try_for_each(mistakes::check_reply)?;
+    }
+    Ok(actor)
 }
 
-fn check_block(block: &ItemImpl) -> Result<()> {
-    if let Some((path, _)) = &block.trait_ {
-        let help = "#[actor] must be placed on an inherent impl block, not on a trait impl";
-        return Err(Error::new(path.span(), help));
-    }
-    if !block.generics.params.is_empty() {
-        let help = "#[actor] does not support generic types: implement starlings::Actor by hand, \
-                    or name a concrete type";
-        return Err(Error::new(block.generics.span(), help));
-    }
-    Ok(())
+fn takes_shared_self(item: &ImplItemFn) -> bool {
+    item.sig.receiver().is_some_and(|it| !it.to_token_stream().to_string().contains("mut"))
+}
+
+fn unmarked(item: &ImplItemFn) -> Option<Unmarked> {
+    item.sig.receiver()?;
+    let is_argument = |input: &&FnArg| matches!(input, FnArg::Typed(it) if !is_context(&it.ty));
+    let arguments_count = item.sig.inputs.iter().filter(is_argument).count();
+    Some(Unmarked { ident: item.sig.ident.clone(), arguments_count })
 }
 
 fn type_ident(ty: &Type) -> Result<Ident> {
@@ -144,17 +181,23 @@ fn type_ident(ty: &Type) -> Result<Ident> {
 
 fn method(
     item: &ImplItemFn,
-    mark: Mark,
-    Guard(guard): Guard,
+    (mark, MarkOptions { guard, stream }): (Mark, MarkOptions),
     evolve: Option<Evolve>,
+    options: &Options,
 ) -> Result<Method> {
-    let function = function(item)?;
+    let mut function = function(item)?;
+    let mut reply = function.params.iter().find_map(|param| match param {
+        Param::Reply(ty) => Some(ty.clone()),
+        _ => None,
+    });
+    if let Some(stream) = stream {
+        let help = "a #[call(stream)] method must send through a parameter such as out: Items<Row>, and take no Reply";
+        let item = take_items(&mut function).filter(|_| reply.is_none());
+        let (item, rt) = (item.ok_or_else(|| Error::new(stream.span(), help))?, &options.runtime);
+        reply = Some(parse_quote!(#rt::ItemStream<#item>));
+    }
     let evolves = evolve.map(|evolve| evolves(evolve, &function)).transpose()?;
     needs_self(&function, "a #[cast] or #[call] method")?;
-    let reply = function.params.iter().find_map(|param| match param {
-        Param::Reply(ty) => Some(ty.clone()),
-        Param::Context | Param::Argument(_) => None,
-    });
     let kind = match (mark, reply) {
         (Mark::Cast, None) => Kind::Cast,
         (Mark::Cast, Some(ty)) => {
@@ -169,7 +212,17 @@ fn method(
                     because the message keeps its Reply in a field of that name: rename the argument";
         return Err(Error::new(argument.name.span(), help));
     }
-    Ok(Method { function, kind, guard, evolves })
+    Ok(Method { function, kind, guard, evolves, is_local: false })
+}
+
+/// Reclassifies the argument of type `Items<T>`, and returns `T`.
+fn take_items(function: &mut Function) -> Option<Type> {
+    function.params.iter_mut().find_map(|param| {
+        let Param::Argument(argument) = param else { return None };
+        let item = type_argument(&argument.ty, "Items")?.clone();
+        *param = Param::Items(item.clone());
+        Some(item)
+    })
 }
 
 fn info(item: &ImplItemFn) -> Result<Function> {
@@ -237,7 +290,13 @@ fn function(item: &ImplItemFn) -> Result<Function> {
     for input in &signature.inputs {
         match input {
             FnArg::Receiver(_) => takes_self = true,
-            FnArg::Typed(typed) => params.push(param(&typed.pat, &typed.ty, params.len())?),
+            FnArg::Typed(typed) => {
+                let is_local = take_local(&mut typed.attrs.clone()).is_some();
+                params.push(match param(&typed.pat, &typed.ty, params.len())? {
+                    Param::Argument(argument) if is_local => Param::Local(argument),
+                    param => param,
+                });
+            }
         }
     }
     let output = match &signature.output {
@@ -256,26 +315,26 @@ fn function(item: &ImplItemFn) -> Result<Function> {
 }
 
 fn param(pat: &Pat, ty: &Type, at: usize) -> Result<Param> {
+    if is_context(ty) {
+        return Ok(Param::Context);
+    }
     if let Type::Reference(reference) = ty {
-        if last_segment(&reference.elem).is_some_and(|segment| segment.ident == "Cx") {
-            return Ok(Param::Context);
-        }
         let is_static = reference.lifetime.as_ref().is_some_and(|l| l.ident == "static");
         if !is_static || reference.mutability.is_some() {
             let help = "the arguments of a message must be owned: use String for &str, Vec<T> for &[T], T for &T";
             return Err(Error::new(ty.span(), help));
         }
     }
-    if let Some(segment) = last_segment(ty).filter(|segment| segment.ident == "Reply") {
-        let PathArguments::AngleBracketed(arguments) = &segment.arguments else {
-            return Err(Error::new(
-                ty.span(),
-                "Reply must name the type of the answer, as in Reply<u32>",
-            ));
-        };
-        if let Some(GenericArgument::Type(reply)) = arguments.args.first() {
-            return Ok(Param::Reply(reply.clone()));
-        }
+    if let Some(reply) = type_argument(ty, "Reply") {
+        return Ok(Param::Reply(reply.clone()));
+    }
+    if last_segment(ty)
+        .is_some_and(|segment| segment.ident == "Reply" && segment.arguments.is_none())
+    {
+        return Err(Error::new(
+            ty.span(),
+            "Reply must name the type of the answer, as in Reply<u32>",
+        ));
     }
     match pat {
         Pat::Ident(ident) => {
@@ -314,10 +373,40 @@ fn without_underscores(written: &Ident) -> Option<Ident> {
     is_legal.then(|| Ident::new(bare, written.span()))
 }
 
+fn is_context(ty: &Type) -> bool {
+    matches!(ty, Type::Reference(it) if last_segment(&it.elem).is_some_and(|it| it.ident == "Cx"))
+}
+
+/// Returns the `T` of a type `name<T>`.
+fn type_argument<'a>(ty: &'a Type, name: &str) -> Option<&'a Type> {
+    let segment = last_segment(ty).filter(|segment| segment.ident == name)?;
+    let PathArguments::AngleBracketed(arguments) = &segment.arguments else { return None };
+    let GenericArgument::Type(argument) = arguments.args.first()? else { return None };
+    Some(argument)
+}
+
 fn last_segment(ty: &Type) -> Option<&syn::PathSegment> {
     match ty {
         Type::Path(path) => path.path.segments.last(),
         _ => None,
+    }
+}
+
+impl Actor {
+    /// Whether other nodes can send to a method.
+    pub(crate) fn is_remote(&self, method: &Method) -> bool {
+        self.options.name.is_some() && !method.is_local
+    }
+
+    pub(crate) fn remote_methods(&self) -> impl Iterator<Item = &Method> {
+        self.methods.iter().filter(|method| self.is_remote(method))
+    }
+}
+
+impl Method {
+    /// How many arguments every version of the method has.
+    pub(crate) fn fixed_count(&self) -> usize {
+        self.evolves.map_or(usize::MAX, |evolves| evolves.fixed)
     }
 }
 
@@ -326,7 +415,23 @@ impl Function {
     pub(crate) fn fields(&self) -> impl Iterator<Item = &Argument> {
         self.params.iter().filter_map(|param| match param {
             Param::Argument(argument) => Some(argument),
-            Param::Context | Param::Reply(_) => None,
+            _ => None,
+        })
+    }
+
+    /// The parameters that the node provides.
+    pub(crate) fn resources(&self) -> impl Iterator<Item = &Argument> {
+        self.params.iter().filter_map(|param| match param {
+            Param::Local(argument) => Some(argument),
+            _ => None,
+        })
+    }
+
+    /// The type of the items, if this is a streaming call.
+    pub(crate) fn item(&self) -> Option<&Type> {
+        self.params.iter().find_map(|param| match param {
+            Param::Items(item) => Some(item),
+            _ => None,
         })
     }
 
@@ -336,7 +441,7 @@ impl Function {
     }
 
     pub(crate) fn defers_reply(&self) -> bool {
-        self.params.iter().any(|param| matches!(param, Param::Reply(_)))
+        self.params.iter().any(|param| matches!(param, Param::Reply(_) | Param::Items(_)))
     }
 
     pub(crate) fn span(&self) -> Span {

@@ -7,22 +7,25 @@ use proc_macro2::TokenStream;
 use quote::quote;
 use syn::Ident;
 
-use crate::parse::{Actor, Function};
+use crate::parse::Actor;
 
 /// Returns the actor's block, followed by the code that makes the compiler warn.
 pub(crate) fn with_warnings(actor: &Actor) -> TokenStream {
     let block = &actor.block;
-    let warnings = warnings(&actor.infos);
+    let warnings = warnings(actor);
     quote!(#block #warnings)
 }
 
-fn warnings(infos: &[Function]) -> Option<TokenStream> {
-    let events = || infos.iter().filter_map(|info| Some((&info.ident, info.arguments().next()?.1)));
+fn warnings(actor: &Actor) -> Option<TokenStream> {
+    let events = || {
+        let events =
+            actor.infos.iter().filter_map(|it| Some((&it.ident, it.arguments().next()?.1)));
+        events.filter(|(_, ty)| !actor.is_generic(ty))
+    };
     let mut calls = Vec::new();
     for (index, (name, later)) in events().enumerate() {
         let method = Ident::new("second_info", name.span());
-        // Skip methods with the same name, since `#[cfg]` keeps only one of them.
-        for (_, earlier) in events().take(index).filter(|(other, _)| *other != name) {
+        for (_, earlier) in events().take(index) {
             calls.push(quote!(__StarlingsEvents::<#earlier, #later>([], []).#method();));
         }
     }

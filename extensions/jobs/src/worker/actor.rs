@@ -114,7 +114,7 @@ enum Timer {
 #[actor(built_in = true, crate = starlings_runtime)]
 impl WorkerActor {
     fn init(settings: Settings, cx: &mut Cx<Self>) -> Result<Self> {
-        settings.check().map_err(ExitReason::error)?;
+        settings.check_on(cx.node())?;
         let gateway = settings.gateway.as_deref().map(|name| name.trim().parse()).transpose();
         let gateway =
             gateway.map_err(|why| ExitReason::error(format_args!("bad gateway: {why}")))?;

@@ -34,7 +34,7 @@ pub(super) struct Keeper {
 #[actor(built_in = true, crate = starlings_runtime)]
 impl Keeper {
     async fn init(mut settings: Settings, cx: &mut Cx<Self>) -> Result<Self> {
-        settings.check().map_err(ExitReason::error)?;
+        settings.check_on(cx.node())?;
         for handler in settings.handlers.values_mut() {
             *handler = holding_drain(Arc::clone(handler));
         }

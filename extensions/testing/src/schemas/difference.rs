@@ -14,6 +14,8 @@ pub(super) enum Extent {
     /// The new description shows the content of an option or a collection, which earlier samples left empty.
     ContentShown,
     VariantAdded,
+    /// The change matters only if values are sent without their names.
+    Positional,
     /// Values of the old type may have another meaning.
     Changed,
 }
@@ -21,6 +23,8 @@ pub(super) enum Extent {
 pub(super) fn differences(old: &Part, new: &Part, path: &str) -> Vec<Difference> {
     let changed =
         |path: &str, text| Difference { path: path.to_owned(), text, extent: Extent::Changed };
+    let tolerated =
+        |path: &str, text| Difference { extent: Extent::Positional, ..changed(path, text) };
     let mut found = Vec::new();
     if old.kind != new.kind {
         found.push(changed(path, format!("{} became {}", old.kind, new.kind)));
@@ -28,7 +32,7 @@ pub(super) fn differences(old: &Part, new: &Part, path: &str) -> Vec<Difference>
     if let (Some(from), Some(to)) = (&old.value, &new.value)
         && from != to
     {
-        found.push(changed(path, format!("moved from position {from} to {to}")));
+        found.push(tolerated(path, format!("moved from position {from} to {to}")));
     }
     // A named type has no parts where it recurs.
     let recurs =
@@ -40,6 +44,9 @@ pub(super) fn differences(old: &Part, new: &Part, path: &str) -> Vec<Difference>
         let path = joined(path, &part.label);
         match new.part(&part.label) {
             Some(successor) => found.extend(differences(part, successor, &path)),
+            None if is_optional_field(old, part) => {
+                found.push(tolerated(&path, "was removed".to_owned()))
+            }
             None => found.push(changed(&path, "was removed".to_owned())),
         }
     }
@@ -51,14 +58,20 @@ pub(super) fn differences(old: &Part, new: &Part, path: &str) -> Vec<Difference>
     for part in new.parts.iter().filter(|part| old.part(&part.label).is_none()) {
         let text =
             if extent == Extent::ContentShown { "is new in the samples" } else { "was added" };
+        let extent = if is_optional_field(new, part) { Extent::Positional } else { extent };
         found.push(Difference { path: joined(path, &part.label), text: text.to_owned(), extent });
     }
     let before = shared_labels(old, new);
     let after = shared_labels(new, old);
     if before != after {
-        found.push(changed(path, format!("the order `{before}` became `{after}`")));
+        found.push(tolerated(path, format!("the order `{before}` became `{after}`")));
     }
     found
+}
+
+/// Whether a part is an `Option` that is found by its name.
+fn is_optional_field(whole: &Part, part: &Part) -> bool {
+    part.class() == "option" && whole.class() != "enum" && part.label.parse::<usize>().is_err()
 }
 
 /// The labels of the parts that both have, in the order of the first.

@@ -98,6 +98,9 @@ pub(super) fn compare(old: Option<&Part>, new: &Part) -> Vec<SchemaChange> {
     if old == new {
         return Vec::new();
     }
+    if old.kind == new.kind && new.kind.ends_with(" by name") {
+        return evolving_changes(old, new);
+    }
     let found = type_differences(old, new);
     if !do_nodes_agree(old, new) {
         let error = if new.label.starts_with("method ") { "BadMessage" } else { "BadArguments" };
@@ -112,7 +115,7 @@ pub(super) fn compare(old: Option<&Part>, new: &Part) -> Vec<SchemaChange> {
     let unnoticed = found.iter().map(|Difference { path, text, extent }| match extent {
         Extent::ContentShown => change(Verdict::Compatible, path, text),
         Extent::VariantAdded => change(Verdict::OldBuildsCannotRead, path, text),
-        Extent::Changed => {
+        Extent::Changed | Extent::Positional => {
             change(Verdict::Misread, path, &format!("{text}; nodes do not compare this part"))
         }
     });
@@ -121,6 +124,25 @@ pub(super) fn compare(old: Option<&Part>, new: &Part) -> Vec<SchemaChange> {
         changes.push(change(Verdict::Compatible, "", "its description changed"));
     }
     changes
+}
+
+/// The changes to a method of an actor with `evolve`, whose arguments are found by name, like the fields of a struct.
+fn evolving_changes(old: &Part, new: &Part) -> Vec<SchemaChange> {
+    let [before, after] = [old, new].map(|entry| {
+        Part::new("struct", arguments(entry).iter().chain(entry.part(REPLY)).cloned().collect())
+    });
+    let change = |Difference { path, text, extent }| {
+        let (verdict, text) = match extent {
+            Extent::ContentShown | Extent::Positional => (Verdict::Compatible, text),
+            Extent::VariantAdded => (Verdict::OldBuildsCannotRead, text),
+            Extent::Changed => (
+                Verdict::Breaks,
+                format!("{text}; unless serde converts or fills it in, nodes answer BadMessage"),
+            ),
+        };
+        SchemaChange::new(verdict, &new.label, &path, &text)
+    };
+    differences(&before, &after, "").into_iter().map(change).collect()
 }
 
 fn do_nodes_agree(old: &Part, new: &Part) -> bool {

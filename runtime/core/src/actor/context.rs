@@ -30,6 +30,7 @@ use crate::panics::discard;
 use crate::pid::{AnyPid, Pid};
 use crate::proto::bonds::{Bonds, LostMonitors, QueuedExit};
 use crate::reason::ExitReason;
+use crate::supervisor::Supervisor;
 
 /// The context of a running actor, through which it spawns, links, monitors, sets timers, runs tasks and stops.
 ///
@@ -39,7 +40,8 @@ use crate::reason::ExitReason;
 /// | To | Use |
 /// |---|---|
 /// | get the actor's own pid or node | [`pid`](Self::pid), [`node`](Self::node) |
-/// | start another actor, or stop this one | [`spawn`](Self::spawn), [`stop`](Self::stop) |
+/// | start a supervised child, or any other actor | [`child`](Self::child), [`spawn`](Self::spawn) |
+/// | stop this actor | [`stop`](Self::stop) |
 /// | learn of another actor's exit | [`monitor`](Self::monitor), [`link`](Self::link) |
 /// | do something later | [`send_after`](Self::send_after), [`send_every`](Self::send_every) |
 /// | run slow work without blocking the mailbox | [`task`](Self::task), [`task_blocking`](Self::task_blocking) |
@@ -80,6 +82,8 @@ struct Extras {
     is_exiting: bool,
     /// Whether it has passivated itself, and exits as soon as it owes no replies.
     is_passivating: AtomicBool,
+    /// The supervisor of the children that the actor owns.
+    supervisor: Option<Pid<Supervisor>>,
 }
 
 impl<A: Actor> Cx<A> {
@@ -542,6 +546,10 @@ impl<A: Actor> Cx<A> {
 
     pub(crate) fn handoff(&self) -> Option<&Handoff> {
         self.extras.as_ref()?.handoff.as_deref()
+    }
+
+    pub(crate) fn own_supervisor(&mut self) -> &mut Option<Pid<Supervisor>> {
+        &mut self.extras.get_or_insert_default().supervisor
     }
 
     fn deferred(&mut self) -> &mut DeferredReplies {

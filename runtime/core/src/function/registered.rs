@@ -7,12 +7,14 @@ use crate::function::RemoteFunction;
 use crate::function::error::RunError;
 use crate::function::running::{self, RunReply, Running};
 use crate::life::spawn_reply::SpawnReply;
+use crate::message::call::decode_reply;
 use crate::node::Node;
+use crate::node::resources::NotProvided;
 use crate::node::types::{SpawnableType, TypeOf};
 use crate::remote::decoding::{self, Source};
 use crate::remote::fingerprint::Checks;
 use crate::remote::interface::Interface;
-use crate::remote::wire::{self, CallRef, Check, MethodId, MethodKey, RunRequest};
+use crate::remote::wire::{CallRef, Check, MethodId, MethodKey, RunRequest};
 
 /// A function that can be run with encoded arguments.
 pub(crate) trait RunnableFunction: Send + Sync {
@@ -67,7 +69,7 @@ impl<F: RemoteFunction> RunnableFunction for Registered<F> {
             source.from.note_over_limit(source.node, "runs");
             return running::refuse(source.from, call, RunError::Overloaded);
         };
-        match decoding::decode_value_from(source, || wire::decode::<F::Args>(args)) {
+        match decoding::decode_value_from(source, || decode_reply::<F::Args>(args)) {
             Ok(args) => {
                 let trip = F::trips().map(|trips| &trips.output);
                 let reply = RunReply::remote(Arc::clone(source.from), call, trip, permit);
@@ -96,6 +98,10 @@ impl<F: RemoteFunction> SpawnableType for Registered<F> {
 
     fn interface(&self) -> Interface {
         Interface::of_function::<F>()
+    }
+
+    fn check_provided(&self, node: &Node) -> Result<(), NotProvided> {
+        F::check_provided(node)
     }
 
     fn start(&self, source: Source<'_>, args: &[u8], spawn_reply: SpawnReply) {

@@ -61,6 +61,7 @@ impl<F: RemoteFunction> Actor for Running<F> {
     const STOP_KILLS: bool = true;
 
     async fn init(start: FunctionArgs<F>, cx: &mut Cx<Self>) -> Result<Self> {
+        F::check_provided(cx.node())?;
         if let Locality::Local(cell) = cx.pid().locality() {
             if let Some(reply) = start.reply.clone() {
                 let report_exit = move |reason: &ExitReason| {

@@ -183,9 +183,14 @@ impl Activity {
         !waker.data().is_null() && self.waker.load(Relaxed) == waker.data().addr()
     }
 
+    /// Whether the actor's loop has ended.
+    pub(crate) fn is_terminating(&self) -> bool {
+        self.is_terminating.load(Relaxed)
+    }
+
     /// The method that the actor is in, which may be `init` or `terminate`.
     pub(crate) fn method(&self) -> Option<&'static str> {
-        if self.is_terminating.load(Relaxed) { Some("terminate") } else { self.handler_name() }
+        if self.is_terminating() { Some("terminate") } else { self.handler_name() }
     }
 
     /// How long the running handler has taken so far, if it is sampled.

@@ -329,12 +329,17 @@ impl<A: Actor> TakenMessages<'_, A> {
 }
 
 impl<A: Actor> Drop for TakenMessages<'_, A> {
-    /// However the loop ends, a keyed or named actor leaves these messages to its next instance.
+    /// However the loop ends, a keyed or named actor leaves these messages to its next instance. Any other actor
+    /// returns the calls that came through a `Ref`.
     fn drop(&mut self) {
-        if self.cx.handoff().is_none() {
+        if self.cx.handoff().is_none() && self.batch.is_empty() && self.postponed.is_none() {
             return;
         }
         let cell = self.cx.cell();
+        if self.cx.handoff().is_none() {
+            let returned = cell.return_calls(&mut || self.take_oldest());
+            return (0..returned).for_each(|_| cell.mailbox.note_handled());
+        }
         let Some(handoff) = cell.core().handoff() else { return };
         handoff.note_terminating();
         if handoff.is_settling() {

@@ -19,7 +19,7 @@ use crate::life::core::Core;
 use crate::life::draining::{self, CheckDrained, SKIP_PENDING_REPLIES};
 use crate::life::spawn::Options;
 use crate::message::mailbox::{Dropped, Fill, Item, Mailbox, Overflow, Refused, Verdict};
-use crate::message::reply::RemoteCall;
+use crate::message::reply::{GiveBack, RemoteCall};
 use crate::message::trace::{self, TraceContext};
 use crate::node::Node;
 use crate::node::problems::Loss;
@@ -311,9 +311,33 @@ impl<A: Actor> ActorCell<A> {
         }
     }
 
+    /// Drops items that will not be handled, except for the calls that a local `Ref` can send to the next instance. Returns
+    /// the number of those.
+    #[cold]
+    pub(super) fn return_calls(&self, next: &mut dyn FnMut() -> Option<Item<A::Message>>) -> u64 {
+        let mut returned = 0;
+        for mut item in std::iter::from_fn(next) {
+            match item.message_mut().and_then(|message| self.take_return(message)) {
+                Some(give_back) => {
+                    if let Some(message) = item.into_message() {
+                        give_back(Box::new(message));
+                    }
+                    returned += 1;
+                }
+                None => discard(item),
+            }
+        }
+        returned
+    }
+
+    fn take_return(&self, message: &mut A::Message) -> Option<GiveBack> {
+        A::reply_of(message)?.take_return(self.core.pid().serial())
+    }
+
     pub(super) fn refuse(&self, mut message: A::Message, error: CallError) {
-        let reply = A::reply_of(&mut message).filter(|_| error == CallError::NoProc);
-        if let Some(give_back) = reply.and_then(|it| it.take_return(self.core.pid().serial())) {
+        if error == CallError::NoProc
+            && let Some(give_back) = self.take_return(&mut message)
+        {
             return give_back(Box::new(message));
         }
         if let Err(reason) = catch_panic(|| A::refuse(message, error)) {
@@ -450,13 +474,18 @@ impl<A: Actor> AnyCell for ActorCell<A> {
     }
 
     fn close_mailbox(&self) -> u64 {
-        self.mailbox.close_with(|mut queue| {
-            if let Some(handoff) = (!queue.is_empty()).then(|| self.core.handoff()).flatten() {
-                backlog::hand_off_unhandled(self, &handoff, Part::Queued, &mut || {
-                    queue.pop_front()
-                });
+        let mut returned = 0;
+        let unhandled = self.mailbox.close_with(|mut queue| {
+            if queue.is_empty() {
+                return;
             }
-        })
+            let next = &mut || queue.pop_front();
+            match self.core.handoff() {
+                Some(handoff) => backlog::hand_off_unhandled(self, &handoff, Part::Queued, next),
+                None => returned = self.return_calls(next),
+            }
+        });
+        unhandled.saturating_sub(returned)
     }
 
     fn reject_queued(&self) {

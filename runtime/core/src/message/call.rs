@@ -27,7 +27,7 @@ use crate::actor::Actor;
 use crate::error::{CallError, CastError};
 use crate::life::cell::{ActorCell, AnyCell};
 use crate::message::reply::{LocalCaller, Reply};
-use crate::message::sending::local_only;
+use crate::message::sending::{local_only, method};
 use crate::node::timers::{Deadline, Timers};
 use crate::panics::discard;
 use crate::pid::{AnyPid, Locality, Pid};
@@ -199,8 +199,8 @@ fn send_remote<A: Actor, R: Send + 'static>(
     if peer.is_own() {
         return Err(CastError::NoProc);
     }
-    let (wire, decode) = A::wire().zip(decode).ok_or_else(local_only::<A>)?;
-    let method = wire.identify(message).ok_or_else(local_only::<A>)?;
+    let (wire, method) = method::<A>(message)?;
+    let decode = decode.ok_or_else(|| local_only::<A>(message))?;
     let is_apart = peer.apart.load(Ordering::Relaxed) == to.serial();
     let lane = LaneKey::of_sender().to::<A>().for_services(is_apart);
     let mut payload = |out: &mut Envelope| (wire.encode)(message, out);

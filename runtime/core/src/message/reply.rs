@@ -14,7 +14,7 @@ use tokio::sync::oneshot;
 use tokio::time::Instant;
 pub use untyped::AnyReply;
 use untyped::Held;
-pub(crate) use untyped::ReturnSlot;
+pub(crate) use untyped::{GiveBack, ReturnSlot};
 
 use crate::error::{CallError, CastError};
 use crate::life::cell::AnyCell;
@@ -62,7 +62,7 @@ struct Deferred<R> {
     _pending: Arc<PendingReplies>,
 }
 
-type Encode<R> = fn(&R, &mut Envelope) -> Result<(), postcard::Error>;
+pub(crate) type Encode<R> = fn(&R, &mut Envelope) -> Result<(), postcard::Error>;
 
 impl<R> Destination<R> {
     /// This is not inlined, so that the answer to a local call needs no large stack frame.
@@ -277,6 +277,10 @@ impl RemoteCall {
         &self.peer
     }
 
+    pub(crate) fn number(&self) -> CallRef {
+        self.call
+    }
+
     fn is_given_up(&self) -> bool {
         let now = Instant::now();
         let is_in_doubt = || self.peer.session().is_some_and(|it| it.outlet.is_in_doubt());
@@ -286,7 +290,7 @@ impl RemoteCall {
             || self.breaks != self.peer.breaks()
     }
 
-    fn is_cancelled(&self) -> bool {
+    pub(crate) fn is_cancelled(&self) -> bool {
         self.peer.cancels.contains(self.call, self.cancels) || self.breaks != self.peer.breaks()
     }
 

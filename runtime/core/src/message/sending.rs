@@ -165,14 +165,19 @@ fn report_if_full(error: CastError, to: &AnyPid, type_name: &str, is_built_in: b
 
 /// Returns the actor's wire functions, and the method that a message is for.
 pub(crate) fn method<A: Actor>(message: &A::Message) -> Result<(Wire<A>, MethodId), CastError> {
-    let wire = A::wire().ok_or_else(local_only::<A>)?;
-    let method = wire.identify(message).ok_or_else(local_only::<A>)?;
-    Ok((wire, method))
+    let wire = A::wire();
+    let method = wire.as_ref().and_then(|wire| wire.identify(message));
+    wire.zip(method).ok_or_else(|| local_only::<A>(message))
 }
 
-pub(crate) fn local_only<A: Actor>() -> CastError {
+/// The error for a message that cannot be sent to another node.
+#[cold]
+pub(crate) fn local_only<A: Actor>(message: &A::Message) -> CastError {
     let name = std::any::type_name::<A>();
-    CastError::BadMessage(format!(
-        "{name} cannot be reached from other nodes: give the actor type a name with `#[actor(name = ..)]`"
-    ))
+    CastError::BadMessage(match A::wire().and_then(|wire| wire.method_name(message)) {
+        Some(method) => format!("`{method}` of {name} works only on the actor's own node"),
+        None => format!(
+            "{name} cannot be reached from other nodes: give the actor type a name with `#[actor(name = ..)]`"
+        ),
+    })
 }

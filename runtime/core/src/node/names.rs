@@ -33,6 +33,7 @@ pub enum RegisterError {
 pub(crate) struct NameTable {
     pids: DashMap<String, AnyPid, foldhash::fast::RandomState>,
     held: Mutex<BTreeMap<u64, BTreeSet<String>>>,
+    pub(super) changes: tokio::sync::Notify,
 }
 
 impl NameTable {

@@ -18,6 +18,7 @@ use crate::node::names::NameTable;
 use crate::node::others::PEERS_PRUNE_MIN;
 use crate::node::per_thread::{NodeHandle, Padded, PerThread};
 use crate::node::problems::Problems;
+use crate::node::resources::Resources;
 use crate::node::timers::Timers;
 use crate::node::timings::Timings;
 use crate::node::types::{DuplicateType, TypeTable};
@@ -33,6 +34,7 @@ use crate::remote::peer::Peer;
 pub struct NodeParts {
     instance: NodeInstance,
     types: TypeTable,
+    resources: Resources,
     peer_limits: PeerLimits,
     drain_time: Duration,
     has_named_values: bool,
@@ -42,8 +44,8 @@ impl NodeParts {
     /// A node with this name and incarnation, and no spawnable types.
     #[must_use]
     pub fn new(instance: NodeInstance) -> Self {
-        let (types, peer_limits, drain_time) = Default::default();
-        Self { instance, types, peer_limits, drain_time, has_named_values: false }
+        let (types, resources, peer_limits, drain_time) = Default::default();
+        Self { instance, types, resources, peer_limits, drain_time, has_named_values: false }
     }
 
     /// Lets other nodes spawn `A` on this one.
@@ -60,6 +62,11 @@ impl NodeParts {
     /// Fails if a type or another function has the same name. Only the entry for that name has changed.
     pub fn add_function<F: RemoteFunction>(&mut self) -> Result<(), DuplicateType> {
         self.types.add_function::<F>()
+    }
+
+    /// Provides a value to the `#[local]` parameters of type `T`. It replaces an earlier value of that type.
+    pub fn provide<T: Clone + Send + Sync + 'static>(&mut self, value: T) {
+        self.resources.insert(value);
     }
 
     /// Lets other nodes see that this one has the methods of `A`: see [`Node::knows_methods_of`]. They cannot
@@ -128,6 +135,7 @@ impl NodeParts {
                 membership: Mutex::default(),
                 names: NameTable::default(),
                 types: self.types.sealed(),
+                resources: self.resources,
                 carrier: RwLock::default(),
                 registry: OnceLock::new(),
                 extensions: Table::default(),

@@ -13,6 +13,9 @@ use crate::function::RemoteFunction;
 use crate::function::registered::{Registered, RunnableFunction};
 use crate::identity::NodeId;
 use crate::life::spawn_reply::SpawnReply;
+use crate::message::call::decode_reply;
+use crate::node::Node;
+use crate::node::resources::NotProvided;
 use crate::panics::catch_panic;
 use crate::remote::decoding::{self, Source};
 use crate::remote::fingerprint::{self, Checks};
@@ -106,6 +109,10 @@ impl TypeTable {
         self.types.values().map(|spawnable| spawnable.interface()).collect()
     }
 
+    pub(crate) fn check_provided(&self, node: &Node) -> Result<(), NotProvided> {
+        self.types.values().try_for_each(|spawnable| spawnable.check_provided(node))
+    }
+
     pub(crate) fn has(&self, name: &str) -> bool {
         self.types.contains_key(name)
     }
@@ -147,7 +154,8 @@ impl TypeTable {
         let marks =
             [CANCELS, CHILDREN, NOTICES, RETURNS, SEVERAL_NAMES, TRACED_REQUESTS, WIDE_TRACES]
                 .map(ToOwned::to_owned);
-        let types = marks.into_iter().chain(self.names()).collect();
+        let named = cfg!(feature = "named-values").then(|| NAMED_VALUES.to_owned());
+        let types = marks.into_iter().chain(named).chain(self.names()).collect();
         Schemas { types, keys: self.listed.iter().copied().collect() }
     }
 
@@ -191,6 +199,9 @@ const SEVERAL_NAMES: &str = ".several-names";
 /// A capability flag: this node accepts the cancellation of a call, and tells a handler's error from a refusal.
 const CANCELS: &str = ".cancels";
 
+/// A capability flag: this node reads the marked values of `remote::wire::by_name`.
+const NAMED_VALUES: &str = ".named-values";
+
 /// The type names and method keys that a node announces when a session opens.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Schemas {
@@ -216,6 +227,8 @@ pub(crate) struct PeerSchemas {
     pub(crate) accepts_several_names: bool,
     /// See [`CANCELS`].
     pub(crate) accepts_cancels: bool,
+    /// See [`NAMED_VALUES`].
+    pub(crate) accepts_named_values: bool,
     /// Whether the peer accepts envelopes that begin with a check.
     accepts_checks: bool,
     methods: HashMap<MethodKey, Listed, foldhash::fast::RandomState>,
@@ -249,6 +262,7 @@ impl PeerSchemas {
         let returns_casts = types.remove(RETURNS);
         let accepts_several_names = types.remove(SEVERAL_NAMES);
         let accepts_cancels = types.remove(CANCELS);
+        let accepts_named_values = types.remove(NAMED_VALUES);
         let accepts_checks = checks.is_some();
         let mut checks = checks.into_iter().flatten();
         let listed = |index| Listed { index, check: checks.next().unwrap_or_default().into() };
@@ -262,6 +276,7 @@ impl PeerSchemas {
             returns_casts,
             accepts_several_names,
             accepts_cancels,
+            accepts_named_values,
             accepts_checks,
             methods,
         }
@@ -330,6 +345,8 @@ pub(crate) trait SpawnableType: Send + Sync + fmt::Debug {
 
     fn interface(&self) -> Interface;
 
+    fn check_provided(&self, node: &Node) -> Result<(), NotProvided>;
+
     /// Decodes the arguments and starts the actor; `spawn_reply` gets the outcome.
     fn start(&self, source: Source<'_>, args: &[u8], spawn_reply: SpawnReply);
 
@@ -368,8 +385,12 @@ impl<A: Spawnable> SpawnableType for TypeOf<A> {
         Interface::of_spawnable::<A>()
     }
 
+    fn check_provided(&self, node: &Node) -> Result<(), NotProvided> {
+        A::check_provided(node)
+    }
+
     fn start(&self, source: Source<'_>, args: &[u8], spawn_reply: SpawnReply) {
-        match decoding::decode_value_from(source, || wire::decode::<A::Args>(args)) {
+        match decoding::decode_value_from(source, || decode_reply::<A::Args>(args)) {
             Ok(args) => {
                 source.node.start_actor::<A>(args, spawn_reply);
             }

@@ -1,7 +1,7 @@
 //! The thread-local context in which messages are decoded. It binds pids to the node that received them, tells a
 //! message which session it arrived on, and lets large byte strings stay in the envelope instead of being copied.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::marker::PhantomData;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
@@ -20,6 +20,9 @@ thread_local! {
 
     /// The envelope that this thread is decoding, if decoded values may share its memory.
     static ENVELOPE: RefCell<Bytes> = const { RefCell::new(Bytes::new()) };
+
+    /// See [`explained`].
+    static EXPLANATION: Cell<Option<String>> = const { Cell::new(None) };
 }
 
 /// The peer that sent the bytes, and the node that decodes them.
@@ -80,9 +83,22 @@ pub(crate) fn decode_value<T>(
     // This avoids `catch_panic`, whose result is much larger than a message, and would be moved for every message.
     match catch_unwind(AssertUnwindSafe(decode)) {
         Ok(Ok(value)) => Ok(value),
-        Ok(Err(error)) => Err(error.to_string()),
+        Ok(Err(error)) => Err(explanation_of(&error)),
         Err(_) => Err("the type's `Deserialize` panicked".to_owned()),
     }
+}
+
+/// Returns an error for which [`decode_value`] gives this text. postcard's error type cannot carry it.
+#[cold]
+pub(crate) fn explained(why: String) -> postcard::Error {
+    EXPLANATION.set(Some(why));
+    postcard::Error::SerdeDeCustom
+}
+
+#[cold]
+fn explanation_of(error: &postcard::Error) -> String {
+    let why = EXPLANATION.take().filter(|_| *error == postcard::Error::SerdeDeCustom);
+    why.unwrap_or_else(|| error.to_string())
 }
 
 /// Lets decoded values share the memory of the envelope that this thread is decoding, until it is dropped.
@@ -161,4 +177,9 @@ impl<'de> Deserialize<'de> for Origin {
 /// Returns the node that this thread is decoding for, if any.
 pub(crate) fn decoding_node() -> Option<Node> {
     DECODING.with(|slot| slot.borrow().as_ref().map(|(node, _)| node.clone()))
+}
+
+/// Returns the peer whose bytes this thread is decoding, if any.
+pub(crate) fn decoding_peer() -> Option<Arc<Peer>> {
+    DECODING.with(|slot| slot.borrow().as_ref().map(|(_, peer)| Arc::clone(peer)))
 }

@@ -35,6 +35,8 @@ pub struct Envelope {
     refusal: Option<Box<str>>,
     /// See [`Envelope::is_cast`].
     is_cast: bool,
+    /// Whether it has a value that only some peers can read: see `wire::by_name`.
+    pub(crate) has_marked_value: bool,
 }
 
 /// Memory that belongs to the program. Dropping it may run the program's code.
@@ -150,7 +152,7 @@ impl Envelope {
         }
         let copied = self.copied.as_slice().to_vec();
         self.copied.clear();
-        Self { copied, shared: self.shared.take(), refusal: None, is_cast: self.is_cast }
+        Self { copied, shared: self.shared.take(), is_cast: self.is_cast, ..Self::default() }
     }
 
     /// Empties the envelope for reuse.
@@ -158,6 +160,7 @@ impl Envelope {
     pub fn clear(&mut self) {
         self.copied.clear();
         self.is_cast = false;
+        self.has_marked_value = false;
         if self.shared.is_some() || self.copied.capacity() > CAPACITY_BYTES_MAX {
             *self = Self::default();
         }

@@ -8,7 +8,7 @@ use parking_lot::Mutex;
 use serde::Serialize;
 
 use crate::bond::signal::Signal;
-use crate::error::SpawnError;
+use crate::error::{CallError, SpawnError};
 use crate::function::error::RunError;
 use crate::function::registered;
 use crate::identity::NodeInstance;
@@ -218,7 +218,14 @@ impl SessionIngress {
             Header::HandlerError { call, error } => {
                 wakes.add(self.answer(call, Err(Failed::by_handler(error))));
             }
-            Header::Cancel { call } => self.peer.cancels.insert(call),
+            Header::Cancel { call } => {
+                self.peer.cancels.insert(call);
+                self.peer.sources.close(call);
+            }
+            Header::Pull { stream, call } => {
+                self.peer
+                    .on_pull(stream, call, || CallError::NoConnection(self.node.name().clone()));
+            }
             Header::Spawn(request) => self.on_spawn(*request, None, check, tail),
             Header::SpawnChild(request, time) => self.on_spawn(*request, Some(time), check, tail),
             Header::ParentExited { call, from, reason } => self.on_parent_exit(from, reason, call),
@@ -368,6 +375,7 @@ impl SessionIngress {
             | Header::Farewell { .. }
             | Header::Stopping { .. }
             | Header::Cancel { .. }
+            | Header::Pull { .. }
             | Header::HandlerError { .. }
             | Header::Traced(_)
             | Header::TracedWide(_) => return,
@@ -386,8 +394,13 @@ impl SessionIngress {
 
     /// Hands an answer to its caller. Returns the caller's waker if it is still to be woken.
     fn answer(&self, call: CallRef, answer: Result<&[u8], Failed>) -> Option<Waker> {
-        // Without a slot, the caller has given up, and the late reply is dropped.
-        let slot = self.peer.take_slot(call)?;
+        let Some(slot) = self.peer.take_slot(call) else {
+            // The caller has given up. The late reply may have opened a stream, which must not wait for a reader.
+            if answer.is_ok() {
+                self.peer.cancel(LaneKey::of_sender(), call);
+            }
+            return None;
+        };
         match answer {
             Ok(reply) => slot.fill(self.source(), Ok(reply)),
             Err(failed) => slot.fail(self.source(), failed),

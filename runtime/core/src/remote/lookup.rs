@@ -83,7 +83,7 @@ pub(super) fn cast_named<A: Remote>(
         Purpose::Background(_) => node.connected_peer(target),
     };
     let peer = peer.ok_or_else(|| CastError::NoConnection(target.clone()))?;
-    let method = Wire::<A>::of().identify(&message).ok_or_else(local_only::<A>)?;
+    let method = Wire::<A>::of().identify(&message).ok_or_else(|| local_only::<A>(&message))?;
     let to = name.to_owned();
     let mut payload = |out: &mut Envelope| A::encode(&message, out);
     let header = |method| Header::CastNamed { to, method };
@@ -114,7 +114,7 @@ pub(super) fn cast_named<A: Remote>(
 /// # Errors
 /// Fails with [`CastError::BadMessage`] if the message cannot be serialized.
 pub fn encode_cast<A: Remote>(message: &A::Message) -> Result<(MethodKey, Vec<u8>), CastError> {
-    let key = Wire::<A>::of().identify(message).ok_or_else(local_only::<A>)?.key;
+    let key = Wire::<A>::of().identify(message).ok_or_else(|| local_only::<A>(message))?.key;
     let mut payload = Envelope::default();
     A::encode(message, &mut payload)
         .map_err(|error| CastError::BadMessage(payload.take_refusal(&error)))?;

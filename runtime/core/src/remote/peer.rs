@@ -15,6 +15,7 @@ use crate::error::CastError;
 use crate::identity::NodeInstance;
 use crate::life::cell::AnyCell;
 use crate::life::family::RemoteChildren;
+use crate::message::stream::pull::Sources;
 use crate::message::trace;
 use crate::node::Node;
 use crate::node::per_thread::NodeHandle;
@@ -29,7 +30,7 @@ use crate::remote::pause::{Pauses, ReceiverKey};
 pub(crate) use crate::remote::route::Session;
 use crate::remote::route::{CurrentRoute, Route, SendBuffer, SendOptions};
 use crate::remote::slots::Slots;
-use crate::remote::wire::{self, Check, Header, MethodId, MethodKey, MethodRef};
+use crate::remote::wire::{self, Check, Header, MethodId, MethodKey, MethodRef, Refused};
 use crate::routing::returns::Flushes;
 
 /// Writes the payload of an envelope.
@@ -65,6 +66,7 @@ pub(crate) struct Peer {
     pub(crate) flushes: Flushes,
     /// The calls from this peer that their callers have dropped.
     pub(crate) cancels: Cancels,
+    pub(crate) sources: Sources,
     /// Number of sessions so far.
     sessions: AtomicU64,
     /// See [`Peer::epoch`]. It changes under the lock of the route.
@@ -105,6 +107,7 @@ impl Peer {
             pauses: Pauses::default(),
             flushes: Flushes::default(),
             cancels: Cancels::default(),
+            sources: Sources::default(),
             sessions: AtomicU64::new(0),
             epoch: AtomicU64::new(1),
             breaks: AtomicU64::new(0),
@@ -362,6 +365,7 @@ impl Peer {
             out.set_cast(options.is_cast);
             check.put(out.end());
             put_envelope(header, payload, out)
+                .and_then(|()| self.check_marked(open, out))
                 .inspect_err(|error| refusal = Some(out.take_refusal(error)))
         };
         if let Some(session) = open {
@@ -381,6 +385,24 @@ impl Peer {
         }
         // Copy the envelope before locking the route, because dropping shared bytes may run the program's code.
         self.send_later(options, envelope.into())
+    }
+
+    /// Refuses an envelope with a value that the peer cannot read.
+    #[inline]
+    fn check_marked(
+        &self,
+        open: Option<&Session>,
+        out: &mut Envelope,
+    ) -> Result<(), postcard::Error> {
+        let is_marked = std::mem::take(&mut out.has_marked_value);
+        if !is_marked || open.is_none_or(|session| session.schemas.accepts_named_values) {
+            return Ok(());
+        }
+        Err(out.refuse(Refused::new(format_args!(
+            "a value can be sent only with its field names, as with `skip_serializing_if` or `untagged`, but {} runs \
+             release 0.1.3 or earlier, which cannot read those",
+            self.instance.node
+        ))))
     }
 
     /// Buffers an envelope until a session accepts it, and dials if that is necessary and allowed.

@@ -8,6 +8,8 @@
 //! - If all variants survive, the type needs no further checks.
 //! - If one does not, every value of the type is checked before it is sent.
 //! - If the type rejects the samples, a value is checked if it makes a [choice](choices) that no earlier value made.
+//!
+//! A value that does not survive is sent with the names of its fields and variants instead.
 
 mod choices;
 
@@ -19,11 +21,18 @@ use serde::de::DeserializeOwned;
 
 use crate::panics::catch_panic;
 use crate::remote::fingerprint::{Probe, Survey};
-use crate::remote::wire::{self, Refused};
+use crate::remote::wire::{self, Refused, by_name};
 
 /// Caches whether the values of one type survive the round trip. The macros keep one for each type.
 #[derive(Debug, Default)]
 pub struct RoundTrip(OnceLock<Verdict>);
+
+/// The form in which a value was encoded.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Sent {
+    Positional,
+    Marked,
+}
 
 #[derive(Debug)]
 enum Verdict {
@@ -90,17 +99,23 @@ impl RoundTrip {
         Self(OnceLock::new())
     }
 
-    /// Appends a value, or refuses it if it would not survive the round trip.
+    /// Appends a value in postcard if it survives the round trip, and otherwise [with its names](by_name).
     #[inline]
     pub(crate) fn append<T: Serialize + DeserializeOwned + 'static>(
         &self,
         value: &T,
         out: &mut Vec<u8>,
-    ) -> Result<(), Refused> {
-        match self.0.get() {
+    ) -> Result<Sent, Refused> {
+        let begins = out.len();
+        let appended = match self.0.get() {
             Some(Verdict::Always) => wire::append_observed(value, out, ()),
             _ => self.append_verified(value, &Constructors::of::<T>(), out),
+        };
+        if appended.is_ok() && !out.get(begins..).is_some_and(by_name::is_marked) {
+            return Ok(Sent::Positional);
         }
+        out.truncate(begins);
+        by_name::append_marked(value, appended.err(), out).map(|()| Sent::Marked)
     }
 
     fn append_verified(
@@ -147,7 +162,7 @@ pub(crate) fn encode<T: Serialize + DeserializeOwned + 'static>(
     let mut why = None;
     let unknown = RoundTrip::new();
     let encoded = wire::encoded(|| {
-        trip.unwrap_or(&unknown).append(value, &mut bytes).map_err(|refused| {
+        trip.unwrap_or(&unknown).append(value, &mut bytes).map(drop).map_err(|refused| {
             why = Some(refused.to_string());
             refused.into()
         })

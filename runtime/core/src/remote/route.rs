@@ -23,6 +23,7 @@ use crate::node::types::PeerSchemas;
 use crate::reason::DownReason;
 use crate::remote::carrier::{LaneKey, Outlet, OutletError, Urgency};
 use crate::remote::envelope::Envelope;
+use crate::remote::wire::by_name;
 use crate::remote::wire::{append_bytes, shorten_call};
 
 /// The number of envelopes that are buffered for a node while no session accepts them. Further ones are refused with
@@ -268,6 +269,7 @@ pub(crate) fn copied(
     envelope: &[u8],
 ) -> impl FnMut(&mut Envelope) -> Result<(), postcard::Error> + '_ {
     |out| {
+        out.has_marked_value |= by_name::is_marked(envelope);
         append_bytes(envelope, out.end());
         Ok(())
     }

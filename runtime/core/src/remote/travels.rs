@@ -11,7 +11,7 @@ use crate::remote::envelope::Envelope;
 use crate::remote::fingerprint::Shape;
 use crate::remote::invoking::Invoker;
 use crate::remote::round_trip::RoundTrip;
-use crate::remote::wire;
+use crate::remote::wire::{self, by_name};
 
 /// A type whose values can be sent to other nodes, because serde can both write and read it. The macros use a type only
 /// through this one trait, so that the compiler reports a missing implementation only once.
@@ -20,9 +20,9 @@ use crate::remote::wire;
     message = "`{Self}` cannot be sent to other nodes",
     label = "the arguments and replies of a named actor or a remote function must be serializable",
     note = "if this is your own type, add `#[derive(serde::Serialize, serde::Deserialize)]`",
-    note = "if the value works only on one node, as a `TimerRef` does, keep it in the actor's state instead of sending it",
-    note = "to pass such a value to `init`, turn off remote spawn for the actor: `#[actor(name = \"..\", spawnable = false)]`",
-    note = "if the actor never receives messages from other nodes, remove `name` from its `#[actor]` attribute"
+    note = "an error such as `anyhow::Error` cannot be sent: reply with `Result<T, String>`, or with an error type of your own",
+    note = "to pass a pool, a client or another resource to `init` or to a function, mark the parameter `#[local]`, and call `provide` on the node builder",
+    note = "if the method is called only from the actor's own node, mark it `#[local]`"
 )]
 pub trait Travels: Sized + 'static {
     /// Returns the type's shape, which is part of the key of each method that uses the type.
@@ -56,6 +56,19 @@ pub trait Travels: Sized + 'static {
     /// # Errors
     /// Fails if the bytes are not a value of this type.
     fn decode_reply(bytes: &[u8]) -> Result<Self, Error>;
+
+    /// Appends the value as a part of a message of an actor with `evolve`.
+    fn append_evolving(&self, name: &str, out: &mut Envelope) -> Result<(), Error>;
+
+    /// Decodes a reply or an item of such an actor, and advances past it.
+    fn take_evolving(bytes: &mut &[u8]) -> Result<Self, Error>;
+
+    /// Decodes an argument of such an actor. `default` makes one that the sender's build lacks.
+    fn find_evolving(
+        name: &str,
+        bytes: &[u8],
+        default: Option<fn() -> Self>,
+    ) -> Result<Self, Error>;
 
     /// Takes the argument with this name from an invoker.
     fn argument<A: Actor>(invoker: &mut impl Invoker<A>, name: &'static str) -> Option<Self>;
@@ -92,6 +105,22 @@ impl<T: Serialize + DeserializeOwned + 'static> Travels for T {
 
     fn decode_reply(bytes: &[u8]) -> Result<Self, Error> {
         decode_reply(bytes)
+    }
+
+    fn append_evolving(&self, name: &str, out: &mut Envelope) -> Result<(), Error> {
+        by_name::append_evolving(name, self, out)
+    }
+
+    fn take_evolving(bytes: &mut &[u8]) -> Result<Self, Error> {
+        by_name::take_evolving(bytes)
+    }
+
+    fn find_evolving(
+        name: &str,
+        bytes: &[u8],
+        default: Option<fn() -> Self>,
+    ) -> Result<Self, Error> {
+        by_name::find_evolving(name, bytes, default)
     }
 
     fn argument<A: Actor>(invoker: &mut impl Invoker<A>, name: &'static str) -> Option<Self> {

@@ -10,6 +10,7 @@ use postcard::ser_flavors::Flavor;
 use serde::{Deserialize, Serialize};
 
 mod arguments;
+pub(crate) mod by_name;
 mod check;
 mod copy;
 mod encoder;
@@ -211,6 +212,11 @@ pub(crate) enum Header {
     AwaitExit {
         call: CallRef,
         to: u64,
+    },
+    /// Asks for the next items of the stream that the call `stream` has opened: see `message/stream/pull.rs`.
+    Pull {
+        stream: CallRef,
+        call: CallRef,
     },
 }
 

@@ -7,6 +7,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 
 use dashmap::DashMap;
+use foldhash::fast::RandomState;
 use parking_lot::Mutex;
 
 use super::budget::Budget;
@@ -16,6 +17,7 @@ use super::locator::{Locator, Namespace, Need, Retry};
 use super::router::{AnyRouter, Router};
 use crate::actor::Actor;
 use crate::error::CastError;
+use crate::identity::NodeInstance;
 use crate::node::Node;
 use crate::node::timings::TypeTimings;
 use crate::pid::{AnyPid, Pid};
@@ -27,8 +29,17 @@ const ROUTERS_MAX: usize = 65_536;
 /// All routers of a node.
 #[derive(Default)]
 pub(super) struct Routing {
-    spaces: Mutex<BTreeMap<(TypeId, Namespace), AddressSpace>>,
+    spaces: Mutex<BTreeMap<(TypeId, Space), AddressSpace>>,
     casting: Arc<CastingRouters>,
+}
+
+/// Identifies an [`AddressSpace`] among those of one actor type.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub(super) enum Space {
+    Cluster(Namespace),
+    LocalNames(NodeInstance),
+    /// The space of a single address, with a number that is unique on its node.
+    Private(NodeInstance, u64),
 }
 
 /// The routers that have been used for casts.
@@ -45,7 +56,7 @@ pub(super) struct Context {
     pub(super) locator: Arc<dyn Locator>,
     pub(super) budget: Arc<Budget>,
     pub(super) timings: TypeTimings,
-    namespace: Namespace,
+    pub(super) space: Space,
     casting: Arc<CastingRouters>,
 }
 
@@ -55,7 +66,7 @@ pub struct AddressSpace(Arc<Routers>);
 
 struct Routers {
     context: Arc<Context>,
-    by_key: DashMap<Arc<str>, Arc<dyn AnyRouter>, foldhash::fast::RandomState>,
+    by_key: DashMap<Arc<str>, Arc<dyn AnyRouter>, RandomState>,
     /// The number of routers that were created since the last eviction.
     created: AtomicUsize,
 }
@@ -69,6 +80,13 @@ pub struct Address {
 }
 
 impl Routing {
+    /// Adds a space unless another thread has done so, and drops the unused ones.
+    fn add(&self, id: (TypeId, Space), new: AddressSpace) -> AddressSpace {
+        let mut spaces = self.spaces.lock();
+        spaces.retain(|_, space| Arc::strong_count(&space.0) > 1 || !space.0.by_key.is_empty());
+        spaces.entry(id).or_insert(new).clone()
+    }
+
     pub(super) fn router(&self, id: u64) -> Option<Arc<dyn AnyRouter>> {
         self.casting.by_id.lock().get(&id)?.upgrade()
     }
@@ -79,6 +97,13 @@ impl Routing {
 
     pub(super) fn close(&self) {
         self.casting.is_closed.store(true, Ordering::SeqCst);
+    }
+}
+
+impl Space {
+    /// The name of the keyed actor type, if this is the space of one.
+    pub(super) fn kind(&self) -> Option<&str> {
+        if let Self::Cluster(Namespace::Kind(kind)) = self { Some(kind) } else { None }
     }
 }
 
@@ -107,10 +132,7 @@ impl Context {
     }
 
     fn recipient<'a>(&'a self, name: &'a str) -> Recipient<'a> {
-        let kind = match &self.namespace {
-            Namespace::Kind(kind) => Some(kind.as_str()),
-            Namespace::Scope(_) => None,
-        };
+        let kind = self.space.kind();
         Recipient { kind, name }
     }
 }
@@ -123,23 +145,54 @@ impl Node {
         namespace: Namespace,
         locator: impl FnOnce() -> Arc<dyn Locator>,
     ) -> AddressSpace {
+        self.shared_space::<A>(Space::Cluster(namespace), locator)
+    }
+
+    pub(super) fn address_space_of_local_names<A: Actor>(
+        &self,
+        locator: impl FnOnce() -> Arc<dyn Locator>,
+    ) -> AddressSpace {
+        self.shared_space::<A>(Space::LocalNames(self.instance().clone()), locator)
+    }
+
+    /// Returns a space that lasts only as long as its addresses.
+    pub(super) fn private_address_space<A: Actor>(
+        &self,
+        locator: Arc<dyn Locator>,
+    ) -> AddressSpace {
+        let space = Space::Private(self.instance().clone(), self.next_ref());
+        self.new_space(space, locator, self.timings_of::<A>())
+    }
+
+    fn shared_space<A: Actor>(
+        &self,
+        space: Space,
+        locator: impl FnOnce() -> Arc<dyn Locator>,
+    ) -> AddressSpace {
         let routing = self.extension(Routing::default);
-        let id = (TypeId::of::<A>(), namespace);
+        let id = (TypeId::of::<A>(), space);
         if let Some(space) = routing.spaces.lock().get(&id) {
             return space.clone();
         }
-        let context = Arc::new(Context {
-            node: self.clone(),
-            locator: locator(),
-            budget: Arc::default(),
-            timings: self.timings_of::<A>(),
-            namespace: id.1.clone(),
-            casting: Arc::clone(&routing.casting),
-        });
-        let routers = Routers { context, by_key: DashMap::default(), created: AtomicUsize::new(0) };
-        let mut spaces = routing.spaces.lock();
-        spaces.retain(|_, space| Arc::strong_count(&space.0) > 1 || !space.0.by_key.is_empty());
-        spaces.entry(id).or_insert_with(|| AddressSpace(Arc::new(routers))).clone()
+        let new = self.new_space(id.1.clone(), locator(), self.timings_of::<A>());
+        routing.add(id, new)
+    }
+
+    fn new_space(
+        &self,
+        space: Space,
+        locator: Arc<dyn Locator>,
+        timings: TypeTimings,
+    ) -> AddressSpace {
+        let by_key = match space {
+            Space::Cluster(_) | Space::LocalNames(_) => DashMap::default(),
+            Space::Private(..) => DashMap::with_hasher_and_shard_amount(RandomState::default(), 2),
+        };
+        let casting = Arc::clone(&self.extension(Routing::default).casting);
+        let budget = Arc::default();
+        let context =
+            Arc::new(Context { node: self.clone(), locator, budget, timings, space, casting });
+        AddressSpace(Arc::new(Routers { context, by_key, created: AtomicUsize::new(0) }))
     }
 }
 
@@ -181,10 +234,6 @@ impl Address {
 
     pub(super) fn context(&self) -> &Context {
         &self.space.0.context
-    }
-
-    pub(super) fn namespace(&self) -> &Namespace {
-        &self.context().namespace
     }
 
     pub(super) fn router<A: Actor>(&self) -> Result<Arc<Router<A>>, RefError> {
@@ -256,12 +305,12 @@ pub(super) fn bad_address(error: &RefError) -> CastError {
 
 impl fmt::Debug for AddressSpace {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_tuple("AddressSpace").field(&self.0.context.namespace).finish()
+        f.debug_tuple("AddressSpace").field(&self.0.context.space).finish()
     }
 }
 
 impl fmt::Debug for Address {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_tuple("Address").field(self.namespace()).field(&self.key).finish()
+        f.debug_tuple("Address").field(&self.context().space).field(&self.key).finish()
     }
 }

@@ -18,12 +18,12 @@ pub enum RefError {
     BadAddress(String),
     /// No instance of the actor accepted the call before its timeout. The text is the address.
     #[error(
-        "no actor accepted the call to {} in time: check that a connected node runs this keyed actor type or singleton",
+        "no actor accepted the call to {} in time: check that it is running, or that a connected node runs this keyed actor type or singleton",
         Escaped(.0)
     )]
     Unavailable(String),
     /// Two nodes have declared the keyed actor type differently, or the caller expects another actor type.
-    #[error("this keyed actor type must be declared the same way by all nodes and callers: {}", Escaped(.0))]
+    #[error("the actor type must be declared the same way by all nodes and callers: {}", Escaped(.0))]
     Mismatch(String),
     /// The node that hosts the key has reached its `max_actors` limit for this kind.
     #[error(

@@ -65,6 +65,12 @@ pub trait Locator: Send + Sync + fmt::Debug {
         let _ = key;
         false
     }
+
+    /// Whether the address will never have another instance, so that casts are refused instead of queued.
+    fn is_gone(&self, key: &str) -> bool {
+        let _ = key;
+        false
+    }
 }
 
 /// The state that the instance must have reached before a sender gets its pid.

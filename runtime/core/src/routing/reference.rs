@@ -1,4 +1,4 @@
-//! The typed address of a keyed actor or of a cluster name.
+//! The typed address of an actor that outlives its instances.
 
 use std::cmp::Ordering;
 use std::fmt;
@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use super::address::{Address, bad_address};
+use super::address::{Address, Space, bad_address};
 use super::error::RefError;
 use super::locator::{Namespace, Need};
 use super::ref_call::{REF_TIMEOUT_DEFAULT, RefCall};
@@ -23,11 +23,17 @@ use crate::node::Node;
 use crate::pid::Pid;
 use crate::remote::decoding::decoding_node;
 
-/// The address of a keyed actor or of a cluster singleton, with the actor's methods on it.
+/// The address of a service, with the actor's methods on it.
 ///
-/// A [`Pid`] identifies one instance of an actor. A `Ref` identifies the key or the name, so it stays valid when the
-/// actor is restarted, passivated or moved to another node. Get one from `node.keyed(kind).get(key)` or
-/// `node.names().get(name)`. It is cheap to clone, and can be sent in a message or stored.
+/// A [`Pid`] identifies one instance of an actor. A `Ref` stays valid when the actor is restarted, passivated or moved to
+/// another node. It is cheap to clone.
+///
+/// | For | Get it from | Can be sent or stored |
+/// |---|---|---|
+/// | an actor with a local name | [`Node::get`] | no |
+/// | a supervised child | [`Cx::child`](crate::Cx::child), [`ChildSpec::with_ref`](crate::ChildSpec::with_ref) | no |
+/// | a cluster singleton | `node.names().get(name)` | yes |
+/// | a keyed actor | `node.keyed(kind).get(key)` | yes |
 ///
 /// - A **call** waits for the actor to start or move, within one timeout of 10 s by default: see [`RefCall`].
 /// - A **cast** never waits. While there is no instance, it is queued on this node for up to 30 s, and then becomes a
@@ -35,8 +41,9 @@ use crate::remote::decoding::decoding_node;
 /// - A cast through `waiting()` waits for room in that queue: see [`WaitingCast`](crate::WaitingCast).
 ///
 /// Casts and awaited calls of one sender are handled in the order sent, and at most once. A sender is one task, or one
-/// instance of an actor. Messages that an instance has
-/// not begun to handle go to the next instance. Casts are lost if the node that holds them is lost, or if the connection
+/// instance of an actor. Messages that a singleton or a keyed actor has
+/// not begun to handle go to its next instance. Any other actor passes on only the calls of its own node, and drops the
+/// rest of its mailbox when it exits. Casts are also lost if the node that holds them is lost, or if the connection
 /// that carries them breaks.
 ///
 /// If a partition or a long pause lets a second instance take over, the
@@ -64,13 +71,28 @@ use crate::remote::decoding::decoding_node;
 ///
 #[cfg_attr(not(doctest), doc = include_str!("../examples/ref.md"))]
 #[doc(alias("EntityRef", "GrainReference", "virtual actor"))]
-pub struct Ref<A: Addressable> {
-    methods: A::Methods,
+pub struct Ref<A: Referable> {
+    methods: A::RefMethods,
 }
 
-/// An actor type that can be reached through a [`Ref`]. `#[actor(name = ..)]` implements this trait.
+/// An actor type that can have a [`Ref`]. `#[actor]` implements this trait.
 #[diagnostic::on_unimplemented(
     message = "`{Self}` cannot be reached through a `Ref`",
+    note = "only an actor that is written with `#[actor]` has a `Ref`"
+)]
+pub trait Referable: Actor {
+    /// The type that has the actor's methods, and to which a [`Ref`] dereferences.
+    type RefMethods: From<Target> + AsRef<Target>;
+}
+
+#[diagnostic::do_not_recommend]
+impl<A: Addressable> Referable for A {
+    type RefMethods = A::Methods;
+}
+
+/// An actor type whose [`Ref`] can refer to a key or a cluster name. `#[actor(name = ..)]` implements this trait.
+#[diagnostic::on_unimplemented(
+    message = "`{Self}` cannot be reached by a key or a cluster name",
     note = "give the actor type a name: `#[actor(name = \"shop.cart\")]`",
     note = "for an actor that is written by hand, use `via` instead of `get`"
 )]
@@ -87,7 +109,7 @@ pub struct Target(Place);
 enum Place {
     Bound(Address),
     /// The `Ref` was decoded outside of a node.
-    Unbound(Arc<Parts>),
+    Unbound(Arc<(Space, String)>),
 }
 
 /// The encoding of a [`Ref`].
@@ -143,10 +165,10 @@ impl Target {
         }
     }
 
-    fn parts(&self) -> (&Namespace, &str) {
+    fn parts(&self) -> (&Space, &str) {
         match &self.0 {
-            Place::Bound(address) => (address.namespace(), address.key()),
-            Place::Unbound(parts) => (&parts.namespace, &parts.key),
+            Place::Bound(address) => (&address.context().space, address.key()),
+            Place::Unbound(parts) => (&parts.0, &parts.1),
         }
     }
 
@@ -155,11 +177,14 @@ impl Target {
             let locator = node.registry()?.locator(node, &namespace, A::NAME)?;
             Some(node.address_space::<A>(namespace.clone(), || locator).address(&key))
         });
-        Self(bound.map_or_else(|| Place::Unbound(Arc::new(Parts { namespace, key })), Place::Bound))
+        Self(bound.map_or_else(
+            || Place::Unbound(Arc::new((Space::Cluster(namespace), key))),
+            Place::Bound,
+        ))
     }
 }
 
-impl<A: Addressable> Ref<A> {
+impl<A: Referable> Ref<A> {
     /// Wraps an address in a `Ref`, which has the actor's methods.
     #[doc(hidden)]
     #[must_use]
@@ -199,8 +224,11 @@ impl<A: Addressable> Ref<A> {
     /// A `Ref` that a node has created, received in a message or read from a table is already bound. One that was decoded
     /// elsewhere, for example from JSON, fails with `BadAddress` until it is bound.
     #[must_use]
-    pub fn bind(&self, node: &Node) -> Self {
-        let (namespace, key) = self.target().parts();
+    pub fn bind(&self, node: &Node) -> Self
+    where
+        A: Addressable,
+    {
+        let (Space::Cluster(namespace), key) = self.target().parts() else { return self.clone() };
         let parts = Parts { namespace: namespace.clone(), key: key.to_owned() };
         Self::of(Target::on::<A>(Some(node), parts))
     }
@@ -214,41 +242,41 @@ impl<A: Addressable> Ref<A> {
     }
 }
 
-impl<A: Addressable> Deref for Ref<A> {
-    type Target = A::Methods;
+impl<A: Referable> Deref for Ref<A> {
+    type Target = A::RefMethods;
 
-    fn deref(&self) -> &A::Methods {
+    fn deref(&self) -> &A::RefMethods {
         &self.methods
     }
 }
 
-impl<A: Addressable> Clone for Ref<A> {
+impl<A: Referable> Clone for Ref<A> {
     fn clone(&self) -> Self {
         Self::of(self.target().clone())
     }
 }
 
-impl<A: Addressable> PartialEq for Ref<A> {
+impl<A: Referable> PartialEq for Ref<A> {
     fn eq(&self, other: &Self) -> bool {
         self.target().parts() == other.target().parts()
     }
 }
 
-impl<A: Addressable> Eq for Ref<A> {}
+impl<A: Referable> Eq for Ref<A> {}
 
-impl<A: Addressable> Ord for Ref<A> {
+impl<A: Referable> Ord for Ref<A> {
     fn cmp(&self, other: &Self) -> Ordering {
         self.target().parts().cmp(&other.target().parts())
     }
 }
 
-impl<A: Addressable> PartialOrd for Ref<A> {
+impl<A: Referable> PartialOrd for Ref<A> {
     fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
         Some(self.cmp(other))
     }
 }
 
-impl<A: Addressable> Hash for Ref<A> {
+impl<A: Referable> Hash for Ref<A> {
     fn hash<H: Hasher>(&self, state: &mut H) {
         self.target().parts().hash(state);
     }
@@ -256,7 +284,11 @@ impl<A: Addressable> Hash for Ref<A> {
 
 impl<A: Addressable> Serialize for Ref<A> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let (namespace, key) = self.target().parts();
+        let (Space::Cluster(namespace), key) = self.target().parts() else {
+            return Err(serde::ser::Error::custom(format_args!(
+                "the `Ref` to {self} works only on its own node: send a pid, or give the actor a cluster name"
+            )));
+        };
         Parts { namespace, key }.serialize(serializer)
     }
 }
@@ -270,21 +302,22 @@ impl<'de, A: Addressable> Deserialize<'de> for Ref<A> {
 
 impl fmt::Display for Target {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self.parts() {
-            (Namespace::Kind(kind), key) => write!(f, "{}/{}", Escaped(kind), Escaped(key)),
-            (Namespace::Scope(_), name) => write!(f, "{}", Escaped(name)),
+        let (space, key) = self.parts();
+        if let Some(kind) = space.kind() {
+            write!(f, "{}/", Escaped(kind))?;
         }
+        write!(f, "{}", Escaped(key))
     }
 }
 
-/// Prints `kind/key` for a keyed actor, and the name for a cluster name.
-impl<A: Addressable> fmt::Display for Ref<A> {
+/// Prints `kind/key` for a keyed actor, and otherwise the name or the id of the child.
+impl<A: Referable> fmt::Display for Ref<A> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.target().fmt(f)
     }
 }
 
-impl<A: Addressable> fmt::Debug for Ref<A> {
+impl<A: Referable> fmt::Debug for Ref<A> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "Ref({self})")
     }

@@ -9,7 +9,7 @@ use std::sync::{Arc, OnceLock};
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::oneshot;
 
-use super::address::Context;
+use super::address::{Context, Space};
 use super::budget::{Room, Share};
 use super::dead_letters::DeadLetterReason;
 use super::error::RefError;
@@ -17,7 +17,7 @@ use super::locator::{Location, Need, Retry};
 use super::relay::{HostRequest, RelayedCall};
 use super::returns::{Receipt, ReturnAddress};
 use super::wait_clock::{Stamp, WaitClock};
-use crate::actor::Actor;
+use crate::actor::{Actor, Wire};
 use crate::error::CastError;
 use crate::life::arrival::{Cast, decode_cast};
 use crate::life::awaiting::Callee;
@@ -390,7 +390,10 @@ impl<A: Actor> Router<A> {
         if !self.casting().share.has_room() {
             return Err(Unsent::QueueFull(message));
         }
-        let bytes = match encoded_len::<A>(&message) {
+        if self.context.locator.is_gone(&self.key) {
+            return Err(Unsent::Closed(message));
+        }
+        let bytes = match encoded_len::<A>(&self.context, &message) {
             Ok(bytes) => bytes,
             Err(error) => return Err(Unsent::Invalid(message, error)),
         };
@@ -426,16 +429,22 @@ impl<A: Actor> Router<A> {
 
     pub(super) fn drop_casts(&self, casts: Vec<Queued<A>>, reason: &DeadLetterReason) {
         for Queued { message, .. } in casts {
-            let method = A::wire().and_then(|wire| wire.method_name(&message));
+            let method = A::wire().map_or_else(
+                || A::METHOD_NAMES.get(A::method_index(&message)).copied(),
+                |wire| wire.method_name(&message),
+            );
             self.context.report_dead_letter(&self.key, method.unwrap_or_default(), reason);
             discard(message);
         }
     }
 }
 
-/// The size of a cast on the wire, or 0 for an actor that other nodes cannot reach.
-fn encoded_len<A: Actor>(message: &A::Message) -> Result<usize, CastError> {
-    let Some(wire) = A::wire() else { return Ok(0) };
+/// The size of a cast on the wire, or 0 if its address or its method is local.
+fn encoded_len<A: Actor>(context: &Context, message: &A::Message) -> Result<usize, CastError> {
+    let is_sent = |wire: &Wire<A>| {
+        matches!(context.space, Space::Cluster(_)) && wire.identify(message).is_some()
+    };
+    let Some(wire) = A::wire().filter(is_sent) else { return Ok(0) };
     let bytes = wire.encode_alone(message)?.len();
     let bytes_max = KEPT_ENVELOPE_BYTES_MAX;
     if bytes > bytes_max { Err(CastError::TooLarge { bytes, bytes_max }) } else { Ok(bytes) }

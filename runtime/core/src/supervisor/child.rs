@@ -5,12 +5,15 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
+
 use super::handover::LentSlot;
 use super::placement::Placement;
 use crate::actor::{Actor, Spawnable};
 use crate::error::SpawnError;
 use crate::identity::NodeId;
 use crate::lazy::LazyBox;
+use crate::life::cell::type_name;
 use crate::life::spawn::encoded::EncodedArgs;
 use crate::life::spawn::names::{ClusterName, SpawnNames};
 use crate::life::spawn::{Options, SPAWN_TIMEOUT_DEFAULT, Spawn, default_timeout};
@@ -18,7 +21,10 @@ use crate::node::Node;
 use crate::node::registry::{OnConflict, STRONG_NAME_WAIT};
 use crate::pid::AnyPid;
 use crate::proto::supervision::{Backoff, ChildRules, Restart, Shutdown, Strategy};
+use crate::reason::ExitReason;
 use crate::remote::carrier::BoxFuture;
+use crate::routing::local::ChildReporter;
+use crate::routing::reference::{Ref, Referable};
 
 /// How long a child may take to stop by default. Source: OTP.
 const SHUTDOWN_DEFAULT: Duration = Duration::from_secs(5);
@@ -42,8 +48,8 @@ type Start = dyn Fn(ChildStart) -> BoxFuture<'static, Result<AnyPid, SpawnError>
 /// Tells a supervisor how to start one child, when to restart it, and how to stop it.
 ///
 /// Create one with [`spec`], or with [`spec_on`] if the child may run on another node, and add it to a
-/// [`Supervisor`](crate::Supervisor). Give the child a [`name`](Self::name) so that callers can find it after a restart,
-/// or a [`cluster_name`](Self::cluster_name) to make it a cluster singleton.
+/// [`Supervisor`](crate::Supervisor). Callers reach it across restarts by its [`name`](Self::name) or through
+/// [`with_ref`](Self::with_ref). Give it a [`cluster_name`](Self::cluster_name) to make it a cluster singleton.
 ///
 /// By default, the child's id is the name of its type, and the child is always restarted, without a delay and with fresh
 /// state. It has 5 s to start and 5 s to stop.
@@ -80,6 +86,25 @@ where
     ChildSpec::of::<A>(None, move |child_start| child_start.node.spawn::<A>(args.clone()))
 }
 
+/// Like [`spec`], for arguments that cannot be cloned, such as a socket. The child is [temporary](ChildSpec::temporary).
+///
+/// It can be started only once: if its supervisor is restarted, the child is left out.
+#[must_use]
+pub fn spec_once<A: Actor>(args: A::Args) -> ChildSpec {
+    let args = Mutex::new(Some(args));
+    let start = move |start: ChildStart| -> BoxFuture<'static, _> {
+        let args = args.lock().take();
+        if let Some(args) = args {
+            return start.node.spawn::<A>(args).with_options(start.options).start_untyped();
+        }
+        let used = SpawnError::BadArguments("a child from `spec_once` can start only once".into());
+        let error =
+            if start.is_restart { SpawnError::InitFailed(ExitReason::Normal) } else { used };
+        Box::pin(std::future::ready(Err(error)))
+    };
+    ChildSpec::new(type_name::<A>().into(), None, Arc::new(start)).temporary()
+}
+
 /// Like [`spec`], but for a child that may run on another node, which `placement` chooses.
 ///
 /// The node must have registered the type with `spawnable`. While the child cannot start on any node, it is *pending*: its
@@ -105,8 +130,7 @@ impl ChildSpec {
         let start = move |child_start: ChildStart| {
             spawn(&child_start).with_options(child_start.options).start_untyped()
         };
-        let spec =
-            Self::new(crate::life::cell::type_name::<A>().into(), placement, Arc::new(start));
+        let spec = Self::new(type_name::<A>().into(), placement, Arc::new(start));
         spec.start_timeout(default_timeout::<A>())
     }
 
@@ -287,6 +311,26 @@ impl ChildSpec {
     pub fn group_in(mut self, scope: impl Into<String>, group: impl Into<String>) -> Self {
         self.names.join((Some(scope.into()), group.into()));
         self
+    }
+
+    /// Returns this spec, and a [`Ref`] to the instance that it has started last, on any node.
+    ///
+    /// The `Ref` can be passed to other children before the supervisor starts. Its calls and casts fail with `NoProc` once the
+    /// child has exited and no supervisor has the spec. The spec cannot be sent to a supervisor on another node.
+    #[must_use]
+    pub fn with_ref<A: Referable>(self, node: &Node) -> (Self, Ref<A>) {
+        let (reporter, child) = ChildReporter::with_ref(node, &self.id);
+        (self.reporting_to(Arc::new(reporter)), child)
+    }
+
+    fn reporting_to(self, reporter: Arc<ChildReporter>) -> Self {
+        let inner = self.start;
+        let start = move |start: ChildStart| -> BoxFuture<'static, _> {
+            let (node, reporter, started) =
+                (start.node.clone(), Arc::clone(&reporter), inner(start));
+            Box::pin(async move { started.await.inspect(|pid| reporter.note_started(&node, pid)) })
+        };
+        Self { start: Arc::new(start), encode: None, ..self }
     }
 
     /// Adds a prefix to the child's id.

@@ -187,6 +187,7 @@ impl Supervisor {
                 let node = cx.node().name();
                 let supervisor = cx.pid();
                 if cause == ExitCause::Intensity {
+                    self.has_given_up = true;
                     if let Some(cell) = cx.node().cell_of(supervisor.any()) {
                         report_interrupted(cell.core());
                     }

@@ -19,6 +19,7 @@ pub struct SupervisorSpec {
     pub(super) name: Option<String>,
     pub(super) rules: Rules,
     pub(super) children: Vec<ChildSpec>,
+    pub(super) is_owned: bool,
 }
 
 impl SupervisorSpec {
@@ -62,7 +63,7 @@ impl SupervisorSpec {
             auto_shutdown,
             children_max: None,
         };
-        Self { name: None, rules, children: Vec::new() }
+        Self { name: None, rules, children: Vec::new(), is_owned: false }
     }
 
     /// Makes the supervisor give up, and exit with `Shutdown`, after more than `restarts` restarts within `period`.

@@ -1,5 +1,5 @@
-//! Tests of values that serde serializes differently from how it deserializes them. They are refused at the sender, and
-//! never arrive as a different value.
+//! Tests of values that serde serializes differently from how it deserializes them. They are sent with their names or
+//! refused, and never arrive as a different value.
 
 use serde::{Deserialize, Serialize};
 use starlings_runtime::{
@@ -179,11 +179,6 @@ fn unfit(value: Untagged) -> Shifted {
     Shifted::Add(i64::try_from(n).unwrap())
 }
 
-#[remote(name = "test.unfit_output", crate = starlings_runtime)]
-fn unfit_output(n: i64) -> Shifted {
-    Shifted::Add(n)
-}
-
 fn node(name: &str) -> starlings_runtime::Node {
     let instance = starlings_runtime::NodeInstance {
         node: name.parse().unwrap(),
@@ -192,7 +187,6 @@ fn node(name: &str) -> starlings_runtime::Node {
     let mut parts = NodeParts::new(instance);
     parts.add_spawnable::<Keeper>().unwrap();
     parts.add_function::<unfit>().unwrap();
-    parts.add_function::<unfit_output>().unwrap();
     parts.start()
 }
 
@@ -224,39 +218,38 @@ async fn a_cast_arrives_as_what_it_is_or_is_refused() {
     let keeper = a.on(b.name()).spawn::<Keeper>(None).await.unwrap();
     let code = |text: &str| Code(text.to_owned());
 
-    refused(keeper.shifted(Shifted::Add(5)), &["`Shifted::Add`", "#[serde(skip)]"]);
-    refused(keeper.shifted(Shifted::Remove(5)), &["`Shifted::Remove`", "#[serde(skip)]"]);
     refused(keeper.shifted(Shifted::Local), &["Shifted::Local"]);
-    refused(keeper.half(Half::Remove(5)), &["`Half::Remove`", "#[serde(skip)]"]);
-    refused(keeper.coded(Coded::Remove(code("CODE1"), 5)), &["`Coded::Remove`", "#[serde(skip)]"]);
-    refused(keeper.sparse(Sparse::default()), &["`Sparse`", "`note`", "skip_serializing_if"]);
     let account = Account { id: "7".into(), name: "Jo".into(), secret: String::new() };
-    refused(keeper.account(account), &["Account", "skip_serializing"]);
-    refused(keeper.untagged(Untagged::Number(7)), &["Untagged", "deserialize_any"]);
-    refused(keeper.tagged(Tagged::Add { n: 7 }), &["Tagged", "deserialize_any"]);
-    refused(keeper.json(serde_json::Value::Null), &["serde_json", "deserialize_any"]);
-    let job = |extra| Job { code: code("CODE1"), extra };
-    refused(keeper.job(job(Some(7.into()))), &["Job"]);
-    refused(keeper.evolved(1, Some(Shifted::Add(5))), &["`Shifted::Add`"]);
+    refused(keeper.account(account), &["Account", "skip_serializing", "missing field `secret`"]);
     assert_eq!(keeper.seen().await, Ok(vec![]));
 
-    keeper.half(Half::Add(5)).unwrap();
+    let mut expected = Vec::new();
+    macro_rules! send {
+        ($method:ident, $value:expr) => {
+            expected.push(format!("{:?}", $value));
+            keeper.$method($value).unwrap();
+        };
+    }
+    let job = |extra| Job { code: code("CODE1"), extra };
+    // Values that postcard can carry alternate with others of the same type.
+    for _ in 0..2 {
+        send!(shifted, Shifted::Remove(5));
+        send!(half, Half::Add(5));
+        send!(half, Half::Remove(5));
+        send!(coded, Coded::Add(code("CODE1"), 5));
+        send!(coded, Coded::Remove(code("CODE1"), 5));
+        send!(sparse, Sparse { note: Some(1), number: 2, rest: vec![3] });
+        send!(sparse, Sparse::default());
+        send!(untagged, Untagged::Number(7));
+        send!(tagged, Tagged::Add { n: 7 });
+        send!(json, serde_json::Value::Null);
+        send!(job, job(None));
+        send!(job, job(Some(7.into())));
+    }
     keeper.coded(Coded::Add(code(" code1"), 5)).unwrap();
-    keeper.sparse(Sparse { note: Some(1), number: 2, rest: vec![3] }).unwrap();
-    keeper.job(job(None)).unwrap();
-    keeper.evolved(1, None).unwrap();
-    let expected = [
-        "Add(5)",
-        "Add(Code(\"CODE1\"), 5)",
-        "Sparse { note: Some(1), number: 2, rest: [3] }",
-        "Job { code: Code(\"CODE1\"), extra: None }",
-        "1 None",
-    ];
-    saw(&keeper, &expected).await;
-
-    // Having sent one value successfully proves nothing about other values.
-    refused(keeper.job(job(Some(7.into()))), &["Job"]);
-    refused(keeper.coded(Coded::Remove(code("CODE1"), 5)), &["`Coded::Remove`"]);
+    keeper.evolved(1, Some(Shifted::Add(5))).unwrap();
+    expected.extend(["Add(Code(\"CODE1\"), 5)".into(), "1 Some(Add(5))".into()]);
+    saw(&keeper, &expected.iter().map(String::as_str).collect::<Vec<_>>()).await;
 }
 
 #[tokio::test]
@@ -264,24 +257,19 @@ async fn so_do_calls_replies_spawns_functions_and_encoded_casts() {
     let (a, b) = (node("a@h"), node("b@h"));
     let _bridge = Bridge::between(&a, &b);
     let place = a.on(b.name());
-    let keeper = place.spawn::<Keeper>(None).await.unwrap();
+    let keeper = place.spawn::<Keeper>(Some(Shifted::Add(5))).await.unwrap();
+    assert_eq!(keeper.answer().await, Ok(Sparse::default()));
+    assert_eq!(place.run(unfit, Untagged::Number(7)).await, Ok(Shifted::Add(7)));
 
-    let asked = keeper.ask(Shifted::Add(5)).await;
+    let asked = keeper.ask(Shifted::Local).await;
     let Err(CallError::BadMessage(why)) = asked else { panic!("{asked:?}") };
-    says(&why, &["`Shifted::Add`", "#[serde(skip)]"]);
-    let answered = keeper.answer().await;
-    let Err(CallError::BadMessage(why)) = answered else { panic!("{answered:?}") };
-    says(&why, &["the reply", "`Sparse`", "`note`", "skip_serializing_if"]);
-    let spawned = place.spawn::<Keeper>(Some(Shifted::Add(5))).await;
+    says(&why, &["Shifted::Local"]);
+    let spawned = place.spawn::<Keeper>(Some(Shifted::Local)).await;
     let Err(SpawnError::BadArguments(why)) = spawned else { panic!("{spawned:?}") };
-    says(&why, &["`Shifted::Add`", "#[serde(skip)]"]);
-    let run = place.run(unfit, Untagged::Number(7)).await;
-    let Err(RunError::BadArguments(why)) = run else { panic!("{run:?}") };
-    says(&why, &["Untagged", "deserialize_any"]);
-    let run = place.run(unfit_output, 7).await;
+    says(&why, &["Shifted::Local"]);
+    let run = place.run(unfit, Untagged::Text(String::new())).await;
     let Err(RunError::BadOutput(why)) = run else { panic!("{run:?}") };
-    says(&why, &["`Shifted::Add`", "#[serde(skip)]"]);
-    let encoded = encode_cast::<Keeper>(&KeeperMessage::Shifted { value: Shifted::Add(5) });
-    refused(encoded.map(drop), &["`Shifted::Add`", "#[serde(skip)]"]);
-    assert_eq!(keeper.seen().await, Ok(vec![]));
+    says(&why, &["Shifted::Local"]);
+    let encoded = encode_cast::<Keeper>(&KeeperMessage::Shifted { value: Shifted::Local });
+    refused(encoded.map(drop), &["Shifted::Local"]);
 }

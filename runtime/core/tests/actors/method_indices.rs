@@ -158,7 +158,8 @@ async fn answers_to_nobody_are_dropped_and_the_session_continues() {
         let (kind, rest) = answer.split_first().unwrap();
         good.deliver(&[&[*kind], &nobody[..], rest].concat()).unwrap();
     }
-    assert_eq!(*kept.0.lock(), [[0_u8; 0]; 0]);
+    let cancel = [&[33], &nobody[..]].concat();
+    assert_eq!(std::mem::take(&mut *kept.0.lock()), [cancel], "a reply may have opened a stream");
     good.deliver(&[&[6], &nobody[..], &[9]].concat()).unwrap();
     assert_eq!(*kept.0.lock(), [[12, 9]], "a Kill is sent to serial 9");
     assert_eq!(a.nodes(), [b.name().clone()]);
@@ -268,10 +269,12 @@ async fn the_greeting_of_a_node_has_golden_bytes() {
     ];
     let keys = keys.map(u64::to_be_bytes).concat();
     let marks = [
-        &[8, 8],
+        &[9, 8],
         &b".cancels"[..],
         &[9],
         b".children",
+        &[13],
+        b".named-values",
         &[8],
         b".notices",
         &[8],

@@ -91,7 +91,7 @@ async fn no_actor_starts_after_the_shutdown() {
 /// Goal: each thread spawns through its own handles of the node, and none of that shows.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn actors_from_many_threads_belong_to_one_node() {
-    let node = node();
+    let node = node("a@h");
     let before = node.counters().read().spawned;
     let spawn_on_thread = |_| {
         let node = node.clone();

@@ -2,47 +2,63 @@
 
 use proc_macro2::TokenStream;
 use quote::{format_ident, quote};
+use syn::Ident;
 
-use super::{bound_fields, message_ident, variant, wire_call};
+use super::{bound_fields, codec, message_ident, variant};
 use crate::parse::{Actor, Kind, Method};
 
-/// Generates the impl of `Addressable`, and the type to which a `Ref` dereferences. That type's methods are inherent,
-/// so callers need no import.
-pub(super) fn methods(actor: &Actor) -> Option<TokenStream> {
-    actor.options.name.as_ref()?;
+pub(super) fn methods_ident(actor: &Actor) -> Ident {
+    format_ident!("__Starlings{}MethodsByRef", actor.ident)
+}
+
+/// Generates the impl of `Addressable` or `Referable`, and the type to which a `Ref` dereferences. That type's methods are
+/// inherent, so callers need no import.
+pub(super) fn methods(actor: &Actor) -> TokenStream {
     let ty = &actor.ty;
     let rt = &actor.options.runtime;
-    let name = format_ident!("__Starlings{}MethodsByRef", actor.ident);
+    let (generics, arguments, bounds) = actor.block.generics.split_for_impl();
+    let name = methods_ident(actor);
     let doc =
         format!("The calls and casts that can be sent to [`{}`] through a `Ref`.", actor.ident);
     let methods = actor.methods.iter().map(|it| method(actor, it));
     let waiting = super::waiting::method_of_ref(actor);
-    Some(quote! {
+    let (implemented, associated) = match actor.options.name {
+        Some(_) => (quote!(Addressable), quote!(Methods)),
+        None => (quote!(Referable), quote!(RefMethods)),
+    };
+    quote! {
         #[doc = #doc]
-        #[derive(::core::fmt::Debug)]
-        #[allow(unreachable_pub, unnameable_types, dead_code, reason = "`pub` even if the actor is private")]
-        pub struct #name(#rt::Target);
+        #[allow(unreachable_pub, unnameable_types, private_bounds, dead_code, reason = "`pub` even if the actor is private")]
+        pub struct #name #generics (#rt::Target, ::core::marker::PhantomData<fn() -> #ty>) #bounds;
 
         #[allow(
-            missing_docs, unreachable_pub, private_interfaces, dead_code, clippy::all,
+            missing_docs, unreachable_pub, private_interfaces, private_bounds, dead_code, clippy::all,
             clippy::pedantic, clippy::nursery,
             reason = "mirrors the actor's own methods"
         )]
-        impl #name {
+        impl #generics #name #arguments #bounds {
             #(#methods)*
             #waiting
         }
 
         #[automatically_derived]
-        impl ::core::convert::From<#rt::Target> for #name {
+        impl #generics ::core::fmt::Debug for #name #arguments #bounds {
             #[inline]
-            fn from(__starlings_target: #rt::Target) -> Self {
-                Self(__starlings_target)
+            fn fmt(&self, __starlings_f: &mut ::core::fmt::Formatter<'_>) -> ::core::fmt::Result {
+                ::core::fmt::Debug::fmt(&self.0, __starlings_f)
             }
         }
 
         #[automatically_derived]
-        impl ::core::convert::AsRef<#rt::Target> for #name {
+        impl #generics ::core::convert::From<#rt::Target> for #name #arguments #bounds {
+            #[inline]
+            fn from(__starlings_target: #rt::Target) -> Self {
+                Self(__starlings_target, ::core::marker::PhantomData)
+            }
+        }
+
+        #[automatically_derived]
+        impl #generics ::core::convert::AsRef<#rt::Target> for #name #arguments #bounds {
             #[inline]
             fn as_ref(&self) -> &#rt::Target {
                 &self.0
@@ -50,10 +66,10 @@ pub(super) fn methods(actor: &Actor) -> Option<TokenStream> {
         }
 
         #[automatically_derived]
-        impl #rt::Addressable for #ty {
-            type Methods = #name;
+        impl #generics #rt::#implemented for #ty #bounds {
+            type #associated = #name #arguments;
         }
-    })
+    }
 }
 
 /// Generates one method. It is `#[inline]`, so that no machine code is emitted for a method that the program does not
@@ -74,12 +90,9 @@ fn method(actor: &Actor, method: &Method) -> TokenStream {
             quote!(self.0.cast::<#ty>(#message::#variant { #(#args),* })),
         ),
         Kind::Call(reply) => {
-            let decode = wire_call(rt, reply, &quote!(decode_reply));
+            let decode = codec::reply_decoder(actor, method, reply);
             let make = quote!(|__starlings_reply| #message::#variant { #(#args,)* reply: __starlings_reply });
-            (
-                quote!(#rt::RefCall<#ty, #reply>),
-                quote!(self.0.call::<#ty, #reply>(::core::option::Option::Some(#decode), #make)),
-            )
+            (quote!(#rt::RefCall<#ty, #reply>), quote!(self.0.call::<#ty, #reply>(#decode, #make)))
         }
     };
     quote! {

@@ -1,10 +1,10 @@
 //! Generates the code through which other nodes reach the actor.
 
 use proc_macro2::TokenStream;
-use quote::{quote, quote_spanned};
-use syn::spanned::Spanned;
-use syn::{Ident, Path, Type, parse_quote};
+use quote::quote;
+use syn::{Path, parse_quote};
 
+use super::codec::{self, trip, wire_call};
 use super::{bound_fields, message_ident, variant};
 use crate::function::hygienic_ident;
 use crate::parse::{Actor, Argument, Function, Kind, Method};
@@ -16,25 +16,20 @@ pub(super) fn remote(actor: &Actor) -> TokenStream {
     };
     let ty = &actor.ty;
     let rt = &actor.options.runtime;
-    let message = message_ident(actor);
-    let entries = actor.methods.iter().map(|method| {
+    let (generics, _, bounds) = actor.block.generics.split_for_impl();
+    let entries = actor.remote_methods().map(|method| {
         let name = method.function.ident.to_string();
-        let shapes = fixed(method).into_iter().map(|(_, ty)| wire_call(rt, ty, &quote!(shape())));
-        // Adding `#[evolve]` changes the key, so the result is a different method on the wire.
-        let evolves = if method.evolves.is_some() { " evolves" } else { "" };
-        let key_name = match &method.kind {
-            Kind::Cast => format!("cast {name}{evolves}"),
-            Kind::Call(_) => format!("call {name}{evolves}"),
+        let (shapes, reply) =
+            (shapes(rt, method).take(method.fixed_count()), reply_shape(rt, method));
+        // Adding either kind of `evolve` changes the key, so the result is a different method on the wire.
+        let (evolves, shapes) = match (actor.options.evolves, method.evolves) {
+            (true, _) => (" by name", quote!(&[], &#rt::Shape::of::<()>())),
+            (false, Some(_)) => (" evolves", quote!(&[#(#shapes),*], &#reply)),
+            (false, None) => ("", quote!(&[#(#shapes),*], &#reply)),
         };
-        let reply = reply_shape(rt, method);
-        quote! {
-            #rt::Method {
-                name: #name,
-                key: #rt::method_key_of(#wire_name, #key_name, &[#(#shapes),*], &#reply),
-            }
-        }
+        let key_name = format!("{} {name}{evolves}", kind(method));
+        quote!(#rt::Method { name: #name, key: #rt::method_key_of(#wire_name, #key_name, #shapes) })
     });
-    let indices = indices(actor);
     let encodes = encodes(actor);
     let decodes = decodes(actor);
     let args = actor.options.spawnable.then(|| args(actor));
@@ -45,7 +40,7 @@ pub(super) fn remote(actor: &Actor) -> TokenStream {
     quote! {
         #[automatically_derived]
         #[allow(unused_mut, unused_variables, clippy::match_same_arms, reason = "a method may have no arguments")]
-        impl #rt::Remote for #ty {
+        impl #generics #rt::Remote for #ty #bounds {
             const NAME: &'static str = #wire_name;
 
             fn methods() -> &'static [#rt::Method] {
@@ -58,22 +53,26 @@ pub(super) fn remote(actor: &Actor) -> TokenStream {
             #args
             #invoke
 
-            fn method(__starlings_message: &#message) -> usize {
-                match *__starlings_message { #indices }
+            fn method(__starlings_message: &Self::Message) -> usize {
+                <Self as #rt::Actor>::method_index(__starlings_message)
             }
 
             fn encode(
-                __starlings_message: &#message,
+                __starlings_message: &Self::Message,
                 #out: &mut #rt::Envelope,
             ) -> ::core::result::Result<(), #rt::WireError> {
-                match *__starlings_message { #encodes }
+                #[allow(unreachable_patterns, reason = "only local methods are left")]
+                match *__starlings_message {
+                    #encodes
+                    _ => ::core::result::Result::Err(#rt::WireError::WontImplement),
+                }
             }
 
             fn decode(
                 __starlings_method: usize,
                 #payload: &[u8],
                 __starlings_reply: #rt::ReplyTo,
-            ) -> ::core::result::Result<#message, #rt::WireError> {
+            ) -> ::core::result::Result<Self::Message, #rt::WireError> {
                 match __starlings_method {
                     #decodes
                     _ => ::core::result::Result::Err(#rt::WireError::DeserializeBadEncoding),
@@ -90,15 +89,18 @@ fn checks(actor: &Actor) -> TokenStream {
     let rt = &actor.options.runtime;
     let shape = |(_, ty)| wire_call(rt, ty, &quote!(shape()));
     let init = actor.init.arguments().filter(|_| actor.options.spawnable).map(shape);
-    let methods = actor.methods.iter().map(|method| {
+    let methods = actor.remote_methods().map(|method| {
         let name = method.function.ident.to_string();
-        let args = fixed(method).into_iter().map(shape);
-        let tails = tails(method).into_iter().map(shape);
+        let args = shapes(rt, method).take(method.fixed_count());
+        let tails = shapes(rt, method).skip(method.fixed_count());
         let reply = reply_shape(rt, method);
-        let kind = if matches!(method.kind, Kind::Cast) { "cast" } else { "call" };
-        let evolves = if method.evolves.is_some() { " #[evolve]" } else { "" };
-        let names = with_names(&format!("{kind}{evolves}"), &method.function);
-        quote!(.with_method(#name, &[#(#args),*], &#reply, &[#(#tails),*]) #names)
+        let (add, evolves) = match (actor.options.evolves, method.evolves) {
+            (true, _) => (quote!(with_evolving_method), " by name"),
+            (false, Some(_)) => (quote!(with_method), " #[evolve]"),
+            (false, None) => (quote!(with_method), ""),
+        };
+        let names = with_names(&format!("{}{evolves}", kind(method)), &method.function);
+        quote!(.#add(#name, &[#(#args),*], &#reply, &[#(#tails),*]) #names)
     });
     let names = with_names("", &actor.init);
     checks_function(
@@ -124,11 +126,26 @@ pub(crate) fn checks_function(rt: &Path, checks: &TokenStream) -> TokenStream {
     }
 }
 
-/// Generates the shape of a method's reply. For a cast, that is the shape of the unit type.
+fn kind(method: &Method) -> &'static str {
+    match method.kind {
+        Kind::Cast => "cast",
+        Kind::Call(_) if method.function.item().is_some() => "stream",
+        Kind::Call(_) => "call",
+    }
+}
+
+/// Generates the shapes of a method's arguments.
+fn shapes(rt: &Path, method: &Method) -> impl Iterator<Item = TokenStream> {
+    method.function.arguments().map(|(_, ty)| wire_call(rt, ty, &quote!(shape())))
+}
+
+/// Generates the shape of a method's reply, or of its items. For a cast, that is the shape of the unit type.
 fn reply_shape(rt: &Path, method: &Method) -> TokenStream {
     match &method.kind {
         Kind::Cast => wire_call(rt, &parse_quote!(()), &quote!(shape())),
-        Kind::Call(reply) => wire_call(rt, reply, &quote!(shape())),
+        Kind::Call(reply) => {
+            wire_call(rt, method.function.item().unwrap_or(reply), &quote!(shape()))
+        }
     }
 }
 
@@ -153,12 +170,13 @@ fn args(actor: &Actor) -> TokenStream {
     }
 }
 
-/// Generates `invoke`, which builds each message from the arguments of an invoker.
+/// Generates `invoke`, which builds each message from the arguments of an invoker. It cannot open a stream.
 fn invoke(actor: &Actor) -> TokenStream {
     let message = message_ident(actor);
     let rt = &actor.options.runtime;
     let invoker = hygienic_ident("invoker");
-    let arms = actor.methods.iter().enumerate().map(|(index, method)| {
+    let methods = actor.remote_methods().enumerate().filter(|(_, it)| it.function.item().is_none());
+    let arms = methods.map(|(index, method)| {
         let variant = variant(&method.function);
         let args = bound_fields(&method.function, None);
         let taken = method.function.fields().map(|Argument { name, binding, ty }| {
@@ -185,143 +203,35 @@ fn invoke(actor: &Actor) -> TokenStream {
     }
 }
 
-/// Generates the match arms that map a message to the index of its method.
-fn indices(actor: &Actor) -> TokenStream {
-    let message = message_ident(actor);
-    actor
-        .methods
-        .iter()
-        .enumerate()
-        .map(|(index, method)| {
-            let variant = variant(&method.function);
-            quote!(#message::#variant { .. } => #index,)
-        })
-        .collect()
-}
-
 /// Generates the match arms that encode the arguments of each message.
 fn encodes(actor: &Actor) -> TokenStream {
     let message = message_ident(actor);
-    let out = hygienic_ident("out");
-    let keys_name = hygienic_ident("keys");
-    let rt = &actor.options.runtime;
-    actor
-        .methods
-        .iter()
-        .map(|method| {
-            let variant = variant(&method.function);
-            let args = bound_fields(&method.function, Some(&quote!(ref)));
-            let fixed = fixed(method).into_iter().map(|(arg, ty)| {
-                let trip = trip(rt);
-                let append = wire_call(rt, ty, &quote!(append(#arg, &__STARLINGS_TRIP, #out)?));
-                quote!({ #trip #append; })
-            });
-            let keys = tail_keys(rt, method);
-            let tails = tails(method);
-            let tails = tails.iter().enumerate().map(|(at, (arg, ty))| {
-                let key = quote!((#keys_name[#at], &__STARLINGS_TRIP));
-                let trip = trip(rt);
-                let append = wire_call(rt, ty, &quote!(append_tail(#arg, #key, #out)?));
-                quote!({ #trip #append; })
-            });
-            quote! {
-                #message::#variant { #(#args,)* .. } => {
-                    #(#fixed)*
-                    #keys
-                    #(#tails)*
-                    ::core::result::Result::Ok(())
-                }
-            }
-        })
-        .collect()
+    let arm = |method: &Method| {
+        let variant = variant(&method.function);
+        let args = bound_fields(&method.function, Some(&quote!(ref)));
+        let encode = codec::encode_arguments(actor, method);
+        quote!(#message::#variant { #(#args,)* .. } => { #encode ::core::result::Result::Ok(()) })
+    };
+    actor.remote_methods().map(arm).collect()
 }
 
 /// Generates the match arms that decode each message.
 fn decodes(actor: &Actor) -> TokenStream {
-    let message = message_ident(actor);
-    let payload = hygienic_ident("payload");
-    let rest = hygienic_ident("rest");
-    let keys_name = hygienic_ident("keys");
-    let rt = &actor.options.runtime;
-    actor
-        .methods
-        .iter()
-        .enumerate()
-        .map(|(index, method)| {
-            let variant = variant(&method.function);
-            let args = bound_fields(&method.function, None);
-            let reply = match &method.kind {
-                Kind::Cast => quote!(),
-                Kind::Call(ty) => {
-                    let trip = trip(rt);
-                    let arguments = quote!(__starlings_value, &__STARLINGS_TRIP, __starlings_out);
-                    let append = wire_call(rt, ty, &quote!(append(#arguments)));
-                    let encode = quote!(|__starlings_value, __starlings_out| { #trip #append });
-                    quote!(reply: #rt::Reply::encoded(__starlings_reply, #encode))
-                }
-            };
-            let fixed = fixed(method).into_iter().map(|(arg, ty)| {
-                let take = wire_call(rt, ty, &quote!(take(&mut #rest)?));
-                quote!(let #arg = #take;)
-            });
-            let keys = tail_keys(rt, method);
-            let tails = tails(method);
-            let tails = tails.iter().enumerate().map(
-                |(at, (arg, ty))| quote!(let #arg = #rt::take_tail::<#ty>(#keys_name[#at], &mut #rest)?;),
-            );
-            let end = match method.evolves {
-                Some(_) => quote!(#rt::skip_tails(#rest)?;),
-                None => quote!(#rt::nothing_left(#rest)?;),
-            };
-            quote! {
-                #index => {
-                    let mut #rest = #payload;
-                    #(#fixed)*
-                    #keys
-                    #(#tails)*
-                    #end
-                    ::core::result::Result::Ok(#message::#variant { #(#args,)* #reply })
-                }
+    let (message, rt) = (message_ident(actor), &actor.options.runtime);
+    let arm = |(index, method): (usize, &Method)| {
+        let variant = variant(&method.function);
+        let args = bound_fields(&method.function, None);
+        let encode_reply = match &method.kind {
+            Kind::Cast => None,
+            Kind::Call(_) if method.function.item().is_some() => {
+                Some(quote!(#rt::ItemStream::export))
             }
-        })
-        .collect()
-}
-
-/// Generates the static `__STARLINGS_TRIP`, which caches the result of a type's round-trip check.
-fn trip(rt: &Path) -> TokenStream {
-    quote!(static __STARLINGS_TRIP: #rt::RoundTrip = #rt::RoundTrip::new();)
-}
-
-/// Generates a call of the `Travels` function `what` for a type. Every requirement of the wire format goes through this
-/// one trait, with the type's span, so the compiler reports a missing impl once, at the type.
-pub(crate) fn wire_call(rt: &Path, ty: &Type, what: &TokenStream) -> TokenStream {
-    quote_spanned!(ty.span()=> <#ty as #rt::Travels>::#what)
-}
-
-/// Returns the arguments that every version of a method has.
-fn fixed(method: &Method) -> Vec<(&Ident, &Type)> {
-    let count = method.evolves.map_or(usize::MAX, |evolves| evolves.fixed);
-    method.function.arguments().take(count).collect()
-}
-
-/// Returns the trailing arguments, which other versions of a method may lack.
-fn tails(method: &Method) -> Vec<(&Ident, &Type)> {
-    let count = method.evolves.map_or(usize::MAX, |evolves| evolves.fixed);
-    method.function.arguments().skip(count).collect()
-}
-
-/// Generates the variable `keys`, which holds the schema keys of the trailing arguments.
-fn tail_keys(rt: &Path, method: &Method) -> TokenStream {
-    let tails = tails(method);
-    if tails.is_empty() {
-        return quote!();
-    }
-    let len = tails.len();
-    let keys = hygienic_ident("keys");
-    let tails = tails.into_iter().map(|(_, ty)| wire_call(rt, ty, &quote!(tail_key())));
-    quote! {
-        // A pure function of the types, computed once.
-        static __STARLINGS_KEYS: ::std::sync::OnceLock<[u32; #len]> = ::std::sync::OnceLock::new();
-        let #keys = __STARLINGS_KEYS.get_or_init(|| [#(#tails),*]);
-    }
+            Kind::Call(ty) => Some(codec::encoder(actor, ty)),
+        };
+        let reply =
+            encode_reply.map(|it| quote!(reply: #rt::Reply::encoded(__starlings_reply, #it)));
+        let decode = codec::decode_arguments(actor, method);
+        quote!(#index => { #decode ::core::result::Result::Ok(#message::#variant { #(#args,)* #reply }) })
+    };
+    actor.remote_methods().enumerate().map(arm).collect()
 }

@@ -15,6 +15,10 @@ pub(super) fn casts(actor: &Actor) -> Option<TokenStream> {
     let rt = &actor.options.runtime;
     let message = message_ident(actor);
     let name = format_ident!("__Starlings{}WaitingCasts", actor.ident);
+    let (generics, _, bounds) = actor.block.generics.split_for_impl();
+    let mut borrowing = actor.block.generics.clone();
+    borrowing.params.insert(0, syn::parse_quote!('__starlings));
+    let (borrowing, arguments, _) = borrowing.split_for_impl();
     let methods = functions(actor).map(|function| {
         let Function { ident, docs, .. } = function;
         let variant = variant(function);
@@ -31,26 +35,26 @@ pub(super) fn casts(actor: &Actor) -> Option<TokenStream> {
     Some(quote! {
         #[doc(hidden)]
         #[allow(
-            unreachable_pub, unnameable_types, dead_code, missing_debug_implementations,
+            unreachable_pub, unnameable_types, private_bounds, dead_code, missing_debug_implementations,
             reason = "`pub` even if the actor is private"
         )]
-        pub struct #name<'__starlings>(#rt::CastTo<'__starlings, #ty>);
+        pub struct #name #borrowing (#rt::CastTo<'__starlings, #ty>) #bounds;
 
         #[allow(
-            missing_docs, unreachable_pub, private_interfaces, dead_code, clippy::all,
+            missing_docs, unreachable_pub, private_interfaces, private_bounds, dead_code, clippy::all,
             clippy::pedantic, clippy::nursery,
             reason = "mirrors the actor's own methods"
         )]
-        impl<'__starlings> #name<'__starlings> {
+        impl #borrowing #name #arguments #bounds {
             #(#methods)*
         }
 
         #[automatically_derived]
-        impl #rt::Casts for #ty {
-            type Waiting<'__starlings> = #name<'__starlings>;
+        impl #generics #rt::Casts for #ty #bounds {
+            type Waiting<'__starlings> = #name #arguments;
 
             #[inline]
-            fn waiting(__starlings_to: #rt::CastTo<'_, Self>) -> #name<'_> {
+            fn waiting(__starlings_to: #rt::CastTo<'_, Self>) -> Self::Waiting<'_> {
                 #name(__starlings_to)
             }
         }

@@ -11,7 +11,7 @@ pub(super) fn concrete(item: &ImplItemFn, ty: &Type) -> Result<ImplItemFn> {
     Ok(item)
 }
 
-fn replace(tokens: TokenStream, ty: &TokenStream) -> TokenStream {
+pub(super) fn replace(tokens: TokenStream, ty: &TokenStream) -> TokenStream {
     let replaced = tokens.into_iter().map(|token| match token {
         TokenTree::Ident(ident) if ident == "Self" => ty.clone(),
         TokenTree::Group(group) => {

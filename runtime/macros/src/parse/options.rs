@@ -18,6 +18,8 @@ pub(crate) struct Options {
     pub(crate) built_in: bool,
     /// Whether other nodes can spawn the actor, so that its arguments must be serializable.
     pub(crate) spawnable: bool,
+    /// Whether messages are sent with names, and may differ between builds.
+    pub(crate) evolves: bool,
 }
 
 impl Parse for Options {
@@ -32,17 +34,18 @@ impl Parse for Options {
             service_thread: false,
             built_in: false,
             spawnable: true,
+            evolves: false,
         };
         while !input.is_empty() {
-            let help = "the options of #[actor] are name = \"…\", capacity = N, overflow = Policy, \
-                        thread = true, spawnable = false and crate = path";
+            let help = "the options of #[actor] are name = \"…\", evolve = true, capacity = N, \
+                        overflow = Policy, thread = true, spawnable = false and crate = path";
             if input.peek(Token![crate]) {
                 input.parse::<Token![crate]>()?;
                 input.parse::<Token![=]>()?;
                 options.runtime = input.call(Path::parse_mod_style)?;
             } else {
                 let option: Ident = input.parse().map_err(|e| Error::new(e.span(), help))?;
-                input.parse::<Token![=]>()?;
+                input.parse::<Token![=]>().map_err(|_| Error::new(option.span(), help))?;
                 match option.to_string().as_str() {
                     "name" => options.name = Some(wire_name(input, "an actor")?),
                     "capacity" => options.capacity = Some(input.parse()?),
@@ -51,6 +54,7 @@ impl Parse for Options {
                     "service_thread" => options.service_thread = input.parse::<LitBool>()?.value,
                     "built_in" => options.built_in = input.parse::<LitBool>()?.value,
                     "spawnable" => options.spawnable = input.parse::<LitBool>()?.value,
+                    "evolve" => options.evolves = input.parse::<LitBool>()?.value,
                     _ => return Err(Error::new(option.span(), help)),
                 }
             }

@@ -11,7 +11,7 @@ use std::task::Poll;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
-use super::{Destination, Reply};
+use super::{Destination, RemoteCall, Reply};
 
 /// The state that a local caller shares with the [`Reply`]. For a remote caller, the `RemoteCall` has that state.
 #[derive(Debug, Default)]
@@ -47,30 +47,40 @@ impl<R> Reply<R> {
         caller
     }
 
+    /// This reply's destination, and then those that it wraps.
+    fn destinations(&self) -> impl Iterator<Item = &Destination<R>> {
+        std::iter::successors(self.to.as_ref(), |destination| match destination {
+            Destination::Local(_) | Destination::Remote(_) => None,
+            Destination::Attached(attached) => attached.0.to.as_ref(),
+            Destination::Deferred(deferred) => deferred.reply.to.as_ref(),
+            Destination::Returnable(returnable) => returnable.0.to.as_ref(),
+            Destination::Held(held) => held.reply.to.as_ref(),
+        })
+    }
+
+    /// The call, if it comes from another node.
+    pub(crate) fn remote_call(&self) -> Option<&RemoteCall> {
+        let Destination::Remote(remote_call) = self.destinations().last()? else { return None };
+        Some(&remote_call.0.0)
+    }
+
+    fn local_caller(&self) -> Option<&LocalCaller> {
+        self.destinations().find_map(|destination| {
+            let Destination::Attached(attached) = destination else { return None };
+            Some(&*attached.1)
+        })
+    }
+
     /// When the caller's timeout expires.
     pub(crate) fn deadline(&self) -> Option<Instant> {
-        match self.to.as_ref()? {
-            Destination::Local(_) => None,
-            Destination::Remote(remote_call) => Some(remote_call.0.0.deadline),
-            Destination::Attached(attached) => attached.1.deadline.get().copied(),
-            Destination::Deferred(deferred) => deferred.reply.deadline(),
-            Destination::Returnable(returnable) => returnable.0.deadline(),
-            Destination::Held(held) => held.reply.deadline(),
-        }
+        let local = self.local_caller().and_then(|caller| caller.deadline.get().copied());
+        local.or_else(|| Some(self.remote_call()?.deadline))
     }
 
     /// Whether a caller on another node, or an actor that has forwarded the call, has cancelled it.
     pub(super) fn is_cancelled(&self) -> bool {
-        match &self.to {
-            Some(Destination::Local(_)) | None => false,
-            Some(Destination::Remote(remote_call)) => remote_call.0.0.is_cancelled(),
-            Some(Destination::Attached(attached)) => {
-                attached.1.is_cancelled.load(Ordering::Acquire)
-            }
-            Some(Destination::Deferred(deferred)) => deferred.reply.is_cancelled(),
-            Some(Destination::Returnable(returnable)) => returnable.0.is_cancelled(),
-            Some(Destination::Held(held)) => held.reply.is_cancelled(),
-        }
+        self.local_caller().is_some_and(|caller| caller.is_cancelled.load(Ordering::Acquire))
+            || self.remote_call().is_some_and(RemoteCall::is_cancelled)
     }
 
     /// Completes if the caller drops or cancels the call, or loses its session, before its deadline.

@@ -12,11 +12,13 @@ use crate::message::call::Answer;
 
 type AnyMessage = Box<dyn Any + Send>;
 
+pub(crate) type GiveBack = Box<dyn FnOnce(AnyMessage)>;
+
 /// A [`Reply`] of any type.
 pub trait AnyReply: Any {
     /// If the caller wants its message back from the actor with this serial, returns a function that hands the message
     /// back and fails the call with `NoProc`.
-    fn take_return(&mut self, serial: u64) -> Option<Box<dyn FnOnce(AnyMessage)>>;
+    fn take_return(&mut self, serial: u64) -> Option<GiveBack>;
 
     /// Makes the reply pass an output gate when it is sent.
     fn hold_behind(&mut self, gate: Arc<dyn Gate>);
@@ -58,7 +60,7 @@ impl<R> Reply<R> {
 }
 
 impl<R: Send + 'static> AnyReply for Reply<R> {
-    fn take_return(&mut self, serial: u64) -> Option<Box<dyn FnOnce(AnyMessage)>> {
+    fn take_return(&mut self, serial: u64) -> Option<GiveBack> {
         let is_wanted = |to: &mut Destination<R>| matches!(to, Destination::Returnable(it) if it.1.callee == serial);
         let Some(Destination::Returnable(returnable)) = self.to.take_if(is_wanted) else {
             return None;

@@ -22,7 +22,8 @@ pub struct Checks {
 /// The types from which the fingerprints of `init`, a method or a function are computed.
 #[derive(Debug)]
 pub struct Signature {
-    /// `call` or `cast` for a method, followed by `#[evolve]` if it has that attribute.
+    /// `call`, `cast` or `stream` for a method. Then comes `by name` if its actor has `evolve`, or else `#[evolve]` if it has
+    /// that attribute.
     pub kind: &'static str,
     /// The names of `args`, and then those of `tails`. They are part of no fingerprint.
     pub names: &'static [&'static str],
@@ -54,6 +55,19 @@ impl Checks {
         tails: &[Shape],
     ) -> Self {
         self.methods.push(self.compute(method, args, reply, tails));
+        self.with_signature(args, reply, tails)
+    }
+
+    /// Like [`Checks::with_method`], for an actor with `evolve`. Nodes do not compare the types of its methods.
+    #[must_use]
+    pub fn with_evolving_method(
+        mut self,
+        _: &str,
+        args: &[Shape],
+        reply: &Shape,
+        tails: &[Shape],
+    ) -> Self {
+        self.methods.push(Box::default());
         self.with_signature(args, reply, tails)
     }
 

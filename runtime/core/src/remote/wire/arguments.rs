@@ -15,10 +15,10 @@ use postcard::Error;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::{Refused, append_observed, put_varint, take_fixed};
+use super::{Refused, append_observed, by_name, put_varint, take_fixed};
 use crate::remote::decoding;
 use crate::remote::envelope::{Envelope, SHARED_BYTES_MIN};
-use crate::remote::round_trip::RoundTrip;
+use crate::remote::round_trip::{RoundTrip, Sent};
 
 /// Appends one argument.
 ///
@@ -43,7 +43,12 @@ pub(crate) fn append_checked<T: Serialize + DeserializeOwned + 'static>(
     value: &T,
     out: &mut Envelope,
 ) -> Result<(), Error> {
-    append_by(value, out, |value, out| trip.append(value, out))
+    let mut is_marked = false;
+    append_by(value, out, |value, out| {
+        trip.append(value, out).map(|form| is_marked = form == Sent::Marked)
+    })?;
+    out.has_marked_value |= is_marked;
+    Ok(())
 }
 
 #[inline]
@@ -68,7 +73,7 @@ fn append_by<T: 'static>(
 #[inline]
 pub(crate) fn take_argument<T: DeserializeOwned + 'static>(bytes: &mut &[u8]) -> Result<T, Error> {
     if TypeId::of::<T>() != TypeId::of::<Bytes>() {
-        return take_fixed(bytes);
+        return by_name::take(bytes);
     }
     let mut taken = Some(owned(take_fixed(bytes)?));
     let taken: &mut dyn Any = &mut taken;

@@ -8,10 +8,10 @@ use postcard::Error;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use super::{append, decode, nesting};
+use super::{append, by_name, nesting, nothing_left};
 use crate::remote::envelope::Envelope;
 use crate::remote::fingerprint::Shape;
-use crate::remote::round_trip::RoundTrip;
+use crate::remote::round_trip::{RoundTrip, Sent};
 
 /// One encoded tail argument.
 #[derive(Serialize, Deserialize)]
@@ -38,7 +38,8 @@ pub(crate) fn append_tail<T: Serialize + DeserializeOwned + 'static>(
     out: &mut Envelope,
 ) -> Result<(), Error> {
     let mut bytes = Vec::new();
-    trip.append(value, &mut bytes).map_err(|refused| out.refuse(refused))?;
+    let sent = trip.append(value, &mut bytes).map_err(|refused| out.refuse(refused))?;
+    out.has_marked_value |= sent == Sent::Marked;
     append(&Tail { key, value: &bytes }, out.end())
 }
 
@@ -60,8 +61,12 @@ pub fn take_tail<T: DeserializeOwned + Default>(key: u32, bytes: &mut &[u8]) -> 
     if bytes.is_empty() {
         return Ok(T::default());
     }
-    let tail: Tail<'_> = take_fixed(bytes)?;
-    if tail.key == key { decode(tail.value) } else { Err(Error::DeserializeBadEncoding) }
+    let mut tail: Tail<'_> = take_fixed(bytes)?;
+    if tail.key != key {
+        return Err(Error::DeserializeBadEncoding);
+    }
+    let value = by_name::take(&mut tail.value)?;
+    nothing_left(tail.value).map(|()| value)
 }
 
 /// Skips the tail arguments that the sender's version has and the receiver's does not.

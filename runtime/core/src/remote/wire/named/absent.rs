@@ -1,6 +1,6 @@
 //! Takes the place of the MessagePack codec in a build without the feature `named-values`.
 //!
-//! Every crate that stores values enables that feature, so a node that stores or reads one never gets here.
+//! Every crate that stores values or connects nodes enables that feature.
 
 pub(crate) struct Named {
     pub(crate) bytes: Vec<u8>,
@@ -8,7 +8,8 @@ pub(crate) struct Named {
 }
 
 fn absent<T>() -> Result<T, String> {
-    Err("this build stores no values: enable the feature `registry` of `starlings-core`".to_owned())
+    Err("this build has no encoding with field names: enable the feature `net` of `starlings-core`"
+        .to_owned())
 }
 
 pub(crate) fn encode<T: ?Sized>(_value: &T) -> Result<Named, String> {

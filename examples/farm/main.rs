@@ -1,0 +1,42 @@
+//! The coordinator of a render farm. It supervises workers on the hosts, and goes on when a host is lost.
+//! Usage: `farm NAME=ADDRESS...`, with an argument for each `farm_host`.
+
+mod worker;
+
+use anyhow::Context as _;
+use starlings::prelude::*;
+use worker::{COOKIE, Worker};
+
+/// Renders 30 frames. If the worker's host is lost, the `Ref` leads to the worker that replaces it.
+async fn render(worker: Ref<Worker>, mut next: u32) -> anyhow::Result<()> {
+    let end = next + 30;
+    while next < end {
+        let mut frames = worker.render(next..end).await?;
+        while let Some(frame) = frames.next().await {
+            match frame {
+                Ok(frame) => println!("{frame}"),
+                Err(error) => break println!("frame {next} is rendered again: {error}"),
+            }
+            next += 1;
+        }
+    }
+    Ok(())
+}
+
+#[tokio::main]
+async fn main() -> anyhow::Result<()> {
+    let node = Node::builder("coordinator@localhost").cookie(COOKIE).start().await?;
+    for host in std::env::args().skip(1) {
+        let (name, address) = host.split_once('=').context("usage: farm NAME=ADDRESS...")?;
+        node.connect(&name.parse()?, Some(address)).await?;
+    }
+    let (mut farm, mut scenes) = (Supervisor::one_for_one(), tokio::task::JoinSet::new());
+    for scene in 0..4 {
+        let child = spec_on::<Worker>(Placement::Spread, ()).id(format!("worker {scene}"));
+        let (child, worker) = child.with_ref(&node);
+        farm = farm.child(child);
+        scenes.spawn(render(worker, 30 * scene));
+    }
+    farm.start(&node).await?;
+    scenes.join_all().await.into_iter().collect()
+}

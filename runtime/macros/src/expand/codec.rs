@@ -1,0 +1,120 @@
+//! Generates the code that encodes and decodes the arguments, replies and items of a named actor.
+
+use proc_macro2::TokenStream;
+use quote::{quote, quote_spanned};
+use syn::ext::IdentExt as _;
+use syn::spanned::Spanned;
+use syn::{Path, Type};
+
+use crate::function::hygienic_ident;
+use crate::parse::{Actor, Argument, Method};
+
+/// Generates a call of the `Travels` function `what` for a type. Every requirement of the wire format goes through this
+/// one trait, with the type's span, so the compiler reports a missing impl once, at the type.
+pub(crate) fn wire_call(rt: &Path, ty: &Type, what: &TokenStream) -> TokenStream {
+    quote_spanned!(ty.span()=> <#ty as #rt::Travels>::#what)
+}
+
+/// Generates the static `__STARLINGS_TRIP`, which caches the result of a type's round-trip check.
+pub(super) fn trip(rt: &Path) -> TokenStream {
+    quote!(static __STARLINGS_TRIP: #rt::RoundTrip = #rt::RoundTrip::new();)
+}
+
+/// Generates the statements that append the arguments of a method to `out`.
+pub(super) fn encode_arguments(actor: &Actor, method: &Method) -> TokenStream {
+    let (rt, out, keys) = (&actor.options.runtime, hygienic_ident("out"), hygienic_ident("keys"));
+    let trip = trip(rt);
+    let append = |(at, Argument { name, binding, ty }): (usize, &Argument)| {
+        let name = name.unraw().to_string();
+        if actor.options.evolves {
+            let append = wire_call(rt, ty, &quote!(append_evolving(#binding, #name, #out)?));
+            return quote!(#append;);
+        }
+        let append = match at.checked_sub(method.fixed_count()) {
+            None => quote!(append(#binding, &__STARLINGS_TRIP, #out)?),
+            Some(at) => quote!(append_tail(#binding, (#keys[#at], &__STARLINGS_TRIP), #out)?),
+        };
+        let append = wire_call(rt, ty, &append);
+        quote!({ #trip #append; })
+    };
+    let appends = method.function.fields().enumerate().map(append);
+    let keys = tail_keys(actor, method);
+    quote!(#keys #(#appends)*)
+}
+
+/// Generates the statements that decode the arguments of a method from `payload`, into their variables.
+pub(super) fn decode_arguments(actor: &Actor, method: &Method) -> TokenStream {
+    let rt = &actor.options.runtime;
+    let [payload, rest, keys] = ["payload", "rest", "keys"].map(hygienic_ident);
+    let take = |(at, Argument { name, binding, ty }): (usize, &Argument)| {
+        let name = name.unraw().to_string();
+        let find = |default| wire_call(rt, ty, &quote!(find_evolving(#name, #rest, #default)?));
+        let value = match (actor.options.evolves, at.checked_sub(method.fixed_count())) {
+            (true, None) => find(quote!(::core::option::Option::None)),
+            (true, Some(_)) => {
+                find(quote!(::core::option::Option::Some(::core::default::Default::default)))
+            }
+            (false, None) => wire_call(rt, ty, &quote!(take(&mut #rest)?)),
+            (false, Some(at)) => quote!(#rt::take_tail::<#ty>(#keys[#at], &mut #rest)?),
+        };
+        quote!(let #binding = #value;)
+    };
+    let takes = method.function.fields().enumerate().map(take);
+    let keys = tail_keys(actor, method);
+    let end = (!actor.options.evolves).then(|| match method.evolves {
+        Some(_) => quote!(#rt::skip_tails(#rest)?;),
+        None => quote!(#rt::nothing_left(#rest)?;),
+    });
+    quote!(let mut #rest = #payload; #keys #(#takes)* #end)
+}
+
+/// Generates the variable `keys`, which holds the schema keys of the arguments that `#[evolve]` has added.
+fn tail_keys(actor: &Actor, method: &Method) -> Option<TokenStream> {
+    let tails = method.function.arguments().skip(method.fixed_count());
+    let tails = tails.map(|(_, ty)| wire_call(&actor.options.runtime, ty, &quote!(tail_key())));
+    let tails: Vec<_> = tails.filter(|_| !actor.options.evolves).collect();
+    let (len, keys) = (tails.len(), hygienic_ident("keys"));
+    tails.first()?;
+    Some(quote! {
+        // A pure function of the types, computed once.
+        static __STARLINGS_KEYS: ::std::sync::OnceLock<[u32; #len]> = ::std::sync::OnceLock::new();
+        let #keys = __STARLINGS_KEYS.get_or_init(|| [#(#tails),*]);
+    })
+}
+
+/// Generates a function that encodes a reply or an item.
+pub(super) fn encoder(actor: &Actor, ty: &Type) -> TokenStream {
+    let rt = &actor.options.runtime;
+    let (trip, append) = match actor.options.evolves {
+        true => (None, quote!(append_evolving(__starlings_value, "", __starlings_out))),
+        false => {
+            (Some(trip(rt)), quote!(append(__starlings_value, &__STARLINGS_TRIP, __starlings_out)))
+        }
+    };
+    let append = wire_call(rt, ty, &append);
+    quote!(|__starlings_value, __starlings_out| { #trip #append })
+}
+
+/// Generates the `DecodeReply` of a call.
+pub(super) fn reply_decoder(actor: &Actor, method: &Method, reply: &Type) -> TokenStream {
+    let rt = &actor.options.runtime;
+    let take = if actor.options.evolves { quote!(take_evolving) } else { quote!(take) };
+    let decode = if let Some(item) = method.function.item() {
+        let take = wire_call(rt, item, &take);
+        quote!(|__starlings_bytes| #rt::ItemStream::import(__starlings_bytes, #take))
+    } else if actor.options.evolves {
+        let take = wire_call(rt, reply, &take);
+        quote!(|mut __starlings_bytes| #take(&mut __starlings_bytes))
+    } else {
+        wire_call(rt, reply, &quote!(decode_reply))
+    };
+    if_remote(actor, method, &decode)
+}
+
+/// Generates `Some(value)` if other nodes can send to the method, and `None` otherwise.
+pub(super) fn if_remote(actor: &Actor, method: &Method, value: &TokenStream) -> TokenStream {
+    match actor.is_remote(method) {
+        true => quote!(::core::option::Option::Some(#value)),
+        false => quote!(::core::option::Option::None),
+    }
+}

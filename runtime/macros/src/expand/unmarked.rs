@@ -1,0 +1,55 @@
+//! Generates the stubs that explain a call, on a pid or a `Ref`, of a method that is not a handler.
+
+use proc_macro2::TokenStream;
+use quote::{format_ident, quote};
+
+use crate::parse::{Actor, Unmarked};
+
+pub(super) fn stubs(actor: &Actor) -> Option<TokenStream> {
+    actor.unmarked.first().filter(|_| !actor.options.built_in)?;
+    let (ty, rt) = (&actor.ty, &actor.options.runtime);
+    let (generics, arguments, bounds) = actor.block.generics.split_for_impl();
+    let name = format_ident!("__Starlings{}Unmarked", actor.ident);
+    let by_ref = super::reference::methods_ident(actor);
+    let stubs = actor.unmarked.iter().map(|Unmarked { ident, arguments_count }| {
+        let types: Vec<_> = (0..*arguments_count).map(|at| format_ident!("T{at}")).collect();
+        quote! {
+            pub fn #ident<R #(, #types)*>(&self #(, _: #types)*) -> ::core::future::Ready<::core::result::Result<R, #rt::CallError>>
+            where
+                for<'a> &'a Self: #rt::IsMessage,
+            {
+                ::core::unreachable!()
+            }
+        }
+    });
+    Some(quote! {
+        #[doc(hidden)]
+        #[derive(::core::fmt::Debug)]
+        #[allow(unreachable_pub, unnameable_types, dead_code, reason = "`pub` even if the actor is private")]
+        pub struct #name;
+
+        #[allow(
+            missing_docs, unreachable_pub, dead_code, non_snake_case, clippy::all, clippy::pedantic, clippy::nursery,
+            reason = "mirrors the actor's own methods"
+        )]
+        impl #name {
+            #(#stubs)*
+        }
+
+        #[automatically_derived]
+        impl #generics #rt::HasUnmarked for #ty #bounds {
+            type Unmarked = #name;
+            const UNMARKED: &'static #name = &#name;
+        }
+
+        #[automatically_derived]
+        impl #generics ::core::ops::Deref for #by_ref #arguments #bounds {
+            type Target = #name;
+
+            #[inline]
+            fn deref(&self) -> &#name {
+                &#name
+            }
+        }
+    })
+}
