@@ -209,8 +209,8 @@ async fn saw(keeper: &Pid<Keeper>, expected: &[&str]) {
     eventually("it arrives, and nothing else", seen).await;
 }
 
-// promise: message.serde: A value that the receiver would misread is rejected at the sender, with an error that names
-// the type and the serde attribute.
+// promise: message.serde: A value that postcard cannot carry arrives unchanged, with its names, or is rejected at the
+// sender, with an error that names the type and the serde attribute.
 #[tokio::test]
 async fn a_cast_arrives_as_what_it_is_or_is_refused() {
     let (a, b) = (node("a@h"), node("b@h"));

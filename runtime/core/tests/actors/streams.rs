@@ -155,6 +155,7 @@ async fn an_error_is_the_last_item_and_the_actor_keeps_running() {
     }
 }
 
+// promise: stream.end
 #[tokio::test(start_paused = true)]
 async fn every_open_stream_reports_the_exit_of_its_actor() {
     for way in ["panic", "stop", "kill"] {
