@@ -10,13 +10,15 @@
 mod changes;
 mod collections;
 mod confirming;
+mod counters;
+mod error;
 mod loading;
+mod name_locks;
 mod open;
 mod opening;
 #[cfg(feature = "durable")]
 mod storing;
 mod supervising;
-mod turns;
 mod wall;
 mod watch;
 
@@ -29,10 +31,9 @@ use std::time::Duration;
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use starlings_replication::proto::subscriptions::TooMany;
-use starlings_replication::{Closed, Driver, Effects, KeyError, Service, Services};
+use starlings_replication::{Closed, Driver, Effects, Service, Services};
 use starlings_runtime::service::{Form, NAMED_FORM, StoreError, decode_kept, encode_named};
-use starlings_runtime::{AnyPid, Escaped, ExitReason, Node, NodeId};
+use starlings_runtime::{AnyPid, Node, NodeId};
 use tokio::sync::Notify;
 use tokio::task::coop::consume_budget;
 
@@ -46,6 +47,7 @@ use changes::Streams;
 pub use changes::{CacheChange, Changes};
 pub use collections::{CacheMap, CacheSet};
 pub use confirming::Confirm;
+pub use error::CacheError;
 pub use loading::LoadError;
 use loading::Loads;
 pub use open::{add_reports, install};
@@ -86,64 +88,6 @@ pub struct Cache {
     driver: Arc<Driver<State, CacheEffects>>,
     table: Arc<Table>,
     loads: Arc<Loads>,
-}
-
-/// The error of a cache operation. The cache is unchanged, unless the variant or the method says otherwise.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
-pub enum CacheError {
-    /// The cache's name is empty, or longer than [`CACHE_NAME_BYTES_MAX`].
-    #[error("a cache name must have 1 to {CACHE_NAME_BYTES_MAX} bytes")]
-    BadName,
-    /// The cache is not open on this node.
-    #[error("the cache {0:?} is not open on this node: call `open_cache` first")]
-    NotOpen(String),
-    /// The server of the cache did not start.
-    #[error("the cache did not start: {0}")]
-    NotStarted(ExitReason),
-    /// The key or value is too long, or there are too many keys.
-    #[error(transparent)]
-    Refused(#[from] PutError),
-    /// The value cannot be serialized, or the stored value is not of the requested type.
-    #[error("invalid cache value: {}", Escaped(.0))]
-    BadValue(String),
-    /// The key of a group is invalid. Caches never return this error.
-    #[error(transparent)]
-    Group(#[from] KeyError),
-    /// The subscriber has exited, or runs on another node.
-    #[error("no such actor: the subscriber has exited, or runs on another node")]
-    NoProc,
-    /// The cache's file cannot be used. The file is unchanged.
-    #[error("cannot use the cache file {}: {}", Escaped(path), Escaped(why))]
-    Storage {
-        /// The file.
-        path: String,
-        /// What is wrong with it.
-        why: String,
-    },
-    /// The cache was opened without a file.
-    #[error("the cache {0:?} has no file on this node: open it with `stored_in`")]
-    NoFile(String),
-    /// The cache already has the maximum number of watches on this node (`WATCHES_MAX`).
-    #[error("the cache has reached its limit of {WATCHES_MAX} watches: cancel unused watches")]
-    TooManyWatches,
-    /// Too few nodes confirmed the writes in time. The writes are not rolled back.
-    #[error(
-        "only {has} of {needs} required nodes confirmed the writes in time; the writes were not rolled back"
-    )]
-    Unconfirmed {
-        /// The number of nodes that have the writes, including this node.
-        has: usize,
-        /// The number of nodes that were required.
-        needs: usize,
-    },
-}
-
-#[doc(hidden)]
-impl From<TooMany> for CacheError {
-    fn from(_: TooMany) -> Self {
-        Self::TooManyWatches
-    }
 }
 
 /// The side effects of a cache's state machine.
@@ -604,78 +548,12 @@ impl Cache {
         }
     }
 
-    /// Sets a counter to `sum`. Returns `false` if the counter has changed since it was read.
-    fn count_to(&self, counter: &Entry, sum: i64) -> Result<bool, CacheError> {
-        Ok(self.apply(|state, now, outbox| state.count_to(now, counter, sum, outbox))??)
-    }
-
-    /// Adds `change`, which may be negative, to a replicated counter, and returns its new value on this node.
-    ///
-    /// Concurrent additions from different nodes are all counted, even across a partition. [`Cache::get`] reads a counter
-    /// as an `i64`, and [`Cache::put`] replaces it. If the total of all nodes exceeds the range of `i64`, it saturates.
-    ///
-    /// Reset a counter with [`Cache::remove`]. If two nodes `update` it to 0 at once, each subtracts the whole count.
-    ///
-    /// A counter keeps a part of about 200 bytes for each node that has added to it, and a new one after each restart of
-    /// that node. Until the counter expires, it therefore grows and `take` gets slower; `increment` does not. For
-    /// long-running counts, use a key per day or month, with a time to live.
-    ///
-    /// # Errors
-    /// The errors of [`Cache::put`]. `BadValue` if the key holds a value that is not a counter. `Refused` if this node's
-    /// own share of the counter would overflow an `i64`.
-    #[doc(alias("counter", "incr", "decrement"))]
-    pub fn increment(&self, key: &str, change: i64) -> Result<i64, CacheError> {
-        self.add(key, change, None)
-    }
-
-    /// The earlier name of [`Self::increment`].
-    #[doc(hidden)]
-    #[deprecated = "renamed to `increment`"]
-    pub fn count(&self, key: &str, change: i64) -> Result<i64, CacheError> {
-        self.increment(key, change)
-    }
-
     /// Like [`Cache::increment`], but a counter that this call creates expires after `ttl`. An existing counter keeps its
     /// remaining time to live. Use it for a rate limit:
     ///
     /// ```
     /// # use std::time::Duration;
     /// # fn f(cache: &starlings_cache::Cache, user: &str) -> Result<bool, starlings_cache::CacheError> {
-    /// let requests = cache.increment_with_ttl(user, 1, Duration::from_secs(60))?;
-    /// let is_allowed = requests <= 100;
-    /// # Ok(is_allowed)
-    /// # }
-    /// ```
-    ///
-    /// The counter expires on all nodes together. The two sides of a partition may begin their periods at different times.
-    /// When it heals, counts of the newer period can be merged into the older one, and expire with it.
-    ///
-    /// # Errors
-    /// The same as [`Cache::increment`].
-    pub fn increment_with_ttl(
-        &self,
-        key: &str,
-        change: i64,
-        ttl: Duration,
-    ) -> Result<i64, CacheError> {
-        self.add(key, change, Some(ttl))
-    }
-
-    /// The earlier name of [`Self::increment_with_ttl`].
-    #[doc(hidden)]
-    #[deprecated = "renamed to `increment_with_ttl`"]
-    pub fn count_for(&self, key: &str, change: i64, ttl: Duration) -> Result<i64, CacheError> {
-        self.increment_with_ttl(key, change, ttl)
-    }
-
-    fn add(&self, key: &str, change: i64, ttl: Option<Duration>) -> Result<i64, CacheError> {
-        let key = key.as_bytes();
-        let sum = self.apply(|state, now, outbox| state.count(now, key, change, ttl, outbox))??;
-        sum.ok_or_else(|| {
-            CacheError::BadValue("the key holds a value that is not a counter: remove the key first, or count under another key".to_owned())
-        })
-    }
-
     /// Removes a key, and returns its value.
     ///
     /// For a counter, it removes only the amount that it returns, so other nodes can keep counting.

@@ -1,10 +1,11 @@
 //! A cache of which each node holds a replica. Reads are local, writes are applied locally and pushed at once, and a
 //! replica that is too far behind gets a full sync.
 //!
-//! [`proto`] is the pure state machine: a map of last-writer-wins registers that converges even if messages are lost,
+//! `proto` is the pure state machine: a map of last-writer-wins registers that converges even if messages are lost,
 //! duplicated or delayed. `cache` is the handle, and `starlings_replication` drives the state machine below it.
 
 mod cache;
+#[doc(hidden)]
 pub mod proto;
 
 pub use cache::{

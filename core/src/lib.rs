@@ -50,6 +50,7 @@ pub mod pipe;
 #[doc(inline)]
 pub use starlings_tables::store;
 
+mod api;
 mod builder;
 #[cfg(feature = "reports")]
 mod inspector;
@@ -66,14 +67,13 @@ mod reports;
 mod root_exports;
 #[cfg(feature = "reports")]
 mod system;
-mod topics;
 mod until;
 
+pub use api::*;
 #[doc(hidden)]
 pub use starlings_runtime as runtime;
 #[cfg(feature = "ractor")]
 pub use starlings_runtime::interop;
-pub use topics::*;
 
 pub use starlings_runtime::{Node, actor, remote};
 pub use until::{NeverTrue, until};

@@ -1,7 +1,7 @@
 //! The hidden exports of the crate's root, which released programs import.
 //!
 //! Never add to these lists: a new name would make `use starlings::*` ambiguous beside a program's own glob import. New
-//! items belong only in their topic modules.
+//! items belong only in the modules of `api.rs`.
 
 #![allow(deprecated, reason = "programs import these items from the root")]
 

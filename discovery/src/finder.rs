@@ -89,13 +89,13 @@ impl Discovery {
         let (state, now) = (self.state.lock(), self.start.elapsed());
         let all = self.urls.iter().zip(state.sources());
         let report = all.map(|(url, source)| {
-            let place = |place: &DiscoveredNode| {
-                let node = place.node.as_ref().or_else(|| state.node_at(&place.address));
-                (place.address.clone(), node.cloned())
+            let describe = |found: &DiscoveredNode| {
+                let node = found.node.as_ref().or_else(|| state.node_at(&found.address));
+                (found.address.clone(), node.cloned())
             };
             StrategyStatus {
                 strategy: url.clone(),
-                places: source.places.iter().map(place).collect(),
+                places: source.places.iter().map(describe).collect(),
                 error: source.error.clone(),
                 next: source.next.map(|next| next.saturating_sub(now)),
             }
@@ -111,7 +111,7 @@ struct Elapsed;
 /// The outcome of a successful poll.
 #[derive(Debug)]
 struct Polled {
-    places: Vec<DiscoveredNode>,
+    nodes: Vec<DiscoveredNode>,
     /// The reason, if some of the reported addresses were rejected.
     refused: Option<String>,
     /// The delay until the next poll.
@@ -147,8 +147,8 @@ impl Finder {
     fn looked(&mut self, done: TaskDone<PollResult>, cx: &mut Cx<Self>) {
         let Some(strategy) = self.polls.remove(&done.task) else { return };
         let input = match done.result {
-            Ok(Ok(Polled { places, refused, again_after })) => {
-                Input::Found { strategy, places, refused, again_after }
+            Ok(Ok(Polled { nodes, refused, again_after })) => {
+                Input::Found { strategy, places: nodes, refused, again_after }
             }
             Ok(Err(error)) => Input::Failed { strategy, why: error.0 },
             Err(reason) => Input::Failed { strategy, why: reason.to_string() },
@@ -231,13 +231,13 @@ impl Finder {
     fn join(&mut self) {
         let found: BTreeSet<_> = {
             let state = self.discovery.state.lock();
-            let places = state.sources().iter().flat_map(|source| &source.places);
-            places.map(|place| place.address.clone()).collect()
+            let nodes = state.sources().iter().flat_map(|source| &source.places);
+            nodes.map(|found| found.address.clone()).collect()
         };
         let transport = &self.discovery.transport;
         // Gossip keeps a limited number of seeds, so a node that has met no member offers all addresses again.
         let is_alone = transport.members().is_empty();
-        let new = found.iter().filter(|place| is_alone || !self.joined.contains(*place));
+        let new = found.iter().filter(|address| is_alone || !self.joined.contains(*address));
         let new: Vec<_> = new.cloned().collect();
         if !new.is_empty() {
             transport.join(&new);
@@ -263,7 +263,7 @@ impl Finder {
                 }
                 checked.is_ok()
             });
-            PollResult::Ok(Polled { places: found, refused, again_after: used.interval() })
+            PollResult::Ok(Polled { nodes: found, refused, again_after: used.interval() })
         };
         self.polls.insert(cx.task(poll), strategy);
     }

@@ -14,6 +14,7 @@
 //!
 //! A strategy only reports where nodes may be. The transport dials them, and keeps them connected.
 
+#[doc(hidden)]
 pub mod proto;
 
 mod contacts;

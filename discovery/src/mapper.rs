@@ -78,7 +78,7 @@ pub struct Mapper {
 /// One of the two addresses at which names are served.
 #[derive(Debug)]
 struct Endpoint {
-    place: SocketAddr,
+    address: SocketAddr,
     /// The server, if this node runs it.
     served: Mutex<Option<Arc<Server>>>,
     /// When this node's name was registered at this address.
@@ -86,9 +86,9 @@ struct Endpoint {
 }
 
 impl Endpoint {
-    fn new(place: SocketAddr) -> Self {
+    fn new(address: SocketAddr) -> Self {
         let (served, known_since) = Default::default();
-        Self { place, served, known_since }
+        Self { address, served, known_since }
     }
 
     fn is_served_here(&self) -> bool {
@@ -99,7 +99,7 @@ impl Endpoint {
         let served = self.served.lock().clone();
         match served {
             Some(served) => Ok(served.entries()),
-            None => timeout(ANSWER_MAX, entries_at(self.place)).await?,
+            None => timeout(ANSWER_MAX, entries_at(self.address)).await?,
         }
     }
 }
@@ -113,14 +113,14 @@ impl Mapper {
     /// distinguishes nodes with different cookies, and `seal` is the cluster's seal for [`NAMES_PURPOSE`].
     #[must_use]
     pub fn new(
-        place: SocketAddr,
+        mapper_address: SocketAddr,
         (cluster, seal): ([u8; 16], Seal),
         node: &NodeInstance,
         address: Option<String>,
     ) -> Arc<Self> {
         Arc::new(Self {
-            first: Endpoint::new(place),
-            reserve: Endpoint::new(reserve(place)),
+            first: Endpoint::new(mapper_address),
+            reserve: Endpoint::new(reserve(mapper_address)),
             serves_first: watch::Sender::new(false),
             cluster,
             seal,
@@ -263,7 +263,7 @@ impl Mapper {
         loop {
             let start = Instant::now();
             if let Err(error) = self.serve_or_register(endpoint, is_reserve, me).await {
-                tracing::debug!(%error, place = %endpoint.place, "cannot reach the port mapper");
+                tracing::debug!(%error, place = %endpoint.address, "cannot reach the port mapper");
             }
             *endpoint.known_since.lock() = None;
             pause = if start.elapsed() > RETRY_MAX {
@@ -287,7 +287,7 @@ impl Mapper {
         }
         let mut serves_first = self.serves_first.subscribe();
         if !(is_reserve && *serves_first.borrow())
-            && let Ok(listener) = TcpListener::bind(endpoint.place).await
+            && let Ok(listener) = TcpListener::bind(endpoint.address).await
         {
             let server = Server::new(me.clone(), self.seal.clone());
             let _serving = ServingGuard::begin(self, endpoint, is_reserve, &server);
@@ -302,9 +302,9 @@ impl Mapper {
 
     /// Registers with another node's server, and returns when the connection closes.
     async fn register(&self, endpoint: &Endpoint, me: &Entry) -> io::Result<()> {
-        let mut asked = ask(endpoint.place, &Request::Announce(me.clone())).await;
+        let mut asked = ask(endpoint.address, &Request::Announce(me.clone())).await;
         if is_of_first_release(&asked) {
-            asked = ask(endpoint.place, &Request::Register(me.named.clone())).await;
+            asked = ask(endpoint.address, &Request::Register(me.named.clone())).await;
         }
         match asked? {
             (Answer::Registered, mut stream) => {
@@ -386,22 +386,22 @@ impl Locate for Locator {
     }
 }
 
-/// Returns the reserve address, one port below `place`. The port above the default, 4369, belongs to Erlang's `epmd`.
-const fn reserve(mut place: SocketAddr) -> SocketAddr {
-    place.set_port(place.port().wrapping_sub(1));
-    place
+/// Returns the reserve address, one port below `address`. The port above the default, 4369, belongs to Erlang's `epmd`.
+const fn reserve(mut address: SocketAddr) -> SocketAddr {
+    address.set_port(address.port().wrapping_sub(1));
+    address
 }
 
-/// Lists the nodes of all clusters that the port mapper at `place` knows. If it does not answer, the next lower port
+/// Lists the nodes of all clusters that the port mapper at `address` knows. If it does not answer, the next lower port
 /// is tried. The results are not authenticated.
 ///
 /// # Errors
 /// Fails if no port mapper answers.
-pub async fn names_at(place: impl ToSocketAddrs) -> io::Result<Vec<NamedNode>> {
+pub async fn names_at(address: impl ToSocketAddrs) -> io::Result<Vec<NamedNode>> {
     let mut failed = io::ErrorKind::AddrNotAvailable.into();
-    let places: Vec<_> = timeout(ANSWER_MAX, lookup_host(place)).await??.collect();
-    for place in places.iter().copied().chain(places.iter().copied().map(reserve)) {
-        match ask(place, &Request::List).await {
+    let addresses: Vec<_> = timeout(ANSWER_MAX, lookup_host(address)).await??.collect();
+    for address in addresses.iter().copied().chain(addresses.iter().copied().map(reserve)) {
+        match ask(address, &Request::List).await {
             Ok((Answer::Names(names), _)) => return Ok(names),
             Ok(_) => failed = io::ErrorKind::InvalidData.into(),
             Err(error) => failed = error,
@@ -410,10 +410,10 @@ pub async fn names_at(place: impl ToSocketAddrs) -> io::Result<Vec<NamedNode>> {
     Err(failed)
 }
 
-async fn entries_at(place: SocketAddr) -> io::Result<Vec<Entry>> {
-    let mut asked = ask(place, &Request::ListProven).await;
+async fn entries_at(address: SocketAddr) -> io::Result<Vec<Entry>> {
+    let mut asked = ask(address, &Request::ListProven).await;
     if is_of_first_release(&asked) {
-        asked = ask(place, &Request::List).await;
+        asked = ask(address, &Request::List).await;
     }
     match asked?.0 {
         Answer::Entries(entries) => Ok(entries),
@@ -425,9 +425,9 @@ async fn entries_at(place: SocketAddr) -> io::Result<Vec<Entry>> {
 }
 
 /// Sends a request, and returns the answer with the open connection.
-async fn ask(place: SocketAddr, request: &Request) -> io::Result<(Answer, TcpStream)> {
+async fn ask(address: SocketAddr, request: &Request) -> io::Result<(Answer, TcpStream)> {
     let asked = async {
-        let mut stream = TcpStream::connect(place).await?;
+        let mut stream = TcpStream::connect(address).await?;
         send(&mut stream, request).await?;
         Ok((receive(&mut stream, ANSWER_BYTES_MAX).await?, stream))
     };

@@ -10,7 +10,7 @@
 //!
 //! | file | holds |
 //! |---|---|
-//! | [`proto`] | the decisions: who takes a shard, when it closes, which shards move |
+//! | `proto` | the decisions: who takes a shard, when it closes, which shards move |
 //! | `service` | their driver, which each node runs |
 //! | `spec` | [`Keyed`]: the declaration of a kind |
 //! | `host` | the actor that a declaration starts |
@@ -24,6 +24,7 @@ mod evacuate;
 mod host;
 mod kind;
 mod locator;
+#[doc(hidden)]
 pub mod proto;
 mod report;
 mod routes;

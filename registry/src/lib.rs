@@ -1,11 +1,12 @@
 //! Process groups and cluster names.
 //!
-//! [`proto`] has the pure state machines for groups and names. Both are built on the facts that nodes share through
+//! `proto` has the pure state machines for groups and names. Both are built on the facts that nodes share through
 //! [`starlings_replication`]. `groups` and `names` have the handles, and `key` has keys and metadata.
 
 mod groups;
 mod key;
 mod names;
+#[doc(hidden)]
 pub mod proto;
 mod reports;
 

@@ -9,10 +9,10 @@
 //!
 //! | to | see |
 //! |---|---|
-//! | decide what is sent | [`proto::feed`] (one node's change log), [`proto::reading`] (a reader's cursor in it) |
-//! | serve subscribers | [`proto::subscriptions`] |
-//! | read and write messages | [`proto::batch`] |
-//! | know which node runs what | [`Services`], on [`proto::directory`] |
+//! | decide what is sent | `proto::feed` (one node's change log), `proto::reading` (a reader's cursor in it) |
+//! | serve subscribers | `proto::subscriptions` |
+//! | read and write messages | `proto::batch` |
+//! | know which node runs what | [`Services`], on `proto::directory` |
 //! | know what a service holds | [`holdings`] |
 //! | run a machine | [`Driver`], [`start`] |
 //! | show it to people | [`Reports`] |
@@ -21,7 +21,8 @@
 //! through an example.
 
 #[cfg(feature = "durable")]
-pub mod disc;
+pub mod disk;
+#[doc(hidden)]
 pub mod proto;
 
 mod driver;
@@ -31,6 +32,9 @@ mod server;
 mod services;
 mod until_ready;
 
+#[cfg(feature = "durable")]
+#[doc(hidden)]
+pub use disk as disc;
 #[doc(hidden)]
 pub use driver::Effects as Shell;
 pub use driver::{Closed, Driver, Effects, Service};

@@ -28,7 +28,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use redb::{Database, StorageBackend as _};
-use starlings_replication::disc::{self, Failure, Kept, Refusal};
+use starlings_replication::disk::{self, Failure, Kept, Refusal};
 use starlings_runtime::{Node, NodeId};
 
 use crate::error::TableError;
@@ -112,11 +112,11 @@ impl File {
         node: &Node,
         is_alone: bool,
     ) -> Result<(Arc<Self>, Option<Saved>), TableError> {
-        let place = path.clone();
+        let opened_path = path.clone();
         let name = node.name().clone();
         let platform = node.platform().clone();
         let load = move || -> Result<_, Failure> {
-            let file = Kept::open_on(&platform, &place, &layout::prefix())?;
+            let file = Kept::open_on(&platform, &opened_path, &layout::prefix())?;
             Loaded::read(file, &name, is_alone).map_err(|refusal| match refusal {
                 Refusal::Unfit(why) => why,
                 Refusal::Damaged(why) => {
@@ -163,7 +163,7 @@ impl File {
         }
         let open = self.open.try_lock_for(CLOSE_WAIT_MAX).and_then(|mut open| open.take());
         if let Some(Open { database: Some(database), .. }) = open {
-            disc::close(database);
+            disk::close(database);
         }
     }
 
@@ -251,7 +251,7 @@ impl File {
         let Some(open) = open.as_mut() else { return };
         let Some(database) = open.database.take() else { return };
         let file = &open.file;
-        match disc::caught(|| check_in_place(file).and_then(|()| discarded::step(&database))) {
+        match disk::caught(|| check_in_place(file).and_then(|()| discarded::step(&database))) {
             Ok(is_left) => {
                 open.database = Some(database);
                 if !is_left {
@@ -260,7 +260,7 @@ impl File {
                 }
             }
             Err(why) => {
-                disc::close(database);
+                disk::close(database);
                 open.deletion = Deletion::Failed;
                 let (node, path) = (&self.node, self.path.display());
                 tracing::warn!(%node, %path, %why, "removed rows cannot be deleted from the tables file; no data was lost, and the node tries again after its next snapshot");
@@ -273,7 +273,7 @@ impl File {
 impl Loaded {
     fn read(file: Kept, node: &NodeId, is_alone: bool) -> Result<Self, Refusal> {
         let Layout { format, logs, database: file } = Layout::of(file)?;
-        let contents = disc::read(&file, database::read)?;
+        let contents = disk::read(&file, database::read)?;
         let mut open = Open {
             format,
             file,
@@ -317,15 +317,15 @@ impl Open {
         checkpoint: &Checkpoint,
     ) -> Result<Option<Rows>, Failure> {
         let Checkpoint { ref identity, wal_seed, ref changes, ref snapshot } = *checkpoint;
-        let opened = self.database.take().map_or_else(|| disc::open(&self.file), Ok)?;
+        let opened = self.database.take().map_or_else(|| disk::open(&self.file), Ok)?;
         let about = About { format: self.format, node, identity, wal_seed };
         let snapshot = snapshot.as_ref();
         let has = StoredRows { certain: &self.rows, doubtful: self.doubtful_rows.as_ref() };
         let write = || database::checkpoint(&opened, about, changes, has, snapshot);
-        let has_discarded = match disc::caught(write) {
+        let has_discarded = match disk::caught(write) {
             Ok(has_discarded) => has_discarded,
             Err(why) => {
-                disc::close(opened);
+                disk::close(opened);
                 // Only the first failure has to be remembered: from then on, one save is repeated until it succeeds.
                 if self.doubtful_rows.is_none() {
                     self.doubtful_rows = snapshot.map(|it| it.rows.clone());
@@ -357,7 +357,7 @@ impl Open {
         let file = &self.file;
         let path = file.path().display();
         let bytes_before = file.len().ok();
-        match disc::caught(|| space::compact(&mut database, file, row_bytes)) {
+        match disk::caught(|| space::compact(&mut database, file, row_bytes)) {
             Ok(has_compacted) => {
                 self.database = Some(database);
                 if has_compacted {
@@ -366,7 +366,7 @@ impl Open {
                 }
             }
             Err(why) => {
-                disc::close(database);
+                disk::close(database);
                 tracing::warn!(%node, %path, %why, "the tables file cannot be compacted; no data was lost, and the next start tries again");
             }
         }
@@ -396,11 +396,11 @@ pub(crate) fn create(
     let Layout { format, database: file, .. } = Layout::of(file)?;
     let wal_seed = Some(Seed::default().next(&identity)?);
     let about = About { format, node, identity: &identity, wal_seed };
-    let database = disc::open(&file)?;
-    let written = disc::caught(|| database::initialize(&database, about, &head, fill));
-    disc::close(database);
+    let database = disk::open(&file)?;
+    let written = disk::caught(|| database::initialize(&database, about, &head, fill));
+    disk::close(database);
     written?;
-    Ok(disc::read(&file, |_| Ok(()))?)
+    Ok(disk::read(&file, |_| Ok(()))?)
 }
 
 #[cfg(test)]

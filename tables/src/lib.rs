@@ -6,7 +6,7 @@
 //!        └── the latest rows, answers ── effects ──▶ watches, the file
 //! ```
 //!
-//! All copies apply one log, which [`proto`] keeps by Raft. A transaction runs on a snapshot of this node's copy, and is
+//! All copies apply one log, which `proto` keeps by Raft. A transaction runs on a snapshot of this node's copy, and is
 //! applied if what it has read is still so. The log holds rows, and no code. Readers take no lock.
 //!
 //! | to | see |
@@ -18,6 +18,7 @@
 //! | encode values | `value`, `rewrite` |
 //! | run the machine | `config`, `service`, `effects`, `write_window`, `fair_queue`, `voters`, `reform`, `file` |
 
+#[doc(hidden)]
 pub mod proto;
 pub mod store;
 

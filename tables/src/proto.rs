@@ -2,7 +2,8 @@
 //! `docs/contributing/protocol/tables.md` describes it.
 //!
 //! ```text
-//!   state ─┬─ membership                      who bootstraps, joins and votes
+//!   state ─┬─ messages, hellos, status        what it receives, sends and reports
+//!          ├─ membership                      who bootstraps, joins and votes
 //!          ├─ departure                       when a node that shuts down may leave
 //!          ├─ leader_changes                  which changes of the leader are logged
 //!          ├─ persistence                     what waits for the file

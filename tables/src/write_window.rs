@@ -1,7 +1,7 @@
 //! The room for the writes of one node that have no outcome yet.
 //!
 //! Writers that find no room wait in a queue. Only a limited number of ordinary writers are in that queue at once, and the rest
-//! wait for a place in it. Saved state has a limit of its own and needs no place, so it never waits for a whole burst.
+//! wait to be admitted. Saved state has a limit of its own and needs no admission, so it never waits for a whole burst.
 
 use std::time::Duration;
 
@@ -13,7 +13,7 @@ use crate::proto::{REQUESTS_BYTES_MAX, REQUESTS_MAX, WAIT_MAX};
 
 /// Most bytes of ordinary writes that may be queued ahead of a write of saved state, measured as in the window. This is
 /// a quarter of the window, which is enough to refill the room that one commit frees.
-const PLACES_BYTES: usize = REQUESTS_BYTES_MAX / 4;
+const ADMITTED_BYTES_MAX: usize = REQUESTS_BYTES_MAX / 4;
 
 /// Who waits for room.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -25,13 +25,13 @@ pub(crate) enum WriteKind {
 #[derive(Debug)]
 pub(crate) struct WriteWindow {
     room: FairQueue,
-    places: Semaphore,
+    admission: Semaphore,
 }
 
 impl Default for WriteWindow {
     fn default() -> Self {
         let limits = Limits { writes: REQUESTS_MAX, bytes: REQUESTS_BYTES_MAX, stall: WAIT_MAX };
-        Self { room: FairQueue::new(limits), places: Semaphore::new(PLACES_BYTES) }
+        Self { room: FairQueue::new(limits), admission: Semaphore::new(ADMITTED_BYTES_MAX) }
     }
 }
 
@@ -42,16 +42,16 @@ impl WriteWindow {
         bytes: usize,
         kind: WriteKind,
     ) -> Result<OwnedSemaphorePermit, TableError> {
-        if self.places.available_permits() == PLACES_BYTES
+        if self.admission.available_permits() == ADMITTED_BYTES_MAX
             && let Some(permit) = self.room.try_reserve(bytes)
         {
             return Ok(permit);
         }
         let waiting = self.room.unless_stalled(async {
-            let _place = match kind {
+            let _admitted = match kind {
                 WriteKind::Ordinary => {
-                    let weight = self.room.permits_for(bytes.min(PLACES_BYTES));
-                    Some(self.places.acquire_many(weight).await.ok()?)
+                    let weight = self.room.permits_for(bytes.min(ADMITTED_BYTES_MAX));
+                    Some(self.admission.acquire_many(weight).await.ok()?)
                 }
                 WriteKind::SavedState => None,
             };

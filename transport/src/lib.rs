@@ -19,6 +19,7 @@
 
 pub mod arrivals;
 pub mod pipe;
+#[doc(hidden)]
 pub mod proto;
 pub mod wire;
 

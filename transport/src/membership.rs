@@ -44,7 +44,7 @@ const RECEIVE_PAUSE: Duration = Duration::from_millis(50);
 pub struct MembershipConfig {
     /// The seed nodes, as the `host:port` at which each listens ([`crate::TransportConfig::listen`]).
     ///
-    /// One reachable seed is enough, and up to [`crate::proto::membership::SEEDS_MAX`] are kept. If the list is empty,
+    /// One reachable seed is enough, and up to 64 are kept. If the list is empty,
     /// this node waits for other nodes to find it.
     pub seeds: Vec<String>,
     /// The address at which other nodes reach this node, such as its host name if it listens on a wildcard address.

@@ -20,9 +20,9 @@ use parking_lot::Mutex;
 use starlings_replication::{Cell, Reports, Service, Services, close_service, open_service};
 use starlings_runtime::{ChildSpec, ExitReason, Node};
 
+use super::name_locks::NameLocks;
 #[cfg(feature = "durable")]
 use super::storing::CacheFile;
-use super::turns::Turns;
 use super::wall::wall_ms;
 use super::{CACHE_NAME_BYTES_MAX, Cache, CacheError, CacheStats, supervising};
 use crate::proto::Limit;
@@ -51,7 +51,7 @@ struct Caches {
     open: Mutex<BTreeMap<String, OpenCache>>,
     /// How many times a cache was opened.
     starts: AtomicU64,
-    turns: Turns,
+    name_locks: NameLocks,
 }
 
 /// Adds the cache's report to a node, and returns the child spec of the supervisor of its servers.
@@ -105,7 +105,7 @@ pub(super) fn of(cache: &Cache) -> Option<OpenCache> {
 
 /// Opens a cache, or applies the options to the one that is open.
 pub(super) async fn open(node: Node, name: String, options: Options) -> Result<Cache, CacheError> {
-    in_turn(&node.clone(), &name.clone(), async move {
+    with_name_lock(&node.clone(), &name.clone(), async move {
         if name.is_empty() || name.len() > CACHE_NAME_BYTES_MAX {
             return Err(CacheError::BadName);
         }
@@ -124,7 +124,7 @@ pub(super) async fn open(node: Node, name: String, options: Options) -> Result<C
 pub(super) async fn close(cache: Cache) -> Result<(), CacheError> {
     let node = cache.driver.node().clone();
     let name = cache.name().to_owned();
-    in_turn(&node, &name, async move {
+    with_name_lock(&node, &name, async move {
         let node = cache.driver.node();
         // A shutdown closes all caches itself, and must not be interrupted while it hands their writes to other nodes.
         if node.is_leaving() && cache.check_open().is_err() {
@@ -152,7 +152,7 @@ async fn save_at_shutdown(node: Node) {
     let Some(caches) = node.find_extension::<Caches>() else { return };
     let names: Vec<_> = caches.open.lock().keys().cloned().collect();
     for name in names {
-        let _turn = caches.turns.join(&name).await;
+        let _guard = caches.name_locks.join(&name).await;
         let Some(open) = caches.open.lock().get(&name).cloned() else { continue };
         // If the node's services have failed, the cache was not closed and still accepts writes.
         open.cache.driver.set_open(false);
@@ -162,14 +162,14 @@ async fn save_at_shutdown(node: Node) {
 }
 
 /// Runs an operation to completion, after all earlier operations on the same name.
-async fn in_turn<T: Send + 'static>(
+async fn with_name_lock<T: Send + 'static>(
     node: &Node,
     name: &str,
     operation: impl Future<Output = Result<T, CacheError>> + Send + 'static,
 ) -> Result<T, CacheError> {
-    let turn = Caches::of(node).turns.join(name);
+    let locking = Caches::of(node).name_locks.join(name);
     let task = node.run(async move {
-        let _turn = turn.await;
+        let _guard = locking.await;
         operation.await
     });
     task.await.unwrap_or_else(|error| Err(CacheError::NotStarted(ExitReason::error(error))))

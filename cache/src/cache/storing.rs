@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use starlings_replication::disc::{self, Failure};
+use starlings_replication::disk::{self, Failure};
 use starlings_runtime::service::Problem;
 use starlings_runtime::service::backoff_delay;
 use starlings_runtime::{ChildSpec, Cx, Escaped, Node, Shutdown, Timeout, actor, spec};
@@ -74,7 +74,7 @@ impl OpenCache {
     pub(super) fn check_file(&self, path: &Path) -> Result<(), CacheError> {
         let platform = self.cache.driver.node().platform();
         let is_at = |file: &CacheFile| {
-            disc::place_on(platform, path)
+            disk::place_on(platform, path)
                 .is_ok_and(|resolved_path| resolved_path == file.resolved_path)
         };
         if self.file.as_ref().is_some_and(is_at) {

@@ -23,8 +23,8 @@ use starlings_runtime::{
 };
 
 use super::CacheError;
+use super::name_locks::NameLocks;
 use super::open::OpenCache;
-use super::turns::Turns;
 
 /// The local name of the supervisor.
 const SUPERVISOR: &str = "starlings.caches";
@@ -45,7 +45,7 @@ const ENDING_MAX: Duration = Duration::from_secs(5);
 struct Supervised {
     caches: Mutex<BTreeMap<String, OpenCache>>,
     /// Held only while actors start or stop, so that a server can be restarted while its cache is closing.
-    turns: Turns,
+    name_locks: NameLocks,
 }
 
 /// The supervisor of the servers of open caches, a child of the supervisor of the node's own services.
@@ -61,10 +61,10 @@ pub fn children() -> ChildSpec {
 pub(super) async fn start(node: &Node, open: &OpenCache) -> Result<(), CacheError> {
     let supervised = node.extension(Supervised::default);
     let name = open.cache.name();
-    let turn = supervised.turns.join(name).await;
+    let guard = supervised.name_locks.join(name).await;
     supervised.caches.lock().insert(name.to_owned(), open.clone());
     let started = start_children(node, open).await;
-    drop(turn);
+    drop(guard);
     if started.is_err() {
         stop(node, open).await;
     }
@@ -74,7 +74,7 @@ pub(super) async fn start(node: &Node, open: &OpenCache) -> Result<(), CacheErro
 /// Stops the actors of a cache.
 pub(super) async fn stop(node: &Node, open: &OpenCache) {
     let supervised = node.extension(Supervised::default);
-    let _turn = supervised.turns.join(open.cache.name()).await;
+    let _guard = supervised.name_locks.join(open.cache.name()).await;
     // If the supervisor has exited, or exits meanwhile, its children exit with it.
     if let Some(supervisor) = supervisor(node) {
         for role in Role::ALL {
@@ -134,7 +134,7 @@ async fn start_children(node: &Node, open: &OpenCache) -> Result<(), CacheError>
 /// Gives the actors of a cache to a supervisor that has been restarted.
 async fn restore(node: Node, name: String) {
     let supervised = node.extension(Supervised::default);
-    let _turn = supervised.turns.join(&name).await;
+    let _guard = supervised.name_locks.join(&name).await;
     let Some(open) = supervised.caches.lock().get(&name).cloned() else { return };
     if start_children(&node, &open).await.is_ok() {
         return;

@@ -55,13 +55,15 @@ impl Cleanup {
         self.at = now + TIDY_PAUSE;
         peers.forget_absent(now, store.replicas_mut());
         let named = named(store, peers);
-        let has_nothing = |(place, replica): &(u32, &Replica)| {
-            !named.contains(place) && store.content().held(*place) == 0 && replica.log.is_empty()
+        let has_nothing = |(local_index, replica): &(u32, &Replica)| {
+            !named.contains(local_index)
+                && store.content().held(*local_index) == 0
+                && replica.log.is_empty()
         };
         let over: Vec<_> = store.replicas().iter().filter(has_nothing).map(|it| it.0).collect();
-        for place in over {
-            store.context_mut().forget(place);
-            peers.forget_replica(place);
+        for local_index in over {
+            store.context_mut().forget(local_index);
+            peers.forget_replica(local_index);
         }
         self.len = TIDY_LEN_MIN.max(2 * store.replicas().len());
         peers.ask_who_lacks(now, store);
@@ -79,10 +81,10 @@ impl Cleanup {
 /// operations.
 fn named(store: &Store, peers: &Peers) -> BTreeSet<u32> {
     let replicas = store.replicas();
-    let news = |(place, number): &(u32, u64)| *number > replicas.seen(*place);
+    let news = |(local_index, number): &(u32, u64)| *number > replicas.seen(*local_index);
     let news = peers.all().flat_map(|peer| peer.seen().iter()).filter(news);
     let direct = peers.connected().filter_map(|(_, peer)| peer.replica());
     let logs = replicas.iter().flat_map(|(_, replica)| replica.log.named());
-    let named = direct.chain(news.map(|(place, _)| place)).chain(logs);
+    let named = direct.chain(news.map(|(local_index, _)| local_index)).chain(logs);
     named.chain(store.context().named()).chain([store.me()]).collect()
 }

@@ -106,7 +106,8 @@ impl CausalContext {
     /// Records that all writes of a key up to these numbers were removed.
     pub(super) fn on_key_removed(&mut self, hash: u64, seen: &Arc<Vector>) {
         self.missing.remove_key(hash, seen);
-        let is_known = seen.iter().all(|(place, number)| self.replicas.seen(place) >= number);
+        let is_known =
+            seen.iter().all(|(local_index, number)| self.replicas.seen(local_index) >= number);
         if is_known && (self.is_bounded || self.missing.unsure_of(hash).is_none()) {
             return;
         }
@@ -122,12 +123,15 @@ impl CausalContext {
         let unsure = self.missing.unsure_of(hash)?;
         let part = part_of(hash);
         // A full sync in progress has announced more than it has delivered, so cap the numbers at what was seen.
-        let seen = |place| self.replicas.seen(place).max(self.ahead.get(part, place));
-        if unsure.iter().all(|(place, number)| number <= seen(place)) {
+        let seen =
+            |local_index| self.replicas.seen(local_index).max(self.ahead.get(part, local_index));
+        if unsure.iter().all(|(local_index, number)| number <= seen(local_index)) {
             return Some(unsure);
         }
         let mut known = Vector::default();
-        known.raise_all(unsure.iter().map(|(place, number)| (place, number.min(seen(place)))));
+        known.raise_all(
+            unsure.iter().map(|(local_index, number)| (local_index, number.min(seen(local_index)))),
+        );
         Some(Arc::new(known))
     }
 
@@ -152,7 +156,9 @@ impl CausalContext {
     /// The operations that have been applied here.
     pub(super) fn seen(&self) -> Vector {
         let mut seen = Vector::default();
-        seen.raise_all(self.replicas.iter().map(|(place, replica)| (place, replica.seen)));
+        seen.raise_all(
+            self.replicas.iter().map(|(local_index, replica)| (local_index, replica.seen)),
+        );
         seen
     }
 
@@ -165,9 +171,9 @@ impl CausalContext {
     }
 
     /// Like [`CausalContext::forget_seen`], for the writes of one replica.
-    pub(super) fn forget_gone(&mut self, place: u32) {
-        let first = Dot { replica: place, number: 0 };
-        let last = Dot { number: self.replicas.seen(place), ..first };
+    pub(super) fn forget_gone(&mut self, local_index: u32) {
+        let first = Dot { replica: local_index, number: 0 };
+        let last = Dot { number: self.replicas.seen(local_index), ..first };
         let over = self.gone.range(first..=last);
         let over = over.filter(|(dot, gone)| !self.missing.has(gone.hash, **dot));
         for dot in over.map(|(dot, _)| *dot).collect::<Vec<_>>() {
@@ -210,9 +216,9 @@ impl CausalContext {
     /// whether there were any.
     pub(super) fn raise_seen(&mut self, now: Duration, me: u32) -> bool {
         let Self { replicas, ahead, .. } = self;
-        let raised = ahead.of_all(|place| replicas.seen(place));
-        for (place, number) in raised.iter().copied() {
-            let Some(replica) = replicas.get_mut(place).filter(|_| place != me) else {
+        let raised = ahead.of_all(|local_index| replicas.seen(local_index));
+        for (local_index, number) in raised.iter().copied() {
+            let Some(replica) = replicas.get_mut(local_index).filter(|_| local_index != me) else {
                 continue;
             };
             replica.seen = number;
@@ -220,7 +226,7 @@ impl CausalContext {
             replica.inflow.close_gap();
             replica.log.trim(number);
         }
-        ahead.settle(|place| replicas.seen(place));
+        ahead.settle(|local_index| replicas.seen(local_index));
         self.forget_seen();
         !raised.is_empty()
     }
@@ -257,18 +263,19 @@ impl CausalContext {
     pub(super) fn named(&self) -> impl Iterator<Item = u32> {
         let removed = self.removed.values().flat_map(|seen| seen.iter());
         let gone = self.gone.keys().map(|dot| dot.replica);
-        let is_news = |(place, number): &(u32, u64)| *number > self.replicas.seen(*place);
+        let is_news =
+            |(local_index, number): &(u32, u64)| *number > self.replicas.seen(*local_index);
         let ahead = self.ahead.iter().flat_map(|(_, seen)| seen.iter()).filter(is_news);
-        let numbers = removed.chain(ahead).map(|(place, _)| place);
+        let numbers = removed.chain(ahead).map(|(local_index, _)| local_index);
         gone.chain(self.missing.named()).chain(numbers)
     }
 
     /// Forgets everything about a replica except its last number. None of its writes may be held or named by an
     /// operation.
-    pub(super) fn forget(&mut self, place: u32) {
-        self.replicas.forget(place);
-        self.ahead.clear(place);
-        self.missing.forget(place);
-        self.missing_since.clear(place);
+    pub(super) fn forget(&mut self, local_index: u32) {
+        self.replicas.forget(local_index);
+        self.ahead.clear(local_index);
+        self.missing.forget(local_index);
+        self.missing_since.clear(local_index);
     }
 }

@@ -94,7 +94,9 @@ impl Eviction {
         }
         for _ in 0..at_once {
             let replicas = store.replicas();
-            let floor = |place| replicas.get(place).map_or(u64::MAX, |replica| replica.log.floor);
+            let floor = |local_index| {
+                replicas.get(local_index).map_or(u64::MAX, |replica| replica.log.floor)
+            };
             match self.unsent.take(floor, len_max, bytes_max) {
                 Some((hash, _)) if bound.has(hash) => {}
                 Some((hash, true)) => store.evict(hash, outbox),

@@ -122,7 +122,7 @@ impl Log {
     /// The indices of the replicas whose writes these operations removed, possibly with duplicates.
     pub(super) fn named(&self) -> impl Iterator<Item = u32> {
         let seen = self.extents.values().filter_map(|extent| match extent {
-            Extent::Seen(seen) => Some(seen.iter().map(|(place, _)| place)),
+            Extent::Seen(seen) => Some(seen.iter().map(|(local_index, _)| local_index)),
             Extent::Write | Extent::Sum(_) => None,
         });
         self.rows.iter().flat_map(|row| row.named.iter().copied()).chain(seen.flatten())

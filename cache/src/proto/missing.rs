@@ -200,9 +200,9 @@ impl Missing {
     }
 
     /// Forgets a replica index that is being freed.
-    pub(super) fn forget(&mut self, place: u32) {
-        if self.unsure.remove(&place).is_some() {
-            Arc::make_mut(&mut self.until).clear(place);
+    pub(super) fn forget(&mut self, local_index: u32) {
+        if self.unsure.remove(&local_index).is_some() {
+            Arc::make_mut(&mut self.until).clear(local_index);
         }
     }
 

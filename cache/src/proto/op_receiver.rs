@@ -24,13 +24,13 @@ pub(super) struct IncomingOps<'a> {
     items: Vec<(OpItem<'a>, Trailer)>,
     named: Named,
     /// The index of the replica that made the operations.
-    place: u32,
+    local_index: u32,
 }
 
 /// Operations of another replica that are ready to be applied.
 pub(super) struct Delta<'a> {
     /// The index of the replica that made them.
-    pub(super) place: u32,
+    pub(super) local_index: u32,
     /// The last number that they cover.
     pub(super) to: u64,
     pub(super) ops: Vec<Received<'a>>,
@@ -52,8 +52,8 @@ impl<'a> IncomingOps<'a> {
     pub(super) fn read(message: Message<'a>, replicas: &mut Replicas) -> Option<Self> {
         let (head, (), items) = read_body::<Ops, (), OpItem<'_>>(&message)?;
         let named = Named::read(&head.ids, replicas)?;
-        let place = named.place(head.replica)?;
-        Some(Self { message, head, items, named, place })
+        let local_index = named.local_index(head.replica)?;
+        Some(Self { message, head, items, named, local_index })
     }
 
     /// Schedules the acknowledgement. Returns whether the operations are to be applied: they must come from their replica
@@ -66,16 +66,16 @@ impl<'a> IncomingOps<'a> {
         peers: &mut Peers,
         outbox: &mut Outbox,
     ) -> bool {
-        let Self { message, ref head, place, .. } = *self;
-        if place == store.me() {
+        let Self { message, ref head, local_index, .. } = *self;
+        if local_index == store.me() {
             let why = "the peer sent this node's own cache writes back to this node";
             outbox.push(Output::refusal(from, &Message { is_required: false, ..message }, why));
             return false;
         }
-        let Some(replica) = store.replicas_mut().get_mut(place) else { return false };
+        let Some(replica) = store.replicas_mut().get_mut(local_index) else { return false };
         let Some(peer) = peers.get_mut(from) else { return false };
         // A relay may keep sending for a moment after it was told to stop.
-        if peer.replica() != Some(place) && replica.inflow.relay() != Some(from) {
+        if peer.replica() != Some(local_index) && replica.inflow.relay() != Some(from) {
             return false;
         }
         if head.from > replica.seen {
@@ -88,7 +88,7 @@ impl<'a> IncomingOps<'a> {
             peer.schedule_have(now);
             return false;
         }
-        peer.on_ops(now, place, head, message.body.len());
+        peer.on_ops(now, local_index, head, message.body.len());
         true
     }
 
@@ -130,6 +130,6 @@ impl<'a> IncomingOps<'a> {
                 is_missing,
             });
         }
-        Some(Delta { place: self.place, to: head.to, ops })
+        Some(Delta { local_index: self.local_index, to: head.to, ops })
     }
 }

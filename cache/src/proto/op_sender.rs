@@ -24,15 +24,17 @@ const OPS_PER_MESSAGE_MAX: usize = 1 << 9;
 pub(super) fn send_due(now: Duration, store: &mut Store, peers: &Peers, outbox: &mut Outbox) {
     let weight = store.sizes().weight;
     let mut due = Vec::new();
-    for (place, replica) in store.replicas_mut().iter_mut() {
+    for (local_index, replica) in store.replicas_mut().iter_mut() {
         let floor = replica.log.floor;
         let last = replica.seen;
         let readers = replica.readers.due(now, floor, last);
-        due.extend(readers.into_iter().map(|(sent, to)| (place, sent.unwrap_or_default(), to)));
+        due.extend(
+            readers.into_iter().map(|(sent, to)| (local_index, sent.unwrap_or_default(), to)),
+        );
     }
-    for (place, from, to) in due {
-        let (until, bytes) = operations(now, store, peers, place, from);
-        if let Some(replica) = store.replicas_mut().get_mut(place) {
+    for (local_index, from, to) in due {
+        let (until, bytes) = operations(now, store, peers, local_index, from);
+        if let Some(replica) = store.replicas_mut().get_mut(local_index) {
             replica.readers.note_sent(now, &to, until, bytes.len() * weight);
         }
         outbox.push(Output::Send { to, bytes });
@@ -79,14 +81,20 @@ pub(super) fn written<T>(
 
 /// Builds a message with as many of a replica's operations after `from` as fit, and returns it with the last number
 /// covered.
-fn operations(now: Duration, store: &Store, peers: &Peers, place: u32, from: u64) -> (u64, Bytes) {
+fn operations(
+    now: Duration,
+    store: &Store,
+    peers: &Peers,
+    local_index: u32,
+    from: u64,
+) -> (u64, Bytes) {
     let mut names = Names::default();
     let mut items = Items::default();
-    let index = names.name(place);
+    let index = names.name(local_index);
     let mut at = from;
     let mut to = from;
     let mut told = BTreeSet::new();
-    let replica = store.replicas().get(place);
+    let replica = store.replicas().get(local_index);
     let mut ops = replica.into_iter().flat_map(|replica| replica.log.after(from)).peekable();
     let mut examined = 0;
     let has_room = |items: &Items| items.size() < store.sizes().batch_bytes;
@@ -95,11 +103,11 @@ fn operations(now: Duration, store: &Store, peers: &Peers, place: u32, from: u64
     {
         examined += 1;
         to = op.number;
-        let dot = Dot { replica: place, number: op.number };
+        let dot = Dot { replica: local_index, number: op.number };
         let own = store.content().find(op.hash, dot);
         // If a later write has replaced this one, send the later write now rather than only with its own operation.
         // Otherwise readers would find no value in between, or too low a value for a counter.
-        let share = || store.content().shares_of(op.hash, place).next().cloned();
+        let share = || store.content().shares_of(op.hash, local_index).next().cloned();
         let later = || {
             let matches = |it: &Entry| hash(it.key()) == op.hash && !it.is_sum();
             let replaces = op.gone.is_some() || matches!(extent, Extent::Seen(_));
@@ -138,7 +146,7 @@ fn operations(now: Duration, store: &Store, peers: &Peers, place: u32, from: u64
     if ops.peek().is_none() {
         to = replica.map_or(to, |replica| replica.seen);
     }
-    let is_awaited = place == store.me() && peers.is_ack_awaited();
+    let is_awaited = local_index == store.me() && peers.is_ack_awaited();
     let ids = names.ids(store.replicas());
     let head = Ops { ids, replica: index, from, to, is_awaited };
     let mut batch = Batch::default();

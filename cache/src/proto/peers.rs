@@ -138,11 +138,11 @@ impl Peer {
     }
 
     /// Records that the peer has sent new operations of a replica, and schedules their acknowledgement.
-    pub(super) fn on_ops(&mut self, now: Duration, place: u32, head: &Ops, bytes: usize) {
+    pub(super) fn on_ops(&mut self, now: Duration, local_index: u32, head: &Ops, bytes: usize) {
         self.unacked_bytes += bytes;
         let is_much = head.is_awaited || self.unacked_bytes >= ACK_BYTES;
         self.schedule_have(if is_much { now } else { now + ACK_WAIT });
-        self.seen.raise(place, head.to);
+        self.seen.raise(local_index, head.to);
     }
 
     /// Tells the peer at once that its operations have arrived out of order.
@@ -201,8 +201,8 @@ impl Peers {
     }
 
     /// The number up to which all peers have the operations of a replica, or 0 if there are no peers.
-    pub(super) fn seen_by_all(&self, place: u32) -> u64 {
-        self.all().map(|peer| peer.seen.get(place)).min().unwrap_or(0)
+    pub(super) fn seen_by_all(&self, local_index: u32) -> u64 {
+        self.all().map(|peer| peer.seen.get(local_index)).min().unwrap_or(0)
     }
 
     /// The operations that the connected peers are known to have made themselves.
@@ -217,11 +217,11 @@ impl Peers {
     /// removals that are remembered. Operations that only lost replicas have seen do not count.
     pub(super) fn needed(&self, context: &CausalContext) -> Vector {
         let mut needed = Vector::default();
-        for (place, number) in context.missing_since().iter() {
+        for (local_index, number) in context.missing_since().iter() {
             let others = self.by_node.values().filter(|it| it.is_up || it.sync.is_missed());
-            let others = others.map(|peer| peer.seen.get(place)).max();
-            let best = context.replicas.seen(place).max(others.unwrap_or(0));
-            needed.raise(place, number.min(best));
+            let others = others.map(|peer| peer.seen.get(local_index)).max();
+            let best = context.replicas.seen(local_index).max(others.unwrap_or(0));
+            needed.raise(local_index, number.min(best));
         }
         needed
     }
@@ -345,8 +345,8 @@ impl Peers {
         // The peer may not have identified itself yet.
         if *peer.id.get_or_insert_with(|| leave.replica.clone()) == leave.replica {
             peer.has_left = true;
-            if let Some(place) = peer.replica {
-                peer.seen.raise(place, leave.number);
+            if let Some(local_index) = peer.replica {
+                peer.seen.raise(local_index, leave.number);
             }
             self.trim_all(replicas);
             self.wake_waiting(outbox);
@@ -365,28 +365,28 @@ impl Peers {
     }
 
     /// Forgets what all peers have seen of a replica that was retired.
-    pub(super) fn forget_replica(&mut self, place: u32) {
+    pub(super) fn forget_replica(&mut self, local_index: u32) {
         for peer in self.by_node.values_mut() {
-            peer.forget(place);
+            peer.forget(local_index);
         }
     }
 
     /// Forgets what one peer has seen of a replica.
-    pub(super) fn forget_seen_by(&mut self, node: &NodeInstance, place: u32) {
+    pub(super) fn forget_seen_by(&mut self, node: &NodeInstance, local_index: u32) {
         if let Some(peer) = self.by_node.get_mut(node) {
-            peer.forget(place);
+            peer.forget(local_index);
         }
     }
 
     /// Whether the operations of a replica must be logged, because a peer other than that replica may ask for them.
-    pub(super) fn is_log_needed(&self, place: u32) -> bool {
-        self.all().any(|peer| peer.replica != Some(place) && peer.is_served())
+    pub(super) fn is_log_needed(&self, local_index: u32) -> bool {
+        self.all().any(|peer| peer.replica != Some(local_index) && peer.is_served())
     }
 
     /// Schedules a `Have` to the peers that lack a replica's operations up to `floor`, which were trimmed here.
-    pub(super) fn on_trimmed(&mut self, place: u32, floor: u64) {
+    pub(super) fn on_trimmed(&mut self, local_index: u32, floor: u64) {
         for peer in self.by_node.values_mut() {
-            if peer.is_up && peer.seen.get(place) < floor {
+            if peer.is_up && peer.seen.get(local_index) < floor {
                 peer.schedule_have(Duration::ZERO);
             }
         }
@@ -394,18 +394,18 @@ impl Peers {
 
     /// Trims the operations that all peers have.
     pub(super) fn trim_all(&self, replicas: &mut Replicas) {
-        let places: Vec<_> = replicas.iter().map(|(place, _)| place).collect();
-        for place in places {
-            self.trim(place, replicas);
+        let local_indices: Vec<_> = replicas.iter().map(|(local_index, _)| local_index).collect();
+        for local_index in local_indices {
+            self.trim(local_index, replicas);
         }
     }
 
     /// Trims the operations of one replica that all peers have.
-    pub(super) fn trim(&self, place: u32, replicas: &mut Replicas) {
-        let is_other = |peer: &&Peer| peer.is_served() && peer.replica != Some(place);
+    pub(super) fn trim(&self, local_index: u32, replicas: &mut Replicas) {
+        let is_other = |peer: &&Peer| peer.is_served() && peer.replica != Some(local_index);
         let others = self.by_node.values().filter(is_other);
-        let least = others.map(|peer| peer.seen.get(place)).min();
-        if let Some(replica) = replicas.get_mut(place) {
+        let least = others.map(|peer| peer.seen.get(local_index)).min();
+        if let Some(replica) = replicas.get_mut(local_index) {
             replica.log.trim(least.unwrap_or(u64::MAX).min(replica.seen));
         }
     }

@@ -14,24 +14,25 @@ use super::wire::{SHORT, Short, WANT, Want, send};
 /// Asks relays for the operations of replicas that are not connected, and cancels the requests for those that are.
 pub(super) fn request(now: Duration, store: &mut Store, peers: &Peers, outbox: &mut Outbox) {
     let mut wants = Vec::new();
-    for (place, replica) in store.replicas().iter().filter(|it| it.0 != store.me()) {
-        if peers.is_direct(place) {
-            wants.extend(replica.inflow.relay().map(|relay| (place, relay.clone(), false)));
+    for (local_index, replica) in store.replicas().iter().filter(|it| it.0 != store.me()) {
+        if peers.is_direct(local_index) {
+            wants.extend(replica.inflow.relay().map(|relay| (local_index, relay.clone(), false)));
             continue;
         }
-        let has_more = |(_, peer): &(&NodeInstance, &Peer)| peer.seen().get(place) > replica.seen;
+        let has_more =
+            |(_, peer): &(&NodeInstance, &Peer)| peer.seen().get(local_index) > replica.seen;
         let best = peers.connected().filter(has_more);
-        let best = best.max_by_key(|(_, peer)| peer.seen().get(place));
+        let best = best.max_by_key(|(_, peer)| peer.seen().get(local_index));
         let is_asked = replica.inflow.again_at().is_some_and(|at| at > now);
         if let Some((best, _)) = best
             && !is_asked
             && replica.inflow.trimmed_to() <= replica.seen
         {
-            wants.push((place, best.clone(), true));
+            wants.push((local_index, best.clone(), true));
         }
     }
-    for (place, relay, is_wanted) in wants {
-        let Some(replica) = store.replicas_mut().get_mut(place) else { continue };
+    for (local_index, relay, is_wanted) in wants {
+        let Some(replica) = store.replicas_mut().get_mut(local_index) else { continue };
         replica.inflow.ask(now, is_wanted.then(|| relay.clone()));
         let id = replica.id.clone();
         let seen = replica.seen;
@@ -46,8 +47,8 @@ pub(super) fn is_due(now: Duration, replicas: &Replicas) -> bool {
 }
 
 /// When the request for a replica's operations is repeated, if a connected peer has more of them.
-pub(super) fn deadline(place: u32, replica: &Replica, peers: &Peers) -> Option<Duration> {
-    let is_behind = || peers.connected().any(|(_, it)| it.seen().get(place) > replica.seen);
+pub(super) fn deadline(local_index: u32, replica: &Replica, peers: &Peers) -> Option<Duration> {
+    let is_behind = || peers.connected().any(|(_, it)| it.seen().get(local_index) > replica.seen);
     replica.inflow.again_at().filter(|_| is_behind())
 }
 
@@ -59,11 +60,11 @@ pub(super) fn on_want(
     outbox: &mut Outbox,
 ) -> Option<()> {
     let (want, _) = message.read::<Want>()?;
-    let place = store.replicas_mut().place(&want.replica)?;
-    if place == store.me() {
+    let local_index = store.replicas_mut().local_index(&want.replica)?;
+    if local_index == store.me() {
         return Some(());
     }
-    let Some(replica) = store.replicas_mut().get_mut(place) else { return Some(()) };
+    let Some(replica) = store.replicas_mut().get_mut(local_index) else { return Some(()) };
     if !want.is_wanted {
         replica.readers.remove(from);
     } else if want.seen >= replica.log.floor {
@@ -83,8 +84,8 @@ pub(super) fn on_short(
     replicas: &mut Replicas,
 ) -> Option<bool> {
     let (short, _) = message.read::<Short>()?;
-    let place = replicas.place(&short.replica)?;
-    let Some(replica) = replicas.get_mut(place) else { return Some(false) };
+    let local_index = replicas.local_index(&short.replica)?;
+    let Some(replica) = replicas.get_mut(local_index) else { return Some(false) };
     let is_relay = replica.inflow.relay() == Some(from);
     if is_relay {
         replica.inflow.on_short(from, short.floor);

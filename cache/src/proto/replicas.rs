@@ -122,7 +122,7 @@ pub(super) struct Replicas {
     all: Vec<Option<Replica>>,
     /// The indices of retired replicas, for reuse.
     free: Vec<u32>,
-    places: BTreeMap<ReplicaId, u32>,
+    local_indices: BTreeMap<ReplicaId, u32>,
     past: Past,
     /// Whether a retired replica has become active again. Which peers had seen its operations was not tracked in between.
     has_come_back: bool,
@@ -132,27 +132,27 @@ impl Replicas {
     /// Restores the saved replicas at their indices, each with the number up to which its operations had been applied.
     pub(super) fn restored(saved: &[Option<(ReplicaId, u64)>]) -> Self {
         let mut replicas = Self::default();
-        for (place, known) in (0..).zip(saved) {
-            let known = known.as_ref().filter(|(id, _)| !replicas.places.contains_key(id));
-            replicas.places.extend(known.map(|(id, _)| (id.clone(), place)));
-            replicas.free.extend(known.is_none().then_some(place));
+        for (local_index, known) in (0..).zip(saved) {
+            let known = known.as_ref().filter(|(id, _)| !replicas.local_indices.contains_key(id));
+            replicas.local_indices.extend(known.map(|(id, _)| (id.clone(), local_index)));
+            replicas.free.extend(known.is_none().then_some(local_index));
             replicas.all.push(known.map(|(id, seen)| Replica::new(id.clone(), *seen)));
         }
         replicas
     }
 
     /// Returns the index of a replica, and assigns one if it has none. Returns `None` if there are too many replicas.
-    pub(super) fn place(&mut self, id: &ReplicaId) -> Option<u32> {
-        match self.places.get(id) {
-            Some(place) => Some(*place),
-            None if self.places.len() >= REPLICAS_MAX => None,
+    pub(super) fn local_index(&mut self, id: &ReplicaId) -> Option<u32> {
+        match self.local_indices.get(id) {
+            Some(local_index) => Some(*local_index),
+            None if self.local_indices.len() >= REPLICAS_MAX => None,
             None => Some(self.add(id)),
         }
     }
 
     /// Returns the index of a replica, unless it is unknown or retired.
     pub(super) fn find(&self, id: &ReplicaId) -> Option<u32> {
-        self.places.get(id).copied()
+        self.local_indices.get(id).copied()
     }
 
     /// Assigns an index to a new replica regardless of the limit, since this node's own replica must always have one.
@@ -161,7 +161,7 @@ impl Replicas {
         self.has_come_back |= seen > 0;
         let replica = Some(Replica::new(id.clone(), seen));
         let free = self.free.pop().and_then(|free| Some((free, usize::try_from(free).ok()?)));
-        let place = match free.and_then(|(free, at)| Some((free, self.all.get_mut(at)?))) {
+        let local_index = match free.and_then(|(free, at)| Some((free, self.all.get_mut(at)?))) {
             Some((free, slot)) => {
                 *slot = replica;
                 free
@@ -171,8 +171,8 @@ impl Replicas {
                 u32::try_from(self.all.len() - 1).unwrap_or(u32::MAX)
             }
         };
-        self.places.insert(id.clone(), place);
-        place
+        self.local_indices.insert(id.clone(), local_index);
+        local_index
     }
 
     /// Whether a retired replica has become active again since the last call.
@@ -186,11 +186,12 @@ impl Replicas {
     }
 
     /// Retires a replica, keeping only its last number. Nothing may still refer to its index.
-    pub(super) fn forget(&mut self, place: u32) {
-        let slot = usize::try_from(place).ok().and_then(|place| self.all.get_mut(place));
+    pub(super) fn forget(&mut self, local_index: u32) {
+        let slot =
+            usize::try_from(local_index).ok().and_then(|local_index| self.all.get_mut(local_index));
         if let Some(Replica { id, seen, .. }) = slot.and_then(Option::take) {
-            self.places.remove(&id);
-            self.free.push(place);
+            self.local_indices.remove(&id);
+            self.free.push(local_index);
             if seen > 0 {
                 self.past.note(id, seen);
             }
@@ -199,7 +200,7 @@ impl Replicas {
 
     /// Restores a replica that was retired at the time of the save.
     pub(super) fn note_past(&mut self, id: ReplicaId, number: u64) {
-        if !self.places.contains_key(&id) {
+        if !self.local_indices.contains_key(&id) {
             self.past.note(id, number);
         }
     }
@@ -221,39 +222,43 @@ impl Replicas {
 
     /// The number of replicas, not counting retired ones.
     pub(super) fn len(&self) -> usize {
-        self.places.len()
+        self.local_indices.len()
     }
 
     /// The number of indices, including free ones.
-    pub(super) const fn places(&self) -> usize {
+    pub(super) const fn local_index_count(&self) -> usize {
         self.all.len()
     }
 
-    pub(super) fn get(&self, place: u32) -> Option<&Replica> {
-        self.all.get(usize::try_from(place).ok()?)?.as_ref()
+    pub(super) fn get(&self, local_index: u32) -> Option<&Replica> {
+        self.all.get(usize::try_from(local_index).ok()?)?.as_ref()
     }
 
-    pub(super) fn get_mut(&mut self, place: u32) -> Option<&mut Replica> {
-        self.all.get_mut(usize::try_from(place).ok()?)?.as_mut()
+    pub(super) fn get_mut(&mut self, local_index: u32) -> Option<&mut Replica> {
+        self.all.get_mut(usize::try_from(local_index).ok()?)?.as_mut()
     }
 
     /// The number up to which a replica's operations have been applied here.
-    pub(super) fn seen(&self, place: u32) -> u64 {
-        self.get(place).map_or(0, |replica| replica.seen)
+    pub(super) fn seen(&self, local_index: u32) -> u64 {
+        self.get(local_index).map_or(0, |replica| replica.seen)
     }
 
     /// Like [`Replicas::seen`], but by id. For a retired replica, returns its last number.
     pub(super) fn seen_of(&self, id: &ReplicaId) -> u64 {
         let past = || self.past.get(id).unwrap_or(0);
-        self.places.get(id).map_or_else(past, |place| self.seen(*place))
+        self.local_indices.get(id).map_or_else(past, |local_index| self.seen(*local_index))
     }
 
     pub(super) fn iter(&self) -> impl Iterator<Item = (u32, &Replica)> {
-        (0..).zip(&self.all).filter_map(|(place, replica)| Some((place, replica.as_ref()?)))
+        (0..)
+            .zip(&self.all)
+            .filter_map(|(local_index, replica)| Some((local_index, replica.as_ref()?)))
     }
 
     pub(super) fn iter_mut(&mut self) -> impl Iterator<Item = (u32, &mut Replica)> {
-        (0..).zip(&mut self.all).filter_map(|(place, replica)| Some((place, replica.as_mut()?)))
+        (0..)
+            .zip(&mut self.all)
+            .filter_map(|(local_index, replica)| Some((local_index, replica.as_mut()?)))
     }
 
     /// Stops sending operations to a node, and stops expecting any from it.

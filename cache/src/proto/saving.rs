@@ -74,8 +74,8 @@ impl Saving {
         self.saved_operations = operations_seen(store);
         let writes = store.changes_mut().map(Changes::take).unwrap_or_default();
         let CausalContext { replicas, missing, .. } = store.context();
-        let places = 0..u32::try_from(replicas.places()).unwrap_or(u32::MAX);
-        let replica = |place| replicas.get(place).map(|it| (it.id.clone(), it.seen));
+        let local_indices = 0..u32::try_from(replicas.local_index_count()).unwrap_or(u32::MAX);
+        let replica = |local_index| replicas.get(local_index).map(|it| (it.id.clone(), it.seen));
         let part = |(part, seen): (usize, &Vector)| {
             (u8::try_from(part).unwrap_or_default(), seen.iter().collect())
         };
@@ -83,7 +83,7 @@ impl Saving {
         let removed = store.context().removed();
         Some(Unsaved {
             writes,
-            replicas: places.map(replica).collect(),
+            replicas: local_indices.map(replica).collect(),
             past: replicas.past().map(|(id, number)| (id.clone(), number)).collect(),
             gone: store.context().gone().collect(),
             ahead: store.context().ahead().iter().map(part).collect(),
@@ -146,8 +146,8 @@ pub(super) fn restore_context(saved: Unsaved) -> CausalContext {
     for (hash, dot) in saved.missing {
         context.missing.add(hash, dot);
     }
-    for (place, from, to) in saved.unsure {
-        context.missing.add_unsure(place, from, to);
+    for (local_index, from, to) in saved.unsure {
+        context.missing.add_unsure(local_index, from, to);
     }
     let removed = saved.removed.into_iter().map(|(hash, numbers)| (hash, vector(numbers)));
     let ahead = saved.ahead.into_iter().map(|(part, numbers)| (part.into(), vector(numbers)));

@@ -11,31 +11,37 @@ use super::table::{PARTS, part_of};
 pub(super) struct Vector(Vec<u64>);
 
 impl Vector {
-    pub(super) fn get(&self, place: u32) -> u64 {
-        usize::try_from(place).ok().and_then(|place| self.0.get(place)).copied().unwrap_or(0)
+    pub(super) fn get(&self, local_index: u32) -> u64 {
+        usize::try_from(local_index)
+            .ok()
+            .and_then(|local_index| self.0.get(local_index))
+            .copied()
+            .unwrap_or(0)
     }
 
     /// Raises one number, unless it is already as high. Returns whether it changed.
-    pub(super) fn raise(&mut self, place: u32, number: u64) -> bool {
-        if number <= self.get(place) {
+    pub(super) fn raise(&mut self, local_index: u32, number: u64) -> bool {
+        if number <= self.get(local_index) {
             return false;
         }
-        let Ok(place) = usize::try_from(place) else { return false };
-        if self.0.len() <= place {
-            self.0.resize(place + 1, 0);
+        let Ok(local_index) = usize::try_from(local_index) else { return false };
+        if self.0.len() <= local_index {
+            self.0.resize(local_index + 1, 0);
         }
-        self.0.get_mut(place).map(|slot| *slot = number).is_some()
+        self.0.get_mut(local_index).map(|slot| *slot = number).is_some()
     }
 
     /// Raises each number to at least its counterpart in `other`.
     pub(super) fn raise_all(&mut self, other: impl IntoIterator<Item = (u32, u64)>) {
-        for (place, number) in other {
-            self.raise(place, number);
+        for (local_index, number) in other {
+            self.raise(local_index, number);
         }
     }
 
-    pub(super) fn clear(&mut self, place: u32) {
-        if let Some(slot) = usize::try_from(place).ok().and_then(|place| self.0.get_mut(place)) {
+    pub(super) fn clear(&mut self, local_index: u32) {
+        if let Some(slot) =
+            usize::try_from(local_index).ok().and_then(|local_index| self.0.get_mut(local_index))
+        {
             *slot = 0;
         }
     }
@@ -50,7 +56,7 @@ impl Vector {
 
     /// Whether every number is at least its counterpart in `other`.
     pub(super) fn covers(&self, other: &Self) -> bool {
-        other.iter().all(|(place, number)| self.get(place) >= number)
+        other.iter().all(|(local_index, number)| self.get(local_index) >= number)
     }
 }
 
@@ -62,7 +68,7 @@ pub(super) fn raise_shared(numbers: &mut Arc<Vector>, other: &Arc<Vector>) {
 }
 
 fn is_seen(part: &Vector, seen: impl Fn(u32) -> u64) -> bool {
-    part.iter().all(|(place, number)| number <= seen(place))
+    part.iter().all(|(local_index, number)| number <= seen(local_index))
 }
 
 /// For each part of the hash space, the operations that full syncs have covered beyond those seen for all parts.
@@ -79,8 +85,8 @@ impl Ahead {
     }
 
     /// The operation of a replica up to which full syncs have covered a part.
-    pub(super) fn get(&self, part: usize, place: u32) -> u64 {
-        self.0.get(&part).map_or(0, |seen| seen.get(place))
+    pub(super) fn get(&self, part: usize, local_index: u32) -> u64 {
+        self.0.get(&part).map_or(0, |seen| seen.get(local_index))
     }
 
     /// Whether `seen` covers the vectors of all parts.
@@ -112,9 +118,10 @@ impl Ahead {
             return Vec::new();
         };
         let different = self.different();
-        let least = |place| different.iter().map(|part| part.get(place)).min().unwrap_or(0);
-        let least = first.iter().map(|(place, _)| (place, least(place)));
-        least.filter(|(place, number)| *number > seen(*place)).collect()
+        let least =
+            |local_index| different.iter().map(|part| part.get(local_index)).min().unwrap_or(0);
+        let least = first.iter().map(|(local_index, _)| (local_index, least(local_index)));
+        least.filter(|(local_index, number)| *number > seen(*local_index)).collect()
     }
 
     /// The vectors of the parts, without consecutive duplicates. After a full sync, most parts share one.
@@ -131,9 +138,9 @@ impl Ahead {
         self.0.retain(|_, part| !over.iter().any(|over| Arc::ptr_eq(over, part)));
     }
 
-    pub(super) fn clear(&mut self, place: u32) {
-        for part in self.0.values_mut().filter(|part| part.get(place) > 0) {
-            Arc::make_mut(part).clear(place);
+    pub(super) fn clear(&mut self, local_index: u32) {
+        for part in self.0.values_mut().filter(|part| part.get(local_index) > 0) {
+            Arc::make_mut(part).clear(local_index);
         }
     }
 

@@ -544,7 +544,7 @@ impl State {
             let delta = incoming.decode()?;
             self.writer().apply(now, &delta, outbox);
             self.peers.on_applied(now, from);
-            self.peers.trim(delta.place, self.store.replicas_mut());
+            self.peers.trim(delta.local_index, self.store.replicas_mut());
             self.store.forget_loaded(&self.peers);
         }
         Some(())
@@ -597,8 +597,8 @@ impl State {
 
     /// When [`State::share`] has something to do next.
     fn next_share(&self) -> Option<Duration> {
-        let replicas = self.store.replicas().iter().filter_map(|(place, replica)| {
-            let request = relays::deadline(place, replica, &self.peers);
+        let replicas = self.store.replicas().iter().filter_map(|(local_index, replica)| {
+            let request = relays::deadline(local_index, replica, &self.peers);
             request.into_iter().chain(op_sender::deadline(replica)).min()
         });
         replicas.chain(self.peers.next_have()).min()

@@ -207,8 +207,8 @@ impl Store {
         if self.context.is_bounded() || is_syncing {
             return 0;
         }
-        let digests = self.content.digests().filter_map(|(place, digest)| {
-            let id = self.context.replicas.get(place)?.id.digest();
+        let digests = self.content.digests().filter_map(|(local_index, digest)| {
+            let id = self.context.replicas.get(local_index)?.id.digest();
             Some(xxh3_64(&[id.to_le_bytes(), digest.to_le_bytes()].concat()))
         });
         digests.fold(1, |all, digest| all ^ digest).max(1)
@@ -216,7 +216,8 @@ impl Store {
 
     /// Returns all held writes and the operations that were seen, on which replicas agree once they have converged.
     pub(super) fn agreed(&self) -> (BTreeMap<(ReplicaId, u64), Entry>, BTreeMap<ReplicaId, u64>) {
-        let id = |place| self.context.replicas.get(place).map(|replica| replica.id.clone());
+        let id =
+            |local_index| self.context.replicas.get(local_index).map(|replica| replica.id.clone());
         let mut writes = BTreeMap::new();
         for part in 0..PARTS {
             self.content.each_in(part, |_, entry| {
@@ -238,9 +239,14 @@ impl Store {
         let exact = missing.exact_of(hash).into_iter();
         let exact = exact.map(|dot| (dot.replica, dot.number..=dot.number));
         let until = self.context.unsure_of(hash).unwrap_or_default();
-        let unsure = missing.unsure().map(|(place, from, _)| (place, from + 1..=until.get(place)));
-        let name = |place| Some(self.context.replicas.get(place)?.id.clone());
-        exact.chain(unsure).filter_map(|(place, range)| Some((name(place)?, range))).collect()
+        let unsure = missing
+            .unsure()
+            .map(|(local_index, from, _)| (local_index, from + 1..=until.get(local_index)));
+        let name = |local_index| Some(self.context.replicas.get(local_index)?.id.clone());
+        exact
+            .chain(unsure)
+            .filter_map(|(local_index, range)| Some((name(local_index)?, range)))
+            .collect()
     }
 
     /// Reports a change to the watches of its key.

@@ -227,13 +227,17 @@ impl Receiver<'_> {
     fn source(&self) -> Option<(NodeInstance, SyncReason)> {
         let known = || self.peers.connected().filter(|(_, peer)| peer.is_known());
         let direct = known().filter_map(|(_, peer)| Some((peer.replica()?, peer.floor())));
-        let relayed =
-            self.store.replicas().iter().map(|(place, it)| (place, it.inflow.trimmed_to()));
-        let lacks = |(place, floor): &(u32, u64)| self.store.replicas().seen(*place) < *floor;
+        let relayed = self
+            .store
+            .replicas()
+            .iter()
+            .map(|(local_index, it)| (local_index, it.inflow.trimmed_to()));
+        let lacks =
+            |(local_index, floor): &(u32, u64)| self.store.replicas().seen(*local_index) < *floor;
         let behind: Vec<_> = direct.chain(relayed).filter(lacks).collect();
         let rated = known().map(|(node, peer)| {
-            let helps = |(place, floor): &&(u32, u64)| {
-                peer.replica() == Some(*place) || peer.seen().get(*place) >= *floor
+            let helps = |(local_index, floor): &&(u32, u64)| {
+                peer.replica() == Some(*local_index) || peer.seen().get(*local_index) >= *floor
             };
             let helps: Vec<_> = behind.iter().filter(helps).copied().collect();
             (helps.len(), !peer.is_partial(), Reverse(node), helps)
@@ -257,9 +261,9 @@ impl Receiver<'_> {
         let CausalContext { replicas, missing, .. } = self.store.context();
         let ahead = self.store.context().ahead();
         match reason {
-            SyncReason::Operations(behind) => behind
-                .iter()
-                .any(|(place, floor)| replicas.seen(*place).max(ahead.get(part, *place)) < *floor),
+            SyncReason::Operations(behind) => behind.iter().any(|(local_index, floor)| {
+                replicas.seen(*local_index).max(ahead.get(part, *local_index)) < *floor
+            }),
             SyncReason::Writes { .. } => missing.lacks(part),
             SyncReason::Difference => true,
         }
@@ -392,7 +396,7 @@ impl Receiver<'_> {
         }
         self.on_unsure(&mut sync, &more, &named)?;
         for (part, index, number) in &more.ahead {
-            let ahead = std::iter::once((named.place(*index)?, *number));
+            let ahead = std::iter::once((named.local_index(*index)?, *number));
             sync.ahead.raise_by(usize::from(*part), ahead);
         }
         for (hash, index, number) in &more.missing {
@@ -492,19 +496,19 @@ impl Receiver<'_> {
     ) -> Option<()> {
         let mut seen = Vector::default();
         for (index, number) in (0..).zip(&head.seen) {
-            seen.raise(named.place(index)?, *number);
+            seen.raise(named.local_index(index)?, *number);
         }
         sync.missing = Missing::default();
         if head.is_partial && !more.is_exact {
             // The first release does not report which writes it is missing.
-            for (place, to) in seen.iter() {
-                sync.missing.add_unsure(place, 0, to);
+            for (local_index, to) in seen.iter() {
+                sync.missing.add_unsure(local_index, 0, to);
             }
         }
         for (id, number) in &more.past {
             // This retired replica's removals have not arrived yet. It is retired again after the sync.
             if !self.store.replicas().is_past(id, *number) {
-                seen.raise(self.store.replicas_mut().place(id)?, *number);
+                seen.raise(self.store.replicas_mut().local_index(id)?, *number);
             }
         }
         sync.seen = Arc::new(seen);
@@ -514,7 +518,7 @@ impl Receiver<'_> {
     /// Handles the sender's unsure ranges. If the sender may be missing writes in them, so may this replica.
     fn on_unsure(&mut self, sync: &mut IncomingSync, more: &MorePart, named: &Named) -> Option<()> {
         for (index, from, to) in &more.unsure {
-            sync.missing.add_unsure(named.place(*index)?, *from, *to);
+            sync.missing.add_unsure(named.local_index(*index)?, *from, *to);
         }
         // This must come after the ranges, which reset the found parts, and before the message's missing writes, which it
         // would drop.
@@ -524,9 +528,9 @@ impl Receiver<'_> {
         if matches!(sync.reason, SyncReason::Operations(_)) {
             // A sync does not list removed writes, so a replica that has seen less may still hold them.
             let mut is_news = !self.store.context().missing.is_sure();
-            for (place, from, to) in sync.missing.unsure() {
-                let from = from.max(self.store.replicas().seen(place));
-                is_news |= self.store.context_mut().missing.add_unsure(place, from, to);
+            for (local_index, from, to) in sync.missing.unsure() {
+                let from = from.max(self.store.replicas().seen(local_index));
+                is_news |= self.store.context_mut().missing.add_unsure(local_index, from, to);
             }
             if is_news {
                 self.writer().on_missing(&sync.seen);
@@ -701,11 +705,13 @@ impl Receiver<'_> {
         {
             // The sender remembers a limited number of retired replicas, so it may since have forgotten operations that
             // it had reported.
-            for (place, to) in behind {
-                let Some(replica) = self.store.replicas_mut().get_mut(*place) else { continue };
+            for (local_index, to) in behind {
+                let Some(replica) = self.store.replicas_mut().get_mut(*local_index) else {
+                    continue;
+                };
                 if replica.seen < *to {
                     replica.inflow.forget_short();
-                    self.peers.forget_seen_by(&sync.from, *place);
+                    self.peers.forget_seen_by(&sync.from, *local_index);
                 }
             }
         }

@@ -161,7 +161,7 @@ impl Sender<'_> {
         let mut has = Vector::default();
         for (id, number) in &ask.seen {
             if !self.context.replicas.is_past(id, *number) {
-                has.raise(self.context.replicas.place(id)?, *number);
+                has.raise(self.context.replicas.local_index(id)?, *number);
             }
         }
         let existing =
@@ -232,8 +232,8 @@ impl Sender<'_> {
         let mut seen = Vec::new();
         if sent == sync.start {
             // These replicas must be named first, because `seen` follows the order of the message's replica list.
-            for (place, number) in sync.seen.iter() {
-                names.name(place);
+            for (local_index, number) in sync.seen.iter() {
+                names.name(local_index);
                 seen.push(number);
             }
             more.past.clone_from(&sync.past);
@@ -303,8 +303,8 @@ impl Sender<'_> {
             // removed.
             more.found.push(index);
         }
-        for (place, number) in sync.ahead.of(part) {
-            more.ahead.push((index, names.name(place), number));
+        for (local_index, number) in sync.ahead.of(part) {
+            more.ahead.push((index, names.name(local_index), number));
         }
         let (first, last) = hashes_of(part);
         let found = sync.found.range(missing::all(first, last)).copied();

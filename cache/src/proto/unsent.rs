@@ -33,16 +33,16 @@ impl Unsent {
         len_max: usize,
         bytes_max: usize,
     ) -> Option<(u64, bool)> {
-        let is_sent = |(place, numbers): (&u32, &BTreeMap<u64, _>)| {
-            numbers.first_key_value().is_some_and(|(first, _)| *first <= floor(*place))
+        let is_sent = |(local_index, numbers): (&u32, &BTreeMap<u64, _>)| {
+            numbers.first_key_value().is_some_and(|(first, _)| *first <= floor(*local_index))
         };
-        let sent = self.all.iter().find(|it| is_sent(*it)).map(|(place, _)| *place);
+        let sent = self.all.iter().find(|it| is_sent(*it)).map(|(local_index, _)| *local_index);
         let is_much = self.len > len_max || self.bytes > bytes_max;
-        let place = sent.or_else(|| self.all.keys().next().copied().filter(|_| is_much))?;
-        let numbers = self.all.get_mut(&place)?;
+        let local_index = sent.or_else(|| self.all.keys().next().copied().filter(|_| is_much))?;
+        let numbers = self.all.get_mut(&local_index)?;
         let (_, (hash, bytes)) = numbers.pop_first()?;
         if numbers.is_empty() {
-            self.all.remove(&place);
+            self.all.remove(&local_index);
         }
         self.len -= 1;
         self.bytes -= bytes;

@@ -308,16 +308,16 @@ pub struct Leave {
 /// Builds the list of replicas that an outgoing message names.
 #[derive(Debug, Default)]
 pub(super) struct Names {
-    places: Vec<u32>,
+    local_indices: Vec<u32>,
     indices: BTreeMap<u32, u32>,
 }
 
 impl Names {
-    pub(super) fn name(&mut self, place: u32) -> u32 {
-        let next = u32::try_from(self.places.len()).unwrap_or(u32::MAX);
-        let index = *self.indices.entry(place).or_insert(next);
+    pub(super) fn name(&mut self, local_index: u32) -> u32 {
+        let next = u32::try_from(self.local_indices.len()).unwrap_or(u32::MAX);
+        let index = *self.indices.entry(local_index).or_insert(next);
         if index == next {
-            self.places.push(place);
+            self.local_indices.push(local_index);
         }
         index
     }
@@ -328,11 +328,14 @@ impl Names {
 
     /// Translates a vector to the message's indices.
     pub(super) fn vector(&mut self, vector: &Vector) -> Vec<(u32, u64)> {
-        vector.iter().map(|(place, number)| (self.name(place), number)).collect()
+        vector.iter().map(|(local_index, number)| (self.name(local_index), number)).collect()
     }
 
     pub(super) fn ids(&self, replicas: &Replicas) -> Vec<ReplicaId> {
-        self.places.iter().filter_map(|place| Some(replicas.get(*place)?.id.clone())).collect()
+        self.local_indices
+            .iter()
+            .filter_map(|local_index| Some(replicas.get(*local_index)?.id.clone()))
+            .collect()
     }
 }
 
@@ -342,19 +345,19 @@ pub(super) struct Named(Vec<u32>);
 
 impl Named {
     pub(super) fn read(ids: &[ReplicaId], replicas: &mut Replicas) -> Option<Self> {
-        ids.iter().map(|id| replicas.place(id)).collect::<Option<Vec<_>>>().map(Self)
+        ids.iter().map(|id| replicas.local_index(id)).collect::<Option<Vec<_>>>().map(Self)
     }
 
     /// Translates a vector to local indices.
     pub(super) fn vector(&self, numbers: &[(u32, u64)]) -> Option<Vector> {
         let mut vector = Vector::default();
         for (index, number) in numbers {
-            vector.raise(self.place(*index)?, *number);
+            vector.raise(self.local_index(*index)?, *number);
         }
         Some(vector)
     }
 
-    pub(super) fn place(&self, index: u32) -> Option<u32> {
+    pub(super) fn local_index(&self, index: u32) -> Option<u32> {
         self.0.get(usize::try_from(index).ok()?).copied()
     }
 
@@ -362,7 +365,7 @@ impl Named {
         if number == 0 {
             return Some(Dot::NONE);
         }
-        Some(Dot { replica: self.place(index)?, number })
+        Some(Dot { replica: self.local_index(index)?, number })
     }
 }
 

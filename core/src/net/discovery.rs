@@ -87,14 +87,16 @@ fn mapper(
 ) -> Result<Option<Arc<Mapper>>, UrlError> {
     let setting =
         if configured == PortMapper::Unset { port_mapper_from_env()? } else { configured };
-    let place = match setting {
+    let mapper_address = match setting {
         PortMapper::Unset => Some(Mapper::PLACE),
         PortMapper::Off => None,
-        PortMapper::At(place) => Some(place),
+        PortMapper::At(mapper_address) => Some(mapper_address),
     };
     // The port mapper works only with transports that use IP addresses.
     let any = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 1).to_string();
-    let Some(place) = place.filter(|_| transport.check(&any).is_ok()) else { return Ok(None) };
+    let Some(mapper_address) = mapper_address.filter(|_| transport.check(&any).is_ok()) else {
+        return Ok(None);
+    };
     let should_register = |address: &&str| {
         let address = address.parse::<SocketAddr>();
         let is_requested = setting != PortMapper::Unset || finds_machine;
@@ -102,7 +104,7 @@ fn mapper(
     };
     let address = transport.local_address().filter(should_register).map(ToOwned::to_owned);
     let cluster = (transport.cluster(), transport.seal(NAMES_PURPOSE));
-    Ok(Some(Mapper::new(place, cluster, node.instance(), address)))
+    Ok(Some(Mapper::new(mapper_address, cluster, node.instance(), address)))
 }
 
 /// Reads the port mapper's setting from the environment.
@@ -112,11 +114,11 @@ fn port_mapper_from_env() -> Result<PortMapper, UrlError> {
     if text.is_empty() || text.eq_ignore_ascii_case("off") {
         return Ok(PortMapper::Off);
     }
-    let place = text.parse().map_err(|_| UrlError::Bad {
+    let mapper_address = text.parse().map_err(|_| UrlError::Bad {
         url: format!("{NAMES}={text}"),
         why: "the variable must be `off`, or an address such as 127.0.0.1:4368".to_owned(),
     })?;
-    Ok(PortMapper::At(place))
+    Ok(PortMapper::At(mapper_address))
 }
 
 /// Returns the status of each of a node's strategies.

@@ -52,7 +52,7 @@ impl Hosts {
         if text.starts_with(['/', '.', '~']) || Path::new(text).is_file() {
             return Ok(Self::file(text));
         }
-        words(text).try_for_each(|word| place(&word).map(drop)).map_err(|error| error.0)?;
+        words(text).try_for_each(|word| parse_entry(&word).map(drop)).map_err(|error| error.0)?;
         Ok(Self::list(text))
     }
 }
@@ -66,7 +66,7 @@ fn words(text: &str) -> impl Iterator<Item = String> {
     })
 }
 
-fn place(word: &str) -> Result<DiscoveredNode, DiscoveryError> {
+fn parse_entry(word: &str) -> Result<DiscoveredNode, DiscoveryError> {
     let (node, address) = word.split_once('=').map_or((None, word), |(node, at)| (Some(node), at));
     let node =
         node.map(|node| node.parse().map_err(|error| DiscoveryError(format!("{node:?}: {error}"))));
@@ -88,14 +88,14 @@ impl DiscoveryStrategy for Hosts {
         let from = self.0.clone();
         Box::pin(async move {
             match from {
-                Source::List(text) => words(&text).map(|word| place(&word)).collect(),
+                Source::List(text) => words(&text).map(|word| parse_entry(&word)).collect(),
                 Source::File(path) => {
                     let text = read(&path).await?;
                     // An entry with an invalid name is reported as an invalid address. The other entries are used.
                     let wrong =
                         |word: &str| DiscoveredNode { address: word.to_owned(), node: None };
                     Ok(words(&text)
-                        .map(|word| place(&word).unwrap_or_else(|_| wrong(&word)))
+                        .map(|word| parse_entry(&word).unwrap_or_else(|_| wrong(&word)))
                         .collect())
                 }
             }

@@ -1,7 +1,7 @@
 //! Discovers the pods of a service or label selector through the Kubernetes API server.
 //!
 //! ```text
-//!   list ── all objects, and their version ──▶ watch ── each change after that version ──▶ places
+//!   list ── all objects, and their version ──▶ watch ── each change after that version ──▶ nodes
 //!    ▲                                           │
 //!    └── the version is too old, or it fails ────┘
 //! ```
@@ -185,7 +185,7 @@ impl Query {
         if let Some(known) = watch_state {
             let Err(error) = self.watch(known).await else {
                 is_watching.store(true, Ordering::Relaxed);
-                return known.objects.places(self.port);
+                return known.objects.discovered(self.port);
             };
             tracing::debug!(why = %error, "cannot watch the pods; polling instead");
             // If this poll times out while listing, the next poll starts with a list.
@@ -194,7 +194,7 @@ impl Query {
         is_watching.store(is_first, Ordering::Relaxed);
         let objects = self.list().await?;
         let known = watch_state.insert(WatchState { objects, watch: None });
-        known.objects.places(self.port)
+        known.objects.discovered(self.port)
     }
 
     async fn list(&self) -> Result<Objects, DiscoveryError> {

@@ -27,9 +27,9 @@ impl DiscoveryStrategy for Machine {
             let mapper =
                 mapper.ok_or_else(|| DiscoveryError("`machine:` needs the port mapper, which is off: check `port_mapper` and STARLINGS_NAMES".to_owned()))?;
             let named = mapper.local_nodes().await.map_err(DiscoveryError::of)?;
-            let place =
+            let discovered =
                 |(node, address): (NodeId, String)| DiscoveredNode { address, node: Some(node) };
-            Ok(named.into_iter().map(place).collect())
+            Ok(named.into_iter().map(discovered).collect())
         })
     }
 

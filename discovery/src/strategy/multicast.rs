@@ -159,7 +159,7 @@ struct Listener {
 }
 
 /// Opens a socket whose port several nodes of a machine can share.
-fn socket(domain: Domain, place: SocketAddr) -> io::Result<UdpSocket> {
+fn socket(domain: Domain, address: SocketAddr) -> io::Result<UdpSocket> {
     let socket = Socket::new(domain, Type::DGRAM, Some(Protocol::UDP))?;
     socket.set_reuse_address(true)?;
     // These systems need `SO_REUSEPORT` for two sockets to bind the same port on the wildcard address.
@@ -175,7 +175,7 @@ fn socket(domain: Domain, place: SocketAddr) -> io::Result<UdpSocket> {
         socket.set_only_v6(true)?;
     }
     socket.set_nonblocking(true)?;
-    socket.bind(&place.into())?;
+    socket.bind(&address.into())?;
     UdpSocket::from_std(socket.into())
 }
 
@@ -252,10 +252,10 @@ impl Listener {
             }
         }
         self.heard.retain(|_, heard| heard.at.elapsed() < SILENCE_MAX);
-        let place = |(node, heard): (&NodeId, &Heard)| {
+        let discovered = |(node, heard): (&NodeId, &Heard)| {
             Some(DiscoveredNode { address: heard.address.clone()?, node: Some(node.clone()) })
         };
-        self.heard.iter().filter_map(place).collect()
+        self.heard.iter().filter_map(discovered).collect()
     }
 
     /// Announces this node on each interface. IPv4 goes last, so that its address wins where both are heard.
@@ -374,7 +374,7 @@ mod tests {
     #[tokio::test]
     async fn nodes_with_one_cookie_hear_each_other() {
         let group = group();
-        let place = |name: &str| DiscoveredNode {
+        let discovered = |name: &str| DiscoveredNode {
             address: format!("127.0.0.1:{}", name.len()),
             node: Some(format!("{name}@h").parse().unwrap()),
         };
@@ -383,13 +383,13 @@ mod tests {
         let other = here("bb", b"secret");
         assert_eq!(a.look(&one).await, Ok(Vec::new()));
         let finds = async |by: &Multicast, here: &LocalNode, found: &str| {
-            while by.look(here).await != Ok(vec![place(found)]) {}
+            while by.look(here).await != Ok(vec![discovered(found)]) {}
         };
         let both = async { tokio::join!(finds(&a, &one, "bb"), finds(&b, &other, "a")) };
         tokio::time::timeout(Duration::from_secs(30), both).await.unwrap();
         let asks = here("ccc", b"other");
         let (first, second) = tokio::join!(a.look(&one), stranger.look(&asks));
-        assert_eq!((first, second), (Ok(vec![place("bb")]), Ok(Vec::new())));
+        assert_eq!((first, second), (Ok(vec![discovered("bb")]), Ok(Vec::new())));
     }
 
     /// Goal: a datagram that is truncated, altered, replayed or from another cluster is ignored.

@@ -1,7 +1,7 @@
 //! Reminders: timers of keyed actors and singletons that outlive the actor. Each is a job that calls the actor.
 
 mod outages;
-mod turns;
+mod queues;
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -28,7 +28,7 @@ use crate::queue::Queue;
 use crate::store::{OnKeyTaken, encode};
 use crate::worker::{Handler, Worker, outcome_of};
 use outages::Outages;
-use turns::Turns;
+use queues::DeliveryQueues;
 
 /// How many reminders one node delivers at once.
 const SLOTS_DEFAULT: usize = 256;
@@ -135,8 +135,11 @@ impl Reminders {
         let call = Arc::new(call);
         let new_handler = move |slots| -> Handler {
             let call = Arc::clone(&call);
-            let courier =
-                Arc::new(Courier { call, outages: Arc::default(), turns: Turns::new(slots) });
+            let courier = Arc::new(Courier {
+                call,
+                outages: Arc::default(),
+                queues: DeliveryQueues::new(slots),
+            });
             Arc::new(move |node, _, args| Box::pin(Arc::clone(&courier).deliver(node, args)))
         };
         self.deliveries.push((A::NAME, Arc::new(new_handler)));
@@ -193,7 +196,7 @@ fn declare<A: Addressable>(node: &Node) {
 struct Courier<F> {
     call: Arc<F>,
     outages: Arc<Outages>,
-    turns: Turns,
+    queues: DeliveryQueues,
 }
 
 impl<F> Courier<F> {
@@ -213,7 +216,7 @@ impl<F> Courier<F> {
             let why = "no connected node runs this keyed actor type or singleton";
             return Outcome::Postponed(why.to_owned());
         };
-        let Some(_turn) = self.turns.wait(delivery.encoded_ref()).await else {
+        let Some(_turn) = self.queues.wait(delivery.encoded_ref()).await else {
             return Outcome::Postponed("the actor is busy with other reminders".to_owned());
         };
         let call = match node.read_kept(&delivery.encoded_ref(), 0) {

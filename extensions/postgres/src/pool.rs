@@ -137,13 +137,13 @@ impl Pool {
 impl Shared {
     async fn serve(self: Arc<Self>, statement: Statement, mut caller: oneshot::Sender<Outcome>) {
         let began = Instant::now();
-        let place = self.lines.join(statement.key.as_deref());
+        let line_entry = self.lines.join(statement.key.as_deref());
         let mut turn = None;
         for attempts in 0.. {
             let slot = tokio::select! {
                 biased;
                 () = caller.closed() => return,
-                slot = self.admit(statement.kind, &place.line, &mut turn, began, attempts) => slot,
+                slot = self.admit(statement.kind, &line_entry.line, &mut turn, began, attempts) => slot,
             };
             let Slot { mut connection, permits } = match slot {
                 Ok(slot) => slot,
@@ -169,7 +169,7 @@ impl Shared {
             drop(permits);
             *self.answered_at.lock() = Instant::now();
             let conflict = outcome.as_ref().err().and_then(Failure::conflict);
-            place.line.note_answer(sent_at, conflict);
+            line_entry.line.note_answer(sent_at, conflict);
             if conflict.is_none() {
                 return drop(caller.send(outcome));
             }

@@ -60,8 +60,8 @@ impl Settings {
             .split_once("://")
             .filter(|(scheme, _)| is_known(scheme))
             .ok_or("it must begin with `postgres://`")?;
-        let (credentials, place) = rest.split_at(rest.find('@').map_or(0, |at| at + 1));
-        if place.contains('@')
+        let (credentials, location) = rest.split_at(rest.find('@').map_or(0, |at| at + 1));
+        if location.contains('@')
             || credentials.split_once('?').is_some_and(|(_, query)| query.contains('='))
         {
             return Err(
@@ -69,7 +69,7 @@ impl Settings {
                     .to_owned(),
             );
         }
-        let (place, query) = place.split_once('?').unwrap_or((place, ""));
+        let (location, query) = location.split_once('?').unwrap_or((location, ""));
         let mut parameters = BTreeMap::new();
         let mut others = Vec::new();
         for pair in query.split('&').filter(|pair| !pair.is_empty()) {
@@ -85,7 +85,7 @@ impl Settings {
             }
         }
         let (mode, _) = tls::connector(&parameters)?;
-        let (hosts, database) = place.split_once('/').unwrap_or((place, ""));
+        let (hosts, database) = location.split_once('/').unwrap_or((location, ""));
         let addresses = addresses_of(parameters.get("hostaddr"), hosts.split(',').count())?;
         let config = |(index, host)| {
             let mut config = parse_config(&format!(
@@ -111,7 +111,7 @@ impl Settings {
             hosts,
             working_host: AtomicUsize::new(0),
             pool_size: pool_size.ok_or("`pool_size` must be a number from 1 to 1024")?,
-            name: format!("postgres://{place}"),
+            name: format!("postgres://{location}"),
             parameters,
         })
     }

@@ -2,6 +2,7 @@
 
 pub(crate) mod actors;
 pub(crate) mod alarm;
+pub(crate) mod control;
 pub(crate) mod counters;
 pub(crate) mod followers;
 pub(crate) mod inspect;

@@ -4,7 +4,7 @@ use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use starlings_replication::disc::{self, Failure};
+use starlings_replication::disk::{self, Failure};
 use starlings_runtime::NodeId;
 use starlings_runtime::service::Platform;
 
@@ -183,7 +183,7 @@ impl Restore {
     }
 
     fn create_temporary(&self) -> Result<Temporary, Failure> {
-        let target = disc::place_of(&self.tables_file)?;
+        let target = disk::place_of(&self.tables_file)?;
         if target.try_exists()? {
             return Err(EXISTS.into());
         }

@@ -10,7 +10,7 @@
 
 use std::sync::Arc;
 
-use starlings_replication::disc::{Failure, Refusal};
+use starlings_replication::disk::{Failure, Refusal};
 
 use super::layout::WalParts;
 use super::wal::{self, Appender, Changes, EncodedRecord, Seed};

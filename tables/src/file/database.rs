@@ -16,7 +16,7 @@ use redb::{
     Database, ReadableDatabase as _, ReadableTable as _, TableDefinition, WriteTransaction,
 };
 use serde::de::DeserializeOwned;
-use starlings_replication::disc::{Failure, Refusal};
+use starlings_replication::disk::{Failure, Refusal};
 use starlings_runtime::NodeId;
 
 use super::layout::{self, Format};

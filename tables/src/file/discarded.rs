@@ -7,7 +7,7 @@
 //! Work is measured by [`space::cost`].
 
 use redb::{Database, ReadableTable as _, TableHandle as _, WriteTransaction};
-use starlings_replication::disc::Failure;
+use starlings_replication::disk::Failure;
 
 use super::database::{ROWS, RowsDefinition};
 use super::space;

@@ -10,7 +10,7 @@
 //! and a file keeps its format.
 
 use redb::StorageBackend as _;
-use starlings_replication::disc::{Kept, Refusal};
+use starlings_replication::disk::{Kept, Refusal};
 
 /// A header is these bytes, the format as a little-endian `u32`, the mark of each write-ahead log, and zeros.
 const MAGIC: &[u8; 16] = b"starlings tables";

@@ -5,7 +5,7 @@
 //! that too is done only then, or after the rows have shrunk to half their size.
 
 use redb::{Database, ReadableTable as _, StorageBackend as _, WriteTransaction};
-use starlings_replication::disc::{Failure, Kept};
+use starlings_replication::disk::{Failure, Kept};
 
 use super::database::ABOUT;
 use crate::proto::rows::Rows;

@@ -15,7 +15,7 @@ use std::collections::BTreeMap;
 
 use redb::StorageBackend as _;
 use serde::{Deserialize, Serialize};
-use starlings_replication::disc::{Failure, Refusal};
+use starlings_replication::disk::{Failure, Refusal};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::layout::{WAL_BYTES, WalParts, unreadable};

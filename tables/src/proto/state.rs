@@ -1,15 +1,17 @@
 //! The machine of one node: which group it is in, and the order in which its parts take their steps.
 
 mod guest;
+mod hellos;
+mod messages;
 mod reform;
 mod saving;
 mod standalone;
+mod status;
 
 use std::time::Duration;
 
 use bytes::Bytes;
 use starlings_replication::Holding;
-use starlings_replication::proto::batch::{self, Batch, Message, Need};
 use starlings_replication::proto::{Input, Machine, Output};
 use starlings_runtime::{NodeId, NodeInstance};
 
@@ -19,20 +21,18 @@ use super::departure::Departure;
 use super::fragments::Fragments;
 use super::leader_changes::LeaderChanges;
 use super::log::{HardState, Outgoing};
-use super::membership::{Membership, is_behind, is_of, new_id};
-use super::persistence::{Identity, Incoming, Persistence, Saved};
+use super::membership::{Membership, is_of, new_id};
+use super::persistence::{Identity, Persistence, Saved};
 use super::raft_node::RaftNode;
 use super::replica::Replica;
 use super::requests::Content;
 use super::store::Snapshot;
-use super::wire::{
-    Body, Config, FRAGMENT, GUEST, Group, GuestMessage, HELLO, Hello, HelloTail, Leadership,
-    MEMBER, Mark, MemberId, OP_MAX, Route, Standing,
-};
-use super::{Event, HEARTBEAT, HaltReason, NoQuorumCause, Random, Sizes, View};
+use super::wire::{Group, GuestMessage, HelloTail, Mark, MemberId, Standing};
+use super::{Event, HaltReason, Random, Sizes, View};
 use guest::Guest;
 pub use guest::GuestStatus;
 pub(crate) use standalone::StandaloneWrite;
+pub use status::Status;
 
 type Outbox = Vec<Output<Event>>;
 
@@ -101,23 +101,6 @@ struct LastHello {
     serial: u64,
     /// When the next hello is due, even if nothing has changed.
     next_at: Duration,
-}
-
-/// What a node knows of its group.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Status {
-    /// Its own id.
-    pub id: MemberId,
-    /// Its group.
-    pub group: Option<Group>,
-    /// The members, by its latest entry.
-    pub config: Config,
-    /// The leader, if it knows one.
-    pub leader: Option<MemberId>,
-    /// Its term.
-    pub term: u64,
-    /// The last entry that it has applied.
-    pub applied: u64,
 }
 
 impl State {
@@ -244,18 +227,6 @@ impl State {
         self.raft.as_mut()?.replica.spares().take_retired()
     }
 
-    /// Whether this node is a voter that has restarted without its rows, and a leader has yet to give it its vote back.
-    #[must_use]
-    pub fn lacks_vote(&self) -> bool {
-        let voters = self.config().map_or(&[][..], |config| &config.voters);
-        let had_vote = voters.is_empty() || voters.iter().any(|id| is_of(*id, &self.me.node));
-        self.halt.is_none()
-            && self.list().contains(&self.me.node)
-            && (self.leader().is_some() || self.membership.is_leader_present())
-            && had_vote
-            && !voters.contains(&self.id)
-    }
-
     /// Whether the group loses its quorum for good if this node leaves now, although other voters keep running.
     #[must_use]
     pub fn breaks_quorum(&self) -> bool {
@@ -280,130 +251,6 @@ impl State {
             has_file: self.file.is_some(),
             round: self.client.is_leaving().then_some(self.round),
         })
-    }
-
-    /// What the node knows of its group.
-    #[must_use]
-    pub fn status(&self) -> Status {
-        let replica = self.raft.as_ref().map(|raft| &raft.replica);
-        let announced = self.guest.as_ref().and_then(|guest| self.announced_leader(guest.group));
-        if let Some((leader, Leadership { term, config, .. })) = announced {
-            let applied = self.guest_status().map_or(0, |guest| guest.index);
-            let group = self.client_group();
-            return Status {
-                id: self.id,
-                group,
-                config: config.clone(),
-                leader: Some(leader),
-                term: *term,
-                applied,
-            };
-        }
-        Status {
-            id: self.id,
-            group: self.group(),
-            config: self.config().cloned().unwrap_or_default(),
-            leader: self.leader(),
-            term: replica.map_or(0, |replica| replica.log.term()),
-            applied: replica.map_or(0, Replica::last_applied),
-        }
-    }
-
-    /// The index of the last entry of its log. Unlike the applied index, this is also known after a restart without a quorum.
-    pub(crate) fn last_index(&self) -> Option<u64> {
-        Some(self.fallback.as_ref().or(self.raft.as_ref())?.replica.log.last().index)
-    }
-
-    /// If this node leads: how many entries of its log another member is not known to have.
-    pub(crate) fn lag_of(&self, id: MemberId) -> Option<u64> {
-        self.raft.as_ref()?.lag_of(id)
-    }
-
-    /// Its group.
-    #[must_use]
-    pub fn group(&self) -> Option<Group> {
-        self.raft.as_ref().map(|raft| raft.group)
-    }
-
-    /// The group that gets its writes. Unlike [`State::group`], this is also known to a guest.
-    #[must_use]
-    pub fn client_group(&self) -> Option<Group> {
-        self.guest.as_ref().map(|guest| guest.group).or_else(|| self.group())
-    }
-
-    /// The voters that its program lists.
-    #[must_use]
-    pub fn list(&self) -> &[NodeId] {
-        self.membership.list()
-    }
-
-    /// Whether `node` is this node, or a connected peer whose list of voters overlaps this node's.
-    #[must_use]
-    pub fn shares_tables_with(&self, node: &NodeInstance) -> bool {
-        *node == self.me || self.membership.is_related_to(node)
-    }
-
-    /// The connected node that has this id.
-    #[must_use]
-    pub fn node_of(&self, id: MemberId) -> Option<&NodeId> {
-        if id == self.id {
-            Some(&self.me.node)
-        } else {
-            self.membership.node_of(id).map(|it| &it.node)
-        }
-    }
-
-    /// Its copy as it is.
-    #[must_use]
-    pub fn snapshot(&self) -> Option<Snapshot> {
-        self.fallback.as_ref().or(self.raft.as_ref())?.replica.snapshot()
-    }
-
-    /// Why it takes no part any more, if so.
-    #[must_use]
-    pub const fn halt(&self) -> Option<HaltReason> {
-        self.halt
-    }
-
-    /// Why it has no leader.
-    #[must_use]
-    pub fn cause(&self) -> NoQuorumCause {
-        if self.last_hello.standing.is_stuck {
-            return NoQuorumCause::Stuck(self.me.node.clone());
-        }
-        if !self.may_bootstrap && self.raft.is_none() && self.membership.are_all_without_group() {
-            return NoQuorumCause::NoGroup;
-        }
-        let config = self.guest.as_ref().map(|guest| &guest.config).or_else(|| self.config());
-        let without_quorum = config.filter(|config| !config.is_quorum(|id| self.is_up(id)));
-        let voters =
-            without_quorum.into_iter().flat_map(|it| it.members().filter(|id| it.is_voter(*id)));
-        match voters.filter(|id| !self.is_up(*id)).find_map(|id| self.node_of(id)) {
-            Some(stuck) => NoQuorumCause::Stuck(stuck.clone()),
-            None => {
-                self.membership.cause(self.id, config, self.leader().is_some() || self.is_guest())
-            }
-        }
-    }
-
-    /// Whether a member is connected, and takes part.
-    #[must_use]
-    pub fn is_up(&self, id: MemberId) -> bool {
-        let other = || Some(self.membership.hello(self.membership.node_of(id)?)?.standing);
-        let standing = if id == self.id { Some(self.last_hello.standing) } else { other() };
-        standing.is_some_and(|it| !it.is_stuck && !it.has_halted)
-    }
-
-    fn leader(&self) -> Option<MemberId> {
-        let leader = match &self.guest {
-            Some(guest) => self.announced_leader(guest.group).map(|(id, _)| id),
-            None => self.raft.as_ref()?.leader(),
-        };
-        leader.filter(|_| self.halt.is_none() && !self.last_hello.standing.is_stuck)
-    }
-
-    fn config(&self) -> Option<&Config> {
-        self.raft.as_ref().map(|raft| raft.replica.log.config())
     }
 
     /// Microseconds of the wall clock, if the machine began with its node, and else a little less.
@@ -436,137 +283,6 @@ impl State {
         let mut events = Vec::new();
         act(&mut self.client, &mut events);
         outbox.extend(events.into_iter().map(Output::Event));
-    }
-
-    fn on_received(
-        &mut self,
-        now: Duration,
-        from: &NodeInstance,
-        message: &Message<'_>,
-        outgoing: &mut Outgoing,
-        outbox: &mut Outbox,
-    ) {
-        let is_read = match message.number {
-            HELLO => message.read().map(|(hello, rest)| {
-                let tail = postcard::take_from_bytes(rest).ok().map(|(tail, _)| tail);
-                self.on_hello(now, from, &hello, tail, outbox);
-            }),
-            MEMBER => message.read().map(|((route, body), _)| {
-                self.on_member(now, from, route, body, outgoing);
-            }),
-            GUEST => message.read().map(|((route, message), _)| {
-                self.on_guest_message(now, from, route, message, outgoing);
-            }),
-            FRAGMENT => message.read().map(|(fragment, _)| {
-                let is_present = self.membership.hello(from).is_some();
-                let joined = is_present.then(|| self.fragments.join(from, &fragment)).flatten();
-                let messages =
-                    batch::read(joined.as_deref().unwrap_or_default()).unwrap_or_default();
-                for message in messages.iter().filter(|message| message.number != FRAGMENT) {
-                    self.on_received(now, from, message, outgoing, outbox);
-                }
-            }),
-            _ => return outbox.extend(Output::unknown(from, message)),
-        };
-        outbox.extend(
-            is_read.is_none().then(|| Output::refusal(from, message, "the message is malformed")),
-        );
-    }
-
-    fn on_hello(
-        &mut self,
-        now: Duration,
-        from: &NodeInstance,
-        hello: &Hello,
-        tail: Option<HelloTail>,
-        outbox: &mut Outbox,
-    ) {
-        let config = self.raft.as_ref().map(|raft| raft.replica.log.config());
-        let Some(before) = self.membership.on_hello(from, hello, tail, config) else { return };
-        if before.is_none() && self.membership.is_related_to(from) {
-            self.peer_met_at = now;
-        }
-        if hello.asks {
-            self.send_hello(vec![from.clone()], false, outbox);
-        }
-        if hello.marks.iter().any(|(id, mark)| *id == self.id && is_behind(self.opened, *mark)) {
-            self.halt.get_or_insert(HaltReason::Backup);
-        }
-        let standing = hello.standing;
-        if before == Some(standing) {
-            return;
-        }
-        let has_other_rows =
-            |it: &Standing| !it.is_blank && self.group().is_some_and(|own| it.group != Some(own));
-        let is_other = has_other_rows(&standing) && !before.as_ref().is_some_and(has_other_rows);
-        if let Some(raft) = &mut self.raft {
-            if let Some(replaced) = before.filter(|it| it.id != standing.id) {
-                raft.on_member(now, replaced.id, None);
-            }
-            raft.on_member(now, standing.id, Some(&standing));
-            if let Some(before) = &before {
-                raft.on_change_of_group(before, standing.group);
-            }
-        }
-        if !self.membership.is_related_to(from) {
-            outbox.extend(before.is_none().then(|| Output::Event(Event::Apart(from.node.clone()))));
-        } else if standing.id == self.id && !is_of(self.id, &self.me.node) {
-            self.halt.get_or_insert(HaltReason::Twin);
-        } else if is_other && self.raft.as_ref().and_then(RaftNode::reformed_into).is_none() {
-            outbox.push(Output::Event(Event::OtherGroup(from.node.clone())));
-        }
-    }
-
-    fn on_member(
-        &mut self,
-        now: Duration,
-        from: &NodeInstance,
-        route: Route,
-        body: Body,
-        outgoing: &mut Outgoing,
-    ) {
-        if let Some(file) = self.file.as_mut().filter(|file| file.is_paused()) {
-            file.hold(Incoming { from: from.clone(), route, body });
-            // A slow save must not look like a silent leader.
-            return self.note_sender(now, route.from);
-        }
-        if !self.accepts(from, route) {
-            return;
-        }
-        let is_for_client = matches!(body, Body::ReadAt { .. });
-        if self.raft.is_none() && !is_for_client {
-            self.enter(now, route.group, Replica::new(self.id, Snapshot::default()));
-        }
-        let group = if is_for_client { self.client_group() } else { self.group() };
-        if group == Some(route.group) {
-            self.deliver(now, route.from, body, outgoing);
-            self.note_sender(now, route.from);
-        }
-    }
-
-    /// Whether a message is meant for this node, and comes from a node whose messages count.
-    fn accepts(&mut self, from: &NodeInstance, route: Route) -> bool {
-        self.halt.is_none()
-            && route.to == self.id
-            && route.from != self.id
-            && self.membership.admits(from, route.from, route.saves)
-    }
-
-    fn note_sender(&mut self, now: Duration, from: MemberId) {
-        if self.leader() == Some(from) {
-            self.catch_up.on_leader_heard(now, self.client.fresh_as_of());
-        }
-    }
-
-    fn deliver(&mut self, now: Duration, from: MemberId, body: Body, outgoing: &mut Outgoing) {
-        if let Body::ReadAt { number, index } = body {
-            return self.client.on_read_at(number, index);
-        }
-        if let Some(Err(halt)) =
-            self.raft.as_mut().map(|raft| raft.on_message(now, from, body, &self.sizes, outgoing))
-        {
-            self.halt = Some(halt);
-        }
     }
 
     /// Lets this node's lease last for as long as it is the only voter, as if no other node could reform the group.
@@ -732,118 +448,6 @@ impl State {
             false => self.membership.is_present(*leader),
         };
         raft.leader().filter(is_able).map(|leader| (leader, raft.replica.log.term()))
-    }
-
-    fn send(&mut self, outgoing: &mut Outgoing, outbox: &mut Outbox) {
-        for (to, body) in outgoing.drain(..) {
-            if let Some(route) = self.group().map(|group| self.route(group, to)) {
-                self.transmit(to, Batch::of(MEMBER, Need::Required, &(route, body)), outbox);
-            }
-        }
-    }
-
-    fn route(&self, group: Group, to: MemberId) -> Route {
-        Route { group, from: self.id, to, saves: self.file.as_ref().map_or(0, |file| file.saves) }
-    }
-
-    /// Sends a batch to a connected node, in fragments if it is long and the node reads those.
-    fn transmit(&mut self, to: MemberId, batch: Bytes, outbox: &mut Outbox) {
-        let Some(node) = self.membership.node_of(to) else { return };
-        let mut send = |bytes| outbox.push(Output::Send { to: vec![node.clone()], bytes });
-        if self.membership.is_upgraded(to) {
-            self.fragments.cut(batch, &self.sizes, send);
-        } else {
-            send(batch);
-        }
-    }
-
-    /// Tells the others where this node stands, if that has changed or is due. A paused member repeats what it said last.
-    fn announce(&mut self, now: Duration, outbox: &mut Outbox) {
-        let standing = match (&self.file, &self.raft) {
-            (Some(file), _) if file.is_paused() => {
-                Standing { is_stuck: file.is_stuck(now), ..self.last_hello.standing }
-            }
-            (_, Some(raft)) => raft.standing(),
-            (_, None) => Standing { id: self.id, is_blank: true, ..Standing::default() },
-        };
-        let standing = Standing { has_halted: self.halt.is_some(), ..standing };
-        let is_leaving = self.client.is_leaving();
-        // The standing is out of date during a pause, and may hide a reform. So the claim stays until the pause is over.
-        let claims_reform = if self.is_paused() {
-            self.last_hello.tail.claims_reform
-        } else {
-            self.reform_claimed_at.is_some()
-        };
-        let tail = HelloTail {
-            is_leader: self.leader() == Some(self.id),
-            is_leaving,
-            must_stay: is_leaving && self.would_lose(),
-            claims_reform,
-            round: self.round,
-            acknowledged: self.membership.open_rounds(),
-            sees_restarted_voter: is_leaving
-                && self.raft.as_ref().is_some_and(|raft| {
-                    self.membership.sees_restarted_voter(raft.replica.log.config())
-                }),
-            leadership: self.leadership(),
-            is_guest: self.is_guest(),
-        };
-        if standing == self.last_hello.standing
-            && tail == self.last_hello.tail
-            && now < self.last_hello.next_at
-        {
-            return;
-        }
-        let count = u32::try_from(self.membership.peers().count()).unwrap_or(u32::MAX);
-        self.last_hello.standing = standing;
-        self.last_hello.tail = tail;
-        self.last_hello.next_at = now + HEARTBEAT * (1 + count / 16);
-        if !self.list().is_empty() && self.halt.is_none() {
-            let leader =
-                self.leader().and_then(|id| self.node_of(id)).cloned().ok_or_else(|| self.cause());
-            outbox.extend(self.leader_changes.note(now, leader).map(Output::Event));
-        }
-        for asks in [true, false] {
-            let is_told = |(peer, is_silent): &(&NodeInstance, bool)| {
-                *is_silent == asks && (asks || self.membership.is_related_to(peer))
-            };
-            let to =
-                self.membership.peers().filter(is_told).map(|(peer, _)| peer.clone()).collect();
-            self.send_hello(to, asks, outbox);
-        }
-    }
-
-    fn leadership(&self) -> Option<Leadership> {
-        if self.is_paused() {
-            return self
-                .last_hello
-                .tail
-                .leadership
-                .clone()
-                .filter(|_| self.leader() == Some(self.id));
-        }
-        let raft = self
-            .raft
-            .as_ref()
-            .filter(|_| !self.list().is_empty() && self.leader() == Some(self.id))?;
-        let log = &raft.replica.log;
-        Some(self.membership.leadership(self.id, log.term(), log.config()))
-    }
-
-    fn send_hello(&mut self, to: Vec<NodeInstance>, asks: bool, outbox: &mut Outbox) {
-        if !to.is_empty() && self.last_hello.standing.id != 0 {
-            self.last_hello.serial += 1;
-            let standing = self.last_hello.standing;
-            let serial = self.last_hello.serial;
-            let list = self.list().to_vec();
-            let marks = self.membership.marks();
-            let hello =
-                Hello { serial, asks, list, standing, op_max: OP_MAX, opened: self.opened, marks };
-            outbox.push(Output::Send {
-                to,
-                bytes: Batch::of(HELLO, Need::Required, &(hello, &self.last_hello.tail)),
-            });
-        }
     }
 }
 

@@ -36,12 +36,14 @@ use crate::wire::{
 
 mod idle;
 mod pulse;
+mod sequence;
 #[cfg(test)]
 mod tests;
 
 pub use idle::{Facts, IdleRules};
 use idle::{IdleClose, Next};
 use pulse::Heartbeats;
+pub use sequence::{Sequence, SequenceGap};
 
 /// How long a graceful close may take at either end before it is cut short. Long enough to flush a lane at its soft
 /// limit over a slow network, short enough not to delay a shutdown.
@@ -492,35 +494,4 @@ impl State {
             change(lane);
         }
     }
-}
-
-/// Checks the sequence numbers of the frames that come in on one lane.
-#[derive(Debug, Default)]
-pub struct Sequence {
-    expected: u32,
-}
-
-impl Sequence {
-    /// Checks the sequence number of the next frame.
-    ///
-    /// Numbers begin at 0 and wrap around.
-    ///
-    /// # Errors
-    /// The number does not follow the last one: a frame was lost, repeated or forged. The session has to end.
-    pub fn take(&mut self, seq: u32) -> Result<(), SequenceGap> {
-        let expected = self.expected;
-        if seq != expected {
-            return Err(SequenceGap { expected, seq });
-        }
-        self.expected = expected.wrapping_add(1);
-        Ok(())
-    }
-}
-
-/// A frame that does not follow the one before it.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("received frame {seq}, but expected frame {expected}")]
-pub struct SequenceGap {
-    expected: u32,
-    seq: u32,
 }

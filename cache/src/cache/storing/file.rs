@@ -24,7 +24,7 @@ use redb::{
     TableDefinition, TableError,
 };
 use serde::{Deserialize, Serialize};
-use starlings_replication::disc::{self, Failure, Kept, Refusal};
+use starlings_replication::disk::{self, Failure, Kept, Refusal};
 use starlings_runtime::Node;
 
 use crate::cache::wall::wall_ms;
@@ -82,13 +82,13 @@ pub(super) fn load(
     start: u64,
 ) -> Result<(State, Kept, u64), Failure> {
     let file = Kept::open_on(node.platform(), path, &[])?;
-    let (state, mark) = disc::read(&file, |database| read(database, name, node, start))?;
+    let (state, mark) = disk::read(&file, |database| read(database, name, node, start))?;
     Ok((state, file, mark))
 }
 
 /// Reads the mark of the last save, without modifying the file.
 pub(super) fn mark_of(file: &Kept) -> Result<u64, Failure> {
-    Ok(disc::glance(file, |database| match database.begin_read()?.open_table(ABOUT) {
+    Ok(disk::glance(file, |database| match database.begin_read()?.open_table(ABOUT) {
         Err(TableError::TableDoesNotExist(_)) => Ok(0),
         about => Ok(mark(&about?)?),
     })?)
@@ -128,8 +128,10 @@ fn read(database: &Database, name: &str, node: &Node, start: u64) -> Result<(Sta
         let gone: Vec<(u32, u64, u64)> = postcard::from_bytes(&field("gone")?)?;
         // The earliest files have no `partial` field.
         let is_partial = about.get("partial")?.is_none_or(|partial| partial.value() != [0]);
-        let seen = (0..).zip(&replicas).filter_map(|(place, it)| Some((place, it.as_ref()?.1)));
-        let unsure = seen.filter(|_| is_partial).map(|(place, seen)| (place, 0, seen));
+        let seen = (0..)
+            .zip(&replicas)
+            .filter_map(|(local_index, it)| Some((local_index, it.as_ref()?.1)));
+        let unsure = seen.filter(|_| is_partial).map(|(local_index, seen)| (local_index, 0, seen));
         Known {
             past: past.into_iter().map(|id| (id, ANY_NUMBER)).collect(),
             gone: gone.into_iter().map(|(it, number, hash)| (it, number, hash, None)).collect(),
@@ -229,11 +231,11 @@ fn checksum(bytes: &[u8]) -> [u8; 4] {
 impl Store {
     /// Opens a file that [`load`] has read.
     pub(super) fn open(file: &Kept) -> Result<Self, Failure> {
-        disc::open(file).map(Self)
+        disk::open(file).map(Self)
     }
 
     pub(super) fn close(self) {
-        disc::close(self.0);
+        disk::close(self.0);
     }
 
     pub(super) fn save(

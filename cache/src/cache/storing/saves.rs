@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering::Relaxed;
 
-use starlings_replication::disc::{self, Failure, Kept};
+use starlings_replication::disk::{self, Failure, Kept};
 
 use super::file::{self, Store};
 use crate::cache::Cache;
@@ -59,7 +59,7 @@ impl Saves {
         unsaved.writes = with_later(failed_writes, unsaved.writes);
         let mark = cache.driver.node().platform().random();
         let now = Now { at: cache.driver.now(), wall_ms: wall_ms(cache.driver.node()) };
-        let saved = disc::caught(|| store.save(cache.name(), now, mark, &unsaved));
+        let saved = disk::caught(|| store.save(cache.name(), now, mark, &unsaved));
         match saved {
             Ok(()) => {
                 self.store = Some(store);
@@ -111,7 +111,7 @@ impl Saves {
             }
             None => {}
         }
-        disc::make(self.file.path())?;
+        disk::make(self.file.path())?;
         let file = Kept::open(self.file.path())?;
         self.close();
         self.file = file;

@@ -38,7 +38,7 @@ pub(in crate::proto) struct Report {
 
 /// What a peer has seen of one replica's operations.
 struct Seen {
-    place: u32,
+    local_index: u32,
     number: u64,
     has_gap: bool,
 }
@@ -50,14 +50,18 @@ impl Report {
         more: MoreHave,
         replicas: &mut Replicas,
     ) -> Option<Self> {
-        let replica = replicas.place(&have.replica)?;
+        let replica = replicas.local_index(&have.replica)?;
         let mut seen = Vec::with_capacity(have.seen.len());
         let mut past = Vec::new();
         for (id, number, has_gap) in &have.seen {
             if replicas.is_past(id, *number) {
                 past.push(id.clone());
             } else {
-                seen.push(Seen { place: replicas.place(id)?, number: *number, has_gap: *has_gap });
+                seen.push(Seen {
+                    local_index: replicas.local_index(id)?,
+                    number: *number,
+                    has_gap: *has_gap,
+                });
             }
         }
         Some(Self { have, more, replica, seen, past })
@@ -94,7 +98,7 @@ impl Peers {
         }
         self.on_met(now, from, is_new || have.asks, &more, store)?;
         let peer = self.by_node.get_mut(from)?;
-        peer.seen.raise_all(seen.iter().map(|it| (it.place, it.number)));
+        peer.seen.raise_all(seen.iter().map(|it| (it.local_index, it.number)));
         peer.seen.raise(replica, more.number);
         if !knew_past
             && peer.sync.knows_past()
@@ -127,12 +131,12 @@ impl Peers {
             let has = peer.seen.get(me);
             store.replicas_mut().get_mut(me)?.readers.add(from.clone(), Some(has));
         }
-        for Seen { place, has_gap, .. } in seen {
-            let change = self.by_node.get(from)?.seen.get(place);
-            let replica = store.replicas_mut().get_mut(place)?;
+        for Seen { local_index, has_gap, .. } in seen {
+            let change = self.by_node.get(from)?.seen.get(local_index);
+            let replica = store.replicas_mut().get_mut(local_index)?;
             let cursor = Cursor { change: change.min(replica.seen), has_gap };
             replica.readers.on_have(now, from, cursor, replica.seen);
-            self.trim(place, store.replicas_mut());
+            self.trim(local_index, store.replicas_mut());
         }
         Some(())
     }
@@ -207,10 +211,11 @@ impl Peers {
         };
         let direct: BTreeSet<_> = self.connected().filter_map(|(_, peer)| peer.replica).collect();
         let kept = store.replicas().iter().filter(|(_, replica)| !replica.log.is_empty());
-        let lost = kept.filter(|(place, _)| *place != store.me() && !direct.contains(place));
-        let lost: Vec<_> = lost.map(|(place, replica)| (place, replica.seen)).collect();
+        let lost = kept
+            .filter(|(local_index, _)| *local_index != store.me() && !direct.contains(local_index));
+        let lost: Vec<_> = lost.map(|(local_index, replica)| (local_index, replica.seen)).collect();
         for peer in self.by_node.values_mut().filter(|peer| peer.is_known()) {
-            let lacks = |(place, seen): &(u32, u64)| peer.seen.get(*place) < *seen;
+            let lacks = |(local_index, seen): &(u32, u64)| peer.seen.get(*local_index) < *seen;
             if lost.iter().any(lacks) || !peer.seen.covers(&needed) {
                 peer.asks = true;
                 peer.told = Vector::default();
@@ -265,17 +270,18 @@ impl Peers {
         let repeats = peer.have_at.is_none_or(|at| at > now);
         let is_all = peer.told.iter().next().is_none();
         let mut seen = Vec::new();
-        for (place, replica) in store.replicas().iter() {
+        for (local_index, replica) in store.replicas().iter() {
             // A peer that sends operations always gets an acknowledgement, even if they were duplicates.
-            let is_sender = peer.replica == Some(place) || replica.inflow.relay() == Some(node);
+            let is_sender =
+                peer.replica == Some(local_index) || replica.inflow.relay() == Some(node);
             let is_recent = repeats && now < replica.changed_at + RECENT;
-            if replica.seen > peer.told.get(place) || is_sender || is_recent {
+            if replica.seen > peer.told.get(local_index) || is_sender || is_recent {
                 seen.push((
                     replica.id.clone(),
                     replica.seen,
                     replica.inflow.has_gap() && is_sender,
                 ));
-                peer.told.raise(place, replica.seen);
+                peer.told.raise(local_index, replica.seen);
             }
         }
         let past = std::mem::take(&mut peer.past).into_iter();

@@ -67,7 +67,7 @@ impl PeerSync {
 impl Peer {
     /// Whether everything that the peer had when they met has arrived.
     pub(super) fn has_arrived(&self, context: &CausalContext) -> bool {
-        let has = |(place, number): (u32, u64)| context.replicas.seen(place) >= number;
+        let has = |(local_index, number): (u32, u64)| context.replicas.seen(local_index) >= number;
         self.sync.knows_past
             && self.sync.goal.as_ref().is_some_and(|goal| goal.iter().all(has))
             && (context.is_bounded() || context.missing.is_empty() || !self.may_have_more())
@@ -88,14 +88,14 @@ impl Peers {
         for (id, number) in &more.past {
             if more.is_all_past && store.replicas().lacks(id, *number) {
                 // That replica may have removed writes that are held here, which only a full sync reveals.
-                let place = store.replicas_mut().place(id)?;
-                let replica = store.replicas_mut().get_mut(place)?;
+                let local_index = store.replicas_mut().local_index(id)?;
+                let replica = store.replicas_mut().get_mut(local_index)?;
                 if replica.inflow.relay().is_none() {
                     replica.inflow.on_short(from, *number);
                 }
-                past.push((place, *number));
+                past.push((local_index, *number));
             } else {
-                past.extend(store.replicas().find(id).map(|place| (place, *number)));
+                past.extend(store.replicas().find(id).map(|local_index| (local_index, *number)));
             }
         }
         let start = store.id().map_or(0, |me| me.start);

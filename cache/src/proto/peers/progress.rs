@@ -106,8 +106,9 @@ impl<'a> Progress<'a> {
     /// staying replicas have that data.
     fn has_final_operations(&self, are_all_leaving: bool) -> bool {
         let mut others = self.peers.connected().filter_map(|(_, peer)| Some((peer, peer.replica?)));
-        others.all(|(peer, place)| {
-            let has_come = peer.last.is_some_and(|last| self.store.replicas().seen(place) >= last);
+        others.all(|(peer, local_index)| {
+            let has_come =
+                peer.last.is_some_and(|last| self.store.replicas().seen(local_index) >= last);
             if are_all_leaving {
                 has_come && peer.has_arrived(self.store.context())
             } else {
@@ -132,45 +133,46 @@ impl<'a> Progress<'a> {
     ) -> bool {
         let is_bounded = others.iter().all(|peer| peer.has_bound);
         // If a replica is lost or leaving, nobody else can pass on the operations that it sent only to this one.
-        let lost = self.store.replicas().iter().filter(|(place, replica)| {
-            let is_left = self.store.content().held(*place) > 0 || !replica.log.is_empty();
-            let stays = |peer: &Peer| peer.replica == Some(*place) && !peer.has_left;
-            *place != self.store.me()
+        let lost = self.store.replicas().iter().filter(|(local_index, replica)| {
+            let is_left = self.store.content().held(*local_index) > 0 || !replica.log.is_empty();
+            let stays = |peer: &Peer| peer.replica == Some(*local_index) && !peer.has_left;
+            *local_index != self.store.me()
                 && is_left
                 && !self.peers.connected().any(|(_, peer)| stays(peer))
         });
-        let lost: Vec<_> = lost.map(|(place, replica)| (place, replica.seen)).collect();
+        let lost: Vec<_> = lost.map(|(local_index, replica)| (local_index, replica.seen)).collect();
         others.iter().any(|peer| {
             peer.seen.get(self.store.me()) >= number
                 && (is_bounded || !peer.has_bound)
                 && (is_bounded || peer.is_equal || has_copied(peer))
                 && !peer.sync.is_catching_up()
-                && lost.iter().all(|(place, seen)| peer.seen.get(*place) >= *seen)
+                && lost.iter().all(|(local_index, seen)| peer.seen.get(*local_index) >= *seen)
         })
     }
 
     /// Whether a peer has the data that full syncs have delivered here. The operation numbers of this replica do not
     /// reflect a sync that was interrupted or is in progress.
     fn has_copied(&self, peer: &Peer) -> bool {
-        let has_seen = |place| if peer.is_partial { 0 } else { peer.seen.get(place) };
-        self.store
-            .context()
-            .ahead()
-            .is_over(|place| self.store.replicas().seen(place).max(has_seen(place)))
+        let has_seen = |local_index| if peer.is_partial { 0 } else { peer.seen.get(local_index) };
+        self.store.context().ahead().is_over(|local_index| {
+            self.store.replicas().seen(local_index).max(has_seen(local_index))
+        })
     }
 
     /// A progress counter for the data that this replica waits for before it stops. It ignores what peers write after
     /// they have heard that this replica is leaving, and a sync of data that a staying peer has.
     pub(in crate::proto) fn waited_for(&self) -> u64 {
-        let seen = |place| self.store.replicas().seen(place);
+        let seen = |local_index| self.store.replicas().seen(local_index);
         let takes_all = self.store.has_file() && self.are_all_leaving();
         let is_copied = !takes_all && self.staying().any(|peer| self.has_copied(peer));
         let copy = self.sync_receiver.arrived().filter(|_| !is_copied);
         let with_file = || self.peers.connected().filter(|_| self.store.has_file());
         let others = with_file().filter_map(|(_, peer)| Some((peer, peer.replica?)));
-        let made = others.map(|(peer, place)| seen(place).min(peer.last.unwrap_or(u64::MAX)));
+        let made =
+            others.map(|(peer, local_index)| seen(local_index).min(peer.last.unwrap_or(u64::MAX)));
         let goals = with_file().filter(|_| takes_all).filter_map(|it| it.1.sync.goal.as_ref());
-        let met = goals.flat_map(Vector::iter).map(|(place, number)| seen(place).min(number));
+        let met =
+            goals.flat_map(Vector::iter).map(|(local_index, number)| seen(local_index).min(number));
         copy.into_iter().chain(made).chain(met).fold(0, u64::wrapping_add)
     }
 }

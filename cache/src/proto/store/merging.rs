@@ -34,7 +34,7 @@ impl Writer<'_> {
         delta: &Delta<'_>,
         outbox: &mut Outbox,
     ) {
-        let Delta { place, to, ref ops } = *delta;
+        let Delta { local_index, to, ref ops } = *delta;
         // Apply the writes before the removals, so that no key is without a value in between.
         for Received { op, written, share, period, .. } in ops {
             if let Some((dot, written)) = written {
@@ -46,22 +46,22 @@ impl Writer<'_> {
         for Received { op, written, extent, .. } in ops {
             match extent {
                 // When a share's own replica removes it, the share is replaced or ended as a whole.
-                Extent::Sum(sum) if op.gone.replica != place => {
+                Extent::Sum(sum) if op.gone.replica != local_index => {
                     self.on_gone(op.hash, op.gone, Some(*sum), outbox);
                 }
                 Extent::Sum(_) | Extent::Write => self.on_gone(op.hash, op.gone, None, outbox),
                 Extent::Seen(seen) => self.on_all_gone(op.hash, seen, outbox),
             }
             // An operation may arrive with the write that has since replaced its own.
-            let own = Dot { replica: place, number: op.number };
+            let own = Dot { replica: local_index, number: op.number };
             if written.as_ref().is_none_or(|(dot, _)| *dot != own) {
                 self.on_key_removed(op.hash, op.gone, outbox);
             }
         }
-        self.note_missing(place, to, ops);
-        let others = self.peers.is_log_needed(place);
+        self.note_missing(local_index, to, ops);
+        let others = self.peers.is_log_needed(local_index);
         let most = self.store.log_max();
-        if let Some(replica) = self.store.context.replicas.get_mut(place) {
+        if let Some(replica) = self.store.context.replicas.get_mut(local_index) {
             let before = std::mem::replace(&mut replica.seen, to);
             replica.changed_at = now;
             replica.inflow.close_gap();
@@ -76,7 +76,7 @@ impl Writer<'_> {
                 replica.log.trim(to);
             }
         }
-        self.store.context.forget_gone(place);
+        self.store.context.forget_gone(local_index);
         self.store
             .stamps
             .observe(now, ops.iter().filter_map(|it| Some(it.written.as_ref()?.1.stamp)));
@@ -84,10 +84,10 @@ impl Writer<'_> {
 
     /// Records as missing here the writes of these operations that the sender is missing, unless they are held or
     /// removed.
-    fn note_missing(&mut self, place: u32, to: u64, ops: &[Received<'_>]) {
+    fn note_missing(&mut self, local_index: u32, to: u64, ops: &[Received<'_>]) {
         let mut is_any = false;
         for Received { op, .. } in ops.iter().filter(|it| it.is_missing) {
-            let dot = Dot { replica: place, number: op.number };
+            let dot = Dot { replica: local_index, number: op.number };
             let is_held = self.store.content.find(op.hash, dot).is_some();
             if !is_held && self.store.context.takes(op.hash, dot, false, false) {
                 is_any |= self.store.context.missing.add(op.hash, dot);
@@ -95,7 +95,7 @@ impl Writer<'_> {
         }
         if is_any {
             let mut seen = Vector::default();
-            seen.raise(place, to);
+            seen.raise(local_index, to);
             self.on_missing(&seen);
         }
     }

@@ -123,7 +123,7 @@ impl Question {
     async fn services(&self, resolver: &TokioResolver) -> Result<Found, DiscoveryError> {
         let found = resolver.srv_lookup(&*self.name).await.map_err(DiscoveryError::of)?;
         let hosts_file = tokio::fs::read_to_string("/etc/hosts").await.unwrap_or_default();
-        let mut places = Vec::new();
+        let mut discovered = Vec::new();
         let mut asked = JoinSet::new();
         for record in found.answers().iter().take(PLACES_MAX) {
             let RData::SRV(service) = &record.data else { continue };
@@ -137,7 +137,8 @@ impl Question {
             if self.server.is_none() {
                 // Keep the host name, since certificates are checked against it.
                 let dot = if is_absolute(&host, &hosts_file) { "." } else { "" };
-                places.push(DiscoveredNode { address: format!("{host}{dot}:{port}"), node: None });
+                discovered
+                    .push(DiscoveredNode { address: format!("{host}{dot}:{port}"), node: None });
             } else {
                 // Resolve the host at the same server, since the system resolver may not know it.
                 let resolver = resolver.clone();
@@ -152,21 +153,21 @@ impl Question {
         while let Some(answer) = asked.join_next().await {
             match answer.map_err(DiscoveryError::of)? {
                 Ok((found, until)) => {
-                    places.extend(found);
+                    discovered.extend(found);
                     valid_until = valid_until.min(until);
                 }
                 Err(unknown) => failed.push(unknown),
             }
         }
-        if places.is_empty()
+        if discovered.is_empty()
             && let Some((_, error)) = failed.pop()
         {
             return Err(error);
         }
         // Leave the unresolved hosts to the system resolver.
-        places
+        discovered
             .extend(failed.into_iter().map(|(address, _)| DiscoveredNode { address, node: None }));
-        Ok((places, valid_until))
+        Ok((discovered, valid_until))
     }
 }
 
@@ -182,8 +183,8 @@ async fn addresses(
     port: u16,
 ) -> Result<Found, DiscoveryError> {
     let found = resolver.lookup_ip(name).await.map_err(DiscoveryError::of)?;
-    let places = found.iter().map(|ip| DiscoveredNode::at(ip, port)).collect();
-    Ok((places, found.valid_until().into()))
+    let discovered = found.iter().map(|ip| DiscoveredNode::at(ip, port)).collect();
+    Ok((discovered, found.valid_until().into()))
 }
 
 impl DiscoveryStrategy for DnsQuery {
@@ -201,11 +202,11 @@ impl DiscoveryStrategy for DnsQuery {
         let question = self.question.clone();
         let again_after = Arc::clone(&self.again_after);
         Box::pin(async move {
-            let (places, valid_until) = question.ask().await?;
+            let (discovered, valid_until) = question.ask().await?;
             let valid = valid_until.saturating_duration_since(Instant::now());
             let valid = if valid.is_zero() { INTERVAL } else { valid };
             *again_after.lock() = valid.clamp(AGAIN_MIN, AGAIN_MAX);
-            Ok(places)
+            Ok(discovered)
         })
     }
 

@@ -158,12 +158,15 @@ impl Objects {
     }
 
     /// Returns the addresses of the nodes, at `port` or else at the service's port.
-    pub(super) fn places(&self, port: Option<u16>) -> Result<Vec<DiscoveredNode>, DiscoveryError> {
-        let mut places = Vec::new();
+    pub(super) fn discovered(
+        &self,
+        port: Option<u16>,
+    ) -> Result<Vec<DiscoveredNode>, DiscoveryError> {
+        let mut discovered = Vec::new();
         let mut failed = None;
         for object in self.objects.values().filter(|object| !object.hosts.is_empty()) {
             match port.map_or_else(|| object.port(), Ok) {
-                Ok(port) => places.extend(object.hosts.iter().map(|host| {
+                Ok(port) => discovered.extend(object.hosts.iter().map(|host| {
                     let ip = host.parse().map(|ip| DiscoveredNode::at(ip, port));
                     ip.unwrap_or_else(|_| DiscoveredNode {
                         address: format!("{host}:{port}"),
@@ -174,7 +177,7 @@ impl Objects {
                 Err(error) => failed = Some(error),
             }
         }
-        failed.filter(|_| places.is_empty()).map_or(Ok(places), Err)
+        failed.filter(|_| discovered.is_empty()).map_or(Ok(discovered), Err)
     }
 }
 

@@ -352,7 +352,7 @@ fn answers_of_the_wrong_shape_are_refused() {
     let mut objects = Objects::default();
     let empty = serde_json::from_str(r#"{"metadata": {"resourceVersion": "7"}, "items": null}"#);
     assert_eq!(objects.extend(empty.unwrap()), None);
-    assert_eq!(objects.places(None), Ok(Vec::new()));
+    assert_eq!(objects.discovered(None), Ok(Vec::new()));
     for wrong in
         ["{}", "", r#"{"type": "ADDED"}"#, r#"{"type": "ERROR", "object": {"metadata": {}}}"#]
     {
@@ -371,7 +371,7 @@ fn recorded_answers_are_understood() {
         None
     );
     assert_eq!(pods.version(), "17042410");
-    assert_eq!(addresses(pods.places(Some(7)).unwrap()), ["10.48.33.136:7".to_owned()].into());
+    assert_eq!(addresses(pods.discovered(Some(7)).unwrap()), ["10.48.33.136:7".to_owned()].into());
 
     let slice = include_str!("recorded/endpoint_slice.json").trim();
     let serving = slice.replace("\"terminating\": true", "\"terminating\": false");
@@ -380,7 +380,7 @@ fn recorded_answers_are_understood() {
         let event = format!(r#"{{"type":"ADDED","object":{slice}}}"#);
         assert_eq!(slices.apply(event.as_bytes()), Ok(true));
         assert_eq!(slices.version(), "resourceVersionValue");
-        let serving = slices.places(Some(3)).unwrap();
+        let serving = slices.discovered(Some(3)).unwrap();
         assert_eq!(addresses(serving), wanted.into_iter().collect());
     }
 }

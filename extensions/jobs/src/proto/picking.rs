@@ -50,7 +50,7 @@ struct Slots<'a> {
 
 /// The offers that can run one function, as indexes, in the order of their turns.
 #[derive(Default)]
-struct Turns {
+struct Rotation {
     immediate: VecDeque<usize>,
     prefetching: VecDeque<usize>,
 }
@@ -68,16 +68,16 @@ pub(crate) fn pick<'a>(
     slots.rotate_left((random as usize).checked_rem(offers.len()).unwrap_or(0));
     slots.sort_by_key(|slots| Reverse(slots.free));
     // The workers of each function take turns, beginning with the least busy one.
-    let mut turns: BTreeMap<&str, Turns> = BTreeMap::new();
+    let mut rotations: BTreeMap<&str, Rotation> = BTreeMap::new();
     for (index, offer) in slots.iter().map(|slots| slots.offer).enumerate() {
         for function in offer.functions.iter() {
-            let Turns { immediate, prefetching } = turns.entry(function).or_default();
+            let Rotation { immediate, prefetching } = rotations.entry(function).or_default();
             if offer.is_prefetch { prefetching } else { immediate }.push_back(index);
         }
     }
     let mut lanes = Vec::new();
     let mut first_jobs = BinaryHeap::new();
-    for function in turns.keys() {
+    for function in rotations.keys() {
         for mut lane in lanes_of(function) {
             first_jobs.extend(lane.next().map(|ready| Reverse((ready, lanes.len()))));
             lanes.push((*function, lane));
@@ -88,7 +88,8 @@ pub(crate) fn pick<'a>(
         && let Some(Reverse((ready, index))) = first_jobs.pop()
     {
         if let Some((function, lane)) = lanes.get_mut(index)
-            && let Some(worker) = turns.get_mut(function).and_then(|it| it.take_slot(&mut slots))
+            && let Some(worker) =
+                rotations.get_mut(function).and_then(|it| it.take_slot(&mut slots))
         {
             picks.push(Pick { job: ready.job, worker: worker.clone() });
             first_jobs.extend(lane.next().map(|ready| Reverse((ready, index))));
@@ -97,17 +98,17 @@ pub(crate) fn pick<'a>(
     picks
 }
 
-impl Turns {
+impl Rotation {
     fn take_slot<'a>(&mut self, all: &mut [Slots<'a>]) -> Option<&'a WorkerId> {
         take_slot(&mut self.immediate, all).or_else(|| take_slot(&mut self.prefetching, all))
     }
 }
 
-fn take_slot<'a>(turn: &mut VecDeque<usize>, all: &mut [Slots<'a>]) -> Option<&'a WorkerId> {
-    while let Some(index) = turn.pop_front() {
+fn take_slot<'a>(order: &mut VecDeque<usize>, all: &mut [Slots<'a>]) -> Option<&'a WorkerId> {
+    while let Some(index) = order.pop_front() {
         if let Some(slots) = all.get_mut(index).filter(|slots| slots.free > 0) {
             slots.free -= 1;
-            turn.push_back(index);
+            order.push_back(index);
             return Some(&slots.offer.worker);
         }
     }

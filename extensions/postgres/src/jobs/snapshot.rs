@@ -155,9 +155,9 @@ impl Snapshot {
 /// Returns the sorted due jobs of each wanted function.
 fn due_jobs_in(row: &Row, function_count: usize) -> Result<Vec<Vec<DueJob>>, TableError> {
     let mut by_function: Vec<_> = (0..function_count).map(|_| Vec::new()).collect();
-    let places = array::<i64>(row, "ready_functions")?.zip(array::<i16>(row, "ready_priorities")?);
+    let lanes = array::<i64>(row, "ready_functions")?.zip(array::<i16>(row, "ready_priorities")?);
     let details = array::<i64>(row, "ready_dues")?.zip(array::<i32>(row, "ready_sizes")?);
-    for (id, ((number, priority), (due, size))) in array(row, "ready_ids")?.zip(places.zip(details))
+    for (id, ((number, priority), (due, size))) in array(row, "ready_ids")?.zip(lanes.zip(details))
     {
         let priority = Reverse(priority_of(priority));
         let ready = Ready { priority, due: due.cast_unsigned(), job: id_of(id)? };

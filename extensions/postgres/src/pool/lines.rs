@@ -24,7 +24,7 @@ struct Occupied {
 }
 
 /// A statement's place in its line, until this is dropped.
-pub(super) struct Place<'a> {
+pub(super) struct LineEntry<'a> {
     lines: &'a Lines,
     key: Option<&'a [u8]>,
     pub(super) line: Arc<Line>,
@@ -44,7 +44,7 @@ struct Conflicts {
 
 impl Lines {
     /// A statement without a key has a line of its own.
-    pub(super) fn join<'a>(&'a self, key: Option<&'a [u8]>) -> Place<'a> {
+    pub(super) fn join<'a>(&'a self, key: Option<&'a [u8]>) -> LineEntry<'a> {
         let new = || Arc::new(Line { turn: Semaphore::new(1), conflicts: Mutex::default() });
         let line = key.map_or_else(new, |key| {
             let mut lines = self.0.lock();
@@ -53,11 +53,11 @@ impl Lines {
             occupied.len += 1;
             Arc::clone(&occupied.line)
         });
-        Place { lines: self, key, line }
+        LineEntry { lines: self, key, line }
     }
 }
 
-impl Drop for Place<'_> {
+impl Drop for LineEntry<'_> {
     fn drop(&mut self) {
         let Some(key) = self.key else { return };
         let mut lines = self.lines.0.lock();

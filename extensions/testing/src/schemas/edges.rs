@@ -1,4 +1,4 @@
-//! Edits the samples of a stored type, one place at a time, to learn what else the type accepts.
+//! Edits the samples of a stored type, one part at a time, to learn what else the type accepts.
 //!
 //! Made-up values are never empty, and their lists have one item. An edited value that can be stored becomes a further
 //! sample, which later builds must read. What the type has accepted becomes its [`rules`], which stand in
@@ -19,7 +19,7 @@ const UNUSUAL_TEXT: &str = " A,ä";
 pub(super) struct Edges<'a> {
     values: &'a StoredType,
     writer: &'a Writer,
-    /// The paths of the places that earlier samples have had.
+    /// The paths of the sites that earlier samples have had.
     visited: BTreeSet<Vec<String>>,
     pub(super) samples: Vec<Encoded>,
     pub(super) rules: Part,
@@ -34,9 +34,9 @@ struct Original {
     stored_as: Encoding,
 }
 
-/// A part of a raw value.
+/// Where an edit can be made: the position of one part of a raw value.
 #[derive(Clone, Default)]
-struct Place {
+struct EditSite {
     indices: Vec<usize>,
     /// The labels that lead to it in the rules.
     path: Vec<String>,
@@ -61,36 +61,42 @@ impl<'a> Edges<'a> {
         let original =
             Original { raw: self.values.read_raw(sample, encoding)?, encoding, stored_as };
         let opaque = Opaque::default();
-        let mut places = Vec::new();
+        let mut sites = Vec::new();
         let _ = self.values.replay(&original.raw, encoding, &opaque);
-        self.list(&original.raw, Place::default(), &opaque.borrow(), &mut places);
-        for place in &places {
-            self.try_names(&original, place);
+        self.list(&original.raw, EditSite::default(), &opaque.borrow(), &mut sites);
+        for site in &sites {
+            self.try_names(&original, site);
         }
-        self.try_edits(&original, Rule::Unusual, &places, unusual)?;
-        self.try_edits(&original, Rule::Repeated, &places, repeated)?;
-        self.try_edits(&original, Rule::Empty, &places, zero)?;
+        self.try_edits(&original, Rule::Unusual, &sites, unusual)?;
+        self.try_edits(&original, Rule::Repeated, &sites, repeated)?;
+        self.try_edits(&original, Rule::Empty, &sites, zero)?;
         // An empty container hides those within it, so each depth has its own sample.
-        places.sort_by_key(|place| place.depth);
-        for level in places.chunk_by(|first, second| first.depth == second.depth) {
+        sites.sort_by_key(|site| site.depth);
+        for level in sites.chunk_by(|first, second| first.depth == second.depth) {
             self.try_edits(&original, Rule::Empty, level, emptied)?;
         }
         Ok(())
     }
 
-    /// Lists the places that no earlier sample has had, and adds them to the rules.
-    fn list(&mut self, part: &Part, mut place: Place, opaque: &[&Part], places: &mut Vec<Place>) {
-        let rules = rules::entry(&mut self.rules, &place.path, part);
-        if !place.is_within_opaque && opaque.iter().any(|it| std::ptr::eq(*it, part)) {
-            place.is_within_opaque = true;
+    /// Lists the sites that no earlier sample has had, and adds them to the rules.
+    fn list(
+        &mut self,
+        part: &Part,
+        mut site: EditSite,
+        opaque: &[&Part],
+        sites: &mut Vec<EditSite>,
+    ) {
+        let rules = rules::entry(&mut self.rules, &site.path, part);
+        if !site.is_within_opaque && opaque.iter().any(|it| std::ptr::eq(*it, part)) {
+            site.is_within_opaque = true;
             Rule::Opaque.add_to(rules);
         }
-        let is_new = self.visited.insert(place.path.clone());
-        if is_new || place.is_within_opaque && places.iter().all(|it| it.path != place.path) {
-            places.push(place.clone());
+        let is_new = self.visited.insert(site.path.clone());
+        if is_new || site.is_within_opaque && sites.iter().all(|it| it.path != site.path) {
+            sites.push(site.clone());
         }
         for (index, inner) in part.parts.iter().enumerate() {
-            let mut within = place.clone();
+            let mut within = site.clone();
             within.indices.push(index);
             within.path.push(match part.class() {
                 "map" if index % 2 == 0 => MAP_KEY.to_owned(),
@@ -100,21 +106,21 @@ impl<'a> Edges<'a> {
             });
             within.depth += usize::from(matches!(part.class(), "option" | "list" | "map"));
             within.is_field = matches!(part.class(), "struct" | FLATTENED);
-            self.list(inner, within, opaque, places);
+            self.list(inner, within, opaque, sites);
         }
     }
 
     /// Tries the value without this field, with an unknown field, and with an unknown variant.
-    fn try_names(&mut self, original: &Original, place: &Place) {
-        let Some(part) = part_at(&original.raw, &place.indices) else { return };
+    fn try_names(&mut self, original: &Original, site: &EditSite) {
+        let Some(part) = part_at(&original.raw, &site.indices) else { return };
         let values = self.values;
         let read = |indices: &[usize], edit: &dyn Fn(&mut Part)| {
             let mut value = original.raw.clone();
             part_at_mut(&mut value, indices).map(edit);
             values.replay(&value, original.encoding, &Opaque::default())
         };
-        let rules = rules::entry(&mut self.rules, &place.path, part);
-        if let Some((index, outer)) = place.indices.split_last().filter(|_| place.is_field)
+        let rules = rules::entry(&mut self.rules, &site.path, part);
+        if let Some((index, outer)) = site.indices.split_last().filter(|_| site.is_field)
             && let Ok(value) = read(outer, &|whole| drop(whole.parts.remove(*index)))
         {
             let default = part_at(&value, outer).and_then(|whole| whole.part(&part.label));
@@ -126,43 +132,43 @@ impl<'a> Edges<'a> {
         let unknown = || Part::line(UNUSUAL_TEXT, "()");
         let refusal = match part.class() {
             "struct" | FLATTENED => {
-                if read(&place.indices, &|it| it.parts.push(unknown())).is_ok() {
+                if read(&site.indices, &|it| it.parts.push(unknown())).is_ok() {
                     Rule::UnknownFields.add_to(rules);
                 }
                 None
             }
-            "enum" => read(&place.indices, &|it| it.parts = vec![unknown()]).err(),
-            "string" => read(&place.indices, &|it| it.value = Some(UNUSUAL_TEXT.to_owned())).err(),
+            "enum" => read(&site.indices, &|it| it.parts = vec![unknown()]).err(),
+            "string" => read(&site.indices, &|it| it.value = Some(UNUSUAL_TEXT.to_owned())).err(),
             _ => None,
         };
         let Refusal { variants } = refusal.unwrap_or_default();
         rules::add_variants(rules, variants);
     }
 
-    /// Tries an edit at each place. The accepted edits share one sample, unless they change its encoding.
+    /// Tries an edit at each site. The accepted edits share one sample, unless they change its encoding.
     fn try_edits(
         &mut self,
         original: &Original,
         rule: Rule,
-        places: &[Place],
+        sites: &[EditSite],
         edit: fn(&Part) -> Option<Part>,
     ) -> Result<(), String> {
         let mut combined = original.raw.clone();
         let mut shared = Vec::new();
-        for place in places {
-            let Some(part) = part_at(&original.raw, &place.indices) else { continue };
+        for site in sites {
+            let Some(part) = part_at(&original.raw, &site.indices) else { continue };
             let Some(edited) = edit(part) else { continue };
-            let alone = replaced(&original.raw, place, edited);
+            let alone = replaced(&original.raw, site, edited);
             let Some((encoded, read)) = self.store(&alone, original.encoding)? else { continue };
             // A set accepts a repeated item, but does not keep it.
             if rule == Rule::Repeated && read.all().len() <= original.raw.all().len() {
                 continue;
             }
-            rule.add_to(rules::entry(&mut self.rules, &place.path, part));
+            rule.add_to(rules::entry(&mut self.rules, &site.path, part));
             if encoded.first().is_some_and(|it| it.encoding() != original.stored_as) {
                 self.samples.extend(encoded);
-            } else if let Some(edited) = part_at(&combined, &place.indices).and_then(edit) {
-                let next = replaced(&combined, place, edited);
+            } else if let Some(edited) = part_at(&combined, &site.indices).and_then(edit) {
+                let next = replaced(&combined, site, edited);
                 if let Some((encoded, _)) = self.store(&next, original.encoding)? {
                     combined = next;
                     shared = encoded;
@@ -224,9 +230,9 @@ fn repeated(part: &Part) -> Option<Part> {
     Some(list)
 }
 
-fn replaced(value: &Part, place: &Place, edited: Part) -> Part {
+fn replaced(value: &Part, site: &EditSite, edited: Part) -> Part {
     let mut value = value.clone();
-    if let Some(part) = part_at_mut(&mut value, &place.indices) {
+    if let Some(part) = part_at_mut(&mut value, &site.indices) {
         *part = edited;
     }
     value

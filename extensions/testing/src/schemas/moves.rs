@@ -8,7 +8,7 @@ use super::reading::Finding;
 
 /// A part of a type or of a value.
 #[derive(Clone)]
-struct Place<'a> {
+struct LocatedPart<'a> {
     path: String,
     part: &'a Part,
     /// How many primitives come before it.
@@ -19,19 +19,20 @@ struct Place<'a> {
 
 /// The fields that only one of two builds has, anywhere in the type.
 pub(super) struct ChangedFields<'a> {
-    removed: Vec<Place<'a>>,
+    removed: Vec<LocatedPart<'a>>,
     /// Without the fields of new variants, which no stored value has.
-    added: Vec<Place<'a>>,
+    added: Vec<LocatedPart<'a>>,
 }
 
 impl<'a> ChangedFields<'a> {
     pub(super) fn between(locked_type: &'a Part, current_type: &'a Part) -> Self {
         let locked = fields(locked_type);
         let current = fields(current_type);
-        let known_variants = places(locked_type, &["enum"]);
-        let is_in_known_variant =
-            |it: &Place<'_>| it.variant.as_ref().is_none_or(|path| has(&known_variants, path));
-        let is_added = |it: &&Place<'_>| !has(&locked, &it.path) && is_in_known_variant(it);
+        let known_variants = parts_in(locked_type, &["enum"]);
+        let is_in_known_variant = |it: &LocatedPart<'_>| {
+            it.variant.as_ref().is_none_or(|path| has(&known_variants, path))
+        };
+        let is_added = |it: &&LocatedPart<'_>| !has(&locked, &it.path) && is_in_known_variant(it);
         Self {
             removed: locked.iter().filter(|it| !has(&current, &it.path)).cloned().collect(),
             added: current.iter().filter(is_added).cloned().collect(),
@@ -58,14 +59,15 @@ impl<'a> ChangedFields<'a> {
     /// If the data of a removed field is not read, returns a new field that may be meant to replace it.
     fn target_of_lost(
         &self,
-        field: &Place<'_>,
-        stored: &[Place<'_>],
-        read: &[Place<'_>],
+        field: &LocatedPart<'_>,
+        stored: &[LocatedPart<'_>],
+        read: &[LocatedPart<'_>],
     ) -> Option<&str> {
-        let has_data_of = |it: &Place<'_>, other: &Place<'_>| it.part.data() == other.part.data();
+        let has_data_of =
+            |it: &LocatedPart<'_>, other: &LocatedPart<'_>| it.part.data() == other.part.data();
         let is_empty = field.part.is_empty();
         // Many fields are empty by default, so only its namesake shows that an empty field is read, if it has one.
-        let is_namesake = |it: &Place<'_>| it.part.label == field.part.label;
+        let is_namesake = |it: &LocatedPart<'_>| it.part.label == field.part.label;
         let needs_namesake = is_empty && read.iter().any(is_namesake);
         if read.iter().any(|it| has_data_of(it, field) && (!needs_namesake || is_namesake(it))) {
             return None;
@@ -78,7 +80,7 @@ impl<'a> ChangedFields<'a> {
             let mut values = read.iter().filter(|it| it.path == path && !it.part.is_empty());
             values.any(|it| stored.iter().any(|other| has_data_of(it, other)))
         };
-        let is_alike = |it: &&Place<'_>| {
+        let is_alike = |it: &&LocatedPart<'_>| {
             it.part.label == field.part.label
                 || it.part.kind == field.part.kind && it.variant == field.variant
         };
@@ -88,7 +90,10 @@ impl<'a> ChangedFields<'a> {
 }
 
 /// The new field with the name of a removed one, if it is read from other bytes.
-fn target_at_other_offset<'a>(field: &Place<'_>, read: &'a [Place<'_>]) -> Option<&'a str> {
+fn target_at_other_offset<'a>(
+    field: &LocatedPart<'_>,
+    read: &'a [LocatedPart<'_>],
+) -> Option<&'a str> {
     let mut namesakes = read.iter().filter(|it| it.part.label == field.part.label);
     if namesakes.clone().any(|it| it.offset == field.offset) {
         return None;
@@ -99,8 +104,8 @@ fn target_at_other_offset<'a>(field: &Place<'_>, read: &'a [Place<'_>]) -> Optio
 /// Lists the newtypes in the elements of tuples, and in the keys and values of maps. An entry without an outline of its type
 /// has this list instead.
 pub(super) fn unnamed_newtypes(outline: &Part) -> Vec<Part> {
-    let places = places(outline, &["tuple", "map"]);
-    places.iter().filter_map(|it| Some(Part::line(&it.path, newtype_in(it.part)?))).collect()
+    let containers = parts_in(outline, &["tuple", "map"]);
+    containers.iter().filter_map(|it| Some(Part::line(&it.path, newtype_in(it.part)?))).collect()
 }
 
 fn newtype_in(part: &Part) -> Option<&str> {
@@ -118,13 +123,13 @@ pub(super) fn moved_newtypes(locked: &Part, current: &Part) -> Vec<Finding> {
     }
     let mut found = Vec::new();
     for Part { label: path, kind: newtype, .. } in &locked.parts {
-        let is_new_place = |it: &&Part| {
+        let is_new_position = |it: &&Part| {
             it.kind == *newtype
                 && parent(&it.label) == parent(path)
                 && locked.text_of(&it.label) != newtype
         };
         if current.text_of(path) != newtype
-            && let Some(Part { label: to, .. }) = current.parts.iter().find(is_new_place)
+            && let Some(Part { label: to, .. }) = current.parts.iter().find(is_new_position)
         {
             let text = format!("the {newtype} has moved to `{to}`, but its stored value has not");
             found.push(Finding::new(Verdict::Misread, path, &text));
@@ -133,34 +138,38 @@ pub(super) fn moved_newtypes(locked: &Part, current: &Part) -> Vec<Finding> {
     found
 }
 
-fn has(places: &[Place<'_>], path: &str) -> bool {
-    places.iter().any(|it| it.path == path)
+fn has(parts: &[LocatedPart<'_>], path: &str) -> bool {
+    parts.iter().any(|it| it.path == path)
 }
 
-fn fields(whole: &Part) -> Vec<Place<'_>> {
-    places(whole, &["struct"])
+fn fields(whole: &Part) -> Vec<LocatedPart<'_>> {
+    parts_in(whole, &["struct"])
 }
 
 /// All parts within `whole` whose parent has one of these classes.
-fn places<'a>(whole: &'a Part, classes: &[&str]) -> Vec<Place<'a>> {
+fn parts_in<'a>(whole: &'a Part, classes: &[&str]) -> Vec<LocatedPart<'a>> {
     let mut found = Vec::new();
-    let root = Place { path: String::new(), part: whole, offset: 0, variant: None };
+    let root = LocatedPart { path: String::new(), part: whole, offset: 0, variant: None };
     collect(&root, classes, &mut found);
     found
 }
 
 /// Returns the offset after `whole`.
-fn collect<'a>(whole: &Place<'a>, classes: &[&str], found: &mut Vec<Place<'a>>) -> usize {
+fn collect<'a>(
+    whole: &LocatedPart<'a>,
+    classes: &[&str],
+    found: &mut Vec<LocatedPart<'a>>,
+) -> usize {
     let class = whole.part.class();
     let mut offset = whole.offset + usize::from(whole.part.value.is_some());
     for part in &whole.part.parts {
         let is_entry = class == "map" && part.label != MAP_KEY;
         let path = joined(&whole.path, if is_entry { MAP_VALUE } else { &part.label });
         let variant = if class == "enum" { Some(path.clone()) } else { whole.variant.clone() };
-        let place = Place { path, part, offset, variant };
-        offset = collect(&place, classes, found);
+        let located = LocatedPart { path, part, offset, variant };
+        offset = collect(&located, classes, found);
         if classes.contains(&class) {
-            found.push(place);
+            found.push(located);
         }
     }
     offset

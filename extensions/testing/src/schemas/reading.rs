@@ -84,15 +84,15 @@ impl<'a> Reading<'a> {
     fn by_position(&self, old: &Part, new: &Part) -> Vec<Finding> {
         let pairs = old.parts.iter().zip(&new.parts);
         let found = pairs.flat_map(|(before, after)| {
-            let place = self.within(before, after);
+            let inner = self.within(before, after);
             let has_moved = before.label != after.label
                 && (new.part(&before.label).is_some() || old.part(&after.label).is_some());
             if has_moved {
                 let text =
                     format!("is read as `{}`, since fields are stored by position", after.label);
-                return place.found(Verdict::Misread, &text);
+                return inner.found(Verdict::Misread, &text);
             }
-            place.compare(before, after)
+            inner.compare(before, after)
         });
         found.collect()
     }
@@ -187,13 +187,13 @@ impl<'a> Reading<'a> {
         let (Some(before), Some(after)) = (old.parts.first(), new.parts.first()) else {
             return self.misread(old, new);
         };
-        let place = self.within(before, after);
+        let inner = self.within(before, after);
         if before.label == after.label {
-            place.compare(before, after)
+            inner.compare(before, after)
         } else if self.locked_type.and_then(|it| it.part(&after.label)).is_some() {
-            place.found(Verdict::Misread, &format!("is read as the variant `{}`", after.label))
+            inner.found(Verdict::Misread, &format!("is read as the variant `{}`", after.label))
         } else {
-            place.renamed(before, after)
+            inner.renamed(before, after)
         }
     }
 

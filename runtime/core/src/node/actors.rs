@@ -1,247 +1,33 @@
-//! Starting, stopping and tearing down actors.
+//! Starting and tearing down actors.
 
 use std::sync::Arc;
 use std::task::{Context, Waker};
-use std::time::Duration;
 
 use tokio::runtime::Handle;
 use tokio::time::Instant;
 
 use super::Node;
 use crate::actor::Actor;
-use crate::actor::info::{Event, Info};
-use crate::bond::monitor::Monitor;
 use crate::bond::signal::Signal;
 use crate::error::SpawnError;
 use crate::life::actor_task::ActorTask;
 use crate::life::awaiting::{self, Observed};
 use crate::life::cell::{ActorCell, AnyCell};
 use crate::life::core::{Core, ExitCleanup};
-use crate::life::draining::SKIP_PENDING_REPLIES;
 use crate::life::ending::ExitReporter;
 use crate::life::handoff::Handoff;
 use crate::life::hosting;
 use crate::life::spawn::Options;
 use crate::life::spawn_reply::{SpawnReceiver, SpawnReply};
-use crate::message::trace::{self, CapturedTrace};
+use crate::message::trace;
 use crate::node::problems::{Loss, Problem};
-use crate::node::timers::{TimerAction, TimerKey, saturating_add};
 use crate::panics::discard;
-use crate::pid::{AnyPid, Pid};
+use crate::pid::AnyPid;
 use crate::proto::bonds::ExitNotifications;
 use crate::reason::ExitReason;
 use crate::remote::carrier::{BoxFuture, LaneKey};
 use crate::remote::sender::{self, AsActor};
 use crate::remote::wire::Header;
-use crate::supervisor::is_supervisor;
-
-/// Stopping actors.
-impl Node {
-    /// Asks a local or remote actor to stop after its current message; `terminate` runs.
-    pub fn stop(&self, pid: &impl AsRef<AnyPid>, reason: ExitReason) {
-        self.signal(&self.bound(pid.as_ref()), Signal::Stop { reason: reason.bounded() });
-    }
-
-    /// Stops an actor, waits for it to exit, and returns its exit reason.
-    ///
-    /// If the actor has not exited after `within`, it is killed, and this waits for up to `within` again. If no exit is
-    /// seen by then, the result is `Killed`. Modelled on OTP's `gen_server:stop/3`.
-    pub async fn stop_within(
-        &self,
-        pid: &impl AsRef<AnyPid>,
-        reason: ExitReason,
-        within: Duration,
-    ) -> ExitReason {
-        let ended = self.monitor(pid);
-        self.stop(pid, reason);
-        self.wait_or_kill(pid.as_ref(), ended, within, within).await
-    }
-
-    /// Stops an actor gracefully: closes its mailbox, lets it handle the queued messages, and stops it with `Shutdown`.
-    ///
-    /// The time limit and the result are those of [`Node::stop_within`]. Meanwhile, senders get `NoProc`, but events such
-    /// as downs and timers still arrive. Messages that a guard still postpones at the end are not handled, and calls among
-    /// them fail with `Down(Shutdown)`.
-    ///
-    /// If the actor has tasks or timers, the drain also waits for its unanswered calls, for up to nine tenths of `within`.
-    /// The actor's supervisor does not restart it, just as after `terminate_child`.
-    /// It starts again with `restart_child`, or when a sibling's restart includes it under `one_for_all` or `rest_for_one`.
-    pub async fn drain(&self, pid: &impl AsRef<AnyPid>, within: Duration) -> ExitReason {
-        let pid = self.bind(pid.as_ref());
-        let mut ended = self.monitor(&pid);
-        self.signal(&pid, Signal::Drain { reason: ExitReason::Shutdown });
-        let rest = within / 10;
-        if let Some(down) = self.timeout(within - rest, &mut ended).await {
-            return down.reason;
-        }
-        self.signal(&pid, Signal::Drain { reason: SKIP_PENDING_REPLIES });
-        self.wait_or_kill(&pid, ended, rest, within).await
-    }
-
-    /// Waits up to `before` for an actor to exit, then kills it and waits up to `after`.
-    async fn wait_or_kill(
-        &self,
-        pid: &AnyPid,
-        mut ended: Monitor,
-        before: Duration,
-        after: Duration,
-    ) -> ExitReason {
-        if let Some(down) = self.timeout(before, &mut ended).await {
-            return down.reason;
-        }
-        self.kill(pid);
-        let down = self.timeout(after, ended).await;
-        let lingering = || self.cell_of(pid)?.core().lingering_reason();
-        down.map(|down| down.reason).or_else(lingering).unwrap_or(ExitReason::Killed)
-    }
-
-    /// Casts a message to a local or remote actor after a delay, even if the caller has exited by then.
-    /// [`DelayedCast::cancel`] cancels it. The caller does not learn whether the cast fails.
-    /// The Erlang equivalent is `erlang:send_after/3`.
-    pub fn cast_after<A: Actor>(
-        &self,
-        pid: &Pid<A>,
-        after: Duration,
-        message: A::Message,
-    ) -> DelayedCast {
-        let node = self.clone();
-        let pid = pid.clone();
-        // Cast in a separate task, because encoding and dropping a message run the program's code, which may panic.
-        let cast = CapturedTrace::carry(async move {
-            if let Err(error) = pid.cast(message) {
-                let node = pid.any().node();
-                tracing::debug!(%node, %pid, %error, "cannot send a delayed cast");
-            }
-        });
-        let cast = move || drop(node.run(cast));
-        let due = saturating_add(Instant::now(), after);
-        let cast = Box::new(cast);
-        DelayedCast { node: self.clone(), key: self.set_timer(due, TimerAction::Run(cast)) }
-    }
-
-    /// Kills a local or remote actor at its next await point.
-    pub fn kill(&self, pid: &impl AsRef<AnyPid>) {
-        self.signal(&self.bound(pid.as_ref()), Signal::Kill);
-    }
-
-    /// Kills a local actor at its next await point, with this reason. After a name conflict, its stale casts become dead letters.
-    #[doc(hidden)]
-    pub fn kill_for(&self, pid: &AnyPid, reason: ExitReason) {
-        if let Some(cell) = self.cell_of(pid) {
-            if reason.kind() == ExitReason::NAME_CONFLICT
-                && let Some(handoff) = cell.core().handoff()
-            {
-                handoff.note_superseded(self);
-            }
-            cell.core().kill(reason);
-        }
-    }
-
-    /// Sends an exit signal on behalf of the node. An actor that does not trap exits stops with this reason. Modelled
-    /// on Erlang's `exit/2`.
-    pub fn exit(&self, pid: &impl AsRef<AnyPid>, reason: ExitReason) {
-        let from = self.0.system.get().cloned().unwrap_or_else(|| self.own_pid(0));
-        let reason = reason.bounded();
-        self.signal(&self.bound(pid.as_ref()), Signal::Exit { from, reason, linked: false });
-    }
-
-    /// Like [`Node::exit`] for a local actor, except that an actor that the signal would kill gets `within` to stop
-    /// gracefully. A supervisor is stopped too, and takes as long as the shutdown times of its children allow.
-    #[doc(hidden)]
-    pub fn exit_within(&self, pid: &AnyPid, reason: ExitReason, within: Duration) {
-        let Some(cell) = self.cell_of(pid) else {
-            return;
-        };
-        if is_supervisor(cell.core()) {
-            return cell.stop(reason);
-        }
-        if cell.core().with_bonds(|bonds| bonds.traps_exits()) == Ok(true) {
-            return self.exit(pid, reason);
-        }
-        cell.stop(reason.clone());
-        let ended = self.timeout(within, cell.core().when_exited());
-        self.run(async move {
-            if ended.await.is_none() {
-                cell.core().kill(reason);
-            }
-        });
-    }
-
-    /// Puts an event into a local actor's mailbox, for its `#[info]` methods. Returns `false` if the actor does not exist.
-    ///
-    /// Events do not count towards the mailbox's capacity, so send only events that the actor has asked for.
-    pub fn notify(&self, pid: &AnyPid, event: impl Event) -> bool {
-        self.push_info(pid, Info::new(event))
-    }
-
-    /// Like [`Node::notify`], but wakes an idle actor only if `is_urgent` returns `true`. Otherwise the actor handles the
-    /// event, in order, when something else wakes it.
-    ///
-    /// `is_urgent` is called under the mailbox's lock. So if a handler makes the event urgent, the actor either finds the
-    /// event before it goes idle, or is woken.
-    #[doc(hidden)]
-    pub fn notify_lazily(&self, pid: &AnyPid, event: impl Event, is_urgent: &dyn Fn() -> bool) {
-        if let Some(cell) = self.cell_of(pid) {
-            cell.push_info_lazily(Info::new(event), is_urgent);
-        }
-    }
-
-    /// Like [`Node::notify`], for an event that reports a failure: a warning is logged if the actor ignores
-    /// it.
-    #[doc(hidden)]
-    pub fn notify_failure(&self, pid: &AnyPid, event: impl Event) -> bool {
-        self.push_info(pid, Info::failure(event))
-    }
-
-    /// Like [`Node::notify`], but only if few events are waiting in the actor's mailbox. Returns `false` if too many
-    /// are, or if the actor does not exist.
-    #[doc(hidden)]
-    pub fn offer(&self, pid: &AnyPid, event: impl Event) -> bool {
-        let cell = self.cell_of(pid);
-        cell.is_some_and(|cell| cell.push_unasked(Info::new(event)))
-    }
-
-    /// Whether [`Node::offer`] would accept an event right now. Check this before building an expensive event.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn has_room(&self, pid: &AnyPid) -> bool {
-        let cell = self.cell_of(pid);
-        cell.is_some_and(|cell| cell.has_room())
-    }
-
-    fn push_info(&self, pid: &AnyPid, info: Info) -> bool {
-        let cell = self.cell_of(pid);
-        cell.map(|cell| cell.push_info(info)).is_some()
-    }
-
-    /// Sets the supervisor of the node's built-in services, which is shut down after the program's actors. Returns
-    /// `false` if it is already set.
-    #[doc(hidden)]
-    pub fn set_system(&self, supervisor: &impl AsRef<AnyPid>) -> bool {
-        self.0.system.set(supervisor.as_ref().clone()).is_ok()
-    }
-
-    /// Returns the supervisor of the node's built-in services.
-    #[must_use]
-    pub fn system(&self) -> Option<&AnyPid> {
-        self.0.system.get()
-    }
-}
-
-/// A handle to a cast that `Node::cast_after` has scheduled.
-#[derive(Debug)]
-pub struct DelayedCast {
-    node: Node,
-    key: TimerKey,
-}
-
-impl DelayedCast {
-    /// Cancels the cast. Returns `false` if it has already been sent.
-    #[must_use = "the result says whether the cast was cancelled before it was sent"]
-    pub fn cancel(self) -> bool {
-        self.node.timers().cancel(self.key)
-    }
-}
 
 /// The state of an actor when [`Node::start_actor`] returns.
 pub(crate) struct Started<A: Actor> {

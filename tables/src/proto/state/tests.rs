@@ -1,12 +1,14 @@
 //! Tests of rules whose violation shows only after a rare order of messages, which the simulation misses. Each test plays
 //! that order to one of three voters.
 
-use starlings_replication::proto::batch;
+use starlings_replication::proto::batch::{self, Batch, Need};
 use starlings_runtime::{AnyPid, Incarnation};
 
 use super::*;
 use crate::proto::Save;
-use crate::proto::wire::{Append, Appended, Echo, Entry, Position};
+use crate::proto::wire::{
+    Append, Appended, Body, Echo, Entry, HELLO, Hello, MEMBER, OP_MAX, Position, Route,
+};
 
 const GROUP: Group = Group { family: 1, began: 1, salt: 0 };
 

@@ -13,7 +13,7 @@ use std::time::Duration;
 use super::super::super::{ExitCause, Strategy};
 use super::ending::{self, Left};
 use super::log::{
-    Answered, Asked, Attempt, Entry, Go, History, Log, Message, Name, Op, Place, Report, Stop,
+    Answered, Asked, Attempt, Entry, FinalState, Go, History, Log, Message, Name, Op, Report, Stop,
 };
 use super::restarts::{Restarts, Setbacks};
 use super::setup::{Setup, Spec};
@@ -118,7 +118,7 @@ impl<'a> Independent<'a> {
         let left = self.children.iter().map(|child| (child.spec.name, self.left(child)));
         let left = left.collect();
         self.report.children =
-            self.children.iter().map(|child| (child.spec.name, place(child))).collect();
+            self.children.iter().map(|child| (child.spec.name, final_state(child))).collect();
         ending::conclude(lived, left, self.setup.strategy, self.log, self.report, self.restarts)
     }
 
@@ -328,13 +328,13 @@ impl<'a> Independent<'a> {
     }
 }
 
-fn place(child: &Child) -> Place {
+fn final_state(child: &Child) -> FinalState {
     match child.state {
-        ChildState::Up(attempt, _) => Place::Up(attempt),
-        ChildState::Waiting(at) => Place::Waiting(at),
+        ChildState::Up(attempt, _) => FinalState::Up(attempt),
+        ChildState::Waiting(at) => FinalState::Waiting(at),
         ChildState::Down
         | ChildState::Starting(..)
         | ChildState::Stopping(..)
-        | ChildState::Restarting => Place::Stopped,
+        | ChildState::Restarting => FinalState::Stopped,
     }
 }

@@ -139,7 +139,7 @@ pub(super) enum Op {
 
 /// The state of a child at the end of a trace.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Place {
+pub(super) enum FinalState {
     Up(Attempt),
     Waiting(Duration),
     Stopped,
@@ -150,7 +150,7 @@ pub(super) enum Place {
 pub(super) struct Report {
     pub(super) ops: Vec<Op>,
     pub(super) answers: BTreeMap<u64, Answered>,
-    pub(super) children: Vec<(Name, Place)>,
+    pub(super) children: Vec<(Name, FinalState)>,
     pub(super) ended: Option<ExitCause>,
 }
 

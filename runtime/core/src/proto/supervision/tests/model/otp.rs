@@ -13,8 +13,8 @@ use std::time::Duration;
 use super::super::super::{ExitCause, Restart, Strategy};
 use super::ending::{self, Left};
 use super::log::{
-    Answered, Asked, Attempt, Entry, Go, History, Log, Message, Name, Op, Outcome, Place, Report,
-    Stop,
+    Answered, Asked, Attempt, Entry, FinalState, Go, History, Log, Message, Name, Op, Outcome,
+    Report, Stop,
 };
 use super::restarts::{Restarts, Setbacks};
 use super::setup::{Setup, Spec};
@@ -78,7 +78,7 @@ impl<'a> Otp<'a> {
         let left = self.children.iter().map(|child| (child.spec.name, self.left(child)));
         let left = left.collect();
         self.report.children =
-            self.children.iter().map(|child| (child.spec.name, place(child))).collect();
+            self.children.iter().map(|child| (child.spec.name, final_state(child))).collect();
         ending::conclude(lived, left, self.setup.strategy, self.log, self.report, self.restarts)
     }
 
@@ -303,10 +303,10 @@ impl<'a> Otp<'a> {
     }
 }
 
-fn place(child: &Child) -> Place {
+fn final_state(child: &Child) -> FinalState {
     match child.pid {
-        Pid::Up(attempt, _) => Place::Up(attempt),
-        Pid::Waiting(at) => Place::Waiting(at),
-        Pid::Undefined | Pid::Restarting => Place::Stopped,
+        Pid::Up(attempt, _) => FinalState::Up(attempt),
+        Pid::Waiting(at) => FinalState::Waiting(at),
+        Pid::Undefined | Pid::Restarting => FinalState::Stopped,
     }
 }

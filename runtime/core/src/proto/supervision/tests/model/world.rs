@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use super::super::super::*;
-use super::log::{Attempt, Entry, Log, Message, Name, Outcome, Place, Report};
+use super::log::{Attempt, Entry, FinalState, Log, Message, Name, Outcome, Report};
 use super::setup::{Setup, rules};
 use crate::proto::random::Random;
 
@@ -107,9 +107,9 @@ impl<'a> World<'a> {
         let place = |(key, child): (ChildKey, &Child)| {
             let attempt = |pid: &AnyPid| (pid.serial() % 1000) as Attempt;
             let place = match &child.status {
-                ChildStatus::Running { pid, .. } => Place::Up(attempt(pid)),
-                ChildStatus::Waiting { at } => Place::Waiting(*at),
-                ChildStatus::Stopped => Place::Stopped,
+                ChildStatus::Running { pid, .. } => FinalState::Up(attempt(pid)),
+                ChildStatus::Waiting { at } => FinalState::Waiting(*at),
+                ChildStatus::Stopped => FinalState::Stopped,
                 other @ (ChildStatus::Starting
                 | ChildStatus::Exited { .. }
                 | ChildStatus::Stopping { .. }

@@ -1,4 +1,4 @@
-//! The public items by topic.
+//! The index of the public API: one module for each subject, with its introduction and its re-exports.
 
 #[cfg(doc)]
 use crate::{actors::Ref, *};

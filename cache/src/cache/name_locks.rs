@@ -10,11 +10,11 @@ use tokio::task::coop::unconstrained;
 
 /// One queue for each name on which an operation is running or waiting.
 #[derive(Debug, Default, Clone)]
-pub(super) struct Turns(Arc<Mutex<BTreeMap<String, Weak<Queue>>>>);
+pub(super) struct NameLocks(Arc<Mutex<BTreeMap<String, Weak<Queue>>>>);
 
 /// Exclusive access to one name, until it is dropped.
 #[derive(Debug)]
-pub(super) struct Turn {
+pub(super) struct NameGuard {
     _guard: OwnedMutexGuard<()>,
     _queue: Arc<Queue>,
 }
@@ -23,13 +23,13 @@ pub(super) struct Turn {
 struct Queue {
     name: String,
     lock: Arc<tokio::sync::Mutex<()>>,
-    turns: Turns,
+    name_locks: NameLocks,
 }
 
-impl Turns {
+impl NameLocks {
     /// Joins the queue of a name at once; the future waits for the turn. The order therefore holds even if the future moves to
     /// another task before it is polled.
-    pub(super) fn join(&self, name: &str) -> impl Future<Output = Turn> + Send + use<> {
+    pub(super) fn join(&self, name: &str) -> impl Future<Output = NameGuard> + Send + use<> {
         let queue = self.queue(name);
         let mut locking = Box::pin(unconstrained(Arc::clone(&queue.lock).lock_owned()));
         let first_poll = locking.as_mut().poll(&mut Context::from_waker(Waker::noop()));
@@ -38,7 +38,7 @@ impl Turns {
                 Poll::Ready(guard) => guard,
                 Poll::Pending => locking.await,
             };
-            Turn { _guard: guard, _queue: queue }
+            NameGuard { _guard: guard, _queue: queue }
         }
     }
 
@@ -47,8 +47,11 @@ impl Turns {
         if let Some(queue) = queues.get(name).and_then(Weak::upgrade) {
             return queue;
         }
-        let queue =
-            Arc::new(Queue { name: name.to_owned(), lock: Arc::default(), turns: self.clone() });
+        let queue = Arc::new(Queue {
+            name: name.to_owned(),
+            lock: Arc::default(),
+            name_locks: self.clone(),
+        });
         queues.insert(name.to_owned(), Arc::downgrade(&queue));
         queue
     }
@@ -56,7 +59,7 @@ impl Turns {
 
 impl Drop for Queue {
     fn drop(&mut self) {
-        let mut queues = self.turns.0.lock();
+        let mut queues = self.name_locks.0.lock();
         // Another thread may have replaced this queue already.
         if queues.get(&self.name).is_some_and(|queue| queue.strong_count() == 0) {
             queues.remove(&self.name);
@@ -70,21 +73,21 @@ mod tests {
 
     use super::*;
 
-    fn poll(turn: Pin<&mut impl Future<Output = Turn>>) -> Poll<Turn> {
-        turn.poll(&mut Context::from_waker(Waker::noop()))
+    fn poll(locking: Pin<&mut impl Future<Output = NameGuard>>) -> Poll<NameGuard> {
+        locking.poll(&mut Context::from_waker(Waker::noop()))
     }
 
     #[test]
     fn turns_follow_the_order_of_joining_and_leave_nothing_behind() {
-        let turns = Turns::default();
+        let name_locks = NameLocks::default();
         {
-            let mut first = pin!(turns.join("a"));
-            let mut second = pin!(turns.join("a"));
+            let mut first = pin!(name_locks.join("a"));
+            let mut second = pin!(name_locks.join("a"));
             assert!(poll(second.as_mut()).is_pending());
-            assert!(poll(pin!(turns.join("b"))).is_ready());
+            assert!(poll(pin!(name_locks.join("b"))).is_ready());
             assert!(poll(first.as_mut()).is_ready());
             assert!(poll(second.as_mut()).is_ready());
         }
-        assert!(turns.0.lock().is_empty());
+        assert!(name_locks.0.lock().is_empty());
     }
 }

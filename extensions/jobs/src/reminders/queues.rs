@@ -17,7 +17,7 @@ const LINE_LEN_MAX: usize = 16;
 
 /// The actors that have had a delivery, by the encoding of their `Ref`.
 #[derive(Debug)]
-pub(super) struct Turns {
+pub(super) struct DeliveryQueues {
     lines: Mutex<Lines>,
     waiting: Semaphore,
     line_len_max: usize,
@@ -30,7 +30,7 @@ struct Lines {
     prune_at: usize,
 }
 
-impl Turns {
+impl DeliveryQueues {
     pub(super) fn new(slots: usize) -> Self {
         Self {
             lines: Mutex::default(),

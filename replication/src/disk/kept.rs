@@ -286,7 +286,7 @@ impl StorageBackend for Kept {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::disc;
+    use crate::disk;
 
     /// A file whose first sync fails.
     #[derive(Debug, Default)]
@@ -340,9 +340,9 @@ mod tests {
     #[test]
     fn a_dropped_file_is_unlocked_while_a_copy_of_its_descriptor_is_open() {
         let path = std::env::temp_dir().join(format!("starlings-kept-{}", std::process::id()));
-        let opens = || disc::read(&Kept::open(&path).unwrap(), |_| Ok(())).is_ok();
+        let opens = || disk::read(&Kept::open(&path).unwrap(), |_| Ok(())).is_ok();
         let file = Kept::open_or_make(&path).unwrap();
-        disc::close(disc::open(&file).unwrap());
+        disk::close(disk::open(&file).unwrap());
         let _inherited = file.inner.file.as_ref().unwrap().try_clone().unwrap();
         let opens_while_kept = opens();
         drop(file);

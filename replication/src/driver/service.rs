@@ -1,0 +1,256 @@
+//! The interface through which the server and the node use a [`Driver`] without knowing the type of its machine.
+
+use std::fmt;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use bytes::Bytes;
+use starlings_runtime::{NodeInstance, Reply};
+
+use super::phase::Phase;
+use super::{Driver, Effects, poke};
+use crate::proto::holding::Holding;
+use crate::proto::{Input, Machine, batch};
+
+/// A running service with the type of its machine erased.
+pub trait Service: Send + Sync + fmt::Debug + 'static {
+    /// The registered name of the service's server.
+    fn name(&self) -> &str;
+
+    /// The version that is announced to other nodes.
+    fn version(&self) -> u32;
+
+    /// Marks the service as running or stopped.
+    fn set_open(&self, is_open: bool);
+
+    /// Calls [`Machine::on_session_lost`].
+    fn on_session_lost(&self) {}
+
+    /// Starts leaving gracefully, after which the program's commands are refused. Returns whether the service is leaving,
+    /// even if it started to earlier.
+    fn leave(&self) -> bool {
+        false
+    }
+
+    /// Whether the service has nothing left to send.
+    fn has_left(&self) -> bool {
+        true
+    }
+
+    /// Whether stopping now would lose data that a connected node can still take over.
+    fn would_lose(&self) -> bool {
+        false
+    }
+
+    /// Called when the service has finished leaving, or has run out of time for it.
+    fn on_left(&self) {}
+
+    /// A progress counter that changes while other nodes take over data that only this node has.
+    fn taken(&self) -> u64 {
+        0
+    }
+
+    /// Unused. It remains for implementations that override it.
+    #[doc(hidden)]
+    fn sent(&self) -> u64 {
+        0
+    }
+
+    /// Whether the service wakes the node's waiters whenever its state changes. If not, they have to poll.
+    #[doc(hidden)]
+    fn wakes_waiters(&self) -> bool {
+        false
+    }
+
+    /// Handles an input.
+    fn handle(&self, input: Input<'_>);
+
+    /// Handles a batch from the server of another node.
+    fn receive(&self, from: &NodeInstance, bytes: &[u8]);
+
+    /// Answers a question from another node.
+    fn answer(self: Arc<Self>, from: &NodeInstance, question: &[u8]) -> Vec<u8>;
+
+    /// Accepts a question from another node, to answer it now or later.
+    fn on_question(self: Arc<Self>, from: &NodeInstance, question: &[u8], reply: Reply<Bytes>) {
+        reply.send(self.answer(from, question).into());
+    }
+
+    /// Does the work that is due. The server calls this.
+    fn run(self: Arc<Self>);
+
+    /// Whether the service wants to be told when actors on other nodes exit.
+    fn follows_remote(&self) -> bool {
+        false
+    }
+
+    /// Whether the initial data of all connected nodes has arrived. Returns `false` if the machine's lock stays busy.
+    fn is_ready(&self) -> bool {
+        true
+    }
+
+    /// Returns how much data the service holds, or the last known figures if the machine's lock stays busy.
+    fn holding(&self) -> Holding {
+        let service = self.name().to_owned();
+        let version = self.version();
+        Holding { service, version, ..Holding::default() }
+    }
+
+    /// Whether facts from a connected node are still on their way. Returns `true` if the machine's lock stays busy.
+    fn lacks(&self, peer: &NodeInstance) -> bool;
+
+    /// Whether the service needs the session with a node; `true` if the machine's lock stays busy. If `peer` is this node
+    /// itself, returns whether the service has something to share.
+    fn needs(&self, peer: &NodeInstance) -> bool;
+}
+
+impl<M: Machine, S: Effects<M>> Service for Driver<M, S> {
+    fn name(&self) -> &str {
+        &self.name
+    }
+
+    fn version(&self) -> u32 {
+        self.version
+    }
+
+    fn set_open(&self, is_open: bool) {
+        if is_open {
+            self.change(|machine, _| machine.on_open());
+        }
+        // Closing does not wait for the machine's lock, because it also happens when a shutdown has run out of time.
+        self.phase.set(if is_open { Phase::Open } else { Phase::Closed });
+        self.node.state_waiters().wake();
+    }
+
+    fn on_session_lost(&self) {
+        self.change(|machine, _| machine.on_session_lost());
+    }
+
+    fn leave(&self) -> bool {
+        // Done under the lock, so that a second caller cannot call `has_left` before the machine knows that it is
+        // leaving.
+        self.apply(|machine, now, outbox| {
+            if self.phase.change(Phase::Open, Phase::Leaving)
+                || self.phase.change(Phase::Suspended, Phase::Leaving)
+            {
+                machine.handle(now, Input::Leaving, outbox);
+            }
+            self.phase.is(Phase::Leaving)
+        })
+    }
+
+    fn has_left(&self) -> bool {
+        self.phase.is(Phase::Closed) || self.read(Machine::has_left)
+    }
+
+    fn would_lose(&self) -> bool {
+        !self.phase.is(Phase::Closed) && self.read(Machine::would_lose)
+    }
+
+    fn on_left(&self) {
+        self.change_phase(|phase, machine| {
+            if phase.change(Phase::Leaving, Phase::Closed) {
+                self.effects.on_left(&self.node, machine);
+            }
+        });
+    }
+
+    fn taken(&self) -> u64 {
+        self.read(Machine::taken)
+    }
+
+    fn handle(&self, input: Input<'_>) {
+        // The exit of a remote actor leaves nothing to send: the actor's own node tells the others.
+        let is_quiet = matches!(&input, Input::Ended(pid) if !pid.is_local());
+        self.apply_quietly(|machine, now, outbox| machine.handle(now, input, outbox));
+        if !is_quiet {
+            self.poke();
+        }
+    }
+
+    fn receive(&self, from: &NodeInstance, bytes: &[u8]) {
+        match batch::read(bytes) {
+            Ok(messages) => {
+                for message in messages {
+                    self.on_message(from, message);
+                }
+            }
+            Err(error) => self.report(&from.node, u32::MAX, &error.to_string()),
+        }
+    }
+
+    fn answer(self: Arc<Self>, from: &NodeInstance, question: &[u8]) -> Vec<u8> {
+        #[expect(deprecated, reason = "an implementation may override only the deprecated method")]
+        self.effects.answer(&self, from, question)
+    }
+
+    fn on_question(self: Arc<Self>, from: &NodeInstance, question: &[u8], reply: Reply<Bytes>) {
+        self.effects.on_question(&self, from, question, reply);
+    }
+
+    fn run(self: Arc<Self>) {
+        let now = self.started.elapsed();
+        let mut outbox = Vec::new();
+        self.ran_at.store(u64::try_from(now.as_micros()).unwrap_or(u64::MAX), Ordering::Release);
+        self.is_poked.store(false, Ordering::Release);
+        let spent = self.change(|machine, sends| {
+            machine.handle(now, Input::Elapsed, &mut outbox);
+            *sends = self.perform(machine, outbox);
+            machine.take_spent()
+        });
+        drop(spent);
+        let deadline = self.read(Machine::deadline);
+        if deadline.is_some_and(|deadline| deadline <= self.started.elapsed()) {
+            // There is more to send or to remove. Continue through the mailbox, so that other messages get a turn.
+            self.is_poked.store(true, Ordering::Release);
+            return poke(&self.node, &self.name);
+        }
+        let driver = Arc::downgrade(&self);
+        self.alarm.set_on_platform(
+            &self.threads,
+            deadline.map(|deadline| self.started + deadline),
+            move || {
+                if let Some(driver) = driver.upgrade() {
+                    driver.poke();
+                }
+            },
+        );
+    }
+
+    fn wakes_waiters(&self) -> bool {
+        true
+    }
+
+    fn follows_remote(&self) -> bool {
+        M::FOLLOWS_REMOTE
+    }
+
+    fn is_ready(&self) -> bool {
+        self.try_read(Machine::is_ready).unwrap_or(false)
+    }
+
+    fn holding(&self) -> Holding {
+        if let Some(holding) = self.try_read(Machine::holding) {
+            *self.last_holding.lock() = holding;
+        }
+        let service = self.name.clone();
+        let version = self.version;
+        Holding { service, version, ..self.last_holding.lock().clone() }
+    }
+
+    fn lacks(&self, peer: &NodeInstance) -> bool {
+        self.try_read(|machine| machine.lacks(peer)).unwrap_or(true)
+    }
+
+    fn needs(&self, peer: &NodeInstance) -> bool {
+        let needs = self.try_read(|machine| machine.needs(peer));
+        if peer != self.node.instance() {
+            // A session that is kept needlessly is closed at the next check.
+            return needs.unwrap_or(true);
+        }
+        if let Some(shares) = needs {
+            self.last_needs.store(shares, Ordering::Relaxed);
+        }
+        self.last_needs.load(Ordering::Relaxed)
+    }
+}
