@@ -1,7 +1,7 @@
 //! The inspector, which tells other nodes about this node's actors, supervision tree and counters.
 //!
-//! Reports replace it, but every node must still answer its calls, because peers and shells of earlier releases make
-//! them. Its replies are frozen, since their schemas are part of the method keys.
+//! Reports replace it, but every node must still answer its calls, because programs make them through the deprecated
+//! `inspector`. Its replies are frozen, since their schemas are part of the method keys.
 
 #![expect(deprecated, reason = "this module implements the deprecated types")]
 

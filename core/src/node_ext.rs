@@ -20,7 +20,7 @@ use {
 };
 #[cfg(feature = "reports")]
 use {
-    starlings_replication::{Holding, Query, Report, ReportError},
+    starlings_replication::{Holding, Query, Report, ReportError, Reports},
     starlings_runtime::{CallError, NodeId, Pid},
 };
 
@@ -270,7 +270,8 @@ impl NodeExt for Node {
         of: &NodeId,
         query: impl Into<Query>,
     ) -> impl Future<Output = Result<Report, ReportError>> + Send {
-        crate::reports::ask(self, of, query.into())
+        let query = query.into();
+        async move { Reports::of(self).ask(of, &query).await }
     }
 
     #[cfg(feature = "tables")]

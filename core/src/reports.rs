@@ -4,15 +4,14 @@ mod actor;
 mod actors;
 mod doing;
 mod events;
-mod fallback;
 mod problems;
 mod process;
 mod timings;
 mod trees;
 pub(crate) mod walk;
 
-use starlings_replication::{Cell, Holding, Query, Report, ReportError, Reports, Services};
-use starlings_runtime::{CallError, ChildSpec, Node, NodeId};
+use starlings_replication::{Cell, Holding, Reports, Services};
+use starlings_runtime::{ChildSpec, Node};
 
 const SERVICES: &[&str] = &["service", "version", "own", "copied", "behind"];
 
@@ -45,17 +44,6 @@ fn add(node: &Node) {
             rows.push(service_row(held));
         }
     });
-}
-
-/// Asks a node for a report.
-pub(crate) async fn ask(node: &Node, of: &NodeId, query: Query) -> Result<Report, ReportError> {
-    match Reports::of(node).ask(of, &query).await {
-        Err(ReportError::Call(CallError::NoProc)) => fallback::ask(node, of, query).await,
-        Err(ReportError::NoReport { .. }) if matches!(query.name(), "actor" | "full_tree") => {
-            fallback::ask(node, of, query).await
-        }
-        answer => answer,
-    }
 }
 
 /// Returns an empty cell for an empty text.

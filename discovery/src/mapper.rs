@@ -232,7 +232,7 @@ impl Mapper {
     /// Explains why an unauthenticated entry is not dialled.
     fn rejection_reason(&self, entry: &Entry) -> &'static str {
         if entry.named.cluster == self.cluster {
-            "its port mapper entry is not authenticated with this node's cookie: if that node runs a release before 0.1.2, connect to it by address"
+            "its port mapper entry is not authenticated with this node's cookie: if that node runs a release before 0.1.2, upgrade it"
         } else {
             "the cookies differ"
         }

@@ -20,7 +20,7 @@ use crate::proto::mesh::{Input, Output, State};
 /// The local name of the server, the same on all nodes.
 const MESH: &str = "starlings.mesh";
 
-/// The version of the service. From version 2 on, a server ends each list of peers with [`Message::Listed`].
+/// The version of the service. Release 0.1.3 waits for [`Message::Listed`] only from a peer with version 2 or later.
 const VERSION: u32 = 2;
 
 /// An effect of the mesh that is not a message.
@@ -69,9 +69,9 @@ impl Machine for State {
                 None => outbox.extend(kit::Output::unknown(from, &message)),
             },
             kit::Input::Elapsed => step(self, now, Input::Elapsed, outbox),
-            kit::Input::Up { home, version } => {
+            kit::Input::Up { home, .. } => {
                 let peer = home.instance().clone();
-                step(self, now, Input::Lists { peer, is_running: version >= 2 }, outbox);
+                step(self, now, Input::Lists { peer, is_running: true }, outbox);
             }
             kit::Input::Down(peer) => {
                 step(self, now, Input::Lists { peer: peer.clone(), is_running: false }, outbox);

@@ -55,7 +55,7 @@ pub enum KeyedError {
         "the keyed actors have left this node, but not all of its casts were delivered: `Node::dead_letters` reports those that were dropped, and another call of `evacuate_keys` waits for those that are still queued"
     )]
     Undelivered,
-    /// The node that hosts the key runs a release that cannot passivate an actor on request. The actor keeps running.
+    /// Never returned, because every supported release can passivate an actor on request.
     #[error(
         "{0} hosts this key, but runs Starlings 0.1.2 or earlier, which cannot passivate an actor on request: upgrade that node"
     )]

@@ -78,8 +78,7 @@ pub(crate) struct Opened {
 /// Why a host does not do what it is asked for. Its variants are sent.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Refusal {
-    /// The shard is not open here, or the records of its kept keys have yet to arrive. Version 0.1.2 also
-    /// returns this while the actor starts or stops.
+    /// The shard is not open here, or the records of its kept keys have yet to arrive.
     Later,
     Full,
     Start(Failure),
@@ -179,7 +178,8 @@ impl Host {
         Ok(host)
     }
 
-    /// Returns the pid of a key once its actor has started.
+    /// Returns the pid of a key once its actor has started. Only a node of release 0.1.3 calls this, and only before its
+    /// first session with this node.
     #[call]
     fn find(&mut self, key: String, reply: Reply<Result<Found, Refusal>>, cx: &mut Cx<Self>) {
         self.answer(&key, Need::Started, Asker::Find(reply), cx);

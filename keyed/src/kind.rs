@@ -113,7 +113,7 @@ impl<A: Remote> Kind<A> {
     /// `shutdown` time of its keyed actor type.
     ///
     /// # Errors
-    /// `BadKind`, `BadKey`, `Unavailable` or `Mismatch`. `Unsupported` if the key's host runs Starlings 0.1.2 or earlier.
+    /// `BadKind`, `BadKey`, `Unavailable` or `Mismatch`.
     #[doc(alias("deactivate", "DeactivateOnIdle"))]
     pub async fn passivate(&self, key: &str) -> Result<bool, KeyedError> {
         self.via(key).passivate().await

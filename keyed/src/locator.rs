@@ -30,7 +30,6 @@ pub(crate) type Answer<T> = Result<Result<T, Refusal>, CallError>;
 pub(crate) struct Answered<T> {
     pub(crate) value: T,
     shard: OpenShard,
-    asked_at: Instant,
 }
 
 /// Returns the locator of a kind, for senders that expect the actor type with this wire name.
@@ -69,9 +68,8 @@ impl KeyLocator {
                 continue;
             };
             let host = self.node.pid(&shard.host);
-            let asked_at = Instant::now();
             match request(&host).await {
-                Ok(Ok(value)) => return Ok(Answered { value, shard, asked_at }),
+                Ok(Ok(value)) => return Ok(Answered { value, shard }),
                 Ok(Err(Refusal::Full)) => return Err(RefError::Full(shard.host.node().clone())),
                 Ok(Err(Refusal::Start(why))) => return Err(RefError::Start(why.into_error())),
                 Err(CallError::BadMessage(why)) => return Err(RefError::Mismatch(why)),
@@ -103,41 +101,21 @@ impl KeyLocator {
     async fn find(&self, key: &str, need: Need) -> Result<Location, RefError> {
         let routes = self.routes()?;
         let mut retry = Retry::default();
-        let request = |host: &Pid<Host>| {
-            let host = host.clone();
-            async move {
-                if host.any().is_on_node_that_returns_casts() {
-                    return host.open(key.to_owned(), need == Need::Started).await;
-                }
-                let found = host.find(key.to_owned()).await?;
-                Ok(found.map(|found| Opened { found, on: None }))
-            }
-        };
+        let has_started = need == Need::Started;
+        let request = |host: &Pid<Host>| host.open(key.to_owned(), has_started);
         loop {
-            let Answered { value, shard, asked_at } = self.ask(key, request).await?;
+            let Answered { value, shard } = self.ask(key, request).await?;
             let Opened { found: Found { serial, lease_ms }, on } = value;
             let pid = AnyPid::unbound(on.unwrap_or_else(|| shard.host.instance().clone()), serial);
             let lease = Duration::from_millis(lease_ms.into());
             let pid = self.node.bind(&pid);
-            let version = shard.version.0;
             // An earlier host may be out of this node's reach, and its instance exits soon.
-            if !pid.is_local()
-                && pid.instance() != shard.host.instance()
-                && self.node.connected_instance(pid.node()).as_ref() != Some(pid.instance())
+            if pid.is_local()
+                || pid.instance() == shard.host.instance()
+                || self.node.connected_instance(pid.node()).as_ref() == Some(pid.instance())
             {
-                retry.wait(routes.next_change(key)).await;
-                continue;
-            }
-            if pid.is_on_node_that_returns_casts() {
-                let has_started = need == Need::Started;
                 let until = Some(Instant::now() + lease);
-                return Ok(Location { pid, has_started, version, until });
-            }
-            // An earlier release drops a cast that comes too late, so the lease must not have ended, nor the shard closed.
-            let owner = routes.owner(self.actor, key)?;
-            let until = asked_at + lease;
-            if Instant::now() < until && matches!(owner, Owner::Open(it) if it.host == shard.host) {
-                return Ok(Location { pid, has_started: true, version, until: Some(until) });
+                return Ok(Location { pid, has_started, version: shard.version.0, until });
             }
             retry.wait(routes.next_change(key)).await;
         }
@@ -162,7 +140,7 @@ impl Locator for KeyLocator {
             return None;
         };
         let host = self.node.pid::<Host>(&shard.host);
-        if host.any().is_local() || !host.any().is_on_node_that_returns_casts() {
+        if host.any().is_local() {
             return None;
         }
         let key = key.to_owned();

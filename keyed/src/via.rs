@@ -142,21 +142,9 @@ impl<A: Remote> ViaKey<A> {
     }
 
     pub(crate) async fn passivate(&self) -> Result<bool, KeyedError> {
-        let request = |host: &Pid<Host>| {
-            let host = host.clone();
-            async move {
-                match host.passivate(self.address.key().to_owned()).await {
-                    Err(CallError::BadMessage(_))
-                        if !host.any().is_on_node_that_returns_casts() =>
-                    {
-                        Ok(Ok(Err(KeyedError::Unsupported(host.any().node().clone()))))
-                    }
-                    answer => Ok(answer?.map(Ok)),
-                }
-            }
-        };
+        let request = |host: &Pid<Host>| host.passivate(self.address.key().to_owned());
         let answered = self.kind.locator().ask(self.address.key(), request);
-        self.wait(answered, &mut Deadline::default()).await?.value
+        Ok(self.wait(answered, &mut Deadline::default()).await?.value)
     }
 
     async fn started(&self, deadline: &mut Deadline) -> Result<Pid<A>, KeyedError> {

@@ -153,7 +153,7 @@ impl Reports {
     /// Requests a report from this node or another.
     ///
     /// # Errors
-    /// Any [`ReportError`]. `Call(NoProc)` if the node runs a build that has no reports.
+    /// Any [`ReportError`]. `Call(NoProc)` if the node's report server is not running.
     pub async fn ask(&self, of: &NodeId, query: &Query) -> Result<Report, ReportError> {
         let mut report = report::decode(&self.0.ask(of, query.encode()).await?)?;
         for cell in report.rows.iter_mut().flatten() {

@@ -355,8 +355,7 @@ impl Services {
         });
         // The reference is weak, because the node holds the listener for as long as it runs, and the services hold the
         // node.
-        let listener =
-            Listener { services: Arc::downgrade(self), outdated_peers: Mutex::default() };
+        let listener = Listener { services: Arc::downgrade(self) };
         self.node.follow(Arc::new(listener));
     }
 
@@ -385,23 +384,6 @@ fn home_of(node: &Node, instance: &NodeInstance) -> AnyPid {
 #[derive(Debug)]
 struct Listener {
     services: Weak<Services>,
-    /// The nodes that were logged as too old to share anything with this one. Bounded by [`OUTDATED_PEERS_MAX`].
-    outdated_peers: Mutex<std::collections::BTreeSet<NodeId>>,
-}
-
-/// The maximum number of outdated nodes that are logged, each once.
-const OUTDATED_PEERS_MAX: usize = 1024;
-
-impl Listener {
-    /// Warns, once, about a node that was built before the services had an extensible format.
-    fn warn_outdated(&self, node: &Node, peer: &NodeInstance) {
-        let mut outdated_peers = self.outdated_peers.lock();
-        if outdated_peers.len() < OUTDATED_PEERS_MAX && outdated_peers.insert(peer.node.clone()) {
-            drop(outdated_peers);
-            tracing::warn!(node = %node.name(), peer = %peer.node,
-                "the peer runs a release that is too old to share names, groups or caches with this node: upgrade the peer");
-        }
-    }
 }
 
 impl Follower for Listener {
@@ -420,8 +402,6 @@ impl Follower for Listener {
                 if services.node.knows_methods_of::<Server>(peer) {
                     let home = home_of(&services.node, peer);
                     services.directory.handle(Input::Up { home, version: 1 });
-                } else {
-                    self.warn_outdated(&services.node, peer);
                 }
             }
             NodeEvent::Down { peer, hidden: false, .. } => {

@@ -399,7 +399,7 @@ pub(crate) async fn drive_session<R: Receiver>(
         }
         Err(violation) => {
             let peer = &delivery.peer.node;
-            tracing::warn!(%peer, %violation, "closing the session: the peer's greeting is invalid");
+            tracing::warn!(%peer, %violation, "closing the session: this node refuses the peer's greeting");
             return delivery.hub.refuse(peer, &violation.to_string());
         }
     }

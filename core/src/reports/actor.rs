@@ -7,7 +7,7 @@ use starlings_runtime::{ActorInfo, AnyPid, NodeInstance, PidText};
 
 use super::doing;
 
-pub(super) const ACTOR: &[&str] = doing::columns_after![
+const ACTOR: &[&str] = doing::columns_after![
     "name",
     "link",
     "pid",
@@ -39,15 +39,15 @@ pub(super) fn add(reports: &Reports) {
 }
 
 /// Takes the filter of the query, and returns it if it is a pid of this incarnation of the queried node.
-pub(super) fn take_pid(rows: &mut Rows, queried: &NodeInstance) -> Option<AnyPid> {
+fn take_pid(rows: &mut Rows, queried: &NodeInstance) -> Option<AnyPid> {
     let PidText { node, incarnation, serial } = rows.take_filter()?.parse().ok()?;
     let is_local = node.is_none_or(|node| node == queried.node)
         && incarnation.is_none_or(|incarnation| incarnation == queried.incarnation);
     is_local.then(|| AnyPid::unbound(queried.clone(), serial))
 }
 
-/// `doing` holds the cells from `busy` on, which earlier releases cannot fill.
-pub(super) fn push(rows: &mut Rows, info: ActorInfo, doing: Vec<Cell>) {
+/// `doing` holds the cells from `busy` on.
+fn push(rows: &mut Rows, info: ActorInfo, doing: Vec<Cell>) {
     let len = info.names.len().max(info.links.len());
     let mut names = info.names.into_iter();
     let mut links = info.links.into_iter();

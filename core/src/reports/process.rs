@@ -21,7 +21,7 @@ const LONG_LAG_SHOWN_FOR: Duration = Duration::from_secs(5);
 /// The unit of the times in `/proc`, on every platform that Linux supports.
 const TICK: Duration = Duration::from_millis(10);
 
-pub(super) const NODE: &[&str] = &[
+const NODE: &[&str] = &[
     "actors",
     "spawned",
     "exited",

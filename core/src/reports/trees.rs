@@ -23,8 +23,7 @@ const SIBLINGS_MAX: u64 = 8;
 /// The estimated CPU cost of one line, to its supervisor and to the walk. Timing the walk would also count its waits.
 const LINE_COST: Duration = Duration::from_micros(2);
 
-pub(super) const TREE: &[&str] =
-    &["depth", "id", "pid", "type", "restarts", "mailbox", "is_silent"];
+const TREE: &[&str] = &["depth", "id", "pid", "type", "restarts", "mailbox", "is_silent"];
 const OUTLINE: &[&str] =
     &["depth", "id", "pid", "type", "restarts", "mailbox", "is_silent", "count"];
 
@@ -59,7 +58,7 @@ async fn walk(node: &Node, rows: &mut Rows, each: Duration) -> Vec<Line> {
     lines
 }
 
-pub(super) fn row(line: Line) -> Vec<Cell> {
+fn row(line: Line) -> Vec<Cell> {
     let Line { depth, id, pid, type_name, restarts, mailbox_len, is_silent } = line;
     let restarts = restarts.into();
     let mailbox = mailbox_len.into();

@@ -357,11 +357,10 @@ impl Host {
             && self.do_hosts_share_tables()
     }
 
-    /// A host without these tables, or with an older version, would release a key and leave its record in place.
+    /// A host without these tables would release a key and leave its record in place.
     fn do_hosts_share_tables(&self) -> bool {
         let hosts = self.service.read(|state| state.hosts(&self.kind));
         self.keeping.store.as_ref().is_some_and(|store| store.is_shared_with(&hosts))
-            && !self.service.read(|state| state.names().has_earlier_peers())
     }
 
     /// Whether the release with this time has yet to be recorded.

@@ -41,7 +41,7 @@ struct Note {
     on: NodeInstance,
     /// For how long the next host waits unless the note is renewed; `None` if the actor has exited.
     ends_within_ms: Option<u32>,
-    /// The serial of the actor, while it still receives the messages of its key. Notes of 0.1.2 end before this field.
+    /// The serial of the actor, while it still receives the messages of its key.
     settling: Option<u64>,
 }
 
@@ -63,9 +63,7 @@ impl Note {
     }
 
     fn read(value: &Value) -> Option<Self> {
-        // A zero byte stands for the `None` that an earlier release omits.
-        let bytes = [&value.encoded.bytes[..], &[0]].concat();
-        postcard::take_from_bytes(&bytes).ok().map(|(note, _later)| note)
+        postcard::take_from_bytes(&value.encoded.bytes).ok().map(|(note, _later)| note)
     }
 }
 
@@ -91,14 +89,13 @@ impl Host {
     }
 
     /// Stops the actors of a shard that was lost in a conflict after their current messages, because the winner's actors are
-    /// already running. If the winner may run an earlier release, which takes no backlog, they work off their mailboxes.
+    /// already running.
     fn supersede_if_lost(&mut self, shard: Shard) {
         if self.service.read(|state| state.has_lost(&self.kind, shard)) {
             let node = self.service.node();
-            let is_backlog_taken = !self.service.read(|state| state.names().has_earlier_peers());
             for (_, Stopping { instance, .. }) in self.table.all_stopping(shard) {
                 instance.handoff.note_superseded(node);
-                if let Some(pid) = instance.pid.as_ref().filter(|_| is_backlog_taken) {
+                if let Some(pid) = &instance.pid {
                     node.stop_hosted(pid);
                 }
             }

@@ -27,10 +27,6 @@ use super::wire::{Mark, Name, Offer, Shard, Stage, metadata};
 use super::{Event, Order, Outbox};
 use rebalancing::ShardOffer;
 
-/// How long the actors of a shard run on after it has closed, while a node of an earlier release is connected. Such a node
-/// does not take back casts that arrive too late. 500 ms: longer than it takes to hear of the close.
-const CLOSING: Duration = Duration::from_millis(500);
-
 /// How long a shard waits for a node that has values for it, and sends nothing. 8 s: a node that is silent for so long
 /// is lost. A value that comes later is an event.
 const OPENING_MAX: Duration = Duration::from_secs(8);
@@ -104,7 +100,7 @@ enum Phase {
     Standby,
     Opening { since: Duration },
     Open,
-    Closing { until: Duration },
+    Closing,
     Draining,
 }
 
@@ -388,7 +384,7 @@ impl Shards {
             Phase::Standby | Phase::Draining => return,
             Phase::Opening { .. } => Stage::Opening,
             Phase::Open => Stage::Open,
-            Phase::Closing { .. } => Stage::Closing,
+            Phase::Closing => Stage::Closing,
         };
         self.versions += 1;
         let mark = metadata(&Mark { stage, edition: self.versions, next: next.clone() });
@@ -428,11 +424,11 @@ impl Shards {
             Phase::Open if cx.names.has_values(&entry.name) => {
                 self.order(cx, Order::Take(shard));
             }
-            Phase::Closing { until } if until <= now => {
+            Phase::Closing => {
                 entry.phase = Phase::Draining;
                 self.order(cx, Order::Drain(shard));
             }
-            Phase::Open | Phase::Closing { .. } | Phase::Draining => {}
+            Phase::Open | Phase::Draining => {}
         }
     }
 
@@ -478,15 +474,13 @@ impl Shards {
         match entry.phase {
             Phase::Opening { .. } => self.release(cx, shard, Vec::new()),
             Phase::Open => {
-                let wait = if cx.names.has_earlier_peers() { CLOSING } else { Duration::ZERO };
-                let until = cx.now + wait;
-                entry.phase = Phase::Closing { until };
+                entry.phase = Phase::Closing;
                 entry.next = next;
-                self.timers.insert((until, shard));
+                self.timers.insert((cx.now, shard));
                 self.publish(cx, shard);
                 self.order(cx, Order::Shut(shard));
             }
-            Phase::Standby | Phase::Closing { .. } | Phase::Draining => {}
+            Phase::Standby | Phase::Closing | Phase::Draining => {}
         }
     }
 }

@@ -47,8 +47,7 @@ fn the_exit_of_a_remote_actor_reaches_only_services_that_want_it() {
     let services = Services::of(&NodeParts::new(instance("a@h")).start());
     let wants = open::<true>(&services, "one");
     let others = open::<false>(&services, "other");
-    let listener =
-        Listener { services: Arc::downgrade(&services), outdated_peers: Mutex::default() };
+    let listener = Listener { services: Arc::downgrade(&services) };
     listener.on_end(&AnyPid::unbound(instance("b@h"), 7));
     assert_eq!((wants.read(|ends| ends.0), others.read(|ends| ends.0)), (1, 0));
     services.close(&(Arc::clone(&wants) as Arc<dyn Service>));

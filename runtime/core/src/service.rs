@@ -109,7 +109,7 @@
 //! | `Node::flush_routers` | waits until the casts that this node has queued are in mailboxes |
 //! | `Node::deliver_checked` | delivers an encoded cast to a local actor |
 //! | `Call::time_limit` | the timeout of a call |
-//! | `AnyPid::is_on_node_that_returns_casts` | whether an actor's node sends back casts that reach a closed mailbox (earlier releases drop them) |
+//! | `AnyPid::is_on_node_that_returns_casts` | always `true`: every node sends back casts that reach a closed mailbox |
 //!
 //! ## Stored values
 //!

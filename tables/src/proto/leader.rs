@@ -57,8 +57,6 @@ pub(super) struct LeaderState {
     transfers: u64,
     /// The last entry that ends expired sessions.
     expiry_index: u64,
-    /// `false` while a connected member would halt at a command. The sender may have seen older members.
-    accepts_commands: bool,
 }
 
 /// How the leader's disk compares with those of its followers.
@@ -108,7 +106,6 @@ impl LeaderState {
             is_review_due: true,
             transfers: 0,
             expiry_index: 0,
-            accepts_commands: true,
         }
     }
 
@@ -168,7 +165,7 @@ impl LeaderState {
             follower.announce_saves();
         }
         let sessions = replica.store().sessions();
-        if !self.proposals.add(now, ops, sessions, self.accepts_commands, &mut self.reservations) {
+        if !self.proposals.add(now, ops, sessions, &mut self.reservations) {
             self.guests.schedule(from, replica.last_applied());
         }
     }
@@ -440,12 +437,10 @@ impl LeaderState {
         let log = &replica.log;
         let me = replica.log.me();
         self.followers.retain(|id, _| log.config().members().any(|member| member == *id));
-        self.accepts_commands = true;
         for id in log.config().members().filter(|id| *id != me) {
             let follower =
                 self.followers.entry(id).or_insert_with(|| Progress::new(now, log.stable_index()));
             if members.is_present(id) {
-                self.accepts_commands &= members.is_upgraded(id);
                 follower.flush(now, replica, self.round, sizes, |body| outgoing.push((id, body)));
             }
         }

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use starlings_runtime::{NodeId, NodeInstance};
 
 use super::wire::{
-    COMMAND_OP, Config, Group, Hello, HelloTail, Leadership, Mark, MemberId, Position, Standing,
+    Config, Group, Hello, HelloTail, Leadership, Mark, MemberId, Position, Standing,
 };
 use super::{NoQuorumCause, Random};
 
@@ -48,13 +48,11 @@ pub(super) struct Membership {
     /// Those of them that are in this node's group or may join it, by their ids.
     present: BTreeMap<MemberId, NodeInstance>,
     marks: BTreeMap<MemberId, Mark>,
-    /// The tail of the last hello of each connected node that sends one.
+    /// The tail of the last hello of each connected node.
     tails: BTreeMap<NodeInstance, HelloTail>,
     /// The nodes of members whose latest incarnation has announced its shutdown, whether it is still connected or not. Each
     /// has the ids that were known by then, some of which may be of earlier incarnations.
     shutdowns: BTreeMap<NodeInstance, Vec<MemberId>>,
-    /// The members and present nodes that are known to understand commands, whether they are connected now or not.
-    upgraded: BTreeSet<MemberId>,
     /// The connected nodes whose last hello has a [`Leadership`].
     leading: BTreeSet<NodeInstance>,
     copies_max: usize,
@@ -71,7 +69,6 @@ impl Membership {
             marks: BTreeMap::new(),
             tails: BTreeMap::new(),
             shutdowns: BTreeMap::new(),
-            upgraded: BTreeSet::new(),
             leading: BTreeSet::new(),
             copies_max: COPIES_MAX,
         }
@@ -94,10 +91,6 @@ impl Membership {
         self.tail_of(id).is_some_and(|tail| tail.is_guest)
     }
 
-    pub(super) fn is_upgraded(&self, id: MemberId) -> bool {
-        self.upgraded.contains(&id)
-    }
-
     /// The present nodes that say that they lead, each with its group.
     pub(super) fn leaders(&self) -> impl Iterator<Item = (MemberId, Group, &Leadership)> {
         self.leading.iter().filter_map(|peer| {
@@ -108,29 +101,14 @@ impl Membership {
     }
 
     /// What this member announces while it leads.
-    pub(super) fn leadership(&self, me: MemberId, term: u64, config: &Config) -> Leadership {
+    pub(super) fn leadership(&self, term: u64, config: &Config) -> Leadership {
         let stays = |id: &MemberId| config.is_voter(*id) || self.is_present(*id);
         Leadership {
             term,
             config: config.clone(),
-            upgraded: config.members().filter(|id| *id == me || self.is_upgraded(*id)).collect(),
+            upgraded: config.members().collect(),
             is_full: config.members().filter(stays).count() >= self.copies_max,
         }
-    }
-
-    /// Records which nodes understand commands, according to a hello.
-    fn note_upgrades(&mut self, hello: &Hello, tail: Option<&HelloTail>, config: Option<&Config>) {
-        let leadership = tail.and_then(|tail| tail.leadership.as_ref());
-        let vouched = leadership.map_or(&[][..], |leadership| &leadership.upgraded);
-        // What a connected node says of itself counts more than what the leader has heard.
-        self.upgraded.extend(vouched.iter().filter(|id| !self.present.contains_key(id)));
-        if hello.op_max >= COMMAND_OP {
-            self.upgraded.insert(hello.standing.id);
-        } else {
-            self.upgraded.remove(&hello.standing.id);
-        }
-        let is_member = |id| config.is_some_and(|config| config.members().any(|it| it == id));
-        self.upgraded.retain(|id| self.present.contains_key(id) || is_member(*id));
     }
 
     /// The name of this node.
@@ -223,8 +201,7 @@ impl Membership {
         open.map(|(id, tail)| (id, tail.round)).collect()
     }
 
-    /// Whether the last hello of a present node was sent after it had heard of this round of `me`. A node of 0.1.2 cannot say so, and
-    /// is not waited for.
+    /// Whether the last hello of a present node was sent after it had heard of this round of `me`.
     pub(super) fn has_acknowledged(&self, id: MemberId, me: MemberId, round: u64) -> bool {
         self.tail_of(id).is_none_or(|tail| tail.acknowledged.contains(&(me, round)))
     }
@@ -292,7 +269,7 @@ impl Membership {
         &mut self,
         from: &NodeInstance,
         hello: &Hello,
-        tail: Option<HelloTail>,
+        tail: HelloTail,
         config: Option<&Config>,
     ) -> Option<Option<Standing>> {
         let known = self
@@ -307,8 +284,7 @@ impl Membership {
         }
         self.marks.retain(|id, _| is_member(id));
         self.update_present();
-        self.note_upgrades(hello, tail.as_ref(), config);
-        if tail.as_ref().is_some_and(|tail| tail.leadership.is_some()) {
+        if tail.leadership.is_some() {
             self.leading.insert(from.clone());
         } else {
             self.leading.remove(from);
@@ -316,15 +292,12 @@ impl Membership {
         let has_member =
             |node: &NodeId| config.is_some_and(|it| it.members().any(|id| is_of(id, node)));
         self.shutdowns.retain(|it, _| it.node != from.node && has_member(&it.node));
-        if tail.as_ref().is_some_and(|tail| tail.is_leaving) {
+        if tail.is_leaving {
             let members = config.into_iter().flat_map(Config::members);
             let known = members.chain([hello.standing.id]).filter(|id| is_of(*id, &from.node));
             self.shutdowns.insert(from.clone(), known.collect());
         }
-        match tail {
-            Some(tail) => self.tails.insert(from.clone(), tail),
-            None => self.tails.remove(from),
-        };
+        self.tails.insert(from.clone(), tail);
         Some(before)
     }
 

@@ -10,7 +10,7 @@ use bytes::Bytes;
 use starlings_replication::proto::batch::{self, Batch, Message, Need};
 
 use super::reservations::Reservations;
-use super::wire::{COMMAND_OP, Op, Sessions};
+use super::wire::{Op, Sessions};
 
 /// Most bytes of queued operations: the largest windows of eight nodes. Further ones are dropped, and their nodes send them
 /// again.
@@ -59,7 +59,6 @@ impl ProposalQueue {
         now: Duration,
         ops: &Bytes,
         sessions: &Sessions,
-        accepts_commands: bool,
         reservations: &mut Reservations,
     ) -> bool {
         if self.ready_bytes + self.parked_bytes >= QUEUED_BYTES_MAX {
@@ -69,7 +68,6 @@ impl ProposalQueue {
         let mut keys = Vec::new();
         let all = ready.len();
         let parked_before = self.parked.len();
-        ready.retain(|message| accepts_commands || message.number != COMMAND_OP);
         ready.retain(|message| {
             let Some(key) = key(message, sessions).filter(|key| self.keys.insert(*key)) else {
                 return false;

@@ -164,23 +164,15 @@ impl State {
         self.client.write(now, change, if is_owned { Content::OwnedRows } else { Content::Change })
     }
 
-    /// Like [`State::write`], for an encoded `Change` that is followed by a [`Command`](super::wire::Command). A replica of
-    /// an earlier release would halt at it, so ask [`State::outdated_member`] first.
+    /// Like [`State::write`], for an encoded `Change` that is followed by a [`Command`](super::wire::Command).
     pub fn command(&mut self, now: Duration, bytes: Bytes) -> Option<u64> {
         self.client.write(now, bytes, Content::Command)
     }
 
-    /// A member that is not known to understand commands, if there is one. A guest without a leader names itself.
+    /// Always `None`, because every supported release understands commands.
     #[must_use]
-    pub fn outdated_member(&self) -> Option<MemberId> {
-        if let Some(guest) = &self.guest {
-            // Only the leader tells a guest who the members are.
-            let Some((_, leadership)) = self.announced_leader(guest.group) else {
-                return Some(self.id);
-            };
-            return leadership.config.members().find(|id| !leadership.upgraded.contains(id));
-        }
-        self.config()?.members().find(|id| *id != self.id && !self.membership.is_upgraded(*id))
+    pub const fn outdated_member(&self) -> Option<MemberId> {
+        None
     }
 
     /// Lowers the number of replicas, so that a small simulation has guests.

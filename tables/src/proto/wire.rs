@@ -23,7 +23,8 @@ pub const GUEST: u32 = 7;
 /// The number of an [`Op::Write`] whose [`Change`] is followed by a [`Command`].
 pub const COMMAND_OP: u32 = 6;
 
-/// The highest number of an [`Op`] that this build knows. A node that knows [`COMMAND_OP`] also reads fragments.
+/// The highest number of an [`Op`] that this build knows. Release 0.1.3 sends commands and fragments only to a
+/// node that announces at least [`COMMAND_OP`].
 pub const OP_MAX: u32 = COMMAND_OP;
 
 /// One memory of one node: the hash of the node's name, and 32 random bits.
@@ -101,7 +102,7 @@ pub struct Hello {
     pub marks: Vec<(MemberId, Mark)>,
 }
 
-/// Follows a [`Hello`] in its message. Nodes of 0.1.2 neither send nor read it.
+/// Follows a [`Hello`] in its message.
 ///
 /// A node that is about to leave or to reform must know what the others are about to do. An earlier hello cannot tell it, so
 /// it begins a new *round*, and waits for hellos that acknowledge that round.
@@ -130,7 +131,7 @@ pub(super) struct HelloTail {
 pub(super) struct Leadership {
     pub(super) term: u64,
     pub(super) config: Config,
-    /// The members that are known to understand [`COMMAND_OP`].
+    /// All members. Release 0.1.3 sends a [`COMMAND_OP`] only if each member is listed here or has told it so.
     pub(super) upgraded: Vec<MemberId>,
     /// Whether the group has no room for another replica.
     pub(super) is_full: bool,

@@ -8,7 +8,6 @@ use serde::de::DeserializeOwned;
 use super::Table;
 use crate::catalog::Description;
 use crate::error::TableError;
-use crate::proto::State;
 use crate::proto::keys::{TableKey, ToKey, bytes_of};
 use crate::proto::row::Row;
 use crate::proto::wire::Command;
@@ -187,8 +186,8 @@ impl<K: TableKey, V: Serialize + DeserializeOwned> Table<K, V> {
 impl<K: TableKey> Table<K, i64> {
     /// Adds to a counter atomically, and returns the sum. A key without a row counts as 0.
     ///
-    /// Additions never conflict, so many of them share one round trip to the quorum. On a table with an index, or while a
-    /// replica runs a release before 0.1.3, they take turns instead, like [`Table::update`].
+    /// Additions never conflict, so many of them share one round trip to the quorum. On a table with an index, they take turns
+    /// instead, like [`Table::update`].
     ///
     /// # Errors
     /// `Overflow` if the sum does not fit, and those of [`Tables::transaction`](crate::Tables::transaction).
@@ -218,7 +217,6 @@ impl<K: TableKey> Table<K, i64> {
                 && described.is_some()
                 && description.indexes.is_empty()
                 && row.is_none_or(|row| row.form() == form)
-                && self.raw.tables.driver().read(State::outdated_member).is_none()
             {
                 tx.command(&Command::Add { table: self.name(), key: &key, amount, form });
                 return Ok(None);

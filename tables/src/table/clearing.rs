@@ -10,7 +10,6 @@ use crate::catalog::{CATALOG, Description, check_name, index_table};
 use crate::error::TableError;
 use crate::proto::keys::TableKey;
 use crate::proto::wire::Command;
-use crate::proto::{State, is_of};
 use crate::service::Tables;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -42,7 +41,7 @@ impl Tables {
     /// Removes all rows of a table atomically, whatever its types are. Returns `false` if there is no such table.
     ///
     /// # Errors
-    /// `NotUpgraded` while a replica may run a release before 0.1.3, `BadName`, and those of [`Tables::transaction`].
+    /// `BadName`, and those of [`Tables::transaction`].
     pub async fn clear(&self, name: &str) -> Result<bool, TableError> {
         self.remove(name, Removal::Rows).await
     }
@@ -63,7 +62,6 @@ impl Tables {
         let removed = self.transaction(|tx| {
             let catalog = CATALOG.into();
             let Some(row) = tx.row(&catalog, name.as_bytes().to_vec()) else { return Ok(false) };
-            self.driver().read(check_upgraded)?;
             let indexes = Description::decode(Some(&row))?.map(|it| it.indexes).unwrap_or_default();
             let mut indexes: BTreeSet<_> =
                 indexes.iter().map(|index| index_table(name, index.name)).collect();
@@ -82,15 +80,4 @@ impl Tables {
         });
         removed.await
     }
-}
-
-fn check_upgraded(state: &State) -> Result<(), TableError> {
-    let Some(id) = state.outdated_member() else { return Ok(()) };
-    if state.status().leader.is_none() {
-        return Err(TableError::NoQuorum(state.cause()));
-    }
-    let node = state.node_of(id).or_else(|| state.list().iter().find(|node| is_of(id, node)));
-    Err(TableError::NotUpgraded(
-        node.map_or_else(|| "a replica without a vote".to_owned(), ToString::to_string),
-    ))
 }

@@ -138,7 +138,8 @@ fn bytes(hex: &str) -> Bytes {
     digits.map(|two| u8::from_str_radix(two, 16).unwrap()).collect()
 }
 
-/// Goal: a cluster can be upgraded node by node from each build that is recorded.
+/// Goal: the services understand the messages of each build that is recorded. The player greets as the current build,
+/// so this includes builds that are too old to connect.
 // promise: node.builds
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn recorded_nodes_of_earlier_builds_are_understood_and_answered() {

@@ -90,7 +90,6 @@ async fn the_report_keyed_counts_what_happens_to_the_kinds_that_a_node_hosts() {
     until(DEADLINE, is_even).await.unwrap();
 }
 
-/// Method: the second round stops the report server, so its rows come from the inspector.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_report_actor_describes_one_actor_with_all_its_names_and_links() {
     let [a, b] = cluster(&MemoryNetwork::default(), ["a", "b"]).await;
@@ -102,33 +101,26 @@ async fn the_report_actor_describes_one_actor_with_all_its_names_and_links() {
     assert_eq!(info.links.len(), 3);
     let ask =
         async |text: &str| a.report(b.name(), Query::new("actor").filter(text)).await.unwrap();
-    for has_reports in [true, false] {
-        if !has_reports {
-            let system = b.pid::<Supervisor>(b.system().unwrap());
-            system.terminate_child("reports".into()).await.unwrap().unwrap();
-        }
-        for text in [format!("{pid:?}"), pid.to_string(), a.bind(&pid).to_string()] {
-            let actor = ask(&text).await;
-            assert_eq!(actor.cell(0, "pid"), Some(&pid.clone().into()), "{text}");
-            assert_eq!(actor.cell(0, "type"), Some(&info.type_name.as_str().into()));
-            assert_eq!(counts(&actor, ["monitors", "watchers"]), [info.monitors, 1].map(Some));
-            let names: Vec<_> = actor.column("name").cloned().collect();
-            assert_eq!(names, ["my tree".into(), Cell::Empty, Cell::Empty]);
-            let links: Vec<_> = info.links.iter().cloned().map(Cell::from).collect();
-            assert_eq!(actor.column("link").cloned().collect::<Vec<_>>(), links);
-        }
-        let of_another_incarnation = format!("<{}#1.{}>", b.name(), pid.serial());
-        let of_another_node = format!("<{}.{}>", a.name(), pid.serial());
-        for text in [&of_another_incarnation, &of_another_node, "<0.99999>", "my tree"] {
-            assert_eq!(ask(text).await.total, 0, "{text}");
-        }
-        assert_eq!(a.report(b.name(), "actor").await.unwrap().total, 0);
+    for text in [format!("{pid:?}"), pid.to_string(), a.bind(&pid).to_string()] {
+        let actor = ask(&text).await;
+        assert_eq!(actor.cell(0, "pid"), Some(&pid.clone().into()), "{text}");
+        assert_eq!(actor.cell(0, "type"), Some(&info.type_name.as_str().into()));
+        assert_eq!(counts(&actor, ["monitors", "watchers"]), [info.monitors, 1].map(Some));
+        let names: Vec<_> = actor.column("name").cloned().collect();
+        assert_eq!(names, ["my tree".into(), Cell::Empty, Cell::Empty]);
+        let links: Vec<_> = info.links.iter().cloned().map(Cell::from).collect();
+        assert_eq!(actor.column("link").cloned().collect::<Vec<_>>(), links);
     }
+    let of_another_incarnation = format!("<{}#1.{}>", b.name(), pid.serial());
+    let of_another_node = format!("<{}.{}>", a.name(), pid.serial());
+    for text in [&of_another_incarnation, &of_another_node, "<0.99999>", "my tree"] {
+        assert_eq!(ask(text).await.total, 0, "{text}");
+    }
+    assert_eq!(a.report(b.name(), "actor").await.unwrap().total, 0);
 }
 
-/// Method: the shell inspects one node twice, the second time with the node's report server stopped.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_shell_shows_a_node_in_the_same_way_with_and_without_its_reports() {
+async fn the_shell_shows_a_node_through_its_reports() {
     let mut shell = Shell::start("b@localhost");
     let a = Node::builder("a@localhost").cookie(COOKIE).port_mapper(None).start().await.unwrap();
     a.connect_to("b@localhost").at(shell.address.clone()).await.unwrap();
@@ -147,24 +139,18 @@ async fn the_shell_shows_a_node_in_the_same_way_with_and_without_its_reports() {
         ],
     });
     let names = json!({"service": "starlings.names/default", "own": 0, "copied": 0, "behind": {}});
-    for has_reports in [true, false] {
-        if !has_reports {
-            let system = a.pid::<Supervisor>(a.system().unwrap());
-            system.terminate_child("reports".into()).await.unwrap().unwrap();
-        }
-        assert_eq!(shell.ok(&format!("info {}", shown(&pid))), info);
-        assert_eq!(shell.ok("info <a@localhost.99999>"), json!(null));
-        assert!(shell.ok("tree a@localhost").as_array().unwrap().contains(&tree));
-        assert!(shell.ok("holdings a@localhost").as_array().unwrap().contains(&names));
-        let mut stats = shell.ok("stats a@localhost");
-        for count in ["actors", "spawned", "exited"] {
-            assert!(stats.as_object_mut().unwrap().remove(count).unwrap().is_u64());
-        }
-        let rest = json!({
-            "node": "a@localhost", "nodes": ["b@localhost"], "address": null, "refused": 0, "undeliverable": 0,
-        });
-        assert_eq!(stats, rest);
+    assert_eq!(shell.ok(&format!("info {}", shown(&pid))), info);
+    assert_eq!(shell.ok("info <a@localhost.99999>"), json!(null));
+    assert!(shell.ok("tree a@localhost").as_array().unwrap().contains(&tree));
+    assert!(shell.ok("holdings a@localhost").as_array().unwrap().contains(&names));
+    let mut stats = shell.ok("stats a@localhost");
+    for count in ["actors", "spawned", "exited"] {
+        assert!(stats.as_object_mut().unwrap().remove(count).unwrap().is_u64());
     }
+    let rest = json!({
+        "node": "a@localhost", "nodes": ["b@localhost"], "address": null, "refused": 0, "undeliverable": 0,
+    });
+    assert_eq!(stats, rest);
     let missing = shell.ask("report keyed a@localhost").unwrap_err();
     assert_eq!(missing["kind"], "NoReport");
     assert!(missing["message"].as_str().unwrap().contains("without the feature `keyed`"));
@@ -340,35 +326,25 @@ fn methods_of_inspector_and_servers_have_their_keys() {
     assert_eq!(keys::<ServerApart>(), keys::<Server>());
 }
 
-/// Method: `b` is the shell of an earlier release, named by `STARLINGS_SHELL_PEER`. Without that variable, `b` is the
-/// current shell with its report server stopped.
+/// Method: `b` is the shell of the previous release, named by `STARLINGS_SHELL_PEER`. Without that variable, `b` is the
+/// current shell.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn nodes_of_two_builds_read_the_reports_of_each_other() {
     let earlier = std::env::var_os("STARLINGS_SHELL_PEER");
-    let program =
-        Command::new(earlier.clone().unwrap_or_else(|| crate::binary::starlings().into()));
+    let program = Command::new(earlier.unwrap_or_else(|| crate::binary::starlings().into()));
     let options = ["--listen", "127.0.0.1:0"];
     let mut b =
         Shell::start_by(program, "b@localhost", &options, COOKIE, ("off", Stdio::null()), "off");
     let a = Node::builder("a@localhost").cookie(COOKIE).port_mapper(None).start().await.unwrap();
     let name: NodeId = "b@localhost".parse().unwrap();
     a.connect(&name, Some(&b.address)).await.unwrap();
-    if earlier.is_none() {
-        let system = a.on(&name).named::<Supervisor>("starlings.node").await.unwrap();
-        system.terminate_child("reports".into()).await.unwrap().unwrap();
-    }
     let has = |cells: Vec<&Cell>, text: &str| cells.contains(&&text.into());
     let counts = a.report(&name, "node").await.unwrap();
     assert_eq!(counts.cell(0, "peers"), Some(&Cell::Count(1)));
-    assert_eq!(
-        counts.cell(0, "overflows"),
-        Some(&Cell::Empty),
-        "the other build does not report this count"
-    );
     assert!(has(a.report(&name, "tree").await.unwrap().column("id").collect(), "inspector"));
     let services = a.report(&name, "services").await.unwrap();
     assert!(has(services.column("service").collect(), "starlings.names/default"));
-    assert!(matches!(a.report(&name, "actors").await, Err(ReportError::NoReport { .. })));
+    assert!(a.report(&name, "actors").await.unwrap().total > 0);
 
     assert_eq!(b.ok("stats a@localhost")["nodes"], json!(["b@localhost"]));
     let tree = b.ok("tree a@localhost");

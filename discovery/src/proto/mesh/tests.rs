@@ -263,7 +263,7 @@ fn what_is_said_is_bounded() {
 fn a_peer_is_asked_out_of_turn_until_its_list_has_arrived() {
     let mut state = met(&[(1, true), (2, true)]);
     let peer = instance(2, 1);
-    assert!(!state.awaits_list_of(&peer), "an older release does not mark the end of its list");
+    assert!(!state.awaits_list_of(&peer), "the peer is not known to run the service yet");
     run(&mut state, Input::Lists { peer: peer.clone(), is_running: true });
     assert!(state.awaits_list_of(&peer));
     assert_eq!(run_at(ASK_MAX, &mut state, Input::Elapsed), [meet(1, true), meet(2, true)]);

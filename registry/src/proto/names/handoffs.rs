@@ -104,10 +104,8 @@ pub(super) struct Handoffs {
     /// When each queued backlog whose name has no owner is overdue; `None` until the next [`Handoffs::take_overdue`]
     /// brings the time. An entry is removed with its backlog, and when the name gets an owner.
     overdue_at: BTreeMap<Key, Option<Duration>>,
-    /// The connected nodes that accept values, each with the names of the queues that are routed to it.
+    /// The connected nodes, each with the names of the queues that are routed to it.
     peers: BTreeMap<NodeInstance, BTreeSet<Key>>,
-    /// The connected nodes that run a version before [`BACKLOGS_SINCE`].
-    pub(super) earlier_peers: BTreeSet<NodeInstance>,
     in_flight: BTreeMap<NodeInstance, InFlight>,
     /// The last number that was assigned to a queue or a batch.
     number: u64,
@@ -250,13 +248,9 @@ impl Handoffs {
         batch.flat_map(|batch| batch.values.by_name.keys().cloned()).collect()
     }
 
-    /// Returns the connected incarnations of a node that accept values.
+    /// Returns the connected incarnations of a node.
     pub(super) fn incarnations_of(&self, node: &NodeId) -> Vec<NodeInstance> {
         self.peers.keys().filter(|incarnation| incarnation.node == *node).cloned().collect()
-    }
-
-    pub(super) fn takes_values(&self, peer: &NodeInstance) -> bool {
-        self.peers.contains_key(peer)
     }
 
     /// Sets the node through which the owner of a name is reached, which may be this node. Returns the backlog that was

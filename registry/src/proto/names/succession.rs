@@ -6,7 +6,6 @@ use std::time::Duration;
 use starlings_replication::proto::{Input, Output};
 use starlings_runtime::{AnyPid, DeadLetterReason, NodeInstance};
 
-use super::handoffs::{BACKLOGS_SINCE, HANDING_ON_SINCE};
 use super::wire::{ACK, VALUES, Value};
 use super::{Claims, Fact, LEFT_BY, Outbox, State};
 use crate::key::Key;
@@ -95,10 +94,10 @@ impl State {
         }
     }
 
-    /// Whether a connected node runs a version before [`BACKLOGS_SINCE`].
+    /// Always `false`, because a node that takes no backlogs is refused when it connects.
     #[must_use]
-    pub fn has_earlier_peers(&self) -> bool {
-        !self.handoffs.earlier_peers.is_empty()
+    pub const fn has_earlier_peers(&self) -> bool {
+        false
     }
 
     /// Returns the names that have values on this node, possibly with duplicates.
@@ -158,13 +157,6 @@ impl State {
             let reason = DeadLetterReason::CannotHandOff(why.to_owned());
             self.news.push(News::DeadLetters { name: name.clone(), backlog, reason });
         }
-        if to.as_ref().is_some_and(|to| self.handoffs.earlier_peers.contains(to)) {
-            let why = "that instance runs on a node with an earlier release";
-            self.drop_backlog(name, DeadLetterReason::CannotHandOff(why.to_owned()));
-        }
-        if to.is_some_and(|to| to != *self.me() && !self.handoffs.takes_values(&to)) {
-            return self.drop_values(name, "the successor's node runs an earlier release, which does not support state handoff");
-        }
         self.publish_left(name);
         self.news.push(News::Values(name.clone()));
     }
@@ -177,7 +169,7 @@ impl State {
         outbox: &mut Outbox,
     ) -> bool {
         match input {
-            Input::Up { home, version } => {
+            Input::Up { home, .. } => {
                 // As with facts, only the latest incarnation of a node counts.
                 let incarnations = self.handoffs.incarnations_of(home.node());
                 if incarnations.iter().all(|incarnation| incarnation <= home.instance()) {
@@ -186,12 +178,7 @@ impl State {
                     for incarnation in earlier {
                         self.on_peer_down(incarnation);
                     }
-                    if *version >= HANDING_ON_SINCE {
-                        self.handoffs.on_up(home.instance());
-                    }
-                    if *version < BACKLOGS_SINCE {
-                        self.handoffs.earlier_peers.insert(home.instance().clone());
-                    }
+                    self.handoffs.on_up(home.instance());
                 }
             }
             Input::Down(peer) => self.on_peer_down(peer),
@@ -240,7 +227,6 @@ impl State {
     }
 
     fn on_peer_down(&mut self, peer: &NodeInstance) {
-        self.handoffs.earlier_peers.remove(peer);
         for name in self.handoffs.on_down(peer) {
             // Names owned through the lost node are removed later, and their values are rerouted then.
             if self.whereis(&name).is_some_and(|owner| owner.home().instance() != peer) {

@@ -338,7 +338,7 @@ impl RemoteReply {
         let back = &self.0;
         let lane = LaneKey::of_sender();
         *back.state.lock() = ReplyState::Sent;
-        let is_understood = || back.peer.session().is_some_and(|it| it.schemas.accepts_cancels);
+        let is_understood = || back.peer.session().is_some_and(|it| it.schemas.knows_0_1_4);
         if failed.is_misleading() && is_understood() {
             let header = Header::HandlerError { call: back.call, error: failed.error };
             let _ = back.peer.answer(lane, &header, &mut |_| Ok(()));

@@ -29,7 +29,7 @@ impl Node {
     }
 
     pub(super) fn send_stopping(&self, peer: &Arc<Peer>) {
-        if self.is_leaving() && peer.returns_casts() {
+        if self.is_leaving() {
             let has_actors = !self.0.stage.has_reached(Stage::Stopped);
             peer.send_notice(LaneKey::RETURNS, &Header::Stopping { has_actors });
         }

@@ -151,11 +151,9 @@ impl TypeTable {
 
     /// The schemas that this node sends when a session opens.
     pub(crate) fn schemas(&self) -> Schemas {
-        let marks =
-            [CANCELS, CHILDREN, NOTICES, RETURNS, SEVERAL_NAMES, TRACED_REQUESTS, WIDE_TRACES]
-                .map(ToOwned::to_owned);
-        let named = cfg!(feature = "named-values").then(|| NAMED_VALUES.to_owned());
-        let types = marks.into_iter().chain(named).chain(self.names()).collect();
+        let named = cfg!(feature = "named-values").then_some(NAMED_VALUES);
+        let flags = RELEASE_0_1_3.into_iter().chain([RELEASE_0_1_4]).chain(named);
+        let types = flags.map(ToOwned::to_owned).chain(self.names()).collect();
         Schemas { types, keys: self.listed.iter().copied().collect() }
     }
 
@@ -176,28 +174,16 @@ impl TypeTable {
     }
 }
 
-/// A capability flag, sent among the type names in a greeting: this node accepts spawns and remote function calls that
-/// carry a trace. A node without this capability closes the session when it receives one.
-const TRACED_REQUESTS: &str = ".traced-requests";
+/// The capability flags of release 0.1.3, which are sent among the type names in a greeting. A peer that lacks one is
+/// refused. They must be announced because a node of 0.1.3 treats a peer without them as an earlier release.
+const RELEASE_0_1_3: [&str; 4] = [".notices", ".returns", ".traced-requests", ".wide-traces"];
 
-/// A capability flag: this node enforces the shutdown time of a supervised child, and reports when children have exited.
-const CHILDREN: &str = ".children";
-
-/// A capability flag: this node accepts trace ids of more than 64 bits.
-const WIDE_TRACES: &str = ".wide-traces";
-
-/// A capability flag: this node understands the notices that a node or a child is draining and that a link or monitor
-/// was refused, and spawn requests that ask to be notified of a name conflict.
-const NOTICES: &str = ".notices";
-
-/// A capability flag: this node returns routed casts that reach a closed mailbox, and answers flushes.
-const RETURNS: &str = ".returns";
-
-/// A capability flag: this node accepts a spawn or a child spec with two names, or with more than one group.
-const SEVERAL_NAMES: &str = ".several-names";
-
-/// A capability flag: this node accepts the cancellation of a call, and tells a handler's error from a refusal.
-const CANCELS: &str = ".cancels";
+/// A capability flag for all that release 0.1.4 adds to the envelopes. This node:
+///
+/// - accepts the cancellation of a call, and tells a handler's error from a refusal;
+/// - enforces the shutdown time of a supervised child, and reports when children have exited;
+/// - accepts a spawn or a child spec with two names, or with more than one group.
+const RELEASE_0_1_4: &str = ".release-0.1.4";
 
 /// A capability flag: this node reads the marked values of `remote::wire::by_name`.
 const NAMED_VALUES: &str = ".named-values";
@@ -213,20 +199,12 @@ pub(crate) struct Schemas {
 #[derive(Debug)]
 pub(crate) struct PeerSchemas {
     pub(crate) types: BTreeSet<String>,
-    /// Whether the peer accepts spawns and remote function calls that carry a trace.
-    pub(crate) accepts_traced_requests: bool,
-    /// Whether the peer accepts trace ids of more than 64 bits.
-    pub(crate) accepts_wide_traces: bool,
-    /// See [`CHILDREN`].
-    pub(crate) awaits_children: bool,
-    /// See [`NOTICES`].
+    /// Whether the peer has all flags of [`RELEASE_0_1_3`]. No session is opened otherwise.
+    pub(crate) is_supported: bool,
+    /// Always set in a session.
     pub(crate) accepts_notices: bool,
-    /// See [`RETURNS`].
-    pub(crate) returns_casts: bool,
-    /// See [`SEVERAL_NAMES`].
-    pub(crate) accepts_several_names: bool,
-    /// See [`CANCELS`].
-    pub(crate) accepts_cancels: bool,
+    /// See [`RELEASE_0_1_4`].
+    pub(crate) knows_0_1_4: bool,
     /// See [`NAMED_VALUES`].
     pub(crate) accepts_named_values: bool,
     /// Whether the peer accepts envelopes that begin with a check.
@@ -255,13 +233,8 @@ impl PeerSchemas {
     }
 
     pub(crate) fn new(Schemas { mut types, keys }: Schemas, checks: Option<Vec<&[u8]>>) -> Self {
-        let accepts_traced_requests = types.remove(TRACED_REQUESTS);
-        let accepts_wide_traces = types.remove(WIDE_TRACES);
-        let awaits_children = types.remove(CHILDREN);
-        let accepts_notices = types.remove(NOTICES);
-        let returns_casts = types.remove(RETURNS);
-        let accepts_several_names = types.remove(SEVERAL_NAMES);
-        let accepts_cancels = types.remove(CANCELS);
+        let is_supported = RELEASE_0_1_3.iter().all(|flag| types.remove(*flag));
+        let knows_0_1_4 = types.remove(RELEASE_0_1_4);
         let accepts_named_values = types.remove(NAMED_VALUES);
         let accepts_checks = checks.is_some();
         let mut checks = checks.into_iter().flatten();
@@ -269,13 +242,9 @@ impl PeerSchemas {
         let methods = keys.into_iter().zip((0..).map(listed)).collect();
         Self {
             types,
-            accepts_traced_requests,
-            accepts_wide_traces,
-            awaits_children,
-            accepts_notices,
-            returns_casts,
-            accepts_several_names,
-            accepts_cancels,
+            is_supported,
+            accepts_notices: is_supported,
+            knows_0_1_4,
             accepts_named_values,
             accepts_checks,
             methods,
@@ -305,8 +274,7 @@ impl PeerSchemas {
         }
     }
 
-    /// Returns the check to send to this peer, which is empty if the peer is an older build that does not accept
-    /// checks.
+    /// Returns the check to send to this peer, which is empty if the session's protocol version has no checks.
     #[inline]
     pub(crate) fn sendable<'a>(&self, check: Check<'a>) -> Check<'a> {
         if self.accepts_checks { check } else { Check::default() }

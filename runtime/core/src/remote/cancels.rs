@@ -74,7 +74,7 @@ impl Peer {
     /// Tells the peer that a call which was sent on `lane` has been dropped, if the peer has announced support for that.
     #[cold]
     pub(crate) fn cancel(self: &Arc<Self>, lane: LaneKey, call: CallRef) {
-        if self.session().is_some_and(|session| session.schemas.accepts_cancels) {
+        if self.session().is_some_and(|session| session.schemas.knows_0_1_4) {
             let _ = self.answer(lane, &Header::Cancel { call }, &mut |_| Ok(()));
         }
     }

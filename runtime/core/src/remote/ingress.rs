@@ -108,7 +108,8 @@ impl Ingress {
     /// delivered. The previous session with the same node must have been taken down.
     ///
     /// # Errors
-    /// Fails if the greeting cannot be decoded. No session exists then, and no subscriber has seen `NodeUp`.
+    /// Fails if the greeting cannot be decoded, or is that of a release that is too old to share a cluster with this one.
+    /// No session exists then, and no subscriber has seen `NodeUp`.
     pub fn session_up(
         &self,
         info: SessionInfo,
@@ -116,11 +117,26 @@ impl Ingress {
     ) -> Result<SessionIngress, ProtocolViolation> {
         let schemas = PeerSchemas::decode(&info.greeting)
             .map_err(|error| ProtocolViolation(format!("bad greeting: {error}")))?;
+        if !schemas.is_supported {
+            return Err(self.refuse_old_release(&info.peer));
+        }
         let peer = self.node.peer(&info.peer);
         let session = Session::new(outlet, schemas);
         self.node.session_up(&peer, info.hidden, session);
         let open = Mutex::new(true);
         Ok(SessionIngress { node: self.node.clone(), peer, hidden: info.hidden, open })
+    }
+
+    /// Reports the problem. The transport logs the returned error, and passes it to the callers of `connect`.
+    fn refuse_old_release(&self, peer: &NodeInstance) -> ProtocolViolation {
+        let why = format!(
+            "{} runs Starlings 0.1.2 or earlier, which is too old for this node: upgrade every node to 0.1.3 before \
+             you start a later release",
+            peer.node
+        );
+        let problem = Problem::error("PeerTooOld", peer.node.as_str(), &why);
+        self.report_problem(problem.described("a node was refused because its release is too old"));
+        ProtocolViolation(why)
     }
 }
 

@@ -233,15 +233,12 @@ impl Peer {
         self.note_used();
         let open = self.route.open();
         let options = SendOptions::message_by(LaneKey::of_sender());
-        if open.as_ref().is_some_and(|session| session.schemas.accepts_traced_requests) {
-            return self.send_traced(open.as_deref(), options, check, header, payload);
-        }
-        self.send_by(open.as_deref(), options, check, header, payload).map(drop)
+        self.send_traced(open.as_deref(), options, check, header, payload)
     }
 
     /// Whether the peer is connected, and takes the headers of [`life::family`](crate::life::family).
     pub(crate) fn awaits_children(&self) -> bool {
-        self.session().is_some_and(|session| session.schemas.awaits_children)
+        self.session().is_some_and(|session| session.schemas.knows_0_1_4)
     }
 
     /// Sends an envelope that may be refused, with its trace if a subscriber wants traces.
@@ -258,8 +255,7 @@ impl Peer {
         let Some(node) = traced else {
             return self.send_by(open, options, check, header, payload).map(drop);
         };
-        let takes_wide = open.is_some_and(|session| session.schemas.accepts_wide_traces);
-        let traced = trace::outgoing(&node).into_header(takes_wide);
+        let traced = trace::outgoing(&node).into_header();
         let mut inner = |out: &mut Envelope| put_envelope(header, payload, out);
         self.send_by(open, options, check, &traced, &mut inner).map(drop)
     }
@@ -321,9 +317,9 @@ impl Peer {
         self.send(options, header, &mut |_| Ok(())).map(drop)
     }
 
-    /// Sends a header that older builds do not know, if the peer is connected and has announced support for it.
+    /// Sends a header without a payload, if the peer is connected.
     pub(crate) fn send_notice(self: &Arc<Self>, lane: LaneKey, header: &Header) {
-        if self.session().is_some_and(|session| session.schemas.accepts_notices) {
+        if self.session().is_some() {
             let _ = self.answer(lane, header, &mut |_| Ok(()));
         }
     }
@@ -400,7 +396,7 @@ impl Peer {
         }
         Err(out.refuse(Refused::new(format_args!(
             "a value can be sent only with its field names, as with `skip_serializing_if` or `untagged`, but {} runs \
-             release 0.1.3 or earlier, which cannot read those",
+             release 0.1.3, which cannot read those",
             self.instance.node
         ))))
     }
@@ -478,7 +474,6 @@ impl Peer {
     /// Installs a new session, and first sends the buffered envelopes over it.
     pub(crate) fn install_session(&self, mut session: Session) {
         self.sessions.fetch_add(1, Ordering::AcqRel);
-        self.flushes.is_supported.store(session.schemas.returns_casts, Ordering::Relaxed);
         let _no_loss_in_progress = self.notifying_loss.lock();
         self.route.change(|route| {
             session.epoch = self.epoch();

@@ -12,7 +12,7 @@
 //! a node share the flushes of a peer.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::task::Waker;
 
 use parking_lot::RwLock;
@@ -45,8 +45,6 @@ pub(crate) struct ReturnAddress {
 /// The state of the flushes of one peer. Flushes are numbered from 1.
 #[derive(Debug, Default)]
 pub(crate) struct Flushes {
-    /// Whether the peer has announced that it returns casts.
-    pub(crate) is_supported: AtomicBool,
     begun: AtomicU64,
     completed: AtomicU64,
     /// The flush that covers the latest cast.
@@ -118,12 +116,7 @@ impl ReplySlot for Acknowledgement {
 
 /// The sender's side.
 impl Peer {
-    pub(crate) fn returns_casts(&self) -> bool {
-        self.flushes.is_supported.load(Ordering::Relaxed)
-    }
-
-    /// Sends a cast that the peer returns if the actor's mailbox is closed. An earlier release gets a plain cast, for which
-    /// there is no receipt.
+    /// Sends a cast that the peer returns if the actor's mailbox is closed.
     pub(super) fn send_routed(
         self: &Arc<Self>,
         options: SendOptions,
@@ -133,10 +126,6 @@ impl Peer {
         payload: PutPayload<'_>,
     ) -> Result<Option<Receipt>, CastError> {
         let receiver = ReceiverKey::of_actor(to);
-        if !self.returns_casts() {
-            let header = |method| Header::Cast { to, method };
-            return self.send_method(options, receiver, method, header, payload).map(|()| None);
-        }
         let has_said_farewell = self.flushes.has_said_farewell.read_recursive();
         if *has_said_farewell {
             return Err(CastError::NoProc);
@@ -214,10 +203,10 @@ impl Peer {
 }
 
 impl crate::pid::AnyPid {
-    /// Whether the actor's node returns the casts that reach a closed mailbox. Earlier releases drop them.
+    /// Whether the actor's node returns the casts that reach a closed mailbox. Every supported release does.
     #[doc(hidden)]
     #[must_use]
-    pub fn is_on_node_that_returns_casts(&self) -> bool {
-        self.is_local() || self.home().returns_casts()
+    pub const fn is_on_node_that_returns_casts(&self) -> bool {
+        true
     }
 }

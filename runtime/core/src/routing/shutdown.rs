@@ -102,6 +102,6 @@ impl Node {
 
     fn routing_peers(&self) -> Vec<Arc<Peer>> {
         let nodes = self.nodes().into_iter().chain(self.hidden_nodes());
-        nodes.filter_map(|it| self.connected_peer(&it)).filter(|it| it.returns_casts()).collect()
+        nodes.filter_map(|it| self.connected_peer(&it)).collect()
     }
 }

@@ -165,19 +165,29 @@ async fn answers_to_nobody_are_dropped_and_the_session_continues() {
     assert_eq!(a.nodes(), [b.name().clone()]);
 }
 
-/// Goal: a node does not send a traced spawn to an older node, which would close the session on receiving it.
+/// The greeting of a node that has these capability flags, and no types.
+fn greeting_of(flags: &[&str]) -> Vec<u8> {
+    let strings = flags.iter().map(|it| [&varint(it.len() as u64), it.as_bytes()].concat());
+    [varint(flags.len() as u64), strings.flatten().collect(), vec![0]].concat()
+}
+
+const FLAGS_0_1_2: [&str; 3] = [".notices", ".traced-requests", ".wide-traces"];
+const FLAGS_0_1_3: [&str; 4] = [".notices", ".returns", ".traced-requests", ".wide-traces"];
+
+/// Goal: the flags alone decide. The checks, which depend on the protocol version, make no difference.
 #[tokio::test]
-async fn only_peers_that_support_them_are_sent_spawns_within_a_trace() {
+async fn the_previous_release_is_accepted_and_those_before_it_are_refused() {
     let (a, b) = (node("a@h"), node("b@h"));
-    let _listening = Log::default().listen_at(Level::TRACE);
-    // The kinds are a plain spawn and a traced envelope. The first greeting lists no types.
-    for (greeting, kind) in [(vec![0, 0], 5), (b.ingress().greeting(), 21)] {
-        let (session, kept) = session_with(&a, &b, greeting);
-        let place = a.on(b.name());
-        let spawn = tokio::spawn(place.spawn::<Counter>(0).into_future());
-        eventually("it is asked for", async || !kept.0.lock().is_empty()).await;
-        assert_eq!(kept.0.lock()[0][0], kind);
-        spawn.abort();
+    for checks in [&[][..], &[0]] {
+        for flags in [&[][..], &[".traced-requests"], &FLAGS_0_1_2] {
+            let greeting = [&greeting_of(flags), checks].concat();
+            let info = SessionInfo { peer: b.instance().clone(), hidden: false, greeting };
+            let refused = a.ingress().session_up(info, Arc::<Kept>::default()).unwrap_err();
+            assert!(refused.0.starts_with("b@h runs Starlings 0.1.2 or earlier"), "{refused}");
+            assert!(a.nodes().is_empty());
+        }
+        let (session, _) = session_with(&a, &b, [&greeting_of(&FLAGS_0_1_3), checks].concat());
+        assert_eq!(a.types_of(b.name()), Some(Vec::new()));
         session.down(DownReason::Closed);
     }
 }
@@ -186,7 +196,7 @@ async fn only_peers_that_support_them_are_sent_spawns_within_a_trace() {
 #[tokio::test]
 async fn an_older_peer_is_not_sent_a_second_name_or_group() {
     let (a, b) = (node("a@h"), node("b@h"));
-    let (_session, kept) = session_with(&a, &b, vec![0, 0]);
+    let (_session, kept) = session_with(&a, &b, greeting_of(&FLAGS_0_1_3));
     let spawn = || a.on(b.name()).spawn::<Counter>(0);
     for spawn in [spawn().group("one").group("two"), spawn().name("one").cluster_name("two")] {
         let refused = spawn.await.unwrap_err().to_string();
@@ -200,7 +210,8 @@ async fn an_older_peer_is_not_sent_a_second_name_or_group() {
 async fn only_peers_that_support_them_are_sent_cancellations() {
     let (a, b) = (node("a@h"), node("b@h"));
     let counter = b.spawn::<Counter>(0).await.unwrap();
-    for (greeting, kinds) in [(vec![0, 0], &[2][..]), (b.ingress().greeting(), &[2, 33])] {
+    let older = greeting_of(&FLAGS_0_1_3);
+    for (greeting, kinds) in [(older, &[2][..]), (b.ingress().greeting(), &[2, 33])] {
         let (session, kept) = session_with(&a, &b, greeting);
         drop(a.pid::<Counter>(counter.any()).get().into_future());
         assert_eq!(kept.0.lock().iter().map(|it| it[0]).collect::<Vec<_>>(), kinds);
@@ -208,22 +219,16 @@ async fn only_peers_that_support_them_are_sent_cancellations() {
     }
 }
 
-/// Goal: an older node gets the lower half of a long trace id, in the envelope that it knows.
 #[tokio::test]
-async fn only_peers_that_support_them_are_sent_long_trace_ids() {
+async fn a_long_trace_id_is_sent_whole() {
     let (a, b) = (node("a@h"), node("b@h"));
     let _listening = Log::default().listen_at(Level::TRACE);
-    let older = [&[1, 16], &b".traced-requests"[..], &[0]].concat();
     let header = "00-0000000000000007000000000000012c-0000000000000009-01";
     let context: TraceContext = header.parse().unwrap();
-    for (greeting, head) in [(older, &[21, 172, 2][..]), (b.ingress().greeting(), &[24, 7, 172, 2])]
-    {
-        let (session, kept) = session_with(&a, &b, greeting);
-        let there = a.pid::<Counter>(b.spawn::<Counter>(0).await.unwrap().any());
-        context.run(async { there.add(1) }).await.unwrap();
-        assert!(kept.0.lock()[0].starts_with(head), "{:?}", kept.0.lock());
-        session.down(DownReason::Closed);
-    }
+    let (_session, kept) = session(&a, &b);
+    let there = a.pid::<Counter>(b.spawn::<Counter>(0).await.unwrap().any());
+    context.run(async { there.add(1) }).await.unwrap();
+    assert!(kept.0.lock()[0].starts_with(&[24, 7, 172, 2]), "{:?}", kept.0.lock());
 }
 
 /// As in `docs/contributing/protocol/envelopes.md`.
@@ -269,18 +274,14 @@ async fn the_greeting_of_a_node_has_golden_bytes() {
     ];
     let keys = keys.map(u64::to_be_bytes).concat();
     let marks = [
-        &[9, 8],
-        &b".cancels"[..],
-        &[9],
-        b".children",
-        &[13],
-        b".named-values",
+        &[7, 13],
+        &b".named-values"[..],
         &[8],
         b".notices",
+        &[14],
+        b".release-0.1.4",
         &[8],
         b".returns",
-        &[14],
-        b".several-names",
         &[16],
         b".traced-requests",
         &[12],
@@ -298,7 +299,8 @@ async fn a_check_in_the_wrong_place_is_a_violation() {
     // The first greeting has one key and no check, and the second has no key and one check.
     for greeting in [[&[0, 1][..], &[7; 8], &[0]].concat(), vec![0, 0, 1, 0]] {
         let info = SessionInfo { peer: b.instance().clone(), hidden: false, greeting };
-        assert!(a.ingress().session_up(info, Arc::<Kept>::default()).is_err());
+        let violation = a.ingress().session_up(info, Arc::<Kept>::default()).unwrap_err();
+        assert!(violation.0.starts_with("bad greeting"), "{violation}");
     }
     let (session, _) = session_with(&a, &b, b.ingress().greeting_with_checks());
     // A check on its own, a check before a kill, and two checks before a cast.

@@ -18,7 +18,7 @@ impl State {
         now: Duration,
         from: &NodeInstance,
         hello: &Hello,
-        tail: Option<HelloTail>,
+        tail: HelloTail,
         outbox: &mut Outbox,
     ) {
         let config = self.raft.as_ref().map(|raft| raft.replica.log.config());
@@ -127,7 +127,7 @@ impl State {
             .as_ref()
             .filter(|_| !self.list().is_empty() && self.leader() == Some(self.id))?;
         let log = &raft.replica.log;
-        Some(self.membership.leadership(self.id, log.term(), log.config()))
+        Some(self.membership.leadership(log.term(), log.config()))
     }
 
     fn send_hello(&mut self, to: Vec<NodeInstance>, asks: bool, outbox: &mut Outbox) {

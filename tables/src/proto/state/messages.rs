@@ -25,7 +25,8 @@ impl State {
     ) {
         let is_read = match message.number {
             HELLO => message.read().map(|(hello, rest)| {
-                let tail = postcard::take_from_bytes(rest).ok().map(|(tail, _)| tail);
+                let tail =
+                    postcard::take_from_bytes(rest).map(|(tail, _)| tail).unwrap_or_default();
                 self.on_hello(now, from, &hello, tail, outbox);
             }),
             MEMBER => message.read().map(|((route, body), _)| {
@@ -120,14 +121,10 @@ impl State {
         Route { group, from: self.id, to, saves: self.file.as_ref().map_or(0, |file| file.saves) }
     }
 
-    /// Sends a batch to a connected node, in fragments if it is long and the node reads those.
+    /// Sends a batch to a connected node, in fragments if it is long.
     pub(super) fn transmit(&mut self, to: MemberId, batch: Bytes, outbox: &mut Outbox) {
         let Some(node) = self.membership.node_of(to) else { return };
-        let mut send = |bytes| outbox.push(Output::Send { to: vec![node.clone()], bytes });
-        if self.membership.is_upgraded(to) {
-            self.fragments.cut(batch, &self.sizes, send);
-        } else {
-            send(batch);
-        }
+        let send = |bytes| outbox.push(Output::Send { to: vec![node.clone()], bytes });
+        self.fragments.cut(batch, &self.sizes, send);
     }
 }

@@ -263,19 +263,6 @@ fn a_halt_during_a_save_is_told_once_and_holds_back_the_vote() {
     assert_eq!(halts.count(), 1);
 }
 
-/// The hellos of this fixture have no tail, like those of release 0.1.2.
-#[test]
-fn a_reform_does_not_wait_for_survivors_that_cannot_acknowledge_it() {
-    let mut voter = Restarted::new();
-    for from in [B, C] {
-        let id = voter.voters[from].1;
-        let group = Some(GROUP);
-        let stalled = Standing { id, group, stalled_at: Some(LAST), ..Standing::default() };
-        voter.announce(from, 2, stalled);
-    }
-    assert_eq!(voter.state.reform_by_agreement(2 * LEADERLESS_MAX, &mut voter.outbox), Ok(true));
-}
-
 /// Goal: a file has no gap in its log while it waits for a deferred snapshot.
 /// Method: while its disk is busy, a follower receives more committed entries than it would keep in memory once applied.
 #[test]

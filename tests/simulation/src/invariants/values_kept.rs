@@ -1,7 +1,6 @@
 //! Each value that a child hands off is read by another instance, and none is left behind in the name registry.
 //!
-//! A value may be lost if its node is killed, or shuts down without reaching a candidate that keeps running. It is
-//! dropped if the successor runs an earlier build.
+//! A value may be lost if its node is killed, or shuts down without reaching a candidate that keeps running.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -79,9 +78,6 @@ impl<P: Placer> Invariant<Node<P>> for ValuesKept {
                     }
                 }
                 Event::Stranded(child) if self.is_slow || !reaches => {
-                    self.unread.remove(&child);
-                }
-                Event::Dropped(child, why) if why.contains("earlier") => {
                     self.unread.remove(&child);
                 }
                 Event::Began(_)

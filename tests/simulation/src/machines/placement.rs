@@ -14,9 +14,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use starlings_registry::Key;
-use starlings_registry::proto::names::{self, BACKLOGS_SINCE, HANDING_ON_SINCE};
+use starlings_registry::proto::names::{self, BACKLOGS_SINCE};
 use starlings_replication::proto::{Input as KitInput, Output as KitOutput, batch};
-use starlings_runtime::{AnyPid, NodeId, NodeInstance};
+use starlings_runtime::{AnyPid, NodeInstance};
 
 pub use instance::ChildInstance;
 pub use shards::{RoutingMessage, Shards};
@@ -56,10 +56,6 @@ pub struct Setup {
     pub lag_max: Duration,
     /// How long a node's children keep running after it has withdrawn as a candidate.
     pub drain: Duration,
-    /// The nodes that run an earlier build, which has no state handoff.
-    pub earlier: Vec<NodeId>,
-    /// Whether the other nodes return casts that reach a closed mailbox, so that shards close without a delay.
-    pub returns_casts: bool,
     /// For how long the actor of a drained shard outlasts that shard. With zero, the shard waits for its actor.
     pub late: Duration,
 }
@@ -237,14 +233,6 @@ impl Cx {
         self.now + time * u32::try_from(self.random.below(5)).unwrap_or(0) / 4
     }
 
-    fn version_of(&self, node: &NodeId) -> u32 {
-        match (self.setup.earlier.contains(node), self.setup.returns_casts) {
-            (true, _) => HANDING_ON_SINCE - 1,
-            (false, false) => HANDING_ON_SINCE,
-            (false, true) => BACKLOGS_SINCE,
-        }
-    }
-
     /// Performs the output of a service, or returns it if it is an event.
     fn perform<E>(&mut self, service: Service, output: KitOutput<E>) -> Option<E> {
         match output {
@@ -293,11 +281,6 @@ impl<P: Placer> Node<P> {
         match message {
             Message::Batch(service, bytes) if self.cx.serves_at <= self.cx.now => {
                 for message in batch::read(&bytes).expect("a batch") {
-                    let knows = self.cx.version_of(self.cx.me.node()) >= HANDING_ON_SINCE;
-                    assert!(
-                        knows || message.number <= 2,
-                        "an earlier build must not be sent values"
-                    );
                     let input = KitInput::Received { from, message };
                     self.placer.handle(&mut self.cx, service, &input);
                 }
@@ -402,7 +385,7 @@ impl<P: Placer> Machine for Node<P> {
             Input::Command(command) => self.on_command(command),
             Input::Received { from, message } => self.on_message(&from, message),
             Input::NodeUp(peer) => {
-                let version = self.cx.version_of(&peer.node);
+                let version = BACKLOGS_SINCE;
                 self.cx.up.insert(peer.clone());
                 self.handle_both(&KitInput::Up { home: AnyPid::unbound(peer, 0), version });
             }

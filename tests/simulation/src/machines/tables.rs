@@ -60,8 +60,6 @@ pub enum Command {
     Count(u64),
     /// Lowers the number of replicas.
     LimitReplicas(usize),
-    /// Makes the node announce release 0.1.2, and fail if it gets a message that this release does not know.
-    ActAsEarlierRelease,
     /// Makes every save take this much longer.
     SlowSaves(Duration),
     /// A numbered linearizable (`fresh`) read.
@@ -135,7 +133,6 @@ pub struct Node {
     saving: Option<(Duration, Save)>,
     slow_save: Duration,
     slow_saves: Duration,
-    is_earlier_release: bool,
     has_file: bool,
     /// The pending commands, by the state machine's number.
     commands: BTreeSet<u64>,
@@ -206,11 +203,6 @@ impl Node {
             Input::Command(command) => return self.on_command(now, command, outputs),
             Input::Received { from, message } => {
                 for message in batch::read(&message).expect("a batch") {
-                    if self.is_earlier_release && wire_checks::needs_this_release(&message) {
-                        outputs.push(Output::Event(Event::BrokeRule(
-                            "an earlier release gets only what it knows",
-                        )));
-                    }
                     self.tell(now, KitInput::Received { from: &from, message }, outputs);
                 }
                 return;
@@ -240,12 +232,10 @@ impl Node {
             Command::Transfer(number, from, to) => {
                 self.write(now, number, (from != to).then_some([from, to]), None, outputs);
             }
-            Command::Count(_) if self.is_earlier_release => {}
             Command::Count(number) => self.count(now, number),
             Command::LimitReplicas(count) => {
                 self.state.iter_mut().for_each(|it| it.limit_replicas(count));
             }
-            Command::ActAsEarlierRelease => return self.is_earlier_release = true,
             Command::SlowSaves(span) => self.slow_saves = span,
             Command::Lock(number, key) => self.write(now, number, None, Some(key), outputs),
             Command::Read(number) => {
@@ -346,8 +336,7 @@ impl Node {
         let is_informed = |state: &&mut State| {
             self.view.is_some() || state.guest_status().is_some_and(|guest| guest.leader.is_some())
         };
-        let state = self.state.as_mut().filter(is_informed);
-        let Some(state) = state.filter(|state| state.outdated_member().is_none()) else { return };
+        let Some(state) = self.state.as_mut().filter(is_informed) else { return };
         let key = number.to_be_bytes();
         let addition =
             Write { table: ADDITIONS, key: &key, value: Some(&[]), form: 0, is_owned: false };
@@ -411,11 +400,6 @@ impl Node {
                     let broken = wire_checks::unsaved_claim(&bytes, self.disk.as_ref())
                         .filter(|_| self.has_file);
                     outputs.extend(broken.map(|rule| Output::Event(Event::BrokeRule(rule))));
-                    let bytes = if self.is_earlier_release {
-                        wire_checks::as_earlier_release(bytes)
-                    } else {
-                        bytes
-                    };
                     outputs.extend(
                         to.into_iter().map(|to| Output::Send { to, message: bytes.clone() }),
                     );
@@ -598,7 +582,6 @@ impl Machine for Node {
             saving,
             slow_save,
             slow_saves: Duration::ZERO,
-            is_earlier_release: false,
             has_file: false,
             commands: BTreeSet::new(),
             paused,

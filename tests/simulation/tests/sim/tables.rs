@@ -55,12 +55,9 @@ fn run(seed: u64) -> Run {
     // A sole voter that has lost its state immediately founds a new Raft group, even if other replicas remain.
     let may_lose_quorum = random.chance(200) && voters > 1;
     let label = "tables_keep_their_promises_under_faults";
-    // A voter of 0.1.2 is there from the start, so no command is ever sent. Without files, it would lose rows at a shutdown.
-    let earlier = (disk == Disk::Kept && !may_lose_quorum && len == voters && random.chance(300))
-        .then_some(0);
     let replicas_max = (len > voters && random.chance(700)).then(|| voters + random.index(2));
     let cluster = Cluster::stopped(label, seed, (len, voters), conditions, disk, may_lose_quorum);
-    let mut cluster = cluster.started(replicas_max, earlier);
+    let mut cluster = cluster.started(replicas_max);
     // Each kind of fault is absent from half of the runs.
     let rates: [u32; 12] = [60, 40, 80, 60, 25, 30, 30, 30, 8, 30, 15, 600].map(|most| {
         if random.chance(500) { u32::try_from(random.below(most)).unwrap() } else { 0 }

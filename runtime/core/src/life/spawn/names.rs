@@ -57,21 +57,17 @@ impl SpawnNames {
 
     /// Refuses names that a connected peer would misread.
     pub(crate) fn check_with(&self, peer: &Peer) -> Result<(), SpawnError> {
-        let notifies = matches!(self.cluster, Some(ClusterName::Registered(_, OnConflict::Notify)));
-        if self.is_plain() && !notifies {
+        if self.is_plain() {
             return Ok(());
         }
         let node = &peer.instance().node;
         let session = peer.session().ok_or_else(|| SpawnError::NoConnection(node.clone()))?;
-        let lacks = if notifies && !session.schemas.accepts_notices {
-            "`on_conflict`"
-        } else if !self.is_plain() && !session.schemas.accepts_several_names {
-            "a second group, or a local name beside a cluster name"
-        } else {
+        if session.schemas.knows_0_1_4 {
             return Ok(());
-        };
-        let why = format!("{node} runs an older release, which does not support {lacks}");
-        Err(SpawnError::BadArguments(why))
+        }
+        Err(SpawnError::BadArguments(format!(
+            "{node} runs an older release, which does not support a second group, or a local name beside a cluster name"
+        )))
     }
 
     /// Returns the wire form, or `None` if there is a strong name.

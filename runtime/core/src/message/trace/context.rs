@@ -79,14 +79,9 @@ impl TraceContext {
         Self { place: Trace { span, parent: self.place.span, ..self.place }, ..self }
     }
 
-    /// Returns the header that carries this context. A peer that does not support 128-bit ids gets only the lower half
-    /// of the trace id.
-    pub(crate) fn into_header(self, takes_wide: bool) -> Header {
-        if takes_wide && self.upper != 0 {
-            Header::TracedWide(self)
-        } else {
-            Header::Traced(self.place)
-        }
+    /// Returns the shortest header that carries this context.
+    pub(crate) fn into_header(self) -> Header {
+        if self.upper != 0 { Header::TracedWide(self) } else { Header::Traced(self.place) }
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use starlings_registry::proto::names::{HANDING_ON_SINCE, Value};
+use starlings_registry::proto::names::Value;
 use starlings_runtime::AnyPid;
 use starlings_runtime::service::{Encoded, decode_kept, encode_kept};
 
@@ -83,13 +83,11 @@ impl ChildInstance {
 
     /// Exits, and returns the instance's own value and those that it has not read.
     pub(super) fn end(&mut self, cx: &mut Cx) -> Vec<Value> {
-        if cx.version_of(cx.me.node()) >= HANDING_ON_SINCE {
-            let number = cx.random.number();
-            let (bytes, form) = encode_kept(&(number, self.count)).expect("two numbers");
-            let encoded = Encoded { form, bytes: bytes.into() };
-            self.given.insert(0, Value { key: String::new(), encoded });
-            cx.emit(Event::Left(self.child, number));
-        }
+        let number = cx.random.number();
+        let (bytes, form) = encode_kept(&(number, self.count)).expect("two numbers");
+        let encoded = Encoded { form, bytes: bytes.into() };
+        self.given.insert(0, Value { key: String::new(), encoded });
+        cx.emit(Event::Left(self.child, number));
         self.kill(cx)
     }
 

@@ -280,8 +280,7 @@ impl Placer for Shards {
                     self.slots.get_mut(&slot).filter(|(_, instance)| instance.pid == pid);
                 match instance.filter(|(_, instance)| instance.runs()) {
                     Some((_, instance)) => instance.cast(cx),
-                    None if cx.setup.returns_casts => cx.emit(Event::Returned(slot)),
-                    None => {}
+                    None => cx.emit(Event::Returned(slot)),
                 }
             }
         }

@@ -1,11 +1,8 @@
-//! Checks the messages of a simulated node against its disk, and against what release 0.1.2 understands.
+//! Checks the messages of a simulated node against its disk.
 
-use bytes::Bytes;
-use starlings_replication::proto::batch::{self, Batch, Message, Need};
+use starlings_replication::proto::batch;
 use starlings_tables::proto::Saved;
-use starlings_tables::proto::wire::{
-    Body, COMMAND_OP, Entry, HELLO, Hello, MEMBER, Position, Route,
-};
+use starlings_tables::proto::wire::{Body, Entry, MEMBER, Position, Route};
 
 /// The rule that a batch breaks, if it claims a vote or an entry that the sender's file does not have.
 pub(super) fn unsaved_claim(bytes: &[u8], disk: Option<&Saved>) -> Option<&'static str> {
@@ -38,30 +35,4 @@ fn has(disk: &Saved, position: Position) -> bool {
         Some(*last)
     });
     position.index <= base.index || positions.any(|it| it == position)
-}
-
-/// Rewrites a hello as release 0.1.2 sends it: without a tail, and without commands.
-pub(super) fn as_earlier_release(bytes: Bytes) -> Bytes {
-    let messages = batch::read(&bytes).expect("a batch");
-    let hello = messages.iter().find(|it| it.number == HELLO).and_then(Message::read::<Hello>);
-    match hello.map(|(hello, _)| hello) {
-        Some(hello) => Batch::of(HELLO, Need::Required, &Hello { op_max: COMMAND_OP - 1, ..hello }),
-        None => bytes,
-    }
-}
-
-/// Whether release 0.1.2 would refuse a message, or halt at it.
-pub(super) fn needs_this_release(message: &Message<'_>) -> bool {
-    if message.number != MEMBER {
-        return message.number != HELLO;
-    }
-    let Some(((_, Body::Append(append)), _)) = message.read::<(Route, Body)>() else {
-        return false;
-    };
-    let is_command =
-        |ops: &Bytes| batch::read(ops).expect("a batch").iter().any(|op| op.number == COMMAND_OP);
-    append
-        .entries
-        .iter()
-        .any(|entry| matches!(entry, Entry::Ops(batches) if batches.iter().any(is_command)))
 }

@@ -397,28 +397,6 @@ fn values_come_once_where_messages_are_lost_and_doubled() {
     });
 }
 
-/// Goal: the values are dropped and this is reported. Neither the shutdown nor the successor waits for them.
-#[test]
-fn an_earlier_build_is_the_successor() {
-    each_seed(4, |seed| {
-        let mut cluster = Cluster::<Standbys>::new("an_earlier_build", seed, (2, 3), Faults::None);
-        cluster.setup.earlier = vec![cluster.world.instance(1).unwrap().node.clone()];
-        cluster.boot(0);
-        let mut cluster = settled(cluster, 1);
-        for (old, new) in [(0, 1), (1, 0)] {
-            cluster.join(new, Identity::Next);
-            cluster.run_secs(3);
-            cluster.world.command(old, Command::Leave);
-            let time = cluster.until("the node has left", |it| it.stage(old).is_none());
-            let time = time + cluster.until_all_run();
-            cluster.expect(time < Duration::from_secs(2), "nobody waits for values");
-        }
-        cluster
-            .expect(cluster.tally().dropped == 3 && cluster.count() == 0, "the loss is reported");
-        cluster.rest();
-    });
-}
-
 /// Goal: the next owner learns of the late actors from their own node, because the notes die with the first taker.
 // promise: keyed.one
 #[test]

@@ -46,7 +46,6 @@ pub(super) struct Tally {
     pub(super) beside: u64,
     pub(super) ends: u64,
     pub(super) late: u64,
-    pub(super) dropped: u64,
     pub(super) sent: u64,
     pub(super) counted: u64,
     copies: BTreeMap<u16, u32>,
@@ -91,8 +90,7 @@ impl<P: Placer> Cluster<P> {
         world.check(ValuesKept::new(faults > Faults::None, is_slow));
         world.check(Counting(Rc::clone(&tally)));
         let [work_max, lag_max] = [150, 100].map(|most| Duration::from_millis(random.below(most)));
-        let returns_casts = random.below(3) > 0;
-        let setup = Setup { children, work_max, lag_max, returns_casts, ..Setup::default() };
+        let setup = Setup { children, work_max, lag_max, ..Setup::default() };
         let (booting, began_at) = Default::default();
         let mut cluster = Self { world, random, setup, booting, began_at, tally };
         (0..cluster.world.len()).for_each(|node| cluster.boot(node));
@@ -258,11 +256,10 @@ impl<P: Placer> Invariant<Node<P>> for Counting {
                     tally.ends += 1;
                 }
                 Event::Late(..) => tally.late += 1,
-                Event::Dropped(..) => tally.dropped += 1,
                 Event::Sent(_) => tally.sent += 1,
                 Event::Returned(_) => tally.sent -= 1,
                 Event::Counted(_) => tally.counted += 1,
-                Event::Left(..) | Event::Read(..) | Event::Stranded(_) => {}
+                Event::Left(..) | Event::Read(..) | Event::Dropped(..) | Event::Stranded(_) => {}
             }
         }
         Ok(())

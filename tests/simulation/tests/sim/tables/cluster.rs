@@ -27,8 +27,6 @@ pub(super) struct Cluster {
     lists: BTreeMap<usize, Vec<usize>>,
     /// The limit on replicas that nodes start with, if it is lower than usual.
     replicas_max: Option<usize>,
-    /// The node that acts as one of release 0.1.2, if any.
-    earlier: Option<usize>,
     numbers: u64,
     events: Rc<RefCell<Vec<Event>>>,
 }
@@ -59,8 +57,7 @@ impl Cluster {
         disk: Disk,
         may_lose_quorum: bool,
     ) -> Self {
-        Self::stopped(label, seed, (len, voters), conditions, disk, may_lose_quorum)
-            .started(None, None)
+        Self::stopped(label, seed, (len, voters), conditions, disk, may_lose_quorum).started(None)
     }
 
     /// Like [`Cluster::new`], but no node runs until [`Cluster::started`].
@@ -76,22 +73,11 @@ impl Cluster {
         world.check(TablesSerial::new(may_lose_quorum));
         world.check(Record(Rc::clone(&events)));
         let (list, lists) = ((0..voters).collect(), BTreeMap::new());
-        Self {
-            world,
-            disk,
-            list,
-            may_lose_quorum,
-            lists,
-            replicas_max: None,
-            earlier: None,
-            numbers: 0,
-            events,
-        }
+        Self { world, disk, list, may_lose_quorum, lists, replicas_max: None, numbers: 0, events }
     }
 
-    pub(super) fn started(mut self, replicas_max: Option<usize>, earlier: Option<usize>) -> Self {
+    pub(super) fn started(mut self, replicas_max: Option<usize>) -> Self {
         self.replicas_max = replicas_max;
-        self.earlier = earlier;
         (0..self.world.len()).for_each(|node| self.start(node, self.disk));
         self
     }
@@ -136,9 +122,6 @@ impl Cluster {
         if self.state(node).is_none() {
             self.world.restart(node);
             self.lists.insert(node, self.list.clone());
-            if self.earlier == Some(node) {
-                self.world.command(node, Command::ActAsEarlierRelease);
-            }
             self.world.command(node, Command::Boot(self.list.clone(), disk));
             if let Some(count) = self.replicas_max {
                 self.world.command(node, Command::LimitReplicas(count));

@@ -9,8 +9,8 @@ use super::cluster::{Cluster, secs};
 fn case(label: &'static str, len: usize, play: fn(&mut Cluster)) {
     run_all(&seeds(80), |seed| {
         let conditions = NetworkConditions::sessions(&mut Random::new(seed));
-        let mut cluster = Cluster::stopped(label, seed, (len, 3), conditions, Disk::Kept, false)
-            .started(Some(4), None);
+        let mut cluster =
+            Cluster::stopped(label, seed, (len, 3), conditions, Disk::Kept, false).started(Some(4));
         cluster.expect("the group is complete", secs(30), Cluster::is_whole);
         (0..len).for_each(|node| cluster.write(node));
         play(&mut cluster);

@@ -1,4 +1,4 @@
-//! Envelopes that a real runtime cannot decode, from a node that was admitted.
+//! Greetings and envelopes that a real runtime refuses, from a node that has the cookie.
 
 use std::sync::Arc;
 
@@ -60,6 +60,44 @@ async fn stranger(to: &(Runtime, Arc<Transport>)) -> Node {
     let address = to.1.local_address().unwrap();
     stranger.connect_at(to.0.name().clone(), address).await.unwrap();
     stranger
+}
+
+/// Method: the greeting is that of a node of release 0.1.2 without types. One old node is dialled, and the other dials.
+// promise: node.too-old: A node refuses a peer whose release is older than the previous one, and says what to do.
+#[tokio::test]
+async fn a_release_that_is_too_old_is_refused_with_advice() {
+    let (node, transport) = start("new").await;
+    let flags = vec![".notices", ".traced-requests", ".wide-traces"];
+    let greeting = postcard::to_allocvec(&(flags, Vec::<u8>::new())).unwrap();
+    let [dialled, dialling] = [
+        Node::start_as(&Net::Tcp, "dialled", 1, |_, its| its.clone_from(&greeting)).await,
+        Node::start_as(&Net::Tcp, "dialling", 1, |_, its| its.clone_from(&greeting)).await,
+    ];
+    let advice = |old: &Node| {
+        format!(
+            "{} runs Starlings 0.1.2 or earlier, which is too old for this node: upgrade every node to 0.1.3",
+            old.id()
+        )
+    };
+    let refused = transport.connect(dialled.id(), Some(dialled.address.clone())).await.unwrap_err();
+    assert!(refused.to_string().contains(&advice(&dialled)), "{refused}");
+
+    // The old node cannot be told why, and may consider itself connected for a moment.
+    let _ = dialling.connect_at(node.name().clone(), transport.local_address().unwrap()).await;
+    for old in [&dialled, &dialling] {
+        let is_reported = || {
+            node.problems()
+                .iter()
+                .any(|it| it.kind == "PeerTooOld" && it.why.contains(&advice(old)))
+        };
+        let reported = async {
+            while !is_reported() {
+                tokio::time::sleep(Duration::from_millis(5)).await;
+            }
+        };
+        timeout(Duration::from_secs(20), reported).await.unwrap();
+    }
+    assert!(node.nodes().is_empty());
 }
 
 fn varint(number: u64) -> Vec<u8> {
