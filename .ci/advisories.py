@@ -1,13 +1,15 @@
 #!/usr/bin/env python3
 """Compares the dependencies with an extract of the RustSec advisories, without the network. Needs Python 3.11.
 
-usage: advisories.py check [FOLDER]    fails if Cargo.lock has an affected version, or Cargo.toml admits one
+usage: advisories.py check [FOLDER]    fails if a Cargo.lock has an affected version or a crate that the extract lacks,
+                                       or if Cargo.toml admits an affected version
        advisories.py extract CLONE     writes advisories.toml anew, from HEAD of a clone of rustsec/advisory-db
 """
 
 import datetime
 import json
 import operator
+import os
 import re
 import subprocess
 import sys
@@ -23,6 +25,12 @@ AGE_DAYS_MAX = 31
 
 # Kinds of advisories that name no defect, and are warnings.
 NOTICES = ("unmaintained", "notice")
+
+# Advisories that are only warnings in one lock file, because no fixed version is available and the code never runs.
+ACCEPTED = {
+    # kameo needs libp2p 0.56, which needs hickory 0.25 for DNS and mDNS. The benchmark uses neither.
+    "benches/kameo_remote/Cargo.lock": ("RUSTSEC-2026-0118", "RUSTSEC-2026-0119"),
+}
 
 COMPARISONS = {">=": operator.ge, "<=": operator.le, ">": operator.gt, "<": operator.lt, "=": operator.eq}
 
@@ -76,22 +84,38 @@ def read(path):
     return tomllib.loads(path.read_text(encoding="utf-8"))
 
 
+def lock_files(folder):
+    """Every Cargo.lock below a folder, except in hidden folders and in those that cargo builds in."""
+    for parent, folders, files in os.walk(folder):
+        is_skipped = "CACHEDIR.TAG" in files
+        folders[:] = [] if is_skipped else sorted(it for it in folders if it != "target" and not it.startswith("."))
+        if "Cargo.lock" in files:
+            yield Path(parent, "Cargo.lock")
+
+
 def locked(folder):
-    return [(it["name"], it["version"]) for it in read(folder / "Cargo.lock")["package"] if "source" in it]
+    """The lock file, name and version of every third-party package."""
+    return [
+        (path.relative_to(folder).as_posix(), it["name"], it["version"])
+        for path in lock_files(folder)
+        for it in read(path)["package"]
+        if "source" in it
+    ]
 
 
 def findings(advisory, packages, dependencies):
+    """Each file that the advisory applies to, with the reason."""
     crate = advisory["crate"]
-    for name, text in packages:
+    for lock_file, name, text in packages:
         if name == crate and affects(advisory, text):
-            yield f"Cargo.lock has {crate} {text}"
+            yield lock_file, f"has {crate} {text}"
     # Programs that depend on Starlings do not get its lock file.
     if crate in dependencies:
         wanted = dependencies[crate]
         wanted = wanted if isinstance(wanted, str) else wanted["version"]
         bad = [it for it in edges([wanted, *advisory["safe"]]) if admits(wanted, it) and affects(advisory, it)]
         if bad:
-            yield f"Cargo.toml admits {crate} {min(bad, key=version)}"
+            yield "Cargo.toml", f"admits {crate} {min(bad, key=version)}"
 
 
 def check(folder, today):
@@ -99,13 +123,14 @@ def check(folder, today):
     known, packages, is_good = read(EXTRACT), locked(folder), True
     dependencies = read(folder / "Cargo.toml")["workspace"]["dependencies"]
     for name, advisory in known["advisories"].items():
-        for finding in findings(advisory, packages, dependencies):
-            is_notice = advisory["kind"] in NOTICES
+        for file, finding in findings(advisory, packages, dependencies):
+            is_notice = advisory["kind"] in NOTICES or name in ACCEPTED.get(file, ())
             is_good &= is_notice
             safe = " or ".join(advisory["safe"]) or "none"
-            print(f"{'warning' if is_notice else 'error'}: {finding}: {name}, {advisory['kind']}; safe: {safe}")
-    if unknown := sorted({name for name, _ in packages} - set(known["crates"].split())):
-        print(f"warning: not checked until the next `advisories.py extract`: {', '.join(unknown)}")
+            print(f"{'warning' if is_notice else 'error'}: {file} {finding}: {name}, {advisory['kind']}; safe: {safe}")
+    if unknown := sorted({name for _, name, _ in packages} - set(known["crates"].split())):
+        is_good = False
+        print(f"error: not checked until the next `advisories.py extract`: {', '.join(unknown)}")
     if (today - known["date"]).days > AGE_DAYS_MAX:
         print(f"warning: the advisories are of {known['date']}: run `advisories.py extract`")
     return is_good
@@ -116,7 +141,7 @@ def extract(clone):
         return subprocess.check_output(["git", "-C", clone, *words], encoding="utf-8")
 
     commit, date = git("log", "-1", "--format=%H %cs").split()
-    crates = sorted({name for name, _ in locked(ROOT)})
+    crates = sorted({name for _, name, _ in locked(ROOT)})
     # An old clone takes nothing away.
     advisories = {name: it for name, it in read(EXTRACT)["advisories"].items() if it["crate"] in crates}
     for path in git("ls-tree", "-r", "--name-only", "HEAD", *(f"crates/{it}/" for it in crates)).split():

@@ -31,8 +31,22 @@ class Advisories(unittest.TestCase):
         for wanted in ("1.54", "1.53.3"):
             self.assert_check(self.project("1.999.0", wanted), 1, "Cargo.toml admits tokio 1.54.0")
 
-    def test_a_crate_that_the_extract_does_not_cover_is_named(self):
-        self.assert_check(self.project("1.0.0", "1", "newcomer"), 0, "newcomer")
+    def test_a_crate_that_the_extract_does_not_cover_fails(self):
+        self.assert_check(self.project("1.0.0", "1", "newcomer"), 1, "newcomer")
+
+    def with_lock_file(self, path, locked, crate="tokio"):
+        folder = self.project("1.999.0", "1.999")
+        (folder / path).mkdir(parents=True)
+        (self.project(locked, "1", crate) / "Cargo.lock").rename(folder / path / "Cargo.lock")
+        return folder
+
+    def test_every_lock_file_is_checked_except_those_of_builds(self):
+        self.assert_check(self.with_lock_file("benches/one", "1.54.0"), 1, "benches/one/Cargo.lock has tokio 1.54.0")
+        self.assert_check(self.with_lock_file("target/one", "1.54.0"), 0, "")
+
+    def test_an_advisory_is_accepted_only_in_its_lock_file(self):
+        for path, status in [("benches/kameo_remote", 0), ("fuzz", 1)]:
+            self.assert_check(self.with_lock_file(path, "0.25.2", "hickory-proto"), status, "RUSTSEC-2026-0119")
 
     def test_age_is_a_warning(self):
         with contextlib.redirect_stdout(io.StringIO()) as said:

@@ -1,5 +1,5 @@
-//! Fuzz targets. Each passes arbitrary bytes to code that decodes what peers send, and checks that it does not panic.
-//! Most also check further properties.
+//! Fuzz targets. Each passes arbitrary bytes to code that decodes what peers send or files hold, and checks that it does
+//! not panic. Most also check further properties.
 //!
 //! `targets` defines one function for each target. `mutate` derives new inputs without coverage feedback, and
 //! `src/bin/libfuzzer.rs` runs a target with it. See `fuzz/README.md` for instructions.
@@ -51,6 +51,11 @@ pub const TARGETS: &[Target] = &[
         run: targets::tables::follower,
         seeds: seeds::tables::follower,
     },
+    Target { name: "wal", run: targets::wal::run, seeds: seeds::storage::wal },
+    Target { name: "backup", run: targets::backup::run, seeds: seeds::storage::backups },
+    Target { name: "named", run: targets::named::stored, seeds: seeds::named::stored },
+    Target { name: "marked", run: targets::named::marked, seeds: seeds::named::marked },
+    Target { name: "evolving", run: targets::named::evolving, seeds: seeds::named::evolving },
 ];
 
 /// Splits an input into several messages. Each is prefixed with its length as a little-endian `u16`, and the last may be

@@ -19,8 +19,10 @@ use crate::targets::membership::address;
 use crate::targets::node::{asks_for_child, facts, function};
 
 mod mesh;
+pub mod named;
 mod pipes;
 mod services;
+pub mod storage;
 pub mod tables;
 
 pub use mesh::{inspector, mesh};
@@ -203,6 +205,8 @@ pub fn check() {
     }
     services::check();
     tables::check();
+    storage::check();
+    named::check();
     for message in mesh().into_iter().flat_map(taken) {
         let mut node = starlings_discovery::fuzzing::Mesh::new(&instance("a@h").node);
         assert!(node.receive(&instance("b@h"), &message), "{message:?}");

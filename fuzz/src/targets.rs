@@ -23,7 +23,13 @@
 //! | `topics`, `presence` | the same, to the state machines of `starlings-pubsub` | it sends only to its peers, never spins on a deadline, and has nothing left to do once they are gone |
 //! | `cache` | messages to a cache's state machine | the node reads its own write |
 //! | `tables_leader`, `tables_follower` | messages of two voters to a third | it sends only to its peers, never spins on a deadline, and a write has one outcome |
+//! | `wal` | a script of saves, checkpoints, restarts and damage, to the write-ahead logs of a tables file | a start reads exactly the reported saves; an interrupted save is complete or absent; damage is refused or harmless |
+//! | `backup` | a backup without its checksum | an accepted backup round-trips, and is refused once it is truncated, extended or changed |
+//! | `named` | a stored value in the named encoding | it round-trips, and its type reads all of it |
+//! | `marked` | arguments that may be marked values | each round-trips, and ends where the next begins |
+//! | `evolving` | the arguments of an evolving message | they round-trip in another order, and beside an unknown one |
 
+pub mod backup;
 pub mod bodies;
 pub mod bulk;
 pub mod envelope;
@@ -32,9 +38,11 @@ pub mod frames;
 pub mod handshake;
 pub mod membership;
 pub mod mesh;
+pub mod named;
 pub mod node;
 pub mod pid;
 pub mod pipes;
 pub mod services;
 pub(crate) mod story;
 pub mod tables;
+pub mod wal;

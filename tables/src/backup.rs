@@ -11,6 +11,8 @@
 //! | `restore` | making a tables file of them |
 
 mod format;
+#[cfg(all(starlings_fuzz, feature = "durable"))]
+pub(crate) mod fuzzing;
 mod remote;
 #[cfg(feature = "durable")]
 mod restore;

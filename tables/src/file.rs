@@ -16,6 +16,8 @@
 mod backlog;
 mod database;
 mod discarded;
+#[cfg(starlings_fuzz)]
+pub(crate) mod fuzzing;
 mod layout;
 mod removals;
 mod space;

@@ -32,6 +32,9 @@ mod fair_queue;
 mod fetch;
 #[cfg(feature = "durable")]
 mod file;
+#[cfg(all(starlings_fuzz, feature = "durable"))]
+#[doc(hidden)]
+pub mod fuzzing;
 mod index;
 mod kept;
 mod lock;

@@ -141,6 +141,13 @@ impl Kept {
         Ok(Self::new(path.to_owned(), Some(file), backend))
     }
 
+    /// Returns an empty file that exists only in memory.
+    #[cfg(starlings_fuzz)]
+    #[must_use]
+    pub fn in_memory() -> Self {
+        Self::new(PathBuf::new(), None, Box::new(redb::backends::InMemoryBackend::new()))
+    }
+
     fn new(path: PathBuf, file: Option<File>, backend: Box<dyn StorageBackend>) -> Self {
         let inner = Inner {
             path,

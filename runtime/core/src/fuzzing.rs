@@ -1,6 +1,8 @@
 //! Entry points into this crate's private code for the fuzz targets in `fuzz/`. This module exists only with
 //! `--cfg starlings_fuzz`.
 
+pub mod named;
+
 use bytes::Bytes;
 
 use crate::actor::info::MonitorRef;

@@ -34,8 +34,8 @@ pub(super) const FORMAT: u32 = 1;
 pub(super) const CHUNK_BYTES: usize = 256 << 10;
 
 /// A longer record is taken for damage instead of being read into memory. 64 MiB: a row has about 1 MiB at most, and this
-/// leaves room for the names of 100,000 tables and indexes.
-const RECORD_BYTES_MAX: u32 = 64 << 20;
+/// leaves room for the names of 100,000 tables and indexes. When fuzzing, it is just above the size of an input.
+const RECORD_BYTES_MAX: u32 = if cfg!(starlings_fuzz) { 8 << 10 } else { 64 << 20 };
 
 /// A higher index is taken for damage, because the Raft log could not continue after it.
 const INDEX_MAX: u64 = 1 << 61;

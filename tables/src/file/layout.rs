@@ -19,7 +19,8 @@ const MARK_OFFSETS: [usize; 2] = [512, 1024];
 const HEADER_BYTES: usize = 4096;
 
 /// The size of a write-ahead log. A snapshot, which empties the log, is due after 1 MiB of Raft entries.
-pub(super) const WAL_BYTES: usize = 2 << 20;
+/// When fuzzing, it is so small that a few saves fill it.
+pub(super) const WAL_BYTES: usize = if cfg!(starlings_fuzz) { 512 } else { 2 << 20 };
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Format {

@@ -108,6 +108,11 @@ impl EncodedRecord {
         let bytes = postcard::to_io(&record, bytes)?;
         Ok((bytes.len() <= WAL_BYTES).then_some(Self(bytes)))
     }
+
+    #[cfg(starlings_fuzz)]
+    pub(super) fn with_payload(payload: &[u8]) -> Self {
+        Self([&[0; HEADER_BYTES], payload].concat())
+    }
 }
 
 /// The changes of the Raft log that the database lacks.
