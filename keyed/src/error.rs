@@ -26,7 +26,7 @@ pub enum KeyedError {
     /// another actor type.
     /// When two such nodes connect, the one that declared the kind later stops running it after a few seconds. To
     /// change the number of shards, stop the kind on all nodes first.
-    #[error("this keyed actor type must be declared the same way by all nodes and callers: {}", Escaped(.0))]
+    #[error("the actor type must be declared the same way by all nodes and callers: {}", Escaped(.0))]
     Mismatch(String),
     /// The node that hosts the key has reached its `max_actors` limit for this kind.
     #[error(

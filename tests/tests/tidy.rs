@@ -214,7 +214,7 @@ fn nothing_is_static() {
                 .iter()
                 .any(|start| line.starts_with(start));
             // The exceptions are a thread's current decoding context, trace, sender and awaited call, its encoding
-            // buffer, its sampling sequence, the beginning of an actor's turn, a unit of
+            // buffer, its sampling sequence, its number, the beginning of an actor's turn, a unit of
             // tokio's budget, the macros' constants, and the aliases of stored enums, which depend only on types.
             let excused = [
                 "runtime/core/src/remote/wire/form/variants.rs",
@@ -226,7 +226,9 @@ fn nothing_is_static() {
                 "runtime/core/src/life/turn.rs",
                 "runtime/core/src/life/awaiting.rs",
                 "runtime/core/src/node/timings.rs",
+                "runtime/core/src/node/per_thread.rs",
                 "transport/src/scratch.rs",
+                "runtime/macros/src/expand/codec.rs",
                 "runtime/macros/src/expand/remote.rs",
                 "runtime/macros/src/function.rs",
             ];

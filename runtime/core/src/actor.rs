@@ -16,7 +16,8 @@ use serde::de::DeserializeOwned;
 
 use crate::actor::context::Cx;
 use crate::actor::info::Info;
-use crate::error::{CallError, CastError};
+use crate::error::CallError;
+use crate::message::erased::RemoteMethods;
 use crate::message::mailbox::{self, Overflow};
 use crate::message::reply::{AnyReply, ReplyTo};
 use crate::node::Node;
@@ -26,7 +27,7 @@ use crate::remote::envelope::Envelope;
 use crate::remote::fingerprint::Checks;
 use crate::remote::invoking::Invoker;
 use crate::remote::round_trip::RoundTrip;
-use crate::remote::wire::{self, MethodId, MethodKey};
+use crate::remote::wire::MethodKey;
 
 /// The result of `init` and of handlers. An error makes the actor exit, and becomes its exit reason.
 pub type Result<T, E = ExitReason> = std::result::Result<T, E>;
@@ -306,9 +307,7 @@ pub struct Method {
 
 /// The functions of a [`Remote`] implementation, stored as function pointers for the runtime to call.
 pub struct Wire<A: Actor> {
-    pub(crate) name: &'static str,
-    pub(crate) methods: fn() -> &'static [Method],
-    pub(crate) checks: fn() -> Option<&'static Checks>,
+    pub(crate) remote: RemoteMethods,
     pub(crate) method: fn(&A::Message) -> usize,
     pub(crate) encode: fn(&A::Message, &mut Envelope) -> std::result::Result<(), postcard::Error>,
     pub(crate) decode: DecodeMessage<A>,
@@ -322,9 +321,7 @@ impl<A: Remote> Wire<A> {
     #[must_use]
     pub fn of() -> Self {
         Self {
-            name: A::NAME,
-            methods: A::methods,
-            checks: A::checks,
+            remote: RemoteMethods { type_name: A::NAME, methods: A::methods, checks: A::checks },
             method: A::method,
             encode: A::encode,
             decode: A::decode,
@@ -332,28 +329,9 @@ impl<A: Remote> Wire<A> {
     }
 }
 
-impl<A: Actor> Wire<A> {
-    /// Returns the method that `message` is for.
-    #[inline]
-    pub(crate) fn identify(&self, message: &A::Message) -> Option<MethodId> {
-        let index = (self.method)(message);
-        let key = (self.methods)().get(index)?.key;
-        Some(MethodId { type_name: self.name, key, check: Checks::method((self.checks)(), index) })
-    }
-
-    /// Encodes the arguments of a message into an envelope of their own.
-    pub(crate) fn encode_alone(&self, message: &A::Message) -> Result<Envelope, CastError> {
-        let mut out = Envelope::default();
-        match wire::encoded(|| (self.encode)(message, &mut out)) {
-            Ok(()) => Ok(out),
-            Err(error) => Err(CastError::BadMessage(out.take_refusal(&error))),
-        }
-    }
-}
-
 impl<A: Actor> fmt::Debug for Wire<A> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_tuple("Wire").field(&self.name).finish()
+        f.debug_tuple("Wire").field(&self.remote.type_name).finish()
     }
 }
 

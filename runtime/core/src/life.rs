@@ -17,6 +17,7 @@ pub(crate) mod gate;
 pub(crate) mod handoff;
 pub(crate) mod hosted;
 pub(crate) mod hosting;
+mod leftovers;
 pub(crate) mod postponed;
 pub(crate) mod requeue;
 pub(crate) mod slice;

@@ -1,6 +1,7 @@
 //! Messages to actors: casts, calls and their replies, and the mailbox.
 
 pub(crate) mod call;
+pub(crate) mod erased;
 pub(crate) mod mailbox;
 pub(crate) mod queue;
 pub(crate) mod recipient;

@@ -16,9 +16,9 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use crate::actor::Actor;
 use crate::identity::{Incarnation, NodeId, NodeInstance};
 use crate::life::cell::ActorCell;
-use crate::message::sending::Redirect;
 use crate::remote::decoding::decoding_node;
 use crate::remote::peer::Peer;
+use crate::routing::router::Router;
 
 /// An untyped pid. It is unique among all actors of one incarnation of a node.
 #[derive(Clone)]
@@ -220,8 +220,8 @@ impl<'de> Deserialize<'de> for AnyPid {
 #[doc(alias("ActorRef", "Addr", "address"))]
 pub struct Pid<A: Actor> {
     extras: PidExtras<A>,
-    /// Set only in the pid that a closure of `via` receives. Boxed, so that every other pid grows by just one word.
-    redirect: Option<Box<Arc<dyn Redirect<A::Message>>>>,
+    /// Set only in the pid that a closure of `via` receives.
+    redirect: Option<Arc<Router>>,
 }
 
 /// Further methods of a [`Pid`], which dereferences to this type. An actor's own method of the same name takes
@@ -250,13 +250,13 @@ impl<A: Actor> Pid<A> {
         }
     }
 
-    pub(crate) fn redirected(self, to: Arc<dyn Redirect<A::Message>>) -> Self {
-        Self { extras: self.extras, redirect: Some(Box::new(to)) }
+    pub(crate) fn redirected(self, to: Arc<Router>) -> Self {
+        Self { extras: self.extras, redirect: Some(to) }
     }
 
     #[inline]
-    pub(crate) fn redirect(&self) -> Option<&Arc<dyn Redirect<A::Message>>> {
-        self.redirect.as_deref()
+    pub(crate) fn redirect(&self) -> Option<&Arc<Router>> {
+        self.redirect.as_ref()
     }
 
     pub(crate) fn locality(&self) -> &Locality<A> {

@@ -38,8 +38,9 @@ use proc_macro::TokenStream;
 /// first runs, and the second gets a `deprecated` warning. An argument of a `#[call]` method must not be named `reply`,
 /// unless it is the `Reply`.
 ///
-/// The block may be generic, and its methods may have `#[cfg]`. The macro adds the bounds `Send + 'static`. In a named actor,
-/// only the state and the `#[local]` parts may depend on the generic parameters.
+/// The block may be generic, and its methods may have `#[cfg]`. The macro adds the bounds `Send + 'static`, which generic
+/// code that uses the actor needs too; to state them once, write `trait Store: Send + 'static { type Row: Send; }`. In a named
+/// actor, only the state and the `#[local]` parts may depend on the generic parameters.
 ///
 /// `#[local]` marks a part that never leaves the actor's node, and so needs no serde. A local parameter of `init` is not an
 /// argument of the spawn: it is cloned from the value that `provide` on the node builder has set for its type. A local method
@@ -88,7 +89,7 @@ use proc_macro::TokenStream;
 /// variant that it does not know fails only the message that contains it. Set the option before the first release, since
 /// adding it changes every method. The arguments of `init` must still be the same.
 ///
-/// Without that option, `#[evolve(N)]` lets other versions of a method have more arguments. Every version must have the first N, with the
+/// For a single method, `#[evolve(N)]` lets other versions of a method have more arguments. Every version must have the first N, with the
 /// same types. A receiver skips later arguments that it does not know, and fills in missing ones with `Default`, so give
 /// them types such as `Option<T>`. An argument whose type has changed is refused with `BadMessage`. The attribute must be
 /// present from the first version; without a number, N is the current number of arguments.

@@ -172,10 +172,7 @@ fn unmarked(item: &ImplItemFn) -> Option<Unmarked> {
 }
 
 fn type_ident(ty: &Type) -> Result<Ident> {
-    let ident = match ty {
-        Type::Path(path) => path.path.segments.last().map(|segment| segment.ident.clone()),
-        _ => None,
-    };
+    let ident = last_segment(ty).map(|segment| segment.ident.clone());
     ident.ok_or_else(|| Error::new(ty.span(), "an actor must be a struct or an enum"))
 }
 
@@ -388,6 +385,8 @@ fn type_argument<'a>(ty: &'a Type, name: &str) -> Option<&'a Type> {
 fn last_segment(ty: &Type) -> Option<&syn::PathSegment> {
     match ty {
         Type::Path(path) => path.path.segments.last(),
+        // A type that `macro_rules!` has passed on.
+        Type::Group(group) => last_segment(&group.elem),
         _ => None,
     }
 }

@@ -7,12 +7,12 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use serde::de::DeserializeOwned;
 use starlings_runtime::Node;
 use tokio::time::{Instant, sleep};
 
 use super::committing::OUTAGE_MAX;
 use super::ownership::Owner;
+use super::writer::{Decode, Stored};
 use crate::database::{Database, Purpose, retry_pause};
 use crate::error::TableError;
 use crate::proto::WAIT_MAX;
@@ -40,13 +40,14 @@ impl InDatabase {
         }
     }
 
-    pub(super) async fn take_over<T: DeserializeOwned>(
+    pub(super) async fn take_over(
         &self,
         tables: &Tables,
-    ) -> Result<Option<T>, TableError> {
+        decode: Decode<'_>,
+    ) -> Result<bool, TableError> {
         let Self { database, key, .. } = self;
-        let decode = |state: Option<&StoredState>| {
-            state.map(|it| tables.decode_stored::<T>(key, it)).transpose()
+        let mut decode = |state: Option<&StoredState>| {
+            state.map(|it| decode(Stored::InDatabase(key, it))).transpose()
         };
         // This write also keeps an earlier one that is in doubt from being applied after the read.
         if self.write_count.load(Ordering::Relaxed) > 0 {
@@ -63,7 +64,7 @@ impl InDatabase {
                 database.take_over(tables.node(), key, loaded, |it| decode(it).map(drop)).await?;
             self.owner.store(owner, Ordering::Relaxed);
         }
-        decode(loaded.state.as_ref())
+        Ok(decode(loaded.state.as_ref())?.is_some())
     }
 
     pub(super) async fn owner(&self, node: &Node) -> Result<Owner, TableError> {
@@ -106,7 +107,7 @@ impl Database {
         node: &Node,
         key: &StateKey,
         mut loaded: Loaded,
-        check: impl Fn(Option<&StoredState>) -> Result<(), TableError>,
+        mut check: impl FnMut(Option<&StoredState>) -> Result<(), TableError>,
     ) -> Result<(u64, Loaded), TableError> {
         loop {
             check(loaded.state.as_ref())?;

@@ -15,7 +15,9 @@ use super::instance::{Instance, State};
 use super::ownership::Role;
 use crate::error::TableError;
 use crate::proto::HEARTBEAT;
+use crate::proto::row::Row;
 use crate::store::StateChange;
+use crate::store::{StateKey, StoredState};
 use crate::transaction::Encoded;
 
 pub(super) enum Change {
@@ -73,12 +75,37 @@ impl State {
     }
 }
 
+/// A saved state that is being loaded.
+pub(super) enum Stored<'a> {
+    Row(&'a Row),
+    InDatabase(&'a StateKey, &'a StoredState),
+}
+
+/// Decodes a state and keeps it. An error leaves the state with its owner.
+pub(super) type Decode<'a> = &'a mut (dyn FnMut(Stored<'_>) -> Result<(), TableError> + Send);
+
 impl Instance {
     /// Makes this instance the owner, after its earlier changes, and returns the state.
     ///
     /// This runs in the caller's task: an instance that is killed meanwhile must not go on to take the state from its
     /// successor.
-    pub(super) async fn take_over<T: DeserializeOwned>(&self) -> Result<Option<T>, TableError> {
+    pub(super) async fn take_over<T: DeserializeOwned + Send>(
+        &self,
+    ) -> Result<Option<T>, TableError> {
+        let mut state = None;
+        let decode: Decode<'_> = &mut |stored| {
+            state = Some(match stored {
+                Stored::Row(row) => self.tables.decode_state(row)?,
+                Stored::InDatabase(key, state) => self.tables.decode_stored(key, state)?,
+            });
+            Ok(())
+        };
+        let has_state = self.take_over_with(decode).await?;
+        Ok(state.filter(|_| has_state))
+    }
+
+    /// Returns whether there is a state, which is then the last one that was passed to `decode`.
+    async fn take_over_with(&self, decode: Decode<'_>) -> Result<bool, TableError> {
         self.flushed().await;
         let _turn = self.turn.lock().await;
         let room = Room::wait(&self.tables, &self.pid, 0).await?;
@@ -86,19 +113,19 @@ impl Instance {
             return Err(TableError::NoProc);
         }
         let sent_at = self.now();
-        let state = if let Some(stored) = &self.in_database {
-            room.run(stored.take_over(&self.tables)).await?
+        let has_state = if let Some(stored) = &self.in_database {
+            room.run(stored.take_over(&self.tables, decode)).await?
         } else {
             let loading = room.commit(|tx| {
-                self.rows.take_over(tx).map(|row| self.tables.decode_state(&row)).transpose()
+                self.rows.take_over(tx).map(|row| decode(Stored::Row(&row))).transpose()
             });
-            loading.await?
+            loading.await?.is_some()
         };
         let mut own = self.state.lock();
         own.ownership.on_taken_over(sent_at);
         own.takeovers += 1;
-        own.has_stored_state = state.is_some();
-        Ok(state)
+        own.has_stored_state = has_state;
+        Ok(has_state)
     }
 
     /// Queues a change, and returns the future of its outcome.

@@ -41,16 +41,18 @@ pub(crate) struct Finished<T> {
 }
 
 /// What follows from one run of the closure.
-enum Run<T> {
+enum Run {
+    /// The closure has read rows that this node must fetch first.
+    Missed(Wanted),
     /// On a node without a replica, the leader has dropped the snapshot, or too many rows were fetched. Fetch again and retry.
     Expired,
     /// Other transactions on this node are queued for a row that this run uses.
     Busy(Contested),
     /// The run could commit, but would force a transaction with priority to retry, so it waits.
     MustYield(Priority),
-    Writes(T, Submission, SnapshotReads),
+    Writes(Submission, SnapshotReads),
     /// It has written nothing. The result stands if what it has read is not stale.
-    Reads(Result<T, TableError>, SnapshotReads),
+    Reads(Result<(), TableError>, SnapshotReads),
 }
 
 enum Submission {
@@ -79,6 +81,163 @@ struct Contention<'a> {
     has_yielded: bool,
     /// Set at the first conflict. Waiting for a turn postpones it.
     deadline: Option<Instant>,
+}
+
+/// The runs of one transaction's closure. Only the closure's caller is generic, so that this code is compiled once.
+struct Runs<'a> {
+    contention: Contention<'a>,
+    /// What the next run reads. It is `None` only within [`Runs::advance`].
+    source: Option<Source>,
+    wanted: Wanted,
+    /// Whether `wanted` had rows before the current run and its fetches.
+    has_earlier_reads: bool,
+    /// Whether reads now include all that was acknowledged before the call.
+    is_fresh: bool,
+    runs_left: u32,
+    fetches: usize,
+}
+
+impl<'a> Runs<'a> {
+    async fn begin(tables: &'a Tables, strategy: Strategy) -> Result<Self, TableError> {
+        let mut contention = Contention {
+            tables,
+            turn: None,
+            last_loss: None,
+            is_starving: false,
+            has_yielded: false,
+            deadline: None,
+        };
+        if let Some(subject) = strategy.turn_at {
+            contention.wait_for_turn(subject).await?;
+        }
+        let (wanted, runs_left) = (Wanted::default(), strategy.runs_max.unwrap_or(RUNS_MAX));
+        let source = Some(tables.source(&wanted).await?);
+        Ok(Self {
+            contention,
+            source,
+            wanted,
+            has_earlier_reads: false,
+            is_fresh: false,
+            runs_left,
+            fetches: 0,
+        })
+    }
+
+    fn run(
+        &mut self,
+        body: &mut dyn FnMut(&mut Tx<'_>) -> Result<(), TableError>,
+    ) -> Result<Run, TableError> {
+        let Some(source) = &self.source else { return Ok(Run::Expired) };
+        let mut tx = Tx::new(self.contention.tables, source);
+        let outcome = body(&mut tx);
+        if tx.missed.is_empty() {
+            tx.conclude(outcome, &mut self.contention)
+        } else {
+            Ok(Run::Missed(tx.missed))
+        }
+    }
+
+    /// Acts on the outcome of a run. Returns `None` if the closure must run again.
+    async fn advance(&mut self, run: Run) -> Result<Option<Finished<()>>, TableError> {
+        let (tables, mut refused) = (self.contention.tables, None);
+        // A snapshot must not be kept while the transaction waits.
+        let source = self.source.take().filter(|_| matches!(run, Run::Missed(_)));
+        match run {
+            Run::Missed(missed) => {
+                // Boxed, to keep the future of every transaction small.
+                self.source = Box::pin(self.fetch(source, missed)).await?;
+                if self.source.is_some() {
+                    return Ok(None);
+                }
+                self.contention.on_conflict()?;
+            }
+            Run::Expired => self.contention.on_conflict()?,
+            Run::Busy(subject) => self.contention.wait_for_turn(subject).await?,
+            Run::MustYield(priority) => {
+                self.contention.has_yielded = true;
+                Box::pin(priority.wait_until_over()).await;
+            }
+            Run::Writes(submission, basis) => {
+                let written = match submission {
+                    Submission::Done(written) => written,
+                    Submission::Unsent { bytes, content, kind } => {
+                        tables.write(basis.group, bytes, content, kind).await?
+                    }
+                };
+                if let Written::Committed(number, holder) = written {
+                    self.contention.release_turn();
+                    let token = Token { epoch: basis.group.began, version: number };
+                    return Ok(Some(Finished {
+                        value: (),
+                        number,
+                        held: holder.map(|it| (token, it)),
+                    }));
+                }
+                self.contention.on_conflict()?;
+                refused = Some(basis);
+            }
+            Run::Reads(outcome, basis) => {
+                if self.is_fresh
+                    || basis.reads.is_empty()
+                    || tables.is_current(&basis, &self.wanted).await?
+                {
+                    self.contention.release_turn();
+                    return outcome.map(|value| Some(Finished { value, number: 0, held: None }));
+                }
+                self.is_fresh = true;
+            }
+        }
+        Box::pin(self.start_again(refused)).await.map(|()| None)
+    }
+
+    /// Prepares the next run. `refused` has the reads of a commit that has conflicted.
+    async fn start_again(&mut self, refused: Option<SnapshotReads>) -> Result<(), TableError> {
+        self.runs_left = self.runs_left.saturating_sub(1);
+        if self.runs_left == 0 {
+            return Err(TableError::Contended);
+        }
+        let tables = self.contention.tables;
+        let mut source = tables.source(&self.wanted).await?;
+        if let Some(subject) = refused.and_then(|basis| basis.first_stale(&source.view))
+            && let Some(subject) = self.contention.note_stale_read(subject)
+        {
+            drop(source);
+            self.contention.wait_for_turn(subject).await?;
+            source = tables.source(&self.wanted).await?;
+        }
+        (self.source, self.has_earlier_reads, self.fetches) =
+            (Some(source), !self.wanted.is_empty(), 0);
+        Ok(())
+    }
+
+    /// Fetches the rows that a run has missed. Returns `None` if its snapshot has expired.
+    async fn fetch(
+        &mut self,
+        source: Option<Source>,
+        missed: Wanted,
+    ) -> Result<Option<Source>, TableError> {
+        self.fetches += 1;
+        if self.fetches >= FETCHES_MAX {
+            return Err(TableError::TooLarge {
+                what: counted::FETCHES,
+                size: FETCHES_MAX + 1,
+                size_max: FETCHES_MAX,
+            });
+        }
+        self.wanted.extend(missed.clone());
+        let fetched = match source.filter(Source::is_fetched) {
+            Some(source) => self.contention.tables.fetch_more(source, &missed).await,
+            None => self.contention.tables.source(&self.wanted).await.map(Some),
+        };
+        match fetched {
+            // The excerpt also has rows that only earlier runs have read.
+            Err(TableError::TooLarge { .. }) if self.has_earlier_reads => {
+                self.wanted = Wanted::default();
+                Ok(None)
+            }
+            fetched => fetched,
+        }
+    }
 }
 
 impl Tables {
@@ -144,114 +303,16 @@ impl Tables {
         strategy: Strategy,
         mut body: impl FnMut(&mut Tx<'_>) -> Result<T, TableError>,
     ) -> Result<Finished<T>, TableError> {
-        let mut contention = Contention {
-            tables: self,
-            turn: None,
-            last_loss: None,
-            is_starving: false,
-            has_yielded: false,
-            deadline: None,
-        };
-        if let Some(subject) = strategy.turn_at {
-            contention.wait_for_turn(subject).await?;
-        }
-        let mut wanted = Wanted::default();
-        let mut refused: Option<SnapshotReads> = None;
-        // Whether reads now include all that was acknowledged before the call.
-        let mut is_fresh = false;
-        for _ in 0..strategy.runs_max.unwrap_or(RUNS_MAX) {
-            let mut source = self.source(&wanted).await?;
-            if let Some(subject) = refused.take().and_then(|basis| basis.first_stale(&source.view))
-                && let Some(subject) = contention.note_stale_read(subject)
+        let mut runs = Runs::begin(self, strategy).await?;
+        loop {
+            let mut value = None;
+            let ran = runs.run(&mut |tx| body(tx).map(|it| value = Some(it)));
+            if let Some(Finished { number, held, .. }) = runs.advance(ran?).await?
+                && let Some(value) = value
             {
-                drop(source);
-                contention.wait_for_turn(subject).await?;
-                source = self.source(&wanted).await?;
-            }
-            match self.run_on(source, &mut wanted, &mut contention, &mut body).await? {
-                Run::Expired => contention.on_conflict()?,
-                Run::Busy(subject) => contention.wait_for_turn(subject).await?,
-                Run::MustYield(priority) => {
-                    contention.has_yielded = true;
-                    Box::pin(priority.wait_until_over()).await;
-                }
-                Run::Writes(value, submission, basis) => {
-                    let written = match submission {
-                        Submission::Done(written) => written,
-                        Submission::Unsent { bytes, content, kind } => {
-                            self.write(basis.group, bytes, content, kind).await?
-                        }
-                    };
-                    match written {
-                        Written::Committed(number, holder) => {
-                            contention.release_turn();
-                            let token = Token { epoch: basis.group.began, version: number };
-                            return Ok(Finished {
-                                value,
-                                number,
-                                held: holder.map(|it| (token, it)),
-                            });
-                        }
-                        Written::Conflict => contention.on_conflict()?,
-                    }
-                    refused = Some(basis);
-                }
-                Run::Reads(outcome, basis) => {
-                    if is_fresh
-                        || basis.reads.is_empty()
-                        || self.is_current(&basis, &wanted).await?
-                    {
-                        contention.release_turn();
-                        return outcome.map(|value| Finished { value, number: 0, held: None });
-                    }
-                    is_fresh = true;
-                }
+                return Ok(Finished { value, number, held });
             }
         }
-        Err(TableError::Contended)
-    }
-
-    /// Runs the closure on one snapshot. On a guest, it runs again until all rows that it reads are fetched.
-    async fn run_on<T>(
-        &self,
-        mut source: Source,
-        wanted: &mut Wanted,
-        contention: &mut Contention<'_>,
-        body: &mut impl FnMut(&mut Tx<'_>) -> Result<T, TableError>,
-    ) -> Result<Run<T>, TableError> {
-        let has_earlier_reads = !wanted.is_empty();
-        for _ in 0..FETCHES_MAX {
-            let missed = {
-                let mut tx = Tx::new(self, &source);
-                let outcome = body(&mut tx);
-                if tx.missed.is_empty() {
-                    return tx.conclude(outcome, contention);
-                }
-                tx.missed
-            };
-            wanted.extend(missed.clone());
-            // Boxed, to keep the future of every transaction small.
-            let fetched = if source.is_fetched() {
-                Box::pin(self.fetch_more(source, &missed)).await
-            } else {
-                Box::pin(self.source(wanted)).await.map(Some)
-            };
-            source = match fetched {
-                // The excerpt also has rows that only earlier runs have read.
-                Err(TableError::TooLarge { .. }) if has_earlier_reads => {
-                    *wanted = Wanted::default();
-                    return Ok(Run::Expired);
-                }
-                Ok(None) => return Ok(Run::Expired),
-                Ok(Some(source)) => source,
-                Err(error) => return Err(error),
-            };
-        }
-        Err(TableError::TooLarge {
-            what: counted::FETCHES,
-            size: FETCHES_MAX + 1,
-            size_max: FETCHES_MAX,
-        })
     }
 
     /// Whether a run would read the same from rows that include all acknowledged writes.
@@ -267,14 +328,14 @@ impl Tables {
 }
 
 impl Tx<'_> {
-    fn conclude<T>(
+    fn conclude(
         self,
-        outcome: Result<T, TableError>,
+        outcome: Result<(), TableError>,
         contention: &mut Contention<'_>,
-    ) -> Result<Run<T>, TableError> {
+    ) -> Result<Run, TableError> {
         let View { group, index, .. } = *self.view;
         match outcome {
-            Ok(value) if self.has_writes() => {
+            Ok(()) if self.has_writes() => {
                 if let Some(subject) = contention.queue_to_join(&self) {
                     return Ok(Run::Busy(subject));
                 }
@@ -282,11 +343,7 @@ impl Tx<'_> {
                     return Ok(Run::MustYield(priority));
                 }
                 let submission = self.submit(contention.deadline.is_some())?;
-                Ok(Run::Writes(
-                    value,
-                    submission,
-                    SnapshotReads { reads: self.reads, group, index },
-                ))
+                Ok(Run::Writes(submission, SnapshotReads { reads: self.reads, group, index }))
             }
             Err(error @ TableError::TooLarge { .. }) => Err(error),
             outcome => Ok(Run::Reads(outcome, SnapshotReads { reads: self.reads, group, index })),

@@ -1,36 +1,32 @@
 //! The context through which a handler does anything other than change the actor's state.
 
+mod common;
+
 use std::any::Any;
-use std::collections::VecDeque;
 use std::fmt;
 use std::future::Future;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use parking_lot::Mutex;
+pub(crate) use common::Common;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::actor::Actor;
-use crate::actor::info::{Down, Event, Info, MonitorRef, NodeEvent};
-use crate::actor::tasks::{Request, TaskRef, Tasks};
-use crate::actor::timing::{self, ActorTimers, Timeout, TimerRef};
+use crate::actor::info::{Event, Info, MonitorRef, NodeEvent};
+use crate::actor::tasks::{Request, TaskRef};
+use crate::actor::timing::{ActorTimers, Timeout, TimerRef};
 use crate::bond::signal::Signal;
-use crate::life::activity::Activity;
-use crate::life::cell::{ActorCell, AnyCell};
-use crate::life::core::Core;
-use crate::life::draining::{CheckDrained, DeferredReplies, DrainMarker};
-use crate::life::gate::{AskGate, Gate};
-use crate::life::handoff::{self, HandOnError, Handoff, ValueReceived};
+use crate::life::cell::{ActorCell, ActorRecord, AnyCell};
+use crate::life::gate::Gate;
+use crate::life::handoff::{HandOnError, Handoff};
 use crate::life::spawn::{Spawn, Spawning};
 use crate::message::reply::Reply;
 use crate::node::Node;
-use crate::panics::discard;
 use crate::pid::{AnyPid, Pid};
-use crate::proto::bonds::{Bonds, LostMonitors, QueuedExit};
+use crate::proto::bonds::Bonds;
 use crate::reason::ExitReason;
-use crate::supervisor::Supervisor;
 
 /// The context of a running actor, through which it spawns, links, monitors, sets timers, runs tasks and stops.
 ///
@@ -52,60 +48,17 @@ use crate::supervisor::Supervisor;
 #[cfg_attr(not(doctest), doc = include_str!("../examples/cx.md"))]
 #[doc(alias("Context", "ActorContext", "ctx"))]
 pub struct Cx<A: Actor> {
-    node: Node,
     cell: Arc<ActorCell<A>>,
-    /// What a handler can set up through a shared reference, allocated on first use.
-    started: OnceLock<Box<Started>>,
-    extras: Option<Box<Extras>>,
-}
-
-/// The work that an actor has started for itself.
-#[derive(Default)]
-struct Started {
-    /// Events to be handled before the rest of the mailbox.
-    next: Mutex<VecDeque<Info>>,
-    /// Monitors of actors on lost nodes. Their `Down`s are handled after the events in `next`.
-    lost: Option<LostMonitors>,
-    timers: OnceLock<Arc<ActorTimers>>,
-    tasks: Tasks,
-}
-
-/// State that most actors do not need. It is boxed because the context is stored in every actor's task.
-#[derive(Default)]
-struct Extras {
-    deferred: DeferredReplies,
-    /// Set for an actor with a cluster name or a key.
-    handoff: Option<Arc<Handoff>>,
-    /// Set if such an actor uses persistent state.
-    gate: OnceLock<Arc<dyn Gate>>,
-    /// Whether such an actor is about to exit, and leaves calls with deferred replies to its successor.
-    is_exiting: bool,
-    /// Whether it has passivated itself, and exits as soon as it owes no replies.
-    is_passivating: AtomicBool,
-    /// The supervisor of the children that the actor owns.
-    supervisor: Option<Pid<Supervisor>>,
+    pub(crate) common: Common,
 }
 
 impl<A: Actor> Cx<A> {
     pub(crate) fn new(node: Node, cell: Arc<ActorCell<A>>, handoff: Option<Arc<Handoff>>) -> Self {
-        let extras = handoff.map(|handoff| {
-            cell.core().set_handoff(Arc::clone(&handoff));
-            node.note_routed_actor();
-            Box::new(Extras { handoff: Some(handoff), ..Extras::default() })
-        });
-        Self { node, cell, started: OnceLock::new(), extras }
-    }
-
-    fn started(&self) -> &Started {
-        self.started.get_or_init(Box::default)
+        Self { common: Common::new(node, cell.core(), handoff), cell }
     }
 
     pub(crate) fn cell(&self) -> Arc<ActorCell<A>> {
         Arc::clone(&self.cell)
-    }
-
-    pub(crate) fn activity(&self) -> &Activity {
-        &self.cell.activity
     }
 
     /// The actor's own pid.
@@ -117,13 +70,13 @@ impl<A: Actor> Cx<A> {
     /// The node on which the actor runs.
     #[must_use]
     pub fn node(&self) -> &Node {
-        &self.node
+        &self.common.node
     }
 
     /// Spawns an actor on this node, with this actor as its parent. Add `.linked()` or `.monitored()` to link this actor to
     /// the child, or to monitor it.
     pub fn spawn<B: Actor>(&self, args: B::Args) -> Spawn<B> {
-        self.node.spawn::<B>(args).child_of(self.me())
+        self.common.node.spawn::<B>(args).child_of(self.me())
     }
 
     /// Stops this actor after the current message. Its `terminate` runs.
@@ -145,15 +98,7 @@ impl<A: Actor> Cx<A> {
     /// time of its keyed actor type.
     #[doc(alias("deactivate", "DeactivateOnIdle"))]
     pub fn passivate(&self) {
-        // The host limits the wait.
-        if let Some(Extras { handoff: Some(handoff), is_passivating, .. }) = self.extras.as_deref()
-            && handoff.note_passivating(&self.node)
-            && handoff.owes_replies()
-        {
-            is_passivating.store(true, Ordering::Relaxed);
-        } else {
-            self.stop(handoff::passivated());
-        }
+        self.common.passivate(&*self.cell);
     }
 
     /// Links this actor to another: when one of them exits abnormally, the other exits too.
@@ -162,7 +107,7 @@ impl<A: Actor> Cx<A> {
     /// unreachable, this actor receives an exit with the reason `NoProc` or `NoConnection`. If you link again before
     /// the exit of the earlier link was handled, the new link produces its own exit. Modelled on `erlang:link/1`.
     pub fn link(&self, other: &impl AsRef<AnyPid>) {
-        let other = self.node.bind(other.as_ref());
+        let other = self.common.node.bind(other.as_ref());
         if other == *self.me() {
             return;
         }
@@ -172,30 +117,30 @@ impl<A: Actor> Cx<A> {
             let is_new = bonds.link(other.clone());
             ((), is_new.then(|| (other.clone(), signal)))
         };
-        let _ = core.change_links(&self.node, link);
+        let _ = core.change_links(&self.common.node, link);
         core.await_outgoing();
     }
 
     /// Removes a link on both sides. Afterwards this actor sees no exit from that link, not even one that is already in
     /// its mailbox. Modelled on `erlang:unlink/1`, followed by the mailbox flush that its documentation shows.
     pub fn unlink(&self, other: &impl AsRef<AnyPid>) {
-        let other = self.node.bind(other.as_ref());
+        let other = self.common.node.bind(other.as_ref());
         let core = self.cell.core();
-        let unlink = self.node.next_ref();
+        let unlink = self.common.node.next_ref();
         let signal = Signal::Unlink { from: self.me().clone(), unlink };
-        let _ = core.change_links(&self.node, |bonds| {
+        let _ = core.change_links(&self.common.node, |bonds| {
             let must_signal = bonds.unlink(&other, unlink);
             ((), must_signal.then(|| (other.clone(), signal)))
         });
         core.await_outgoing();
     }
 
-    /// Monitors another actor: this actor receives exactly one [`Down`] when the target exits. An actor can have
+    /// Monitors another actor: this actor receives exactly one [`Down`](crate::Down) when the target exits. An actor can have
     /// several monitors on the same target, each with its own `Down`. Modelled on `erlang:monitor/2`.
     pub fn monitor(&self, target: &impl AsRef<AnyPid>) -> MonitorRef {
-        let target = self.node.bind(target.as_ref());
+        let target = self.common.node.bind(target.as_ref());
         let core = self.cell.core();
-        core.monitor(&self.node, core.lane(), &target)
+        core.monitor(&self.common.node, core.lane(), &target)
     }
 
     /// Cancels a monitor, and removes its `Down` if that is already in the mailbox. Returns `false` if the monitor had
@@ -222,7 +167,7 @@ impl<A: Actor> Cx<A> {
     /// Sends an exit signal to another actor, as if this actor were linked to it and had exited with `reason`. `Normal`
     /// has no effect on an actor that does not trap exits. Modelled on Erlang's `exit/2`.
     pub fn exit(&self, other: &impl AsRef<AnyPid>, reason: ExitReason) {
-        let other = self.node.bind(other.as_ref());
+        let other = self.common.node.bind(other.as_ref());
         let from = self.me().clone();
         let reason = reason.bounded();
         self.signal(&other, Signal::Exit { from, reason, linked: false });
@@ -233,7 +178,7 @@ impl<A: Actor> Cx<A> {
     pub fn monitor_nodes(&self) {
         // Subscribe outside of `list`, because subscribing pushes events. The actor cannot exit while it runs this.
         self.cell.core().list(|| ());
-        self.node.subscribe_nodes(self.me().serial(), |event: NodeEvent| {
+        self.common.node.subscribe_nodes(self.me().serial(), |event: NodeEvent| {
             self.cell.mailbox.push_info(Info::new(event));
         });
     }
@@ -289,8 +234,8 @@ impl<A: Actor> Cx<A> {
     /// `NoSuccessor`, `TooLarge` or `BadValue`, each of which is also logged. Any earlier value is kept.
     pub fn hand_on<T: Serialize + ?Sized>(&self, value: &T) -> Result<(), HandOnError> {
         let handoff = self.handoff().ok_or(HandOnError::NoSuccessor);
-        handoff.and_then(|handoff| handoff.leave(&self.node, value)).inspect_err(|error| {
-            let node = self.node.name();
+        handoff.and_then(|handoff| handoff.leave(&self.common.node, value)).inspect_err(|error| {
+            let node = self.common.node.name();
             let pid = self.me();
             let kind = self.cell.core().type_name();
             tracing::warn!(%node, %pid, kind, %error, "state handoff failed: the actor's successor will not receive this state");
@@ -306,7 +251,7 @@ impl<A: Actor> Cx<A> {
     /// `Nothing` if there is no value. `BadValue` if the value is not a `T`; it is kept, so you can try again with the type
     /// that an earlier build used. Without `named_values` on the node builder, fields are matched by position, not by name.
     pub fn handed_on<T: DeserializeOwned>(&self) -> Result<T, HandOnError> {
-        self.handoff().ok_or(HandOnError::Nothing)?.read(&self.node)
+        self.handoff().ok_or(HandOnError::Nothing)?.read(&self.common.node)
     }
 
     /// Like [`Cx::handed_on`], but returns the default if there is no value.
@@ -329,7 +274,7 @@ impl<A: Actor> Cx<A> {
 
     /// Sends a signal on this actor's lane, even if the handler has lent the context to another thread.
     fn signal(&self, to: &AnyPid, signal: Signal) {
-        self.node.signal_by(self.cell.core().lane(), to, signal);
+        self.common.node.signal_by(self.cell.core().lane(), to, signal);
     }
 }
 
@@ -339,7 +284,7 @@ impl<A: Actor> Cx<A> {
     /// waits for the reply. From here on, no error that is sent through `reply` makes a `Ref` send the call again,
     /// and [`Reply::is_given_up`] also reports a cancellation from another node or through a forwarding actor.
     pub fn defer<R>(&mut self, reply: &mut Reply<R>) {
-        let pending = self.deferred().add();
+        let pending = self.common.deferred().add();
         reply.mark_deferred(pending, self.handoff().map(Handoff::add_pending_reply));
     }
 
@@ -359,7 +304,7 @@ impl<A: Actor> Cx<A> {
     ///
     /// Use it in `init` for slow setup that should not delay the spawn.
     pub fn continue_with(&self, event: impl Event) {
-        self.started().next.lock().push_back(Info::new(event));
+        self.common.started().next.lock().push_back(Info::new(event));
     }
 
     /// Sends an event to this actor after a delay, accurate to a millisecond. Modelled on `erlang:send_after/3`.
@@ -409,7 +354,11 @@ impl<A: Actor> Cx<A> {
         &self,
         work: impl Future<Output = T> + Send + 'static,
     ) -> TaskRef {
-        self.started().tasks.start(&self.node, Arc::clone(&self.cell) as Arc<dyn AnyCell>, work)
+        self.common.started().tasks.start(
+            &self.common.node,
+            Arc::clone(&self.cell) as Arc<dyn AnyCell>,
+            work,
+        )
     }
 
     /// Delivers each item of a stream to this actor as an event, for an `#[info]` method that takes the item's type.
@@ -425,8 +374,8 @@ impl<A: Actor> Cx<A> {
         &self,
         stream: impl futures_core::Stream<Item: Send + fmt::Debug + 'static> + Send + 'static,
     ) -> TaskRef {
-        self.started().tasks.start_stream(
-            &self.node,
+        self.common.started().tasks.start_stream(
+            &self.common.node,
             &(Arc::clone(&self.cell) as Arc<dyn AnyCell>),
             stream,
         )
@@ -437,8 +386,8 @@ impl<A: Actor> Cx<A> {
         &self,
         spawn: impl FnOnce(Request) -> Spawning<B>,
     ) -> TaskRef {
-        self.started().tasks.start_spawn(
-            &self.node,
+        self.common.started().tasks.start_spawn(
+            &self.common.node,
             Arc::clone(&self.cell) as Arc<dyn AnyCell>,
             spawn,
         )
@@ -450,8 +399,8 @@ impl<A: Actor> Cx<A> {
         &self,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> TaskRef {
-        self.started().tasks.start_blocking(
-            &self.node,
+        self.common.started().tasks.start_blocking(
+            &self.common.node,
             Arc::clone(&self.cell) as Arc<dyn AnyCell>,
             work,
         )
@@ -460,13 +409,13 @@ impl<A: Actor> Cx<A> {
     /// Cancels a task, and removes its result if that is already in the mailbox. Returns `false` if the actor has already
     /// handled the result.
     pub fn cancel_task(&self, task: TaskRef) -> bool {
-        self.started().tasks.cancel(task)
+        self.common.started().tasks.cancel(task)
     }
 
     fn timers(&self) -> &Arc<ActorTimers> {
-        self.started().timers.get_or_init(|| {
+        self.common.started().timers.get_or_init(|| {
             let cell = Arc::clone(&self.cell) as Arc<dyn AnyCell>;
-            Arc::new(ActorTimers::new(self.node.clone(), cell))
+            Arc::new(ActorTimers::new(self.common.node.clone(), cell))
         })
     }
 }
@@ -492,7 +441,8 @@ impl<A: Actor> Cx<A> {
     /// key.
     #[doc(hidden)]
     pub fn set_gate(&self, gate: Arc<dyn Gate>) {
-        if let Some(extras) = self.extras.as_ref().filter(|extras| extras.handoff.is_some()) {
+        if let Some(extras) = self.common.extras.as_ref().filter(|extras| extras.handoff.is_some())
+        {
             let _ = extras.gate.set(gate);
         }
     }
@@ -512,65 +462,18 @@ impl<A: Actor> Cx<A> {
         (self.any_gate()? as Arc<dyn Any + Send + Sync>).downcast().ok()
     }
 
+    /// The parts that do not depend on the actor's type.
+    #[inline]
+    pub(crate) fn parts(&self) -> (&dyn ActorRecord, &Common) {
+        (&*self.cell, &self.common)
+    }
+
     pub(crate) fn any_gate(&self) -> Option<Arc<dyn Gate>> {
-        self.extras.as_ref()?.gate.get().cloned()
-    }
-
-    #[inline]
-    pub(crate) fn has_gate(&self) -> bool {
-        self.extras.as_ref().is_some_and(|extras| extras.gate.get().is_some())
-    }
-
-    /// Whether each message must be checked before it is handled.
-    #[inline]
-    pub(crate) fn checks_messages(&self) -> bool {
-        self.extras.as_ref().is_some_and(|extras| extras.gate.get().is_some()) || self.is_exiting()
-    }
-
-    #[inline]
-    pub(crate) fn is_exiting(&self) -> bool {
-        self.extras.as_ref().is_some_and(|extras| extras.is_exiting) || self.is_passivating()
-    }
-
-    #[inline]
-    fn is_passivating(&self) -> bool {
-        self.extras.as_ref().is_some_and(|extras| extras.is_passivating.load(Ordering::Relaxed))
-    }
-
-    /// Stops an actor that has passivated itself, once it has sent the replies that it owed.
-    pub(crate) fn finish_passivation(&mut self) {
-        if self.is_passivating() && !self.has_next() && !self.awaits_replies() {
-            self.stop(handoff::passivated());
-        }
+        self.common.any_gate()
     }
 
     pub(crate) fn handoff(&self) -> Option<&Handoff> {
-        self.extras.as_ref()?.handoff.as_deref()
-    }
-
-    pub(crate) fn own_supervisor(&mut self) -> &mut Option<Pid<Supervisor>> {
-        &mut self.extras.get_or_insert_default().supervisor
-    }
-
-    fn deferred(&mut self) -> &mut DeferredReplies {
-        &mut self.extras.get_or_insert_default().deferred
-    }
-
-    pub(crate) fn has_next(&mut self) -> bool {
-        self.started.get_mut().is_some_and(|it| !it.next.get_mut().is_empty() || it.lost.is_some())
-    }
-
-    pub(crate) fn take_next(&mut self) -> Option<Info> {
-        let started = self.started.get_mut()?;
-        if let Some(event) = started.next.get_mut().pop_front() {
-            return Some(event);
-        }
-        let lost = started.lost.as_mut()?;
-        let down = self.cell.core().with_bonds(|bonds| bonds.take_lost(lost)).ok().flatten();
-        if down.is_none() {
-            started.lost = None;
-        }
-        down.map(Info::down)
+        self.common.handoff()
     }
 
     /// Ignores all exits from now on, since the actor handles no more events.
@@ -578,131 +481,15 @@ impl<A: Actor> Cx<A> {
         let _ = self.cell.core().with_bonds(Bonds::ignore_exits);
     }
 
-    /// Converts an event from the mailbox to the form that the actor sees. Returns `None` if the runtime consumes the
-    /// event itself, or if its link, monitor, timer or task was cancelled while the event was queued.
+    /// See [`Common::unwrap`].
     pub(crate) fn unwrap(&mut self, info: Info) -> Option<Info> {
-        let core = self.cell.core();
-        let info = match info.downcast::<QueuedExit>() {
-            Ok(queued) => {
-                let wanted = core.with_bonds(|bonds| bonds.take_exit(&queued));
-                return (wanted == Ok(true)).then(|| Info::new(queued.exit));
-            }
-            Err(info) => info,
-        };
-        let mut no_tasks = Tasks::default();
-        let (timers, tasks) = self
-            .started
-            .get_mut()
-            .map_or((None, &mut no_tasks), |it| (it.timers.get(), &mut it.tasks));
-        let info = match timing::unwrap_fired(info, timers) {
-            Ok(event) => return event,
-            Err(info) => info,
-        };
-        #[cfg(feature = "streams")]
-        let info = match tasks.unwrap_item(&self.node, info, self.cell.mailbox.handled()) {
-            Ok(event) => {
-                if event.as_ref().is_some_and(Info::is::<crate::TaskDone<()>>) {
-                    self.queue_drain_check();
-                }
-                return event;
-            }
-            Err(info) => info,
-        };
-        let info = match tasks.unwrap_done(info) {
-            Ok(event) => {
-                self.queue_drain_check();
-                return event;
-            }
-            Err(info) if info.is::<ValueReceived>() => {
-                return self.handoff()?.take_event(&self.node);
-            }
-            Err(info) if info.is::<AskGate>() => return None,
-            Err(info) => self.consume_drain_event(info)?,
-        };
-        match info.get::<Down>().map(|down| down.monitor) {
-            Some(monitor) => {
-                let wanted = self.cell.core().with_bonds(|bonds| bonds.take_down(monitor));
-                (wanted == Ok(true)).then_some(info)
-            }
-            None => match info.downcast::<LostMonitors>() {
-                Ok(lost) => {
-                    self.started();
-                    self.started.get_mut()?.lost = Some(lost);
-                    None
-                }
-                Err(info) => Some(info),
-            },
-        }
-    }
-
-    /// Makes a draining actor check whether it may exit, after a task or a stream has ended. The check is queued instead of
-    /// run at once, because the handler of that event may start another task.
-    fn queue_drain_check(&self) {
-        if self.extras.as_ref().is_some_and(|extras| extras.deferred.is_awaited) {
-            self.cell.mailbox.push_info(Info::new(CheckDrained));
-        }
-    }
-
-    /// Whether the actor owes replies that a task, a stream or a timer may send. An exit does not wait for those that
-    /// only a new message could complete.
-    fn awaits_replies(&self) -> bool {
-        self.extras.as_ref().is_some_and(|extras| extras.deferred.has_any())
-            && self.started.get().is_some_and(|it| {
-                it.tasks.has_any() || it.timers.get().is_some_and(|it| it.has_any())
-            })
-    }
-
-    /// Consumes the events of [`draining`](crate::life::draining), and returns any other event.
-    fn consume_drain_event(&mut self, info: Info) -> Option<Info> {
-        if !info.is::<CheckDrained>() {
-            return match info.downcast::<DrainMarker>() {
-                Ok(mark) => {
-                    self.deferred().keep(mark);
-                    None
-                }
-                Err(other) => Some(other),
-            };
-        }
-        if let Some(extras) = &mut self.extras {
-            extras.is_exiting |= extras.handoff.as_ref().is_some_and(|it| it.is_settling());
-        }
-        if !self.awaits_replies() {
-            let reason = self.handoff().and_then(Handoff::drain_reason);
-            self.note_closing();
-            self.cell.mailbox.drain(reason.unwrap_or(ExitReason::Shutdown));
-            if let Some(handoff) = self.handoff() {
-                handoff.end_settling(&self.node);
-            }
-        } else if !std::mem::replace(&mut self.deferred().is_awaited, true) {
-            let cell = Arc::downgrade(&self.cell);
-            self.deferred().keep(DrainMarker::Drain(cell));
-        }
-        None
-    }
-}
-
-impl Started {
-    fn cancel(&mut self, core: &Core) {
-        if let Some(stopped) = self.tasks.cancel_all() {
-            core.set_stopping_tasks(stopped);
-        }
-        if let Some(timers) = self.timers.get() {
-            timers.cancel_all();
-        }
-        for event in self.next.get_mut().drain(..) {
-            discard(event);
-        }
+        self.common.unwrap(&*self.cell, info)
     }
 }
 
 impl<A: Actor> Drop for Cx<A> {
     fn drop(&mut self) {
-        if let Some(started) = self.started.get_mut() {
-            started.cancel(self.cell.core());
-        }
-        if let Some(gate) = self.any_gate() {
-            drop(gate.close());
-        }
+        self.common.close(self.cell.core());
     }
 }
 

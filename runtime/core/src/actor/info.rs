@@ -219,6 +219,10 @@ impl fmt::Debug for Info {
 /// the actor will not notice that failure. The macro calls this if no `#[info]` method takes the event.
 #[doc(hidden)]
 pub fn unhandled_info(node: &Node, pid: &impl fmt::Display, info: &Info) {
+    log_unhandled(node, pid, info);
+}
+
+fn log_unhandled(node: &Node, pid: &dyn fmt::Display, info: &Info) {
     let node = node.name();
     let event = info.type_name();
     if info.reports_failure() {

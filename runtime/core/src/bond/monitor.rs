@@ -1,6 +1,5 @@
 //! Monitors for code outside of actors: a future that resolves to the `Down`.
 
-use std::any::Any;
 use std::fmt;
 use std::future::Future;
 use std::pin::Pin;
@@ -187,9 +186,5 @@ impl<F: Fn(Down) + Send + Sync + 'static> AnyCell for Watcher<F> {
             capacity: 0,
             oldest: None,
         }
-    }
-
-    fn into_any(self: Arc<Self>) -> Arc<dyn Any + Send + Sync> {
-        self
     }
 }

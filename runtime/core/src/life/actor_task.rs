@@ -6,19 +6,21 @@ use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 
-use crate::actor::context::Cx;
+use crate::actor::context::{Common, Cx};
 use crate::actor::info::{Exit, Info};
 use crate::actor::{Actor, Result};
 use crate::error::{CallError, SpawnError};
-use crate::life::backlog::{self, Inherit, Part, SessionLost};
-use crate::life::cell::{ActorCell, AnyCell};
+use crate::life::backlog::{self, Inherit, SessionLost};
+use crate::life::cell::{ActorCell, ActorRecord};
 use crate::life::draining::{CheckDrained, DrainMarker};
 use crate::life::ending::{ExitReporter, FailedStart};
 use crate::life::gate::{self, Admission, Gate};
 use crate::life::handoff::Handoff;
+use crate::life::leftovers::Leftovers;
 use crate::life::postponed::{Postponed, waits_for};
 use crate::life::slice::Last;
 use crate::life::turn::{self, MESSAGES_PER_CHECK};
+use crate::message::erased::{AnyItem, Typed};
 use crate::message::mailbox::Item;
 use crate::message::queue::Queue;
 use crate::message::trace;
@@ -147,16 +149,16 @@ impl<A: Actor> ActorTask<A> {
             let Stage::Alive(actor, cx) = &mut self.stage else { return };
             // Record the exit now, because the actor may be killed, or its node may crash, before `terminate` returns.
             self.ending.node.platform().note_exit(std::any::type_name::<A>(), &reason);
-            note_exit(cx, &mut reason);
+            note_exit(cx.parts(), &mut reason);
             // Keep this to one await point. A value that is live across two cannot share memory with the message loop,
             // so the task would grow.
             let finishing = async {
                 let terminated = caught(async { actor.terminate(&reason, cx).await }).await;
-                if cx.has_gate() {
+                if cx.common.has_gate() {
                     if let Some(handoff) = cx.handoff() {
                         handoff.note_flushing();
                     }
-                    on_gate(cx, Gate::close).await;
+                    on_gate(cx.any_gate(), Gate::close).await;
                 }
                 terminated
             };
@@ -261,7 +263,7 @@ fn serve<'a, A: Actor>(
                     Next::Nothing => {}
                     Next::Gate => {
                         counter.cell.activity.note_at_gate();
-                        on_gate(taken.cx, Gate::changed).await;
+                        on_gate(taken.cx.any_gate(), Gate::changed).await;
                     }
                     Next::Wait => {
                         counter.cell.activity.note_idle();
@@ -276,8 +278,11 @@ fn serve<'a, A: Actor>(
                         };
                         let refilled =
                             Last::new(counter.cell.mailbox.take(&mut taken.batch), gives_up).await;
-                        if refilled.is_err() {
-                            taken.reject_if_draining(&counter.cell);
+                        if refilled.is_err()
+                            && counter.node.is_draining()
+                            && taken.cx.handoff().is_none()
+                        {
+                            taken.dispose(|leftovers| leftovers.reject());
                         }
                         refilled?;
                         continue;
@@ -309,86 +314,52 @@ fn must_step_aside<A: Actor>(cell: &ActorCell<A>, taken: &mut TakenMessages<'_, 
 struct TakenMessages<'a, A: Actor> {
     cx: &'a mut Cx<A>,
     batch: Queue<Item<A::Message>>,
-    postponed: AnyPostponed<A>,
+    postponed: AnyPostponed,
 }
 
 impl<A: Actor> TakenMessages<'_, A> {
-    fn take_oldest(&mut self) -> Option<Item<A::Message>> {
-        let postponed = self.postponed.as_mut().and_then(|it| it.take_oldest());
-        postponed.or_else(|| self.batch.pop_front())
-    }
-
-    /// Called when the actor stops. On a draining node, fails the unhandled calls, so that their callers can retry elsewhere.
     #[cold]
-    fn reject_if_draining(&mut self, cell: &ActorCell<A>) {
-        if self.cx.node().is_draining() && self.cx.handoff().is_none() {
-            cell.reject_unhandled(&mut || self.take_oldest());
-            cell.reject_queued();
-        }
+    fn dispose(&mut self, dispose: fn(Leftovers<'_>)) {
+        let (cell, common) = self.cx.parts();
+        let batch = &mut || Some(Typed::<A>::erase(self.batch.pop_front()?));
+        dispose(Leftovers { cell, common, postponed: self.postponed.as_deref_mut(), batch });
     }
 }
 
 impl<A: Actor> Drop for TakenMessages<'_, A> {
-    /// However the loop ends, a keyed or named actor leaves these messages to its next instance. Any other actor
-    /// returns the calls that came through a `Ref`.
     fn drop(&mut self) {
-        if self.cx.handoff().is_none() && self.batch.is_empty() && self.postponed.is_none() {
-            return;
-        }
-        let cell = self.cx.cell();
-        if self.cx.handoff().is_none() {
-            let returned = cell.return_calls(&mut || self.take_oldest());
-            return (0..returned).for_each(|_| cell.mailbox.note_handled());
-        }
-        let Some(handoff) = cell.core().handoff() else { return };
-        handoff.note_terminating();
-        if handoff.is_settling() {
-            cell.mailbox.shut();
-            handoff.end_settling(self.cx.node());
-        }
-        if self.cx.any_gate().is_some_and(|gate| gate.is_replaced()) {
-            handoff.note_superseded(self.cx.node());
-        }
-        let handled = cell.mailbox.handled();
-        let postponed = self.postponed.as_deref();
-        let begun = handled.saturating_sub(postponed.map_or(0, Postponed::len));
-        let mut was_inheriting = postponed.is_some_and(|it| it.is_running_inherited(handled));
-        // An `Inherit` marker follows each inherited chunk, so finding one means that the actor exits within a chunk.
-        backlog::hand_off_unhandled(&cell, &handoff, Part::Taken, &mut || {
-            let item = self.take_oldest();
-            was_inheriting |= matches!(&item, Some(Item::Info(info)) if info.is::<Inherit>());
-            item
-        });
-        if was_inheriting && begun > 0 {
-            handoff.note_exit_on_inherited_cast(begun);
+        if self.cx.handoff().is_some() || !self.batch.is_empty() || self.postponed.is_some() {
+            self.dispose(|leftovers| leftovers.leave());
         }
     }
 }
 
 /// Changes the exit reason of a replaced instance: a handler that propagates the error of a refused save has not
 /// crashed. Then decides whether the exit counts towards the restart limit.
-fn note_exit<A: Actor>(cx: &Cx<A>, reason: &mut ExitReason) {
-    cx.activity().note_terminating();
-    cx.note_closing();
-    if matches!(reason, ExitReason::Error(_)) && cx.any_gate().is_some_and(|it| it.is_replaced()) {
+fn note_exit((cell, common): (&dyn ActorRecord, &Common), reason: &mut ExitReason) {
+    cell.activity().inspect(|activity| activity.note_terminating());
+    cell.core().note_closing();
+    if matches!(reason, ExitReason::Error(_))
+        && common.any_gate().is_some_and(|it| it.is_replaced())
+    {
         *reason = gate::replaced();
     }
-    if let Some(handoff) = cx.handoff() {
-        backlog::on_exit(cx.node(), cx.cell().core(), handoff, reason);
+    if let Some(handoff) = common.handoff() {
+        backlog::on_exit(&common.node, cell.core(), handoff, reason);
     }
 }
 
 /// Waits for the actor's gate, if it has one. The future is boxed, so that the task of an actor does not grow.
 #[cold]
-fn on_gate<A: Actor>(
-    cx: &Cx<A>,
+fn on_gate(
+    gate: Option<Arc<dyn Gate>>,
     wait: fn(Arc<dyn Gate>) -> BoxFuture<'static, ()>,
 ) -> BoxFuture<'static, ()> {
-    cx.any_gate().map_or_else(|| Box::pin(std::future::ready(())) as _, wait)
+    gate.map_or_else(|| Box::pin(std::future::ready(())) as _, wait)
 }
 
 /// `None` until a message is postponed, because most actors have no guards, and this is stored in every actor's task.
-type AnyPostponed<A> = Option<Box<Postponed<<A as Actor>::Message>>>;
+type AnyPostponed = Option<Box<Postponed>>;
 
 /// What an actor's loop does next.
 enum Next<M> {
@@ -410,7 +381,7 @@ enum Next<M> {
 #[inline]
 fn begin_first<A: Actor>(actor: &A, taken: &mut TakenMessages<'_, A>, cell: &ActorCell<A>) -> bool {
     if !cell.mailbox.needs_attention()
-        && !taken.cx.checks_messages()
+        && !taken.cx.common.checks_messages()
         && !has_priority_items(taken.cx, &taken.postponed)
         && let Some(Item::Message(message)) = taken.batch.front()
         && waits_for(actor, message).is_none()
@@ -425,8 +396,8 @@ fn begin_first<A: Actor>(actor: &A, taken: &mut TakenMessages<'_, A>, cell: &Act
 
 /// Whether there are events that a handler has scheduled to run next, or postponed messages.
 #[inline]
-fn has_priority_items<A: Actor>(cx: &mut Cx<A>, postponed: &AnyPostponed<A>) -> bool {
-    cx.has_next() || postponed.as_ref().is_some_and(|it| !it.is_empty())
+fn has_priority_items<A: Actor>(cx: &mut Cx<A>, postponed: &AnyPostponed) -> bool {
+    cx.common.has_next() || postponed.as_ref().is_some_and(|it| !it.is_empty())
 }
 
 /// Takes the next item, either from the batch or from the items that have priority over it.
@@ -436,9 +407,9 @@ fn next<A: Actor>(
     cx: &mut Cx<A>,
     cell: &ActorCell<A>,
     batch: &mut Queue<Item<A::Message>>,
-    postponed: &mut AnyPostponed<A>,
+    postponed: &mut AnyPostponed,
 ) -> Next<A::Message> {
-    if cell.mailbox.needs_attention() || cx.checks_messages() {
+    if cell.mailbox.needs_attention() || cx.common.checks_messages() {
         return begin(cell, next_slow_path(actor, cx, cell, batch, postponed));
     }
     if has_priority_items(cx, postponed)
@@ -469,9 +440,9 @@ fn next_slow_path<A: Actor>(
     cx: &mut Cx<A>,
     cell: &ActorCell<A>,
     batch: &mut Queue<Item<A::Message>>,
-    postponed: &mut AnyPostponed<A>,
+    postponed: &mut AnyPostponed,
 ) -> Next<A::Message> {
-    cx.finish_passivation();
+    cx.common.finish_passivation(cell);
     if cell.mailbox.is_stopping() {
         return Next::Wait;
     }
@@ -484,11 +455,11 @@ fn next_slow_path<A: Actor>(
         }
     };
     if matches!(&next, Next::Item(item) if item.message().is_some_and(A::defers_reply))
-        && cx.is_exiting()
+        && cx.common.is_exiting()
         && let Next::Item(item) = std::mem::replace(&mut next, Next::Nothing)
         && let Some(call) = item.into_message()
     {
-        cell.refuse(call, CallError::NoProc);
+        cell.any().refuse(&mut Typed::<A>::new(call), CallError::NoProc);
     }
     if let Next::Item(item) = &mut next
         && let Some(reply) = item.message_mut().and_then(A::reply_of)
@@ -505,7 +476,7 @@ fn next_slow_path<A: Actor>(
 fn admission<A: Actor>(
     cx: &mut Cx<A>,
     batch: &Queue<Item<A::Message>>,
-    postponed: &AnyPostponed<A>,
+    postponed: &AnyPostponed,
 ) -> Admission {
     let Some(gate) = cx.any_gate() else { return Admission::Open };
     let is_mark = |item: &Item<A::Message>| match item {
@@ -526,7 +497,7 @@ fn next_unexpired<A: Actor>(
     cx: &mut Cx<A>,
     cell: &ActorCell<A>,
     batch: &mut Queue<Item<A::Message>>,
-    postponed: &mut AnyPostponed<A>,
+    postponed: &mut AnyPostponed,
 ) -> Next<A::Message> {
     while let Some(item) = take_priority_item(actor, cx, cell, postponed) {
         if let next @ Next::Item(_) = unless_given_up(cell, item) {
@@ -537,7 +508,7 @@ fn next_unexpired<A: Actor>(
         && let Some(call) = batch.pop_front()
     {
         cell.mailbox.note_handled();
-        refuse_given_up(cell, call);
+        refuse_given_up(cell, Typed::<A>::erase(call));
     }
     next_from_batch(actor, cx, cell, batch, postponed)
 }
@@ -548,7 +519,7 @@ fn next_from_batch<A: Actor>(
     cx: &mut Cx<A>,
     cell: &ActorCell<A>,
     batch: &mut Queue<Item<A::Message>>,
-    postponed: &mut AnyPostponed<A>,
+    postponed: &mut AnyPostponed,
 ) -> Next<A::Message> {
     match batch.pop_front() {
         Some(Item::Info(info)) if info.is::<Inherit>() => {
@@ -556,7 +527,8 @@ fn next_from_batch<A: Actor>(
                 postponed.note_inherited();
             }
             if let Some(handoff) = cx.handoff() {
-                backlog::inherit(cx.node(), cell, handoff, batch);
+                let push_front = &mut |item| batch.push_front(Typed::<A>::restore(item));
+                backlog::inherit(cx.node(), cell, handoff, push_front);
             }
             Next::Nothing
         }
@@ -568,7 +540,10 @@ fn next_from_batch<A: Actor>(
             }
             Next::Nothing
         }
-        Some(Item::Info(info)) => unwrap_event(cx, cell, info),
+        Some(Item::Info(info)) => match cx.unwrap(info) {
+            Some(info) if !stops_with_parent(cell, &info) => Next::Item(Item::Info(info)),
+            Some(_) | None => Next::Nothing,
+        },
         Some(item) => {
             cell.mailbox.note_handled();
             postpone_if_blocked(actor, cell, item, postponed)
@@ -583,27 +558,13 @@ fn take_priority_item<A: Actor>(
     actor: &A,
     cx: &mut Cx<A>,
     cell: &ActorCell<A>,
-    postponed: &mut AnyPostponed<A>,
+    postponed: &mut AnyPostponed,
 ) -> Option<Item<A::Message>> {
-    if let Some(info) = cx.take_next() {
+    if let Some(info) = cx.common.take_next(cell) {
         return Some(Item::Info(info));
     }
-    postponed.as_mut()?.take_ready(actor, &cell.mailbox)
-}
-
-/// Unwraps an event from the mailbox, unless the actor no longer wants it. An exit of the parent stops the actor
-/// instead.
-fn unwrap_event<A: Actor>(cx: &mut Cx<A>, cell: &ActorCell<A>, info: Info) -> Next<A::Message> {
-    let Some(info) = cx.unwrap(info) else {
-        return Next::Nothing;
-    };
-    match parents_exit(cell, &info) {
-        Some(reason) => {
-            cell.mailbox.stop(reason);
-            Next::Nothing
-        }
-        None => Next::Item(Item::Info(info)),
-    }
+    let Some(postponed) = postponed else { return None };
+    Some(Typed::<A>::restore(postponed.take_ready(&|method| actor.admits(method), &cell.mailbox)?))
 }
 
 /// Postpones a message whose guard does not hold, and returns any other message. A postponed message leaves the
@@ -612,16 +573,12 @@ fn postpone_if_blocked<A: Actor>(
     actor: &A,
     cell: &ActorCell<A>,
     item: Item<A::Message>,
-    postponed: &mut AnyPostponed<A>,
+    postponed: &mut AnyPostponed,
 ) -> Next<A::Message> {
     let Some(method) = item.message().and_then(|message| waits_for(actor, message)) else {
         return unless_given_up(cell, item);
     };
-    let dropped = postponed.get_or_insert_default().postpone::<A>(&cell.mailbox, method, item);
-    for message in dropped.into_iter().filter_map(Item::into_message) {
-        cell.mailbox.note_dropped();
-        cell.drop_message(message);
-    }
+    postponed.get_or_insert_default().postpone(cell, method, Typed::<A>::erase(item));
     Next::Nothing
 }
 
@@ -630,14 +587,15 @@ fn unless_given_up<A: Actor>(cell: &ActorCell<A>, item: Item<A::Message>) -> Nex
     if !item.message().is_some_and(A::is_given_up) {
         return Next::Item(item);
     }
-    refuse_given_up(cell, item);
+    refuse_given_up(cell, Typed::<A>::erase(item));
     Next::Nothing
 }
 
-fn refuse_given_up<A: Actor>(cell: &ActorCell<A>, item: Item<A::Message>) {
+#[cold]
+fn refuse_given_up(cell: &dyn ActorRecord, mut item: AnyItem) {
     cell.report_loss(Loss::GivenUp, 1, &"");
-    if let Some(call) = item.into_message() {
-        cell.refuse(call, CallError::Timeout);
+    if let Some(call) = item.message_mut() {
+        cell.refuse(&mut **call, CallError::Timeout);
     }
 }
 
@@ -668,9 +626,9 @@ impl<A: Actor> Drop for MessageCounter<'_, A> {
     }
 }
 
-/// Returns the exit reason if `info` is an exit from the parent that spawned this actor with a link. The actor exits
-/// with its parent even if it traps exits. Source: how OTP's `gen_server` handles the exit of its parent.
-fn parents_exit<A: Actor>(cell: &ActorCell<A>, info: &Info) -> Option<ExitReason> {
-    let exit = info.get::<Exit>().filter(|exit| cell.core().parent() == Some(&exit.pid))?;
-    Some(exit.reason.clone())
+/// Stops the actor if `info` is an exit from the parent that spawned it with a link. The actor exits with its parent even if it
+/// traps exits. Source: how OTP's `gen_server` handles the exit of its parent.
+fn stops_with_parent(cell: &dyn ActorRecord, info: &Info) -> bool {
+    let exit = info.get::<Exit>().filter(|exit| cell.core().parent() == Some(&exit.pid));
+    exit.inspect(|exit| cell.mailbox().stop(exit.reason.clone())).is_some()
 }

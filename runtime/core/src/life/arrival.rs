@@ -2,9 +2,10 @@
 
 use std::sync::Arc;
 
-use crate::actor::{Actor, Method, Wire};
+use crate::actor::Actor;
 use crate::error::CallError;
-use crate::life::cell::{ActorCell, AnyCell};
+use crate::life::cell::{ActorCell, ActorRecord};
+use crate::message::erased::{self, ActorType, AnyMessage};
 use crate::message::mailbox::{Arrival, Item, Overflow, Verdict};
 use crate::message::queue::Queue;
 use crate::message::reply::{RemoteCall, RemoteReply, ReplyTo};
@@ -26,57 +27,97 @@ pub(crate) struct Cast<'a> {
     pub(crate) payload: &'a [u8],
 }
 
+/// Encoded messages from one peer to one actor.
+pub(crate) struct Delivery<'a> {
+    source: Source<'a>,
+    casts: &'a [Cast<'a>],
+    /// Set if the only message is a call.
+    back: Option<RemoteReply>,
+    /// The receiver that the peer is told to pause if the mailbox is full. Without one, the overflow policy applies.
+    paused: Option<ReceiverKey>,
+    /// Called for each message that is not accepted.
+    on_refused: &'a mut dyn FnMut(CallError),
+}
+
+/// Decodes the arguments of the method with this index, and keeps the message.
+type Decode<'a> = &'a mut dyn FnMut(usize, &[u8], ReplyTo) -> Result<(), postcard::Error>;
+
 impl<A: Actor> ActorCell<A> {
-    /// Decodes and enqueues casts, in order. Casts that do not decode are counted and dropped.
-    pub(super) fn take_casts(
-        &self,
-        source: Source<'_>,
-        to: ReceiverKey,
-        casts: &[Cast<'_>],
-    ) -> Verdict {
-        if drops::<A>() {
-            for cast in casts {
-                self.take_or_drop(source, *cast);
+    pub(crate) fn accept(&self, delivery: &mut Delivery<'_>) -> Verdict {
+        let mut messages = Queue::with_capacity(delivery.casts.len());
+        let bytes = delivery.decode(ActorType::of::<A>(), &mut |method, payload, reply| {
+            messages
+                .push_back(Item::new(erased::decode::<A>(method, payload, reply)?, self.trace()));
+            Ok(())
+        });
+        let Some(key) = delivery.paused else {
+            if let Some(item) = messages.pop_front()
+                && let Some(message) = item.into_message()
+                && let Err(refused) = self.offer(message, bytes)
+            {
+                (delivery.on_refused)(self.refused(refused).into());
             }
             return Verdict::Go;
-        }
-        let mut messages = Vec::with_capacity(casts.len());
-        let mut bytes = 0;
-        decoding::decode_from(source, || {
-            for cast in casts {
-                let take = |message| messages.push(Item::new(message, self.trace()));
-                match decode::<A, _>(*cast, None, take) {
+        };
+        let arrival =
+            Arrival { peer: delivery.source.from, key, bytes, actor: ActorType::of::<A>() };
+        let verdict = self.mailbox.push_arrived(&mut messages, &arrival);
+        delivery.refuse_unaccepted(messages.len());
+        verdict
+    }
+}
+
+impl Delivery<'_> {
+    /// Decodes the messages, and returns their size.
+    fn decode(&mut self, actor: &ActorType, keep: Decode<'_>) -> usize {
+        decoding::decode_from(self.source, || {
+            // The `RemoteCall` is counted too, so that even a call without arguments accounts for the memory of its answer.
+            let mut bytes = if self.back.is_some() { size_of::<RemoteCall>() } else { 0 };
+            for cast in self.casts {
+                match decode(actor, *cast, self.back.take(), keep) {
                     Ok(()) => bytes += cast.payload.len(),
-                    Err(error) => self.note_refused(source, &error),
+                    Err(error) => (self.on_refused)(error),
                 }
             }
-        });
-        if messages.is_empty() {
-            return Verdict::Go;
-        }
-        let arrival = Arrival { peer: source.from, key: to, bytes, methods: methods::<A> };
-        self.mailbox.push_arrived(messages.into_iter(), &arrival).unwrap_or_else(|closed| {
-            for _ in 0..closed.len() {
-                self.note_refused(source, &CallError::NoProc);
-            }
-            drop(Queue::from_iter(closed));
-            Verdict::Go
+            bytes
         })
     }
 
+    #[inline]
+    fn refuse_unaccepted(&mut self, count: usize) {
+        (0..count).for_each(|_| (self.on_refused)(CallError::NoProc));
+    }
+}
+
+impl dyn ActorRecord {
+    /// Decodes and enqueues casts, in order. Casts that do not decode are counted and dropped. Without a receiver to pause,
+    /// so are those that find the mailbox full.
+    pub(crate) fn take_casts(
+        &self,
+        source: Source<'_>,
+        to: Option<ReceiverKey>,
+        casts: &[Cast<'_>],
+    ) -> Verdict {
+        let paused = to.filter(|_| !self.drops_messages());
+        let on_refused = &mut |error| self.note_refused(source, &error);
+        if paused.is_some() {
+            return self.accept(&mut Delivery { source, casts, back: None, paused, on_refused });
+        }
+        for casts in casts.chunks(1) {
+            self.accept(&mut Delivery { source, casts, back: None, paused, on_refused });
+        }
+        Verdict::Go
+    }
+
     /// Decodes and enqueues a call. Errors are sent to the caller.
-    pub(super) fn take_call(
+    pub(crate) fn take_call(
         &self,
         source: Source<'_>,
         to: ReceiverKey,
         call: Cast<'_>,
         back: &Arc<RemoteCall>,
     ) -> Verdict {
-        // The `RemoteCall` is counted too, so that even a call without arguments accounts for the memory of its answer.
-        let bytes = call.payload.len() + size_of::<RemoteCall>();
-        let take = |message| self.push_from(source, to, message, bytes);
-        let reply = Some(RemoteReply(Arc::clone(back)));
-        match decoding::decode_from(source, || decode::<A, _>(call, reply, take)?) {
+        match self.take_one(source, to, call, Some(RemoteReply(Arc::clone(back)))) {
             Ok(verdict) => {
                 back.enqueued();
                 verdict
@@ -89,117 +130,94 @@ impl<A: Actor> ActorCell<A> {
     }
 
     /// Decodes and enqueues a cast whose sender wants it back if the mailbox is closed. Returns `None` in that case.
-    pub(super) fn take_returnable(
+    pub(crate) fn take_returnable(
         &self,
         source: Source<'_>,
         to: ReceiverKey,
         cast: Cast<'_>,
     ) -> Option<Verdict> {
-        let take = |message| self.push_from(source, to, message, cast.payload.len());
-        match decoding::decode_from(source, || decode::<A, _>(cast, None, take)) {
-            Ok(Ok(verdict)) => Some(verdict),
-            Ok(Err(CallError::NoProc)) => None,
-            Ok(Err(error)) | Err(error) => {
-                if let (CallError::BadMessage(why), Some(handoff)) = (&error, self.core().handoff())
-                {
-                    source.node.counters().note_refused();
-                    let reason = DeadLetterReason::BadMessage(why.clone());
-                    handoff.report_dead_letter(source.node, "", &reason);
-                } else {
-                    self.note_refused(source, &error);
-                }
-                Some(Verdict::Go)
-            }
+        let error = match self.take_one(source, to, cast, None) {
+            Ok(verdict) => return Some(verdict),
+            Err(CallError::NoProc) => return None,
+            Err(error) => error,
+        };
+        if let (CallError::BadMessage(why), Some(handoff)) = (&error, self.core().handoff()) {
+            source.node.counters().note_refused();
+            handoff.report_dead_letter(source.node, "", &DeadLetterReason::BadMessage(why.clone()));
+        } else {
+            self.note_refused(source, &error);
         }
+        Some(Verdict::Go)
     }
 
     #[inline]
-    fn push_from(
+    fn take_one(
         &self,
         source: Source<'_>,
         to: ReceiverKey,
-        message: A::Message,
-        bytes: usize,
+        cast: Cast<'_>,
+        back: Option<RemoteReply>,
     ) -> Result<Verdict, CallError> {
-        if drops::<A>() {
-            self.push_sized(message, bytes)?;
-            return Ok(Verdict::Go);
-        }
-        let arrival = Arrival { peer: source.from, key: to, bytes, methods: methods::<A> };
-        let message = std::iter::once(Item::new(message, self.trace()));
-        self.mailbox.push_arrived(message, &arrival).map_err(|closed| {
-            drop(Queue::from_iter(closed));
-            CallError::NoProc
-        })
+        let (paused, mut refusal) = (Some(to).filter(|_| !self.drops_messages()), None);
+        let on_refused = &mut |error| refusal = Some(error);
+        let verdict =
+            self.accept(&mut Delivery { source, casts: &[cast], back, paused, on_refused });
+        refusal.map_or(Ok(verdict), Err)
     }
 
-    /// Decodes and enqueues a cast. If the cast does not decode or the mailbox is full, the cast is counted and
-    /// dropped.
-    pub(super) fn take_or_drop(&self, source: Source<'_>, cast: Cast<'_>) {
-        let take = |message| self.push_sized(message, cast.payload.len());
-        let outcome = decoding::decode_from(source, || Ok(decode::<A, _>(cast, None, take)??));
-        if let Err(error) = outcome {
-            self.note_refused(source, &error);
-        }
+    /// Whether the overflow policy drops messages. Under any other policy, a full mailbox still accepts messages from other
+    /// nodes, and tells their senders to pause.
+    fn drops_messages(&self) -> bool {
+        matches!(self.actor_type().overflow, Overflow::DropOldest | Overflow::DropNewest)
     }
 
     #[cold]
     fn note_refused(&self, source: Source<'_>, error: &CallError) {
-        note_refused(source, self, error);
+        source.node.counters().note_refused();
+        let peer = &source.from.instance().node;
+        // A full mailbox has reported the loss itself.
+        if *error == CallError::NoProc {
+            self.report_loss(Loss::Exiting, 1, &format_args!("sent by {peer}"));
+        } else if *error != CallError::Overloaded {
+            self.report_loss(Loss::BadMessage, 1, &format_args!("sent by {peer}: {error}"));
+        }
+        let pid = self.core().pid();
+        tracing::debug!(node = %source.node.name(), %pid, %error, "dropped a cast from another node");
     }
 }
 
 /// Decodes a cast that is not addressed to a mailbox, because a peer has returned it or it comes from a backlog.
-pub(crate) fn decode_cast<A: Actor>(
+pub(crate) fn decode_cast(
+    actor: &ActorType,
     node: &Node,
     from: &Arc<Peer>,
     cast: Cast<'_>,
-) -> Result<A::Message, CallError> {
-    decoding::decode_from(Source { node, from }, || decode::<A, _>(cast, None, |message| message))
+) -> Result<Box<dyn AnyMessage>, CallError> {
+    let mut message = None;
+    let keep: Decode<'_> =
+        &mut |method, payload, _| (actor.decode)(method, payload).map(|it| message = Some(it));
+    decoding::decode_from(Source { node, from }, || decode(actor, cast, None, keep))?;
+    message.ok_or(CallError::NoProc)
 }
 
-/// Decodes a message and passes it to `take` instead of returning it, because each extra move costs measurable time.
 #[inline]
-fn decode<A: Actor, T>(
+fn decode(
+    actor: &ActorType,
     Cast { key, check, payload }: Cast<'_>,
     back: Option<RemoteReply>,
-    take: impl FnOnce(A::Message) -> T,
-) -> Result<T, CallError> {
-    let wire: Wire<A> = A::wire().ok_or(CallError::NoProc)?;
-    let method = (wire.methods)().iter().position(|method| method.key == key);
+    keep: Decode<'_>,
+) -> Result<(), CallError> {
+    let remote = (actor.remote)().ok_or(CallError::NoProc)?;
+    let method = (remote.methods)().iter().position(|method| method.key == key);
     let agrees = |method: &usize| {
-        check.0.is_empty() || check.agrees_with(Checks::method((wire.checks)(), *method))
+        check.0.is_empty() || check.agrees_with(Checks::method((remote.checks)(), *method))
     };
     let Some(method) = method.filter(agrees) else {
         return Err(CallError::BadMessage(format!(
             "{} has no method with this name and signature on the receiving node",
-            wire.name
+            remote.type_name
         )));
     };
-    decoding::decode_value(|| Ok(take((wire.decode)(method, payload, ReplyTo(back))?)))
+    decoding::decode_value(|| keep(method, payload, ReplyTo(back)))
         .map_err(|error| CallError::BadMessage(format!("cannot decode the arguments: {error}")))
-}
-
-#[cold]
-fn note_refused(source: Source<'_>, cell: &dyn AnyCell, error: &CallError) {
-    source.node.counters().note_refused();
-    let peer = &source.from.instance().node;
-    // A full mailbox has reported the loss itself.
-    if *error == CallError::NoProc {
-        cell.report_loss(Loss::Exiting, 1, &format_args!("sent by {peer}"));
-    } else if *error != CallError::Overloaded {
-        cell.report_loss(Loss::BadMessage, 1, &format_args!("sent by {peer}: {error}"));
-    }
-    let pid = cell.core().pid();
-    tracing::debug!(node = %source.node.name(), %pid, %error, "dropped a cast from another node");
-}
-
-fn methods<A: Actor>() -> &'static [Method] {
-    A::wire().map_or(&[], |wire| (wire.methods)())
-}
-
-/// Whether the overflow policy drops messages. Under any other policy, a full mailbox still accepts messages from other
-/// nodes, and tells their senders to pause.
-fn drops<A: Actor>() -> bool {
-    matches!(A::OVERFLOW, Overflow::DropOldest | Overflow::DropNewest)
 }

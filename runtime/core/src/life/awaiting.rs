@@ -23,7 +23,7 @@ use crate::message::call::tracking::CalledMethod;
 use crate::node::Node;
 use crate::node::timers::DeadlineKey;
 use crate::panics::wake;
-use crate::pid::{AnyPid, Locality};
+use crate::pid::AnyPid;
 use crate::remote::sender::current_actor;
 
 thread_local! {
@@ -161,15 +161,6 @@ impl Wait {
             _ => self.waker.lock().clone(),
         };
         waker.into_iter().for_each(wake);
-    }
-}
-
-impl Callee {
-    pub(crate) fn of<A: Actor>(locality: &Locality<A>) -> Self {
-        match locality {
-            Locality::Local(cell) => Self::Local(Arc::clone(cell) as _),
-            Locality::Remote(pid) => Self::Remote(pid.clone()),
-        }
     }
 }
 

@@ -18,17 +18,15 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use crate::actor::Actor;
 use crate::actor::info::Info;
 use crate::error::CallError;
 use crate::life::arrival::{Cast, decode_cast};
-use crate::life::cell::ActorCell;
+use crate::life::cell::{ActorRecord, Unhandled};
 use crate::life::core::Core;
 use crate::life::crash_history::CrashHistory;
 use crate::life::handoff::{Busy, Encoded, HAND_ON_BYTES_MAX, Handoff};
+use crate::message::erased::{AnyItem, AnyMessage};
 use crate::message::mailbox::{Fill, Item};
-use crate::message::queue::Queue;
-use crate::message::sending::method;
 use crate::node::Node;
 use crate::panics::discard;
 use crate::reason::ExitReason;
@@ -75,7 +73,7 @@ struct Entry<'a> {
 
 /// Which casts of an exiting instance are added to its backlog.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Part {
+pub(crate) enum Part {
     /// The casts that the instance had taken from its mailbox or inherited. They precede the rest of its inherited
     /// backlog.
     Taken,
@@ -221,31 +219,29 @@ pub(super) fn on_exit(node: &Node, core: &Core, handoff: &Handoff, reason: &Exit
 
 /// Adds the casts among `items` to the backlog of an exiting instance, and refuses the calls.
 #[cold]
-pub(super) fn hand_off_unhandled<A: Actor>(
-    cell: &ActorCell<A>,
+pub(super) fn hand_off_unhandled(
+    cell: &dyn ActorRecord,
     handoff: &Handoff,
     part: Part,
-    items: &mut dyn FnMut() -> Option<Item<A::Message>>,
+    items: Unhandled<'_>,
 ) {
     let mut writer = ChunkWriter::default();
     let node = cell.core().pid().home().owner();
     if let Some(node) = &node {
         handoff.drop_barred_backlog(node);
     }
-    for item in std::iter::from_fn(items) {
-        if !item.is_message() {
-            discard(item);
-        } else if let Some(message) = item.into_message() {
-            if !A::is_call(&message)
-                && let Err(why) = append::<A>(handoff, &mut writer, &message)
+    for mut item in std::iter::from_fn(items) {
+        if let Some(message) = item.message_mut() {
+            if !message.is_call()
+                && let Err(why) = append(handoff, &mut writer, &**message)
                 && let Some(node) = &node
             {
-                let method = A::wire().and_then(|wire| wire.method_name(&message));
                 let reason = DeadLetterReason::CannotHandOff(why);
-                handoff.report_dead_letter(node, method.unwrap_or_default(), &reason);
+                handoff.report_dead_letter(node, message.method_name(), &reason);
             }
-            cell.refuse(message, CallError::NoProc);
+            cell.refuse(&mut **message, CallError::NoProc);
         }
+        discard(item);
     }
     writer.complete_chunk();
     if let Some(node) = node {
@@ -253,37 +249,37 @@ pub(super) fn hand_off_unhandled<A: Actor>(
     }
 }
 
-fn append<A: Actor>(
+fn append(
     handoff: &Handoff,
     writer: &mut ChunkWriter,
-    message: &A::Message,
+    message: &dyn AnyMessage,
 ) -> Result<(), String> {
     let is_stale = handoff.has_session_marker();
     if let Some(why) = handoff.why_barred(is_stale) {
         return Err(why.to_owned());
     }
-    if !A::HANDS_OFF_CASTS {
+    if !message.actor_type().hands_off_casts {
         return Err("the actor type does not set `HANDS_OFF_CASTS`".to_owned());
     }
-    let (wire, id) = method::<A>(message).map_err(|error| error.to_string())?;
-    let payload = Vec::from(wire.encode_alone(message).map_err(|error| error.to_string())?);
-    let method = wire.method_name(message).unwrap_or_default();
+    let id = message.identify().map_err(|error| error.to_string())?;
+    let payload = Vec::from(message.encode_alone().map_err(|error| error.to_string())?);
+    let method = message.method_name();
     writer.push(&Entry { method, key: id.key, check: id.check.0, payload: &payload }, is_stale)
 }
 
-/// Decodes the next chunk of the inherited backlog into the front of `batch`.
+/// Decodes the next chunk of the inherited backlog, and passes its items to `push_front`, the last one first.
 #[cold]
-pub(super) fn inherit<A: Actor>(
+pub(super) fn inherit(
     node: &Node,
-    cell: &ActorCell<A>,
+    cell: &dyn ActorRecord,
     handoff: &Handoff,
-    batch: &mut Queue<Item<A::Message>>,
+    push_front: &mut dyn FnMut(AnyItem),
 ) {
-    let chunk = match handoff.take_chunk(cell.mailbox.handled()) {
+    let chunk = match handoff.take_chunk(cell.mailbox().handled()) {
         Some(Ok(chunk)) => chunk,
         Some(Err(late)) => {
             for _ in 0..late.count_casts() {
-                cell.mailbox.note_handled();
+                cell.mailbox().note_handled();
             }
             return handoff.drop_late_chunk(node, late);
         }
@@ -296,22 +292,22 @@ pub(super) fn inherit<A: Actor>(
         let damaged = || CallError::BadMessage("the backlog is damaged".to_owned());
         let decoded = entry.as_ref().ok_or_else(damaged).and_then(|entry| {
             let cast = Cast { key: entry.key, check: Check(entry.check), payload: entry.payload };
-            decode_cast::<A>(node, &unknown, cast)
+            decode_cast(cell.actor_type(), node, &unknown, cast)
         });
         match decoded {
             Ok(message) => items.push(Item::Message(message)),
             Err(error) => {
-                cell.mailbox.note_handled();
+                cell.mailbox().note_handled();
                 let reason = DeadLetterReason::CannotHandOff(error.to_string());
                 handoff.report_dead_letter(node, entry.map_or("", |it| it.method), &reason);
             }
         }
     }
-    batch.push_front(Item::Info(Info::new(Inherit)));
+    push_front(Item::Info(Info::new(Inherit)));
     if chunk.is_stale() {
-        batch.push_front(Item::Info(Info::new(handoff.mark_lost_session())));
+        push_front(Item::Info(Info::new(handoff.mark_lost_session())));
     }
     for item in items.into_iter().rev() {
-        batch.push_front(item);
+        push_front(item);
     }
 }

@@ -27,6 +27,7 @@ use crate::proto::supervision::{KILL_TIME, Shutdown};
 use crate::reason::ExitReason;
 use crate::remote::carrier::LaneKey;
 use crate::remote::peer::Peer;
+use crate::remote::sender::current_actor;
 use crate::remote::wire::{CallRef, Header};
 use crate::supervisor::is_supervisor;
 
@@ -132,6 +133,14 @@ impl Node {
         }
         let parent = self.cell(parent.serial());
         parent.and_then(|it| it.core().with_children(|all| all.local.insert(child))).is_some()
+    }
+
+    /// Whether the actor whose code is running has a local ancestor that is exiting, and for which `is_wanted` holds. That exit
+    /// waits for this actor.
+    pub(crate) fn has_exiting_ancestor(&self, is_wanted: &dyn Fn(&Core) -> bool) -> bool {
+        let current = current_actor().and_then(|serial| self.cell(serial));
+        let line = std::iter::successors(current, |cell| self.cell_of(cell.core().parent()?));
+        line.skip(1).any(|cell| cell.core().is_exiting() && is_wanted(cell.core()))
     }
 
     /// Undoes [`Node::adopt`], so that the parent's exit does not wait for this actor.

@@ -2,7 +2,9 @@
 
 use crate::actor::Actor;
 use crate::life::backlog::SessionLost;
-use crate::message::mailbox::{Item, Mailbox, Overflow, REMOTE_BYTES_MAX};
+use crate::life::cell::ActorRecord;
+use crate::message::erased::AnyItem;
+use crate::message::mailbox::{AnyMailbox, Overflow, REMOTE_BYTES_MAX};
 use crate::message::queue::Queue;
 
 /// The postponed messages of an actor.
@@ -14,10 +16,10 @@ use crate::message::queue::Queue;
 ///
 /// A guard depends only on the actor's state, so all messages of one method are either blocked or ready. Finding the
 /// next message therefore calls each guard once, however many messages wait.
-#[derive(Debug)]
-pub(crate) struct Postponed<M> {
+#[derive(Debug, Default)]
+pub(crate) struct Postponed {
     /// The waiting messages of each method that has any. The methods are in no particular order.
-    by_method: Vec<(usize, Queue<Entry<M>>)>,
+    by_method: Vec<(usize, Queue<Entry>)>,
     /// The number of messages that were ever postponed, which serves as their sequence number.
     count: u64,
     len: u64,
@@ -33,25 +35,10 @@ pub(crate) struct Postponed<M> {
 }
 
 #[derive(Debug)]
-struct Entry<M> {
+struct Entry {
     number: u64,
     bytes: u64,
-    message: Item<M>,
-}
-
-impl<M> Default for Postponed<M> {
-    fn default() -> Self {
-        Self {
-            by_method: Vec::new(),
-            count: 0,
-            len: 0,
-            bytes: 0,
-            has_shut_methods: false,
-            marker: None,
-            last_inherited: 0,
-            resumed_inherited_at: None,
-        }
-    }
+    message: AnyItem,
 }
 
 /// Returns the message's method if that method has a guard which does not hold.
@@ -60,7 +47,7 @@ pub(super) fn waits_for<A: Actor>(actor: &A, message: &A::Message) -> Option<usi
     A::guarded(message).filter(|method| !actor.admits(*method))
 }
 
-impl<M> Postponed<M> {
+impl Postponed {
     pub(super) fn len(&self) -> u64 {
         self.len
     }
@@ -75,27 +62,27 @@ impl<M> Postponed<M> {
         self.resumed_inherited_at == Some(handled)
     }
 
+    #[inline]
     pub(crate) fn is_empty(&self) -> bool {
         self.by_method.is_empty()
     }
 
-    /// Postpones a message. Returns the messages that the overflow policy drops as a result, if any.
-    pub(super) fn postpone<A: Actor<Message = M>>(
-        &mut self,
-        mailbox: &Mailbox<M>,
-        method: usize,
-        message: Item<M>,
-    ) -> Vec<Item<M>> {
+    /// Postpones a message, and applies the overflow policy.
+    pub(super) fn postpone(&mut self, cell: &dyn ActorRecord, method: usize, message: AnyItem) {
+        let (mailbox, overflow) = (cell.mailbox(), cell.actor_type().overflow);
+        let drop_message = |mut item: AnyItem| {
+            mailbox.note_dropped();
+            item.message_mut().into_iter().for_each(|message| cell.drop_message(&mut **message));
+        };
         let is_full = |this: &Self| !this.has_room(mailbox.capacity(), REMOTE_BYTES_MAX as u64);
-        let mut dropped = Vec::new();
-        if A::OVERFLOW == Overflow::DropNewest && is_full(self) {
-            return vec![message];
+        if overflow == Overflow::DropNewest && is_full(self) {
+            return drop_message(message);
         }
-        while A::OVERFLOW == Overflow::DropOldest
+        while overflow == Overflow::DropOldest
             && is_full(self)
             && let Some(oldest) = self.take_oldest()
         {
-            dropped.push(oldest);
+            drop_message(oldest);
         }
         let bytes = mailbox.batch_bytes_each();
         self.count += 1;
@@ -104,14 +91,17 @@ impl<M> Postponed<M> {
         let message = Entry { number: self.count, bytes, message };
         match self.by_method.iter_mut().find(|(known, _)| *known == method) {
             Some((_, waiting)) => waiting.push_back(message),
-            None => self.by_method.push((method, Queue::from_iter([message]))),
+            None => {
+                let mut waiting = Queue::default();
+                waiting.push_back(message);
+                self.by_method.push((method, waiting));
+            }
         }
         mailbox.note_postponed(self.len);
-        if matches!(A::OVERFLOW, Overflow::Refuse | Overflow::Wait) && is_full(self) {
+        if matches!(overflow, Overflow::Refuse | Overflow::Wait) && is_full(self) {
             self.has_shut_methods = true;
             mailbox.shut_method(method);
         }
-        dropped
     }
 
     /// Keeps a marker until all currently postponed messages have been taken.
@@ -126,13 +116,12 @@ impl<M> Postponed<M> {
     }
 
     /// Takes the oldest message whose guard holds.
-    pub(super) fn take_ready<A: Actor<Message = M>>(
+    pub(super) fn take_ready(
         &mut self,
-        actor: &A,
-        mailbox: &Mailbox<M>,
-    ) -> Option<Item<M>> {
-        let (method, Entry { number, message, .. }) =
-            self.take_first(&|method| actor.admits(method))?;
+        admits: &dyn Fn(usize) -> bool,
+        mailbox: &AnyMailbox,
+    ) -> Option<AnyItem> {
+        let (method, Entry { number, message, .. }) = self.take_first(admits)?;
         self.resumed_inherited_at = (number <= self.last_inherited).then(|| mailbox.handled());
         self.drop_passed_marker();
         mailbox.note_postponed(self.len);
@@ -150,13 +139,13 @@ impl<M> Postponed<M> {
     }
 
     /// Takes the oldest message, regardless of its guard. A marker behind that message is still kept when this returns.
-    pub(super) fn take_oldest(&mut self) -> Option<Item<M>> {
+    pub(super) fn take_oldest(&mut self) -> Option<AnyItem> {
         self.drop_passed_marker();
         self.take_first(&|_| true).map(|(_, entry)| entry.message)
     }
 
-    fn take_first(&mut self, is_wanted: &dyn Fn(usize) -> bool) -> Option<(usize, Entry<M>)> {
-        let since = |waiting: &Queue<Entry<M>>| waiting.front().map(|first| first.number);
+    fn take_first(&mut self, is_wanted: &dyn Fn(usize) -> bool) -> Option<(usize, Entry)> {
+        let since = |waiting: &Queue<Entry>| waiting.front().map(|first| first.number);
         let wanted =
             self.by_method.iter_mut().enumerate().filter(|(_, (method, _))| is_wanted(*method));
         let (at, &mut (method, ref mut waiting)) =

@@ -53,7 +53,7 @@ impl<A: Actor> Wire<A> {
     #[doc(hidden)]
     #[must_use]
     pub fn method_name(&self, message: &A::Message) -> Option<&'static str> {
-        (self.methods)()
+        (self.remote.methods)()
             .get((self.method)(message))
             .map(|method| method.name)
             .or_else(|| A::METHOD_NAMES.get(A::method_index(message)).copied())

@@ -26,8 +26,8 @@ use tracking::{CalledMethod, Failure, Recorded, Tracking};
 use crate::actor::Actor;
 use crate::error::{CallError, CastError};
 use crate::life::cell::{ActorCell, AnyCell};
+use crate::message::erased::{AnyMessage, Typed};
 use crate::message::reply::{LocalCaller, Reply};
-use crate::message::sending::{local_only, method};
 use crate::node::timers::{Deadline, Timers};
 use crate::panics::discard;
 use crate::pid::{AnyPid, Locality, Pid};
@@ -145,7 +145,7 @@ impl<A: Actor, R: Send + 'static> Call<A, R> {
             }
             (Locality::Remote(any), _) => {
                 let mut tracking = Tracking::new(CalledMethod::of::<A>(&message), recorded);
-                match send_remote::<A, R>(&any, &message, decode, timeout, &mut tracking) {
+                match send_remote(&any, &Typed::<A>::new(message), decode, timeout, &mut tracking) {
                     Ok(state) => PendingCall { state, deadline, detach: None, tracking },
                     Err(error) => PendingCall::unsent(&any, error, deadline, tracking),
                 }
@@ -188,9 +188,9 @@ fn send_local<A: Actor, R>(
     PendingCall { state, deadline, detach: None, tracking }
 }
 
-fn send_remote<A: Actor, R: Send + 'static>(
+fn send_remote<R: Send + 'static>(
     to: &AnyPid,
-    message: &A::Message,
+    message: &dyn AnyMessage,
     decode: DecodeReply<R>,
     timeout: Duration,
     tracking: &mut Tracking,
@@ -199,11 +199,11 @@ fn send_remote<A: Actor, R: Send + 'static>(
     if peer.is_own() {
         return Err(CastError::NoProc);
     }
-    let (wire, method) = method::<A>(message)?;
-    let decode = decode.ok_or_else(|| local_only::<A>(message))?;
+    let method = message.identify()?;
+    let decode = decode.ok_or_else(|| message.local_only())?;
     let is_apart = peer.apart.load(Ordering::Relaxed) == to.serial();
-    let lane = LaneKey::of_sender().to::<A>().for_services(is_apart);
-    let mut payload = |out: &mut Envelope| (wire.encode)(message, out);
+    let lane = LaneKey::of_sender().to(message.actor_type()).for_services(is_apart);
+    let mut payload = |out: &mut Envelope| message.encode(out);
     send_encoded(to, lane, method, &mut payload, decode, timeout, tracking)
 }
 
@@ -293,15 +293,15 @@ impl<R: Send + 'static> PendingCall<R> {
     }
 
     /// Like [`PendingCall::local`], for an actor on another node. If this fails, nothing was sent.
-    pub(crate) fn remote<A: Actor>(
+    pub(crate) fn remote(
         to: &AnyPid,
-        message: &A::Message,
+        message: &dyn AnyMessage,
         decode: DecodeReply<R>,
         timeout: Duration,
     ) -> Result<Self, CallError> {
         let deadline = Deadline::from_first_poll(timeout);
-        let mut tracking = Tracking::new(CalledMethod::of::<A>(message), Recorded::WaitOnly);
-        let state = send_remote::<A, R>(to, message, decode, timeout, &mut tracking)?;
+        let mut tracking = Tracking::new(message.called(), Recorded::WaitOnly);
+        let state = send_remote(to, message, decode, timeout, &mut tracking)?;
         Ok(Self { state, deadline, detach: None, tracking })
     }
 

@@ -14,22 +14,21 @@ mod item;
 mod remote;
 mod state;
 mod sync;
+mod typed;
 mod waiting;
 
-use std::future::poll_fn;
 use std::sync::OnceLock;
-use std::task::{Poll, Waker};
+use std::task::Waker;
 
 use contention::Backoff;
 pub use item::Overflow;
-pub(crate) use item::{Dropped, Fill, Item, Refused};
+pub(crate) use item::{AnyQueue, Dropped, Fill, Item, Refused};
 pub(crate) use remote::{Arrival, Verdict};
-use state::{State, StopRequest};
+use state::{Locked, State, StopRequest};
 use sync::{AtomicU64, Mutex, MutexGuard, Ordering};
+pub(crate) use typed::Mailbox;
 
 use crate::actor::info::Info;
-use crate::message::queue::Queue;
-use crate::message::trace::TraceContext;
 use crate::reason::ExitReason;
 
 /// How many messages a mailbox holds, unless the actor or the spawn sets another capacity.
@@ -46,16 +45,10 @@ pub const REMOTE_BYTES_MAX: usize = 64 << 20;
 /// How many entries the queue may hold beyond its capacity before events that the actor did not ask for are dropped.
 const UNASKED_MAX: u64 = 65_536;
 
-/// The most slots that each queue of an idle mailbox keeps allocated. A busy mailbox keeps as many as it needs.
-const IDLE_SLOTS_MAX: usize = 32;
-
+/// `Q` is a queue of one message type, or `dyn AnyQueue`. The actor writes the first fields, and senders the last, so they
+/// are in different cache lines.
 #[repr(C)]
-pub(crate) struct Mailbox<M> {
-    /// The waker of the actor's task. It is kept, because a clone for each wait would cost two atomic operations.
-    waker: OnceLock<Waker>,
-    state: Mutex<State<M>>,
-    backoff: Backoff,
-    overflow: Overflow,
+pub(crate) struct Shared<Q: ?Sized> {
     /// The number of messages handled so far. Only the actor writes it, and senders read it when the queue looks full.
     handled: AtomicU64,
     /// The number of messages that wait for their guard. Only the actor writes it.
@@ -64,108 +57,35 @@ pub(crate) struct Mailbox<M> {
     /// senders. It is written under the lock, and the actor reads it without the lock.
     attention_at: AtomicU64,
     capacity: u64,
-    /// Returns the method that a message is for, if that method has a guard.
-    guarded: fn(&M) -> Option<usize>,
+    backoff: Backoff,
+    overflow: Overflow,
+    /// The size of a slot of the queue.
+    slot_bytes: u16,
+    /// The waker of the actor's task. It is kept, because a clone for each wait would cost two atomic operations.
+    waker: OnceLock<Waker>,
+    locked: Mutex<Locked<Q>>,
 }
 
-impl<M> Mailbox<M> {
-    pub(crate) fn new(capacity: usize, overflow: Overflow) -> Self {
-        let capacity = capacity.max(1) as u64;
-        Self {
-            waker: OnceLock::new(),
-            state: Mutex::new(State::new(capacity)),
-            backoff: Backoff::new(),
-            overflow,
-            handled: AtomicU64::new(0),
-            postponed: AtomicU64::new(0),
-            attention_at: AtomicU64::new(u64::MAX),
-            capacity,
-            guarded: |_| None,
-        }
-    }
+/// A mailbox of any message type. A [`Mailbox`] dereferences to this, and adds the operations that move messages.
+pub(crate) type AnyMailbox = Shared<dyn AnyQueue>;
 
-    /// Sets how to find the method of a message that has a guard.
-    pub(crate) fn guarded(self, guarded: fn(&M) -> Option<usize>) -> Self {
-        Self { guarded, ..self }
-    }
+type Guard<'a> = MutexGuard<'a, Locked<dyn AnyQueue>>;
 
-    /// Appends a message. Returns the message that the overflow policy has dropped, if any, or fails with the refused
-    /// message.
-    pub(crate) fn push(
-        &self,
-        message: M,
-        trace: Option<TraceContext>,
-    ) -> Result<Dropped<M>, Refused<M>> {
-        self.push_sized(message, trace, 0)
-    }
-
-    /// Like [`Mailbox::push`], for a message from another node. `bytes` is its encoded size.
-    pub(crate) fn push_sized(
-        &self,
-        message: M,
-        trace: Option<TraceContext>,
-        bytes: usize,
-    ) -> Result<Dropped<M>, Refused<M>> {
-        let mut state = self.lock_to_push();
-        if state.is_shut {
-            return Err(Refused::Closed(message));
-        }
-        let bytes = bytes as u64;
-        if bytes > 0 || state.pushed >= state.next_check_at {
-            let has_bytes = state.has_bytes(bytes, self.handled());
-            if !has_bytes || !self.has_room_for(&message, &mut state) {
-                return self.push_when_full(state, message, trace, has_bytes.then_some(bytes));
-            }
-            if bytes > 0 {
-                state.pressure.queue_bytes += bytes;
-            }
-        }
-        self.append(state, Item::new(message, trace));
-        Ok(None)
-    }
-
-    /// Applies the overflow policy. `bytes` is the encoded size of the message, or `None` if it exceeds the limit in bytes.
-    ///
-    /// This is a separate function, because copying a result that may hold a message would slow down every other push.
-    #[cold]
-    #[inline(never)]
-    fn push_when_full(
-        &self,
-        mut state: MutexGuard<'_, State<M>>,
-        message: M,
-        trace: Option<TraceContext>,
-        bytes: Option<u64>,
-    ) -> Result<Dropped<M>, Refused<M>> {
-        match (self.overflow, bytes) {
-            (Overflow::DropOldest, Some(bytes)) => {
-                let dropped = state.take_oldest();
-                state.pressure.queue_bytes += bytes;
-                self.append(state, Item::new(message, trace));
-                Ok(dropped)
-            }
-            (Overflow::Refuse | Overflow::Wait | Overflow::DropOldest, _) => {
-                Err(Refused::Full(message))
-            }
-            (Overflow::DropNewest, _) => {
-                state.pressure.dropped += 1;
-                Ok(Some(message))
-            }
-        }
-    }
-
+impl AnyMailbox {
     /// Appends an event. A closed mailbox drops the event, because its actor has exited.
     pub(crate) fn push_info(&self, info: Info) {
-        self.push_info_waking_if(info, || true);
+        self.push_info_waking_if(info, &|| true);
     }
 
     /// Like [`Mailbox::push_info`], but wakes the actor only if `is_urgent` returns `true`. `is_urgent` is called under
     /// the lock.
-    pub(crate) fn push_info_waking_if(&self, info: Info, is_urgent: impl FnOnce() -> bool) {
-        let mut state = self.state.lock();
+    pub(crate) fn push_info_waking_if(&self, info: Info, is_urgent: &dyn Fn() -> bool) {
+        let mut locked = self.locked.lock();
+        let state = &mut locked.state;
         if !state.closed {
-            state.queue.push_back(Item::Info(info));
+            locked.queue.push_info(info);
             if is_urgent() {
-                self.wake(state);
+                self.wake(locked);
             }
         }
     }
@@ -173,42 +93,44 @@ impl<M> Mailbox<M> {
     /// Like [`Mailbox::push_info`], for an event that the actor did not ask for. Returns `false` if the queue is too
     /// long.
     pub(crate) fn push_unasked(&self, info: Info) -> bool {
-        let mut state = self.state.lock();
-        let has_room = self.takes_unasked(&state);
-        if has_room && !state.closed {
-            state.queue.push_back(Item::Info(info));
-            self.wake(state);
+        let mut locked = self.locked.lock();
+        let has_room = self.takes_unasked(&locked);
+        if has_room && !locked.state.closed {
+            locked.queue.push_info(info);
+            self.wake(locked);
         }
         has_room
     }
 
     /// Whether [`Mailbox::push_unasked`] would accept an event.
     pub(crate) fn has_room_unasked(&self) -> bool {
-        self.takes_unasked(&self.state.lock())
+        self.takes_unasked(&self.locked.lock())
     }
 
-    fn takes_unasked(&self, state: &State<M>) -> bool {
-        (state.queue.len() as u64) < self.capacity.saturating_add(UNASKED_MAX)
+    fn takes_unasked(&self, locked: &Guard<'_>) -> bool {
+        (locked.queue.len() as u64) < self.capacity.saturating_add(UNASKED_MAX)
     }
 
     /// Asks the actor to stop after the current message. The first reason wins.
     pub(crate) fn stop(&self, reason: ExitReason) {
-        let mut state = self.state.lock();
+        let mut locked = self.locked.lock();
+        let state = &mut locked.state;
         if !state.closed && !matches!(state.stop_request, StopRequest::Now(_)) {
             state.stop_request = StopRequest::Now(reason.into());
-            self.update_attention(&state);
-            self.wake(state);
+            self.update_attention(state);
+            self.wake(locked);
         }
     }
 
     /// Stops accepting messages. Returns `false` if the mailbox had already stopped accepting them.
     pub(crate) fn shut(&self) -> bool {
-        let mut state = self.state.lock();
+        let mut locked = self.locked.lock();
+        let state = &mut locked.state;
         if state.closed || std::mem::replace(&mut state.is_shut, true) {
             return false;
         }
         let wakeups = state.take_waiting();
-        drop(state);
+        drop(locked);
         if let Some(wakeups) = wakeups {
             wakeups.wake(self);
         }
@@ -218,22 +140,23 @@ impl<M> Mailbox<M> {
     /// Stops accepting messages, and asks the actor to stop when it has handled the queued ones. The first reason wins.
     pub(crate) fn drain(&self, reason: ExitReason) {
         self.shut();
-        let mut state = self.state.lock();
+        let mut locked = self.locked.lock();
+        let state = &mut locked.state;
         if !state.closed && matches!(state.stop_request, StopRequest::No) {
             state.stop_request = StopRequest::WhenDone(reason.into());
-            self.wake(state);
+            self.wake(locked);
         }
     }
 
     /// Whether the actor was asked to stop after the current message.
     pub(crate) fn is_stopping(&self) -> bool {
-        matches!(self.state.lock().stop_request, StopRequest::Now(_))
+        matches!(self.locked.lock().state.stop_request, StopRequest::Now(_))
     }
 
     /// Whether the actor is exiting because it has finished draining its mailbox.
     #[cfg(feature = "ractor")]
     pub(crate) fn is_drained(&self) -> bool {
-        self.state.lock().is_drained
+        self.locked.lock().state.is_drained
     }
 
     /// With `DropOldest`, treats the queued messages as already taken if the actor has finished its batch. Called
@@ -241,9 +164,11 @@ impl<M> Mailbox<M> {
     ///
     /// The reply wakes the caller, whose next message can arrive before or after the actor takes the queue. If it
     /// arrives before, it would otherwise evict a message that the actor is ready to handle.
+    #[inline]
     pub(crate) fn protect_queued(&self) {
         if self.overflow == Overflow::DropOldest {
-            let mut state = self.state.lock();
+            let mut locked = self.locked.lock();
+            let state = &mut locked.state;
             if self.handled() >= state.taken && state.queued() <= self.capacity {
                 state.next_check_at = state.pushed.saturating_add(self.capacity);
             }
@@ -252,12 +177,14 @@ impl<M> Mailbox<M> {
 
     /// Counts messages that the actor inherits from another instance, as if it had taken them from the queue.
     pub(crate) fn note_inherited(&self, count: u64) {
-        let mut state = self.state.lock();
+        let mut locked = self.locked.lock();
+        let state = &mut locked.state;
         state.pushed += count;
         state.taken += count;
     }
 
     /// Notes that the actor has taken one more message.
+    #[inline]
     pub(crate) fn note_handled(&self) {
         let handled = self.handled.load(Ordering::Relaxed);
         self.handled.store(handled + 1, Ordering::Relaxed);
@@ -265,7 +192,7 @@ impl<M> Mailbox<M> {
 
     /// Returns the average encoded size of a message in the actor's current batch. Local messages count as 0 bytes.
     pub(crate) fn batch_bytes_each(&self) -> u64 {
-        self.state.lock().pressure.batch_bytes_each
+        self.locked.lock().state.pressure.batch_bytes_each
     }
 
     /// How many messages the mailbox holds. The same number may be postponed in addition.
@@ -278,90 +205,33 @@ impl<M> Mailbox<M> {
         self.postponed.store(count, Ordering::Relaxed);
     }
 
+    /// Records a message that the exiting actor leaves. Returns whether it and all before it are calls: a call behind a lost cast
+    /// must fail, or its reply would seem to confirm that cast.
+    pub(crate) fn note_left(&self, is_call: bool) -> bool {
+        let state = &mut self.locked.lock().state;
+        state.has_left_cast |= !is_call;
+        !state.has_left_cast
+    }
+
     /// Counts a postponed message that was dropped.
     pub(crate) fn note_dropped(&self) {
-        self.state.lock().pressure.dropped += 1;
+        self.locked.lock().state.pressure.dropped += 1;
     }
 
     /// Returns the number of messages handled so far.
+    #[inline]
     pub(crate) fn handled(&self) -> u64 {
         self.handled.load(Ordering::Relaxed)
     }
 
-    /// Waits for messages, and swaps the queue into `batch`, which must be empty. Fails with the exit reason if the
-    /// actor has to stop.
-    ///
-    /// Only the actor's own task calls this. It is cancel safe, because nothing is taken until the future completes.
-    pub(crate) fn take(
-        &self,
-        batch: &mut Queue<Item<M>>,
-    ) -> impl Future<Output = Result<(), ExitReason>> {
-        poll_fn(move |cx| {
-            let mut state = self.state.lock();
-            if !matches!(state.stop_request, StopRequest::No)
-                && let Some(reason) = state.take_exit_reason()
-            {
-                state.closed = true;
-                return Poll::Ready(Err(reason));
-            }
-            let ready = !state.queue.is_empty();
-            if state.pressure.is_set() {
-                state.pressure.batch_bytes_each = state.queue_bytes_each();
-                state.pressure.queue_bytes = 0;
-            }
-            state.batch_queued_at = state.queued_at;
-            state.taken = state.pushed;
-            let wakeups = (!state.pressure.waiting.is_empty())
-                .then(|| self.take_waiters_for_batch(&mut state));
-            state.is_actor_waiting = !ready;
-            if ready {
-                std::mem::swap(&mut state.queue, batch);
-            } else {
-                state.queue.shrink(IDLE_SLOTS_MAX);
-                batch.shrink(IDLE_SLOTS_MAX);
-                self.waker.get_or_init(|| cx.waker().clone());
-            }
-            drop(state);
-            if let Some(wakeups) = wakeups {
-                wakeups.wake(self);
-            }
-            if ready { Poll::Ready(Ok(())) } else { Poll::Pending }
-        })
-    }
-
-    /// Refuses all further messages and events, and drops the queued ones. Callers notice, because their replies are
-    /// dropped.
-    #[cfg(test)]
-    pub(crate) fn close(&self) {
-        self.close_with(drop);
-    }
-
-    /// Refuses all further messages and events, and passes the queued ones to `take`. Returns how many accepted messages
-    /// the actor has not begun.
-    pub(crate) fn close_with(&self, take: impl FnOnce(Queue<Item<M>>)) -> u64 {
-        let mut state = self.state.lock();
-        state.closed = true;
-        state.is_shut = true;
-        state.is_actor_waiting = false;
-        let unhandled = state.pushed.saturating_sub(self.handled());
-        let queue = std::mem::take(&mut state.queue);
-        let wakeups = state.take_waiting();
-        drop(state);
-        take(queue);
-        if let Some(wakeups) = wakeups {
-            wakeups.wake(self);
-        }
-        unhandled + self.postponed.load(Ordering::Relaxed)
-    }
-
     /// Whether messages or events have arrived since the actor took its batch.
     pub(crate) fn has_queued(&self) -> bool {
-        !self.state.lock().queue.is_empty()
+        !self.locked.lock().queue.is_empty()
     }
 
     /// Returns how full the mailbox is, and how long the oldest message has waited.
     pub(crate) fn fill(&self) -> Fill {
-        let state = self.state.lock();
+        let state = &self.locked.lock().state;
         let handled = self.handled();
         let len = state.pushed.saturating_sub(handled);
         let in_batch = len.saturating_sub(state.queued());
@@ -369,7 +239,7 @@ impl<M> Mailbox<M> {
         let oldest = (len > 0 && since.as_ticks() > 0).then(|| since.elapsed().into());
         Fill {
             len,
-            bytes: len * size_of::<Item<M>>() as u64 + state.held_bytes(handled),
+            bytes: len * u64::from(self.slot_bytes) + state.held_bytes(handled),
             handled,
             postponed: self.postponed.load(Ordering::Relaxed),
             is_waiting: state.is_actor_waiting,
@@ -379,17 +249,14 @@ impl<M> Mailbox<M> {
         }
     }
 
-    /// Always inlined, because a call would copy the message once more.
-    #[inline(always)]
-    fn append(&self, mut state: MutexGuard<'_, State<M>>, message: Item<M>) {
-        state.note_pushed(1);
-        state.queue.push_back(message);
-        self.wake(state);
+    fn wake(&self, mut locked: Guard<'_>) {
+        let was_waiting = std::mem::take(&mut locked.state.is_actor_waiting);
+        drop(locked);
+        self.wake_if(was_waiting);
     }
 
-    fn wake(&self, mut state: MutexGuard<'_, State<M>>) {
-        let was_waiting = std::mem::take(&mut state.is_actor_waiting);
-        drop(state);
+    #[inline]
+    fn wake_if(&self, was_waiting: bool) {
         if was_waiting && let Some(waker) = self.waker.get() {
             waker.wake_by_ref();
         }
@@ -397,24 +264,24 @@ impl<M> Mailbox<M> {
 
     /// Whether there is room for a message. This is the slow path, for when the fast check in `push` is inconclusive.
     #[cold]
-    fn has_room_for(&self, message: &M, state: &mut State<M>) -> bool {
-        !state.is_full((self.guarded)(message)) && self.has_room(state)
+    fn has_room_for(&self, method: Option<usize>, state: &mut State) -> bool {
+        !state.is_full(method) && self.has_room(state)
     }
 
-    fn has_room(&self, state: &mut State<M>) -> bool {
+    fn has_room(&self, state: &mut State) -> bool {
         state.pushed < state.next_check_at || self.recheck_room(state)
     }
 
     /// Checks for room, and sets the count of `pushed` at which the next check is due.
     #[cold]
-    fn recheck_room(&self, state: &mut State<M>) -> bool {
+    fn recheck_room(&self, state: &mut State) -> bool {
         let full_at = self.full_at(state);
         state.next_check_at = if state.has_full_methods() { 0 } else { full_at };
         state.pushed < full_at
     }
 
     /// The count of `pushed` at which the mailbox is full.
-    fn full_at(&self, state: &State<M>) -> u64 {
+    fn full_at(&self, state: &State) -> u64 {
         let gone = match self.overflow {
             Overflow::DropOldest => state.taken,
             Overflow::Refuse | Overflow::Wait | Overflow::DropNewest => self.handled(),
@@ -423,7 +290,7 @@ impl<M> Mailbox<M> {
     }
 }
 
-impl<M> std::fmt::Debug for Mailbox<M> {
+impl std::fmt::Debug for AnyMailbox {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Mailbox").field("fill", &self.fill()).finish_non_exhaustive()
     }

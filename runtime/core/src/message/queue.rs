@@ -30,6 +30,8 @@ struct Earlier<T> {
     head: VecDeque<T>,
     /// The blocks between it and the last, none of which is empty.
     between: VecDeque<VecDeque<T>>,
+    /// The number of items in those.
+    between_len: usize,
 }
 
 impl<T> Default for Queue<T> {
@@ -47,6 +49,12 @@ impl<T> Queue<T> {
         };
         if slots < BLOCK_SLOTS_MIN { BLOCK_SLOTS_MIN } else { slots }
     };
+
+    pub(crate) fn with_capacity(slots: usize) -> Self {
+        let mut queue = Self::default();
+        queue.tail.reserve_exact(slots);
+        queue
+    }
 
     #[inline]
     pub(crate) fn push_back(&mut self, item: T) {
@@ -70,28 +78,9 @@ impl<T> Queue<T> {
         block.pop_front()
     }
 
-    /// Removes the first item for which `is_wanted` holds.
-    pub(crate) fn remove_first(&mut self, is_wanted: fn(&T) -> bool) -> Option<T> {
-        if let Some(Earlier { head, between }) = self.earlier.as_deref_mut() {
-            if let Some(item) = remove(head, is_wanted) {
-                return Some(item);
-            }
-            for at in 0..between.len() {
-                let block = between.get_mut(at)?;
-                if let Some(item) = remove(block, is_wanted) {
-                    if block.is_empty() {
-                        between.remove(at);
-                    }
-                    return Some(item);
-                }
-            }
-        }
-        remove(&mut self.tail, is_wanted)
-    }
-
     #[inline]
     pub(crate) fn front(&self) -> Option<&T> {
-        let Some(Earlier { head, between }) = self.earlier.as_deref() else {
+        let Some(Earlier { head, between, .. }) = self.earlier.as_deref() else {
             return self.tail.front();
         };
         head.front().or_else(|| between.front().unwrap_or(&self.tail).front())
@@ -101,10 +90,11 @@ impl<T> Queue<T> {
         self.front().is_none()
     }
 
-    /// Returns the number of items. This visits every block.
     pub(crate) fn len(&self) -> usize {
-        let earlier = self.earlier.iter().flat_map(|it| it.between.iter().chain([&it.head]));
-        self.tail.len() + earlier.map(VecDeque::len).sum::<usize>()
+        match &self.earlier {
+            Some(earlier) => earlier.head.len() + earlier.between_len + self.tail.len(),
+            None => self.tail.len(),
+        }
     }
 
     /// Frees the memory of an empty queue if it has room for more than `slots` items.
@@ -123,12 +113,13 @@ impl<T> Queue<T> {
             let wanted = (4 * slots).clamp(2, Self::BLOCK_SLOTS);
             return self.tail.reserve_exact(wanted - slots);
         }
-        let Earlier { head, between } = &mut **self.earlier.get_or_insert_with(|| {
-            Box::new(Earlier { head: VecDeque::new(), between: VecDeque::new() })
+        let Earlier { head, between, between_len } = &mut **self.earlier.get_or_insert_with(|| {
+            Box::new(Earlier { head: VecDeque::new(), between: VecDeque::new(), between_len: 0 })
         });
         // The memory of an emptied block is still in the cache.
         let mut block = if head.is_empty() { std::mem::take(head) } else { VecDeque::new() };
         block.reserve_exact(Self::BLOCK_SLOTS);
+        *between_len += self.tail.len();
         between.push_back(std::mem::replace(&mut self.tail, block));
     }
 
@@ -145,26 +136,24 @@ impl<T> Earlier<T> {
     #[cold]
     fn advance_head(&mut self, tail: &mut VecDeque<T>) -> &mut VecDeque<T> {
         match self.between.pop_front() {
-            Some(block) => self.head = block,
+            Some(block) => {
+                self.between_len -= block.len();
+                self.head = block;
+            }
             None => std::mem::swap(&mut self.head, tail),
         }
         &mut self.head
     }
 }
 
-fn remove<T>(block: &mut VecDeque<T>, is_wanted: fn(&T) -> bool) -> Option<T> {
-    let at = block.iter().position(is_wanted)?;
-    block.remove(at)
-}
-
+#[cfg(test)]
 impl<T> Extend<T> for Queue<T> {
     fn extend<I: IntoIterator<Item = T>>(&mut self, items: I) {
-        for item in items {
-            self.push_back(item);
-        }
+        items.into_iter().for_each(|item| self.push_back(item));
     }
 }
 
+#[cfg(test)]
 impl<T> FromIterator<T> for Queue<T> {
     fn from_iter<I: IntoIterator<Item = T>>(items: I) -> Self {
         let mut queue = Self::default();
@@ -216,23 +205,6 @@ mod tests {
         }
         taken.extend(drain(&mut queue));
         assert_eq!(taken, (0..3 * MANY).collect::<Vec<_>>());
-    }
-
-    #[test]
-    fn removal_spares_the_unwanted_and_leaves_no_empty_blocks() {
-        let mut queue = Queue::default();
-        queue.extend(0..4 * MANY);
-        let is_odd: fn(&usize) -> bool = |item| item % 2 == 1;
-        for odd in (1..4 * MANY).step_by(2) {
-            assert_eq!(queue.remove_first(is_odd), Some(odd));
-        }
-        assert_eq!(queue.remove_first(is_odd), None);
-        for even in (2..4 * MANY).step_by(2) {
-            assert_eq!(queue.remove_first(|item| *item > 0), Some(even));
-        }
-        let blocks = queue.earlier.as_ref().unwrap().between.len();
-        assert!(blocks <= 1, "{blocks} blocks");
-        assert_eq!(drain(&mut queue), [0]);
     }
 
     /// Panics when it is dropped, if the first field is set.

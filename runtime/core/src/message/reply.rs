@@ -14,7 +14,7 @@ use tokio::sync::oneshot;
 use tokio::time::Instant;
 pub use untyped::AnyReply;
 use untyped::Held;
-pub(crate) use untyped::{GiveBack, ReturnSlot};
+pub(crate) use untyped::ReturnSlot;
 
 use crate::error::{CallError, CastError};
 use crate::life::cell::AnyCell;

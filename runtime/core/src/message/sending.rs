@@ -7,30 +7,25 @@ use std::task::Poll;
 
 use tokio::task::coop::consume_budget;
 
-use crate::actor::{Actor, Wire};
+use crate::actor::Actor;
 use crate::error::CastError;
 use crate::life::awaiting::{Awaited, Callee, Waiting, WakeBy};
-use crate::life::cell::{ActorCell, AnyCell, type_name};
+use crate::life::cell::{ActorRecord, AnyCell};
 use crate::message::call::Call;
 use crate::message::call::tracking::CalledMethod;
+use crate::message::erased::{ActorType, AnyMessage, Typed};
 use crate::message::reply::Reply;
 use crate::node::problems::Loss;
 use crate::pid::{AnyPid, Locality, Pid};
 use crate::remote::carrier::LaneKey;
-use crate::remote::envelope::Envelope;
 use crate::remote::pause::ReceiverKey;
 use crate::remote::route::SendOptions;
 use crate::remote::sender::current_actor;
-use crate::remote::wire::{Header, MethodId};
+use crate::remote::wire::Header;
 
 /// The text of the error for a cast that would wait for its own sender.
 const WAITS_FOR_ITSELF: &str = "an actor cannot wait for room in its own mailbox, because it handles one message at a \
                                 time: call the method on `self`, or wait in `cx.task`";
-
-/// Receives the casts that are sent through a pid which represents a key or a cluster name.
-pub(crate) trait Redirect<M>: Send + Sync {
-    fn cast(self: Arc<Self>, message: M) -> Result<(), CastError>;
-}
 
 impl<A: Actor> Pid<A> {
     /// Sends a one-way message, without waiting.
@@ -45,12 +40,11 @@ impl<A: Actor> Pid<A> {
     /// Any [`CastError`]; the message was not enqueued. Failures on another node are not reported to the sender.
     pub fn cast(&self, message: A::Message) -> Result<(), CastError> {
         if let Some(router) = self.redirect() {
-            return Arc::clone(router).cast(message);
+            return router.cast(&mut Typed::<A>::new(message));
         }
         match self.locality() {
             Locality::Local(cell) => cell.push(message),
-            Locality::Remote(any) => cast_remote::<A>(any, &message)
-                .map_err(|error| report_if_full(error, any, type_name::<A>(), A::IS_BUILT_IN)),
+            Locality::Remote(any) => cast_or_report(any, &Typed::<A>::new(message)),
         }
     }
 
@@ -84,41 +78,52 @@ impl<A: Actor> Pid<A> {
 
 impl<A: Actor> Locality<A> {
     pub(crate) async fn cast_wait(&self, message: A::Message) -> Result<(), CastError> {
-        consume_budget().await;
-        let called = CalledMethod::of::<A>(&message);
-        let receiver = || Callee::of(self);
+        let message = &mut Typed::<A>::new(message);
         match self {
-            Self::Local(cell) => {
-                let pushing = pin!(cell.mailbox.push_wait(message, cell.trace()));
-                let pushed = wait_for_room(pushing, called, receiver, || Some(Arc::clone(cell)));
-                pushed.await?.map_err(|_| CastError::NoProc)
-            }
-            Self::Remote(any) => {
-                let sending = pin!(async move {
-                    loop {
-                        match cast_remote::<A>(any, &message) {
-                            Err(CastError::Overloaded) => {}
-                            sent => return sent,
-                        }
-                        let (_, method) = method::<A>(&message)?;
-                        any.home().ready(ReceiverKey::of_actor(any.serial()), method.key).await;
-                    }
-                });
-                wait_for_room::<A, _>(sending, called, receiver, || None).await?
-            }
+            Self::Local(cell) => cast_wait_local(&**cell, message).await,
+            Self::Remote(any) => cast_wait_remote(any, message).await,
         }
     }
+}
+
+async fn cast_wait_local(
+    cell: &dyn ActorRecord,
+    message: &mut dyn AnyMessage,
+) -> Result<(), CastError> {
+    consume_budget().await;
+    let (called, pid) = (message.called(), cell.core().pid());
+    let shared = || pid.home().local_cell(pid.serial());
+    let receiver = || shared().map_or_else(|| Callee::Remote(pid.clone()), Callee::Local);
+    let is_pushed =
+        wait_for_room(pin!(cell.push_when_room(message)), called, receiver, shared).await?;
+    is_pushed.then_some(()).ok_or(CastError::NoProc)
+}
+
+async fn cast_wait_remote(to: &AnyPid, message: &mut dyn AnyMessage) -> Result<(), CastError> {
+    consume_budget().await;
+    let called = message.called();
+    let sending = pin!(async move {
+        loop {
+            match cast_remote(to, message) {
+                Err(CastError::Overloaded) => {}
+                sent => return sent,
+            }
+            let method = message.identify()?;
+            to.home().ready(ReceiverKey::of_actor(to.serial()), method.key).await;
+        }
+    });
+    wait_for_room(sending, called, || Callee::Remote(to.clone()), || None).await?
 }
 
 /// Awaits `room` for a cast to `receiver`, and records the wait. `full` returns the receiver if it is local and its
 /// mailbox is full.
 ///
 /// Fails if that actor's own task is the one that waits. As for a call, a poll with another waker is not such a wait.
-pub(crate) fn wait_for_room<A: Actor, F: Future + Unpin>(
+pub(crate) fn wait_for_room<F: Future + Unpin>(
     mut room: F,
     method: CalledMethod,
     receiver: impl Fn() -> Callee,
-    full: impl Fn() -> Option<Arc<ActorCell<A>>>,
+    full: impl Fn() -> Option<Arc<dyn AnyCell>>,
 ) -> impl Future<Output = Result<F::Output, CastError>> {
     let mut waiting = Waiting::default();
     poll_fn(move |cx| {
@@ -126,7 +131,8 @@ pub(crate) fn wait_for_room<A: Actor, F: Future + Unpin>(
             return Poll::Ready(Ok(output));
         }
         if current_actor().is_some()
-            && let Some(own) = full().filter(|cell| cell.activity.is_woken_by(cx.waker()))
+            && let Some(own) =
+                full().filter(|cell| cell.activity().is_some_and(|it| it.is_woken_by(cx.waker())))
         {
             own.report_loss(Loss::MailboxFull, 1, &WAITS_FOR_ITSELF);
             return Poll::Ready(Err(CastError::BadMessage(WAITS_FOR_ITSELF.to_owned())));
@@ -136,48 +142,34 @@ pub(crate) fn wait_for_room<A: Actor, F: Future + Unpin>(
     })
 }
 
-fn cast_remote<A: Actor>(any: &AnyPid, message: &A::Message) -> Result<(), CastError> {
+#[inline]
+fn cast_remote(any: &AnyPid, message: &dyn AnyMessage) -> Result<(), CastError> {
     if any.is_local() {
         return Err(CastError::NoProc);
     }
-    let (wire, method) = method::<A>(message)?;
-    let to = any.serial();
+    let (to, method, actor) = (any.serial(), message.identify()?, message.actor_type());
+    let options = SendOptions::cast_to(actor, LaneKey::of_sender().to(actor));
     let header = |method| Header::Cast { to, method };
-    let mut payload = |out: &mut Envelope| (wire.encode)(message, out);
-    let receiver = ReceiverKey::of_actor(to);
-    let options = SendOptions::cast_to::<A>(LaneKey::of_sender().to::<A>());
-    any.home().send_method(options, receiver, method, header, &mut payload)
+    any.home().send_method(options, ReceiverKey::of_actor(to), method, header, &mut |out| {
+        message.encode(out)
+    })
 }
 
-/// Counts a cast that was refused with `Overloaded`. The error is passed by value, so that a successful cast copies no
-/// result.
+/// Like [`cast_remote`], but counts a cast that is refused with `Overloaded`.
+fn cast_or_report(to: &AnyPid, message: &dyn AnyMessage) -> Result<(), CastError> {
+    cast_remote(to, message).map_err(|error| report_if_full(error, to, message.actor_type()))
+}
+
+/// The error is passed by value, so that a successful cast copies no result.
 #[cold]
 #[inline(never)]
-fn report_if_full(error: CastError, to: &AnyPid, type_name: &str, is_built_in: bool) -> CastError {
+fn report_if_full(error: CastError, to: &AnyPid, actor: &ActorType) -> CastError {
     if error == CastError::Overloaded
         && let Some(node) = to.home().owner()
     {
         let why = format_args!("sent to {}", to.node());
-        node.report_problem(Loss::SendQueueFull.problem(type_name, &why).internal_if(is_built_in));
+        let problem = Loss::SendQueueFull.problem((actor.name)(), &why);
+        node.report_problem(problem.internal_if(actor.is_built_in));
     }
     error
-}
-
-/// Returns the actor's wire functions, and the method that a message is for.
-pub(crate) fn method<A: Actor>(message: &A::Message) -> Result<(Wire<A>, MethodId), CastError> {
-    let wire = A::wire();
-    let method = wire.as_ref().and_then(|wire| wire.identify(message));
-    wire.zip(method).ok_or_else(|| local_only::<A>(message))
-}
-
-/// The error for a message that cannot be sent to another node.
-#[cold]
-pub(crate) fn local_only<A: Actor>(message: &A::Message) -> CastError {
-    let name = std::any::type_name::<A>();
-    CastError::BadMessage(match A::wire().and_then(|wire| wire.method_name(message)) {
-        Some(method) => format!("`{method}` of {name} works only on the actor's own node"),
-        None => format!(
-            "{name} cannot be reached from other nodes: give the actor type a name with `#[actor(name = ..)]`"
-        ),
-    })
 }

@@ -11,15 +11,18 @@ use std::collections::VecDeque;
 use std::fmt;
 use std::future::poll_fn;
 use std::pin::Pin;
+use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
 pub use items::{Items, OpenStream, SendItemError};
+use parking_lot::Mutex;
 use pull::{Export, Puller, TakeItem};
 use serde::{Deserialize, Serialize};
 use tokio::sync::{mpsc, oneshot};
 
 use crate::error::CallError;
 use crate::escaped::Escaped;
+use crate::message::reply::Reply;
 use crate::remote::envelope::Envelope;
 use crate::remote::wire::Refused;
 
@@ -28,8 +31,8 @@ use crate::remote::wire::Refused;
 /// If the stream is cut short, its last item is an error, so `None` after an `Ok` item means that the stream is complete.
 /// The call's timeout covers only the opening. Dropping this value tells the actor to stop sending.
 ///
-/// With the feature `streams`, which `starlings` enables, it implements `futures_core::Stream`. For a test that answers a
-/// streaming call itself, on the caller's node, collect one from an iterator.
+/// With the feature `streams`, which `starlings` enables, it implements `futures_core::Stream`. A mock on the caller's node can
+/// reply with a complete stream: `reply.send([1, 2].into_iter().collect())`.
 #[doc(alias("server streaming", "Stream"))]
 #[must_use = "dropping a stream cancels it"]
 pub struct ItemStream<T> {
@@ -42,6 +45,8 @@ enum Rest<T> {
     Local {
         items: mpsc::Receiver<T>,
         end: oneshot::Receiver<End>,
+        /// Makes the actor wait for this stream in a drain. The end of the stream releases it too.
+        _owed: Arc<Mutex<Option<Reply<()>>>>,
     },
     Remote(Puller<T>),
     /// The stream is the reply to a caller on another node, and is about to be encoded.
@@ -56,8 +61,8 @@ type End = Result<(), StreamError>;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 #[non_exhaustive]
 pub enum StreamError {
-    /// The method has returned an error with this text, or has passed it to [`Items::fail`], or a task that had the `Items`
-    /// has panicked. The actor keeps running.
+    /// The method has returned an error with this text, or has passed it to [`Items::fail`], or the `Items` were dropped without
+    /// [`Items::finish`]. The actor keeps running.
     #[error("the stream failed: {}", Escaped(.0))]
     Failed(String),
     /// `Down` if the actor has exited, `NoConnection` if its node was lost, and `BadMessage` for an item that cannot be
@@ -82,13 +87,15 @@ impl<T: Send + 'static> ItemStream<T> {
                 return Poll::Ready(Some(Ok(item)));
             }
             let end = match &mut self.rest {
-                Rest::Local { items, end } => match ready!(items.poll_recv(task)) {
-                    Some(item) => return Poll::Ready(Some(Ok(item))),
-                    None => Some(
-                        ready!(Pin::new(end).poll(task))
-                            .unwrap_or_else(|_| Err(CallError::NoProc.into())),
-                    ),
-                },
+                Rest::Local { items, end, .. } => {
+                    if let Poll::Ready(Some(item)) = items.poll_recv(task) {
+                        return Poll::Ready(Some(Ok(item)));
+                    }
+                    let end = ready!(Pin::new(end).poll(task));
+                    items.close();
+                    self.received.extend(std::iter::from_fn(|| items.try_recv().ok()));
+                    Some(end.unwrap_or_else(|_| Err(CallError::NoProc.into())))
+                }
                 Rest::Remote(puller) => {
                     let batch = ready!(puller.poll(task));
                     self.received = batch.items;

@@ -151,7 +151,14 @@ pub(crate) fn within<'a, F: Future + Send + 'a>(
     core: &Core,
     handler: F,
 ) -> Within<'a, F::Output> {
-    let handler: BoxFuture<'a, _> = Box::pin(handler);
+    boxed_within(context, core, Box::pin(handler))
+}
+
+fn boxed_within<'a, T>(
+    context: TraceContext,
+    core: &Core,
+    handler: BoxFuture<'a, T>,
+) -> Within<'a, T> {
     Within { context, handler: Box::pin(handler.instrument(span_of(context, core))) }
 }
 

@@ -144,14 +144,18 @@ impl Node {
     /// Whether an actor may start although the shutdown is stopping actors.
     ///
     /// An actor with a handoff may start: the host of a key stops that actor itself, and serves the children that stop
-    /// before the host does. The node's built-in services may start too: the shutdown needs them, so they are restarted
+    /// before the host does. So may the children that such an actor owns. The node's built-in services may start too: the shutdown needs them, so they are restarted
     /// until their supervisor stops.
     pub(crate) fn starts_while_closing(&self, options: &Options) -> bool {
         let supervisor = options.parent.as_ref().filter(|pid| options.supervised && pid.is_local());
         let supervisor = supervisor.and_then(|pid| self.cell(pid.serial()));
+        let has_keyed_owner = |supervisor: &dyn AnyCell| {
+            let owner = supervisor.core().parent().and_then(|owner| self.cell_of(owner));
+            owner.is_some_and(|it| it.core().handoff().is_some() && !it.core().is_exiting())
+        };
         options.handoff.is_some()
             || options.is_stopped_by_owner
-            || supervisor.is_some_and(|cell| self.is_service(&cell))
+            || supervisor.is_some_and(|cell| self.is_service(&cell) || has_keyed_owner(&*cell))
     }
 
     /// Runs an actor's task on the threads that its type asks for.

@@ -271,7 +271,8 @@ impl Timings {
 
 impl Node {
     pub(crate) fn timings_of<A: Actor>(&self) -> TypeTimings {
-        let describe = || (type_name::<A>(), A::IS_BUILT_IN, A::wire().map(|wire| wire.methods));
+        let describe =
+            || (type_name::<A>(), A::IS_BUILT_IN, A::wire().map(|wire| wire.remote.methods));
         self.0.timings.of_type(TypeId::of::<A>(), describe, A::METHOD_NAMES)
     }
 

@@ -201,8 +201,6 @@ pub(crate) struct PeerSchemas {
     pub(crate) types: BTreeSet<String>,
     /// Whether the peer has all flags of [`RELEASE_0_1_3`]. No session is opened otherwise.
     pub(crate) is_supported: bool,
-    /// Always set in a session.
-    pub(crate) accepts_notices: bool,
     /// See [`RELEASE_0_1_4`].
     pub(crate) knows_0_1_4: bool,
     /// See [`NAMED_VALUES`].
@@ -243,7 +241,6 @@ impl PeerSchemas {
         Self {
             types,
             is_supported,
-            accepts_notices: is_supported,
             knows_0_1_4,
             accepts_named_values,
             accepts_checks,

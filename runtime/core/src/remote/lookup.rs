@@ -10,7 +10,7 @@ use crate::actor::{Remote, Wire};
 use crate::error::{CallError, CastError};
 use crate::identity::NodeId;
 use crate::life::arrival::Cast;
-use crate::message::sending::local_only;
+use crate::message::erased::{AnyMessage, Typed};
 use crate::node::Node;
 use crate::panics::send_answer;
 use crate::pid::AnyPid;
@@ -21,6 +21,7 @@ use crate::remote::envelope::Envelope;
 use crate::remote::pause::ReceiverKey;
 use crate::remote::route::SendOptions;
 use crate::remote::slots::ReplySlot;
+use crate::remote::wire::MethodId;
 use crate::remote::wire::{self, Check, Header, MethodKey};
 
 /// Asks a node which actor holds a name. This has no timeout of its own.
@@ -78,28 +79,38 @@ pub(super) fn cast_named<A: Remote>(
         let pid = node.whereis(name).ok_or(CastError::NoProc)?;
         return node.pid::<A>(&pid).cast(message);
     }
+    cast_named_remote(node, target, name, &Typed::<A>::new(message), purpose)
+}
+
+fn cast_named_remote(
+    node: &Node,
+    target: &NodeId,
+    name: &str,
+    message: &dyn AnyMessage,
+    purpose: Purpose,
+) -> Result<(), CastError> {
     let peer = match purpose {
         Purpose::Message | Purpose::Relay => node.last_peer(target),
         Purpose::Background(_) => node.connected_peer(target),
     };
     let peer = peer.ok_or_else(|| CastError::NoConnection(target.clone()))?;
-    let method = Wire::<A>::of().identify(&message).ok_or_else(|| local_only::<A>(&message))?;
+    let (method, actor) = (message.identify()?, message.actor_type());
     let to = name.to_owned();
-    let mut payload = |out: &mut Envelope| A::encode(&message, out);
+    let mut payload = |out: &mut Envelope| message.encode(out);
     let header = |method| Header::CastNamed { to, method };
     match purpose {
         Purpose::Message => {
-            let options = SendOptions::cast_to::<A>(LaneKey::of_sender().to::<A>());
+            let options = SendOptions::cast_to(actor, LaneKey::of_sender().to(actor));
             peer.send_method(options, ReceiverKey::of_name(name), method, header, &mut payload)
         }
         Purpose::Relay => {
-            let lane = LaneKey::of_sender().to::<A>();
+            let lane = LaneKey::of_sender().to(actor);
             let options = SendOptions { is_cast: true, ..SendOptions::message_by(lane) };
             peer.send_method(options, ReceiverKey::of_name(name), method, header, &mut payload)
         }
         // Use the service's own lane key, so that its messages stay in order whichever task sends them.
         Purpose::Background(urgency) => peer.send_background(
-            LaneKey::of_service(name).to::<A>(),
+            LaneKey::of_service(name).to(actor),
             urgency,
             name,
             method,
@@ -114,7 +125,13 @@ pub(super) fn cast_named<A: Remote>(
 /// # Errors
 /// Fails with [`CastError::BadMessage`] if the message cannot be serialized.
 pub fn encode_cast<A: Remote>(message: &A::Message) -> Result<(MethodKey, Vec<u8>), CastError> {
-    let key = Wire::<A>::of().identify(message).ok_or_else(|| local_only::<A>(message))?.key;
+    let key = identify::<A>(message)
+        .ok_or_else(|| {
+            CastError::BadMessage(
+                "a `#[local]` method works only on the actor's own node".to_owned(),
+            )
+        })?
+        .key;
     let mut payload = Envelope::default();
     A::encode(message, &mut payload)
         .map_err(|error| CastError::BadMessage(payload.take_refusal(&error)))?;
@@ -124,7 +141,11 @@ pub fn encode_cast<A: Remote>(message: &A::Message) -> Result<(MethodKey, Vec<u8
 /// The check that goes with the key of [`encode_cast`].
 #[must_use]
 pub fn check_of<A: Remote>(message: &A::Message) -> Check<'static> {
-    Wire::<A>::of().identify(message).map(|method| method.check).unwrap_or_default()
+    identify::<A>(message).map(|method| method.check).unwrap_or_default()
+}
+
+fn identify<A: Remote>(message: &A::Message) -> Option<MethodId> {
+    Wire::<A>::of().remote.identify(A::method(message))
 }
 
 impl Node {

@@ -396,7 +396,7 @@ impl Peer {
         }
         Err(out.refuse(Refused::new(format_args!(
             "a value can be sent only with its field names, as with `skip_serializing_if` or `untagged`, but {} runs \
-             release 0.1.3, which cannot read those",
+             release 0.1.3, which cannot read those: upgrade that node first",
             self.instance.node
         ))))
     }

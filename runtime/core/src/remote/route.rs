@@ -17,8 +17,8 @@ use arc_swap::{ArcSwapOption, Guard};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use crate::actor::Actor;
 use crate::error::CastError;
+use crate::message::erased::ActorType;
 use crate::node::types::PeerSchemas;
 use crate::reason::DownReason;
 use crate::remote::carrier::{LaneKey, Outlet, OutletError, Urgency};
@@ -118,10 +118,10 @@ impl SendOptions {
         }
     }
 
-    /// The options for a cast to an actor of type `A`, on the given lane.
+    /// The options for a cast to an actor of this type, on the given lane.
     #[inline]
-    pub(crate) const fn cast_to<A: Actor>(lane: LaneKey) -> Self {
-        Self { is_cast: !A::IS_BUILT_IN, ..Self::message_by(lane) }
+    pub(crate) const fn cast_to(actor: &ActorType, lane: LaneKey) -> Self {
+        Self { is_cast: !actor.is_built_in, ..Self::message_by(lane) }
     }
 
     /// Writes an envelope that is already encoded, and marks it if it is a cast.

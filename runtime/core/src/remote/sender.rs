@@ -28,7 +28,7 @@ use pin_project_lite::pin_project;
 
 use tokio::task;
 
-use crate::actor::Actor;
+use crate::message::erased::ActorType;
 use crate::remote::carrier::LaneKey;
 use crate::remote::wire::CallRef;
 
@@ -103,10 +103,10 @@ impl LaneKey {
         if is_wanted { Self(FOR_SERVICES | self.0) } else { self }
     }
 
-    /// The key of this sender for its messages to an `A`.
+    /// The key of this sender for its messages to an actor of this type.
     #[inline]
-    pub(crate) const fn to<A: Actor>(self) -> Self {
-        self.for_services(A::ON_SERVICE_THREAD)
+    pub(crate) const fn to(self, actor: &ActorType) -> Self {
+        self.for_services(actor.on_service_thread)
     }
 
     /// Whether the envelope is sent on the lane for the node's built-in services, if the session has one. That lane is

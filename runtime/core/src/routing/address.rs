@@ -1,6 +1,6 @@
 //! The routers of a node, by namespace and key, and the handle through which a sender uses one.
 
-use std::any::{Any, TypeId};
+use std::any::TypeId;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
@@ -14,10 +14,11 @@ use super::budget::Budget;
 use super::dead_letters::{DeadLetterReason, Recipient};
 use super::error::RefError;
 use super::locator::{Locator, Namespace, Need, Retry};
-use super::router::{AnyRouter, Router};
+use super::router::{Instance, Router};
 use crate::actor::Actor;
 use crate::error::CastError;
 use crate::identity::NodeInstance;
+use crate::message::erased::ActorType;
 use crate::node::Node;
 use crate::node::timings::TypeTimings;
 use crate::pid::{AnyPid, Pid};
@@ -45,7 +46,7 @@ pub(super) enum Space {
 /// The routers that have been used for casts.
 #[derive(Default)]
 struct CastingRouters {
-    by_id: Mutex<BTreeMap<u64, Weak<dyn AnyRouter>>>,
+    by_id: Mutex<BTreeMap<u64, Weak<Router>>>,
     /// Whether the node has shut down, so that no cast may be queued.
     is_closed: AtomicBool,
 }
@@ -53,6 +54,7 @@ struct CastingRouters {
 /// The state that the routers of a namespace share.
 pub(super) struct Context {
     pub(super) node: Node,
+    pub(super) actor: &'static ActorType,
     pub(super) locator: Arc<dyn Locator>,
     pub(super) budget: Arc<Budget>,
     pub(super) timings: TypeTimings,
@@ -66,7 +68,7 @@ pub struct AddressSpace(Arc<Routers>);
 
 struct Routers {
     context: Arc<Context>,
-    by_key: DashMap<Arc<str>, Arc<dyn AnyRouter>, RandomState>,
+    by_key: DashMap<Arc<str>, Arc<Router>, RandomState>,
     /// The number of routers that were created since the last eviction.
     created: AtomicUsize,
 }
@@ -76,7 +78,7 @@ struct Routers {
 pub struct Address {
     space: AddressSpace,
     key: Arc<str>,
-    router: OnceLock<Arc<dyn AnyRouter>>,
+    router: OnceLock<Arc<Router>>,
 }
 
 impl Routing {
@@ -87,11 +89,11 @@ impl Routing {
         spaces.entry(id).or_insert(new).clone()
     }
 
-    pub(super) fn router(&self, id: u64) -> Option<Arc<dyn AnyRouter>> {
+    pub(super) fn router(&self, id: u64) -> Option<Arc<Router>> {
         self.casting.by_id.lock().get(&id)?.upgrade()
     }
 
-    pub(super) fn casting_routers(&self) -> Vec<Arc<dyn AnyRouter>> {
+    pub(super) fn casting_routers(&self) -> Vec<Arc<Router>> {
         self.casting.by_id.lock().values().filter_map(Weak::upgrade).collect()
     }
 
@@ -108,7 +110,7 @@ impl Space {
 }
 
 impl Context {
-    pub(super) fn register(&self, router: Weak<dyn AnyRouter>) -> u64 {
+    pub(super) fn register(&self, router: Weak<Router>) -> u64 {
         let id = self.node.next_ref();
         self.casting.by_id.lock().insert(id, router);
         id
@@ -145,53 +147,51 @@ impl Node {
         namespace: Namespace,
         locator: impl FnOnce() -> Arc<dyn Locator>,
     ) -> AddressSpace {
-        self.shared_space::<A>(Space::Cluster(namespace), locator)
+        let mut locator = Some(locator);
+        let locator = &mut || locator.take().map(|make| make());
+        self.shared_space(ActorType::of::<A>(), Space::Cluster(namespace), locator)
     }
 
-    pub(super) fn address_space_of_local_names<A: Actor>(
+    /// Returns the space of an actor type that all its addresses share. `locator` is called at most once.
+    pub(super) fn shared_space(
         &self,
-        locator: impl FnOnce() -> Arc<dyn Locator>,
-    ) -> AddressSpace {
-        self.shared_space::<A>(Space::LocalNames(self.instance().clone()), locator)
-    }
-
-    /// Returns a space that lasts only as long as its addresses.
-    pub(super) fn private_address_space<A: Actor>(
-        &self,
-        locator: Arc<dyn Locator>,
-    ) -> AddressSpace {
-        let space = Space::Private(self.instance().clone(), self.next_ref());
-        self.new_space(space, locator, self.timings_of::<A>())
-    }
-
-    fn shared_space<A: Actor>(
-        &self,
+        actor: &'static ActorType,
         space: Space,
-        locator: impl FnOnce() -> Arc<dyn Locator>,
+        locator: &mut dyn FnMut() -> Option<Arc<dyn Locator>>,
     ) -> AddressSpace {
         let routing = self.extension(Routing::default);
-        let id = (TypeId::of::<A>(), space);
+        let id = (actor.id, space);
         if let Some(space) = routing.spaces.lock().get(&id) {
             return space.clone();
         }
-        let new = self.new_space(id.1.clone(), locator(), self.timings_of::<A>());
+        let Some(locator) = locator() else { unreachable!("this is its first call") };
+        let new = self.new_space(actor, id.1.clone(), locator);
         routing.add(id, new)
     }
 
-    fn new_space(
+    /// Returns a space that lasts only as long as its addresses.
+    pub(super) fn new_space(
         &self,
+        actor: &'static ActorType,
         space: Space,
         locator: Arc<dyn Locator>,
-        timings: TypeTimings,
     ) -> AddressSpace {
+        let timings = (actor.timings)(self);
         let by_key = match space {
             Space::Cluster(_) | Space::LocalNames(_) => DashMap::default(),
             Space::Private(..) => DashMap::with_hasher_and_shard_amount(RandomState::default(), 2),
         };
         let casting = Arc::clone(&self.extension(Routing::default).casting);
         let budget = Arc::default();
-        let context =
-            Arc::new(Context { node: self.clone(), locator, budget, timings, space, casting });
+        let context = Arc::new(Context {
+            node: self.clone(),
+            actor,
+            locator,
+            budget,
+            timings,
+            space,
+            casting,
+        });
         AddressSpace(Arc::new(Routers { context, by_key, created: AtomicUsize::new(0) }))
     }
 }
@@ -203,7 +203,7 @@ impl AddressSpace {
         Address { space: self.clone(), key: key.into(), router: OnceLock::new() }
     }
 
-    fn router<A: Actor>(&self, key: &Arc<str>) -> Arc<dyn AnyRouter> {
+    fn router(&self, key: &Arc<str>) -> Arc<Router> {
         let Routers { context, by_key, created } = &*self.0;
         if let Some(router) = by_key.get(key) {
             return Arc::clone(&router);
@@ -211,7 +211,7 @@ impl AddressSpace {
         if created.fetch_add(1, Ordering::Relaxed) == ROUTERS_MAX {
             context.node.run(self.clone().evict());
         }
-        let new = || Arc::new(Router::<A>::new(Arc::clone(context), Arc::clone(key))) as _;
+        let new = || Arc::new(Router::new(Arc::clone(context), Arc::clone(key)));
         Arc::clone(&by_key.entry(Arc::clone(key)).or_insert_with(new))
     }
 
@@ -236,19 +236,20 @@ impl Address {
         &self.space.0.context
     }
 
-    pub(super) fn router<A: Actor>(&self) -> Result<Arc<Router<A>>, RefError> {
+    pub(super) fn router(&self, actor: &ActorType) -> Result<&Arc<Router>, RefError> {
+        if actor.id != self.context().actor.id {
+            return Err(RefError::Mismatch("the address has another actor type".to_owned()));
+        }
         if self.router.get().is_none() {
             self.context().locator.check(&self.key)?;
         }
-        let router = self.router.get_or_init(|| self.space.router::<A>(&self.key));
-        let mismatch = |_| RefError::Mismatch("the address has another actor type".to_owned());
-        (Arc::clone(router) as Arc<dyn Any + Send + Sync>).downcast().map_err(mismatch)
+        Ok(self.router.get_or_init(|| self.space.router(&self.key)))
     }
 
     /// Returns the pid to which a call may be sent at once, if there is one.
     #[must_use]
     pub fn pid_now<A: Actor>(&self, need: Need) -> Option<Pid<A>> {
-        self.router::<A>().ok()?.pid_now(need)
+        self.router(ActorType::of::<A>()).ok()?.pid_now(need).map(Instance::typed)
     }
 
     /// Waits, without a time limit, for a pid to which a call may be sent without overtaking earlier casts.
@@ -256,14 +257,16 @@ impl Address {
     /// # Errors
     /// Any error of the [`Locator`].
     pub async fn pid<A: Actor>(&self, need: Need) -> Result<Pid<A>, RefError> {
-        self.router::<A>()?.pid(need).await
+        self.router(ActorType::of::<A>())?.pid(need).await.map(Instance::typed)
     }
 
     /// Like [`Address::pid_for_casts`], but returns `None` instead of waiting.
     #[must_use]
     pub fn pid_for_casts_now<A: Actor>(&self) -> Option<Pid<A>> {
-        let router = self.router::<A>().ok()?;
-        if current_actor().is_some() { router.target() } else { router.pid_now(Need::Started) }
+        let router = self.router(ActorType::of::<A>()).ok()?;
+        let instance =
+            if current_actor().is_some() { router.target() } else { router.pid_now(Need::Started) };
+        instance.map(Instance::typed)
     }
 
     /// Waits for the pid to pass to a closure that sends casts. Outside of an actor, this waits until the instance has
@@ -273,26 +276,26 @@ impl Address {
     /// # Errors
     /// Any error of the [`Locator`].
     pub async fn pid_for_casts<A: Actor>(&self) -> Result<Pid<A>, RefError> {
-        let router = self.router::<A>()?;
+        let router = self.router(ActorType::of::<A>())?;
         if current_actor().is_some() {
-            router.any_pid().await
+            router.any_pid().await.map(Instance::typed)
         } else {
-            router.pid(Need::Started).await
+            router.pid(Need::Started).await.map(Instance::typed)
         }
     }
 
     /// Returns the same pid, but with its casts redirected through the router. Clones of the result are ordinary pids.
     #[must_use]
     pub fn redirect<A: Actor>(&self, pid: Pid<A>) -> Pid<A> {
-        match self.router::<A>() {
-            Ok(router) => pid.redirected(router),
+        match self.router(ActorType::of::<A>()) {
+            Ok(router) => pid.redirected(Arc::clone(router)),
             Err(_) => pid,
         }
     }
 
     /// Reports that an instance has answered a call with `NoProc`, and waits until another attempt may succeed.
     pub async fn on_refused<A: Actor>(&self, by: &AnyPid, retry: &mut Retry) {
-        if let Ok(router) = self.router::<A>() {
+        if let Ok(router) = self.router(ActorType::of::<A>()) {
             router.on_refused(by, retry).await;
         }
     }

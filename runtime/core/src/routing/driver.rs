@@ -11,10 +11,7 @@ use tokio::time::{sleep, timeout};
 use super::dead_letters::DeadLetterReason;
 use super::error::RefError;
 use super::locator::{CAST_WAIT_MAX, Need, Retry};
-use super::router::{Queued, Router, TypedRoute, Unsent};
-use crate::actor::Actor;
-use crate::message::sending::method;
-use crate::pid::{Locality, Pid};
+use super::router::{ActiveRoute, Instance, Queued, Router, Unsent};
 use crate::proto::routing::Step;
 use crate::remote::pause::ReceiverKey;
 
@@ -22,16 +19,16 @@ use crate::remote::pause::ReceiverKey;
 /// after a failed start.
 const START_PAUSE: Duration = Duration::from_secs(1);
 
-struct Driver<A: Actor> {
-    router: Arc<Router<A>>,
+struct Driver {
+    router: Arc<Router>,
     retry: Retry,
     /// The last reason for which a host has refused to start an instance.
     refusal: Option<RefError>,
 }
 
-impl<A: Actor> Router<A> {
+impl Router {
     /// Starts the driver, unless it is running.
-    pub(super) fn drive(self: &Arc<Self>, mut route: MutexGuard<'_, TypedRoute<A>>) {
+    pub(super) fn drive(self: &Arc<Self>, mut route: MutexGuard<'_, ActiveRoute>) {
         let is_needed = route.needs_driver();
         drop(route);
         if is_needed {
@@ -42,7 +39,7 @@ impl<A: Actor> Router<A> {
     }
 }
 
-impl<A: Actor> Driver<A> {
+impl Driver {
     /// Runs the driver, and wakes the node's waiters whenever it yields or exits, because a shutdown waits for the
     /// queue to shrink.
     async fn run_and_wake(self) {
@@ -69,7 +66,7 @@ impl<A: Actor> Driver<A> {
                     router.route.lock().flushed();
                 }
                 Step::Locate => self.locate().await,
-                Step::Send(bound, cast) => self.send(&bound.pid, cast).await,
+                Step::Send(bound, cast) => self.send(&bound.instance, cast).await,
                 Step::Admit(bound, caller) => {
                     if let Some(bound) = bound {
                         drop(caller.send(Ok(bound)));
@@ -84,7 +81,7 @@ impl<A: Actor> Driver<A> {
     async fn locate(&mut self) {
         let router = &self.router;
         let clock = &router.casting().clock;
-        let time_left = |cast: &Queued<A>| {
+        let time_left = |cast: &Queued| {
             CAST_WAIT_MAX.saturating_sub(clock.lock().elapsed_since(cast.metadata.accepted_at))
         };
         let is_restarting = || router.context.locator.is_restarting(&router.key);
@@ -122,38 +119,34 @@ impl<A: Actor> Driver<A> {
         );
     }
 
-    async fn send(&mut self, to: &Pid<A>, Queued { message, metadata }: Queued<A>) {
-        let router = &self.router;
+    async fn send(&mut self, to: &Instance, mut cast: Queued) {
+        let (router, lane) = (&self.router, cast.metadata.lane);
         let sent = {
+            let Queued { message, metadata } = &mut cast;
             let _trace = metadata.trace.enter();
-            router.send(router.route.lock(), to, message, metadata.lane, Some(metadata.accepted_at))
+            router.send(router.route.lock(), to, &mut **message, lane, Some(metadata.accepted_at))
         };
-        match sent {
-            Ok(()) => {}
-            Err(Unsent::Closed(message)) => {
-                router.route.lock().put_back(Queued { message, metadata });
-                router.on_refused(to.any(), &mut self.retry).await;
+        match (sent, to) {
+            (Ok(()), _) => {}
+            (Err(Unsent::Closed), _) => {
+                router.route.lock().put_back(cast);
+                router.on_refused(to.pid(), &mut self.retry).await;
             }
-            Err(Unsent::Invalid(message, error)) => {
-                let reason = DeadLetterReason::BadMessage(error.to_string());
-                router.drop_casts(vec![Queued { message, metadata }], &reason);
+            (Err(Unsent::Invalid(error)), _) => {
+                router.drop_casts(vec![cast], &DeadLetterReason::BadMessage(error.to_string()));
             }
-            Err(Unsent::Full(message) | Unsent::QueueFull(message)) => {
-                let lane = metadata.lane;
-                let method = method::<A>(&message).ok().map(|it| it.1.key);
-                match (to.locality(), method) {
-                    (Locality::Local(cell), _) => {
-                        if let Err(message) = cell.mailbox.push_wait(message, cell.trace()).await {
-                            router.route.lock().put_back(Queued { message, metadata });
-                        }
-                    }
-                    (Locality::Remote(any), method) => {
-                        router.route.lock().put_back(Queued { message, metadata });
-                        if let Some(method) = method {
-                            let receiver = ReceiverKey::of_actor(any.serial());
-                            any.home().ready_on(lane, receiver, method).await;
-                        }
-                    }
+            (Err(Unsent::Full | Unsent::QueueFull), Instance::Local(cell)) => {
+                if !cell.push_when_room(&mut *cast.message).await {
+                    router.route.lock().put_back(cast);
+                }
+            }
+            (Err(Unsent::Full | Unsent::QueueFull), Instance::Remote(any)) => {
+                let method = cast.message.identify();
+                router.route.lock().put_back(cast);
+                if let Ok(method) = method {
+                    any.home()
+                        .ready_on(lane, ReceiverKey::of_actor(any.serial()), method.key)
+                        .await;
                 }
             }
         }

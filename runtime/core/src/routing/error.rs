@@ -18,7 +18,7 @@ pub enum RefError {
     BadAddress(String),
     /// No instance of the actor accepted the call before its timeout. The text is the address.
     #[error(
-        "no actor accepted the call to {} in time: check that it is running, or that a connected node runs this keyed actor type or singleton",
+        "no actor accepted the call to {} in time: check that the actor is running, or that a connected node runs this keyed actor type or singleton",
         Escaped(.0)
     )]
     Unavailable(String),

@@ -6,12 +6,13 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
+use super::address::{AddressSpace, Space};
 use super::error::RefError;
 use super::locator::{Location, Locator, Need};
 use super::reference::{Ref, Referable};
-use crate::actor::Actor;
 use crate::error::CallError;
-use crate::life::cell::{ActorCell, type_name};
+use crate::life::cell::AnyCell;
+use crate::message::erased::ActorType;
 use crate::node::Node;
 use crate::node::names::{NAME_BYTES_MAX, RegisterError};
 use crate::pid::AnyPid;
@@ -45,6 +46,8 @@ impl Instances for LocalNames {
 struct ChildInstance {
     state: Mutex<ChildState>,
     changes: Notify,
+    /// Set if the `Ref` has another type than the spec.
+    mismatch: Option<String>,
 }
 
 #[derive(Default)]
@@ -56,6 +59,9 @@ struct ChildState {
 
 impl Instances for Arc<ChildInstance> {
     fn current(&self, _: &Node, _: &str) -> Result<Option<AnyPid>, RefError> {
+        if let Some(why) = &self.mismatch {
+            return Err(RefError::Mismatch(why.clone()));
+        }
         match &*self.state.lock() {
             ChildState { pid: None, is_removed: true } => Err(CallError::NoProc.into()),
             ChildState { pid, .. } => Ok(pid.clone()),
@@ -78,9 +84,15 @@ impl ChildInstance {
 pub(crate) struct ChildReporter(Arc<ChildInstance>);
 
 impl ChildReporter {
-    pub(crate) fn with_ref<A: Referable>(node: &Node, id: &str) -> (Self, Ref<A>) {
-        let instance = Arc::<ChildInstance>::default();
-        let space = node.private_address_space::<A>(locator::<A>(node, Arc::clone(&instance)));
+    pub(crate) fn with_ref<A: Referable>(node: &Node, id: &str, type_name: &str) -> (Self, Ref<A>) {
+        let actor = ActorType::of::<A>();
+        let wanted = (actor.name)();
+        let mismatch = (wanted != type_name)
+            .then(|| format!("the child is a `{type_name}`, not a `{wanted}`"));
+        let instance = Arc::new(ChildInstance { mismatch, ..ChildInstance::default() });
+        let space = Space::Private(node.instance().clone(), node.next_ref());
+        let space =
+            node.new_space(actor, space, locator(node, actor, Box::new(Arc::clone(&instance))));
         (Self(instance), Ref::from_address(space.address(id)))
     }
 
@@ -106,33 +118,37 @@ impl Node {
     /// It stays valid when a supervisor restarts that actor. Calls wait for the next instance, and casts are queued for it.
     #[must_use]
     pub fn get<A: Referable>(&self, name: &str) -> Ref<A> {
-        let space = self.address_space_of_local_names::<A>(|| locator::<A>(self, LocalNames));
-        Ref::from_address(space.address(name))
+        Ref::from_address(self.local_names(ActorType::of::<A>()).address(name))
+    }
+
+    fn local_names(&self, actor: &'static ActorType) -> AddressSpace {
+        let space = Space::LocalNames(self.instance().clone());
+        self.shared_space(actor, space, &mut || Some(locator(self, actor, Box::new(LocalNames))))
     }
 }
 
-fn locator<A: Actor>(node: &Node, instances: impl Instances) -> Arc<dyn Locator> {
-    let mismatch = |node: &Node, pid: &AnyPid| {
-        let cell = node.cell_of(pid)?;
-        let found = cell.core().type_name();
-        let text = || format!("{pid} is a `{found}`, not a `{}`", type_name::<A>());
-        ActorCell::<A>::downcast(cell).is_none().then(text)
-    };
-    Arc::new(LocalLocator { node: node.clone(), instances: Box::new(instances), mismatch })
+fn locator(
+    node: &Node,
+    actor: &'static ActorType,
+    instances: Box<dyn Instances>,
+) -> Arc<dyn Locator> {
+    Arc::new(LocalLocator { node: node.clone(), actor, instances })
 }
 
 struct LocalLocator {
     node: Node,
+    actor: &'static ActorType,
     instances: Box<dyn Instances>,
-    /// Describes a local actor that does not have the expected type.
-    mismatch: fn(&Node, &AnyPid) -> Option<String>,
 }
 
 impl LocalLocator {
     fn find(&self, key: &str) -> Result<Option<Location>, RefError> {
         let Some(pid) = self.instances.current(&self.node, key)? else { return Ok(None) };
-        if let Some(why) = (self.mismatch)(&self.node, &pid) {
-            return Err(RefError::Mismatch(why));
+        let cell = self.node.cell_of(&pid).and_then(AnyCell::into_record);
+        if let Some(other) = cell.map(|cell| cell.actor_type()).filter(|it| it.id != self.actor.id)
+        {
+            let (found, wanted) = ((other.name)(), (self.actor.name)());
+            return Err(RefError::Mismatch(format!("{pid} is a `{found}`, not a `{wanted}`")));
         }
         Ok(Some(Location { pid, has_started: true, version: 0, until: None }))
     }
@@ -141,7 +157,7 @@ impl LocalLocator {
 impl Locator for LocalLocator {
     fn check(&self, key: &str) -> Result<(), RefError> {
         match self.instances.current(&self.node, key) {
-            Err(error @ RefError::BadAddress(_)) => Err(error),
+            Err(error @ (RefError::BadAddress(_) | RefError::Mismatch(_))) => Err(error),
             Ok(_) | Err(_) => Ok(()),
         }
     }

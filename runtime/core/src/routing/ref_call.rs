@@ -2,8 +2,10 @@
 
 use std::any::Any;
 use std::fmt;
-use std::future::IntoFuture;
+use std::future::{IntoFuture, poll_fn};
+use std::pin::Pin;
 use std::sync::Arc;
+use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use tokio::time::{Instant, timeout_at};
@@ -11,15 +13,19 @@ use tokio::time::{Instant, timeout_at};
 use super::error::RefError;
 use super::locator::{Need, Retry};
 use super::reference::Target;
-use super::router::Router;
+use super::relay::HostRequest;
+use super::router::{Instance, Router};
 use crate::actor::Actor;
 use crate::error::CallError;
 use crate::life::awaiting::{Awaited, Callee, Waiting};
+use crate::life::cell::{ActorCell, ActorRecord};
+use crate::life::core::Core;
 use crate::message::call::tracking::{CalledMethod, Failure, may_answer_later};
 use crate::message::call::{CALL_TIMEOUT_MAX, DecodeReply, PendingCall};
+use crate::message::erased::{ActorType, AnyMessage, Typed};
 use crate::message::reply::{Reply, ReturnSlot};
 use crate::node::timings::Sample;
-use crate::pid::{Locality, Pid};
+use crate::pid::AnyPid;
 use crate::remote::carrier::BoxFuture;
 
 /// How long a call through a [`Ref`](crate::Ref) waits if it sets no `timeout`. It is long enough for another node to take
@@ -39,13 +45,6 @@ pub struct RefCall<A: Actor, R> {
     message: A::Message,
     decode: DecodeReply<R>,
     timeout: Duration,
-}
-
-/// The outcome of sending a call to one instance.
-enum Attempt<M, R> {
-    Finished(Result<R, CallError>),
-    /// The instance has not begun the call, which may go to the next one.
-    Refused(M),
 }
 
 impl<A: Actor, R> RefCall<A, R> {
@@ -70,98 +69,224 @@ impl<A: Actor, R: Send + 'static> RefCall<A, R> {
     /// In async code; the call is then not sent.
     #[track_caller]
     pub fn wait(self) -> Result<R, RefError> {
-        self.target.router::<A>()?.context.node.platform().runtime().block_on(self.run())
+        let node = self.target.router(ActorType::of::<A>())?.context.node.clone();
+        node.platform().runtime().block_on(self.run())
     }
 
     async fn run(self) -> Result<R, RefError> {
-        let method = CalledMethod::of::<A>(&self.message);
-        let router = self.target.router::<A>().inspect_err(|error| {
-            if let Some(node) = self.target.node() {
-                method.report_failure(
-                    node,
-                    &self.target,
-                    Failure { kind: error.kind(), why: error },
-                );
-            }
-        })?;
-        let sample = method.sample(&router.context.timings);
-        let mut outcome = Outcome { router: &router, method, sample, is_known: false };
-        let answer = self.send(&router, method).await;
-        outcome.is_known = true;
-        match &answer {
-            Ok(_) => {}
-            Err(RefError::Call(error)) => outcome.report(Failure::of(error)),
-            Err(error) => outcome.report(Failure { kind: error.kind(), why: error }),
-        }
-        answer
+        let Self { target, message, decode, timeout } = self;
+        let mut call =
+            TypedCall { message: Typed::<A>::new(message), decode, pending: None, reply: None };
+        follow(&target, &mut call, timeout).await?;
+        call.reply.ok_or(RefError::Call(CallError::NoProc))
+    }
+}
+
+/// A call of any type, which can be sent to one instance after another.
+trait AnyCall: Send {
+    fn message(&self) -> &dyn AnyMessage;
+
+    fn may_answer_later(&self) -> bool;
+
+    /// Returns whether the request was sent.
+    fn send_relayed(&mut self, request: &HostRequest, timeout: Duration) -> bool;
+
+    /// Moves the message into the mailbox. It comes back through the slot if the actor does not handle it.
+    fn send_local(&mut self, to: Arc<dyn ActorRecord>, slot: ReturnSlot, timeout: Duration);
+
+    fn put_back(&mut self, message: &mut dyn Any);
+
+    /// If this fails, nothing was sent.
+    fn send_remote(&mut self, to: &AnyPid, timeout: Duration) -> Result<(), CallError>;
+
+    /// Polls the answer to the latest attempt, and keeps a reply.
+    fn poll(&mut self, task: &mut Context<'_>) -> Poll<Result<(), CallError>>;
+}
+
+struct TypedCall<A: Actor, R> {
+    message: Typed<A>,
+    decode: DecodeReply<R>,
+    pending: Option<PendingCall<R>>,
+    reply: Option<R>,
+}
+
+impl<A: Actor, R: Send + 'static> AnyCall for TypedCall<A, R> {
+    fn message(&self) -> &dyn AnyMessage {
+        &self.message
     }
 
-    async fn send(self, router: &Arc<Router<A>>, method: CalledMethod) -> Result<R, RefError> {
-        let Self { target, mut message, decode, timeout } = self;
-        let until = Instant::now() + timeout;
-        let unavailable = |_| RefError::Unavailable(target.to_string());
-        let mut retry = Retry::default();
-        let mut left = timeout;
-        // A call from `terminate` enters no mailbox whose instance is still waiting to start, so that it can give up safely.
-        let start_wait_max = router.context.node.start_wait_max();
-        let need = if start_wait_max.is_some() { Need::Started } else { Need::Mailbox };
-        let found_by = start_wait_max.map_or(until, |max| until - timeout.saturating_sub(max));
-        let wait_for_key = |position| {
-            (
-                Callee::Key(router.context.address_of(&router.key)),
-                Awaited::Call { method, position },
-            )
-        };
-        let mut bound = router.pid_now(need);
-        if bound.is_none()
-            && need == Need::Mailbox
-            && let Some(pending) =
-                router.relay(&message).and_then(|it| it.send(decode, timeout, method))
+    fn may_answer_later(&self) -> bool {
+        may_answer_later::<A>(self.message.get())
+    }
+
+    fn send_relayed(&mut self, request: &HostRequest, timeout: Duration) -> bool {
+        self.pending = request.send(self.decode, timeout, self.message.called());
+        self.pending.is_some()
+    }
+
+    fn send_local(&mut self, to: Arc<dyn ActorRecord>, slot: ReturnSlot, timeout: Duration) {
+        let (reply, answer) = Reply::<R>::pair();
+        if let Some(field) = self.message.reply()
+            && let Some(field) = (field as &mut dyn Any).downcast_mut()
         {
-            // The position of a relayed call is unknown, but it is usually the first message of its instance.
-            let position = may_answer_later::<A>(&message).then_some(0);
-            match Box::pin(Waiting::during(pending, || wait_for_key(position))).await {
-                Err(CallError::NoProc) => {}
-                answer => return Ok(answer?),
-            }
+            *field = reply.returnable(slot);
         }
-        loop {
-            let pid = if let Some(pid) = bound.take() {
-                pid
-            } else {
-                let finding = timeout_at(found_by, router.pid(need));
-                // Boxed, so that the future of a call to a known instance stays small.
-                let found = Box::pin(Waiting::during(finding, || wait_for_key(None))).await;
-                left = until.saturating_duration_since(Instant::now());
-                found.map_err(unavailable)??
-            };
-            message = match attempt(&pid, message, decode, left).await {
-                Attempt::Finished(answer) => return Ok(answer?),
-                Attempt::Refused(message) => message,
-            };
-            if !Box::pin(wait_to_retry(router, &pid, &mut retry, found_by)).await {
-                return Err(RefError::Unavailable(target.to_string()));
-            }
+        if let Some(cell) = ActorCell::<A>::downcast(to) {
+            self.pending = Some(PendingCall::local(cell, self.message.take(), answer, timeout));
+        }
+    }
+
+    fn put_back(&mut self, message: &mut dyn Any) {
+        self.message = Typed::new(Typed::<A>::take_from(message));
+    }
+
+    fn send_remote(&mut self, to: &AnyPid, timeout: Duration) -> Result<(), CallError> {
+        self.pending = Some(PendingCall::remote(to, &self.message, self.decode, timeout)?);
+        Ok(())
+    }
+
+    fn poll(&mut self, task: &mut Context<'_>) -> Poll<Result<(), CallError>> {
+        let Some(pending) = &mut self.pending else { return Poll::Ready(Err(CallError::NoProc)) };
+        let answer = ready!(Pin::new(pending).poll(task));
+        self.pending = None;
+        self.reply = Some(answer?);
+        Poll::Ready(Ok(()))
+    }
+}
+
+/// Sends a call until an instance has answered it, and records its outcome.
+async fn follow(
+    target: &Target,
+    call: &mut dyn AnyCall,
+    timeout: Duration,
+) -> Result<(), RefError> {
+    let method = call.message().called();
+    let router = target.router(call.message().actor_type()).inspect_err(|error| {
+        if let Some(node) = target.node() {
+            method.report_failure(node, target, Failure { kind: error.kind(), why: error });
+        }
+    })?;
+    let sample = method.sample(&router.context.timings);
+    let mut outcome = Outcome { router, method, sample, is_known: false };
+    let answer = send(router, call, method, timeout).await;
+    outcome.is_known = true;
+    match &answer {
+        Ok(()) => {}
+        Err(RefError::Call(error)) => outcome.report(Failure::of(error)),
+        Err(error) => outcome.report(Failure { kind: error.kind(), why: error }),
+    }
+    answer
+}
+
+async fn send(
+    router: &Arc<Router>,
+    call: &mut dyn AnyCall,
+    method: CalledMethod,
+    timeout: Duration,
+) -> Result<(), RefError> {
+    let until = Instant::now() + timeout;
+    let address = || router.context.address_of(&router.key);
+    let mut retry = Retry::default();
+    let mut left = timeout;
+    // A call from `terminate` enters no mailbox whose instance is still waiting to start, so that it can give up safely.
+    let start_wait_max = router.context.node.start_wait_max();
+    let need = if start_wait_max.is_some() { Need::Started } else { Need::Mailbox };
+    let found_by = start_wait_max.map_or(until, |max| until - timeout.saturating_sub(max));
+    let wait_for_key = |position| (Callee::Key(address()), Awaited::Call { method, position });
+    let mut bound = router.pid_now(need);
+    if bound.is_none()
+        && need == Need::Mailbox
+        && router.relay(call.message()).is_some_and(|request| call.send_relayed(&request, timeout))
+    {
+        // The position of a relayed call is unknown, but it is usually the first message of its instance.
+        let position = call.may_answer_later().then_some(0);
+        match Box::pin(Waiting::during(poll_fn(|task| call.poll(task)), || wait_for_key(position)))
+            .await
+        {
+            Err(CallError::NoProc) => {}
+            answer => return Ok(answer?),
+        }
+    }
+    loop {
+        let instance = if let Some(instance) = bound.take() {
+            instance
+        } else {
+            refuse_if_ancestor(router, None)?;
+            let finding = timeout_at(found_by, router.pid(need));
+            // Boxed, so that the future of a call to a known instance stays small.
+            let found = Box::pin(Waiting::during(finding, || wait_for_key(None))).await;
+            left = until.saturating_duration_since(Instant::now());
+            found.map_err(|_| RefError::Unavailable(address()))??
+        };
+        if let Some(answer) = attempt(&instance, call, left).await {
+            return Ok(answer?);
+        }
+        refuse_if_ancestor(router, Some(instance.pid()))?;
+        let _ = Box::pin(timeout_at(found_by, router.on_refused(instance.pid(), &mut retry))).await;
+        if Instant::now() >= found_by {
+            return Err(RefError::Unavailable(address()));
         }
     }
 }
 
+/// Fails a call to an exiting ancestor of the caller, whose next instance cannot start before the caller has exited.
+fn refuse_if_ancestor(router: &Router, refused_by: Option<&AnyPid>) -> Result<(), CallError> {
+    let kind = router.context.space.kind().unwrap_or_default();
+    let has_address = |name: (Arc<str>, Arc<str>)| &*name.0 == kind && name.1 == router.key;
+    let is_callee = |core: &Core| {
+        Some(core.pid()) == refused_by
+            || core.handoff().and_then(|it| it.name()).is_some_and(has_address)
+    };
+    if router.context.node.has_exiting_ancestor(&is_callee) {
+        Err(CallError::NoProc)
+    } else {
+        Ok(())
+    }
+}
+
+/// Sends a call to one instance. Returns `None` if that has not begun the call, which may go to the next one.
+async fn attempt(
+    to: &Instance,
+    call: &mut dyn AnyCall,
+    timeout: Duration,
+) -> Option<Result<(), CallError>> {
+    let slot = match to {
+        Instance::Local(cell) => {
+            let slot = ReturnSlot::new(to.pid().serial());
+            call.send_local(Arc::clone(cell), slot.clone(), timeout);
+            Some(slot)
+        }
+        Instance::Remote(pid) => match call.send_remote(pid, timeout) {
+            Ok(()) => None,
+            Err(CallError::NoProc | CallError::NoConnection(_)) => return None,
+            Err(error) => return Some(Err(error)),
+        },
+    };
+    let answer = poll_fn(|task| call.poll(task)).await;
+    if answer != Err(CallError::NoProc) {
+        return Some(answer);
+    }
+    let Some(mut message) = slot?.take() else { return Some(answer) };
+    call.put_back(&mut *message);
+    None
+}
+
 /// Records the duration of a call when it is dropped, and counts the call as abandoned unless its outcome is known.
-struct Outcome<'a, A: Actor> {
-    router: &'a Router<A>,
+struct Outcome<'a> {
+    router: &'a Router,
     method: CalledMethod,
     sample: Option<Sample>,
     is_known: bool,
 }
 
-impl<A: Actor> Outcome<'_, A> {
+impl Outcome<'_> {
     fn report(&self, failure: Failure<'_>) {
         let Router { context, key, .. } = self.router;
         self.method.report_failure(&context.node, &context.address_of(key), failure);
     }
 }
 
-impl<A: Actor> Drop for Outcome<'_, A> {
+impl Drop for Outcome<'_> {
     fn drop(&mut self) {
         if let Some(sample) = self.sample.take() {
             sample.finish();
@@ -169,51 +294,6 @@ impl<A: Actor> Drop for Outcome<'_, A> {
         if !self.is_known {
             self.report(Failure::ABANDONED);
         }
-    }
-}
-
-/// Returns `false` if the deadline has passed.
-async fn wait_to_retry<A: Actor>(
-    router: &Router<A>,
-    refused_by: &Pid<A>,
-    retry: &mut Retry,
-    until: Instant,
-) -> bool {
-    let _ = timeout_at(until, router.on_refused(refused_by.any(), retry)).await;
-    Instant::now() < until
-}
-
-async fn attempt<A: Actor, R: Send + 'static>(
-    pid: &Pid<A>,
-    mut message: A::Message,
-    decode: DecodeReply<R>,
-    timeout: Duration,
-) -> Attempt<A::Message, R> {
-    match pid.locality() {
-        Locality::Local(cell) => {
-            // The message moves into the mailbox, and comes back through the slot if the actor does not handle it.
-            let slot = ReturnSlot::new(pid.any().serial());
-            let (reply, answer) = Reply::<R>::pair();
-            let field = A::reply_of(&mut message).map(|field| field as &mut dyn Any);
-            if let Some(field) = field.and_then(<dyn Any>::downcast_mut) {
-                *field = reply.returnable(slot.clone());
-            }
-            match PendingCall::local(Arc::clone(cell), message, answer, timeout).await {
-                Err(CallError::NoProc) => {
-                    slot.take().map_or(Attempt::Finished(Err(CallError::NoProc)), Attempt::Refused)
-                }
-                answer => Attempt::Finished(answer),
-            }
-        }
-        Locality::Remote(any) => match PendingCall::remote::<A>(any, &message, decode, timeout) {
-            Ok(pending) => match pending.await {
-                Err(CallError::NoProc) => Attempt::Refused(message),
-                answer => Attempt::Finished(answer),
-            },
-            // Nothing was sent.
-            Err(CallError::NoProc | CallError::NoConnection(_)) => Attempt::Refused(message),
-            Err(error) => Attempt::Finished(Err(error)),
-        },
     }
 }
 

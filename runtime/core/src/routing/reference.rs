@@ -12,11 +12,12 @@ use super::address::{Address, Space, bad_address};
 use super::error::RefError;
 use super::locator::{Namespace, Need};
 use super::ref_call::{REF_TIMEOUT_DEFAULT, RefCall};
-use super::router::Router;
+use super::router::{Instance, Router};
 use crate::actor::{Actor, Remote};
 use crate::error::CastError;
 use crate::escaped::Escaped;
 use crate::message::call::DecodeReply;
+use crate::message::erased::{ActorType, AnyMessage, Typed};
 use crate::message::reply::Reply;
 use crate::message::waiting_cast::{CastTo, Casts};
 use crate::node::Node;
@@ -42,8 +43,8 @@ use crate::remote::decoding::decoding_node;
 ///
 /// Casts and awaited calls of one sender are handled in the order sent, and at most once. A sender is one task, or one
 /// instance of an actor. Messages that a singleton or a keyed actor has
-/// not begun to handle go to its next instance. Any other actor passes on only the calls of its own node, and drops the
-/// rest of its mailbox when it exits. Casts are also lost if the node that holds them is lost, or if the connection
+/// not begun to handle go to its next instance. Any other actor drops its mailbox when it exits; only the calls from its own node that
+/// are ahead of all queued casts go to its next instance. Casts are also lost if the node that holds them is lost, or if the connection
 /// that carries them breaks.
 ///
 /// If a partition or a long pause lets a second instance take over, the
@@ -78,11 +79,12 @@ pub struct Ref<A: Referable> {
 /// An actor type that can have a [`Ref`]. `#[actor]` implements this trait.
 #[diagnostic::on_unimplemented(
     message = "`{Self}` cannot be reached through a `Ref`",
-    note = "only an actor that is written with `#[actor]` has a `Ref`"
+    note = "only an actor that is written with `#[actor]` has a `Ref`",
+    note = "if the actor is generic, its type parameters and the types in its messages must be `Send + 'static` here too"
 )]
 pub trait Referable: Actor {
     /// The type that has the actor's methods, and to which a [`Ref`] dereferences.
-    type RefMethods: From<Target> + AsRef<Target>;
+    type RefMethods: From<Target> + AsRef<Target> + Send + Sync + 'static;
 }
 
 #[diagnostic::do_not_recommend]
@@ -98,7 +100,7 @@ impl<A: Addressable> Referable for A {
 )]
 pub trait Addressable: Remote {
     /// The type that has the actor's methods, and to which a [`Ref`] dereferences.
-    type Methods: From<Target> + AsRef<Target>;
+    type Methods: From<Target> + AsRef<Target> + Send + Sync + 'static;
 }
 
 /// What a [`Ref`] refers to, without its actor type.
@@ -126,7 +128,11 @@ impl Target {
     /// # Errors
     /// `Overloaded`, `BadMessage` or `TooLarge`, or `NoProc` if this node has shut down.
     pub fn cast<A: Actor>(&self, message: A::Message) -> Result<(), CastError> {
-        self.router::<A>().map_err(|error| bad_address(&error))?.cast(message)
+        self.cast_any(&mut Typed::<A>::new(message))
+    }
+
+    fn cast_any(&self, message: &mut dyn AnyMessage) -> Result<(), CastError> {
+        self.router(message.actor_type()).map_err(|error| bad_address(&error))?.cast(message)
     }
 
     /// Builds a call. The macro's methods call this.
@@ -145,7 +151,8 @@ impl Target {
     }
 
     pub(crate) async fn cast_wait<A: Actor>(&self, message: A::Message) -> Result<(), CastError> {
-        self.router::<A>().map_err(|error| bad_address(&error))?.cast_wait(message).await
+        let router = self.router(ActorType::of::<A>()).map_err(|error| bad_address(&error))?;
+        router.cast_wait(&mut Typed::<A>::new(message)).await
     }
 
     pub(crate) fn node(&self) -> Option<&Node> {
@@ -155,9 +162,9 @@ impl Target {
         }
     }
 
-    pub(super) fn router<A: Actor>(&self) -> Result<Arc<Router<A>>, RefError> {
+    pub(super) fn router(&self, actor: &ActorType) -> Result<&Arc<Router>, RefError> {
         match &self.0 {
-            Place::Bound(address) => address.router(),
+            Place::Bound(address) => address.router(actor),
             Place::Unbound(_) => Err(RefError::BadAddress(format!(
                 "the `Ref` to {self} was decoded outside of a node: call `bind` on it first. \
                  With `starlings-core`, the node also needs the feature `registry` for a name, or `keyed` for a key"
@@ -197,9 +204,12 @@ impl<A: Referable> Ref<A> {
     /// # Errors
     /// `Unavailable` if there is no instance within 10 s, and any other [`RefError`] except `Call`.
     pub async fn pid(&self) -> Result<Pid<A>, RefError> {
-        let router = self.target().router::<A>()?;
+        let router = self.target().router(ActorType::of::<A>())?;
         let found = router.context.node.timeout(REF_TIMEOUT_DEFAULT, router.pid(Need::Started));
-        found.await.unwrap_or_else(|| Err(RefError::Unavailable(self.to_string())))
+        found
+            .await
+            .unwrap_or_else(|| Err(RefError::Unavailable(self.to_string())))
+            .map(Instance::typed)
     }
 
     /// Sends a cast, and waits for room instead of failing with `Overloaded` (backpressure). It waits while 256 casts or

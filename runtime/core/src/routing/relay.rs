@@ -14,8 +14,8 @@ use crate::actor::Actor;
 use crate::life::arrival::Cast;
 use crate::message::call::tracking::{CalledMethod, Recorded, Tracking};
 use crate::message::call::{DecodeReply, PendingCall};
+use crate::message::erased::{AnyMessage, Typed};
 use crate::message::reply::Reply;
-use crate::message::sending::method;
 use crate::node::Node;
 use crate::pid::{AnyPid, Pid};
 use crate::remote::carrier::LaneKey;
@@ -45,9 +45,9 @@ pub struct HostRequest {
 }
 
 impl RelayedCall {
-    pub(super) fn of<A: Actor>(message: &A::Message) -> Option<Self> {
-        let (wire, id) = method::<A>(message).ok()?;
-        let payload = wire.encode_alone(message).ok().filter(|it| it.len() <= RELAYED_BYTES_MAX)?;
+    pub(super) fn of(message: &dyn AnyMessage) -> Option<Self> {
+        let id = message.identify().ok()?;
+        let payload = message.encode_alone().ok().filter(|it| it.len() <= RELAYED_BYTES_MAX)?;
         let check = Bytes::from_static(id.check.0);
         let payload = Vec::from(payload).into();
         Some(Self { method: id.key, check, payload })
@@ -77,9 +77,8 @@ impl HostRequest {
         host: &Pid<H>,
         make: impl FnOnce(Reply<()>) -> H::Message,
     ) -> Option<Self> {
-        let message = make(Reply::nowhere());
-        let (wire, method) = method::<H>(&message).ok()?;
-        let payload = wire.encode_alone(&message).ok()?.into();
+        let message: &dyn AnyMessage = &Typed::<H>::new(make(Reply::nowhere()));
+        let (method, payload) = (message.identify().ok()?, message.encode_alone().ok()?.into());
         Some(Self { host: host.any().clone(), method, payload })
     }
 

@@ -124,7 +124,7 @@ impl Peer {
         method: MethodId,
         back: ReturnAddress,
         payload: PutPayload<'_>,
-    ) -> Result<Option<Receipt>, CastError> {
+    ) -> Result<Receipt, CastError> {
         let receiver = ReceiverKey::of_actor(to);
         let has_said_farewell = self.flushes.has_said_farewell.read_recursive();
         if *has_said_farewell {
@@ -136,7 +136,7 @@ impl Peer {
         if self.flushes.needed.load(Ordering::SeqCst) < flush {
             self.flushes.needed.fetch_max(flush, Ordering::SeqCst);
         }
-        Ok(Some(Receipt { peer: Arc::clone(self), flush }))
+        Ok(Receipt { peer: Arc::clone(self), flush })
     }
 
     /// Sends a request without a payload. The result completes when the peer has answered, or cannot answer.

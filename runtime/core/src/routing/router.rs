@@ -1,7 +1,6 @@
 //! The router of one address, as its senders use it. While the router is bound to an instance and nothing is queued,
 //! senders send directly. Otherwise they queue their casts, and `driver` sends them.
 
-use std::any::Any;
 use std::pin::pin;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -17,40 +16,40 @@ use super::locator::{Location, Need, Retry};
 use super::relay::{HostRequest, RelayedCall};
 use super::returns::{Receipt, ReturnAddress};
 use super::wait_clock::{Stamp, WaitClock};
-use crate::actor::{Actor, Wire};
+use crate::actor::Actor;
 use crate::error::CastError;
 use crate::life::arrival::{Cast, decode_cast};
 use crate::life::awaiting::Callee;
-use crate::life::cell::type_name;
+use crate::life::cell::{ActorCell, ActorRecord, AnyCell};
 use crate::message::call::tracking::CalledMethod;
+use crate::message::erased::AnyMessage;
 use crate::message::mailbox::{Fill, Overflow, Refused};
-use crate::message::sending::{Redirect, method, wait_for_room};
+use crate::message::sending::wait_for_room;
 use crate::message::trace::CapturedTrace;
 use crate::node::problems::Loss;
 use crate::panics::discard;
-use crate::pid::{AnyPid, Locality, Pid};
+use crate::pid::{AnyPid, Pid};
 use crate::proto::routing::Route;
 use crate::remote::carrier::LaneKey;
-use crate::remote::envelope::Envelope;
 use crate::remote::peer::Peer;
 use crate::remote::route::KEPT_ENVELOPE_BYTES_MAX;
 use crate::remote::route::SendOptions;
 use crate::remote::sender::current_actor;
 use crate::remote::wire::{Check, MethodKey};
 
-pub(super) struct Router<A: Actor> {
+pub(crate) struct Router {
     pub(super) context: Arc<Context>,
     pub(super) key: Arc<str>,
-    pub(super) route: Mutex<TypedRoute<A>>,
+    pub(super) route: Mutex<ActiveRoute>,
     /// Set by the first cast. A router that only serves calls does not need it.
     casting: OnceLock<Casting>,
     has_relayed: AtomicBool,
 }
 
-pub(super) type TypedRoute<A> = Route<Arc<Binding<A>>, Receipt, Queued<A>, Caller<A>>;
+pub(super) type ActiveRoute = Route<Arc<Binding>, Receipt, Queued, Caller>;
 
 /// A caller that waits behind queued casts. If this is dropped, the caller tries again.
-pub(super) type Caller<A> = oneshot::Sender<Result<Arc<Binding<A>>, RefError>>;
+pub(super) type Caller = oneshot::Sender<Result<Arc<Binding>, RefError>>;
 
 pub(super) struct Casting {
     /// Identifies the router in a [`ReturnAddress`].
@@ -60,14 +59,40 @@ pub(super) struct Casting {
 }
 
 /// The instance to which a router sends.
-pub(super) struct Binding<A: Actor> {
-    pub(super) pid: Pid<A>,
+pub(super) struct Binding {
+    pub(super) instance: Instance,
     location: Location,
 }
 
+/// A [`Pid`] of the router's actor type.
+#[derive(Clone)]
+pub(super) enum Instance {
+    Local(Arc<dyn ActorRecord>),
+    /// It may also be a local actor that has exited, or has another type.
+    Remote(AnyPid),
+}
+
+impl Instance {
+    pub(super) fn pid(&self) -> &AnyPid {
+        match self {
+            Self::Local(cell) => cell.core().pid(),
+            Self::Remote(pid) => pid,
+        }
+    }
+
+    pub(super) fn typed<A: Actor>(self) -> Pid<A> {
+        if let Self::Local(cell) = &self
+            && let Some(cell) = ActorCell::downcast(Arc::clone(cell) as _)
+        {
+            return Pid::local(cell);
+        }
+        Pid::typed(self.pid().clone())
+    }
+}
+
 /// A cast that waits for an instance.
-pub(super) struct Queued<A: Actor> {
-    pub(super) message: A::Message,
+pub(super) struct Queued {
+    pub(super) message: Box<dyn AnyMessage>,
     pub(super) metadata: CastMetadata,
 }
 
@@ -79,50 +104,27 @@ pub(super) struct CastMetadata {
     _room: Room,
 }
 
-/// Why a cast was not sent, with the cast.
-pub(super) enum Unsent<M> {
+/// Why a cast was not sent.
+pub(super) enum Unsent {
     /// The mailbox, or the lane to its node, is full.
-    Full(M),
+    Full,
     /// The router's own queue is full.
-    QueueFull(M),
+    QueueFull,
     /// The instance accepts no more messages.
-    Closed(M),
+    Closed,
     /// No instance would accept the cast.
-    Invalid(M, CastError),
+    Invalid(CastError),
 }
 
 /// What a caller does to get a pid.
-enum Access<A: Actor> {
-    Bound(Arc<Binding<A>>),
+enum Access {
+    Bound(Arc<Binding>),
     Locate,
-    Wait(oneshot::Receiver<Result<Arc<Binding<A>>, RefError>>),
-}
-
-/// A router with its actor type erased.
-pub(super) trait AnyRouter: Any + Send + Sync {
-    fn on_returned(
-        self: Arc<Self>,
-        by: &Arc<Peer>,
-        back: ReturnAddress,
-        key: MethodKey,
-        payload: &[u8],
-    );
-
-    /// Whether the router can be dropped without losing a cast.
-    fn is_settled(&self) -> bool;
-
-    /// How many casts are queued.
-    fn queued(&self) -> usize;
-
-    /// How many casts are queued for an address that some node can host.
-    fn deliverable(&self) -> usize;
-
-    /// Drops the queued casts, because the node shuts down.
-    fn abandon(&self);
+    Wait(oneshot::Receiver<Result<Arc<Binding>, RefError>>),
 }
 
 /// Finding the instance.
-impl<A: Actor> Router<A> {
+impl Router {
     pub(super) fn new(context: Arc<Context>, key: Arc<str>) -> Self {
         Self {
             context,
@@ -133,12 +135,18 @@ impl<A: Actor> Router<A> {
         }
     }
 
-    pub(super) fn bind(&self, location: Location) -> Arc<Binding<A>> {
-        Arc::new(Binding { pid: self.context.node.pid(&location.pid), location })
+    pub(super) fn bind(&self, location: Location) -> Arc<Binding> {
+        let Context { node, actor, .. } = &*self.context;
+        let cell = node.cell_of(&location.pid).and_then(AnyCell::into_record);
+        let instance = match cell.filter(|cell| cell.actor_type().id == actor.id) {
+            Some(cell) => Instance::Local(cell),
+            None => Instance::Remote(node.bind(&location.pid)),
+        };
+        Arc::new(Binding { instance, location })
     }
 
     /// Locks the route, and forgets an instance that is out of date.
-    pub(super) fn lock_current(&self) -> MutexGuard<'_, TypedRoute<A>> {
+    pub(super) fn lock_current(&self) -> MutexGuard<'_, ActiveRoute> {
         let mut route = self.route.lock();
         let locator = &self.context.locator;
         if route.target().is_some_and(|bound| !locator.is_current(&self.key, &bound.location)) {
@@ -154,21 +162,21 @@ impl<A: Actor> Router<A> {
     }
 
     /// The pid to which a caller may send at once, if there is one.
-    pub(super) fn pid_now(&self, need: Need) -> Option<Pid<A>> {
+    pub(super) fn pid_now(&self, need: Need) -> Option<Instance> {
         let bound = self.lock_current().direct().filter(|bound| bound.meets(need)).cloned()?;
         if !bound.location.has_started {
             self.note_wait();
         }
-        Some(bound.pid.clone())
+        Some(bound.instance.clone())
     }
 
     /// Prepares the first call for a relay through the host. Later calls ask for the pid, since the key is evidently in use.
-    pub(super) fn relay(&self, message: &A::Message) -> Option<HostRequest> {
+    pub(super) fn relay(&self, message: &dyn AnyMessage) -> Option<HostRequest> {
         if self.has_relayed.swap(true, Ordering::Relaxed) || !self.is_settled() {
             return None;
         }
         self.note_wait();
-        self.context.locator.relay(&self.key, &|| RelayedCall::of::<A>(message))
+        self.context.locator.relay(&self.key, &|| RelayedCall::of(message))
     }
 
     /// Reports that the calling actor waits for another instance. Hosts limit how many instances start at once, and an
@@ -181,7 +189,7 @@ impl<A: Actor> Router<A> {
     }
 
     /// Waits for a pid to which a caller may send without overtaking its own casts.
-    pub(super) async fn pid(self: &Arc<Self>, need: Need) -> Result<Pid<A>, RefError> {
+    pub(super) async fn pid(self: &Arc<Self>, need: Need) -> Result<Instance, RefError> {
         self.note_wait();
         loop {
             let bound = match self.access() {
@@ -193,27 +201,29 @@ impl<A: Actor> Router<A> {
                 },
             };
             if bound.meets(need) {
-                return Ok(bound.pid.clone());
+                return Ok(bound.instance.clone());
             }
             let started = self.bind(self.context.locator.locate(&self.key, need).await?);
-            if started.pid == bound.pid {
+            if started.location.pid == bound.location.pid {
                 let mut route = self.route.lock();
-                if let Some(target) = route.target_mut().filter(|it| it.pid == started.pid) {
+                if let Some(target) =
+                    route.target_mut().filter(|it| it.location.pid == started.location.pid)
+                {
                     *target = started;
                 }
-                return Ok(bound.pid.clone());
+                return Ok(bound.instance.clone());
             }
-            self.unbind(bound.pid.any());
+            self.unbind(bound.instance.pid());
         }
     }
 
     /// The pid of the current instance if it is known, regardless of queued casts.
-    pub(super) fn target(&self) -> Option<Pid<A>> {
-        self.lock_current().target().map(|bound| bound.pid.clone())
+    pub(super) fn target(&self) -> Option<Instance> {
+        self.lock_current().target().map(|bound| bound.instance.clone())
     }
 
     /// Like [`Router::target`], but locates the instance if necessary.
-    pub(super) async fn any_pid(&self) -> Result<Pid<A>, RefError> {
+    pub(super) async fn any_pid(&self) -> Result<Instance, RefError> {
         match self.target() {
             Some(pid) => Ok(pid),
             None => self.locate(Need::Mailbox).await,
@@ -230,12 +240,12 @@ impl<A: Actor> Router<A> {
 
     fn unbind(&self, pid: &AnyPid) {
         let mut route = self.route.lock();
-        if route.target().is_some_and(|bound| bound.pid.any() == pid) {
+        if route.target().is_some_and(|bound| bound.instance.pid() == pid) {
             route.unbind();
         }
     }
 
-    fn access(self: &Arc<Self>) -> Access<A> {
+    fn access(self: &Arc<Self>) -> Access {
         let mut route = self.lock_current();
         if let Some(bound) = route.direct() {
             return Access::Bound(Arc::clone(bound));
@@ -249,44 +259,42 @@ impl<A: Actor> Router<A> {
         Access::Wait(admitted)
     }
 
-    async fn locate(&self, need: Need) -> Result<Pid<A>, RefError> {
+    async fn locate(&self, need: Need) -> Result<Instance, RefError> {
         let bound = self.bind(self.context.locator.locate(&self.key, need).await?);
         self.route.lock().offer(Arc::clone(&bound));
-        Ok(bound.pid.clone())
+        Ok(bound.instance.clone())
     }
 }
 
-impl<A: Actor> Binding<A> {
+impl Binding {
     fn meets(&self, need: Need) -> bool {
         need == Need::Mailbox || self.location.has_started
     }
 }
 
-/// Casting.
-impl<A: Actor> Router<A> {
-    pub(super) fn cast(self: &Arc<Self>, message: A::Message) -> Result<(), CastError> {
+/// Casting. A cast that is not accepted stays with its sender.
+impl Router {
+    pub(crate) fn cast(self: &Arc<Self>, message: &mut dyn AnyMessage) -> Result<(), CastError> {
         self.try_cast(message).map_err(|unsent| {
-            let (message, error) = match unsent {
-                Unsent::Full(message) | Unsent::QueueFull(message) => {
+            message.discard();
+            match unsent {
+                Unsent::Full | Unsent::QueueFull => {
+                    let Context { node, actor, .. } = &*self.context;
                     let address = self.context.address_of(&self.key);
-                    self.context
-                        .node
-                        .report_problem(Loss::MailboxFull.problem(type_name::<A>(), &address));
-                    (message, CastError::Overloaded)
+                    node.report_problem(Loss::MailboxFull.problem((actor.name)(), &address));
+                    CastError::Overloaded
                 }
-                Unsent::Closed(message) => (message, CastError::NoProc),
-                Unsent::Invalid(message, error) => (message, error),
-            };
-            discard(message);
-            error
+                Unsent::Closed => CastError::NoProc,
+                Unsent::Invalid(error) => error,
+            }
         })
     }
 
     pub(super) async fn cast_wait(
         self: &Arc<Self>,
-        mut message: A::Message,
+        message: &mut dyn AnyMessage,
     ) -> Result<(), CastError> {
-        let method = CalledMethod::of::<A>(&message);
+        let method = message.called();
         loop {
             tokio::task::coop::consume_budget().await;
             if !self.casting().share.is_short() {
@@ -294,41 +302,44 @@ impl<A: Actor> Router<A> {
             }
             // A cast that finds the mailbox full goes into the router's queue, so the sender only ever waits for room
             // there.
-            let unsent = match self.try_cast(message) {
-                Err(Unsent::Full(message)) => self.enqueue(message),
+            let sent = match self.try_cast(message) {
+                Err(Unsent::Full) => self.enqueue(message),
                 other => other,
             };
-            message = match unsent {
+            match sent {
                 Ok(()) => return Ok(()),
-                Err(Unsent::Full(message) | Unsent::QueueFull(message)) => message,
-                Err(Unsent::Closed(_)) => return Err(CastError::NoProc),
-                Err(Unsent::Invalid(_, error)) => return Err(error),
-            };
-            self.wait_for_room(method).await?;
+                Err(Unsent::Full | Unsent::QueueFull) => self.wait_for_room(method).await?,
+                Err(Unsent::Closed) => return Err(CastError::NoProc),
+                Err(Unsent::Invalid(error)) => return Err(error),
+            }
         }
     }
 
     async fn wait_for_room(self: &Arc<Self>, method: CalledMethod) -> Result<(), CastError> {
-        let key = || Callee::Key(self.context.address_of(&self.key));
-        let receiver = || self.target().map_or_else(key, |pid| Callee::of(pid.locality()));
+        let receiver = || match self.target() {
+            Some(Instance::Local(cell)) => Callee::Local(cell),
+            Some(Instance::Remote(pid)) => Callee::Remote(pid),
+            None => Callee::Key(self.context.address_of(&self.key)),
+        };
         let full = || {
-            let Locality::Local(cell) = self.target()?.into_locality() else { return None };
-            let Fill { len, capacity, .. } = cell.mailbox.fill();
-            let refuses = matches!(A::OVERFLOW, Overflow::Refuse | Overflow::Wait);
-            (refuses && len >= capacity).then_some(cell)
+            let Instance::Local(cell) = self.target()? else { return None };
+            let Fill { len, capacity, .. } = cell.fill();
+            let refuses = matches!(self.context.actor.overflow, Overflow::Refuse | Overflow::Wait);
+            (refuses && len >= capacity).then_some(cell as _)
         };
         wait_for_room(pin!(self.casting().share.wait_for_room()), method, receiver, full).await
     }
 
-    fn try_cast(self: &Arc<Self>, message: A::Message) -> Result<(), Unsent<A::Message>> {
+    fn try_cast(self: &Arc<Self>, message: &mut dyn AnyMessage) -> Result<(), Unsent> {
         let route = self.lock_current();
         let Some(bound) = route.direct().cloned() else {
             drop(route);
             return self.enqueue(message);
         };
-        match self.send(route, &bound.pid, message, LaneKey::of_sender().to::<A>(), None) {
-            Err(Unsent::Closed(message)) => {
-                self.unbind(bound.pid.any());
+        let lane = LaneKey::of_sender().to(self.context.actor);
+        match self.send(route, &bound.instance, message, lane, None) {
+            Err(Unsent::Closed) => {
+                self.unbind(bound.instance.pid());
                 self.enqueue(message)
             }
             other => other,
@@ -341,69 +352,57 @@ impl<A: Actor> Router<A> {
     /// before the router can change instances.
     pub(super) fn send(
         self: &Arc<Self>,
-        mut route: MutexGuard<'_, TypedRoute<A>>,
-        to: &Pid<A>,
-        message: A::Message,
+        mut route: MutexGuard<'_, ActiveRoute>,
+        to: &Instance,
+        message: &mut dyn AnyMessage,
         lane: LaneKey,
         accepted_at: Option<Stamp>,
-    ) -> Result<(), Unsent<A::Message>> {
-        let any = match to.locality() {
-            Locality::Local(cell) => {
+    ) -> Result<(), Unsent> {
+        let any = match to {
+            Instance::Local(cell) => {
                 // Release the lock first: a full mailbox may drop a message, which runs application code.
                 drop(route);
-                return cell.offer(message).map_err(|refused| match refused {
-                    Refused::Full(message) => Unsent::Full(message),
-                    Refused::Closed(message) => Unsent::Closed(message),
+                return message.offer(&**cell).map_err(|refused| match refused {
+                    Refused::Full(()) => Unsent::Full,
+                    Refused::Closed(()) => Unsent::Closed,
                 });
             }
-            Locality::Remote(any) if !any.is_local() => any,
+            Instance::Remote(any) if !any.is_local() => any,
             // The actor has another type.
-            Locality::Remote(any) if self.context.node.is_alive(any) => {
-                return Err(Unsent::Invalid(message, CastError::NoProc));
+            Instance::Remote(any) if self.context.node.is_alive(any) => {
+                return Err(Unsent::Invalid(CastError::NoProc));
             }
-            Locality::Remote(_) => return Err(Unsent::Closed(message)),
+            Instance::Remote(_) => return Err(Unsent::Closed),
         };
         let accepted_at = accepted_at.unwrap_or_else(|| self.casting().clock.lock().now());
         let back = ReturnAddress { router: self.casting().id, lane: lane.0, accepted_at };
-        let sent = method::<A>(&message).and_then(|(wire, method)| {
-            let mut payload = |out: &mut Envelope| (wire.encode)(&message, out);
-            let options = SendOptions::cast_to::<A>(lane);
-            any.home().send_routed(options, any.serial(), method, back, &mut payload)
+        let sent = message.identify().and_then(|method| {
+            let options = SendOptions::cast_to(self.context.actor, lane);
+            any.home()
+                .send_routed(options, any.serial(), method, back, &mut |out| message.encode(out))
         });
-        let sent = sent.map(|receipt| {
-            if let Some(receipt) = receipt {
-                route.sent(receipt);
-            }
-        });
-        // Release the lock before a message can be dropped, which runs application code.
-        drop(route);
-        sent.map_err(|error| match error {
-            CastError::Overloaded => Unsent::Full(message),
-            CastError::NoProc | CastError::NoConnection(_) => Unsent::Closed(message),
-            CastError::BadMessage(_) | CastError::TooLarge { .. } => {
-                Unsent::Invalid(message, error)
-            }
+        sent.map(|receipt| route.sent(receipt)).map_err(|error| match error {
+            CastError::Overloaded => Unsent::Full,
+            CastError::NoProc | CastError::NoConnection(_) => Unsent::Closed,
+            CastError::BadMessage(_) | CastError::TooLarge { .. } => Unsent::Invalid(error),
         })
     }
 
-    fn enqueue(self: &Arc<Self>, message: A::Message) -> Result<(), Unsent<A::Message>> {
+    fn enqueue(self: &Arc<Self>, message: &mut dyn AnyMessage) -> Result<(), Unsent> {
         if !self.casting().share.has_room() {
-            return Err(Unsent::QueueFull(message));
+            return Err(Unsent::QueueFull);
         }
         if self.context.locator.is_gone(&self.key) {
-            return Err(Unsent::Closed(message));
+            return Err(Unsent::Closed);
         }
-        let bytes = match encoded_len::<A>(&self.context, &message) {
-            Ok(bytes) => bytes,
-            Err(error) => return Err(Unsent::Invalid(message, error)),
-        };
-        let metadata = self.metadata(LaneKey::of_sender().to::<A>(), bytes);
+        let bytes = encoded_len(&self.context, message).map_err(Unsent::Invalid)?;
+        let metadata = self.metadata(LaneKey::of_sender().to(self.context.actor), bytes);
         let mut route = self.route.lock();
         // Check under the lock, so that a shutdown finds every cast that was accepted.
         if self.context.is_closed() {
-            return Err(Unsent::Closed(message));
+            return Err(Unsent::Closed);
         }
-        route.enqueue(Queued { message, metadata });
+        route.enqueue(Queued { message: message.boxed(), metadata });
         self.drive(route);
         Ok(())
     }
@@ -421,43 +420,33 @@ impl<A: Actor> Router<A> {
 
     pub(super) fn casting(self: &Arc<Self>) -> &Casting {
         self.casting.get_or_init(|| Casting {
-            id: self.context.register(Arc::downgrade(self) as _),
+            id: self.context.register(Arc::downgrade(self)),
             share: Share::of(&self.context.budget),
             clock: Mutex::default(),
         })
     }
 
-    pub(super) fn drop_casts(&self, casts: Vec<Queued<A>>, reason: &DeadLetterReason) {
+    pub(super) fn drop_casts(&self, casts: Vec<Queued>, reason: &DeadLetterReason) {
         for Queued { message, .. } in casts {
-            let method = A::wire().map_or_else(
-                || A::METHOD_NAMES.get(A::method_index(&message)).copied(),
-                |wire| wire.method_name(&message),
-            );
-            self.context.report_dead_letter(&self.key, method.unwrap_or_default(), reason);
+            self.context.report_dead_letter(&self.key, message.method_name(), reason);
             discard(message);
         }
     }
 }
 
 /// The size of a cast on the wire, or 0 if its address or its method is local.
-fn encoded_len<A: Actor>(context: &Context, message: &A::Message) -> Result<usize, CastError> {
-    let is_sent = |wire: &Wire<A>| {
-        matches!(context.space, Space::Cluster(_)) && wire.identify(message).is_some()
-    };
-    let Some(wire) = A::wire().filter(is_sent) else { return Ok(0) };
-    let bytes = wire.encode_alone(message)?.len();
+fn encoded_len(context: &Context, message: &dyn AnyMessage) -> Result<usize, CastError> {
+    if !matches!(context.space, Space::Cluster(_)) || message.identify().is_err() {
+        return Ok(0);
+    }
+    let bytes = message.encode_alone()?.len();
     let bytes_max = KEPT_ENVELOPE_BYTES_MAX;
     if bytes > bytes_max { Err(CastError::TooLarge { bytes, bytes_max }) } else { Ok(bytes) }
 }
 
-impl<A: Actor> Redirect<A::Message> for Router<A> {
-    fn cast(self: Arc<Self>, message: A::Message) -> Result<(), CastError> {
-        Self::cast(&self, message)
-    }
-}
-
-impl<A: Actor> AnyRouter for Router<A> {
-    fn on_returned(
+/// Returned casts, and shutdown.
+impl Router {
+    pub(super) fn on_returned(
         self: Arc<Self>,
         by: &Arc<Peer>,
         back: ReturnAddress,
@@ -466,7 +455,7 @@ impl<A: Actor> AnyRouter for Router<A> {
     ) {
         let node = &self.context.node;
         let cast = Cast { key, check: Check::default(), payload };
-        let message = match decode_cast::<A>(node, node.own_peer(), cast) {
+        let message = match decode_cast(self.context.actor, node, node.own_peer(), cast) {
             Ok(message) => message,
             Err(error) => {
                 let reason = DeadLetterReason::BadMessage(error.to_string());
@@ -490,26 +479,30 @@ impl<A: Actor> AnyRouter for Router<A> {
         }
     }
 
-    fn is_settled(&self) -> bool {
+    /// Whether the router can be dropped without losing a cast.
+    pub(super) fn is_settled(&self) -> bool {
         self.route.lock().is_settled(Receipt::is_confirmed)
     }
 
-    fn queued(&self) -> usize {
+    /// How many casts are queued.
+    pub(super) fn queued(&self) -> usize {
         self.route.lock().queued()
     }
 
-    fn deliverable(&self) -> usize {
+    /// How many casts are queued for an address that some node can host.
+    pub(super) fn deliverable(&self) -> usize {
         let queued = self.route.lock().queued();
         if queued > 0 && self.context.locator.has_candidates(&self.key) { queued } else { 0 }
     }
 
-    fn abandon(&self) {
+    /// Drops the queued casts, because the node shuts down.
+    pub(super) fn abandon(&self) {
         let casts = self.route.lock().take_casts();
         self.drop_casts(casts, &DeadLetterReason::Shutdown);
     }
 }
 
-impl<A: Actor> Drop for Router<A> {
+impl Drop for Router {
     fn drop(&mut self) {
         if let Some(casting) = self.casting.get() {
             self.context.unregister(casting.id);

@@ -7,7 +7,7 @@ use tokio::time::{Instant, timeout};
 
 use super::address::Routing;
 use super::returns::Receipt;
-use super::router::AnyRouter;
+use super::router::Router;
 use crate::node::Node;
 use crate::remote::carrier::LaneKey;
 use crate::remote::peer::Peer;
@@ -37,7 +37,7 @@ impl Node {
     #[doc(hidden)]
     pub async fn flush_routers(&self) {
         let Some(routing) = self.find_extension::<Routing>() else { return };
-        let is_empty = |router: &Arc<dyn AnyRouter>| router.queued() == 0;
+        let is_empty = |router: &Arc<Router>| router.queued() == 0;
         let mut waiting = routing.casting_routers();
         while !waiting.is_empty() {
             self.state_waiters().until(|| waiting.iter().any(is_empty)).await;

@@ -317,9 +317,10 @@ impl ChildSpec {
     ///
     /// The `Ref` can be passed to other children before the supervisor starts. Its calls and casts fail with `NoProc` once the
     /// child has exited and no supervisor has the spec. The spec cannot be sent to a supervisor on another node.
+    /// For a singleton, which another supervisor may have started, use `node.names().get(name)` instead.
     #[must_use]
     pub fn with_ref<A: Referable>(self, node: &Node) -> (Self, Ref<A>) {
-        let (reporter, child) = ChildReporter::with_ref(node, &self.id);
+        let (reporter, child) = ChildReporter::with_ref(node, &self.id, &self.type_name);
         (self.reporting_to(Arc::new(reporter)), child)
     }
 

@@ -12,8 +12,12 @@ impl<A: Actor> Cx<A> {
     /// Starts a supervised child that this actor owns, and returns a [`Ref`] that stays valid when the child is restarted.
     /// `with` changes the defaults of the [`ChildSpec`].
     ///
-    /// Whenever this actor exits, its children stop gracefully, after its `terminate` and before it is restarted. If they
-    /// crash more than three times in five seconds, all of them are stopped, and this actor exits with an error.
+    /// Whenever this actor exits, its children handle their queued messages and stop, after its `terminate` and before it is
+    /// restarted. If they need more than three restarts in five seconds, all of them are stopped, and this actor exits with an
+    /// error. A child is restarted even after a normal exit, unless `with` makes it `transient` or `temporary`.
+    ///
+    /// This actor handles no message while it awaits the start, so the child's `init` must not call it. A call that a child makes
+    /// to its exiting owner fails with `NoProc`, and a cast goes to the owner's next instance.
     ///
     /// # Errors
     /// `Failed` or `Ignored` if the child's `init` fails, and `Refused` if the spec is invalid.
@@ -46,12 +50,13 @@ impl<A: Actor> Cx<A> {
     /// Returns the supervisor of the children that this actor owns, for example to list or to stop some of them. It is
     /// started on first use.
     pub fn supervisor_of_children(&mut self) -> Pid<Supervisor> {
-        if let Some(supervisor) = self.own_supervisor() {
-            return supervisor.clone();
+        let known = self.common.own_supervisor().clone();
+        if let Some(supervisor) = known.filter(|it| self.node().is_alive(it.any())) {
+            return supervisor;
         }
         let spec = super::SupervisorSpec { is_owned: true, ..Supervisor::dynamic() };
         let supervisor = self.spawn::<Supervisor>(spec).linked().stopped_by_owner().start();
-        self.own_supervisor().insert(supervisor).clone()
+        self.common.own_supervisor().insert(supervisor).clone()
     }
 }
 

@@ -30,10 +30,10 @@ impl Supervisor {
         self.handle_stop_input(StopInput::Requested { key, pid, shutdown }, cx);
     }
 
-    /// Asks a child to stop. While this node is draining, a remote child is drained instead, because the node's drain
-    /// covers only local actors.
+    /// Asks a child to stop. An owned child is drained instead, since its mailbox holds work that its owner has accepted.
+    /// So is a remote child while this node is draining, because the node's drain covers only local actors.
     fn ask_to_stop(&self, pid: AnyPid, cx: &Cx<Self>) {
-        if pid.is_local() || !cx.node().is_draining() {
+        if !self.is_owned && (pid.is_local() || !cx.node().is_draining()) {
             return cx.node().stop(&pid, ExitReason::Shutdown);
         }
         let children = self.state.children();

@@ -35,6 +35,11 @@ impl Echo {
 
     #[cast]
     fn note(&self, _receipt: Receipt) {}
+
+    #[call]
+    fn after_nothing(&self, _nothing: (), value: Value) -> Value {
+        value
+    }
 }
 
 #[remote(name = "test.json_same", crate = starlings_runtime)]
@@ -60,6 +65,7 @@ async fn values_that_need_names_reach_another_node() {
         let echoed = echo.echo(receipt.clone(), 2, json!(3)).await;
         assert_eq!(echoed, Ok((receipt, 2, json!(3), value.clone())));
     }
+    assert_eq!(echo.after_nothing((), json!(1)).await, Ok(json!(1)));
     assert_eq!(a.on(b.name()).run(same, value.clone()).await, Ok(value));
 }
 

@@ -31,6 +31,23 @@ impl Writer {
         Err("crashed")
     }
 
+    #[cast]
+    async fn write(&self, line: &'static str) {
+        sleep(Duration::from_millis(1)).await;
+        self.0.lock().push(line);
+    }
+
+    #[cast]
+    async fn call_owner(&self, cx: &mut Cx<Self>) {
+        sleep(Duration::from_millis(1)).await;
+        let answer = cx.node().get::<Owner>("owner").writer().await;
+        self.0.lock().push(if answer == Err(CallError::NoProc.into()) {
+            "no owner"
+        } else {
+            "owner"
+        });
+    }
+
     #[call]
     fn instance(&self, cx: &mut Cx<Self>) -> AnyPid {
         cx.pid().into()
@@ -86,6 +103,27 @@ async fn children_stop_gracefully_before_their_owner_restarts() {
         assert_eq!(old_writer.crash(), Err(CastError::NoProc));
         assert!(began.elapsed() < Duration::from_secs(1));
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_child_finishes_its_mailbox_and_does_not_wait_for_its_exiting_owner() {
+    let (node, log) = (node("a@h"), Log::default());
+    let owner = node.spawn::<Owner>((Arc::clone(&log), false)).name("owner").await.unwrap();
+    let writer = owner.writer().await.unwrap();
+    writer.call_owner().unwrap();
+    writer.write("last line").unwrap();
+    node.kill(&owner);
+    node.monitor(&owner).await;
+    assert_eq!(*log.lock(), ["writer starts", "no owner", "last line", "writer stops"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_call_behind_a_lost_cast_fails() {
+    let owner = node("a@h").spawn::<Owner>((Log::default(), false)).await.unwrap();
+    let writer = owner.writer().await.unwrap();
+    writer.crash().unwrap();
+    writer.write("lost").unwrap();
+    assert!(matches!(writer.instance().await, Err(RefError::Call(CallError::Down(_)))));
 }
 
 #[tokio::test(start_paused = true)]

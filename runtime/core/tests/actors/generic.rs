@@ -65,8 +65,8 @@ where
     }
 
     #[call]
-    fn own_pid(&self, cx: &mut Cx<Self>) -> Pid<Self> {
-        cx.pid()
+    fn own_pid(&self, cx: &mut Cx<Self>) -> (Pid<Self>, Option<S::Row>) {
+        (cx.pid(), None)
     }
 
     fn has_room(&self) -> bool {
@@ -81,7 +81,7 @@ async fn each_instantiation_of_a_generic_actor_has_its_own_methods() {
     numbers.push(1).unwrap();
     numbers.waiting().push(2).await.unwrap();
     assert_eq!((numbers.take().await, numbers.take().await), (Ok(vec![1]), Ok(vec![2])));
-    assert_eq!(numbers.own_pid().await, Ok(numbers));
+    assert_eq!(numbers.own_pid().await, Ok((numbers, None)));
 
     let (child, words) = spec::<Ledger<Words, 9>>(Words).with_ref::<Ledger<Words, 9>>(&node);
     Supervisor::one_for_one().child(child).start(&node).await.unwrap();

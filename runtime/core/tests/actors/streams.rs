@@ -11,7 +11,7 @@ use starlings_runtime::{
 use tokio::time::sleep;
 
 use crate::bridge::Bridge;
-use crate::fixture::node;
+use crate::fixture::{node, parts};
 
 struct Feed {
     sent: Arc<AtomicU32>,
@@ -52,11 +52,13 @@ impl Feed {
     }
 
     #[call(stream)]
-    fn in_task(&self, panics: bool, out: Items<u32>, cx: &mut Cx<Self>) {
+    fn in_task(&self, fails: bool, out: Items<u32>, cx: &mut Cx<Self>) {
         cx.task(async move {
             out.send(1).await.unwrap();
             sleep(Duration::from_secs(60)).await;
-            assert!(!panics, "on purpose");
+            if !fails {
+                out.finish();
+            }
         });
     }
 
@@ -149,8 +151,9 @@ async fn an_error_is_the_last_item_and_the_actor_keeps_running() {
     for it in both().await {
         let failed = |text: &str| vec![Ok(1), Err(StreamError::Failed(text.to_owned()))];
         assert_eq!(all(it.feed.fail(false).await.unwrap()).await, failed("cannot read: no disk"));
-        let panicked = failed("the task that was sending it panicked");
-        assert_eq!(all(it.feed.in_task(true).await.unwrap()).await, panicked);
+        let dropped =
+            failed("its `Items` were dropped without a call of `finish`, outside of their method");
+        assert_eq!(all(it.feed.in_task(true).await.unwrap()).await, dropped);
         assert_eq!(all(it.feed.in_task(false).await.unwrap()).await, [Ok(1)]);
     }
 }
@@ -186,6 +189,23 @@ async fn a_drain_lets_a_stream_finish() {
         let drained = it.reader.drain(&it.feed, Duration::from_secs(90));
         assert_eq!(tokio::join!(drained, all(stream)), (ExitReason::Shutdown, vec![Ok(1)]));
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_drain_of_a_node_waits_for_a_slow_reader_but_not_for_one_that_has_left() {
+    let mut parts = parts("b@h", 1);
+    parts.drain_within(Duration::from_secs(30));
+    let (reader, host) = (node("a@h"), parts.start());
+    let _bridge = Bridge::between(&reader, &host);
+    let feed: Pid<Feed> = reader.pid(host.spawn::<Feed>(Arc::default()).await.unwrap().any());
+    drop(feed.keep().await.unwrap());
+    let unread = feed.count(3, 0).await.unwrap();
+    let shutdown = tokio::spawn(async move { host.shutdown().await });
+    sleep(Duration::from_secs(5)).await;
+    assert!(!shutdown.is_finished());
+    assert_eq!(all(unread).await, vec![Ok(vec![]); 3]);
+    sleep(Duration::from_secs(5)).await;
+    assert!(shutdown.is_finished());
 }
 
 #[tokio::test(start_paused = true)]

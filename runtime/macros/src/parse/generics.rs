@@ -3,10 +3,13 @@
 use proc_macro2::{TokenStream, TokenTree};
 use quote::ToTokens as _;
 use syn::spanned::Spanned;
-use syn::{Error, GenericParam, Generics, Result, Type, WherePredicate, parse_quote, parse2};
+use syn::{
+    Error, GenericArgument, GenericParam, Generics, PathArguments, Result, Type, WherePredicate,
+    parse_quote, parse2,
+};
 
 use super::concrete::replace;
-use super::{Actor, Kind, Method};
+use super::{Actor, Kind, Method, last_segment};
 
 /// Adds the bounds that any actor needs to the block, so that they need not be written. Also replaces `Self` in its bounds.
 pub(super) fn add_bounds(actor: &mut Actor, must_be_sync: bool) -> Result<()> {
@@ -22,19 +25,46 @@ pub(super) fn add_bounds(actor: &mut Actor, must_be_sync: bool) -> Result<()> {
     let events =
         actor.infos.iter().chain([&actor.init]).flat_map(|it| it.arguments().map(|it| it.1));
     let used = actor.methods.iter().flat_map(Method::sent_types).chain(events);
-    let used = used.filter(|ty| actor.is_generic(ty)).map(Type::to_token_stream);
+    let used = used
+        .flat_map(parts_beside_addresses)
+        .filter(|ty| actor.is_generic(ty))
+        .map(Type::to_token_stream);
     let sent = parameters.chain(used).chain([ty.to_token_stream()]);
     let mut bounds: Vec<WherePredicate> =
         sent.map(|ty| parse_quote!(#ty: ::core::marker::Send + 'static)).collect();
     bounds.extend(must_be_sync.then(|| parse_quote!(#ty: ::core::marker::Sync)));
-    // A `Pid<Self>` is `Send` if `Self` is an actor, which is what these bounds are to decide.
-    bounds.retain(|bound| !has_ident(bound.to_token_stream(), &is_address, false));
+    let resources = actor.init.resources().map(|it| &it.ty).filter(|ty| actor.is_generic(ty));
+    bounds.extend(
+        resources
+            .map(|ty| parse_quote!(#ty: ::core::clone::Clone + ::core::marker::Send + 'static)),
+    );
     let concrete = |tokens| replace(tokens, &ty.to_token_stream());
     let mut complete: Generics = parse2(concrete(generics.to_token_stream()))?;
     complete.where_clause = parse2(concrete(generics.where_clause.to_token_stream()))?;
     complete.make_where_clause().predicates.extend(bounds);
     actor.block.generics = complete;
     Ok(())
+}
+
+/// Splits a type into the parts that have no address. A `Pid<Self>` is `Send` if `Self` is an actor, so it cannot be a bound of
+/// that actor.
+fn parts_beside_addresses(ty: &Type) -> Vec<&Type> {
+    if !has_ident(ty.to_token_stream(), &is_address, false) {
+        return vec![ty];
+    }
+    let arguments =
+        last_segment(ty).filter(|it| !is_address(&it.ident.to_string())).map(|it| &it.arguments);
+    match (ty, arguments) {
+        (Type::Tuple(tuple), _) => tuple.elems.iter().flat_map(parts_beside_addresses).collect(),
+        (_, Some(PathArguments::AngleBracketed(list))) => {
+            let parts = list.args.iter().map(|argument| match argument {
+                GenericArgument::Type(ty) => parts_beside_addresses(ty),
+                _ => Vec::new(),
+            });
+            parts.flatten().collect()
+        }
+        _ => Vec::new(),
+    }
 }
 
 /// Refuses a generic type in anything that a named actor sends. All instantiations are one type to other nodes.

@@ -7,8 +7,11 @@ use std::task::Waker;
 use super::Pending;
 use crate::actor::Actor;
 use crate::error::CallError;
+use crate::life::activity::Activity;
 use crate::life::awaiting::{Awaited, Callee, Waiting, WakeBy};
 use crate::life::cell::ActorCell;
+use crate::life::core::Core;
+use crate::message::mailbox::AnyMailbox;
 use crate::node::Node;
 use crate::node::problems::Problem;
 use crate::node::timers::Deadline;
@@ -82,7 +85,20 @@ pub(crate) fn may_answer_later<A: Actor>(message: &A::Message) -> bool {
     !A::EXPOSES_REPLIES || A::defers_reply(message)
 }
 
+#[derive(Clone, Copy)]
+struct LocalCall {
+    may_answer_later: bool,
+    /// See [`SelfCall::can_be_skipped`].
+    can_be_skipped: bool,
+    is_awaited: bool,
+}
+
 impl CalledMethod {
+    /// The index of the method in `METHOD_NAMES`.
+    pub(crate) const fn index(self) -> usize {
+        self.index
+    }
+
     #[inline]
     pub(crate) fn of<A: Actor>(message: &A::Message) -> Self {
         Self { timings: Node::timings_of::<A>, index: A::method_index(message) }
@@ -150,23 +166,42 @@ impl Tracking {
         is_awaited: bool,
     ) -> Self {
         let method = CalledMethod::of::<A>(message);
+        let call = LocalCall {
+            may_answer_later: may_answer_later::<A>(message),
+            can_be_skipped: A::EXPOSES_REPLIES,
+            is_awaited,
+        };
+        Self::new(method, recorded).with_local_callee(
+            callee.core(),
+            &callee.activity,
+            &callee.mailbox,
+            call,
+        )
+    }
+
+    #[inline]
+    fn with_local_callee(
+        self,
+        core: &Core,
+        activity: &Activity,
+        mailbox: &AnyMailbox,
+        call: LocalCall,
+    ) -> Self {
         let mut extras = None;
-        if recorded != Recorded::WaitOnly {
-            extras = method.due(callee.activity.methods()).map(Extras::sampled);
+        if self.recorded != Recorded::WaitOnly {
+            extras = self.method().due(activity.methods()).map(Extras::sampled);
         }
         let caller = current_actor();
-        if caller.is_some() && may_answer_later::<A>(message) {
-            let fill = callee.mailbox.fill();
+        if caller.is_some() && call.may_answer_later {
+            let fill = mailbox.fill();
             extras.get_or_insert_default().position = Some(fill.handled + fill.len);
         }
-        if is_awaited && caller.is_some_and(|caller| caller == callee.core().pid().serial()) {
-            let taken = callee.mailbox.handled();
-            extras = Some(Extras::of_self_call(
-                extras,
-                SelfCall { taken, can_be_skipped: A::EXPOSES_REPLIES },
-            ));
+        if call.is_awaited && caller == Some(core.pid().serial()) {
+            let self_call =
+                SelfCall { taken: mailbox.handled(), can_be_skipped: call.can_be_skipped };
+            extras = Some(Extras::of_self_call(extras, self_call));
         }
-        Self { extras, ..Self::new(method, recorded) }
+        Self { extras, ..self }
     }
 
     /// Moves the tracking to another future that awaits the same answer.

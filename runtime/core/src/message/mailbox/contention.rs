@@ -5,9 +5,10 @@
 //! The backoff adapts to the number of pushes in the meantime, so that most senders wait for only a push or two.
 //! Source: Agarwal and Cherian, "Adaptive backoff synchronization techniques", ISCA 1989.
 
-use super::Mailbox;
-use super::state::State;
+use super::state::{Locked, State};
 use super::sync::{AtomicU32, MutexGuard, Ordering, spin_loop};
+use super::{Item, Mailbox, Shared};
+use crate::message::queue::Queue;
 
 /// The shortest backoff, in processor pauses of about 20 to 50 ns each. It is 0 under loom, where a pause only lets
 /// other threads run, which loom tries anyway.
@@ -29,12 +30,22 @@ const TRIES_MAX: u32 = if cfg!(starlings_loom) { 1 } else { 4 };
 pub(super) struct Backoff(AtomicU32);
 
 impl Backoff {
+    #[inline]
     pub(super) fn new() -> Self {
         Self(AtomicU32::new(PAUSES_MIN))
     }
 
     fn pauses(&self) -> u32 {
         self.0.load(Ordering::Relaxed)
+    }
+
+    fn pause(&self) {
+        (0..self.pauses()).for_each(|_| spin_loop());
+    }
+
+    fn note_locked(&self, state: &mut State) {
+        self.adapt(state.pushed.saturating_sub(state.pressure.contended_at));
+        state.pressure.contended_at = state.pushed;
     }
 
     /// Adjusts the backoff to the number of pushes since a sender last had to back off.
@@ -45,31 +56,24 @@ impl Backoff {
     }
 }
 
-impl<M> Mailbox<M> {
-    /// Takes the lock for a push of one message.
-    #[inline]
-    pub(super) fn lock_to_push(&self) -> MutexGuard<'_, State<M>> {
-        self.state.try_lock().unwrap_or_else(|| self.lock_contended())
-    }
-
+impl<M: Send + 'static> Mailbox<M> {
+    /// Takes the lock for a push, after another thread was found to hold it.
     #[cold]
-    fn lock_contended(&self) -> MutexGuard<'_, State<M>> {
-        let mut state = self.back_off();
-        self.backoff.adapt(state.pushed.saturating_sub(state.pressure.contended_at));
-        state.pressure.contended_at = state.pushed;
-        state
-    }
-
-    fn back_off(&self) -> MutexGuard<'_, State<M>> {
-        for _ in 0..TRIES_MAX {
-            for _ in 0..self.backoff.pauses() {
-                spin_loop();
+    pub(super) fn lock_contended(&self) -> MutexGuard<'_, Locked<Queue<Item<M>>>> {
+        let Shared { locked, backoff, .. } = &self.shared;
+        let mut tries = 0;
+        let mut locked = loop {
+            if tries == TRIES_MAX {
+                break locked.lock();
             }
-            if let Some(state) = self.state.try_lock() {
-                return state;
+            tries += 1;
+            backoff.pause();
+            if let Some(locked) = locked.try_lock() {
+                break locked;
             }
-        }
-        self.state.lock()
+        };
+        backoff.note_locked(&mut locked.state);
+        locked
     }
 }
 

@@ -6,7 +6,7 @@
 use std::future::poll_fn;
 use std::task::Poll;
 
-use super::Mailbox;
+use super::AnyMailbox;
 use super::remote::Cause;
 use super::state::State;
 use super::waiting::{WaitFor, WaitList, Waiter};
@@ -18,7 +18,7 @@ pub(super) struct Guards {
     pub(super) waiting: WaitList,
 }
 
-impl<M> State<M> {
+impl State {
     pub(super) fn has_full_methods(&self) -> bool {
         self.pressure.guards.as_ref().is_some_and(|guards| !guards.full.is_empty())
     }
@@ -27,29 +27,40 @@ impl<M> State<M> {
         let full = self.pressure.guards.as_ref().map(|guards| &guards.full);
         method.zip(full).is_some_and(|(method, full)| full.contains(&method))
     }
+
+    /// Adds a method to `found` if it is full. `found` is sorted in descending order.
+    pub(super) fn note_if_full(&self, method: Option<usize>, found: &mut Vec<usize>) {
+        if let Some(method) = method.filter(|_| self.is_full(method))
+            && let Err(at) = found.binary_search_by(|other| method.cmp(other))
+        {
+            found.insert(at, method);
+        }
+    }
 }
 
-impl<M> Mailbox<M> {
+impl AnyMailbox {
     /// Stops accepting messages for a method.
     #[cold]
     pub(crate) fn shut_method(&self, method: usize) {
-        let mut state = self.state.lock();
+        let mut locked = self.locked.lock();
+        let state = &mut locked.state;
         if !state.is_full(Some(method)) {
             state.pressure.guards.get_or_insert_default().full.push(method);
         }
-        self.recheck_room(&mut state);
+        self.recheck_room(state);
     }
 
     /// Accepts messages for all methods again. Wakes all waiting senders, because any one of them may be slow to
     /// respond.
     #[cold]
     pub(crate) fn open_methods(&self) {
-        let mut state = self.state.lock();
+        let mut locked = self.locked.lock();
+        let state = &mut locked.state;
         let wakeups = state.pressure.guards.as_mut().map(|guards| {
             guards.full.clear();
             guards.waiting.take_all()
         });
-        drop(state);
+        drop(locked);
         if let Some(wakeups) = wakeups {
             wakeups.wake(self);
         }
@@ -58,12 +69,13 @@ impl<M> Mailbox<M> {
     /// Accepts messages for one method again, after its last postponed message was taken.
     #[cold]
     pub(crate) fn open_method(&self, method: usize) {
-        let mut state = self.state.lock();
+        let mut locked = self.locked.lock();
+        let state = &mut locked.state;
         let wakeups = state.pressure.guards.as_mut().map(|guards| {
             guards.full.retain(|full| *full != method);
             guards.waiting.take_all_but(&|paused| paused.cause != Cause::Method(method))
         });
-        drop(state);
+        drop(locked);
         if let Some(wakeups) = wakeups {
             wakeups.wake(self);
         }
@@ -73,12 +85,13 @@ impl<M> Mailbox<M> {
     pub(super) async fn open(&self, method: Option<usize>) {
         let mut waiter = Waiter::new(self, WaitFor::Method);
         poll_fn(|cx| {
-            let mut state = self.state.lock();
-            if waiter.may_claim_room(&mut state) && (state.is_shut || !state.is_full(method)) {
+            let mut locked = self.locked.lock();
+            let state = &mut locked.state;
+            if waiter.may_claim_room(state) && (state.is_shut || !state.is_full(method)) {
                 return Poll::Ready(());
             }
-            let earlier = waiter.wait(&mut state, cx.waker());
-            drop(state);
+            let earlier = waiter.wait(state, cx.waker());
+            drop(locked);
             drop(earlier);
             Poll::Pending
         })

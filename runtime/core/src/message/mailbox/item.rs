@@ -1,11 +1,13 @@
 //! The entries of a mailbox, the policies for a full one, and its fill level.
 
+use std::any::Any;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
 use crate::actor::info::Info;
 
+use crate::message::queue::Queue;
 use crate::message::trace::TraceContext;
 
 /// What happens to a message that arrives when the mailbox is full.
@@ -70,10 +72,6 @@ impl<M> Item<M> {
             Self::Info(_) => None,
         }
     }
-
-    pub(crate) fn is_message(&self) -> bool {
-        !matches!(self, Self::Info(_))
-    }
 }
 
 /// Why a message was refused. Each variant returns the message to the sender.
@@ -101,4 +99,45 @@ pub(crate) struct Fill {
     pub(crate) capacity: u64,
     /// The approximate age of the oldest unhandled message.
     pub(crate) oldest: Option<Duration>,
+}
+
+/// A queue of items of any message type.
+pub(crate) trait AnyQueue: Any + Send {
+    fn len(&self) -> usize;
+
+    fn is_empty(&self) -> bool;
+
+    fn push_info(&mut self, info: Info);
+}
+
+impl<M: Send + 'static> AnyQueue for Queue<Item<M>> {
+    fn len(&self) -> usize {
+        self.len()
+    }
+
+    fn is_empty(&self) -> bool {
+        self.is_empty()
+    }
+
+    fn push_info(&mut self, info: Info) {
+        self.push_back(Item::Info(info));
+    }
+}
+
+impl<M> Queue<Item<M>> {
+    /// Removes the first message. Events keep their positions.
+    pub(super) fn take_first_message(&mut self) -> Option<M> {
+        let mut events = Vec::new();
+        let message = loop {
+            match self.pop_front() {
+                Some(Item::Info(info)) => events.push(info),
+                Some(item) => break item.into_message(),
+                None => break None,
+            }
+        };
+        while let Some(info) = events.pop() {
+            self.push_front(Item::Info(info));
+        }
+        message
+    }
 }

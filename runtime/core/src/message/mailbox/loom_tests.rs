@@ -13,6 +13,9 @@ use loom::thread;
 
 use super::recorder::Recorder;
 use super::*;
+use crate::Supervisor;
+use crate::message::erased::ActorType;
+use crate::message::queue::Queue;
 use crate::remote::carrier::BoxFuture;
 use crate::remote::pause::ReceiverKey;
 
@@ -244,7 +247,7 @@ fn senders_that_meet_at_the_lock_lose_nothing() {
     let counted = Arc::clone(&met);
     bounded().check(move || {
         let mut mailbox = Mailbox::new(8, Overflow::Refuse);
-        mailbox.state.try_lock_can_fail = true;
+        mailbox.shared.locked.try_lock_can_fail = true;
         let mailbox = Arc::new(mailbox);
         let sender = {
             let mailbox = Arc::clone(&mailbox);
@@ -258,7 +261,7 @@ fn senders_that_meet_at_the_lock_lose_nothing() {
             mailbox.push(message, None).expect("the mailbox should have room");
         }
         sender.join().expect("the thread should not panic");
-        let contended_at = mailbox.state.lock().pressure.contended_at;
+        let contended_at = mailbox.locked.lock().state.pressure.contended_at;
         counted.fetch_add(usize::from(contended_at > 0), Order::Relaxed);
         mailbox.drain(ExitReason::Shutdown);
         let (seen, _) = work_off(&mailbox);
@@ -284,7 +287,7 @@ fn message_is_handled_or_refused_when_the_mailbox_closes() {
 }
 
 /// Takes and handles one batch, and does not come back for more.
-fn handle_once<M>(mailbox: &Mailbox<M>) {
+fn handle_once<M: Send + 'static>(mailbox: &Mailbox<M>) {
     let mut batch = Queue::default();
     let taken = pin!(mailbox.take(&mut batch)).poll(&mut Context::from_waker(Waker::noop()));
     assert!(taken.is_ready(), "a batch should be ready");
@@ -308,9 +311,14 @@ fn peer_is_told_last_whether_it_is_to_pause() {
             move || {
                 for message in 0..2 {
                     let key = ReceiverKey(7);
-                    let arrival = Arrival { peer: &peer, key, bytes: 1, methods: || &[] };
+                    let arrival = Arrival {
+                        peer: &peer,
+                        key,
+                        bytes: 1,
+                        actor: ActorType::of::<Supervisor>(),
+                    };
                     let messages = std::iter::once(Item::Message(message));
-                    if mailbox.push_arrived(messages, &arrival).ok() == Some(Verdict::Pause(key)) {
+                    if mailbox.push_all(messages, &arrival).ok() == Some(Verdict::Pause(key)) {
                         mailbox.tell_pause(&peer, key, true);
                     }
                 }
@@ -320,7 +328,7 @@ fn peer_is_told_last_whether_it_is_to_pause() {
         let reader = thread::spawn(fill);
         handle_once(&mailbox);
         reader.join().expect("the thread should not panic");
-        let is_paused = !mailbox.state.lock().pressure.waiting.is_empty();
+        let is_paused = !mailbox.locked.lock().state.pressure.waiting.is_empty();
         assert_eq!(recorder.told().last(), Some(&is_paused));
     });
 }

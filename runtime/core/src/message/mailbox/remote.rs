@@ -3,10 +3,10 @@
 
 use std::sync::Arc;
 
+use super::AnyMailbox;
 use super::state::State;
 use super::waiting::{WaitFor, WaitList};
-use super::{Item, Mailbox};
-use crate::actor::Method;
+use crate::message::erased::ActorType;
 use crate::remote::pause::ReceiverKey;
 use crate::remote::peer::Peer;
 
@@ -17,20 +17,19 @@ pub(crate) const AFTER_PAUSE_BYTES_MAX: usize = 256 << 20;
 
 /// Describes messages from one session to one receiver. `bytes` is their encoded size, plus the memory that a call
 /// needs for its answer.
-#[derive(Debug)]
 pub(crate) struct Arrival<'a> {
     pub(crate) peer: &'a Arc<Peer>,
     pub(crate) key: ReceiverKey,
     pub(crate) bytes: usize,
-    /// The methods of the receiver.
-    pub(crate) methods: fn() -> &'static [Method],
+    pub(crate) actor: &'static ActorType,
 }
 
 impl Arrival<'_> {
     /// Returns the key that the sender has to pause: that of the whole receiver, or that of its full method.
     fn key_of(&self, cause: Cause) -> ReceiverKey {
         let Cause::Method(method) = cause else { return self.key };
-        (self.methods)().get(method).map_or(self.key, |method| self.key.of_method(method.key))
+        let method = (self.actor.remote)().and_then(|remote| remote.identify(method));
+        method.map_or(self.key, |method| self.key.of_method(method.key))
     }
 }
 
@@ -75,34 +74,30 @@ impl Paused {
     }
 
     /// Tells the session to resume. Must not be called under the mailbox's lock.
-    pub(super) fn resume<M>(self, mailbox: &Mailbox<M>) {
+    pub(super) fn resume(self, mailbox: &AnyMailbox) {
         mailbox.tell_pause(&self.peer, self.key, false);
     }
 }
 
-impl<M> Mailbox<M> {
-    /// Appends messages from another node, even if there is no room. Returns the messages if the mailbox has stopped
-    /// accepting messages.
-    pub(crate) fn push_arrived<I: ExactSizeIterator<Item = Item<M>>>(
+impl AnyMailbox {
+    /// Accounts for `count` messages that have been appended. `full` has the full methods among theirs.
+    pub(super) fn note_arrived(
         &self,
-        messages: I,
+        state: &mut State,
+        count: usize,
+        mut full: Vec<usize>,
         arrival: &Arrival<'_>,
-    ) -> Result<Verdict, I> {
-        let mut state = self.state.lock();
-        if state.is_shut {
-            return Err(messages);
-        }
+    ) -> Verdict {
         let bytes = arrival.bytes as u64;
-        let has_room = state.has_bytes(bytes, self.handled()) && self.has_room(&mut state);
-        let taken = arrival.bytes + messages.len() * size_of::<Item<M>>();
-        state.note_pushed(messages.len());
+        let has_room = state.has_bytes(bytes, self.handled()) && self.has_room(state);
+        let taken = arrival.bytes + count * usize::from(self.slot_bytes);
+        state.note_pushed(count);
         state.pressure.queue_bytes += bytes;
-        let mut full = self.append_all(&mut state, messages);
         let mut verdict = Verdict::Go;
         if !has_room {
             let cause = Cause::Mailbox(self.handled());
             verdict = state.pressure.waiting.note_full(arrival, cause, taken);
-            self.update_attention(&state);
+            self.update_attention(state);
         }
         // Only one full method is reported at a time. The others are reported when more messages arrive for them.
         while verdict == Verdict::Go
@@ -111,26 +106,7 @@ impl<M> Mailbox<M> {
             let cause = Cause::Method(method);
             verdict = state.wait_list(WaitFor::Method).note_full(arrival, cause, taken);
         }
-        self.wake(state);
-        Ok(verdict)
-    }
-
-    /// Appends messages, and returns the full methods that they are for, in descending order.
-    fn append_all(
-        &self,
-        state: &mut State<M>,
-        messages: impl Iterator<Item = Item<M>>,
-    ) -> Vec<usize> {
-        let mut full_methods = Vec::new();
-        let State { queue, pressure, .. } = state;
-        match pressure.guards.as_ref().map(|guards| &guards.full).filter(|full| !full.is_empty()) {
-            None => queue.extend(messages),
-            Some(full) => queue.extend(messages.inspect(|item| {
-                let method = item.message().and_then(self.guarded);
-                note_full_method(&mut full_methods, method.filter(|method| full.contains(method)));
-            })),
-        }
-        full_methods
+        verdict
     }
 
     /// Tells a peer to pause or resume, after the mailbox has recorded that state. Must not be called under the
@@ -151,19 +127,11 @@ impl<M> Mailbox<M> {
     }
 
     fn is_paused(&self, peer: &Arc<Peer>, key: ReceiverKey) -> bool {
-        let state = self.state.lock();
+        let state = &self.locked.lock().state;
         let guards = state.pressure.guards.as_ref().map(|guards| &guards.waiting);
         let mut paused =
             std::iter::once(&state.pressure.waiting).chain(guards).flat_map(|list| &list.paused);
         paused.any(|paused| paused.is(peer, key))
-    }
-}
-
-fn note_full_method(full_methods: &mut Vec<usize>, method: Option<usize>) {
-    if let Some(method) = method
-        && let Err(at) = full_methods.binary_search_by(|other| method.cmp(other))
-    {
-        full_methods.insert(at, method);
     }
 }
 

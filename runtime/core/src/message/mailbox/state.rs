@@ -2,17 +2,23 @@
 
 use coarsetime::Instant;
 
+use super::REMOTE_BYTES_MAX;
 use super::guards::Guards;
 use super::waiting::{WaitFor, WaitList, Wakeups};
-use super::{Item, REMOTE_BYTES_MAX};
 use crate::lazy::{LazyBox, SmallReason, Unset};
-use crate::message::queue::Queue;
 use crate::reason::ExitReason;
 
-/// The fields that every push touches are grouped at the front. When senders on several threads take turns with the
-/// lock, the cache lines of these fields move between the threads, and each line costs as much as a push.
+/// `Q` is a queue of one message type, or `dyn AnyQueue`.
 #[repr(C)]
-pub(super) struct State<M> {
+pub(super) struct Locked<Q: ?Sized> {
+    pub(super) state: State,
+    pub(super) queue: Q,
+}
+
+/// Everything but the queue. The fields that every push touches are grouped at the front. When senders on several threads
+/// take turns with the lock, the cache lines of these fields move between the threads, and each line costs as much as a push.
+#[repr(C)]
+pub(super) struct State {
     /// The number of messages that were ever accepted, minus those dropped again. `pushed - handled` is the mailbox's
     /// length.
     pub(super) pushed: u64,
@@ -25,7 +31,8 @@ pub(super) struct State<M> {
     pub(super) closed: bool,
     /// Whether the actor is exiting because it has handled everything that was queued.
     pub(super) is_drained: bool,
-    pub(super) queue: Queue<Item<M>>,
+    /// Whether the actor has exited without handling a cast.
+    pub(super) has_left_cast: bool,
     /// The value of `pushed` when the actor last took the queue. Later messages are still in the queue.
     pub(super) taken: u64,
     /// When the first message of the queue arrived, and when that of the actor's current batch did. These use the
@@ -76,8 +83,9 @@ pub(super) enum StopRequest {
     Now(SmallReason),
 }
 
-impl<M> State<M> {
+impl State {
     /// The state of a mailbox that holds `capacity` messages.
+    #[inline]
     pub(super) fn new(capacity: u64) -> Self {
         Self {
             pushed: 0,
@@ -86,7 +94,7 @@ impl<M> State<M> {
             is_shut: false,
             closed: false,
             is_drained: false,
-            queue: Queue::default(),
+            has_left_cast: false,
             taken: 0,
             queued_at: Instant::from_ticks(0),
             batch_queued_at: Instant::from_ticks(0),
@@ -98,10 +106,10 @@ impl<M> State<M> {
     /// Called when the actor asks for its next batch, which is the whole queue. Returns the exit reason if the actor
     /// must exit now.
     #[cold]
-    pub(super) fn take_exit_reason(&mut self) -> Option<ExitReason> {
+    pub(super) fn take_exit_reason(&mut self, has_queued: bool) -> Option<ExitReason> {
         match std::mem::replace(&mut self.stop_request, StopRequest::No) {
             StopRequest::No => None,
-            StopRequest::WhenDone(reason) if !self.queue.is_empty() => {
+            StopRequest::WhenDone(reason) if has_queued => {
                 self.stop_request = StopRequest::AfterBatch(reason);
                 None
             }
@@ -114,6 +122,7 @@ impl<M> State<M> {
     }
 
     /// Records that `count` messages are added to the queue. `count` must be at least 1.
+    #[inline]
     pub(super) fn note_pushed(&mut self, count: usize) {
         if self.queued() == 0 {
             self.queued_at = Instant::now_without_cache_update();
@@ -122,6 +131,7 @@ impl<M> State<M> {
     }
 
     /// Returns the number of messages in the queue, not counting events.
+    #[inline]
     pub(super) fn queued(&self) -> u64 {
         self.pushed - self.taken
     }
@@ -134,6 +144,7 @@ impl<M> State<M> {
     }
 
     /// Takes all waiting senders, so that they can learn that no more messages are accepted.
+    #[inline]
     pub(super) fn take_waiting(&mut self) -> Option<Wakeups> {
         let Pressure { waiting, guards, .. } = self.pressure.if_set()?;
         Some(waiting.take_all().and(guards.as_mut().map(|guards| guards.waiting.take_all())))
@@ -176,13 +187,10 @@ impl<M> State<M> {
         }
     }
 
-    /// Removes the oldest queued message, and subtracts the average size from the queue's bytes. Events keep their
-    /// positions.
-    pub(super) fn take_oldest(&mut self) -> Option<M> {
-        let message = self.queue.remove_first(Item::is_message)?.into_message()?;
+    /// Records that the oldest queued message was dropped, and subtracts the average size from the queue's bytes.
+    pub(super) fn note_evicted(&mut self) {
         self.pressure.queue_bytes -= self.queue_bytes_each();
         self.pushed -= 1;
         self.pressure.dropped += 1;
-        Some(message)
     }
 }

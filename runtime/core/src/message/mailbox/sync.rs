@@ -20,7 +20,7 @@ pub(super) use parking_lot::{Mutex, MutexGuard};
 /// `try_lock` reads that flag, possibly seeing a stale value. The `try_lock` of any other mutex waits for the lock,
 /// because flags multiply the number of interleavings.
 #[cfg(starlings_loom)]
-pub(super) struct Mutex<T> {
+pub(super) struct Mutex<T: ?Sized> {
     pub(super) try_lock_can_fail: bool,
     is_held: AtomicBool,
     inner: loom::sync::Mutex<T>,
@@ -33,7 +33,10 @@ impl<T> Mutex<T> {
         let inner = loom::sync::Mutex::new(value);
         Self { try_lock_can_fail: false, is_held, inner }
     }
+}
 
+#[cfg(starlings_loom)]
+impl<T: ?Sized> Mutex<T> {
     pub(super) fn lock(&self) -> MutexGuard<'_, T> {
         let guard = self.inner.lock().expect("no thread of a loom test panics with the lock held");
         let held_flag = self.try_lock_can_fail.then_some(&self.is_held);
@@ -52,13 +55,13 @@ impl<T> Mutex<T> {
 }
 
 #[cfg(starlings_loom)]
-pub(super) struct MutexGuard<'a, T> {
+pub(super) struct MutexGuard<'a, T: ?Sized> {
     held_flag: Option<&'a AtomicBool>,
     guard: loom::sync::MutexGuard<'a, T>,
 }
 
 #[cfg(starlings_loom)]
-impl<T> Drop for MutexGuard<'_, T> {
+impl<T: ?Sized> Drop for MutexGuard<'_, T> {
     fn drop(&mut self) {
         if let Some(held_flag) = self.held_flag {
             held_flag.store(false, Ordering::Relaxed);
@@ -67,7 +70,7 @@ impl<T> Drop for MutexGuard<'_, T> {
 }
 
 #[cfg(starlings_loom)]
-impl<T> std::ops::Deref for MutexGuard<'_, T> {
+impl<T: ?Sized> std::ops::Deref for MutexGuard<'_, T> {
     type Target = T;
 
     fn deref(&self) -> &T {
@@ -76,7 +79,7 @@ impl<T> std::ops::Deref for MutexGuard<'_, T> {
 }
 
 #[cfg(starlings_loom)]
-impl<T> std::ops::DerefMut for MutexGuard<'_, T> {
+impl<T: ?Sized> std::ops::DerefMut for MutexGuard<'_, T> {
     fn deref_mut(&mut self) -> &mut T {
         &mut self.guard
     }

@@ -2,12 +2,15 @@ mod arriving;
 
 use std::pin::pin;
 use std::sync::Arc;
-use std::task::{Context, Waker};
+use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 use tokio::time::Instant;
 
 use super::*;
+use crate::Supervisor;
+use crate::message::erased::ActorType;
+use crate::message::queue::Queue;
 use crate::woken::Woken;
 
 fn poll<T>(future: impl Future<Output = T>, woken: &Arc<Woken>) -> Poll<T> {
@@ -100,7 +103,7 @@ fn senders_that_give_up_leave_nothing_and_their_turn_to_the_next() {
     drop(senders.remove(0));
     assert_eq!(woken(&senders), [1]);
     drop(senders);
-    assert!(mailbox.state.lock().pressure.waiting.is_empty());
+    assert!(mailbox.locked.lock().state.pressure.waiting.is_empty());
     // No room is reserved for them if a new sender arrives after the actor has checked for waiting senders.
     let fill = || while mailbox.push(6, None).is_ok() {};
     assert_eq!(handle(&mailbox, &mut batch), Some(2));

@@ -13,8 +13,9 @@ use std::task::{Poll, Waker};
 
 use super::remote::Paused;
 use super::state::State;
-use super::sync::{MutexGuard, Ordering};
-use super::{Item, Mailbox, Refused};
+use super::sync::Ordering;
+use super::{AnyMailbox, AnyQueue, Refused};
+use crate::message::erased::AnyMessage;
 use crate::message::trace::TraceContext;
 use crate::panics::wake;
 
@@ -33,6 +34,7 @@ impl WaitList {
     pub(super) const EMPTY: Self =
         Self { wakers: BTreeMap::new(), count: 0, woken: 0, paused: Vec::new() };
 
+    #[inline]
     pub(super) fn is_empty(&self) -> bool {
         self.wakers.is_empty() && self.paused.is_empty()
     }
@@ -123,18 +125,12 @@ impl Wakeups {
 
     /// Wakes the senders and resumes the sessions. `mailbox` is the one that they waited for, and its lock must not be
     /// held.
-    pub(super) fn wake<M>(self, mailbox: &Mailbox<M>) {
-        if !self.senders.is_empty() || !self.paused.is_empty() {
-            self.wake_with(&|paused| paused.resume(mailbox));
-        }
-    }
-
-    fn wake_with(self, resume: &dyn Fn(Paused)) {
+    pub(super) fn wake(self, mailbox: &AnyMailbox) {
         for sender in self.senders {
             wake(sender);
         }
         for paused in self.paused {
-            resume(paused);
+            paused.resume(mailbox);
         }
     }
 }
@@ -149,21 +145,21 @@ pub(super) enum WaitFor {
 }
 
 /// The position of one sender in a wait list.
-pub(super) struct Waiter<'a, M> {
-    mailbox: &'a Mailbox<M>,
+pub(super) struct Waiter<'a> {
+    mailbox: &'a AnyMailbox,
     wait_for: WaitFor,
     number: Option<u64>,
     /// Whether the sender was put into the list, and has not been woken and polled since.
     is_queued: bool,
 }
 
-impl<'a, M> Waiter<'a, M> {
-    pub(super) fn new(mailbox: &'a Mailbox<M>, wait_for: WaitFor) -> Self {
+impl<'a> Waiter<'a> {
+    pub(super) fn new(mailbox: &'a AnyMailbox, wait_for: WaitFor) -> Self {
         Self { mailbox, wait_for, number: None, is_queued: false }
     }
 
     /// Whether the sender may claim room, because it has just arrived or was woken.
-    pub(super) fn may_claim_room(&mut self, state: &mut State<M>) -> bool {
+    pub(super) fn may_claim_room(&mut self, state: &mut State) -> bool {
         if let Some(number) = self.number.filter(|_| self.is_queued) {
             self.is_queued = !state.wait_list(self.wait_for).claim_room(number);
         }
@@ -173,17 +169,17 @@ impl<'a, M> Waiter<'a, M> {
     /// Puts the sender into the list, at its previous position if it had one. Returns its previous waker, which must be
     /// dropped outside of the lock.
     #[must_use]
-    pub(super) fn wait(&mut self, state: &mut State<M>, waker: &Waker) -> Option<Waker> {
+    pub(super) fn wait(&mut self, state: &mut State, waker: &Waker) -> Option<Waker> {
         self.is_queued = true;
         state.wait_list(self.wait_for).put(&mut self.number, waker)
     }
 }
 
-impl<M> Drop for Waiter<'_, M> {
+impl Drop for Waiter<'_> {
     /// A sender that gives up after it was woken passes the room on to the next one.
     fn drop(&mut self) {
         let Some(number) = self.number.filter(|_| self.is_queued) else { return };
-        let gave_up = self.mailbox.state.lock().wait_list(self.wait_for).give_up(number);
+        let gave_up = self.mailbox.locked.lock().state.wait_list(self.wait_for).give_up(number);
         match gave_up {
             GaveUp::WhileWaiting(own) => drop(own),
             GaveUp::AfterWaking { next: Some(next) } => wake(next),
@@ -192,95 +188,97 @@ impl<M> Drop for Waiter<'_, M> {
     }
 }
 
-impl<M> Mailbox<M> {
-    /// Appends a message, waiting for room. If the future is dropped early, the message is not sent.
-    pub(crate) async fn push_wait(&self, message: M, trace: Option<TraceContext>) -> Result<(), M> {
-        let method = (self.guarded)(&message);
-        let mut unsent = message;
-        loop {
-            match self.push_in_turn(unsent, method, trace).await {
-                Ok(()) => return Ok(()),
-                Err(Refused::Closed(message)) => return Err(message),
-                Err(Refused::Full(message)) => unsent = message,
-            }
-            self.open(method).await;
-        }
+impl AnyMailbox {
+    /// Waits for room, and appends a message. Returns `false`, and leaves the message, if the mailbox stops accepting messages.
+    /// If the future is dropped early, the message is not sent.
+    pub(crate) async fn push_when_room(
+        &self,
+        message: &mut dyn AnyMessage,
+        trace: Option<TraceContext>,
+    ) -> bool {
+        self.append_in_turn(message.guarded(), &mut |queue| message.append_to(queue, trace)).await
     }
 
-    /// Like [`Mailbox::push_wait`], but returns the message if its method is full.
-    async fn push_in_turn(
+    /// `method` is that of the message if it has a guard.
+    pub(super) async fn append_in_turn(
         &self,
-        message: M,
         method: Option<usize>,
-        trace: Option<TraceContext>,
-    ) -> Result<(), Refused<M>> {
-        let mut waiter = Waiter::new(self, WaitFor::Room);
-        let mut unsent = Some(message);
-        poll_fn(|cx| {
-            let Some(message) = unsent.take() else {
-                return Poll::Ready(Ok(()));
-            };
-            let mut state = self.state.lock();
-            if state.is_shut {
-                return Poll::Ready(Err(Refused::Closed(message)));
+        append: &mut (dyn FnMut(&mut dyn AnyQueue) + Send),
+    ) -> bool {
+        loop {
+            let mut waiter = Waiter::new(self, WaitFor::Room);
+            let appended = poll_fn(|cx| {
+                let mut locked = self.locked.lock();
+                let state = &mut locked.state;
+                if state.is_shut {
+                    return Poll::Ready(Err(Refused::Closed(())));
+                }
+                if state.is_full(method) {
+                    return Poll::Ready(Err(Refused::Full(())));
+                }
+                if waiter.may_claim_room(state) && self.has_room(state) {
+                    state.note_pushed(1);
+                    append(&mut locked.queue);
+                    self.wake(locked);
+                    return Poll::Ready(Ok(()));
+                }
+                let earlier = waiter.wait(state, cx.waker());
+                self.update_attention(state);
+                drop(locked);
+                drop(earlier);
+                Poll::Pending
+            })
+            .await;
+            drop(waiter);
+            match appended {
+                Err(Refused::Full(())) => self.open(method).await,
+                appended => return appended.is_ok(),
             }
-            if state.is_full(method) {
-                return Poll::Ready(Err(Refused::Full(message)));
-            }
-            if waiter.may_claim_room(&mut state) && self.has_room(&mut state) {
-                self.append(state, Item::new(message, trace));
-                return Poll::Ready(Ok(()));
-            }
-            unsent = Some(message);
-            let earlier = waiter.wait(&mut state, cx.waker());
-            self.update_attention(&state);
-            drop(state);
-            drop(earlier);
-            Poll::Pending
-        })
-        .await
+        }
     }
 
     /// Whether the actor must check the mailbox when it takes the next message, because it was asked to stop or senders
     /// are waiting for room. A sender that arrives at that moment may be missed, and is then seen at the following
     /// message.
+    #[inline]
     pub(crate) fn needs_attention(&self) -> bool {
         self.handled() >= self.attention_at.load(Ordering::Acquire)
     }
 
     /// Updates the count of handled messages at which the actor must start checking the mailbox.
-    pub(super) fn update_attention(&self, state: &MutexGuard<'_, State<M>>) {
+    pub(super) fn update_attention(&self, state: &State) {
         self.attention_at.store(state.attention_at(self.capacity), Ordering::Release);
     }
 
     /// Wakes a waiting sender for the room that the actor has made by taking one message.
     pub(crate) fn make_room(&self) {
-        let mut state = self.state.lock();
+        let mut locked = self.locked.lock();
+        let state = &mut locked.state;
         if !state.pressure.is_set() {
             return;
         }
-        let room = self.room(&state).min(1);
-        let wakeups = self.take_ready_waiters(&mut state, room);
-        drop(state);
+        let room = self.room(state).min(1);
+        let wakeups = self.take_ready_waiters(state, room);
+        drop(locked);
         wakeups.wake(self);
     }
 
     /// Takes the waiters that can continue when the actor asks for its next batch: as many senders as there is room
     /// for, after subtracting those that were already woken.
     #[cold]
-    pub(super) fn take_waiters_for_batch(&self, state: &mut MutexGuard<'_, State<M>>) -> Wakeups {
+    pub(super) fn take_waiters_for_batch(&self, state: &mut State) -> Wakeups {
         let room = self.room(state).saturating_sub(state.pressure.waiting.woken);
         self.take_ready_waiters(state, room)
     }
 
-    fn room(&self, state: &State<M>) -> u64 {
+    fn room(&self, state: &State) -> u64 {
         self.full_at(state).saturating_sub(state.pushed)
     }
 
     /// Takes the waiters that can continue, including at most `room` local senders. A paused session continues if the
     /// mailbox is half empty, or if the actor has handled a mailbox's worth of messages since the pause. Without the
     /// second condition, local senders could starve it.
-    fn take_ready_waiters(&self, state: &mut MutexGuard<'_, State<M>>, room: u64) -> Wakeups {
+    fn take_ready_waiters(&self, state: &mut State, room: u64) -> Wakeups {
         let senders = state.pressure.waiting.take_first(room);
         let handled = self.handled();
         let capacity = self.capacity;

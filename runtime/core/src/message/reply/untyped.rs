@@ -12,7 +12,7 @@ use crate::message::call::Answer;
 
 type AnyMessage = Box<dyn Any + Send>;
 
-pub(crate) type GiveBack = Box<dyn FnOnce(AnyMessage)>;
+type GiveBack = Box<dyn FnOnce(AnyMessage)>;
 
 /// A [`Reply`] of any type.
 pub trait AnyReply: Any {
@@ -47,9 +47,8 @@ impl ReturnSlot {
         Self { callee, message: Arc::default() }
     }
 
-    pub(crate) fn take<M: 'static>(&self) -> Option<M> {
-        let message = self.message.lock().take()?;
-        message.downcast().ok().map(|message| *message)
+    pub(crate) fn take(&self) -> Option<AnyMessage> {
+        self.message.lock().take()
     }
 }
 

@@ -15,6 +15,7 @@ use crate::error::CallError;
 use crate::escaped::Escaped;
 use crate::life::activity::Activity;
 use crate::life::cell::AnyCell;
+use crate::life::gate::Gate;
 use crate::message::reply::{Encode, Reply};
 use crate::panics::send_answer;
 use crate::reason::ExitReason;
@@ -27,14 +28,16 @@ const LOCAL_ITEMS_MAX: usize = 16;
 
 /// The sending side of a streaming call: the parameter of a `#[call(stream)]` method.
 ///
-/// The caller reads the items from an [`ItemStream`]. The stream is complete when the method has returned and this value
-/// has been dropped. To handle other messages meanwhile, move it into a [task](Cx::task) or into the actor's state.
+/// The caller reads the items from an [`ItemStream`]. If the method sends them itself, the stream is complete when the method
+/// returns. If it returns an error, the reader gets [`StreamError::Failed`] and the actor keeps running, so the method can use
+/// `?` on [`send`](Self::send).
 ///
-/// If the method returns an error, the reader gets [`StreamError::Failed`] and the actor keeps running, so the method can
-/// use `?` on [`send`](Self::send). If the actor exits first, the reader gets `Down`.
+/// To handle other messages meanwhile, including calls from the reader, move this value into a [task](Cx::task), the actor's
+/// state or another actor. Then call [`finish`](Self::finish) after the last item. If it is dropped without that, the reader
+/// gets `Failed`, or `Down` if the actor has exited.
 ///
-/// An open stream counts as a reply that the actor owes: a drain waits for it, and a keyed actor is not passivated.
-/// Like casts, items do not wait for state that the method persists.
+/// Until it has ended or its reader has left, a stream counts as a reply that the actor owes: a drain waits for it, and a keyed
+/// actor is not passivated. Its end waits for state that the actor persists, as a reply does, but its items do not.
 ///
 /// # Examples
 ///
@@ -43,6 +46,7 @@ const LOCAL_ITEMS_MAX: usize = 16;
 pub struct Items<T> {
     sink: Sink<T>,
     ending: Arc<Ending>,
+    is_finished: bool,
 }
 
 enum Sink<T> {
@@ -66,14 +70,13 @@ pub enum SendItemError {
 struct Ending {
     end: Mutex<Option<Box<dyn FnOnce(End) + Send>>>,
     actor: Arc<dyn AnyCell>,
-    has_panicked: AtomicBool,
-    /// Makes drains and passivation wait.
-    _owed: Reply<()>,
+    gate: Option<Arc<dyn Gate>>,
+    has_method_returned: AtomicBool,
 }
 
 /// Keeps a stream open while its method runs. If this is dropped without [`OpenStream::finish`], the actor is exiting.
 #[doc(hidden)]
-pub struct OpenStream(Option<Arc<Ending>>);
+pub struct OpenStream(Arc<Ending>);
 
 impl<A: Actor> Cx<A> {
     /// Answers a streaming call, and returns the parameter for its method. The macro's code calls this.
@@ -83,32 +86,37 @@ impl<A: Actor> Cx<A> {
         reply: Reply<ItemStream<T>>,
         encode: Option<Encode<T>>,
     ) -> (Items<T>, OpenStream) {
+        let mut owed = Reply::nowhere();
+        self.defer(&mut owed);
         let (sink, rest, end): (_, _, Box<dyn FnOnce(End) + Send>) =
             if let Some((call, encode)) = reply.remote_call().zip(encode) {
-                let (source, export) = Source::open(call);
+                let (source, export) = Source::open(call, owed);
                 let ended = Arc::clone(&source);
                 let sink = Sink::Remote { source, encode, scratch: Mutex::default() };
                 (sink, Rest::Exported(export), Box::new(move |end| ended.end(end)))
             } else {
-                let (sender, items) = mpsc::channel(LOCAL_ITEMS_MAX);
-                let (ended, end) = oneshot::channel();
-                let rest = Rest::Local { items, end };
-                (Sink::Local(sender), rest, Box::new(|end| send_answer(ended, end)))
+                let ((sender, items), (ended, end)) =
+                    (mpsc::channel(LOCAL_ITEMS_MAX), oneshot::channel());
+                let owed = Arc::new(Mutex::new(Some(owed)));
+                let released = Arc::downgrade(&owed);
+                let notify = move |end| {
+                    send_answer(ended, end);
+                    drop(released.upgrade().and_then(|owed| owed.lock().take()));
+                };
+                (Sink::Local(sender), Rest::Local { items, end, _owed: owed }, Box::new(notify))
             };
-        let mut _owed = Reply::nowhere();
-        self.defer(&mut _owed);
         reply.send(ItemStream::of(rest));
-        let (end, actor) = (Mutex::new(Some(end)), self.cell());
-        let ending = Arc::new(Ending { end, actor, has_panicked: false.into(), _owed });
-        (Items { sink, ending: Arc::clone(&ending) }, OpenStream(Some(ending)))
+        let (end, actor, gate) = (Mutex::new(Some(end)), self.cell(), self.any_gate());
+        let ending = Arc::new(Ending { end, actor, gate, has_method_returned: false.into() });
+        (Items { sink, ending: Arc::clone(&ending), is_finished: false }, OpenStream(ending))
     }
 }
 
 impl<T> Items<T> {
     /// Sends an item, and waits first if the reader is behind (backpressure).
     ///
-    /// Up to 16 items wait for a reader on this node. For one on another node, up to three batches wait, of at most 1,024
-    /// items or about 256 KiB each. There is no time limit, so a reader that neither reads nor leaves keeps the sender waiting.
+    /// Up to 16 items wait for a reader on this node. For one on another node, the two nodes together hold up to three batches
+    /// of at most 1,024 items or about 256 KiB each. There is no time limit, so a reader that neither reads nor leaves keeps the sender waiting.
     ///
     /// # Errors
     /// Any [`SendItemError`]; stop sending then.
@@ -140,6 +148,11 @@ impl<T> Items<T> {
         }
     }
 
+    /// Completes the stream, after the items that were sent.
+    pub fn finish(mut self) {
+        self.is_finished = true;
+    }
+
     /// Ends the stream with [`StreamError::Failed`], after the items that were sent.
     pub fn fail(self, error: impl fmt::Display) {
         self.ending.fail(&ExitReason::error(format_args!("{error:#}")));
@@ -148,31 +161,26 @@ impl<T> Items<T> {
 
 impl<T> Drop for Items<T> {
     fn drop(&mut self) {
-        let Ending { actor, has_panicked, .. } = &*self.ending;
-        has_panicked.store(std::thread::panicking(), Ordering::Relaxed);
-        // The actor may have passed this value to another.
-        let holder =
-            current_actor().and_then(|serial| actor.core().pid().home().local_cell(serial));
-        let holder = holder.as_ref().unwrap_or(actor);
-        if holder.activity().is_some_and(Activity::is_terminating) || holder.core().is_doomed() {
-            self.ending.end_at_exit_of(&**holder);
+        if !self.is_finished {
+            self.ending.on_dropped();
         }
     }
 }
 
 impl OpenStream {
     /// Takes the outcome of the method.
-    pub fn finish(mut self, outcome: Result<(), ExitReason>) {
-        if let (Some(ending), Err(error)) = (self.0.take(), outcome) {
-            ending.fail(&error);
+    pub fn finish(self, outcome: Result<(), ExitReason>) {
+        self.0.has_method_returned.store(true, Ordering::Relaxed);
+        if let Err(error) = outcome {
+            self.0.fail(&error);
         }
     }
 }
 
 impl Drop for OpenStream {
     fn drop(&mut self) {
-        if let Some(ending) = &self.0 {
-            ending.end_at_exit_of(&*ending.actor);
+        if !self.0.has_method_returned.load(Ordering::Relaxed) {
+            self.0.end_at_exit();
         }
     }
 }
@@ -191,20 +199,40 @@ impl Ending {
         self.end(Err(StreamError::Failed(text)));
     }
 
-    fn end_at_exit_of(&self, actor: &dyn AnyCell) {
+    /// Called when the [`Items`] are dropped without `finish`. If the method itself drops them, its outcome decides.
+    fn on_dropped(&self) {
+        let core = self.actor.core();
+        if !self.has_method_returned.load(Ordering::Relaxed)
+            && current_actor() == Some(core.pid().serial())
+        {
+            return;
+        }
+        if self.actor.activity().is_some_and(Activity::is_terminating) || core.is_doomed() {
+            return self.end_at_exit();
+        }
+        self.fail(&ExitReason::error(
+            "its `Items` were dropped without a call of `finish`, outside of their method",
+        ));
+    }
+
+    fn end_at_exit(&self) {
         let end = self.end.lock().take();
         if let Some(end) = end {
             let notify = |reason: &ExitReason| end(Err(CallError::Down(reason.clone()).into()));
-            actor.core().on_unanswerable(Box::new(notify), Box::new(|| false));
+            self.actor.core().on_unanswerable(Box::new(notify), Box::new(|| false));
         }
     }
 }
 
 impl Drop for Ending {
     fn drop(&mut self) {
-        let panic = || StreamError::Failed("the task that was sending it panicked".to_owned());
-        let end = if *self.has_panicked.get_mut() { Err(panic()) } else { Ok(()) };
-        self.end(end);
+        let Some(end) = self.end.get_mut().take() else { return };
+        match self.gate.as_ref().filter(|gate| gate.holds_replies()) {
+            Some(gate) => {
+                gate.hold(Box::new(|durable| end(durable.map_err(|it| CallError::Down(it).into()))))
+            }
+            None => end(Ok(())),
+        }
     }
 }
 

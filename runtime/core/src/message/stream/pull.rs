@@ -17,12 +17,13 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Poll, Waker, ready};
 
+use bytes::Bytes;
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::Notify;
 
 use super::{End, SendItemError};
 use crate::error::{CallError, CastError};
-use crate::message::reply::RemoteCall;
+use crate::message::reply::{RemoteCall, Reply};
 use crate::remote::answer::AnswerCell;
 use crate::remote::carrier::LaneKey;
 use crate::remote::decoding;
@@ -30,6 +31,7 @@ use crate::remote::envelope::Envelope;
 use crate::remote::peer::Peer;
 use crate::remote::slots::{ReplySlot, SlotGuard};
 use crate::remote::wire::{self, CallRef, Header};
+use crate::routing::locator::Retry;
 
 /// A batch is full at this many items or bytes. One batch is sent for each round trip.
 const BATCH_LEN_MAX: usize = 1024;
@@ -59,12 +61,15 @@ struct Buffer {
     /// The pull that waits for the next batch.
     pull: Option<CallRef>,
     is_closed: bool,
+    /// Makes the actor wait for this stream in a drain, until the end has been sent or the reader has left.
+    _owed: Option<Reply<()>>,
 }
 
 impl Source {
-    pub(super) fn open(call: &RemoteCall) -> (Arc<Self>, Export) {
+    pub(super) fn open(call: &RemoteCall, owed: Reply<()>) -> (Arc<Self>, Export) {
         let (peer, id) = (Arc::clone(call.peer()), call.number());
-        let source = Arc::new(Self { peer, id, buffer: Mutex::default(), changed: Notify::new() });
+        let buffer = Mutex::new(Buffer { _owed: Some(owed), ..Buffer::default() });
+        let source = Arc::new(Self { peer, id, buffer, changed: Notify::new() });
         let peer = &source.peer;
         peer.sources.0.lock().insert(id, Arc::clone(&source));
         // Checked after the insertion, so that the loss of the session is noticed here or by `close_all`.
@@ -116,28 +121,60 @@ impl Source {
     fn answer_pull(&self, mut buffer: MutexGuard<'_, Buffer>) {
         let has_news = buffer.len > 0 || buffer.end.is_some();
         let Some(call) = buffer.pull.take_if(|_| has_news) else { return };
-        let head = (std::mem::take(&mut buffer.len), buffer.end.clone());
-        let bytes = std::mem::take(&mut buffer.bytes).into();
+        let (len, end) = (std::mem::take(&mut buffer.len), buffer.end.clone());
+        let batch = Outgoing { call, len, end, bytes: std::mem::take(&mut buffer.bytes).into() };
         drop(buffer);
         self.changed.notify_waiters();
-        let lane = LaneKey::of_sender();
-        let sent = self.peer.answer(lane, &Header::Reply { call }, &mut |out| {
-            wire::append(&head, out.end())?;
-            out.append_shared(&bytes);
-            Ok(())
-        });
-        if sent.is_err() || head.1.is_some() {
-            self.peer.sources.close(self.id);
-        }
-        if let Some(why) = sent.err().and_then(CastError::unsendable) {
-            let error = CallError::BadMessage(format!("cannot send an item: {why}"));
-            let _ = self.peer.answer(lane, &Header::ReplyError { call, error }, &mut |_| Ok(()));
+        let (peer, id) = (&self.peer, self.id);
+        if !batch.try_send(peer, id)
+            && let Some(node) = peer.owner()
+        {
+            let peer = Arc::clone(peer);
+            node.run(async move {
+                let mut retry = Retry::default();
+                while !batch.try_send(&peer, id) {
+                    retry.wait(std::future::pending()).await;
+                }
+            });
         }
     }
 
     fn close(&self) {
-        *self.buffer.lock() = Buffer { is_closed: true, ..Buffer::default() };
+        let closed = Buffer { is_closed: true, ..Buffer::default() };
+        let before = std::mem::replace(&mut *self.buffer.lock(), closed);
+        drop(before);
         self.changed.notify_waiters();
+    }
+}
+
+/// The answer to a pull.
+struct Outgoing {
+    call: CallRef,
+    len: usize,
+    end: Option<End>,
+    bytes: Bytes,
+}
+
+impl Outgoing {
+    /// Returns `false` if the queue to the peer is full, as it can be when many streams send large items at once.
+    fn try_send(&self, peer: &Arc<Peer>, stream: CallRef) -> bool {
+        let (lane, call) = (LaneKey::of_sender(), self.call);
+        let sent = peer.answer(lane, &Header::Reply { call }, &mut |out| {
+            wire::append(&(self.len, &self.end), out.end())?;
+            out.append_shared(&self.bytes);
+            Ok(())
+        });
+        if sent == Err(CastError::Overloaded) {
+            return false;
+        }
+        if sent.is_err() || self.end.is_some() {
+            peer.sources.close(stream);
+        }
+        if let Some(why) = sent.err().and_then(CastError::unsendable) {
+            let error = CallError::BadMessage(format!("cannot send an item: {why}"));
+            let _ = peer.answer(lane, &Header::ReplyError { call, error }, &mut |_| Ok(()));
+        }
+        true
     }
 }
 

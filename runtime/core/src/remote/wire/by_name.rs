@@ -69,25 +69,26 @@ fn append_verified(
 /// Decodes a value that may be marked, and advances past it.
 #[inline]
 pub(super) fn take<T: DeserializeOwned>(bytes: &mut &[u8]) -> Result<T, Error> {
-    match bytes.strip_prefix(MARK) {
-        None => take_fixed(bytes),
-        Some(rest) => {
-            *bytes = rest;
-            take_marked(bytes)
-        }
-    }
+    if is_marked(bytes) { take_marked(bytes) } else { take_fixed(bytes) }
 }
 
 #[cold]
 fn take_marked<T: DeserializeOwned>(bytes: &mut &[u8]) -> Result<T, Error> {
-    named::decode(take_fixed::<&Bytes>(bytes)?).map_err(explained)
+    // A value without bytes, such as `()`, leaves the mark to the next one.
+    take_fixed(&mut &[][..])
+        .or_else(|_| named::decode(take_marked_bytes(bytes)?).map_err(explained))
+}
+
+fn take_marked_bytes<'a>(bytes: &mut &'a [u8]) -> Result<&'a Bytes, Error> {
+    *bytes = bytes.get(MARK.len()..).unwrap_or_default();
+    take_fixed(bytes)
 }
 
 /// One argument of an evolving message. A reply or an item of a stream is one such value, with an empty name.
 #[derive(Serialize, Deserialize)]
 struct Evolving<'a> {
     name: &'a str,
-    /// [`NAMED_FORM`], except for a value of which the named encoding would lose a `Some`.
+    /// [`NAMED_FORM`], unless the value has a `Some(None)` or `Some(())`, which the named encoding would read as `None`.
     form: Form,
     #[serde(borrow)]
     value: &'a Bytes,

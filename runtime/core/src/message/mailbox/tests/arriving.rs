@@ -12,7 +12,7 @@ fn peer() -> Arc<Peer> {
 const KEY: ReceiverKey = ReceiverKey(7);
 
 fn arrival(peer: &Arc<Peer>, bytes: usize) -> Arrival<'_> {
-    Arrival { peer, key: KEY, bytes, methods: || &[] }
+    Arrival { peer, key: KEY, bytes, actor: ActorType::of::<Supervisor>() }
 }
 
 #[test]
@@ -21,7 +21,7 @@ fn sessions_are_told_to_pause_once_and_flood_only_so_far() {
     let peer = peer();
     let arrive = |bytes| {
         let arrival = arrival(&peer, bytes);
-        mailbox.push_arrived(std::iter::once(Item::Message(0)), &arrival).unwrap()
+        mailbox.push_all(std::iter::once(Item::Message(0)), &arrival).unwrap()
     };
     assert_eq!([arrive(1), arrive(1), arrive(1)], [Verdict::Go, Verdict::Go, Verdict::Pause(KEY)]);
     let under_way = remote::AFTER_PAUSE_BYTES_MAX - size_of::<Item<u32>>();
@@ -33,7 +33,7 @@ fn sessions_are_told_to_pause_once_and_flood_only_so_far() {
     assert_eq!(arrive(1), Verdict::Go, "the peer was resumed, which resets the count");
     mailbox.close();
     let arrival = arrival(&peer, 1);
-    assert!(mailbox.push_arrived(std::iter::once(Item::Message(0)), &arrival).is_err());
+    assert!(mailbox.push_all(std::iter::once(Item::Message(0)), &arrival).is_err());
 }
 
 /// A message without arguments has no encoded bytes, but still takes memory.
@@ -45,9 +45,9 @@ fn messages_without_bytes_flood_too() {
     let arrive = |count: usize| {
         let arrival = arrival(&peer, 0);
         let messages = (0..count).map(|_| Item::Message([0; 1024]));
-        let verdict = mailbox.push_arrived(messages, &arrival).unwrap();
+        let verdict = mailbox.push_all(messages, &arrival).unwrap();
         // The test need not keep the messages.
-        mailbox.state.lock().queue = Queue::default();
+        mailbox.shared.locked.lock().queue = Queue::default();
         verdict
     };
     assert_eq!([arrive(1), arrive(1)], [Verdict::Go, Verdict::Pause(KEY)]);
@@ -64,7 +64,7 @@ fn room_that_is_made_before_the_pause_is_sent_is_told_by_who_sends_it() {
     let mut fill_and_work_off = || {
         let arrive = || {
             let arrival = arrival(&peer, 1);
-            mailbox.push_arrived(std::iter::once(Item::Message(0)), &arrival).unwrap()
+            mailbox.push_all(std::iter::once(Item::Message(0)), &arrival).unwrap()
         };
         while arrive() != Verdict::Pause(KEY) {}
         assert!(poll(mailbox.take(&mut batch), &woken).is_ready());
@@ -89,14 +89,14 @@ fn pause_that_is_sent_before_the_resume_of_an_earlier_one_is_told_again() {
     let (peer, recorder) = Recorder::peer();
     let fill = || {
         let arrival = arrival(&peer, 1);
-        let arrive = || mailbox.push_arrived(std::iter::once(Item::Message(0)), &arrival).unwrap();
+        let arrive = || mailbox.push_all(std::iter::once(Item::Message(0)), &arrival).unwrap();
         while arrive() != Verdict::Pause(KEY) {}
         mailbox.tell_pause(&peer, KEY, true);
     };
     fill();
     assert!(poll(mailbox.take(&mut batch), &woken).is_ready());
     messages(&mut batch).iter().for_each(|_| mailbox.note_handled());
-    let wakeups = mailbox.take_waiters_for_batch(&mut mailbox.state.lock());
+    let wakeups = mailbox.take_waiters_for_batch(&mut mailbox.locked.lock().state);
     fill();
     wakeups.wake(&mailbox);
     assert_eq!(recorder.told(), [true, true, false, true]);
@@ -107,7 +107,7 @@ fn the_age_of_what_comes_from_elsewhere_is_known() {
     let mailbox = Mailbox::<u32>::new(2, Overflow::Refuse);
     let peer = peer();
     assert_eq!(mailbox.fill().oldest, None);
-    mailbox.push_arrived(std::iter::once(Item::Message(0)), &arrival(&peer, 1)).unwrap();
+    mailbox.push_all(std::iter::once(Item::Message(0)), &arrival(&peer, 1)).unwrap();
     assert!(mailbox.fill().oldest.is_some());
 }
 
@@ -116,7 +116,7 @@ fn bytes_fill_a_mailbox_too() {
     let mailbox = Mailbox::<u32>::new(100, Overflow::Refuse);
     let peer = peer();
     let arrival = arrival(&peer, REMOTE_BYTES_MAX);
-    let arrive = || mailbox.push_arrived(std::iter::once(Item::Message(0)), &arrival).unwrap();
+    let arrive = || mailbox.push_all(std::iter::once(Item::Message(0)), &arrival).unwrap();
     assert_eq!([arrive(), arrive()], [Verdict::Go, Verdict::Pause(KEY)]);
 }
 
@@ -130,7 +130,7 @@ fn sender_elsewhere_continues_though_another_one_keeps_the_mailbox_full() {
     let mut batch = Queue::default();
     let arrive = || {
         let messages = std::iter::once(Item::Message(0));
-        mailbox.push_arrived(messages, &arrival(&peer, 1)).unwrap()
+        mailbox.push_all(messages, &arrival(&peer, 1)).unwrap()
     };
     assert!((0..4).all(|message| mailbox.push(message, None).is_ok()));
     assert_eq!(arrive(), Verdict::Pause(KEY));

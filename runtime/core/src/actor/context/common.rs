@@ -1,0 +1,276 @@
+//! The part of an actor's context that does not depend on the actor's type, and the events that the runtime consumes itself.
+
+use std::collections::VecDeque;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
+
+use parking_lot::Mutex;
+
+use crate::actor::info::{Down, Info};
+use crate::actor::tasks::Tasks;
+use crate::actor::timing::{self, ActorTimers};
+use crate::life::cell::ActorRecord;
+use crate::life::core::Core;
+use crate::life::draining::{CheckDrained, DeferredReplies, DrainMarker};
+use crate::life::gate::{AskGate, Gate};
+use crate::life::handoff::{self, Handoff, ValueReceived};
+use crate::node::Node;
+use crate::panics::discard;
+use crate::pid::Pid;
+use crate::proto::bonds::{LostMonitors, QueuedExit};
+use crate::reason::ExitReason;
+use crate::supervisor::Supervisor;
+
+pub(crate) struct Common {
+    pub(crate) node: Node,
+    /// What a handler can set up through a shared reference, allocated on first use.
+    started: OnceLock<Box<Started>>,
+    pub(super) extras: Option<Box<Extras>>,
+}
+
+/// The work that an actor has started for itself.
+#[derive(Default)]
+pub(super) struct Started {
+    /// Events to be handled before the rest of the mailbox.
+    pub(super) next: Mutex<VecDeque<Info>>,
+    /// Monitors of actors on lost nodes. Their `Down`s are handled after the events in `next`.
+    lost: Option<LostMonitors>,
+    pub(super) timers: OnceLock<Arc<ActorTimers>>,
+    pub(super) tasks: Tasks,
+}
+
+/// State that most actors do not need. It is boxed because the context is stored in every actor's task.
+#[derive(Default)]
+pub(super) struct Extras {
+    deferred: DeferredReplies,
+    /// Set for an actor with a cluster name or a key.
+    pub(super) handoff: Option<Arc<Handoff>>,
+    /// Set if such an actor uses persistent state.
+    pub(super) gate: OnceLock<Arc<dyn Gate>>,
+    /// Whether such an actor is about to exit, and leaves calls with deferred replies to its successor.
+    is_exiting: bool,
+    /// Whether it has passivated itself, and exits as soon as it owes no replies.
+    is_passivating: AtomicBool,
+    /// The supervisor of the children that the actor owns.
+    supervisor: Option<Pid<Supervisor>>,
+}
+
+impl Common {
+    #[inline]
+    pub(super) fn new(node: Node, core: &Core, handoff: Option<Arc<Handoff>>) -> Self {
+        let extras = handoff.map(|handoff| {
+            core.set_handoff(Arc::clone(&handoff));
+            node.note_routed_actor();
+            Box::new(Extras { handoff: Some(handoff), ..Extras::default() })
+        });
+        Self { node, started: OnceLock::new(), extras }
+    }
+
+    /// Cancels the actor's tasks and timers, and closes its gate.
+    #[inline]
+    pub(super) fn close(&mut self, core: &Core) {
+        if let Some(started) = self.started.get_mut() {
+            started.cancel(core);
+        }
+        if let Some(gate) = self.any_gate() {
+            drop(gate.close());
+        }
+    }
+
+    pub(super) fn started(&self) -> &Started {
+        self.started.get_or_init(Box::default)
+    }
+
+    pub(super) fn passivate(&self, cell: &dyn ActorRecord) {
+        // The host limits the wait.
+        if let Some(Extras { handoff: Some(handoff), is_passivating, .. }) = self.extras.as_deref()
+            && handoff.note_passivating(&self.node)
+            && handoff.owes_replies()
+        {
+            is_passivating.store(true, Ordering::Relaxed);
+        } else {
+            cell.core().note_closing();
+            cell.mailbox().stop(handoff::passivated());
+        }
+    }
+
+    pub(crate) fn any_gate(&self) -> Option<Arc<dyn Gate>> {
+        self.extras.as_ref()?.gate.get().cloned()
+    }
+
+    #[inline]
+    pub(crate) fn has_gate(&self) -> bool {
+        self.extras.as_ref().is_some_and(|extras| extras.gate.get().is_some())
+    }
+
+    /// Whether each message must be checked before it is handled.
+    #[inline]
+    pub(crate) fn checks_messages(&self) -> bool {
+        self.extras.as_ref().is_some_and(|extras| extras.gate.get().is_some()) || self.is_exiting()
+    }
+
+    #[inline]
+    pub(crate) fn is_exiting(&self) -> bool {
+        self.extras.as_ref().is_some_and(|extras| extras.is_exiting) || self.is_passivating()
+    }
+
+    #[inline]
+    fn is_passivating(&self) -> bool {
+        self.extras.as_ref().is_some_and(|extras| extras.is_passivating.load(Ordering::Relaxed))
+    }
+
+    /// Stops an actor that has passivated itself, once it has sent the replies that it owed.
+    pub(crate) fn finish_passivation(&mut self, cell: &dyn ActorRecord) {
+        if self.is_passivating() && !self.has_next() && !self.awaits_replies() {
+            cell.core().note_closing();
+            cell.mailbox().stop(handoff::passivated());
+        }
+    }
+
+    #[inline]
+    pub(crate) fn handoff(&self) -> Option<&Handoff> {
+        self.extras.as_ref()?.handoff.as_deref()
+    }
+
+    pub(crate) fn own_supervisor(&mut self) -> &mut Option<Pid<Supervisor>> {
+        &mut self.extras.get_or_insert_default().supervisor
+    }
+
+    pub(super) fn deferred(&mut self) -> &mut DeferredReplies {
+        &mut self.extras.get_or_insert_default().deferred
+    }
+
+    #[inline]
+    pub(crate) fn has_next(&mut self) -> bool {
+        self.started.get_mut().is_some_and(|it| !it.next.get_mut().is_empty() || it.lost.is_some())
+    }
+
+    pub(crate) fn take_next(&mut self, cell: &dyn ActorRecord) -> Option<Info> {
+        let started = self.started.get_mut()?;
+        if let Some(event) = started.next.get_mut().pop_front() {
+            return Some(event);
+        }
+        let lost = started.lost.as_mut()?;
+        let down = cell.core().with_bonds(|bonds| bonds.take_lost(lost)).ok().flatten();
+        if down.is_none() {
+            started.lost = None;
+        }
+        down.map(Info::down)
+    }
+
+    /// Converts an event from the mailbox to the form that the actor sees. Returns `None` if the runtime consumes the
+    /// event itself, or if its link, monitor, timer or task was cancelled while the event was queued.
+    pub(crate) fn unwrap(&mut self, cell: &dyn ActorRecord, info: Info) -> Option<Info> {
+        let core = cell.core();
+        let info = match info.downcast::<QueuedExit>() {
+            Ok(queued) => {
+                let wanted = core.with_bonds(|bonds| bonds.take_exit(&queued));
+                return (wanted == Ok(true)).then(|| Info::new(queued.exit));
+            }
+            Err(info) => info,
+        };
+        let mut no_tasks = Tasks::default();
+        let (timers, tasks) = self
+            .started
+            .get_mut()
+            .map_or((None, &mut no_tasks), |it| (it.timers.get(), &mut it.tasks));
+        let info = match timing::unwrap_fired(info, timers) {
+            Ok(event) => return event,
+            Err(info) => info,
+        };
+        #[cfg(feature = "streams")]
+        let info = match tasks.unwrap_item(&self.node, info, cell.mailbox().handled()) {
+            Ok(event) => {
+                if event.as_ref().is_some_and(Info::is::<crate::TaskDone<()>>) {
+                    self.queue_drain_check(cell);
+                }
+                return event;
+            }
+            Err(info) => info,
+        };
+        let info = match tasks.unwrap_done(info) {
+            Ok(event) => {
+                self.queue_drain_check(cell);
+                return event;
+            }
+            Err(info) if info.is::<ValueReceived>() => {
+                return self.handoff()?.take_event(&self.node);
+            }
+            Err(info) if info.is::<AskGate>() => return None,
+            Err(info) => self.consume_drain_event(cell, info)?,
+        };
+        match info.get::<Down>().map(|down| down.monitor) {
+            Some(monitor) => {
+                let wanted = cell.core().with_bonds(|bonds| bonds.take_down(monitor));
+                (wanted == Ok(true)).then_some(info)
+            }
+            None => match info.downcast::<LostMonitors>() {
+                Ok(lost) => {
+                    self.started();
+                    self.started.get_mut()?.lost = Some(lost);
+                    None
+                }
+                Err(info) => Some(info),
+            },
+        }
+    }
+
+    /// Makes a draining actor check whether it may exit, after a task or a stream has ended. The check is queued instead of
+    /// run at once, because the handler of that event may start another task.
+    fn queue_drain_check(&self, cell: &dyn ActorRecord) {
+        if self.extras.as_ref().is_some_and(|extras| extras.deferred.is_awaited) {
+            cell.mailbox().push_info(Info::new(CheckDrained));
+        }
+    }
+
+    /// Whether the actor owes replies that a task, a stream or a timer may send. An exit does not wait for those that
+    /// only a new message could complete.
+    fn awaits_replies(&self) -> bool {
+        self.extras.as_ref().is_some_and(|extras| extras.deferred.has_any())
+            && self.started.get().is_some_and(|it| {
+                it.tasks.has_any() || it.timers.get().is_some_and(|it| it.has_any())
+            })
+    }
+
+    /// Consumes the events of [`draining`](crate::life::draining), and returns any other event.
+    fn consume_drain_event(&mut self, cell: &dyn ActorRecord, info: Info) -> Option<Info> {
+        if !info.is::<CheckDrained>() {
+            return match info.downcast::<DrainMarker>() {
+                Ok(mark) => {
+                    self.deferred().keep(mark);
+                    None
+                }
+                Err(other) => Some(other),
+            };
+        }
+        if let Some(extras) = &mut self.extras {
+            extras.is_exiting |= extras.handoff.as_ref().is_some_and(|it| it.is_settling());
+        }
+        if !self.awaits_replies() {
+            let reason = self.handoff().and_then(Handoff::drain_reason);
+            cell.core().note_closing();
+            cell.mailbox().drain(reason.unwrap_or(ExitReason::Shutdown));
+            if let Some(handoff) = self.handoff() {
+                handoff.end_settling(&self.node);
+            }
+        } else if !std::mem::replace(&mut self.deferred().is_awaited, true) {
+            let cell = self.node.cell(cell.core().pid().serial())?;
+            self.deferred().keep(DrainMarker::Drain(Arc::downgrade(&cell)));
+        }
+        None
+    }
+}
+
+impl Started {
+    fn cancel(&mut self, core: &Core) {
+        if let Some(stopped) = self.tasks.cancel_all() {
+            core.set_stopping_tasks(stopped);
+        }
+        if let Some(timers) = self.timers.get() {
+            timers.cancel_all();
+        }
+        for event in self.next.get_mut().drain(..) {
+            discard(event);
+        }
+    }
+}

@@ -1,0 +1,292 @@
+//! Actor types and messages with their types erased.
+//!
+//! Generic code is compiled again for each actor type of a program. So only the path of an ordinary local message is generic,
+//! and everything else works through [`ActorType`] and [`AnyMessage`].
+
+use std::any::{Any, TypeId};
+
+use crate::actor::{Actor, Method};
+use crate::error::{CallError, CastError};
+use crate::life::cell::{ActorCell, ActorRecord, type_name};
+use crate::message::call::tracking::CalledMethod;
+use crate::message::mailbox::{AnyQueue, Item, Overflow, Refused};
+use crate::message::queue::Queue;
+use crate::message::reply::{AnyReply, ReplyTo};
+use crate::message::trace::TraceContext;
+use crate::node::Node;
+use crate::node::timings::TypeTimings;
+use crate::remote::envelope::Envelope;
+use crate::remote::fingerprint::Checks;
+use crate::remote::wire::{self, MethodId};
+
+/// The constants and functions of an [`Actor`] that the runtime needs.
+pub(crate) struct ActorType {
+    pub(crate) id: TypeId,
+    /// See [`type_name`].
+    pub(crate) name: fn() -> &'static str,
+    pub(crate) method_names: &'static [&'static str],
+    pub(crate) timings: fn(&Node) -> TypeTimings,
+    pub(crate) overflow: Overflow,
+    pub(crate) on_service_thread: bool,
+    pub(crate) is_built_in: bool,
+    pub(crate) stop_kills: bool,
+    pub(crate) hands_off_casts: bool,
+    pub(crate) defers_replies: bool,
+    /// `None` if other nodes cannot reach the actor.
+    pub(crate) remote: fn() -> Option<RemoteMethods>,
+    /// Decodes a cast to the method with this index.
+    pub(crate) decode: fn(usize, &[u8]) -> Result<Box<dyn AnyMessage>, postcard::Error>,
+}
+
+/// The methods that other nodes can send to.
+#[derive(Clone, Copy)]
+pub(crate) struct RemoteMethods {
+    pub(crate) type_name: &'static str,
+    pub(crate) methods: fn() -> &'static [Method],
+    pub(crate) checks: fn() -> Option<&'static Checks>,
+}
+
+impl ActorType {
+    pub(crate) const fn of<A: Actor>() -> &'static Self {
+        &const {
+            Self {
+                id: TypeId::of::<A>(),
+                name: type_name::<A>,
+                method_names: A::METHOD_NAMES,
+                timings: Node::timings_of::<A>,
+                overflow: A::OVERFLOW,
+                on_service_thread: A::ON_SERVICE_THREAD,
+                is_built_in: A::IS_BUILT_IN,
+                stop_kills: A::STOP_KILLS,
+                hands_off_casts: A::HANDS_OFF_CASTS,
+                defers_replies: A::DEFERS_REPLIES,
+                remote: || Some(A::wire()?.remote),
+                decode: |method, payload| {
+                    Ok(Box::new(Typed::<A>::new(decode::<A>(method, payload, ReplyTo(None))?)))
+                },
+            }
+        }
+    }
+}
+
+impl RemoteMethods {
+    #[inline]
+    pub(crate) fn identify(&self, index: usize) -> Option<MethodId> {
+        let key = (self.methods)().get(index)?.key;
+        let check = Checks::method((self.checks)(), index);
+        Some(MethodId { type_name: self.type_name, key, check })
+    }
+}
+
+/// Decodes a message of an actor that other nodes can reach.
+#[inline]
+pub(crate) fn decode<A: Actor>(
+    method: usize,
+    payload: &[u8],
+    reply: ReplyTo,
+) -> Result<A::Message, postcard::Error> {
+    match A::wire() {
+        Some(wire) => (wire.decode)(method, payload, reply),
+        None => Err(postcard::Error::WontImplement),
+    }
+}
+
+/// A message of any actor type. A method that moves the message out must be the last one that is called.
+pub(crate) trait AnyMessage: Any + Send {
+    fn actor_type(&self) -> &'static ActorType;
+
+    fn called(&self) -> CalledMethod;
+
+    /// The index of the message's method in [`Remote::methods`](crate::Remote::methods), if the actor has those.
+    fn remote_index(&self) -> Option<usize>;
+
+    /// See [`Actor::guarded`].
+    fn guarded(&self) -> Option<usize>;
+
+    fn is_call(&self) -> bool;
+
+    fn reply(&mut self) -> Option<&mut dyn AnyReply>;
+
+    fn encode(&self, out: &mut Envelope) -> Result<(), postcard::Error>;
+
+    /// Moves the message to the heap.
+    fn boxed(&mut self) -> Box<dyn AnyMessage>;
+
+    /// Moves the message to [`Actor::refuse`].
+    fn refuse(&mut self, error: CallError);
+
+    /// Moves the message into the mailbox of an actor of its type, unless that refuses it.
+    fn offer(&mut self, to: &dyn ActorRecord) -> Result<(), Refused<()>>;
+
+    /// Moves the message to the end of a queue of its type.
+    fn append_to(&mut self, queue: &mut dyn AnyQueue, trace: Option<TraceContext>);
+}
+
+/// An item of a mailbox of any type.
+pub(crate) type AnyItem = Item<Box<dyn AnyMessage>>;
+
+/// The implementation of [`AnyMessage`].
+pub(crate) struct Typed<A: Actor>(Option<A::Message>);
+
+impl<A: Actor> Typed<A> {
+    #[inline]
+    pub(crate) const fn new(message: A::Message) -> Self {
+        Self(Some(message))
+    }
+
+    #[inline]
+    pub(crate) fn get(&self) -> &A::Message {
+        let Some(message) = &self.0 else { moved_out() };
+        message
+    }
+
+    #[inline]
+    pub(crate) fn take(&mut self) -> A::Message {
+        let Some(message) = self.0.take() else { moved_out() };
+        message
+    }
+
+    /// Moves a message of this actor type out of its erased form.
+    pub(crate) fn take_from(message: &mut dyn Any) -> A::Message {
+        let Some(typed) = message.downcast_mut::<Self>() else { other_type() };
+        typed.take()
+    }
+
+    pub(crate) fn erase(item: Item<A::Message>) -> AnyItem {
+        let (message, trace) = match item {
+            Item::Message(message) => (message, None),
+            Item::Traced(traced) => (traced.1, Some(traced.0)),
+            Item::Info(info) => return Item::Info(info),
+        };
+        Item::new(Box::new(Self::new(message)), trace)
+    }
+
+    pub(crate) fn restore(item: AnyItem) -> Item<A::Message> {
+        match item {
+            Item::Message(mut message) => Item::Message(Self::take_from(&mut *message)),
+            Item::Traced(mut traced) => Item::new(Self::take_from(&mut *traced.1), Some(traced.0)),
+            Item::Info(info) => Item::Info(info),
+        }
+    }
+}
+
+#[cold]
+fn moved_out() -> ! {
+    unreachable!("a message is not used after it has been moved")
+}
+
+#[cold]
+fn other_type() -> ! {
+    unreachable!("a message meets only actors of its own type")
+}
+
+impl<A: Actor> AnyMessage for Typed<A> {
+    fn actor_type(&self) -> &'static ActorType {
+        ActorType::of::<A>()
+    }
+
+    fn called(&self) -> CalledMethod {
+        CalledMethod::of::<A>(self.get())
+    }
+
+    fn remote_index(&self) -> Option<usize> {
+        Some((A::wire()?.method)(self.get()))
+    }
+
+    fn guarded(&self) -> Option<usize> {
+        A::guarded(self.get())
+    }
+
+    fn is_call(&self) -> bool {
+        A::is_call(self.get())
+    }
+
+    fn reply(&mut self) -> Option<&mut dyn AnyReply> {
+        let Some(message) = &mut self.0 else { moved_out() };
+        A::reply_of(message)
+    }
+
+    fn encode(&self, out: &mut Envelope) -> Result<(), postcard::Error> {
+        match A::wire() {
+            Some(wire) => (wire.encode)(self.get(), out),
+            None => Err(postcard::Error::WontImplement),
+        }
+    }
+
+    fn boxed(&mut self) -> Box<dyn AnyMessage> {
+        Box::new(Self(self.0.take()))
+    }
+
+    fn refuse(&mut self, error: CallError) {
+        A::refuse(self.take(), error);
+    }
+
+    fn offer(&mut self, to: &dyn ActorRecord) -> Result<(), Refused<()>> {
+        let Some(cell) = (to as &dyn Any).downcast_ref::<ActorCell<A>>() else { other_type() };
+        let (message, refused) = match cell.offer(self.take(), 0) {
+            Ok(()) => return Ok(()),
+            Err(Refused::Full(message)) => (message, Refused::Full(())),
+            Err(Refused::Closed(message)) => (message, Refused::Closed(())),
+        };
+        self.0 = Some(message);
+        Err(refused)
+    }
+
+    fn append_to(&mut self, queue: &mut dyn AnyQueue, trace: Option<TraceContext>) {
+        let queue: &mut dyn Any = queue;
+        let Some(queue) = queue.downcast_mut::<Queue<Item<A::Message>>>() else { other_type() };
+        queue.push_back(Item::new(self.take(), trace));
+    }
+}
+
+impl dyn AnyMessage {
+    /// Returns the message's method as other nodes know it.
+    #[inline]
+    pub(crate) fn identify(&self) -> Result<MethodId, CastError> {
+        let remote = (self.actor_type().remote)().zip(self.remote_index());
+        remote.and_then(|(remote, index)| remote.identify(index)).ok_or_else(|| self.local_only())
+    }
+
+    pub(crate) fn method_name(&self) -> &'static str {
+        let ActorType { remote, method_names, .. } = self.actor_type();
+        let remote =
+            remote().zip(self.remote_index()).and_then(|(it, index)| (it.methods)().get(index));
+        let local = || method_names.get(self.called().index()).copied();
+        remote.map(|method| method.name).or_else(local).unwrap_or_default()
+    }
+
+    /// The error for a message that cannot be sent to another node.
+    #[cold]
+    pub(crate) fn local_only(&self) -> CastError {
+        let name = (self.actor_type().name)();
+        CastError::BadMessage(match self.remote_index() {
+            Some(_) => {
+                format!("`{}` of {name} works only on the actor's own node", self.method_name())
+            }
+            None => format!(
+                "{name} cannot be reached from other nodes: give the actor type a name with `#[actor(name = ..)]`"
+            ),
+        })
+    }
+
+    /// Encodes the arguments into an envelope of their own.
+    pub(crate) fn encode_alone(&self) -> Result<Envelope, CastError> {
+        let mut out = Envelope::default();
+        match wire::encoded(|| self.encode(&mut out)) {
+            Ok(()) => Ok(out),
+            Err(error) => Err(CastError::BadMessage(out.take_refusal(&error))),
+        }
+    }
+
+    /// Moves the message out and drops it, which may run the program's code.
+    #[cold]
+    pub(crate) fn discard(&mut self) {
+        crate::panics::discard(self.boxed());
+    }
+}
+
+impl std::fmt::Debug for dyn AnyMessage {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str((self.actor_type().name)())
+    }
+}
