@@ -45,7 +45,7 @@ pub(super) fn differences(old: &Part, new: &Part, path: &str) -> Vec<Difference>
         match new.part(&part.label) {
             Some(successor) => found.extend(differences(part, successor, &path)),
             None if is_optional_field(old, part) => {
-                found.push(tolerated(&path, "was removed".to_owned()))
+                found.push(tolerated(&path, "was removed".to_owned()));
             }
             None => found.push(changed(&path, "was removed".to_owned())),
         }
