@@ -210,7 +210,7 @@ pub mod nodes {
     pub use crate::builder::listens_as_member;
     #[cfg(feature = "reports")]
     #[doc(hidden)]
-    pub use crate::system::has_peer_data;
+    pub use crate::system::{check_tables_ready, has_peer_data};
     pub use starlings_runtime::{
         ConnectError, DownReason, DuplicateType, Hold, Incarnation, NodeEvent, NodeId, NodeIdError,
         NodeInstance, NotProvided, PeerLimits,

@@ -109,3 +109,15 @@ pub fn has_peer_data(node: &Node) -> bool {
     let services = Services::of(node);
     services.have_met() && services.are_ready()
 }
+
+/// `Tables::check_ready` for the observer, which cannot know whether the program has enabled the tables.
+///
+/// # Errors
+/// Why the tables are not ready. A build without tables never fails.
+pub fn check_tables_ready(node: &Node) -> Result<(), String> {
+    #[cfg(feature = "tables")]
+    starlings_tables::Tables::of(node).check_ready().map_err(|why| why.to_string())?;
+    #[cfg(not(feature = "tables"))]
+    let _ = node;
+    Ok(())
+}

@@ -20,13 +20,6 @@
 //!
 //! The server is read-only. It runs on its own thread, so it responds even while the program is blocked.
 //!
-//! ```text
-//!   server ──▶ routes ──▶ access
-//!                ├──────▶ page                 one file
-//!                ├──────▶ api, metrics ──▶ answers ──▶ the reports of the nodes
-//!                └──────▶ health               a heartbeat, and the program's checks
-//! ```
-//!
 //! The token follows the `#` in the page's link and travels in a header, so it is in no request's URL, nor in a saved page.
 //! The page shows the first 256 bytes of exit reasons and errors. Metrics reveal the names of the node, its actor types,
 //! methods, scopes, caches, tables and replicas, but no keys. A failing probe reveals its cause, which can name the
@@ -43,18 +36,12 @@
 //!   a lock, a transaction, `via` or a moving address are not seen. A call that a handler has polled
 //!   and then stored, or that a task or stream holds, can wrongly appear as awaited.
 //! - An actor's own state cannot be measured, so the *Memory* tab lists it under *Rest*.
+//!
+//! This crate enables every part of Starlings. A program that compiles only some parts depends on
+//! [`starlings-observer-core`](starlings_observer_core) instead.
 
-mod access;
-mod answers;
-mod api;
-mod health;
 #[cfg(doctest)]
 mod manual;
-mod metrics;
-mod observer;
-mod outside;
-mod page;
-mod routes;
-mod server;
 
-pub use observer::{Observer, ObserverError, Observing};
+#[doc(inline)]
+pub use starlings_observer_core::{Observer, ObserverError, Observing};

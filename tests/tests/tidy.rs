@@ -52,7 +52,8 @@ const LAYERS: &[(&str, &[&str])] = &[
         ],
     ),
     (".", &["starlings-core"]),
-    ("observer", &["starlings"]),
+    ("observer", &["starlings", "starlings-observer-core"]),
+    ("observer/core", &["starlings-core"]),
     ("shell", &["starlings", "starlings-jobs", "starlings-observer"]),
     (
         "extensions/jobs",
@@ -71,7 +72,8 @@ const LAYERS: &[(&str, &[&str])] = &[
     ("extensions/pubsub", &["starlings-core", "starlings-replication", "starlings-runtime-core"]),
     ("extensions/redis", &["starlings-discovery", "starlings-runtime-core", "starlings-tables"]),
     ("extensions/conformance", &["starlings", "starlings-jobs"]),
-    ("extensions/testing", &["starlings", "starlings-runtime-core"]),
+    ("extensions/testing", &["starlings", "starlings-runtime-core", "starlings-testing-core"]),
+    ("extensions/testing/core", &["starlings-runtime-core"]),
 ];
 
 /// The folders of the libraries.
@@ -93,6 +95,7 @@ const LIBRARIES: &[&str] = &[
     "extensions/redis/src",
     "extensions/conformance/src",
     "extensions/testing/src",
+    "extensions/testing/core/src",
 ];
 
 /// Text that must not appear in a `proto` folder, and what to do instead. The same inputs must produce the same outputs,

@@ -28,6 +28,8 @@
 //! ```
 //!
 //! The manual's page "Testing your program" is the guide, and [`World`] lists the limits of the simulation.
+//! This crate enables every part of Starlings; [`starlings-testing-core`](starlings_testing_core) has only [`Probe`], and
+//! enables none.
 //!
 //! Outside a world, pause tokio's clock before the node starts, and let time pass with `sleep`: to a node,
 //! `tokio::time::advance` looks like a suspended process, so its locks can expire. The wall clock, which orders cache
@@ -40,7 +42,6 @@ mod failure;
 #[cfg(doctest)]
 mod manual;
 mod network;
-mod probe;
 mod process;
 mod random;
 mod record;
@@ -52,7 +53,8 @@ mod world;
 
 pub use failure::Failure;
 pub use network::Traffic;
-pub use probe::{Probe, ProbeError};
 pub use runs::{Passed, Runs};
 pub use schemas::{SchemaChange, SchemaError, Schemas, Verdict};
+#[doc(inline)]
+pub use starlings_testing_core::{Probe, ProbeError};
 pub use world::World;

@@ -4,6 +4,8 @@
 
 #[cfg(feature = "net")]
 mod cluster;
+#[cfg(feature = "observer")]
+mod health;
 #[cfg(feature = "net")]
 mod shell;
 
@@ -45,6 +47,10 @@ async fn main() -> Outcome {
     #[cfg(not(feature = "registry"))]
     names_and_groups_ask_for_their_feature(&node).await;
     a_strong_name_asks_for_its_feature(&node).await;
+    #[cfg(feature = "probe")]
+    a_probe_answers_for_an_actor(&node).await?;
+    #[cfg(feature = "observer")]
+    health::check(&node).await?;
     node.shutdown().await;
 
     #[cfg(feature = "net")]
@@ -62,6 +68,18 @@ async fn a_supervisor_restarts_its_child(node: &Node) -> Outcome {
     node.kill(&first);
     starlings::until(DEADLINE, async || find().is_some_and(|pid| pid != first)).await?;
     assert_eq!(find().ok_or("the child has exited")?.get().await?, 40);
+    Ok(())
+}
+
+#[cfg(feature = "probe")]
+async fn a_probe_answers_for_an_actor(node: &Node) -> Outcome {
+    let mut probe = starlings_testing::Probe::<Counter>::spawn(node);
+    let value = probe.pid().get().send();
+    let CounterMessage::Get { reply } = probe.next().await? else {
+        return Err("the probe has received another message than `get`".into());
+    };
+    reply.send(7);
+    assert_eq!(value.await?, 7);
     Ok(())
 }
 

@@ -8,8 +8,8 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use starlings::inspection::{Query, Report, ReportError, Reports};
-use starlings::{CallError, Node, NodeExt as _, NodeId};
+use starlings_core::inspection::{Query, Report, ReportError, Reports};
+use starlings_core::{CallError, Node, NodeExt as _, NodeId};
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout, timeout_at};
 

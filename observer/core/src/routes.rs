@@ -13,6 +13,7 @@ use tokio::sync::Notify;
 use crate::access::{Access, random_text};
 use crate::answers::Answers;
 use crate::health::Health;
+#[cfg(feature = "net")]
 use crate::outside::Outside;
 use crate::{api, metrics, page};
 
@@ -30,6 +31,7 @@ pub(crate) struct Site {
     pub(crate) access: Access,
     pub(crate) answers: Answers,
     pub(crate) health: Health,
+    #[cfg(feature = "net")]
     pub(crate) outside: Outside,
     pub(crate) stopped: Notify,
 }

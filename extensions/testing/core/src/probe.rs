@@ -114,7 +114,7 @@ pub enum ProbeError {
         "the probe at {place} cannot receive messages: it was stopped or killed, or its node has shut down"
     )]
     Exited { place: &'static Location<'static> },
-    /// During [`Probe::expect_none`], a [`World`](crate::World) has kept the probe from receiving messages.
+    /// During [`Probe::expect_none`], a `World` has kept the probe from receiving messages.
     #[error("the probe at {place} cannot receive messages: its node is paused or has crashed")]
     Frozen { place: &'static Location<'static> },
     /// The probe's actor has exited because too many messages were unread, and no message is left to read.

@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use serde_json::{Value, json};
-use starlings::inspection::{Cell, Query, ReportError};
+use starlings_core::inspection::{Cell, Query, ReportError};
 
 use crate::answers::{Answer, QueryState};
 use crate::routes::Site;
@@ -28,7 +28,10 @@ pub(crate) async fn report(site: &Site, parameters: &str) -> Result<String, &'st
     let (query, chosen) = parse(parameters)?;
     let mut nodes = answers.nodes();
     let all: Vec<_> = nodes.iter().map(ToString::to_string).collect();
+    #[cfg(feature = "net")]
     let unreached = json!(site.outside.unreached(&nodes));
+    #[cfg(not(feature = "net"))]
+    let unreached = json!({});
     nodes.retain(|node| chosen.as_ref().is_none_or(|chosen| node.as_str() == chosen));
     nodes.truncate(NODES_MAX);
     let asked: Vec<_> = nodes.iter().map(|node| answers.ask(node, query.clone())).collect();

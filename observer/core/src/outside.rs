@@ -7,8 +7,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use starlings::inspection::{Query, peers_in};
-use starlings::{DownReason, NodeEvent, NodeExt as _, NodeId};
+use starlings_core::inspection::{Query, peers_in};
+use starlings_core::{DownReason, NodeEvent, NodeExt as _, NodeId};
 use tokio::sync::broadcast::error::RecvError;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout};

@@ -14,7 +14,7 @@ use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{DescriptorEncoder, NoLabelSet, prometheus_text};
 use prometheus_client::metrics::MetricType;
 use prometheus_client::registry::Registry;
-use starlings::inspection::{Cell, Escaped, Query, Report, ReportError};
+use starlings_core::inspection::{Cell, Escaped, Query, Report, ReportError};
 
 use self::catalog::Aggregation::{By, Greatest, Labelled, Sum, Topic, Unless};
 use self::catalog::{KINDS, METRICS, Metric};

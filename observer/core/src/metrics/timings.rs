@@ -5,7 +5,7 @@ use std::fmt;
 
 use prometheus_client::encoding::{DescriptorEncoder, NoLabelSet};
 use prometheus_client::metrics::MetricType;
-use starlings::inspection::{Cell, Report};
+use starlings_core::inspection::{Cell, Report};
 
 use super::{label_value, number};
 

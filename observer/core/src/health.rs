@@ -11,8 +11,8 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use prometheus_client::metrics::histogram::Histogram;
-use starlings::inspection::Escaped;
-use starlings::{Node, NodeExt as _};
+use starlings_core::Node;
+use starlings_core::inspection::Escaped;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout_at};
 
@@ -161,14 +161,12 @@ impl Health {
         }
         self.live()?;
         self.startup().await?;
-        self.node
-            .tables()
-            .check_ready()
+        starlings_core::nodes::check_tables_ready(&self.node)
             .map_err(|why| format!("the tables are not ready: {why}"))?;
         if !self.has_peer_data.load(Ordering::Relaxed) {
             let has_timed_out =
                 self.started.lock().is_some_and(|at| at.elapsed() >= SHARED_WAIT_MAX);
-            if !has_timed_out && !starlings::nodes::has_peer_data(&self.node) {
+            if !has_timed_out && !starlings_core::nodes::has_peer_data(&self.node) {
                 return Err(
                     "this node has not yet received the names, groups or cache entries of its peers".to_owned()
                 );

@@ -5,17 +5,21 @@ use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
-use starlings::Node;
-use starlings::inspection::Escaped;
+use starlings_core::Node;
+use starlings_core::inspection::Escaped;
 use tokio::net::TcpListener;
 use tokio::sync::{Notify, oneshot};
 
 use crate::access::{Access, TOKEN_BYTES_MIN, Token};
 use crate::answers::Answers;
 use crate::health::{Check, Health, LIVE_WITHIN_DEFAULT, Probes};
+#[cfg(feature = "net")]
 use crate::outside::Outside;
 use crate::routes::Site;
 use crate::server;
+
+/// Programs filter by this target, so it does not follow the name of the crate.
+const LOG_TARGET: &str = "starlings_observer::observer";
 
 /// The environment variable that supplies the token if the program sets none.
 const TOKEN_VARIABLE: &str = "STARLINGS_OBSERVER_TOKEN";
@@ -125,6 +129,7 @@ impl Observer {
     ///
     /// The dashboard shows the node's peers instead of the node itself, and the node connects to every node that those
     /// peers know.
+    #[cfg(feature = "net")]
     pub const fn outside(mut self) -> Self {
         self.is_outside = true;
         self
@@ -143,6 +148,7 @@ impl Observer {
             access,
             answers: Answers::new(node, is_outside),
             health: Health::new(node, probes),
+            #[cfg(feature = "net")]
             outside: Outside::default(),
             stopped: Notify::new(),
         });
@@ -173,18 +179,22 @@ impl Observer {
         })?;
         let bound = is_bound.await.map_err(io::Error::other)?;
         let address = bound.map_err(|source| ObserverError::Listen { address, source })?;
-        tracing::info!(node = %node.name(), %address, "observer started");
+        tracing::info!(target: LOG_TARGET, node = %node.name(), %address, "observer started");
         Ok(Observing { address, site })
     }
 }
 
 /// Runs until the observer is stopped, or the program's runtime has shut down.
 async fn drive(listener: TcpListener, site: &Arc<Site>) {
+    #[cfg(feature = "net")]
+    let outside = site.outside.drive(&site.answers);
+    #[cfg(not(feature = "net"))]
+    let outside = std::future::pending();
     tokio::select! {
         () = server::drive(listener, site) => {}
         () = site.health.drive_heartbeat() => {}
         () = site.answers.drive_expiry() => {}
-        () = site.outside.drive(&site.answers), if site.answers.is_outside() => {}
+        () = outside, if site.answers.is_outside() => {}
         () = site.stopped.notified() => {}
     }
 }
