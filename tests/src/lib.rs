@@ -1,5 +1,6 @@
 //! Code that the tests share with the nodes that they start.
 
+pub mod binary;
 pub mod faults;
 pub mod shop;
 mod skipping;

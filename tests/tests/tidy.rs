@@ -326,10 +326,12 @@ fn tests_are_neither_ignored_nor_asleep() {
             continue;
         }
         let banned = [
-            ("#[ignore", "a test that is not run is no test"),
+            ("#[ignore", "a test that is not run is no test; a slow one may join the second stage"),
             ("#[should_panic", "only for documented panics"),
             ("thread::sleep", "wait for a condition with a deadline"),
         ];
+        // `.ci/run` runs the second stage.
+        let text = text.replace("#[ignore = \"second stage\"]", "");
         complaints.extend(find(&path, &text, &banned));
     }
     report(&complaints);

@@ -1,5 +1,8 @@
 //! Runs each program as its users did: it must end by itself, and without an error.
 
+#[path = "../../src/skipping.rs"]
+mod skipping;
+
 use std::io::{Read as _, pipe};
 use std::process::Command;
 use std::sync::{Mutex, PoisonError, mpsc};
@@ -13,61 +16,29 @@ const DEADLINE: Duration = Duration::from_secs(120);
 static TURN: Mutex<()> = Mutex::new(());
 
 macro_rules! programs {
-    ($($(#[$condition:meta])* $name:ident)*) => {$(
-        $(#[$condition])*
+    ($($name:ident $path:tt)*) => {$(
         #[test]
         fn $name() {
-            run(env!(concat!("CARGO_BIN_EXE_", stringify!($name))));
+            run(env!("CARGO_BIN_EXE_released-programs"), stringify!($name));
         }
     )*};
 }
 
-programs! {
-    backups
-    cache
-    caches
-    functions
-    groups
-    hello
-    interop
-    databases
-    job_store
-    jobs
-    named_values
-    names
-    observer
-    own_names
-    paused_clock
-    persist
-    prefetch
-    problems
-    proto_structs
-    refs
-    row_operations
-    remote_spawn
-    renamed
-    saved_state
-    scopes
-    services
-    state_machine
-    supervision
-    surface
-    tables
-    tasks
-    testing
-    timers
-    #[cfg(feature = "tls")]
-    tls
-    topics
-    voters
-    waiting
+include!(concat!(env!("OUT_DIR"), "/programs.rs"));
+
+#[test]
+fn own_names() {
+    run(env!("CARGO_BIN_EXE_own_names"), "own_names");
 }
 
-fn run(program: &str) {
+fn run(executable: &str, program: &str) {
+    if program == "tls" && Command::new("openssl").arg("version").output().is_err() {
+        return skipping::skip("there is no openssl");
+    }
     let _turn = TURN.lock().unwrap_or_else(PoisonError::into_inner);
     let (mut reader, writer) = pipe().unwrap();
-    let mut command = Command::new(program);
-    command.stdout(writer.try_clone().unwrap()).stderr(writer);
+    let mut command = Command::new(executable);
+    command.arg(program).stdout(writer.try_clone().unwrap()).stderr(writer);
     let mut child = command.spawn().unwrap();
     // The output ends when nobody holds a writing end, and this does.
     drop(command);

@@ -67,6 +67,7 @@ async fn a_wrong_password_database_or_schema_is_reported_at_once() -> Fallible {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "second stage"]
 async fn a_standby_or_a_missing_server_is_an_outage_that_is_safe_to_retry() -> Fallible {
     let Some(primary) = PostgresServer::start().await else { return Ok(()) };
     let standby = primary.standby(primary.address).await;

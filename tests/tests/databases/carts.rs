@@ -22,7 +22,7 @@ struct Shop {
 
 impl Shop {
     async fn open(number: usize, url: &str) -> Self {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_stored-carts"));
+        let mut command = Command::new(starlings_tests::binary::example("stored_carts"));
         command.args([&format!("stored-carts-{number}@localhost"), url]).kill_on_drop(true);
         let mut process = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
         let mut lines = BufReader::new(process.stdout.take().unwrap()).lines();
@@ -38,6 +38,7 @@ impl Shop {
 
 // promise: store.saved: A state that was acknowledged survives the loss of any number of nodes.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "second stage"]
 async fn twenty_processes_lose_no_acknowledged_item_when_they_are_killed() {
     let Some(server) = PostgresServer::start_empty().await else { return };
     let url = url(server.address);

@@ -74,6 +74,7 @@ impl Fixture for Database {
 /// The nodes also migrate the schema at the same time.
 // promise: store.same: This includes jobs, and holds across network failures and restarts of the server.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "second stage"]
 async fn postgres_conforms_with_and_without_pgbouncer() {
     let check = async |is_pooled| {
         let server = PostgresServer::start_empty().await?;
@@ -143,6 +144,7 @@ impl Fixture for Tables {
 }
 
 #[test]
+#[ignore = "second stage"]
 fn the_tables_conform() {
     World::seeds(1).allow_nondeterminism().run(async |world| {
         let [voter] = world.start(["voter"], start_with_tables).await?;

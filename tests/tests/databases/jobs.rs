@@ -18,6 +18,7 @@ fn count_run(_job: Job, node: &Node) {
 
 /// The second job has the id and the attempt number of the first, whose outcome the same step may still be recording.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "second stage"]
 async fn a_job_that_is_added_again_right_after_it_has_succeeded_runs_again() -> Fallible {
     const CALLERS: u32 = 6;
     const ROUNDS: u32 = 150;

@@ -85,6 +85,7 @@ async fn a_job_is_added_and_finished_with_the_programs_own_transaction() -> Fall
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "second stage"]
 async fn a_holder_that_is_paused_in_its_transaction_delays_its_successor_only_for_a_while()
 -> Fallible {
     let Some(server) = PostgresServer::start().await else { return Ok(()) };

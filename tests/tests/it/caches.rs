@@ -621,6 +621,7 @@ async fn changes_come_as_a_stream() {
 /// Sequence: a thread writes while the snapshot is collected, both at the start and after the reader has lagged.
 // promise: cache.watch
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "second stage"]
 async fn what_changes_while_a_stream_begins_is_not_missed() {
     let cache = network::start(&MemoryNetwork::default(), "a").await.open_cache("c").await.unwrap();
     let key = |number: u32| (number % 50_000).to_be_bytes();

@@ -255,6 +255,7 @@ fn nodes_in_containers_become_one_mesh() {
 
 /// Sequence: two hosts have 45 container networks each, and the network between the hosts is created last.
 #[test]
+#[ignore = "second stage"]
 fn multicast_is_heard_on_more_than_twenty_interfaces() {
     let name = |at| format!("starlings-{}-many-{at}", std::process::id());
     let hosts = Containers(vec![name(0), name(1)]);

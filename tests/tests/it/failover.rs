@@ -209,6 +209,7 @@ fn a_loser_runs_terminate_or_is_notified_as_its_spec_says() {
 /// supervisor gives up at its second restart. The window is a race between threads, so this test uses real ones.
 // promise: supervisor.placement
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "second stage"]
 async fn supervisors_outlive_the_graceful_shutdowns_of_their_childrens_node() {
     let network = MemoryNetwork::default();
     let start = async |name| {

@@ -139,6 +139,7 @@ async fn a_name_of_another_node_works_after_its_session_was_closed() {
 /// Method: casts at intervals close to the idle timeout.
 // promise: node.idle
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "second stage"]
 async fn what_is_sent_while_a_session_is_being_closed_arrives_once_and_in_order() {
     let [_a, b, c] = cluster().await;
     let (to_c, to_b) = (tally(&b, &c).await, tally(&c, &b).await);

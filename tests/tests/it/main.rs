@@ -11,7 +11,6 @@
 mod automatic;
 mod backpressure;
 mod bad_input;
-mod binary;
 mod blocked;
 mod bonds;
 mod caches;
@@ -24,6 +23,7 @@ mod discovery;
 mod durable;
 mod exit_visibility;
 mod failover;
+mod farm;
 mod faults;
 mod flags;
 mod freed;
@@ -64,3 +64,5 @@ mod starts;
 mod terminal;
 mod texts;
 mod versions;
+
+use starlings_tests::binary;

@@ -4,12 +4,13 @@ use std::process::Command;
 
 use serde_json::{Value, json};
 
+use crate::binary::example;
 use crate::shell::Shell;
 
 /// Runs the self-checking example for one round, or for 20 with `STARLINGS_TEST_MANY`.
 fn carts(args: &[&str]) {
     let rounds = if std::env::var_os("STARLINGS_TEST_MANY").is_some() { "20" } else { "1" };
-    let status = Command::new(env!("CARGO_BIN_EXE_carts")).arg(rounds).args(args).status();
+    let status = Command::new(example("carts")).arg(rounds).args(args).status();
     assert!(status.unwrap().success());
 }
 
@@ -17,6 +18,7 @@ fn carts(args: &[&str]) {
 // promise: keyed.even: Once the cluster is stable, all nodes that run a keyed actor type (a *kind*) have the same
 // number of its shards, give or take one.
 #[test]
+#[ignore = "second stage"]
 fn no_call_fails_and_no_item_is_lost_while_the_nodes_of_the_carts_are_rolled() {
     carts(&[]);
 }

@@ -2,11 +2,13 @@
 
 use std::io::{BufRead as _, BufReader};
 use std::net::TcpListener;
+use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::sync::mpsc::{Receiver, channel};
 
 use tokio::time::Instant;
 
+use crate::binary::example;
 use crate::shell::DEADLINE;
 
 struct Shop {
@@ -16,10 +18,10 @@ struct Shop {
 
 impl Shop {
     fn start(name: &str, port: u16, other: &str, other_port: u16) -> Self {
-        Self::start_as(env!("CARGO_BIN_EXE_service"), name, port, other, other_port)
+        Self::start_as(&example("service"), name, port, other, other_port)
     }
 
-    fn start_as(program: &str, name: &str, port: u16, other: &str, other_port: u16) -> Self {
+    fn start_as(program: &Path, name: &str, port: u16, other: &str, other_port: u16) -> Self {
         let mut program = Command::new(program);
         program.args([
             name,
@@ -63,6 +65,8 @@ impl Drop for Shop {
 }
 
 fn free_port() -> u16 {
+    // Building the example takes a while, during which another test could take the port.
+    example("service");
     TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port()
 }
 
@@ -96,8 +100,8 @@ fn a_till_keeps_its_number_when_its_node_is_stopped() {
 /// Method: `b` is the program of an earlier release, named by `STARLINGS_SERVICE_PEER`, or else the current one.
 #[test]
 fn a_till_goes_to_a_node_of_another_build_and_back() {
-    let own = env!("CARGO_BIN_EXE_service");
-    let peer = std::env::var("STARLINGS_SERVICE_PEER").unwrap_or_else(|_| own.to_owned());
+    let own = example("service");
+    let peer = std::env::var_os("STARLINGS_SERVICE_PEER").map_or(own, PathBuf::from);
     let (port_a, port_b) = (free_port(), free_port());
     let start_a = || Shop::start("a@localhost", port_a, "b@localhost", port_b);
     let from = |node: &'static str| move |line: &str| line.ends_with(node);

@@ -28,6 +28,7 @@ fn with_tills(test: impl FnOnce(&Browser, &Runtime, [Node; 2])) {
 }
 
 #[test]
+#[ignore = "second stage"]
 fn a_call_cycle_over_two_nodes_is_named_with_its_keys_and_methods() {
     with_tills(|page, runtime, [a, b]| {
         let [on_a, on_b] = [&a, &b].map(|node| runtime.block_on(key_on(node)));
@@ -48,6 +49,7 @@ fn a_call_cycle_over_two_nodes_is_named_with_its_keys_and_methods() {
 }
 
 #[test]
+#[ignore = "second stage"]
 fn a_hot_key_is_named_and_stays_text() {
     with_tills(|page, runtime, [a, _b]| {
         let hot = "<img src=x onerror=window.hit=1>\n";
@@ -68,6 +70,7 @@ fn a_hot_key_is_named_and_stays_text() {
 }
 
 #[test]
+#[ignore = "second stage"]
 fn lost_messages_and_timeouts_are_warnings() {
     with_tills(|page, runtime, [a, b]| {
         runtime.block_on(async {
@@ -86,6 +89,7 @@ fn lost_messages_and_timeouts_are_warnings() {
 }
 
 #[test]
+#[ignore = "second stage"]
 fn a_supervised_failure_does_not_hide_keyed_actors_that_fail_alike() {
     with_tills(|page, runtime, [a, _b]| {
         runtime.block_on(async {
@@ -130,6 +134,7 @@ fn tables_that_cannot_be_saved_are_a_finding_with_the_cause() {
 }
 
 #[test]
+#[ignore = "second stage"]
 fn a_lost_node_can_be_dismissed_and_restored() {
     let [a, _b, c] = Shop::three();
     let Some(page) = Browser::open(&a.url) else { return };
@@ -158,6 +163,7 @@ fn a_report_that_fails_is_not_shown_as_a_passed_check() {
 }
 
 #[test]
+#[ignore = "second stage"]
 fn two_raft_groups_are_one_finding_and_a_listed_voter_that_is_absent_is_another() {
     let runtime = Runtime::new().unwrap();
     let network = starlings::pipe::MemoryNetwork::default();

@@ -57,6 +57,7 @@ fn a_foreign_host_a_wrong_token_and_a_change_are_refused() {
 }
 
 #[test]
+#[ignore = "second stage"]
 fn a_thousand_slow_readers_keep_out_no_probe_and_hold_few_files() {
     let shop = Shop::start("shop@a", None);
     let files = || {

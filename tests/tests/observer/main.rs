@@ -9,8 +9,6 @@
 )]
 
 mod attach;
-#[path = "../it/binary.rs"]
-mod binary;
 mod browser;
 mod causes;
 mod diagnosed;
@@ -30,3 +28,4 @@ mod timings;
 mod waits;
 
 use programs::{DEADLINE, has, until};
+use starlings_tests::binary;

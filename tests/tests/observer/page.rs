@@ -34,6 +34,7 @@ const TABS: [(&str, &str); 12] = [
 // promise: observer.text: Names and exit reasons are shown as text, never interpreted as HTML, both on the page and in
 // its saved file.
 #[test]
+#[ignore = "second stage"]
 fn a_name_that_is_a_script_stays_text_also_in_the_saved_file() {
     let shop = Shop::start("shop@a", None);
     shop.ok(&format!("make name {}", json!(MARKUP)));
@@ -70,6 +71,7 @@ fn a_name_that_is_a_script_stays_text_also_in_the_saved_file() {
 }
 
 #[test]
+#[ignore = "second stage"]
 fn a_node_that_is_paused_is_silent_and_holds_up_no_other() {
     let [a, b, _c] = Shop::three();
     let Some(page) = Browser::open(&a.url) else { return };
@@ -86,6 +88,7 @@ fn a_node_that_is_paused_is_silent_and_holds_up_no_other() {
 }
 
 #[test]
+#[ignore = "second stage"]
 fn a_wrong_token_is_told_and_a_hidden_tab_asks_nothing() {
     let shop = Shop::start("shop@a", None);
     let Some(page) = Browser::open(&format!("http://{}/#token=wrong", shop.observer())) else {
@@ -106,6 +109,7 @@ fn a_wrong_token_is_told_and_a_hidden_tab_asks_nothing() {
 }
 
 #[test]
+#[ignore = "second stage"]
 fn observe_finds_all_nodes_by_one_and_sees_both_sides_of_a_partition() {
     let [a, b, c] = Shop::three();
     let (_observe, url) = observe(&[&a]);
@@ -128,6 +132,7 @@ fn observe_finds_all_nodes_by_one_and_sees_both_sides_of_a_partition() {
 }
 
 #[test]
+#[ignore = "second stage"]
 fn observe_finds_the_other_nodes_while_a_page_keeps_their_sessions_cached() {
     let a = Shop::start("shop@a", None);
     let (_observe, url) = observe(&[&a]);
@@ -138,6 +143,7 @@ fn observe_finds_the_other_nodes_while_a_page_keeps_their_sessions_cached() {
 }
 
 #[test]
+#[ignore = "second stage"]
 fn parts_that_have_started_apart_are_not_whole() {
     let (a, x) = (Shop::start("shop@a", None), Shop::start("shop@x", None));
     let _b = Shop::start("shop@b", Some(&a));
@@ -151,6 +157,7 @@ fn parts_that_have_started_apart_are_not_whole() {
 }
 
 #[test]
+#[ignore = "second stage"]
 fn observe_finds_the_others_again_without_the_node_that_it_was_given() {
     let [a, b, c] = Shop::three();
     let (_observe, url) = observe(&[&a]);
@@ -175,8 +182,9 @@ fn observe(shops: &[&Shop]) -> (Process, String) {
     (process, words.remove(0))
 }
 
-/// Takes the README's screenshot: `STARLINGS_PICTURES=$PWD/docs/pictures cargo test --test observer at_work`.
+/// Takes the README's screenshot: `STARLINGS_PICTURES=$PWD/docs/pictures cargo test --test observer at_work -- --ignored`.
 #[test]
+#[ignore = "second stage"]
 fn a_shop_at_work_has_its_picture_taken() {
     let [a, b, c] = Shop::three();
     let Some(page) = Browser::open(&a.url) else { return };
@@ -196,6 +204,7 @@ fn a_shop_at_work_has_its_picture_taken() {
 
 /// Set `STARLINGS_NODES=100` to test the largest cluster that the page is designed for.
 #[test]
+#[ignore = "second stage"]
 fn many_nodes_are_a_matrix_in_which_a_partition_shows() {
     let len = std::env::var("STARLINGS_NODES").map_or(16, |len| len.parse().unwrap());
     let (runtime, network) = (tokio::runtime::Runtime::new().unwrap(), MemoryNetwork::default());
@@ -256,6 +265,7 @@ impl Cart {
 }
 
 #[test]
+#[ignore = "second stage"]
 fn keyed_actors_that_panic_and_a_voter_that_has_left_are_findings_and_idle_ones_are_not() {
     let (runtime, network) = (tokio::runtime::Runtime::new().unwrap(), MemoryNetwork::default());
     let (node, observing) = runtime.block_on(async {

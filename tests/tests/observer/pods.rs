@@ -234,6 +234,7 @@ fn no_request_fails_while_the_pods_are_rolled() {
 // promise: observer.partition: No health probe fails because a node is cut off from its peers, unless the nodes
 // disagree about their store.
 #[test]
+#[ignore = "second stage"]
 fn no_pod_is_restarted_or_taken_out_while_one_is_cut_off() {
     let pods = Pods::new();
     for other in 0..2 {

@@ -27,6 +27,7 @@ fn put_all(
 // promise: table.burst: When a burst fills a node's queue of pending writes, further writers wait in the order of their
 // arrival. As long as the Raft group makes progress, no write fails because that queue is full.
 #[test]
+#[ignore = "second stage"]
 fn a_burst_of_ten_times_the_window_waits_and_is_committed() {
     simulate(async |world| {
         let [_, node, _] = three_voters(&world).await;

@@ -12,8 +12,6 @@ mod actor_transactions;
 mod alone;
 mod backups;
 mod bad_input;
-#[path = "../it/binary.rs"]
-mod binary;
 mod blocked;
 mod bursts;
 mod busy_rows;
@@ -49,3 +47,5 @@ mod three;
 mod values;
 mod watches;
 mod writer;
+
+use starlings_tests::binary;

@@ -134,6 +134,7 @@ fn a_quorum_keeps_its_rows_beside_a_group_that_was_reformed_by_mistake() {
 }
 
 #[test]
+#[ignore = "second stage"]
 fn a_new_copy_takes_the_place_of_one_that_has_left_a_full_group() {
     simulate(async |world| {
         let [leader, ..] = three_voters(&world).await;

@@ -37,7 +37,8 @@ fn seed() -> u64 {
 
 #[tokio::test]
 async fn the_bank_keeps_its_sum_and_its_answers() {
-    let output = tokio::process::Command::new(env!("CARGO_BIN_EXE_bank")).arg("4").output().await;
+    let output =
+        tokio::process::Command::new(crate::binary::example("bank")).arg("4").output().await;
     assert!(output.as_ref().unwrap().status.success(), "{output:?}");
 }
 
@@ -67,6 +68,7 @@ async fn all_nodes_killed_at_once_lose_nothing_that_was_acknowledged() {
 // instance on the majority side of a partition can be replaced, by one that waits in `saved` on the minority side until
 // the partition heals.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "second stage"]
 async fn histories_under_faults_satisfy_the_outside_checkers() {
     let began = Instant::now();
     let run = Run::start(&Program::current(), &Workload::ALL).await;

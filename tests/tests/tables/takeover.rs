@@ -406,6 +406,7 @@ fn calls_that_expired_in_an_outage_do_not_each_wait_for_a_confirmation() {
 /// between writes.
 // promise: state.owner
 #[test]
+#[ignore = "second stage"]
 fn state_follows_actors_wherever_they_are_placed() {
     simulate(async |world| {
         let [main, other, _] = three_voters(&world).await;

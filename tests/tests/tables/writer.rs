@@ -95,6 +95,7 @@ async fn a_key_that_was_only_read_leaves_no_row() {
 /// Goal: 8,000 keys load at once, and then ask for 104,000 saves at once. Other writes of the node overtake them.
 // promise: state.burst
 #[test]
+#[ignore = "second stage"]
 fn a_burst_of_loads_and_saves_waits_for_room() {
     simulate(async |world| {
         const KEYS: usize = 8000;
@@ -125,6 +126,7 @@ fn a_burst_of_loads_and_saves_waits_for_room() {
 }
 
 #[test]
+#[ignore = "second stage"]
 fn saves_that_wait_for_room_fail_in_a_long_outage() {
     simulate(async |world| {
         let [_, node, _] = three_voters(&world).await;
@@ -187,6 +189,7 @@ impl Visits {
 
 // promise: state.burst
 #[test]
+#[ignore = "second stage"]
 fn all_actors_of_a_node_can_save_when_it_shuts_down() {
     simulate(async |world| {
         let [stays, leaves, _] = three_voters(&world).await;

@@ -32,6 +32,7 @@ fn the_jobs_of_a_killed_worker_restart_after_its_lease() {
 // promise: job.failover: A running job continues while its queue moves to another node, and does not run again because
 // of that.
 #[test]
+#[ignore = "second stage"]
 fn a_long_job_runs_once_however_its_dispatcher_is_lost() {
     simulate(async |world| {
         let cluster = Cluster::start(&world).await?;

@@ -149,6 +149,7 @@ fn a_failed_handler_gets_the_reminder_again() {
 }
 
 #[test]
+#[ignore = "second stage"]
 fn a_reminder_without_a_host_waits_without_failures_and_delays_no_other() {
     simulate(async |world| {
         let log = Log::default();
@@ -180,6 +181,7 @@ fn a_reminder_without_a_host_waits_without_failures_and_delays_no_other() {
 /// all nodes are down. See dotnet/orleans#4989 and dotnet/orleans#8867.
 // promise: reminder.once: This holds even after passivation, a move, or a restart of all nodes with files.
 #[test]
+#[ignore = "second stage"]
 fn many_reminders_survive_passivation_a_rolling_restart_and_a_kill_of_all_nodes() {
     let count = std::env::var("STARLINGS_REMINDERS").map_or(MANY, |it| it.parse().unwrap());
     simulate(async |world| {

@@ -13,6 +13,7 @@ use crate::servers::{PostgresServer, Process, url};
 const WAITING: &str = "select pid from pg_stat_activity where wait_event_type = 'Lock'";
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "second stage"]
 async fn a_migration_gives_way_to_an_open_transaction_and_names_it_as_the_cause() -> Fallible {
     let Some(server) = PostgresServer::start_empty().await else { return Ok(()) };
     let (mut client, other) = (server.client().await, server.client().await);
@@ -39,6 +40,7 @@ async fn a_migration_gives_way_to_an_open_transaction_and_names_it_as_the_cause(
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "second stage"]
 async fn statements_that_were_given_up_do_not_keep_their_backends() -> Fallible {
     let Some(server) = PostgresServer::start().await else { return Ok(()) };
     let Some(pooler) = Process::pgbouncer(server.address).await else { return Ok(()) };

@@ -42,20 +42,40 @@ const SEEDS: u64 = 2;
 /// The number of seeds in a short run: as many small ones as fit into a minute in a debug build.
 const SMALL_SEEDS: usize = 5;
 
+/// How many of those run in the first stage.
+const FIRST_SEEDS: usize = 2;
+
 /// How long the cluster may take to recover once the faults have stopped.
 const RECOVERY: Duration = Duration::from_secs(60);
 
 #[test]
 fn the_guarantees_hold_under_faults() {
-    let filter = tracing_subscriber::EnvFilter::builder()
-        .parse_lossy(std::env::var("RUST_LOG").unwrap_or_default());
-    let log = tracing_subscriber::fmt().with_env_filter(filter).without_time().with_test_writer();
-    let _log = tracing::subscriber::set_default(log.finish());
+    let _log = log_to_test_output();
     let is_chosen = |name| std::env::var_os(name).is_some();
     if cfg!(starlings_long) || is_chosen("STARLINGS_SEED") || is_chosen("STARLINGS_SEEDS") {
         return World::seeds(SEEDS).run(run);
     }
-    for seed in (0..).filter(|seed| plan_of(*seed).is_small()).take(SMALL_SEEDS) {
+    run_small_seeds(0..FIRST_SEEDS);
+}
+
+#[test]
+#[ignore = "second stage"]
+fn the_guarantees_hold_with_more_seeds() {
+    let _log = log_to_test_output();
+    run_small_seeds(FIRST_SEEDS..SMALL_SEEDS);
+}
+
+fn log_to_test_output() -> tracing::subscriber::DefaultGuard {
+    let filter = tracing_subscriber::EnvFilter::builder()
+        .parse_lossy(std::env::var("RUST_LOG").unwrap_or_default());
+    let log = tracing_subscriber::fmt().with_env_filter(filter).without_time().with_test_writer();
+    tracing::subscriber::set_default(log.finish())
+}
+
+/// Runs the small seeds that have these positions among all small seeds.
+fn run_small_seeds(positions: std::ops::Range<usize>) {
+    let small = (0..).filter(|seed| plan_of(*seed).is_small());
+    for seed in small.take(positions.end).skip(positions.start) {
         World::only_seed(seed).allow_nondeterminism().run(run);
     }
 }

@@ -145,6 +145,7 @@ async fn a_hundred_thousand_monitors_and_demonitors_leave_nothing() {
 
 /// erpc_SUITE: call_reqtmo, a hundred thousand times
 #[tokio::test(start_paused = true)]
+#[ignore = "second stage"]
 async fn a_hundred_thousand_calls_that_time_out_leave_no_timers_and_no_slots() {
     for nodes in both() {
         let hung = nodes.b.spawn::<Counter>(0).capacity(200_000).await.unwrap();

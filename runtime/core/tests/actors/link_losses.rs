@@ -119,6 +119,7 @@ async fn a_link_whose_session_is_made_again_at_any_moment_is_one_or_none() {
 /// Goal: a link that is made while a loss is being reported to the actors one by one exists on both sides or on neither,
 /// even if it uses the next session.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "second stage"]
 async fn a_link_made_while_a_loss_is_told_is_one_or_none() {
     let pair = Pair::new().await;
     // The loss is reported in this order, and the first actor has many links.

@@ -312,6 +312,7 @@ async fn each_actor_in_a_cycle_of_links_exits_once() {
 
 /// signal_SUITE: contended_signal_handling
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "second stage"]
 async fn ten_thousand_linked_exit_with_one() {
     for nodes in both() {
         let hub = puppet(&nodes.a).await;

@@ -163,6 +163,7 @@ fn a_paused_host_does_not_undo_the_releases_of_the_next_host_whose_records_are_l
 }
 
 #[test]
+#[ignore = "second stage"]
 fn a_keep_follows_a_release_by_a_previous_host_whose_clock_is_ahead() {
     simulate(async |world| {
         let [a, g, h] = start_voter_and_guests(&world).await;
@@ -349,6 +350,7 @@ fn keys_that_are_released_and_kept_again_without_a_quorum_stay_kept() {
 }
 
 #[test]
+#[ignore = "second stage"]
 fn the_next_host_completes_a_release_that_was_accepted_without_a_quorum() {
     simulate(async |world| {
         let [a, b, c, first, next] = start_voters(&world, ["a", "b", "c", "first", "next"]).await;
@@ -371,6 +373,7 @@ fn the_next_host_completes_a_release_that_was_accepted_without_a_quorum() {
 }
 
 #[test]
+#[ignore = "second stage"]
 fn a_host_that_was_cut_off_with_an_unrecorded_release_does_not_undo_a_later_keep() {
     simulate(async |world| {
         let [a, b, c, cut_off, other] = start_voters(&world, ["a", "b", "c", "cut", "other"]).await;
@@ -394,6 +397,7 @@ fn a_host_that_was_cut_off_with_an_unrecorded_release_does_not_undo_a_later_keep
 
 /// The tombstones reach the other side only after it has recorded the `keep`.
 #[test]
+#[ignore = "second stage"]
 fn a_release_on_one_side_of_a_partition_does_not_undo_a_later_keep_on_the_other() {
     simulate(async |world| {
         let [a, b, c] = voters_with_kept_keys(&world).await;
@@ -414,6 +418,7 @@ fn a_release_on_one_side_of_a_partition_does_not_undo_a_later_keep_on_the_other(
 }
 
 #[test]
+#[ignore = "second stage"]
 fn a_release_on_the_minority_side_of_a_partition_undoes_an_earlier_repeated_keep() {
     simulate(async |world| {
         let [a, b, c] = voters_with_kept_keys(&world).await;

@@ -177,6 +177,7 @@ fn the_shutdown_of_a_node_is_no_crash_of_the_services_whose_helpers_ran_there() 
 }
 
 #[test]
+#[ignore = "second stage"]
 fn a_node_that_flaps_for_ten_minutes_costs_one_start_each_time() {
     World::seeds(1).allow_nondeterminism().run(async |world| {
         let [a, b] = world.start(["a", "b"], host).await?;
@@ -194,6 +195,7 @@ fn a_node_that_flaps_for_ten_minutes_costs_one_start_each_time() {
 }
 
 #[test]
+#[ignore = "second stage"]
 fn ten_thousand_children_wait_for_a_node() {
     World::seeds(1).allow_nondeterminism().run(async |world| {
         let [boss] = world.start(["boss"], boss).await?;

@@ -172,6 +172,7 @@ async fn fault_of_a_node(
 
 // promise: supervisor.order
 #[test]
+#[ignore = "second stage"]
 fn a_tree_outlasts_any_one_fault() {
     World::seeds(SEEDS).run(async |world| {
         let [boss] = world.start(["boss"], boss).await?;

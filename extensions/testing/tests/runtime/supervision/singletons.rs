@@ -82,6 +82,7 @@ fn a_temporary_singleton_runs_once() {
 }
 
 #[test]
+#[ignore = "second stage"]
 fn a_singleton_outlasts_an_outage_on_any_number_of_nodes_and_each_keeps_to_its_backoff() {
     for names in [&["a"][..], &["a", "b", "c"]] {
         for backoff in [None, Some(Backoff::new(secs(10), secs(60)))] {

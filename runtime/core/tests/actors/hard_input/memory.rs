@@ -19,7 +19,11 @@ fn resident_bytes() -> u64 {
 /// Whether the test of this name passes in a process of its own, where no other test uses memory.
 fn passes_alone(name: &str) -> bool {
     let binary = std::env::current_exe().unwrap();
-    let run = Command::new(binary).args(["--exact", name]).env(ALONE, "1").output().unwrap();
+    let run = Command::new(binary)
+        .args(["--include-ignored", "--exact", name])
+        .env(ALONE, "1")
+        .output()
+        .unwrap();
     let output = String::from_utf8_lossy(&run.stdout);
     assert!(run.status.success(), "{output}");
     output.contains("1 passed")
@@ -73,6 +77,7 @@ async fn give_up(node: &Node) {
 
 /// Goal: memory use is no higher after the thousandth failure than after the first.
 #[test]
+#[ignore = "second stage"]
 fn what_misbehaves_again_and_again_leaves_memory_flat() {
     if std::env::var_os(ALONE).is_none() {
         let name = "hard_input::memory::what_misbehaves_again_and_again_leaves_memory_flat";
@@ -106,6 +111,7 @@ fn what_misbehaves_again_and_again_leaves_memory_flat() {
 
 /// Goal: memory use stays flat over twenty thousand successive monitors between two nodes.
 #[test]
+#[ignore = "second stage"]
 fn monitors_again_and_again_leave_memory_flat() {
     if std::env::var_os(ALONE).is_none() {
         assert!(passes_alone("hard_input::memory::monitors_again_and_again_leave_memory_flat"));

@@ -1,0 +1,86 @@
+//! The render farm of `examples/farm`, run as `examples/README.md` says: a coordinator and three hosts.
+
+use std::collections::BTreeSet;
+use std::io::{BufRead as _, BufReader};
+use std::process::{Child, Command, Stdio};
+use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
+
+use crate::binary::example;
+use crate::shell::DEADLINE;
+
+const HOSTS: [&str; 3] = ["farm-a@localhost", "farm-b@localhost", "farm-c@localhost"];
+
+/// Each of the four workers renders one scene.
+const SCENES: u32 = 4;
+const FRAMES_PER_SCENE: u32 = 30;
+
+/// A running example. Dropping it kills the process.
+struct Program {
+    process: Child,
+    lines: Receiver<String>,
+}
+
+impl Program {
+    fn start(name: &str, args: &[&str]) -> Self {
+        let mut command = Command::new(example(name));
+        let mut process = command.args(args).stdout(Stdio::piped()).spawn().unwrap();
+        let (sender, lines) = channel();
+        let stdout = BufReader::new(process.stdout.take().unwrap());
+        std::thread::spawn(move || {
+            stdout.lines().map_while(Result::ok).try_for_each(|line| sender.send(line))
+        });
+        Self { process, lines }
+    }
+
+    /// Returns the next line, or `None` once the program has exited.
+    fn line(&self) -> Option<String> {
+        let line = self.lines.recv_timeout(DEADLINE);
+        assert_ne!(line, Err(RecvTimeoutError::Timeout), "the program has printed nothing");
+        line.ok()
+    }
+
+    /// Returns the number of the next frame, and the host that rendered it.
+    fn frame(&self) -> Option<(u32, String)> {
+        let line =
+            std::iter::from_fn(|| self.line()).find(|it| !it.contains("is rendered again"))?;
+        let words: Vec<&str> = line.split(' ').collect();
+        let ["frame", number, "from", host] = words[..] else { panic!("not a frame: {line}") };
+        Some((number.parse().unwrap(), host.to_owned()))
+    }
+}
+
+impl Drop for Program {
+    fn drop(&mut self) {
+        let _ = self.process.kill();
+        let _ = self.process.wait();
+    }
+}
+
+/// Method: the host of the scene that begins last is killed after that scene's first frame, with 3 s of work left.
+#[test]
+fn every_frame_is_printed_once_although_a_host_is_killed() {
+    let mut hosts = HOSTS.map(|name| (name, Program::start("farm_host", &[name, "127.0.0.1:0"])));
+    let args = hosts.each_ref().map(|(name, host)| {
+        format!("{name}={}", host.line().unwrap().strip_prefix("listening on ").unwrap())
+    });
+    let mut coordinator = Program::start("farm", &args.each_ref().map(String::as_str));
+
+    let mut frames = Vec::new();
+    let mut unbegun: BTreeSet<u32> = (0..SCENES).collect();
+    while !unbegun.is_empty() {
+        let (number, host) = coordinator.frame().expect("the coordinator has exited early");
+        unbegun.remove(&(number / FRAMES_PER_SCENE));
+        frames.push((number, host));
+    }
+    let (first_of_scene, killed) = frames.last().unwrap().clone();
+    hosts.iter_mut().find(|(name, _)| *name == killed).unwrap().1.process.kill().unwrap();
+    frames.extend(std::iter::from_fn(|| coordinator.frame()));
+    let status = coordinator.process.wait().unwrap();
+    assert!(status.success(), "{status} after {frames:?}");
+
+    frames.sort();
+    let numbers = frames.iter().map(|(number, _)| *number);
+    assert!(numbers.eq(0..SCENES * FRAMES_PER_SCENE), "{frames:?}");
+    let (_, successor) = &frames[(first_of_scene + FRAMES_PER_SCENE - 1) as usize];
+    assert_ne!(*successor, killed, "another host must have finished the scene");
+}
