@@ -238,14 +238,7 @@ impl PeerSchemas {
         let mut checks = checks.into_iter().flatten();
         let listed = |index| Listed { index, check: checks.next().unwrap_or_default().into() };
         let methods = keys.into_iter().zip((0..).map(listed)).collect();
-        Self {
-            types,
-            is_supported,
-            knows_0_1_4,
-            accepts_named_values,
-            accepts_checks,
-            methods,
-        }
+        Self { types, is_supported, knows_0_1_4, accepts_named_values, accepts_checks, methods }
     }
 
     /// Whether the peer has announced this method.
