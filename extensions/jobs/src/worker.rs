@@ -60,7 +60,7 @@ pub(crate) struct Settings {
     handlers: BTreeMap<&'static str, Handler>,
     has_duplicate_function: bool,
     /// Each checks that the node provides the `#[local]` parameters of one function.
-    resource_checks: Vec<fn(&Node) -> Result<(), NotProvided>>,
+    resource_checks: Vec<CheckProvided>,
     slots: usize,
     prefetch: usize,
     shutdown: Duration,
@@ -71,6 +71,8 @@ pub(crate) struct Settings {
     /// These run whenever the worker starts.
     pub(crate) on_start: Vec<fn(&Node)>,
 }
+
+type CheckProvided = fn(&Node) -> Result<(), NotProvided>;
 
 impl Worker<Queue> {
     /// Declares a worker for the durable queue with this name.

@@ -5,13 +5,13 @@
 
 use proc_macro2::TokenStream;
 use quote::quote;
-use syn::Ident;
+use syn::{Ident, ItemImpl};
 
 use crate::parse::Actor;
 
 /// Returns the actor's block, followed by the code that makes the compiler warn.
 pub(crate) fn with_warnings(actor: &Actor) -> TokenStream {
-    let block = &actor.block;
+    let block = ItemImpl { generics: actor.own_generics(), ..actor.block.clone() };
     let warnings = warnings(actor);
     quote!(#block #warnings)
 }

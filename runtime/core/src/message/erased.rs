@@ -35,8 +35,10 @@ pub(crate) struct ActorType {
     /// `None` if other nodes cannot reach the actor.
     pub(crate) remote: fn() -> Option<RemoteMethods>,
     /// Decodes a cast to the method with this index.
-    pub(crate) decode: fn(usize, &[u8]) -> Result<Box<dyn AnyMessage>, postcard::Error>,
+    pub(crate) decode: DecodeCast,
 }
+
+type DecodeCast = fn(usize, &[u8]) -> Result<Box<dyn AnyMessage>, postcard::Error>;
 
 /// The methods that other nodes can send to.
 #[derive(Clone, Copy)]

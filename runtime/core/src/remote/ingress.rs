@@ -234,14 +234,8 @@ impl SessionIngress {
             Header::HandlerError { call, error } => {
                 wakes.add(self.answer(call, Err(Failed::by_handler(error))));
             }
-            Header::Cancel { call } => {
-                self.peer.cancels.insert(call);
-                self.peer.sources.close(call);
-            }
-            Header::Pull { stream, call } => {
-                self.peer
-                    .on_pull(stream, call, || CallError::NoConnection(self.node.name().clone()));
-            }
+            Header::Cancel { call } => self.on_cancel(call),
+            Header::Pull { stream, call } => self.on_pull(stream, call),
             Header::Spawn(request) => self.on_spawn(*request, None, check, tail),
             Header::SpawnChild(request, time) => self.on_spawn(*request, Some(time), check, tail),
             Header::ParentExited { call, from, reason } => self.on_parent_exit(from, reason, call),
@@ -279,6 +273,15 @@ impl SessionIngress {
             }
         }
         Ok(())
+    }
+
+    fn on_cancel(&self, call: CallRef) {
+        self.peer.cancels.insert(call);
+        self.peer.sources.close(call);
+    }
+
+    fn on_pull(&self, stream: CallRef, call: CallRef) {
+        self.peer.on_pull(stream, call, || CallError::NoConnection(self.node.name().clone()));
     }
 
     fn on_pause(&self, key: ReceiverKey) -> Result<(), ProtocolViolation> {

@@ -8,7 +8,7 @@ use syn::{
     parse_quote, parse2,
 };
 
-use super::concrete::replace;
+use super::concrete::{replace, with_self};
 use super::{Actor, Kind, Method, last_segment};
 
 /// Adds the bounds that any actor needs to the block, so that they need not be written. Also replaces `Self` in its bounds.
@@ -18,7 +18,7 @@ pub(super) fn add_bounds(actor: &mut Actor, must_be_sync: bool) -> Result<()> {
         return Ok(());
     }
     if let Some(lifetime) = generics.lifetimes().next() {
-        let help = "an actor must own its state, so it must not have lifetime parameters";
+        let help = "an actor must own its state, so it must not have lifetime parameters: use String for &str, and T or Arc<T> for &T";
         return Err(Error::new(lifetime.span(), help));
     }
     let parameters = generics.type_params().map(|param| param.ident.to_token_stream());
@@ -93,7 +93,7 @@ fn has_ident(tokens: TokenStream, is_wanted: &dyn Fn(&str) -> bool, skips_addres
             (TokenTree::Punct(it), Some(depth)) if it.as_char() == '<' => *depth += 1,
             (TokenTree::Punct(it), Some(depth)) if it.as_char() == '>' && *depth > 1 => *depth -= 1,
             (TokenTree::Punct(it), Some(depth)) if it.as_char() == '>' || *depth == 0 => {
-                skipped_depth = None
+                skipped_depth = None;
             }
             (TokenTree::Ident(it), None) if skips_addresses && is_address(&it.to_string()) => {
                 skipped_depth = Some(0);
@@ -112,6 +112,18 @@ impl Actor {
     /// Whether a type depends on the actor's generic parameters.
     pub(crate) fn is_generic(&self, ty: &Type) -> bool {
         has_ident(ty.to_token_stream(), &|name| self.has_parameter(name), false)
+    }
+
+    /// The generics for the user's own block. They say `Self` for the actor type, because lints such as `use_self` apply there.
+    pub(crate) fn own_generics(&self) -> Generics {
+        let ty: Vec<_> = self.ty.to_token_stream().into_iter().map(|it| it.to_string()).collect();
+        let generics = &self.block.generics;
+        let own = parse2(with_self(generics.to_token_stream(), &ty));
+        let bounds = parse2(with_self(generics.where_clause.to_token_stream(), &ty));
+        match (own, bounds) {
+            (Ok(own), Ok(where_clause)) => Generics { where_clause, ..own },
+            _ => generics.clone(),
+        }
     }
 
     fn has_parameter(&self, name: &str) -> bool {

@@ -68,11 +68,14 @@ pub enum SendItemError {
 
 /// Ends a stream when its [`Items`] and its [`OpenStream`] are both gone, unless it has failed before.
 struct Ending {
-    end: Mutex<Option<Box<dyn FnOnce(End) + Send>>>,
+    end: Mutex<Option<NotifyEnd>>,
     actor: Arc<dyn AnyCell>,
     gate: Option<Arc<dyn Gate>>,
     has_method_returned: AtomicBool,
 }
+
+/// Tells the reader how its stream has ended.
+type NotifyEnd = Box<dyn FnOnce(End) + Send>;
 
 /// Keeps a stream open while its method runs. If this is dropped without [`OpenStream::finish`], the actor is exiting.
 #[doc(hidden)]
@@ -88,7 +91,7 @@ impl<A: Actor> Cx<A> {
     ) -> (Items<T>, OpenStream) {
         let mut owed = Reply::nowhere();
         self.defer(&mut owed);
-        let (sink, rest, end): (_, _, Box<dyn FnOnce(End) + Send>) =
+        let (sink, rest, end): (_, _, NotifyEnd) =
             if let Some((call, encode)) = reply.remote_call().zip(encode) {
                 let (source, export) = Source::open(call, owed);
                 let ended = Arc::clone(&source);
@@ -229,7 +232,9 @@ impl Drop for Ending {
         let Some(end) = self.end.get_mut().take() else { return };
         match self.gate.as_ref().filter(|gate| gate.holds_replies()) {
             Some(gate) => {
-                gate.hold(Box::new(|durable| end(durable.map_err(|it| CallError::Down(it).into()))))
+                gate.hold(Box::new(
+                    |durable| end(durable.map_err(|it| CallError::Down(it).into())),
+                ));
             }
             None => end(Ok(())),
         }

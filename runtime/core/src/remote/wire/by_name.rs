@@ -36,12 +36,15 @@ pub(crate) fn append_marked<T: Serialize + DeserializeOwned>(
     out: &mut Vec<u8>,
 ) -> Result<(), Refused> {
     let reread = |bytes: &[u8]| named::encode_unchecked(&named::decode::<T>(bytes)?);
-    append_verified(named::encode(value), &reread, refused, out)
+    append_verified(named::encode(value), reread, refused, out)
 }
+
+/// Decodes a value, and encodes it again.
+type Reread = fn(&[u8]) -> Result<Vec<u8>, String>;
 
 fn append_verified(
     encoded: Result<named::Named, String>,
-    reread: &dyn Fn(&[u8]) -> Result<Vec<u8>, String>,
+    reread: Reread,
     refused: Option<Refused>,
     out: &mut Vec<u8>,
 ) -> Result<(), Refused> {
