@@ -22,7 +22,8 @@ use crate::remote::wire::{self, by_name};
     note = "if this is your own type, add `#[derive(serde::Serialize, serde::Deserialize)]`",
     note = "an error such as `anyhow::Error` cannot be sent: reply with `Result<T, String>`, or with an error type of your own",
     note = "to pass a pool, a client or another resource to `init` or to a function, mark the parameter `#[local]`, and call `provide` on the node builder",
-    note = "if the method is called only from the actor's own node, mark it `#[local]`"
+    note = "if only the actor's own node calls the method, mark it `#[local]`; for `init`, write `#[actor(name = \"..\", spawnable = false)]`",
+    note = "keep a `TimerRef` in the actor's state instead of sending it, and mark a method that takes `Items` with `#[call(stream)]`"
 )]
 pub trait Travels: Sized + 'static {
     /// Returns the type's shape, which is part of the key of each method that uses the type.

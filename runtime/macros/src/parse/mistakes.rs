@@ -31,7 +31,7 @@ pub(super) fn check_context(item: &ImplItemFn, actor: &Type) -> Result<()> {
         if let FnArg::Typed(typed) = input
             && type_argument(&typed.ty, "Cx").is_some_and(is_actor)
         {
-            let help = "the context is lent to a method: write cx: &mut Cx<Self>";
+            let help = "a method must borrow its context: write cx: &mut Cx<Self>";
             return Err(Error::new(typed.ty.span(), help));
         }
     }

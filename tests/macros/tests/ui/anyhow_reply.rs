@@ -1,0 +1,17 @@
+use starlings_runtime::actor;
+
+struct Ledger;
+
+#[actor(name = "test.ledger", crate = starlings_runtime)]
+impl Ledger {
+    fn init() -> Self {
+        Self
+    }
+
+    #[call]
+    fn put(&mut self) -> anyhow::Result<()> {
+        Ok(())
+    }
+}
+
+fn main() {}
