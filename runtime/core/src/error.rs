@@ -25,6 +25,7 @@ pub enum CastError {
     #[error("no connection to {0}")]
     NoConnection(NodeId),
     /// The message cannot be encoded, would decode to a different value, or does not match the remote actor's schema.
+    /// A `#[local]` method also fails with this error if its actor is on another node.
     #[error("bad message: {}", Escaped(.0))]
     BadMessage(String),
     /// The encoded message is larger than the limit for messages between nodes.
@@ -99,7 +100,7 @@ pub enum CallError {
     Overloaded,
     /// The call or its reply could not be encoded or decoded, or the two nodes have different schemas for the method.
     /// If the call itself was refused, it was not handled. A call that an actor awaits from itself is also refused with
-    /// this error.
+    /// this error, and so is a call of a `#[local]` method of an actor on another node.
     #[error("bad message: {}", Escaped(.0))]
     BadMessage(String),
     /// The encoded call is larger than the limit for messages between nodes, and was not handled. Only the caller's own

@@ -48,6 +48,7 @@ mod pipes;
 mod placed;
 mod released;
 mod reports;
+mod resources;
 mod rolling;
 mod routing;
 mod schemas;

@@ -16,5 +16,6 @@ mod pools;
 mod prefetch;
 mod queues;
 mod reminders;
+mod resources;
 mod retries;
 mod transactions;

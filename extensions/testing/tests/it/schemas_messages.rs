@@ -7,20 +7,20 @@ use starlings::NodeBuilder;
 use starlings::pipe::MemoryNetwork;
 use starlings::prelude::*;
 use starlings::runtime::{RunError, Spawnable};
-use starlings_testing::Verdict::{Breaks, Compatible, Misread};
+use starlings_testing::Verdict::{Breaks, Compatible, Misread, OldBuildsCannotRead};
 use starlings_testing::{SchemaChange, SchemaError, Schemas};
 
 use crate::schemas::{Iban, assert_worst, builder, changes, iban};
 
 /// One build of the actor `shop.till`.
 macro_rules! till {
-    ($build:ident { $($methods:tt)* }) => {
+    ($build:ident $(, $option:ident)? { $($methods:tt)* }) => {
         mod $build {
             use super::*;
 
             pub(super) struct Till;
 
-            #[actor(name = "shop.till")]
+            #[actor(name = "shop.till" $(, $option = true)?)]
             impl Till {
                 fn init() -> Self {
                     Self
@@ -54,6 +54,29 @@ till!(tipped { #[call] #[evolve(1)] fn sell(&self, cents: u32, tip: u32) -> u32 
 till!(tipped_text { #[call] #[evolve(1)] fn sell(&self, cents: u32, tip: String) -> u32 { drop(tip); cents } });
 till!(ordered { #[call] fn sell(&self, count: u32, cents: u32) -> String { format!("{count} at {cents}") } });
 till!(swapped { #[call] fn sell(&self, cents: u32, count: u32) -> String { format!("{count} at {cents}") } });
+
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+enum Refusal {
+    Closed,
+}
+
+mod later {
+    #[derive(Debug, PartialEq, serde::Serialize, serde::Deserialize)]
+    pub(super) enum Refusal {
+        Jammed,
+        Closed,
+    }
+}
+
+till!(named, evolve { #[call] fn sell(&self, count: u32, cents: u32) -> String { format!("{count} at {cents}") } });
+till!(named_noted, evolve {
+    #[call] fn sell(&self, note: Option<u8>, cents: u32, count: u32) -> String { format!("{count} at {cents}, {note:?}") }
+});
+till!(named_text, evolve { #[call] fn sell(&self, count: u32, cents: String) -> String { cents + &count.to_string() } });
+till!(refusing, evolve { #[call] fn open(&self, _is_jammed: bool) -> Refusal { Refusal::Closed } });
+till!(jamming, evolve {
+    #[call] fn open(&self, is_jammed: bool) -> later::Refusal { if is_jammed { later::Refusal::Jammed } else { later::Refusal::Closed } }
+});
 
 struct Numbered;
 
@@ -252,4 +275,43 @@ fn two_types_with_one_name_are_refused_but_one_type_may_be_added_twice() {
         );
     }
     assert_eq!(changes(&lock::<first::Till>(), &lock::<first::Till>().actor::<first::Till>()), []);
+}
+
+#[tokio::test]
+async fn with_evolve_arguments_can_move_and_optional_ones_can_come_and_go() {
+    let added = verdicts::<named::Till, named_noted::Till>();
+    assert_worst(&added, Compatible, "shop.till sell");
+    assert!(
+        added.iter().any(|it| it.to_string() == "shop.till sell, note: was added"),
+        "{added:#?}"
+    );
+    assert_worst(&verdicts::<named_noted::Till, named::Till>(), Compatible, "shop.till sell");
+    let new = across::<named::Till, named_noted::Till>().await;
+    assert_eq!(named::TillMethods::sell(&new, 2, 5).await.unwrap(), "2 at 5, None");
+    let old = across::<named_noted::Till, named::Till>().await;
+    assert_eq!(named_noted::TillMethods::sell(&old, Some(1), 5, 2).await.unwrap(), "2 at 5");
+}
+
+#[tokio::test]
+async fn with_evolve_old_builds_fail_only_on_the_new_variant() {
+    use refusing::TillMethods;
+    let changes = verdicts::<refusing::Till, jamming::Till>();
+    assert_worst(&changes, OldBuildsCannotRead, "shop.till open");
+    let new = across::<refusing::Till, jamming::Till>().await;
+    assert_eq!(new.open(false).await, Ok(Refusal::Closed));
+    assert_bad_message(new.open(true).await);
+}
+
+#[tokio::test]
+async fn with_evolve_an_argument_of_another_type_breaks() {
+    use named::TillMethods;
+    assert_worst(&verdicts::<named::Till, named_text::Till>(), Breaks, "shop.till sell, cents");
+    assert_bad_message(across::<named::Till, named_text::Till>().await.sell(2, 5).await);
+}
+
+#[tokio::test]
+async fn turning_on_evolve_breaks() {
+    use ordered::TillMethods;
+    assert_worst(&verdicts::<ordered::Till, named::Till>(), Breaks, "shop.till sell");
+    assert_bad_message(across::<ordered::Till, named::Till>().await.sell(2, 5).await);
 }
