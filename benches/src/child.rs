@@ -16,7 +16,7 @@ pub type Result<T> = std::result::Result<T, Box<dyn Error + Send + Sync>>;
 /// The number of runtime worker threads in each process, for every subject.
 pub const WORKERS: usize = 2;
 
-/// The payload sizes of `remote_cast_64`, `remote_cast_4k` and `remote_cast_1m`.
+/// The payload sizes of `remote_cast_64`, `remote_cast_4k` and `remote_cast_1m`. `remote_stream_64` uses the first too.
 pub const SMALL_BYTES: u32 = 64;
 pub const PAGE_BYTES: u32 = 4 << 10;
 pub const LARGE_BYTES: u32 = 1 << 20;

@@ -107,9 +107,15 @@ fn verdict(workload: &Workload, row: &Row, ours: f64) -> String {
             format!("at least {}", figure(workload.unit, *least)),
             ours >= *least,
         )),
-        Target::Times(..) | Target::AtMostTimes(..) | Target::AtMost(_) | Target::AtLeast(_) => {
-            None
-        }
+        Target::BesideAtLeast(name, least) if is_ours => Some((
+            format!("{name} at least {least}"),
+            row.median_beside(name).is_some_and(|value| value >= *least),
+        )),
+        Target::Times(..)
+        | Target::AtMostTimes(..)
+        | Target::AtMost(_)
+        | Target::AtLeast(_)
+        | Target::BesideAtLeast(..) => None,
     });
     let targets: Vec<_> = targets
         .map(|(target, met)| format!("{target}: {}", if met { "met" } else { "short" }))

@@ -25,6 +25,10 @@ pub enum Bench {
     /// Starlings and Erlang apply backpressure, while `ractor_cluster` queues everything in memory. The baseline copies each
     /// byte twice more, to encode and decode it.
     RemoteCast1m,
+    /// A stream of 64-byte items from an actor of another process, until the last is read.
+    ///
+    /// The same processes first run `RemoteCast64`, and the metric `of_casts` is the ratio of the two rates.
+    RemoteStream64,
     /// Sequential remote calls.
     RemoteCall,
     /// The same for 64 callers at once.
@@ -195,6 +199,7 @@ impl Bench {
             Self::RemoteCast64
                 | Self::RemoteCast4k
                 | Self::RemoteCast1m
+                | Self::RemoteStream64
                 | Self::RemoteCall
                 | Self::RemoteCall64
                 | Self::RemoteSpawn
@@ -247,6 +252,8 @@ pub enum Target {
     AtMost(f64),
     /// At least this value.
     AtLeast(f64),
+    /// At least this value in the secondary metric with this name.
+    BesideAtLeast(&'static str, f64),
 }
 
 pub struct Workload {
@@ -298,7 +305,7 @@ const DURABLE: &[Subject] = &[Starlings, Etcd];
 const LOCAL: &[Subject] = &[Starlings, Tokio, Ractor, Kameo, Erlang];
 const REMOTE: &[Subject] = &[Starlings, Tokio, RactorCluster, KameoRemote, Erlang];
 
-pub static WORKLOADS: [Workload; 63] = [
+pub static WORKLOADS: [Workload; 64] = [
     Workload {
         bench: Bench::LocalCast,
         name: "local_cast",
@@ -364,6 +371,15 @@ pub static WORKLOADS: [Workload; 63] = [
         count: 500,
         subjects: REMOTE,
         targets: &[Target::Times(Tokio, 0.7)],
+    },
+    Workload {
+        bench: Bench::RemoteStream64,
+        name: "remote_stream_64",
+        row: "remote_stream_64",
+        unit: Unit::PerSecond,
+        count: 1_000_000,
+        subjects: &[Starlings],
+        targets: &[Target::BesideAtLeast("of_casts", 0.5)],
     },
     Workload {
         bench: Bench::RemoteCall,

@@ -5,6 +5,7 @@ mod bulk;
 use std::time::Instant;
 
 use bytes::Bytes;
+use starlings::actors::{Items, SendItemError};
 use starlings::prelude::*;
 use starlings::{CallError, CastError, NodeId};
 
@@ -41,6 +42,24 @@ impl Sink {
     }
 }
 
+/// Streams as many payloads as its caller asks for.
+struct Source;
+
+#[actor(name = "benches.source")]
+impl Source {
+    fn init() -> Self {
+        Self
+    }
+    #[call(stream)]
+    async fn items(&self, count: u64, out: Items<Bytes>) -> Result<(), SendItemError> {
+        let payload = Bytes::from(payload(SMALL_BYTES));
+        for _ in 0..count {
+            out.send(payload.clone()).await?;
+        }
+        Ok(())
+    }
+}
+
 pub fn builder(name: &str) -> starlings::NodeBuilder {
     let builder = Node::builder(name).listen("127.0.0.1:0").cookie(COOKIE);
     super::tables::configure(name, builder)
@@ -50,6 +69,7 @@ pub async fn node(name: &str) -> child::Result<Node> {
     super::observer::if_wanted(
         super::queues::register(large_tables::register(builder(name)))
             .spawnable::<Sink>()
+            .spawnable::<Source>()
             .spawnable::<monitors::Host>()
             .spawnable::<registry::Observer>()
             .spawnable::<cache::Filler>()
@@ -87,6 +107,7 @@ pub fn measure(bench: Bench, count: u64) -> child::Result<Figure> {
             Bench::RemoteCast64 => pair.cast(SMALL_BYTES, count).await,
             Bench::RemoteCast4k => Ok(pair.cast(PAGE_BYTES, count).await?.times(PAGE_BYTES)),
             Bench::RemoteCast1m => Ok(pair.cast(LARGE_BYTES, count).await?.times(LARGE_BYTES)),
+            Bench::RemoteStream64 => pair.stream(count).await,
             Bench::RemoteCall => pair.call(count).await,
             Bench::RemoteCall64 => pair.call_64(count).await,
             Bench::RemoteSpawn => pair.spawn(count).await,
@@ -139,6 +160,22 @@ impl Pair {
         let figure = meter.stop(rate.into(), count)?;
         check("the sum", sum, count * weight(&payload))?;
         Ok(figure)
+    }
+
+    async fn stream(&self, count: u64) -> child::Result<Figure> {
+        let casts = self.cast(SMALL_BYTES, count).await?.value;
+        let source = self.node.on(&self.place).spawn::<Source>(()).await?;
+        let meter = Meter::start(self.server.id())?;
+        let start = Instant::now();
+        let mut items = source.items(count).await?;
+        let mut sum = 0;
+        while let Some(item) = items.next().await {
+            sum += weight(&item?);
+        }
+        let rate = rate(count, start);
+        let figure = meter.stop(rate.into(), count)?;
+        check("the sum", sum, count * weight(&payload(SMALL_BYTES)))?;
+        Ok(figure.beside("of_casts", rate / casts))
     }
 
     async fn call(&self, count: u64) -> child::Result<Figure> {
