@@ -127,7 +127,7 @@ pub use message::reply::AnyReply;
 #[doc(hidden)]
 pub use message::stream::OpenStream;
 #[doc(hidden)]
-pub use message::unmarked::{HasUnmarked, IsMessage};
+pub use message::unmarked::IsMessage;
 #[doc(hidden)]
 pub use message::waiting_cast::CastTo;
 #[doc(hidden)]

@@ -1,4 +1,4 @@
-//! Generates the stubs that explain a call, on a pid or a `Ref`, of a method that is not a handler.
+//! Generates the stubs that explain a call, on a `Ref`, of a method that is not a handler.
 
 use proc_macro2::TokenStream;
 use quote::{format_ident, quote};
@@ -7,7 +7,7 @@ use crate::parse::{Actor, Unmarked};
 
 pub(super) fn stubs(actor: &Actor) -> Option<TokenStream> {
     actor.unmarked.first().filter(|_| !actor.options.built_in)?;
-    let (ty, rt) = (&actor.ty, &actor.options.runtime);
+    let rt = &actor.options.runtime;
     let (generics, arguments, bounds) = actor.block.generics.split_for_impl();
     let name = format_ident!("__Starlings{}Unmarked", actor.ident);
     let by_ref = super::reference::methods_ident(actor);
@@ -34,12 +34,6 @@ pub(super) fn stubs(actor: &Actor) -> Option<TokenStream> {
         )]
         impl #name {
             #(#stubs)*
-        }
-
-        #[automatically_derived]
-        impl #generics #rt::HasUnmarked for #ty #bounds {
-            type Unmarked = #name;
-            const UNMARKED: &'static #name = &#name;
         }
 
         #[automatically_derived]

@@ -1,4 +1,4 @@
-use starlings_runtime::{Pid, Ref, actor};
+use starlings_runtime::{Ref, actor};
 
 struct Ledger;
 
@@ -15,10 +15,6 @@ impl Ledger {
 }
 
 async fn through_a_ref(ledger: Ref<Ledger>) {
-    let _ = ledger.put(1).await;
-}
-
-async fn through_a_pid(ledger: Pid<Ledger>) {
     let _ = ledger.put(1).await;
 }
 

@@ -58,7 +58,7 @@ pub(crate) async fn drive(
         for (logger, pid) in (0..).zip(&to) {
             let incarnation = pid.incarnation().0;
             let stream = Stream { sender, epoch, incarnation, logger };
-            let pid = node.pid::<Logger>(pid);
+            let pid = node.pid(pid);
             let counts = (Arc::clone(&accepted), Arc::clone(&progress));
             tasks.spawn(stream.send(pid.clone(), workload.messages, counts));
             let asker = Asker { sender, epoch, incarnation, logger };
