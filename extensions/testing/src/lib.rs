@@ -37,6 +37,7 @@
 //! `without_own_threads`; otherwise handshakes run in real time, and tables follow the paused clock only on a sole voter.
 //! To test gossip, listen on `127.0.0.1:0`, with `port_mapper(None)` if parallel tests share node names.
 
+mod database;
 mod disk;
 mod failure;
 #[cfg(doctest)]
@@ -51,6 +52,7 @@ mod scheduler;
 mod schemas;
 mod world;
 
+pub use database::{DatabaseFault, SimulatedDatabase};
 pub use failure::Failure;
 pub use network::Traffic;
 pub use runs::{Passed, Runs};

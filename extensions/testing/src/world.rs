@@ -18,6 +18,7 @@ use starlings_runtime::service::TaskOrigin;
 use starting::Startup;
 use tokio::task::JoinHandle;
 
+use crate::database::{Databases, SimulatedDatabase};
 use crate::failure::Event;
 use crate::network::{Network, Traffic};
 use crate::process::{Machine, Process, Status};
@@ -58,6 +59,7 @@ struct Inner {
     /// The owner of the test's own tasks.
     test: ProcessId,
     network: Network,
+    databases: Databases,
     /// The stream of the test's own draws.
     test_random: RefCell<Random>,
     /// The stream from which machines and processes get theirs, and from which faults are drawn.
@@ -100,6 +102,7 @@ impl World {
             test: scheduler.add_process("the test"),
             scheduler,
             network: Network::new(random::fork(&mut random)),
+            databases: Databases::new(random::of_seed(!seed)),
             test_random: RefCell::new(random::fork(&mut random)),
             random: RefCell::new(random),
             members: RefCell::default(),
@@ -120,6 +123,22 @@ impl World {
     #[must_use]
     pub fn elapsed(&self) -> Duration {
         self.0.scheduler.elapsed()
+    }
+
+    /// Connects to the world's database. A startup function passes the result to `store` on its builder, in place of Postgres
+    /// or Redis.
+    ///
+    /// The database is empty when the run begins, and outlasts all faults. Partitions between nodes do not affect it, but
+    /// [`World::break_database`] does.
+    #[must_use]
+    pub fn database(&self) -> SimulatedDatabase {
+        self.0.databases.connect(0)
+    }
+
+    /// Creates a further, empty database, for example to give one node the wrong one.
+    #[must_use]
+    pub fn new_database(&self) -> SimulatedDatabase {
+        self.0.databases.connect(self.0.databases.add())
     }
 
     /// Draws a number or a `Duration` from a range, as the seed decides.

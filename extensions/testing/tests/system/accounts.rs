@@ -7,8 +7,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use starlings::actors::DeadLetter;
 use starlings::prelude::*;
-use starlings::{Backoff, KeyedError};
+use starlings::{Backoff, KeyedError, NodeInstance};
+use tokio::sync::broadcast::{Receiver, error::TryRecvError};
 
 use crate::Fallible;
 use crate::company::Company;
@@ -30,12 +32,39 @@ pub(crate) struct Records {
     positions: BTreeMap<Book, BTreeMap<usize, RequestId>>,
     casts_accepted: BTreeSet<RequestId>,
     casts_handled: BTreeSet<RequestId>,
+    /// The casts that persist and were accepted, and the process that has handled each.
+    credits_accepted: BTreeMap<RequestId, Book>,
+    credits_handled: BTreeMap<RequestId, NodeInstance>,
+    /// A subscription to each process that has ever run, and the credits that they have reported so far.
+    pub(crate) dead_letters: Vec<Receiver<DeadLetter>>,
+    credits_reported: BTreeMap<Book, usize>,
 }
 
 impl Records {
     /// The number of casts that were accepted, and not handled.
     pub(crate) fn casts_missing(&self) -> u64 {
-        self.casts_accepted.difference(&self.casts_handled).count() as u64
+        let credits = self.credits_accepted.keys();
+        let credits = credits.filter(|id| !self.credits_handled.contains_key(id));
+        self.casts_accepted.difference(&self.casts_handled).chain(credits).count() as u64
+    }
+
+    fn read_dead_letters(&mut self) {
+        for letters in &mut self.dead_letters {
+            loop {
+                let letter = match letters.try_recv() {
+                    Ok(letter) => letter,
+                    Err(TryRecvError::Lagged(count)) => panic!("{count} dead letters were missed"),
+                    Err(TryRecvError::Empty | TryRecvError::Closed) => break,
+                };
+                let book = match letter.kind.as_deref() {
+                    _ if letter.method.contains("notice") => continue,
+                    Some(KIND) => Book::Account(letter.name.parse().unwrap()),
+                    None if letter.name == LEDGER => Book::Ledger,
+                    _ => continue,
+                };
+                *self.credits_reported.entry(book).or_default() += 1;
+            }
+        }
     }
 }
 
@@ -93,6 +122,17 @@ impl Keeper {
         self.entries.push(id);
         cx.persist(&self.entries).unwrap();
         Some(self.entries.len() - 1)
+    }
+
+    /// A deposit that nobody waits for.
+    #[cast]
+    fn credit(&mut self, id: RequestId, cx: &mut Cx<Self>) {
+        let process = cx.node().instance().clone();
+        let other =
+            self.args.company.history.records().accounts.credits_handled.insert(id, process);
+        assert_eq!(other, None, "the cast of request {id} was handled twice");
+        self.entries.push(id);
+        cx.persist(&self.entries).unwrap();
     }
 
     #[cast]
@@ -194,6 +234,14 @@ pub(crate) async fn deposit(node: &Node, history: &History, id: RequestId, book:
     }
 }
 
+pub(crate) fn credit(node: &Node, history: &History, id: RequestId, book: Book) -> Answer {
+    if address(node, book).credit(id).is_err() {
+        return Answer::NotDone;
+    }
+    history.records().accounts.credits_accepted.insert(id, book);
+    Answer::Unknown
+}
+
 pub(crate) async fn read(node: &Node, company: &Company, book: Book) -> Answer {
     let acknowledged =
         company.history.records().accounts.positions.get(&book).cloned().unwrap_or_default();
@@ -220,7 +268,9 @@ fn check_positions(
 }
 
 pub(crate) async fn check(nodes: &[Node], history: &History) -> Fallible<()> {
-    let book_of = |action| if let Action::Deposit(book) = action { Some(book) } else { None };
+    let book_of = |action| {
+        if let Action::Deposit(book) | Action::Credit(book) = action { Some(book) } else { None }
+    };
     let books: BTreeSet<_> =
         history.records().requests.iter().filter_map(|it| book_of(it.action)).collect();
     let mut effective = BTreeSet::new();
@@ -238,6 +288,7 @@ pub(crate) async fn check(nodes: &[Node], history: &History) -> Fallible<()> {
         }
     }
     history.check_effects(|action| book_of(action).is_some(), &effective)?;
+    check_credits(history, &effective)?;
     for node in nodes {
         for book in [Book::Ledger, Book::Account(0)] {
             let id = history.begin(node, Action::Deposit(book));
@@ -249,6 +300,31 @@ pub(crate) async fn check(nodes: &[Node], history: &History) -> Fallible<()> {
     // These deposits send casts too, whose receivers may still have to start.
     let _ = starlings::until(Duration::from_secs(10), async || check_casts(history).is_ok()).await;
     check_casts(history)
+}
+
+/// Each cast that was accepted is stored or reported as a dead letter, unless a process or a connection was lost with it.
+/// A dead letter does not identify its cast, so the letters are counted for each book.
+fn check_credits(history: &History, stored: &BTreeSet<RequestId>) -> Fallible<()> {
+    let mut records = history.records();
+    records.accounts.read_dead_letters();
+    let Records { credits_accepted, credits_handled, credits_reported, .. } = &records.accounts;
+    let mut lost = BTreeMap::<Book, Vec<_>>::new();
+    for (id, book) in credits_accepted.iter().filter(|(id, _)| !stored.contains(id)) {
+        let handler = credits_handled.get(id);
+        if !handler.map_or(records.has_losses, |it| records.locks.crashed.contains(it)) {
+            lost.entry(*book).or_default().push((id, handler.map(|it| it.node.as_str())));
+        }
+    }
+    for (book, casts) in lost {
+        let reported = credits_reported.get(&book).copied().unwrap_or(0);
+        if casts.len() > reported {
+            return Err(format!(
+                "{book:?} has {reported} dead letters, but lacks these casts, each with the node that handled it: {casts:?}"
+            )
+            .into());
+        }
+    }
+    Ok(())
 }
 
 fn check_casts(history: &History) -> Fallible<()> {

@@ -5,11 +5,14 @@ use std::time::Duration;
 
 use starlings::NodeBuilder;
 use starlings::prelude::*;
-use starlings_testing::World;
+use starlings_testing::{SimulatedDatabase, World};
 
 use crate::history::History;
 use crate::plan::Plan;
 use crate::{Fallible, accounts, bank, cached, deliveries, jobs, losses, services, topics};
+
+/// The node that has another store than the cluster, or none.
+pub(crate) const MISCONFIGURED: &str = "misconfigured@test";
 
 #[derive(Debug, Clone)]
 pub(crate) struct Company {
@@ -23,17 +26,40 @@ fn name(number: usize) -> String {
 
 impl Company {
     pub(crate) async fn start(&self, world: &World, numbers: Range<usize>) -> Fallible<Vec<Node>> {
+        let (company, store) = (self.clone(), self.plan.has_database.then(|| world.database()));
+        let startup = async move |builder| company.start_node(builder, store.clone()).await;
+        world.start_all(numbers.map(name), startup).await
+    }
+
+    /// Starts a node that runs only the books, and keeps running if they are refused.
+    pub(crate) async fn start_misconfigured(
+        &self,
+        world: &World,
+        store: Option<SimulatedDatabase>,
+    ) -> Fallible<Node> {
         let company = self.clone();
-        world
-            .start_all(numbers.map(name), async move |builder| company.start_node(builder).await)
-            .await
+        let startup = async move |builder| -> Fallible<Node> {
+            let node = company.connect(builder, store.clone()).await?;
+            for child in [accounts::kind(&company), accounts::ledger(&company)] {
+                let _ = Supervisor::one_for_one().child(child).start(&node).await;
+            }
+            Ok(node)
+        };
+        world.start([MISCONFIGURED], startup).await.map(|[node]| node)
     }
 
     pub(crate) fn is_voter(&self, node: &Node) -> bool {
         (0..self.plan.voters).any(|number| name(number) == node.name().as_str())
     }
 
-    async fn start_node(&self, mut builder: NodeBuilder) -> Fallible<Node> {
+    async fn connect(
+        &self,
+        mut builder: NodeBuilder,
+        store: Option<SimulatedDatabase>,
+    ) -> Fallible<Node> {
+        if let Some(store) = store {
+            builder = builder.store(store);
+        }
         let mut tables =
             TablesConfig::voters((0..self.plan.voters).map(name)).replicas_max(self.plan.replicas);
         if self.plan.has_files {
@@ -46,7 +72,17 @@ impl Company {
             builder = builder.drain_within(Duration::from_secs(5));
         }
         let node = builder.tables(tables).spawnable::<services::Worker>().start().await?;
+        self.history.records().accounts.dead_letters.push(node.dead_letters());
         node.ready().await;
+        Ok(node)
+    }
+
+    async fn start_node(
+        &self,
+        builder: NodeBuilder,
+        store: Option<SimulatedDatabase>,
+    ) -> Fallible<Node> {
+        let node = self.connect(builder, store).await?;
         cached::open(&node).await?;
         topics::start(&node, &self.history)?;
         if self.plan.starts_in_background {

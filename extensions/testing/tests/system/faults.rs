@@ -5,7 +5,7 @@
 use std::time::Duration;
 
 use starlings::prelude::*;
-use starlings_testing::World;
+use starlings_testing::{DatabaseFault, World};
 use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
 
@@ -61,7 +61,8 @@ impl Faults {
     }
 
     async fn inject(&mut self, node: Node, others: &[Node]) -> Fallible<()> {
-        match self.world.random(if self.is_gentle { 0..4 } else { 0..19 }) {
+        let kinds = if self.company.plan.has_database { 24 } else { 20 };
+        match self.world.random(if self.is_gentle { 0..4 } else { 0..kinds }) {
             0 => self.rolling_restart().await?,
             1 => self.scale_out().await?,
             2 => self.scale_in(&node).await?,
@@ -71,6 +72,9 @@ impl Faults {
             7..9 => self.pause(node),
             9 => self.world.slow_disk(&node, Duration::ZERO..=self.up_to(3)),
             10..12 => self.world.heal(),
+            19 => self.add_misconfigured_node(node.name()).await?,
+            20 => self.world.restart_database(),
+            21.. => self.break_database(&node, others),
             _ if others.is_empty() => {}
             12 => self.flap(node.name()).await?,
             13 => self.rolling_restart().await?,
@@ -95,6 +99,29 @@ impl Faults {
                 );
             }
         }
+    }
+
+    fn break_database(&self, node: &Node, others: &[Node]) {
+        use DatabaseFault::{LateRequests, LostAnswers, Unreachable};
+        let fault = [Unreachable, LostAnswers, LateRequests][self.world.random(0..3_usize)];
+        let others = if self.world.random(0..3) == 0 { others } else { &[] };
+        self.world.break_database(&Vec::from_iter(others.iter().chain([node])), fault);
+    }
+
+    /// Runs a node with another store, or none, for a while. The cluster is whole, since a node that sees no other cannot
+    /// know that its store is the wrong one.
+    async fn add_misconfigured_node(&mut self, running: &NodeId) -> Fallible<()> {
+        self.make_whole(running).await?;
+        let has_none = self.company.plan.has_database && self.world.random(0..2) == 0;
+        self.world.note(if has_none {
+            "a node without a store"
+        } else {
+            "a node with another store"
+        });
+        let store = (!has_none).then(|| self.world.new_database());
+        let node = self.company.start_misconfigured(&self.world, store).await?;
+        sleep(Duration::from_secs(5) + self.up_to(15)).await;
+        self.shut_down(&node).await
     }
 
     /// Several outages of one node in a row, each soon after it has recovered. It can still send when an outage begins.

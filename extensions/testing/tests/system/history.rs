@@ -24,6 +24,7 @@ pub(crate) enum Answer {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Action {
     Deposit(accounts::Book),
+    Credit(accounts::Book),
     Read(accounts::Book),
     Transfer { from: u32, to: u32 },
     Count(counters::Counter),

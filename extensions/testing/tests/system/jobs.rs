@@ -93,11 +93,19 @@ impl Alarm {
 
     /// Returns whether the request has certainly been saved.
     #[call]
-    async fn set(&mut self, id: RequestId, cx: &mut Cx<Self>) -> bool {
+    async fn set(&mut self, id: RequestId, has_database: bool, cx: &mut Cx<Self>) -> bool {
         self.0.insert(id, false);
         let reminder = cx.remind(&id.to_string(), Duration::from_secs(id as u64 % 10), &id);
-        let setting = cx.transaction(|tx| tx.enqueue(&reminder).and_then(|_| tx.save(&self.0)));
-        setting.await.inspect_err(|error| cx.stop(ExitReason::error(error))).is_ok()
+        let outcome = if has_database {
+            // No commit spans two stores, and a spare reminder is better than a missing one.
+            match reminder.await {
+                Ok(_) => cx.save(&self.0).await,
+                Err(error) => Err(error.into()),
+            }
+        } else {
+            cx.transaction(|tx| tx.enqueue(&reminder).and_then(|_| tx.save(&self.0))).await
+        };
+        outcome.inspect_err(|error| cx.stop(ExitReason::error(error))).is_ok()
     }
 
     #[call]
@@ -131,8 +139,8 @@ pub(crate) async fn add(node: &Node, id: RequestId) -> Answer {
     }
 }
 
-pub(crate) async fn remind(node: &Node, id: RequestId, key: u32) -> Answer {
-    match node.keyed::<Alarm>(KIND).get(key.to_string()).set(id).await {
+pub(crate) async fn remind(node: &Node, company: &Company, id: RequestId, key: u32) -> Answer {
+    match node.keyed::<Alarm>(KIND).get(key.to_string()).set(id, company.plan.has_database).await {
         Ok(true) => Answer::Done,
         Err(error) if error.is_retry_safe() => Answer::NotDone,
         Ok(false) | Err(_) => Answer::Unknown,

@@ -7,7 +7,7 @@ use starlings_testing::World;
 use tokio::time::sleep;
 
 use crate::accounts::{self, Book};
-use crate::company::Company;
+use crate::company::{Company, MISCONFIGURED};
 use crate::counters::Counter;
 use crate::history::Action;
 use crate::{bank, cached, counters, jobs, locks, losses, services, topics};
@@ -24,7 +24,11 @@ pub(crate) async fn generate(world: World, company: Company) {
             continue;
         }
         let node = &nodes[world.random(0..nodes.len())];
-        send(node, &company, draw(&world, plan.keys));
+        let action = draw(&world, plan.keys);
+        let is_of_book = matches!(action, Action::Deposit(_) | Action::Credit(_) | Action::Read(_));
+        if is_of_book || node.name().as_str() != MISCONFIGURED {
+            send(node, &company, action);
+        }
         if burst_at.take_if(|at| *at <= world.elapsed()).is_some() {
             world.note(format_args!("a burst of {} deposits on {}", plan.burst, node.name()));
             for _ in 0..plan.burst {
@@ -37,7 +41,7 @@ pub(crate) async fn generate(world: World, company: Company) {
 fn draw(world: &World, keys: u32) -> Action {
     let book =
         if world.random(0..5) == 0 { Book::Ledger } else { Book::Account(world.random(0..keys)) };
-    match world.random(0..135) {
+    match world.random(0..155) {
         0..40 => Action::Deposit(book),
         40..55 => Action::Read(book),
         55..60 => Action::Count(Counter::Added),
@@ -53,6 +57,7 @@ fn draw(world: &World, keys: u32) -> Action {
         100..108 => Action::Job,
         108..113 => Action::Burst,
         113..128 => Action::Publish,
+        128..148 => Action::Credit(book),
         _ => Action::Remind(world.random(0..keys)),
     }
 }
@@ -65,6 +70,7 @@ fn send(node: &Node, company: &Company, action: Action) {
         let history = &company.history;
         let answer = match action {
             Action::Deposit(book) => accounts::deposit(&client, history, id, book).await,
+            Action::Credit(book) => accounts::credit(&client, history, id, book),
             Action::Read(book) => accounts::read(&client, &company, book).await,
             Action::Transfer { from, to } => bank::transfer(&client, id, from, to).await,
             Action::Count(counter) => counters::count(&client, history, counter).await,
@@ -72,7 +78,7 @@ fn send(node: &Node, company: &Company, action: Action) {
             Action::Lock => locks::hold(&client, history).await,
             Action::CachePut => cached::put(&client, id).await,
             Action::Job => jobs::add(&client, id).await,
-            Action::Remind(key) => jobs::remind(&client, id, key).await,
+            Action::Remind(key) => jobs::remind(&client, &company, id, key).await,
             Action::Burst => losses::send(&client, history, id).await,
             Action::Publish => topics::publish(&client, history),
             Action::Work => services::work(&client).await,

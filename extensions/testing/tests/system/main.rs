@@ -116,9 +116,10 @@ async fn run(world: World) -> Fallible<()> {
         jobs::check(&nodes, &company).await?;
     }
     println!(
-        "seed {}: {} nodes, {} faults, {}",
+        "seed {}: {} nodes on {}, {} faults, {}",
         world.seed(),
         plan.nodes,
+        if plan.has_database { "a database" } else { "tables" },
         faults.count(),
         company.history.summary()
     );

@@ -28,6 +28,8 @@ pub(crate) struct Plan {
     pub(crate) duration: Duration,
     /// The nodes beyond this number have no replica of the tables.
     pub(crate) replicas: usize,
+    /// Whether saved state, locks and strong names are in a database. Jobs are always in the tables.
+    pub(crate) has_database: bool,
 }
 
 impl Plan {
@@ -55,6 +57,7 @@ impl Plan {
             burst: if one_in(4) { world.random(1000..=3000) } else { 0 },
             duration: Duration::from_secs(world.random(30..=90)),
             replicas: if one_in(2) { voters + world.random(0..2) } else { NODES_MAX },
+            has_database: one_in(2),
         }
     }
 }
