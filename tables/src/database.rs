@@ -8,13 +8,15 @@
 //! | `peers` | the comparison with the stores of other nodes |
 //! | `missing` | the same comparison on a node without a store |
 //! | `reports` | the reports |
-//! | `copying` | the copy of saved states from the tables |
+//! | `copying` | the move from the tables |
+//! | `records` | the states that no actor owns |
 
 mod copying;
 mod health;
 mod missing;
 mod owners;
 mod peers;
+mod records;
 mod reports;
 mod session;
 

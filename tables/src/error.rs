@@ -190,6 +190,10 @@ pub enum TableError {
     /// that node's message.
     #[error("{}", Escaped(.0))]
     Unrecognized(String),
+    /// The saved state is in another store than the one that this node uses, or a copy to a database was refused. The text
+    /// says why, and what to do.
+    #[error("this node's store does not hold the saved state: {}", Escaped(.0))]
+    WrongStore(String),
 }
 
 /// Aborts a transaction without writing anything, as in `.ok_or(Abort("no payer"))?`. It wraps a message or an
@@ -244,6 +248,7 @@ impl TableError {
             Self::Database(_) => "Database",
             Self::OtherStore => "OtherStore",
             Self::Unrecognized(_) => "Unrecognized",
+            Self::WrongStore(_) => "WrongStore",
         }
     }
 

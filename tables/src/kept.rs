@@ -115,7 +115,7 @@ impl KeptStore for KeptKeys {
 
     fn record(&self, kind: &str, key: &str) -> Option<KeptChange> {
         let view = self.0.shared().view.load();
-        view.as_ref()?.rows.get(KEPT, &bytes_of(&(kind, key))).map(decode)
+        view.as_ref()?.rows.get(KEPT, &bytes_of(&(kind, key))).map(|row| decode(row.value()))
     }
 
     fn mark(&self) -> Option<Vec<u8>> {
@@ -158,7 +158,7 @@ impl KeptStore for KeptKeys {
                 let page = Direction::Ascending.read(&view.rows, KEPT, &mut span.clone(), PAGE_MAX);
                 for row in &page {
                     let (_, key) = key_of::<(String, String)>(row.key())?;
-                    by_key.insert(key, decode(row));
+                    by_key.insert(key, decode(row.value()));
                 }
                 match page.get(PAGE_MAX - 1) {
                     Some(last) => span.from = after(last.key().to_vec()),
@@ -188,7 +188,7 @@ impl KeptStore for KeptKeys {
             let written = tables.transaction(|tx| {
                 for (key, &change) in &changes {
                     let key = bytes_of(&(kind.as_str(), &**key));
-                    let recorded = tx.row(&table, key.clone()).as_ref().map(decode);
+                    let recorded = tx.row(&table, key.clone()).map(|row| decode(row.value()));
                     let record = change.apply_to(recorded, tables.node());
                     tx.write(&table, key, record.map(encode));
                 }
@@ -208,8 +208,8 @@ fn encode(change: KeptChange) -> Encoded {
     (value, Form::default())
 }
 
-fn decode(row: &Row) -> KeptChange {
-    let (time, rest) = row.value().split_first_chunk().unwrap_or((&[0; 8], &[]));
+pub(crate) fn decode(value: &[u8]) -> KeptChange {
+    let (time, rest) = value.split_first_chunk().unwrap_or((&[0; 8], &[]));
     KeptChange { is_kept: rest.is_empty(), at: u64::from_le_bytes(*time) }
 }
 

@@ -92,6 +92,15 @@ impl Tables {
         self.shared().view.load_full().map(ReservedSnapshot)
     }
 
+    /// Returns a snapshot with all writes that were acknowledged before this call.
+    ///
+    /// # Errors
+    /// `NoQuorum` or `NoReplica`.
+    #[doc(hidden)]
+    pub async fn fresh_reserved_snapshot(&self) -> Result<ReservedSnapshot, TableError> {
+        self.fresh_view().await.map(ReservedSnapshot)
+    }
+
     /// Whether other nodes can connect to this node, but do not share its tables.
     #[doc(hidden)]
     #[must_use]

@@ -183,7 +183,9 @@ impl Tables {
     }
 
     /// Whether the tables were configured, or have been used.
-    pub(crate) fn are_started(&self) -> bool {
+    #[doc(hidden)]
+    #[must_use]
+    pub fn are_started(&self) -> bool {
         self.0.is_started.initialized()
     }
 

@@ -5,7 +5,7 @@
 //! | run a job at least once, with retries, delays or cron | a [`Queue`] and a [`Worker`] | [`Jobs::queue`], [`JobsTx`] |
 //! | run a function on whichever worker is free, and get its result | a [`Pool`] and a [`Worker`] | [`Jobs::pool`] |
 //! | let workers outside the cluster take jobs | a [`Gateway`] | [`Worker::through`] |
-//! | keep jobs in a database instead of the tables | | [`JobsIn`] |
+//! | keep jobs in a database instead of the tables | | [`JobsIn`], [`CopyJobs`] |
 //! | wake a keyed actor or a singleton at a time | [`Reminders`] | [`Remind`] |
 //!
 //! ```
@@ -67,14 +67,15 @@ pub use queue::Queue;
 #[doc(hidden)]
 pub use queue::{Control, control};
 pub use reminders::{Remind, Reminder, Reminders};
+pub use tables::CopyJobs;
 pub use tx::JobsTx;
 pub use worker::Worker;
 
 /// The types and extension traits that most programs need: `use starlings_jobs::prelude::*;`
 pub mod prelude {
     pub use crate::{
-        Gateway, Job, JobError, JobId, Jobs, JobsIn, JobsTx, Pool, Priority, Queue, Remind,
-        Reminder, Reminders, Worker,
+        CopyJobs, Gateway, Job, JobError, JobId, Jobs, JobsIn, JobsTx, Pool, Priority, Queue,
+        Remind, Reminder, Reminders, Worker,
     };
 }
 

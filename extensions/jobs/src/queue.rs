@@ -82,7 +82,7 @@ impl Queue {
 
     /// Shows a wrong password, right or schema in the metrics and the observer, even on a node without `store`.
     fn report_if_misconfigured(&self, error: &TableError, node: &Node) {
-        if matches!(error, TableError::Database(_)) {
+        if matches!(error, TableError::Database(_) | TableError::WrongStore(_)) {
             let problem = Problem::error("JobStoreUnusable", &self.name, error);
             node.report_problem(problem.described("this node cannot use the database of a queue"));
         }

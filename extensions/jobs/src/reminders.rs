@@ -158,7 +158,7 @@ impl Reminders {
     }
 
     /// Returns the child spec. The child fails to start if no actor type is declared, or if the node has a cookie but no list of
-    /// voters.
+    /// voters. With `jobs_in`, it also fails if the tables have reminders that were not [copied](crate::CopyJobs).
     #[must_use]
     pub fn into_child(self) -> ChildSpec {
         let queue = Queue::new(Self::QUEUE).into_child();

@@ -6,11 +6,13 @@
 //! | file | holds |
 //! |---|---|
 //! | `changes` | what any node may do: add, cancel, retry, pause, finish |
+//! | `copying` | the move to a database |
 //! | `job_store` | the implementation of the [store](crate::store) traits |
 //! | `planning` | what the dispatcher reads from its replica |
 //! | `step` | what only the dispatcher writes |
 
 mod changes;
+mod copying;
 mod job_store;
 mod planning;
 mod step;
@@ -24,6 +26,8 @@ use crate::error::JobError;
 use crate::proto::id::JobId;
 use crate::proto::lifecycle::{Decision, Key, Options, Phase, Priority, Status};
 use crate::store::{Controls, Spec, encode};
+pub use copying::CopyJobs;
+pub(crate) use copying::check_reminders_moved;
 pub(crate) use job_store::InTables;
 
 /// The format of the rows. A queue of a later format is refused. Format 2 adds a token to the end of each status.

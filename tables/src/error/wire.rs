@@ -51,6 +51,7 @@ fn details_of(error: &TableError) -> Vec<String> {
         | TableError::NotUpgraded(text)
         | TableError::Overflow(text)
         | TableError::Database(text)
+        | TableError::WrongStore(text)
         | TableError::Unrecognized(text) => vec![text.clone()],
         TableError::WrongKey { stored, wanted } => vec![stored.clone(), wanted.clone()],
         TableError::Busy { key, node } => vec![key.clone(), node.as_str().to_owned()],
@@ -127,6 +128,7 @@ fn error_from(kind: &str, details: &[&str]) -> Option<TableError> {
         ("Backup", &[path, why, ..]) => TableError::Backup { path: path.into(), why: why.into() },
         ("Database", &[why, ..]) => TableError::Database(why.into()),
         ("OtherStore", _) => TableError::OtherStore,
+        ("WrongStore", &[why, ..]) => TableError::WrongStore(why.into()),
         ("Closed", _) => TableError::Closed,
         ("Unrecognized", &[message, ..]) => TableError::Unrecognized(message.into()),
         _ => return None,

@@ -45,6 +45,7 @@ impl InDatabase {
         tables: &Tables,
         decode: Decode<'_>,
     ) -> Result<bool, TableError> {
+        tables.check_moved().await?;
         let Self { database, key, .. } = self;
         let mut decode = |state: Option<&StoredState>| {
             state.map(|it| decode(Stored::InDatabase(key, it))).transpose()

@@ -61,3 +61,41 @@ async fn an_instance_that_was_replaced_sets_no_reminder() -> Fallible {
     assert!(refused.await??);
     Ok(())
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn reminders_are_refused_until_a_copy_has_taken_them_along_with_the_jobs() -> Fallible {
+    let Some(server) = PostgresServer::start().await else { return Ok(()) };
+    let (pg, folder) = (server.store(), tempfile::tempdir()?);
+    let tables = || TablesConfig::alone().stored_in(folder.path().join("tables"));
+    let on_tables = || Node::builder("a@test").tables(tables()).start();
+    let on_pg = || Node::builder("a@test").tables(tables()).store(pg.clone()).jobs_in(pg.clone());
+
+    let node = on_tables().await?;
+    serve_reminders(&node).await;
+    serve_tallies(&node).await;
+    node.queue(Reminders::QUEUE).pause().await?;
+    tally(&node, "k").add_later(5, std::time::Duration::ZERO).await??;
+    let job = node.queue("work").add(count_run, ()).await?;
+    node.shutdown().await;
+
+    let node = on_pg().start().await?;
+    let reminders = Supervisor::one_for_one().child(Queue::new(Reminders::QUEUE).into_child());
+    let refusal = reminders.start(&node).await.unwrap_err().to_string();
+    assert!(refusal.contains("copy_jobs_to"), "{refusal}");
+    node.shutdown().await;
+
+    let node = on_tables().await?;
+    assert_eq!(node.tables().copy_all_to(pg.clone()).await?, 3);
+    assert_eq!(node.tables().copy_all_to(pg.clone()).await?, 0);
+    node.shutdown().await;
+
+    let node = on_pg().start().await?;
+    serve_reminders(&node).await;
+    serve_tallies(&node).await;
+    assert!(node.queue("work").status(job).await?.is_some());
+    node.queue(Reminders::QUEUE).resume().await?;
+    until(DEADLINE, async || matches!(tally(&node, "k").add(0).await, Ok(Ok(5)))).await?;
+    let again = node.tables().copy_jobs_to(pg.clone()).await;
+    assert!(matches!(again, Err(TableError::WrongStore(_))), "{again:?}");
+    Ok(())
+}

@@ -12,6 +12,7 @@ mod formats;
 mod jobs;
 #[path = "../tables/lock_model.rs"]
 mod lock_model;
+mod moving;
 mod operating;
 mod restores;
 mod servers;

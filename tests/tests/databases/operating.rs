@@ -61,10 +61,9 @@ async fn states_are_copied_from_the_tables_and_outlast_a_dump_after_which_tokens
     for number in 0..300 {
         tally(&old, &number.to_string()).add(number).await??;
     }
-    tally(&new, "7").add(1000).await??;
-    assert_eq!(old.tables().copy_states_to(server.store()).await?, 299);
+    assert_eq!(old.tables().copy_states_to(server.store()).await?, 300);
     assert_eq!(old.tables().copy_states_to(server.store()).await?, 0);
-    assert_eq!(tally(&new, "7").add(1).await??, 1001);
+    assert_eq!(tally(&new, "7").add(1).await??, 8);
     assert_eq!(tally(&new, "8").add(1).await??, 9);
     assert_eq!(new.tables().keyed_states::<u64>("tallies").range(..).await?.count(), 300);
 

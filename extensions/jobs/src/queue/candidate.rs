@@ -23,6 +23,7 @@ use crate::error::JobError;
 use crate::handle::QueueHandle;
 use crate::proto::id::JobId;
 use crate::store::{Head, QueueStore, Vacancy};
+use crate::tables::check_reminders_moved;
 
 /// How long an unreachable dispatcher has to show that it is alive, in addition to three times the time that a commit takes.
 const ANSWER_TIME: Duration = Duration::from_secs(1);
@@ -36,6 +37,9 @@ const RETRY_PAUSE: Duration = Duration::from_millis(250);
 /// How long a dispatcher whose node shuts down waits for the outcomes of running jobs, if no other node takes over. It exceeds
 /// the default shutdown time of workers, which may be shutting down too.
 pub(super) const RETIREMENT_TIME: Duration = Duration::from_secs(6);
+
+/// How long a start waits to learn whether reminders were left in the tables. After that, the election checks it.
+const MOVE_CHECK_MAX: Duration = Duration::from_secs(3);
 
 /// How long the shell waits for a [`Control`], which is longer than a transaction takes to fail.
 const CONTROL_TIMEOUT: Duration = Duration::from_secs(15);
@@ -70,11 +74,15 @@ struct Withdrawn(ExitReason);
 
 #[actor(name = "starlings.queue", spawnable = false, built_in = true, crate = starlings_runtime)]
 impl Candidate {
-    fn init(settings: Queue, cx: &mut Cx<Self>) -> Result<Self, JobError> {
+    async fn init(settings: Queue, cx: &mut Cx<Self>) -> Result<Self, JobError> {
         settings.check()?;
-        let node = cx.node();
+        let node = &cx.node().clone();
         let queue = QueueHandle::new(node, &settings.name);
         let store = Arc::clone(queue.checked_store(node)?);
+        let moved = timeout(MOVE_CHECK_MAX, check_reminders_moved(node, &settings.name, &*store));
+        if let Ok(Err(error @ TableError::WrongStore(_))) = moved.await {
+            return Err(error.into());
+        }
         crate::reports::add_for_queues(node);
         let (stop, stop_reason) = watch::channel(None);
         node.at_stop(cx.pid().any(), move |reason| _ = stop.send(Some(reason.clone())));
@@ -172,7 +180,12 @@ impl Election {
     async fn next_vacancy(&self) -> Vacancy {
         loop {
             let Some(head) = self.head_when(|_| true).await else {
-                return Vacancy { epoch: 0, unless_answered: None };
+                match check_reminders_moved(&self.node, &self.settings.name, &*self.store).await {
+                    Ok(()) => return Vacancy { epoch: 0, unless_answered: None },
+                    Err(error) => self.settings.report_if_misconfigured(&error, &self.node),
+                }
+                sleep(ASKING_PAUSE).await;
+                continue;
             };
             if let Some(vacancy) = self.wait_for_vacancy(&head).await {
                 return vacancy;

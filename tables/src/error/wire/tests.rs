@@ -58,6 +58,7 @@ fn examples() -> Vec<TableError> {
         TableError::NoReplica,
         TableError::NotUpgraded(text()),
         TableError::Overflow(text()),
+        TableError::WrongStore(text()),
         TableError::Backup { path: "/backup".into(), why: text() },
         TableError::Unrecognized(text()),
     ];

@@ -1,0 +1,172 @@
+//! The move of jobs and reminders from the tables to a database, and the check that no reminder was left behind.
+//!
+//! A queue has a head in a database only once a dispatcher has run there. From then on, its rows in the tables are obsolete.
+
+use starlings_runtime::{BoxFuture, Node};
+use starlings_tables::proto::keys::Span;
+use starlings_tables::proto::row::Row;
+use starlings_tables::proto::tree::Item as _;
+use starlings_tables::store::Store;
+use starlings_tables::{ReservedSnapshot, TableError, Tables};
+
+use super::planning::queue_names;
+use super::{FORMAT, QueueRows, decode, missing_spec, peek};
+use crate::builder::is_in_database;
+use crate::error::JobError;
+use crate::proto::id::JobId;
+use crate::proto::lifecycle::{Decision, Phase, Status};
+use crate::reminders::Reminders;
+use crate::store::{Addition, Change, JobStore, OnKeyTaken, QueueStore, Spec, Target, encode};
+
+/// How many of the latest reminders are searched for one that is waiting.
+const SEARCHED_MAX: usize = 1024;
+
+/// Adds methods to [`Tables`] that copy jobs and reminders into a database.
+///
+/// Call them on a node with a replica, while no node runs a queue or an actor that saves state. The tables keep their rows,
+/// and a copy that has failed or was killed can be repeated.
+///
+/// Jobs keep their ids, keys and due times, and paused queues stay paused. A job that was running is run again. Dead jobs
+/// are not copied, and a database may count the attempts, failures and cron runs of a job from zero.
+#[doc(alias("migrate", "export"))]
+pub trait CopyJobs {
+    /// Copies saved states, kept keys, jobs and reminders. Returns how many states and jobs it has copied.
+    ///
+    /// # Errors
+    /// Those of [`Tables::copy_states_only_to`] and [`CopyJobs::copy_jobs_to`].
+    fn copy_all_to(&self, store: impl Store + JobStore) -> BoxFuture<'_, Result<u64, TableError>>;
+
+    /// Copies only jobs and reminders, for a program that keeps its saved state in another store. Returns how many it has copied.
+    ///
+    /// # Errors
+    /// `WrongStore` names a queue that has already run in the database, or has jobs there that the tables do not have, as after
+    /// a rehearsal. Nothing was copied then. After any other error, some of the jobs may have been copied.
+    fn copy_jobs_to(&self, store: impl JobStore) -> BoxFuture<'_, Result<u64, TableError>>;
+}
+
+impl CopyJobs for Tables {
+    fn copy_all_to(&self, store: impl Store + JobStore) -> BoxFuture<'_, Result<u64, TableError>> {
+        Box::pin(async move {
+            let snapshot = self.fresh_reserved_snapshot().await?;
+            check_target(&snapshot, &store).await?;
+            self.copy_states_with(&store, copy_queues(&snapshot, &store)).await
+        })
+    }
+
+    fn copy_jobs_to(&self, store: impl JobStore) -> BoxFuture<'_, Result<u64, TableError>> {
+        Box::pin(async move {
+            let snapshot = self.fresh_reserved_snapshot().await?;
+            check_target(&snapshot, &store).await?;
+            copy_queues(&snapshot, &store).await
+        })
+    }
+}
+
+/// Fails with `WrongStore` if the queue is that of the reminders, is new in the node's database, and lacks the latest reminder
+/// of the tables. A copy adds that reminder last.
+pub(crate) async fn check_reminders_moved(
+    node: &Node,
+    queue: &str,
+    store: &dyn QueueStore,
+) -> Result<(), TableError> {
+    let tables = Tables::of(node);
+    let may_strand = queue == Reminders::QUEUE && is_in_database(node) && tables.are_started();
+    if !may_strand || store.head().await?.is_some() {
+        return Ok(());
+    }
+    let rows = QueueRows::new(queue);
+    let latest = tables.transaction(|tx| rows.statuses.last(tx, SEARCHED_MAX)).await?;
+    let is_waiting = |row: &&Row| decode(row).is_ok_and(|it: Status| it.phase == Phase::Waiting);
+    let Some(id) = latest.iter().find(is_waiting).and_then(|row| JobId::at_end_of(row.key()))
+    else {
+        return Ok(());
+    };
+    // Another node may have begun to deliver the reminders meanwhile.
+    if store.job(id).await?.is_some() || store.head().await?.is_some() {
+        return Ok(());
+    }
+    Err(TableError::WrongStore(format!(
+        "the tables have reminders that the database lacks, such as the job {id}: copy them with `copy_jobs_to` of `starlings_jobs::CopyJobs`"
+    )))
+}
+
+/// Fails unless each queue of the tables has only jobs of the tables in the database, none of which may have run there.
+async fn check_target(snapshot: &ReservedSnapshot, store: &dyn JobStore) -> Result<(), TableError> {
+    let names = queue_names(snapshot);
+    for summary in store.summaries(0).await? {
+        if !names.contains(&summary.name) {
+            continue;
+        }
+        let (rows, target) = (QueueRows::new(&summary.name), store.queue(&summary.name));
+        let (mut copied, mut is_in_use) = (0, false);
+        for row in snapshot.within(&rows.statuses, Span::default()) {
+            if let Some(job) = rows.addition_for(snapshot, &row)? {
+                copied += u64::from(target.job(job.id).await?.is_some());
+                is_in_use = summary.head.is_some();
+            }
+        }
+        if is_in_use || summary.waiting + summary.running > copied {
+            return Err(TableError::WrongStore(format!(
+                "the queue {:?} has run in the database, or has other jobs there than in the tables: nothing was copied; unless the move is already complete, copy into an empty database",
+                summary.name
+            )));
+        }
+    }
+    Ok(())
+}
+
+async fn copy_queues(snapshot: &ReservedSnapshot, store: &dyn JobStore) -> Result<u64, TableError> {
+    let mut count = 0;
+    for name in queue_names(snapshot) {
+        let (rows, target) = (QueueRows::new(&name), store.queue(&name));
+        if let Some(format) =
+            peek(&rows.queues, snapshot, name.as_bytes()).filter(|it| *it > FORMAT)
+        {
+            return Err(JobError::NewerFormat(format).into());
+        }
+        target.change(&Change::SetPaused(rows.peek_controls(snapshot).is_paused)).await?;
+        for row in snapshot.within(&rows.statuses, Span::default()) {
+            let Some(job) = rows.addition_for(snapshot, &row)? else { continue };
+            // Since an earlier copy, a cron job may have run or been declared again.
+            let is_copied = target.job(job.id).await?.is_some();
+            if is_copied {
+                target.change(&Change::Cancel(Target::Id(job.id))).await?;
+            }
+            target.change(&Change::Add(Box::new(job))).await?;
+            count += u64::from(!is_copied);
+        }
+    }
+    Ok(count)
+}
+
+impl QueueRows {
+    /// The job with this row in `statuses` as a new job, or `None` if it will not run again.
+    fn addition_for(
+        &self,
+        snapshot: &ReservedSnapshot,
+        row: &Row,
+    ) -> Result<Option<Addition>, TableError> {
+        let Some(id) = JobId::at_end_of(row.key()) else { return Ok(None) };
+        let status: Status = decode(row)?;
+        let spec: Spec =
+            decode(snapshot.get(&self.specs, row.key()).ok_or_else(|| missing_spec(id))?)?;
+        let has_key = spec.options.key.as_ref().is_none_or(|key| {
+            snapshot.get(&self.keys, &encode(key)).is_some_and(|it| it.value() == row.key())
+        });
+        let due = match (&status.phase, &spec.options.schedule) {
+            (Phase::Waiting, _) => Some(status.due),
+            (Phase::Running { decision: None, .. }, _) if has_key => Some(status.due),
+            (Phase::Running { decision: Some(Decision::Finished), .. }, Some(schedule))
+                if has_key =>
+            {
+                schedule.next_after(status.due).ok()
+            }
+            (Phase::Running { .. } | Phase::Dead, _) => None,
+        };
+        Ok(due.map(|due| {
+            let is_delayed = status.is_delayed || due != status.due;
+            let status = Status { phase: Phase::Waiting, due, is_delayed, ..status };
+            Addition { id, created_at: due, spec, status, on_key_taken: OnKeyTaken::KeepOther }
+        }))
+    }
+}
