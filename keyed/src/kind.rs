@@ -126,15 +126,15 @@ impl<A: Remote> Kind<A> {
     /// The set of kept keys is replicated in memory to all nodes that host the kind. When this returns, two of those
     /// nodes have recorded the key, or one if there is only one. The actor may still be starting.
     ///
-    /// If every node that hosts the kind passes the same voters to `.tables([..])`, the key is also recorded in the
-    /// tables. It then survives a restart of all nodes, provided that the tables are stored on disk. Neither this
-    /// method nor [`Kind::release`] needs a quorum: without one, the change is recorded later, and a restart of all
-    /// nodes before that undoes it.
+    /// The key is also recorded in the database that was passed to `store`, or else in the tables, if every node that
+    /// hosts the kind passes the same voters to `.tables([..])`. It then survives a restart of all nodes, unless the tables
+    /// are only in memory. Neither this method nor [`Kind::release`] needs the database or a quorum: without it, the change
+    /// is recorded later, and a restart of all nodes before that undoes it.
     ///
-    /// Kept keys are never recorded in an external database, and no method lists them.
+    /// No method lists the kept keys.
     ///
     /// Both methods wait for up to 30 s while the key's shard moves, and then for up to 4 s for a second node and the
-    /// tables. They are safe to repeat.
+    /// record. They are safe to repeat.
     ///
     /// # Errors
     /// Any [`KeyedError`] except `Start`, `Call` and `Cast`. After `Unavailable` or `Unconfirmed`, it is unknown

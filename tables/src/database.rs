@@ -9,10 +9,12 @@
 //! | `missing` | the same comparison on a node without a store |
 //! | `reports` | the reports |
 //! | `copying` | the move from the tables |
+//! | `kept` | the record of the kept keys |
 //! | `records` | the states that no actor owns |
 
 mod copying;
 mod health;
+mod kept;
 mod missing;
 mod owners;
 mod peers;
@@ -24,7 +26,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use starlings_runtime::service::backoff_delay;
+use starlings_runtime::service::{KeptStore, backoff_delay};
 use starlings_runtime::{ChildSpec, Node};
 use tokio::time::{Instant, sleep};
 
@@ -34,6 +36,7 @@ use crate::proto::WAIT_MAX;
 use crate::store::{Answer, DatabaseError, Store};
 use health::Health;
 pub(crate) use health::{Purpose, check_ready};
+use kept::KeptInDatabase;
 pub(crate) use missing::look_for_stores;
 use owners::Checks;
 use peers::Peers;
@@ -58,13 +61,17 @@ pub(crate) struct Database {
 #[doc(hidden)]
 #[must_use]
 pub fn install_store(node: &Node, store: Arc<dyn Store>) -> ChildSpec {
-    node.extension(|| Database {
+    let database = node.extension(|| Database {
         store,
         holders: Holders::default(),
         session: Mutex::default(),
         checks: Mutex::default(),
         health: Mutex::default(),
         peers: Mutex::default(),
+    });
+    // This takes the place of the tables' record, which is installed later.
+    node.extension::<Arc<dyn KeptStore>>(|| {
+        Arc::new(KeptInDatabase { node: node.clone(), database })
     });
     reports::add(node);
     session::child()

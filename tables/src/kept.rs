@@ -55,6 +55,32 @@ impl LogPosition {
 }
 
 impl KeptKeys {
+    pub(crate) fn has_rows(&self) -> bool {
+        self.replica_position().is_some()
+    }
+
+    /// Reads all records of a kind. With a replica, this needs no quorum, and may miss the latest changes.
+    pub(crate) async fn read_all(&self, kind: &str) -> Option<KeptRecords> {
+        let mut span = Span::beginning_with(bytes_of(kind));
+        let mut oldest = None;
+        let mut by_key = BTreeMap::new();
+        loop {
+            let mut wanted = Wanted::default();
+            wanted.add_range(KEPT, span.clone(), Direction::Ascending, PAGE_MAX);
+            let view = self.0.source(&wanted).await.ok()?.view;
+            let oldest = *oldest.get_or_insert_with(|| LogPosition::of(&view));
+            let page = Direction::Ascending.read(&view.rows, KEPT, &mut span.clone(), PAGE_MAX);
+            for row in &page {
+                let (_, key) = key_of::<(String, String)>(row.key())?;
+                by_key.insert(key, decode(row.value()));
+            }
+            match page.get(PAGE_MAX - 1) {
+                Some(last) => span.from = after(last.key().to_vec()),
+                None => return Some(KeptRecords { mark: oldest.encode()?, by_key }),
+            }
+        }
+    }
+
     fn replica_position(&self) -> Option<LogPosition> {
         self.0.shared().view.load().as_deref().map(LogPosition::of)
     }
@@ -145,26 +171,10 @@ impl KeptStore for KeptKeys {
 
     fn fetch(&self, kind: &str) -> BoxFuture<'static, Option<KeptRecords>> {
         let tables = self.0.clone();
-        let mut span = Span::beginning_with(bytes_of(kind));
+        let kind = kind.to_owned();
         Box::pin(async move {
             tables.catch_up().await.ok()?;
-            let mut oldest = None;
-            let mut by_key = BTreeMap::new();
-            loop {
-                let mut wanted = Wanted::default();
-                wanted.add_range(KEPT, span.clone(), Direction::Ascending, PAGE_MAX);
-                let view = tables.source(&wanted).await.ok()?.view;
-                let oldest = *oldest.get_or_insert_with(|| LogPosition::of(&view));
-                let page = Direction::Ascending.read(&view.rows, KEPT, &mut span.clone(), PAGE_MAX);
-                for row in &page {
-                    let (_, key) = key_of::<(String, String)>(row.key())?;
-                    by_key.insert(key, decode(row.value()));
-                }
-                match page.get(PAGE_MAX - 1) {
-                    Some(last) => span.from = after(last.key().to_vec()),
-                    None => return Some(KeptRecords { mark: oldest.encode()?, by_key }),
-                }
-            }
+            Self(tables).read_all(&kind).await
         })
     }
 
@@ -200,7 +210,7 @@ impl KeptStore for KeptKeys {
 }
 
 /// The value of a row is the time of the change as 8 bytes. A release has one more byte.
-fn encode(change: KeptChange) -> Encoded {
+pub(crate) fn encode(change: KeptChange) -> Encoded {
     let mut value = change.at.to_le_bytes().to_vec();
     if !change.is_kept {
         value.push(0);

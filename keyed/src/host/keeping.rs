@@ -3,7 +3,7 @@
 //! Kept keys are in a cache that the hosts of the kind share, and in the tables' record. The cache needs no quorum, and the
 //! record survives a restart of all nodes. Once a key is recorded, its entry in the cache is marked with the version of the
 //! tables. A host whose replica has reached that version consults only the table, so an outdated entry cannot undo a release.
-//! A host without a replica [fetches](fetched) the records of its shards instead.
+//! A host without a replica [fetches](fetched) the records of its shards instead, and so does a host with a database.
 //!
 //! Only the host of a key's shard records it, one batch at a time, so its writes are ordered. A release leaves a tombstone in
 //! the cache, which the shard's next host uses to complete the release and to choose later times. Entries, tombstones and
@@ -43,7 +43,7 @@ const TOMBSTONE_PREFIX: &[u8] = &[0xf8];
 
 pub(super) struct Keeping {
     cache: Cache,
-    /// `None` on a node without tables.
+    /// `None` on a node with neither tables nor a database.
     store: Option<Arc<dyn KeptStore>>,
     /// The keys that have a tombstone or a recorded release, by shard.
     released: BTreeMap<Shard, BTreeSet<Arc<str>>>,
@@ -209,8 +209,8 @@ impl Host {
     /// An entry was put into the cache or removed from it. The event may be older than a `keep` that was handled since.
     pub(super) fn on_cache_changed(&mut self, entry: &[u8], cx: &Cx<Self>) {
         let Some(key) = key_of_entry(entry) else { return };
-        // The host that has released the key may not have reached these tables. If the hosts do not all share the tables,
-        // none of them records keys, so any of them may record the release.
+        // The host that has released the key may not have reached these tables. If the hosts may not all share the records,
+        // each of them records the release.
         if !entry.starts_with(TOMBSTONE_PREFIX)
             && !self.keeping.cache.contains(key)
             && let Some(at) = self.time_of_removal(key)
@@ -353,8 +353,8 @@ impl Host {
 
     /// `keep` does not wait for a quorum.
     fn may_record(&self) -> bool {
-        self.keeping.store.as_ref().is_some_and(|store| store.is_writable())
-            && self.do_hosts_share_tables()
+        let Some(store) = &self.keeping.store else { return false };
+        store.is_writable() && (store.is_database() || self.do_hosts_share_tables())
     }
 
     /// A host without these tables would release a key and leave its record in place.

@@ -10,6 +10,7 @@ mod conformance;
 mod failover;
 mod formats;
 mod jobs;
+mod kept_keys;
 #[path = "../tables/lock_model.rs"]
 mod lock_model;
 mod moving;

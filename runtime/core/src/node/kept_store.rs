@@ -1,5 +1,5 @@
-//! The interface through which keyed actors record their kept keys in the tables, without depending on the tables
-//! crate.
+//! The interface through which keyed actors record their kept keys in the tables or a database, without depending on
+//! the tables crate.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -15,7 +15,7 @@ const RELEASE_RETENTION: Duration = Duration::from_secs(600);
 /// A callback that receives the keys whose record may have changed. It must not block.
 pub type OnKeptChanged = Box<dyn Fn(&Node, Vec<String>) + Send + Sync>;
 
-/// The durable record of the kept keys of each keyed actor type. A node with tables has one as an extension.
+/// The durable record of the kept keys of each keyed actor type. A node with tables or a database has one as an extension.
 pub trait KeptStore: Send + Sync {
     /// Reports the keys that are currently recorded, and then each change. This replaces the kind's previous
     /// subscriber.
@@ -42,6 +42,11 @@ pub trait KeptStore: Send + Sync {
 
     /// Whether the nodes of all these actors use the same tables as this node, with or without a replica.
     fn is_shared_with(&self, hosts: &[AnyPid]) -> bool;
+
+    /// Whether the records are in a database. A host then records keys even if other hosts may not share the records.
+    fn is_database(&self) -> bool {
+        false
+    }
 
     /// Whether a write can be expected to succeed now.
     fn is_writable(&self) -> bool;
