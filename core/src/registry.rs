@@ -8,7 +8,7 @@ use starlings_registry::{
     candidates, fanout,
 };
 use starlings_replication::Services;
-use starlings_runtime::service::{Handoff, Locator, Namespace};
+use starlings_runtime::service::{Handoff, Locator, Namespace, Recipient};
 use starlings_runtime::{
     AnyPid, Candidacy, ChildSpec, Node, NodeInstance, OnConflict, RegistryPort, SpawnError,
 };
@@ -125,6 +125,19 @@ impl RegistryPort for NodeRegistry {
     #[cfg(feature = "keyed")]
     fn is_handing_over_keys(&self, node: &Node) -> bool {
         starlings_keyed::is_leaving_shards(node)
+    }
+
+    fn hosts(&self, node: &Node, actor: Recipient<'_>) -> Vec<AnyPid> {
+        #[cfg(feature = "keyed")]
+        if let Some(kind) = actor.kind {
+            return starlings_keyed::hosts(node, kind);
+        }
+        candidates(node, actor.name).into_iter().map(|(supervisor, _)| supervisor).collect()
+    }
+
+    #[cfg(feature = "keyed")]
+    fn set_excluded(&self, node: &Node, kind: &str, is_excluded: bool) {
+        starlings_keyed::set_excluded(node, kind, is_excluded);
     }
 
     #[cfg(feature = "tables")]

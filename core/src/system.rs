@@ -67,6 +67,8 @@ async fn start(node: &Node, config: PartsConfig) -> Result<(), StartNodeError> {
     if let Some(config) = config.tables {
         children.extend(starlings_tables::children(node, config).await?);
     }
+    #[cfg(all(feature = "tables", feature = "net"))]
+    children.extend(network.is_some().then(starlings_tables::custody_child));
     #[cfg(feature = "net")]
     {
         net::add_reports(node);

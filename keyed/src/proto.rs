@@ -203,6 +203,18 @@ impl State {
         closed
     }
 
+    /// Gives up all shards of a kind whose saved state this node cannot own, or takes shards again.
+    pub fn set_excluded(
+        &mut self,
+        now: Duration,
+        kind: &Key,
+        is_excluded: bool,
+        outbox: &mut Outbox,
+    ) {
+        let act = if is_excluded { Shards::exclude } else { Shards::readmit };
+        self.with_shards(now, kind, outbox, act);
+    }
+
     /// Marks a retirement as an evacuation, which ends by itself when all other hosts withdraw too.
     pub fn note_evacuated(&mut self, now: Duration, kind: &Key, outbox: &mut Outbox) {
         self.with_shards(now, kind, outbox, |shards, _| shards.note_evacuated());

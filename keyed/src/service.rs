@@ -88,6 +88,19 @@ pub fn withdraw(node: &Node) {
     });
 }
 
+/// The hosts of a keyed actor type on a node and on the connected ones.
+#[must_use]
+pub fn hosts(node: &Node, kind: &str) -> Vec<AnyPid> {
+    Key::new(kind).map(|kind| of(node).read(|state| state.hosts(&kind))).unwrap_or_default()
+}
+
+/// See [`State::set_excluded`].
+pub fn set_excluded(node: &Node, kind: &str, is_excluded: bool) {
+    if let Ok(kind) = Key::new(kind) {
+        of(node).apply(|state, now, outbox| state.set_excluded(now, &kind, is_excluded, outbox));
+    }
+}
+
 /// Whether a node has withdrawn, and still has shards that another node would take.
 #[must_use]
 pub fn is_leaving_shards(node: &Node) -> bool {

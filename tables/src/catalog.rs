@@ -19,6 +19,9 @@ pub(crate) const NAMES: &str = "starlings.names";
 pub(crate) const LIVES: &str = "starlings.lives";
 pub(crate) const STATES: &str = "starlings.states";
 
+/// By actor type: the nodes that host it. In a database, this is the kind of those records.
+pub(crate) const HOSTS: &str = "starlings.hosts";
+
 /// By kind and key: the keyed actors that are kept running, each with the time of its `keep`, and the recent releases.
 pub(crate) const KEPT: &str = "starlings.kept";
 

@@ -5,6 +5,8 @@ mod wire;
 
 use std::error::Error;
 use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use starlings_runtime::{Escaped, NodeId};
 use tokio::sync::oneshot;
@@ -29,7 +31,7 @@ use crate::proto::{Answer, HaltReason, NoQuorumCause, ReformError, WAIT_MAX};
 pub enum TableError {
     /// No leader was reached within 5 s. Reads also fail with this error until the local replica has caught up for the
     /// first time. With a [store](crate::store), its database was not available.
-    #[error("{}{}", if matches!(.0, NoQuorumCause::Database(_)) { "" } else { "no quorum: " }, .0)]
+    #[error("{}{}", if matches!(.0, NoQuorumCause::Database(_) | NoQuorumCause::OnlyHere(_)) { "" } else { "no quorum: " }, .0)]
     NoQuorum(NoQuorumCause),
     /// The write reached a leader, but no outcome arrived within 5 s. It may have been committed: call
     /// [`PendingWrite::settle`] to find out.
@@ -116,8 +118,10 @@ pub enum TableError {
     /// The actor was started with neither a cluster name nor a key, so no later instance could find its state.
     #[error("only an actor that was started with a cluster name or a key can save its state")]
     NoSuccessor,
-    /// The actor has not called [`saved`](crate::SaveState::saved).
-    #[error("the actor does not own its saved state yet: call `saved` before `save`")]
+    /// The actor has not called [`saved`](crate::SaveState::saved), or has begun no call or cast since `remove_saved`.
+    #[error(
+        "the actor does not own its saved state yet: call `saved` before `save`, and after `remove_saved`, save only in a later call or cast"
+    )]
     NotTakenOver,
     /// Another instance of the actor has taken over its saved state, or the state was
     /// [removed](crate::SavedStates::remove) from outside the actor.
@@ -280,25 +284,37 @@ impl TableError {
 /// A write whose outcome is not known yet. Its node has asked the Raft group to reject it, unless it is already
 /// committed.
 #[derive(Debug)]
-pub struct PendingWrite(pub(crate) oneshot::Receiver<Reply>);
+pub struct PendingWrite {
+    reply: oneshot::Receiver<Reply>,
+    /// Tells the actor's instance that the outcome is known, if this is a write of saved state.
+    pub(crate) is_settled: Option<Arc<AtomicBool>>,
+}
 
 impl PendingWrite {
+    pub(crate) const fn new(reply: oneshot::Receiver<Reply>) -> Self {
+        Self { reply, is_settled: None }
+    }
+
     /// Waits for the outcome: `true` if the write is committed, `false` if it never will be.
     ///
     /// # Errors
     /// `Unknown` again if 5 s pass without a quorum, or `Forgotten`.
     pub async fn settle(mut self) -> Result<bool, TableError> {
         let deadline = Instant::now() + WAIT_MAX;
-        loop {
-            match timeout_at(deadline, &mut self.0).await {
-                Ok(Ok(Reply::Later(later))) => self.0 = later,
-                Ok(Ok(Reply::Now(Answer::Done(Outcome::Committed(_))))) => return Ok(true),
-                Ok(Ok(Reply::Now(Answer::Done(_) | Answer::NotSent))) => return Ok(false),
+        let is_committed = loop {
+            match timeout_at(deadline, &mut self.reply).await {
+                Ok(Ok(Reply::Later(later))) => self.reply = later,
+                Ok(Ok(Reply::Now(Answer::Done(Outcome::Committed(_))))) => break true,
+                Ok(Ok(Reply::Now(Answer::Done(_) | Answer::NotSent))) => break false,
                 Ok(Ok(Reply::Now(Answer::Unknown | Answer::Forgotten)) | Err(_)) => {
                     return Err(TableError::Forgotten);
                 }
                 Err(_) => return Err(TableError::Unknown(self)),
             }
+        };
+        if let Some(is_settled) = self.is_settled {
+            is_settled.store(true, Ordering::Relaxed);
         }
+        Ok(is_committed)
     }
 }

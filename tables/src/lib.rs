@@ -71,6 +71,8 @@ pub use proto::{HaltReason, NoQuorumCause, ReformError};
 pub use reform::RemoteReformError;
 #[doc(hidden)]
 pub use reserved::{ReservedSnapshot, ReservedTable};
+#[doc(hidden)]
+pub use saved::custody_child;
 pub use saved::{ActorTx, OwnerFence, SaveState, SavedRows, SavedStates, StateHosts};
 pub use service::{Tables, children};
 pub use table::{Table, TableRows, TableSnapshot, TableStats, Versioned};

@@ -1,26 +1,28 @@
-//! Persistent actor state. An actor with a cluster name or a key has two rows: its state, and the pid of the instance
-//! that owns the state.
+//! Persistent actor state. An actor with a cluster name or a key has one record in its store: its state, and the instance that
+//! owns the state.
 //!
 //! Invariant: only the owner writes the state, and it writes states in the order of its calls. No reply precedes a state
 //! that was persisted before it.
 //!
 //! | file | holds |
 //! |---|---|
+//! | `record` | the interface to a store, which `rows` implements for the tables, and `in_database` for a [store](crate::store) |
 //! | `instance` | all that is kept for one instance of an actor |
+//! | `custody` | whether this node may own the states of an actor type |
+//! | `takeover` | the start and the end of an instance's ownership |
 //! | `ownership` | the decisions of the input gate |
-//! | `gate` | the answers to the runtime, and the checks of the owner row |
+//! | `gate` | the answers to the runtime, and the checks of the owner |
 //! | `output` | the decisions of the output gate |
 //! | `persisting` | their driver, which sends held replies |
-//! | `writer` | the ordered, coalescing writer |
+//! | `commit`, `writer` | what an instance has asked to write, and the task that writes it |
+//! | `write_queue` | the node's limit on writes in flight |
 //! | `actor_tx` | transactions that include the state |
 //! | `fence` | what reminders need of an instance |
 //! | `states` | access from outside the actors |
-//! | `rows` | the two rows, and the transactions on them |
-//! | `in_database` | the same operations on a [store](crate::store) |
-//! | `committing` | the wait for room, and the settling of unknown outcomes |
 
 mod actor_tx;
-mod committing;
+mod commit;
+mod custody;
 mod fence;
 mod gate;
 mod in_database;
@@ -28,8 +30,11 @@ mod instance;
 mod output;
 mod ownership;
 mod persisting;
+mod record;
 mod rows;
 mod states;
+mod takeover;
+mod write_queue;
 mod writer;
 
 use std::future::ready;
@@ -41,10 +46,11 @@ use starlings_runtime::{Actor, BoxFuture, Cx};
 
 use crate::error::TableError;
 pub use actor_tx::ActorTx;
+use commit::StateWrite;
+pub use custody::child as custody_child;
 pub use fence::OwnerFence;
 use instance::Instance;
 pub use states::{SavedRows, SavedStates, StateHosts};
-use writer::{Awaiter, Change};
 
 /// Keeps the state of an actor with a cluster name, a strong name or a key in the tables or in the node's
 /// [store](crate::store), where the next instance of the actor finds it, on any node and after any crash.
@@ -64,14 +70,19 @@ use writer::{Awaiter, Change};
 pub trait SaveState {
     /// Makes this instance the owner of the state, and returns what was saved last. Call it in `init`.
     ///
-    /// It needs a quorum, so await `node.tables().ready()` before you start the actor, unless it has a strong name.
+    /// If the store is not available within 5 s, return the error from `init`. That is no crash: a singleton waits as a standby,
+    /// and the casts for a keyed actor stay queued.
+    ///
+    /// A node runs a keyed actor type or a singleton only while it can own the state. It gives the type up if the other hosts
+    /// keep the state in another store, if it is cut off from most of them, or if it alone has lacked the store for 10 s.
+    /// After it has lost two hosts or more at once, it waits 3 s for a sign of life from them in the store.
     ///
     /// When many actors load or save at once, they wait in a queue instead of failing with `Overloaded`. An actor that
     /// never saves leaves no rows when it exits.
     ///
     /// # Errors
-    /// `NoSuccessor`; `BadValue` if the state is not a `T`, in which case the state and its owner are unchanged; and the
-    /// errors of a transaction.
+    /// `NoSuccessor`; `BadValue` if the state is not a `T`, in which case the state and its owner are unchanged;
+    /// `WrongStore`; and the errors of a transaction.
     fn saved<T: DeserializeOwned + Send + 'static>(
         &self,
     ) -> BoxFuture<'static, Result<Option<T>, TableError>>;
@@ -91,9 +102,12 @@ pub trait SaveState {
     /// `BadValue` if the state could not be read back as any type that this instance has passed to `saved`. Without
     /// `named_values`, a state of another type than those is saved anyway, with a warning.
     /// `NotTakenOver` before [`SaveState::saved`], and `PersistFailed` after a failed [`SaveState::persist`]. Otherwise the
-    /// errors of a transaction. An unknown outcome is settled internally, so `Unknown` and `Forgotten` mean that the outage
-    /// has lasted for 15 s. The stored state may then be newer than the actor's memory, so stop the actor, or save again
-    /// before it answers from memory. A save that follows a `persist` waits for as long as that `persist` is retried.
+    /// errors of a transaction. A save that follows a `persist` waits for as long as that `persist` is retried.
+    ///
+    /// `Unknown` and `Forgotten` mean that an outage has lasted for 15 s, and that the stored state may be newer than the actor's
+    /// memory. Unless the handler settles the write or saves again, the instance exits before its next message, with the reason
+    /// [`NO_STORE`](starlings_runtime::ExitReason::NO_STORE). If nothing would restart it, it continues, and its node reports
+    /// the error `SaveInDoubt`.
     fn save<T: Serialize + ?Sized>(&self, state: &T) -> BoxFuture<'static, Result<(), TableError>>;
 
     /// Saves the state in the background, and holds all later replies of this instance until the state is durable.
@@ -103,14 +117,16 @@ pub trait SaveState {
     /// While 1,024 replies are held, the actor begins no further message. The state is encoded and queued as by
     /// [`save`](SaveState::save), and the actor's exit waits for it in the same way.
     ///
-    /// Only replies are held: casts, calls and other effects of the handler take place at once.
+    /// Only replies are held: casts, calls and other effects of the handler take place at once. The write begins when the actor
+    /// next waits, and includes the reminders that it has set or cancelled until then, if they are in the same store.
     ///
-    /// While the tables have no quorum, the write is retried until it succeeds or the node stops its actors. Calls time out
-    /// meanwhile, and later saves and the actor's exit wait too.
+    /// While the tables have no quorum, the write is retried until it succeeds, or until the node stops its actors or
+    /// gives their type up. Calls time out meanwhile, and later saves and the actor's exit wait too.
     ///
     /// If the state cannot be stored for another reason, the instance exits after its current handler and writes nothing
     /// more. The calls whose replies waited for the state fail with `Down`. The exit reason has the kind `"PersistFailed"`, or
-    /// [`REPLACED`](starlings_runtime::ExitReason::REPLACED) if the instance has lost its ownership.
+    /// [`REPLACED`](starlings_runtime::ExitReason::REPLACED) if the instance has lost its ownership. The casts whose changes
+    /// are lost become dead letters, with the reason `NotStored`.
     ///
     /// # Errors
     /// `TooLarge`; `BadValue` if the state could not be read back as a type that this instance has passed to `saved`;
@@ -135,12 +151,12 @@ pub trait SaveState {
     /// database. It fails with `OtherStore` if it uses a table.
     ///
     /// # Errors
-    /// `Replaced`, `NotTakenOver`, `NoSuccessor`, `PersistFailed`, and the errors of a transaction. An unknown outcome is
-    /// settled internally for 15 s. After `Unknown` or `Forgotten`, the stored state may be newer than the actor's memory,
-    /// so stop the actor, and let its next instance load the state.
+    /// `Replaced`, `NotTakenOver`, `NoSuccessor`, `PersistFailed`, and the errors of a transaction. An unknown outcome
+    /// has the same effect as that of a [`save`](SaveState::save).
     ///
     /// # Cancel safety
-    /// If the future is dropped, the transaction may still be committed as a whole, but not after a later save.
+    /// If the future is dropped, the transaction may still be committed as a whole, but not after a later save. Its outcome
+    /// counts as unknown.
     fn transaction<'a, T: Send + 'a>(
         &'a mut self,
         body: impl FnMut(&mut ActorTx<'_, '_>) -> Result<T, TableError> + Send + 'a,
@@ -149,7 +165,10 @@ pub trait SaveState {
         Box::pin(ready(Err(TableError::NoSuccessor)))
     }
 
-    /// Removes the state and its owner, in order with the saves. To save again, call [`SaveState::saved`] first.
+    /// Removes the state, in order with the saves. This instance stays the owner.
+    ///
+    /// Saves fail with `NotTakenOver` until the actor begins its next call or cast, so that neither a timer nor `terminate` brings
+    /// the data back.
     ///
     /// # Errors
     /// The same as [`SaveState::save`].
@@ -182,37 +201,37 @@ impl<A: Actor> SaveState for Cx<A> {
 
     fn save<T: Serialize + ?Sized>(&self, state: &T) -> BoxFuture<'static, Result<(), TableError>> {
         let queued = Instance::of(self)
-            .and_then(|instance| instance.enqueue(Change::Save(instance.encode(state)?)));
+            .and_then(|instance| instance.enqueue(StateWrite::Save(instance.encode(state)?)));
         queued.unwrap_or_else(|error| Box::pin(ready(Err(error))))
     }
 
     fn persist<T: Serialize + DeserializeOwned>(&self, state: &T) -> Result<(), TableError> {
         let queued = Instance::of(self).and_then(|instance| {
             let state = instance.encode_strictly(state)?;
-            if !instance.holds_all_replies {
+            if !instance.traits.holds_all_replies {
                 return Err(TableError::CannotHoldReplies);
             }
-            instance.enqueue_for(Change::Save(state), Awaiter::Replies)
+            instance.enqueue_persisted(state)
         });
         queued.inspect_err(|error| {
-            let reason = persisting::exit_reason(error);
-            if let Some(instance) = self.gate::<Instance>() {
-                instance.state.lock().output.on_refused(reason.clone());
-            }
-            self.stop(reason);
+            self.stop(Instance::refuse_persist(self.gate::<Instance>().as_deref(), error));
         })
     }
 
     fn transaction<'a, T: Send + 'a>(
         &'a mut self,
-        body: impl FnMut(&mut ActorTx<'_, '_>) -> Result<T, TableError> + Send + 'a,
+        mut body: impl FnMut(&mut ActorTx<'_, '_>) -> Result<T, TableError> + Send + 'a,
     ) -> BoxFuture<'a, Result<T, TableError>> {
         let instance = Instance::of(self);
-        Box::pin(async move { instance?.transaction(body).await })
+        Box::pin(async move {
+            let mut value = None;
+            instance?.transaction(&mut |tx| body(tx).map(|it| value = Some(it))).await?;
+            value.ok_or(TableError::Forgotten)
+        })
     }
 
     fn remove_saved(&self) -> BoxFuture<'static, Result<(), TableError>> {
-        let queued = Instance::of(self).and_then(|instance| instance.enqueue(Change::Remove));
+        let queued = Instance::of(self).and_then(|instance| instance.enqueue(StateWrite::Remove));
         queued.unwrap_or_else(|error| Box::pin(ready(Err(error))))
     }
 

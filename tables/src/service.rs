@@ -351,8 +351,8 @@ impl Tables {
             Ok(Ok(Reply::Now(Answer::Forgotten | Answer::Unknown)) | Err(_)) => {
                 Err(TableError::Forgotten)
             }
-            Ok(Ok(Reply::Later(later))) => Err(TableError::Unknown(PendingWrite(later))),
-            Err(_) => Err(TableError::Unknown(PendingWrite(reply))),
+            Ok(Ok(Reply::Later(later))) => Err(TableError::Unknown(PendingWrite::new(later))),
+            Err(_) => Err(TableError::Unknown(PendingWrite::new(reply))),
         }
     }
 }

@@ -404,6 +404,11 @@ impl Tx<'_> {
         self.writes.clear();
     }
 
+    /// Whether all rows that it has read are as they were at this log index.
+    pub(crate) fn has_read_nothing_after(&self, index: u64) -> bool {
+        self.reads.iter().all(|read| self.view.rows.holds(index, &read))
+    }
+
     /// The reads on which it conflicts with any transaction like it: rows that it also writes, and ranges of tables that it
     /// writes to.
     fn contested(&self) -> impl Iterator<Item = Contested> {

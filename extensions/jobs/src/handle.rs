@@ -192,7 +192,10 @@ impl QueueHandle {
     pub(crate) async fn commit(&self, change: &Change) -> Result<Changed, JobError> {
         let store = self.checked_store(&self.node)?;
         let fenced = match &self.fence {
-            Some(fence) => fence.commit(|tx| store.change_within(tx, change)).await?,
+            Some(fence) => {
+                let (store, change) = (Arc::clone(store), change.clone());
+                fence.commit(move |tx| store.change_within(tx, &change)).await?
+            }
             None => None,
         };
         let changed = match fenced {

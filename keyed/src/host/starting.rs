@@ -324,11 +324,18 @@ impl Host {
             (current, Err(error)) => {
                 let failure = Failure::new(&error);
                 for asker in current.map(|it| std::mem::take(&mut it.askers)).unwrap_or_default() {
-                    asker.send(Err(Refusal::Start(failure.clone())));
+                    asker.send(Err(if is_open {
+                        Refusal::Start(failure.clone())
+                    } else {
+                        Refusal::Later
+                    }));
                 }
                 let Some(failures) = self.remove_exited(shard, &key, id) else { return };
                 self.troubles.note(Trouble::FailedStart, 1, (Some(&key), &error), cx.node());
-                let pause = Pause { after: id, failure: Some(failure), failures: failures + 1 };
+                // Casts outlast an outage of the store.
+                let counts = !matches!(&error, SpawnError::InitFailed(it) if it.kind() == ExitReason::NO_STORE);
+                let failures = failures + u32::from(counts);
+                let pause = Pause { after: id, failure: Some(failure), failures };
                 self.continue_after_exit(shard, key, Some(pause), cx);
             }
         }

@@ -74,6 +74,14 @@ pub(super) struct Shards {
     is_paced: bool,
     /// Whether it has withdrawn only for as long as another node takes shards.
     is_evacuated: bool,
+    exclusion: Option<Exclusion>,
+}
+
+/// This node cannot own the saved state of the kind, so it has no shards.
+#[derive(Debug, Clone, Copy)]
+struct Exclusion {
+    /// Whether it takes shards again afterwards.
+    resumes: bool,
 }
 
 /// How long the host will be there.
@@ -137,6 +145,7 @@ impl Shards {
             offers: BTreeMap::new(),
             is_paced: false,
             is_evacuated: false,
+            exclusion: None,
         }
     }
 
@@ -162,6 +171,9 @@ impl Shards {
     }
 
     pub(super) fn withdraw(&mut self, cx: &mut Context<'_>) {
+        if let Some(exclusion) = &mut self.exclusion {
+            exclusion.resumes = false;
+        }
         if self.status == Status::Active {
             self.status = Status::Withdrawn;
             self.turns = Turns::default();
@@ -175,6 +187,24 @@ impl Shards {
         self.is_paced = true;
         self.is_evacuated = false;
         self.withdraw(cx);
+    }
+
+    /// Closes all shards, even if no other node is known to take them.
+    pub(super) fn exclude(&mut self, cx: &mut Context<'_>) {
+        if self.exclusion.is_none() {
+            let resumes = self.is_active();
+            self.withdraw(cx);
+            self.exclusion = Some(Exclusion { resumes });
+            for shard in 0..self.shape.slots {
+                self.close(cx, shard, None);
+            }
+        }
+    }
+
+    pub(super) fn readmit(&mut self, cx: &mut Context<'_>) {
+        if self.exclusion.take().is_some_and(|it| it.resumes) {
+            self.rejoin(cx);
+        }
     }
 
     pub(super) const fn note_evacuated(&mut self) {
@@ -200,7 +230,9 @@ impl Shards {
 
     /// Undoes [`Shards::withdraw`].
     pub(super) fn rejoin(&mut self, cx: &mut Context<'_>) {
-        if self.status == Status::Withdrawn {
+        if let Some(exclusion) = &mut self.exclusion {
+            exclusion.resumes = true;
+        } else if self.status == Status::Withdrawn {
             self.status = Status::Active;
             self.is_paced = false;
             self.is_evacuated = false;

@@ -47,6 +47,16 @@ impl ExitReason {
     /// saved state. This is not a crash: it does not count towards the restart intensity of a supervisor.
     pub const REPLACED: &str = "Replaced";
 
+    /// The [kind](ExitReason::kind) of the reason with which an actor exits, or fails to start, because its node cannot use the
+    /// store of its saved state at present. This is not a crash either: a singleton waits as a standby, and the casts for a
+    /// keyed actor stay queued.
+    pub const NO_STORE: &str = "NoStore";
+
+    /// Whether it is the store of the actor's saved state that has ended the actor.
+    pub(crate) fn is_of_store(&self) -> bool {
+        [Self::REPLACED, Self::NO_STORE].contains(&self.kind())
+    }
+
     /// Creates an [`ExitReason::Error`] with this message, truncated to [`REASON_BYTES_MAX`].
     pub fn error(message: impl fmt::Display) -> Self {
         Self::Error(truncated(message.to_string()))

@@ -18,7 +18,7 @@
 //! | starting instances of keyed actors | [`Hosted`], [`OnStart`], [`QueuedStart`] |
 //! | electing cluster singletons | [`Turns`], [`Sight`], [`Standing`], and [`RegistryPort`](crate::RegistryPort) |
 //! | state handoff | [`Handoff`], [`Encoded`] |
-//! | input and output gates, which hold messages and replies for persistent actor state | [`Gate`], [`Admission`], [`AskGate`], [`HeldReply`] |
+//! | input and output gates, which hold messages and replies for persistent actor state | [`Gate`], [`Admission`], [`AskGate`], [`HeldReply`], [`after_yield`], [`registry_of`] |
 //! | routing: finding an instance | [`Namespace`], [`Locator`], [`Location`], [`Need`], [`RouteChanges`], [`Retry`] |
 //! | routing: sending to it | [`AddressSpace`], [`Address`], [`HostRequest`], [`RelayedCall`], [`Recipient`], [`CAST_WAIT_MAX`] |
 //! | stored values | [`Form`], [`NAMED_FORM`], [`encode_kept`], [`encode_named`], [`decode_kept`], [`ReadBack`], [`StoreError`] |
@@ -96,6 +96,11 @@
 //! | `Node::drop_backlog` | turns the casts that were waiting for a successor into dead letters |
 //! | `RegistryPort::register_successor` | gives a cluster name to an actor, and returns its [`Handoff`] |
 //! | `Cx::lasting_name` | the key or cluster name that all instances of an actor share |
+//! | `Cx::will_be_restarted`, `Cx::has_remote_parent` | whether another instance follows an abnormal exit, and whether another node decides where |
+//! | `Node::has_lost_conflict` | whether an instance has lost its name or its shard in a conflict |
+//! | `Node::has_lost_node` | whether a node is neither connected nor known to have shut down |
+//! | `Node::report_dead_letter` | reports one cast as a dead letter |
+//! | `RegistryPort::hosts`, `RegistryPort::set_excluded` | list the nodes that run an actor type, and make this node give its shards up |
 //! | `Cx::set_gate`, `Cx::gate` | sets and returns the [`Gate`] of an instance |
 //! | `Cx::can_hold_all_replies` | whether a gate set now would hold every reply; it misses calls whose handlers have started |
 //!
@@ -181,6 +186,7 @@ pub use crate::node::journal::{Details, Entry, Journal, Topic};
 pub use crate::node::kept_store::{KeptChange, KeptMark, KeptRecords, KeptStore, OnKeptChanged};
 pub use crate::node::leaving::DrainHold;
 pub use crate::node::problems::{Lasting, OpenCall, Problem, ProblemSummary};
+pub use crate::node::registry::registry_of;
 pub use crate::node::timings::{BUCKET_BOUNDS, Sample, Timing, TimingSummary};
 pub use crate::node::waiters::Waiters;
 pub use crate::platform::{Platform, ScheduledTask, SimulatedFile, Simulator, TaskOrigin};
@@ -192,6 +198,7 @@ pub use crate::remote::interface::{Interface, Operation, OperationKind};
 pub use crate::remote::invoking::Invoker;
 pub use crate::remote::lookup::check_of;
 pub use crate::remote::sender::NumberedSenders;
+pub use crate::remote::sender::after_yield;
 pub use crate::remote::wire::{Check, Form, NAMED_FORM, decode_kept, encode_kept};
 pub use crate::routing::address::{Address, AddressSpace};
 pub use crate::routing::dead_letters::Recipient;

@@ -133,6 +133,12 @@ impl Database {
         }
     }
 
+    /// The id of the database, while this node has a session in it and the latest renewal has succeeded.
+    pub(crate) fn current_id(&self) -> Option<String> {
+        let id = self.health.lock().renewal.as_ref().map(|it| it.store_id.clone());
+        id.filter(|_| self.has_session())
+    }
+
     /// For how long no operation has succeeded.
     pub(crate) fn silence(&self) -> Duration {
         self.health.lock().answered_at.map_or(Duration::MAX, |at| at.elapsed())

@@ -148,6 +148,8 @@ fn details_of_cause(cause: &NoQuorumCause) -> Vec<String> {
         NoQuorumCause::Electing => ("Electing", &[]),
         NoQuorumCause::CatchingUp => ("CatchingUp", &[]),
         NoQuorumCause::NoGroup => ("NoGroup", &[]),
+        NoQuorumCause::CutOff => ("CutOff", &[]),
+        NoQuorumCause::OnlyHere(node) => ("OnlyHere", from_ref(node)),
         NoQuorumCause::Database(why) => return vec!["Database".to_owned(), why.clone()],
     };
     [name].into_iter().chain(nodes.iter().map(NodeId::as_str)).map(str::to_owned).collect()
@@ -166,6 +168,8 @@ fn cause_from(name: &str, nodes: &[&str]) -> Option<NoQuorumCause> {
         "Electing" => NoQuorumCause::Electing,
         "CatchingUp" => NoQuorumCause::CatchingUp,
         "NoGroup" => NoQuorumCause::NoGroup,
+        "CutOff" => NoQuorumCause::CutOff,
+        "OnlyHere" => NoQuorumCause::OnlyHere(nodes.next()??),
         _ => return None,
     })
 }

@@ -6,11 +6,10 @@ use std::ops::{Deref, DerefMut};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::committing::Room;
-use super::instance::Instance;
+use super::instance::{Doubt, Instance};
+use super::write_queue::WritePermit;
 use crate::error::TableError;
-use crate::store::{StateChange, StoredState};
-use crate::transaction::{Detached, Tx};
+use crate::transaction::Tx;
 
 /// A running transaction of an actor, which [`SaveState::transaction`](crate::SaveState::transaction) passes to its
 /// closure.
@@ -25,6 +24,7 @@ use crate::transaction::{Detached, Tx};
 pub struct ActorTx<'a, 'tx> {
     tx: &'a mut Tx<'tx>,
     instance: &'a Instance,
+    has_saved: bool,
 }
 
 impl ActorTx<'_, '_> {
@@ -35,41 +35,46 @@ impl ActorTx<'_, '_> {
     /// An error leaves the transaction unchanged.
     pub fn save<T: Serialize + DeserializeOwned>(&mut self, state: &T) -> Result<(), TableError> {
         let encoded = self.instance.encode_strictly(state)?;
-        let Some(detached) = &mut self.tx.detached else {
-            return self.instance.rows.save(self.tx, &encoded);
-        };
-        detached.state = Some(StoredState { bytes: encoded.0, form: encoded.1 });
+        self.instance.state.lock().check_not_removed()?;
+        self.instance.record.set_state(self.tx, Some(&encoded));
+        self.has_saved = true;
         Ok(())
     }
 }
 
+/// The closure of a transaction of the program.
+type Body<'a> = &'a mut (dyn FnMut(&mut ActorTx<'_, '_>) -> Result<(), TableError> + Send);
+
 impl Instance {
-    /// Runs a transaction of the program after the earlier changes of this instance.
+    /// Runs a transaction of the program after the earlier writes of this instance.
     ///
-    /// The caller borrows the actor's context mutably, so no later change can be queued before this returns.
-    pub(super) async fn transaction<T>(
-        &self,
-        mut body: impl FnMut(&mut ActorTx<'_, '_>) -> Result<T, TableError>,
-    ) -> Result<T, TableError> {
+    /// The caller borrows the actor's context mutably, so no later save can be queued before this returns.
+    pub(super) async fn transaction(&self, body: Body<'_>) -> Result<(), TableError> {
         self.flushed().await;
         let _turn = self.turn.lock().await;
         self.state.lock().check_not_failed()?;
-        self.as_owner(async {
-            // The size is not known before the closure has run. The node's write window still limits the bytes.
-            let room = Room::wait(&self.tables, &self.pid, 0).await?;
-            if let Some(stored) = &self.in_database {
-                let (value, Detached { state, attachments, .. }) =
-                    self.tables.run_detached(|tx| body(&mut ActorTx { tx, instance: self }))?;
-                let change = state.map_or(StateChange::Keep, StateChange::Save);
-                return room.run(stored.write(change, attachments)).await.map(|()| value);
-            }
-            let commit = room.commit(|tx| {
-                self.rows.fence(tx)?;
-                body(&mut ActorTx { tx, instance: self })
-            });
-            commit.await
-        })
-        .await
+        // The size is not known before the closure has run. The node's write window still limits the bytes.
+        let permit = WritePermit::wait(&self.tables, &self.pid, 0).await;
+        let mut has_saved = false;
+        let mut run = |tx: &mut Tx<'_>| {
+            let mut tx = ActorTx { tx, instance: self, has_saved: false };
+            body(&mut tx).inspect(|()| has_saved = tx.has_saved)
+        };
+        // If this future is dropped, the outcome stays unknown.
+        let earlier_doubt = self.state.lock().doubt.replace(Doubt::default());
+        let mut outcome = match permit {
+            Ok(permit) => self.commit_as_owner(&permit, &mut run).await,
+            Err(error) => Err(error),
+        };
+        let mut state = self.state.lock();
+        state.doubt = earlier_doubt;
+        state.note_error(outcome.as_ref().err());
+        match &mut outcome {
+            Ok(()) if has_saved => state.note_stored(true),
+            Ok(()) => {}
+            Err(error) => state.note_doubt(error),
+        }
+        outcome
     }
 }
 

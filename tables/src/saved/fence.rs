@@ -5,15 +5,15 @@ use std::collections::BTreeSet;
 use std::fmt;
 use std::sync::Arc;
 
-use parking_lot::RwLock;
+use parking_lot::{Mutex, RwLock};
 use starlings_runtime::{Actor, Cx, Node};
+use tokio::time::Instant;
 
-use super::committing::Room;
 use super::instance::Instance;
-use super::ownership::Owner;
+use super::ownership::{Owner, Role};
 use crate::error::TableError;
-use crate::store::StateChange;
-use crate::transaction::{Detached, Tx};
+use crate::proto::WAIT_MAX;
+use crate::transaction::Tx;
 
 /// Lets an extension crate commit on behalf of an instance, without borrowing its context.
 #[doc(hidden)]
@@ -36,61 +36,75 @@ impl OwnerFence {
         node.extension(ConfirmedTypes::default).0.write().insert(TypeId::of::<A>());
     }
 
-    /// Commits a change that does not touch the state, unless another instance has taken the state over. It waits for the
-    /// earlier saves and removals, but not for later ones, and never delays a save by not being polled.
+    /// Commits a change together with what the actor has saved since it last yielded, unless another instance has taken the state
+    /// over. If the change is for another store than the state, it follows that save.
     ///
-    /// Returns `None` if no commit can include both the check and the change. The check has then passed, and the caller commits
-    /// the change itself.
+    /// Returns `None` if no commit can include both the check of the owner and the change. The check has then passed, and the
+    /// caller commits the change itself.
     ///
     /// # Errors
     /// `Replaced`, `PersistFailed`, and the errors of a transaction.
-    pub async fn commit<T>(
+    pub async fn commit<T: Send + 'static>(
         &self,
-        mut change: impl FnMut(&mut Tx<'_>) -> Result<T, TableError>,
+        change: impl Fn(&mut Tx<'_>) -> Result<T, TableError> + Send + Sync + 'static,
     ) -> Result<Option<T>, TableError> {
-        let Instance { tables, rows, in_database, state, .. } = &*self.0;
-        self.0.earlier_changes_finished().await;
-        state.lock().check_not_failed()?;
-        let outcome = if in_database.is_some() {
-            self.commit_in_database(change).await
-        } else {
-            tables.transaction(|tx| self.check(rows.owner(tx)).and_then(|()| change(tx))).await
-        };
-        if !matches!(outcome, Err(TableError::OtherStore | TableError::NotTakenOver)) {
-            return outcome.map(Some);
+        if self.0.state.lock().ownership.role() == Role::Unclaimed {
+            return Ok(None);
         }
-        let owner = match in_database {
-            Some(stored) => stored.owner(tables.node()).await?,
-            None => tables.transaction(|tx| Ok(rows.owner(tx))).await?,
-        };
-        self.check(owner).map(|()| None)
+        let value = Arc::new(Mutex::new(None));
+        let slot = Arc::clone(&value);
+        let apply = Arc::new(move |tx: &mut Tx<'_>| change(tx).map(|it| *slot.lock() = Some(it)));
+        let own = Arc::clone(&apply);
+        let mut outcome = self.0.commit_change(Box::new(move |tx| own(tx))).await;
+        if matches!(outcome, Err(TableError::OtherStore)) && self.has_tables_beside_state() {
+            outcome = self.commit_in_tables(&*apply).await;
+        }
+        match outcome {
+            Ok(()) => Ok(value.lock().take()),
+            Err(TableError::OtherStore) => self.check_owner().await.map(|()| None),
+            Err(error) => Err(error),
+        }
     }
 
-    /// The writes of an instance to a database are numbered, so this one takes its turn among them, in a task of its own.
-    async fn commit_in_database<T>(
+    fn has_tables_beside_state(&self) -> bool {
+        self.0.tables.database().is_some() && self.0.tables.are_started()
+    }
+
+    /// Commits a change of the tables for a state in a database. A successor changes the same rows only after its takeover. So the
+    /// change is safe if its rows are as they were before the check of the owner.
+    async fn commit_in_tables(
         &self,
-        change: impl FnMut(&mut Tx<'_>) -> Result<T, TableError>,
-    ) -> Result<T, TableError> {
-        let (value, Detached { attachments, .. }) = self.0.tables.run_detached(change)?;
-        let instance = Arc::clone(&self.0);
-        let writing = self.0.tables.node().run(async move {
-            let stored = instance.in_database.as_ref().ok_or(TableError::OtherStore)?;
-            let _turn = instance.turn.lock().await;
-            let room = Room::wait(&instance.tables, &instance.pid, 0).await?;
-            instance.as_owner(room.run(stored.write(StateChange::Keep, attachments))).await
-        });
-        writing.await.unwrap_or(Err(TableError::Forgotten)).map(|()| value)
+        apply: &(dyn Fn(&mut Tx<'_>) -> Result<(), TableError> + Sync),
+    ) -> Result<(), TableError> {
+        let tables = &self.0.tables;
+        let deadline = Instant::now() + WAIT_MAX;
+        loop {
+            tables.catch_up().await?;
+            let checked_at = tables.view().ok().map(|view| view.index);
+            self.check_owner().await?;
+            let transaction = tables.transaction(|tx| {
+                apply(tx)?;
+                let is_current = checked_at.is_none_or(|index| tx.has_read_nothing_after(index));
+                if is_current { Ok(()) } else { Err(TableError::Contended) }
+            });
+            match transaction.await {
+                Err(TableError::Contended) if Instant::now() < deadline => {}
+                outcome => return outcome,
+            }
+        }
     }
 
-    fn check(&self, owner: Owner) -> Result<(), TableError> {
-        let role = self.0.state.lock().ownership.role();
-        if role.is_replaced_by(owner) { Err(TableError::Replaced) } else { Ok(()) }
+    async fn check_owner(&self) -> Result<(), TableError> {
+        match self.0.record.owner().await? {
+            Owner::This => Ok(()),
+            Owner::Other => Err(TableError::Replaced),
+        }
     }
 }
 
-pub(super) fn requires_confirmation<A: Actor>(node: &Node) -> bool {
+pub(super) fn requires_confirmation(node: &Node, actor: TypeId) -> bool {
     let types = node.find_extension::<ConfirmedTypes>();
-    types.is_some_and(|types| types.0.read().contains(&TypeId::of::<A>()))
+    types.is_some_and(|types| types.0.read().contains(&actor))
 }
 
 impl fmt::Debug for OwnerFence {

@@ -1,15 +1,15 @@
 //! Answers the runtime before each message and reply, and runs the checks of [`ownership`](super::ownership).
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use starlings_runtime::BoxFuture;
-use starlings_runtime::service::{Admission, Gate, HeldReply};
+use starlings_runtime::service::{Admission, Gate, HeldReply, Problem};
+use starlings_runtime::{BoxFuture, ExitReason};
 use tokio::time::{sleep, timeout};
 
-use super::instance::Instance;
+use super::instance::{Instance, State};
 use super::ownership::{CHECK_WAIT_MAX, Decision, Role};
-use crate::catalog::LIVES;
 use crate::error::TableError;
 use crate::proto::{HEARTBEAT, NoQuorumCause};
 
@@ -17,20 +17,42 @@ use crate::proto::{HEARTBEAT, NoQuorumCause};
 /// continues in the background. 1 s: an outage should not delay the exit for long, since no data depends on it.
 const CLEANUP_WAIT_MAX: Duration = Duration::from_secs(1);
 
+const IN_DOUBT: &str = "the outcome of a write of the saved state is unknown";
+
+impl State {
+    /// A later save that is still under way may remove the doubt.
+    fn is_in_doubt(&self) -> bool {
+        self.doubt.as_ref().is_some_and(|is_settled| !is_settled.load(Ordering::Relaxed))
+            && self.writer.is_idle()
+    }
+}
+
 impl Gate for Instance {
     fn admit(self: Arc<Self>) -> Admission {
+        if self.exclusion().is_some() {
+            return Admission::Exit;
+        }
         let mut state = self.state.lock();
-        // Under the lock, so that the view is not older than the instance's own takeover.
-        if let Some(view) = &*self.tables.shared().view.load()
-            && self.in_database.is_none()
-        {
-            state.ownership.on_seen(self.rows.owner_in(view));
+        (state.cast, state.outage) = (None, None);
+        // Under the lock, so that the copy is not older than the instance's own takeover.
+        if let Some(owner) = self.record.owner_nearby() {
+            state.ownership.on_seen(owner);
+        }
+        if state.is_in_doubt() {
+            if self.traits.will_be_restarted {
+                return Admission::Exit;
+            }
+            state.doubt = None;
+            let problem = Problem::error("SaveInDoubt", "saved state", &IN_DOUBT).of(&self.pid);
+            starlings_runtime::report_error!(self.tables.node(), problem,
+                "an actor's stored state may be newer than its memory, and nothing would restart the actor: supervise it, or call `saved` again",
+                node = %self.tables.node().name(), pid = %self.pid);
         }
         // Before `decide`, which uses up the check that a message has passed.
         if state.output.is_full() && state.ownership.role() != Role::Replaced {
             return Admission::Wait;
         }
-        let decision = state.ownership.decide(self.now(), || self.silence());
+        let decision = state.ownership.decide(self.now(), || self.record.silence());
         drop(state);
         match decision {
             Decision::Begin => Admission::Open,
@@ -39,7 +61,7 @@ impl Gate for Instance {
                 Admission::Wait
             }
             Decision::Wait => Admission::Wait,
-            Decision::Exit => Admission::Replaced,
+            Decision::Exit => Admission::Exit,
         }
     }
 
@@ -53,7 +75,7 @@ impl Gate for Instance {
                 .state
                 .lock()
                 .ownership
-                .wait_left(self.now(), || self.silence())
+                .wait_left(self.now(), || self.record.silence())
                 .min(CHECK_WAIT_MAX);
             let _ = timeout(wait, self.until(|state| !state.ownership.is_checking())).await;
         })
@@ -61,6 +83,28 @@ impl Gate for Instance {
 
     fn is_replaced(&self) -> bool {
         self.state.lock().ownership.role() == Role::Replaced
+    }
+
+    fn interruption(&self) -> Option<ExitReason> {
+        let exclusion = self.exclusion();
+        let state = self.state.lock();
+        if state.ownership.role() == Role::Replaced {
+            let why = "another instance of this actor has taken over the saved state";
+            Some(ExitReason::custom(ExitReason::REPLACED, why))
+        } else if !self.traits.will_be_restarted {
+            None
+        } else if let Some(error) = exclusion {
+            Some(ExitReason::custom(ExitReason::NO_STORE, error))
+        } else {
+            let in_doubt = || ExitReason::custom(ExitReason::NO_STORE, IN_DOUBT);
+            state.outage.as_deref().cloned().or_else(|| state.is_in_doubt().then(in_doubt))
+        }
+    }
+
+    fn note_message(&self, cast: Option<&'static str>) {
+        let mut state = self.state.lock();
+        state.has_removed_state = false;
+        state.cast = cast;
     }
 
     fn holds_replies(&self) -> bool {
@@ -76,11 +120,14 @@ impl Gate for Instance {
         if std::mem::replace(&mut self.state.lock().has_exited, true) {
             return Box::pin(std::future::ready(()));
         }
+        if let Some(custody) = &self.custody {
+            custody.note_exit(&self.pid);
+        }
         if self.is_replaced() {
             tracing::info!(node = %self.tables.node().name(), pid = %self.pid,
                 "stopping an actor because its saved state was removed or taken over by another instance");
         }
-        let cleanup = self.tables.node().run(Arc::clone(&self).remove_unused_owner_row());
+        let cleanup = self.tables.node().run(Arc::clone(&self).remove_empty_record());
         Box::pin(async move {
             self.flushed().await;
             let _ = timeout(CLEANUP_WAIT_MAX, cleanup).await;
@@ -89,16 +136,6 @@ impl Gate for Instance {
 }
 
 impl Instance {
-    /// For how long this node has had no sign that it is catching up after an outage.
-    fn silence(&self) -> Duration {
-        if let Some(database) = self.tables.database() {
-            return database.silence();
-        }
-        let driver = self.tables.driver();
-        let now = driver.now();
-        driver.read(|state| state.silence(now))
-    }
-
     /// Reads the owner row, and tries until there is an answer. Checks that run at the same time share one linearizable
     /// read.
     async fn drive_check(self: Arc<Self>) {
@@ -119,12 +156,7 @@ impl Instance {
     async fn check(&self) -> Result<bool, TableError> {
         let sent_at = self.now();
         let takeovers = self.state.lock().takeovers;
-        let owner = if let Some(stored) = &self.in_database {
-            stored.owner(self.tables.node()).await?
-        } else {
-            self.tables.catch_up().await?;
-            self.rows.owner_in(&*self.tables.view_of_key(LIVES, self.rows.key()).await?)
-        };
+        let owner = self.record.owner().await?;
         let mut state = self.state.lock();
         if state.takeovers == takeovers {
             state.ownership.on_checked(sent_at, owner);

@@ -3,42 +3,59 @@
 use std::any::{TypeId, type_name};
 use std::pin::pin;
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use parking_lot::Mutex;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use starlings_runtime::service::{HeldReply, ReadBack};
-use starlings_runtime::{Actor, AnyPid, Cx, Node};
+use starlings_runtime::{Actor, AnyPid, Cx, ExitReason, Node};
 use tokio::sync::Notify;
 
+use super::commit::StateWrite;
+use super::custody::{Custody, SavedType};
 use super::fence::requires_confirmation;
 use super::in_database::InDatabase;
 use super::output::Output;
 use super::ownership::{Ownership, STALENESS_DEFAULT};
-use super::rows::ActorRows;
-use super::writer::Writer;
+use super::record::Record;
+use super::rows::{InTables, row_key};
+use super::writer::{Writer, is_outage};
 use crate::database::look_for_stores;
 use crate::error::TableError;
 use crate::service::Tables;
 use crate::store::StateKey;
 use crate::suspension::suspended;
-use crate::transaction::Encoded;
+use crate::transaction::{Encoded, check_sizes};
 use crate::value::state_text;
 
 pub(super) struct Instance {
     pub(super) tables: Tables,
     pub(super) pid: AnyPid,
-    pub(super) rows: ActorRows,
-    /// Set if the state is not kept in those rows.
-    pub(super) in_database: Option<Box<InDatabase>>,
-    /// Whether every reply of the actor passes through the output gate.
-    pub(super) holds_all_replies: bool,
+    pub(super) key: StateKey,
+    pub(super) record: Box<dyn Record>,
+    /// Not set if no other node can take the actor over.
+    pub(super) custody: Option<Arc<Custody>>,
+    pub(super) traits: Traits,
     pub(super) state: Mutex<State>,
     /// Notified when a check or a write has finished, when the writer task exits, and when a full output gate has room again.
     pub(super) changed: Notify,
-    /// Held during each transaction, so that the instance has one in flight.
+    /// Held during each takeover and commit, so that the instance has one in flight.
     pub(super) turn: tokio::sync::Mutex<()>,
+}
+
+/// What an instance needs to know of its actor.
+#[derive(Clone, Copy)]
+#[expect(clippy::struct_excessive_bools, reason = "they are independent")]
+pub(super) struct Traits {
+    type_name: &'static str,
+    /// Whether every reply of the actor passes through the output gate.
+    pub(super) holds_all_replies: bool,
+    pub(super) will_be_restarted: bool,
+    /// Whether its node is one of the hosts among which it moves.
+    is_on_a_host: bool,
+    requires_confirmation: bool,
 }
 
 #[derive(Default)]
@@ -49,11 +66,22 @@ pub(super) struct State {
     pub(super) has_exited: bool,
     /// How often the instance has become the owner.
     pub(super) takeovers: u64,
-    /// Whether it has loaded or saved a state.
+    /// Whether there is a state, according to its latest takeover or write.
     pub(super) has_stored_state: bool,
+    /// Whether it has called `remove_saved`, and has begun no call or cast since.
+    pub(super) has_removed_state: bool,
+    /// The method of the cast that is being handled, until its handler calls `persist`.
+    pub(super) cast: Option<&'static str>,
+    /// Set while the stored state may be newer than the actor's memory.
+    pub(super) doubt: Option<Doubt>,
+    /// The reason to exit with, if the current handler passes on the error of an outage.
+    pub(super) outage: Option<Box<ExitReason>>,
     /// The types that were passed to `saved`. The next instance will ask for the same ones.
     loaded_types: Vec<LoadedType>,
 }
+
+/// The outcome of a write is unknown. The flag is set if the actor settles that write itself.
+pub(super) type Doubt = Arc<AtomicBool>;
 
 #[derive(Clone, Copy)]
 struct LoadedType {
@@ -63,37 +91,103 @@ struct LoadedType {
     decodes: fn(&Node, &Encoded) -> bool,
 }
 
+impl State {
+    /// Notes the outcome of a commit, before the actor learns of it.
+    pub(super) fn note_outcome(
+        &mut self,
+        write: Option<&StateWrite>,
+        outcome: &mut Result<(), TableError>,
+    ) {
+        self.note_error(outcome.as_ref().err());
+        match (write, outcome) {
+            (None, _) => {}
+            (Some(write), Ok(())) => self.note_stored(matches!(write, StateWrite::Save(_))),
+            (Some(write), Err(error)) => {
+                self.has_removed_state &= !matches!(write, StateWrite::Remove);
+                self.note_doubt(error);
+            }
+        }
+    }
+
+    pub(super) fn note_stored(&mut self, has_state: bool) {
+        self.has_stored_state = has_state;
+        self.doubt = None;
+    }
+
+    pub(super) fn note_doubt(&mut self, error: &mut TableError) {
+        if !error.is_retry_safe() {
+            let doubt = self.doubt.insert(Doubt::default());
+            if let TableError::Unknown(write) = error {
+                write.is_settled = Some(Arc::clone(doubt));
+            }
+        }
+    }
+
+    pub(super) fn note_error(&mut self, error: Option<&TableError>) {
+        let reason = |error| Box::new(ExitReason::custom(ExitReason::NO_STORE, error));
+        self.outage = error.filter(|it| is_outage(it)).map(reason);
+    }
+}
+
 impl Instance {
     /// The instance that has this context.
     pub(super) fn of<A: Actor>(cx: &Cx<A>) -> Result<Arc<Self>, TableError> {
         if let Some(instance) = cx.gate() {
             return Ok(instance);
         }
-        let (kind, name) = cx.lasting_name().ok_or(TableError::NoSuccessor)?;
-        let pid = AnyPid::from(cx.pid());
-        let tables = Tables::of(cx.node());
-        look_for_stores(&tables);
-        let instance = Self {
-            rows: ActorRows::new(&kind, &name, &pid)?,
-            in_database: tables.database().map(|it| {
-                Box::new(InDatabase::new(
-                    it,
-                    StateKey { kind, key: name },
-                    cx.node().platform().random(),
-                ))
-            }),
-            tables,
-            pid,
+        let traits = Traits {
+            type_name: type_name::<A>(),
             holds_all_replies: cx.can_hold_all_replies(),
-            state: Mutex::default(),
+            will_be_restarted: cx.will_be_restarted(),
+            is_on_a_host: cx.will_be_restarted() && !cx.has_remote_parent(),
+            requires_confirmation: requires_confirmation(cx.node(), TypeId::of::<A>()),
+        };
+        cx.set_gate(Self::new(cx.node(), cx.pid().any(), cx.lasting_name(), traits)?);
+        cx.gate().ok_or(TableError::NoSuccessor)
+    }
+
+    fn new(
+        node: &Node,
+        pid: &AnyPid,
+        name: Option<(Arc<str>, Arc<str>)>,
+        traits: Traits,
+    ) -> Result<Arc<Self>, TableError> {
+        let (kind, key) = name.ok_or(TableError::NoSuccessor)?;
+        let row = row_key(&kind, &key);
+        check_sizes(&row, None)?;
+        let key = StateKey { kind, key };
+        let tables = Tables::of(node);
+        look_for_stores(&tables);
+        let record: Box<dyn Record> = match tables.database() {
+            Some(database) => Box::new(InDatabase::new(&tables, database, key.clone())),
+            None => Box::new(InTables::new(tables.clone(), row, pid)?),
+        };
+        let custody = (node.has_transport() && traits.is_on_a_host)
+            .then(|| Custody::of(node, SavedType::new(&key, traits.type_name)));
+        let mut state = State::default();
+        if traits.requires_confirmation {
+            state.ownership.set_max_staleness(STALENESS_DEFAULT);
+        }
+        Ok(Arc::new(Self {
+            tables,
+            pid: pid.clone(),
+            key,
+            record,
+            custody,
+            traits,
+            state: Mutex::new(state),
             changed: Notify::new(),
             turn: tokio::sync::Mutex::default(),
-        };
-        if requires_confirmation::<A>(cx.node()) {
-            instance.state.lock().ownership.set_max_staleness(STALENESS_DEFAULT);
-        }
-        cx.set_gate(Arc::new(instance));
-        cx.gate().ok_or(TableError::NoSuccessor)
+        }))
+    }
+
+    /// Why this node has given the actor's type up, if it has.
+    pub(super) fn exclusion(&self) -> Option<TableError> {
+        self.custody.as_ref()?.exclusion()
+    }
+
+    fn about(&self, error: TableError) -> TableError {
+        error.about(|| state_text(&row_key(&self.key.kind, &self.key.key)))
     }
 
     /// Notes that the actor loads its state as a `T`.
@@ -116,7 +210,7 @@ impl Instance {
             return Err(TableError::NotTakenOver);
         }
         let encoded = self.tables.encode_value(state, &readers);
-        encoded.map_err(|error| error.about(|| state_text(self.rows.key())))
+        encoded.map_err(|error| self.about(error))
     }
 
     /// Like [`Instance::encode`], but never accepts a state that the next instance could not load, or would load as
@@ -125,7 +219,7 @@ impl Instance {
         &self,
         state: &T,
     ) -> Result<Encoded, TableError> {
-        let about = |error: TableError| error.about(|| state_text(self.rows.key()));
+        let about = |error| self.about(error);
         if self.state.lock().loaded_types.iter().any(|it| it.name == type_name::<T>()) {
             return self.tables.encode_value(state, &[ReadBack::unchanged::<T>()]).map_err(about);
         }

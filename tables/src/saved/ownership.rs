@@ -18,8 +18,8 @@ pub(super) const CHECK_WAIT_MAX: Duration = Duration::from_millis(250);
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Owner {
     This,
+    /// Another instance, or none: a later owner has removed the row.
     Other,
-    Nobody,
 }
 
 /// What happens to the next message.
@@ -39,8 +39,6 @@ pub(super) enum Role {
     #[default]
     Unclaimed,
     Owner,
-    /// It has removed the state, or is removing it. It is up to date until another instance becomes the owner.
-    Removed,
     Replaced,
 }
 
@@ -65,19 +63,6 @@ pub(super) struct Ownership {
     check: Check,
 }
 
-impl Role {
-    /// Whether an instance with this role is replaced, if the owner row names this owner. A row that is missing was removed by a
-    /// later owner, unless the instance has removed it.
-    pub(super) const fn is_replaced_by(self, owner: Owner) -> bool {
-        matches!(
-            (self, owner),
-            (Self::Replaced, _)
-                | (Self::Owner, Owner::Other | Owner::Nobody)
-                | (Self::Removed, Owner::Other)
-        )
-    }
-}
-
 impl Ownership {
     pub(super) const fn role(&self) -> Role {
         self.role
@@ -96,7 +81,7 @@ impl Ownership {
         match self.role {
             Role::Unclaimed => return Decision::Begin,
             Role::Replaced => return Decision::Exit,
-            Role::Owner | Role::Removed => {}
+            Role::Owner => {}
         }
         let age = now.saturating_sub(self.confirmed_at);
         let is_confirmed = age < self.max_staleness.unwrap_or(STALENESS_DEFAULT);
@@ -131,7 +116,7 @@ impl Ownership {
     /// The owner row was read from a replica that has all the writes of this instance. Such a replica may lag, so it can
     /// prove that the instance is replaced, but not that it is the owner.
     pub(super) const fn on_seen(&mut self, owner: Owner) {
-        if self.role.is_replaced_by(owner) {
+        if matches!((self.role, owner), (Role::Owner, Owner::Other)) {
             self.role = Role::Replaced;
         }
     }
@@ -152,20 +137,6 @@ impl Ownership {
     pub(super) fn on_taken_over(&mut self, sent_at: Duration) {
         self.role = Role::Owner;
         self.on_confirmed(sent_at);
-    }
-
-    /// The instance is about to remove its rows. It is told so beforehand, because the gate may see the removal before the
-    /// writer does.
-    pub(super) const fn on_removing(&mut self) {
-        if matches!(self.role, Role::Owner) {
-            self.role = Role::Removed;
-        }
-    }
-
-    pub(super) const fn on_removal_failed(&mut self) {
-        if matches!(self.role, Role::Removed) {
-            self.role = Role::Owner;
-        }
     }
 
     /// A write was refused because the instance is not the owner.

@@ -1,17 +1,25 @@
-//! The two rows of an actor, and the transactions that one instance runs on them.
+//! An actor's [`Record`] in the tables: a row for the state, and a row for the pid of its owner.
+
+use std::time::Duration;
 
 use starlings_runtime::AnyPid;
 use starlings_runtime::service::encode_kept;
+use tokio::time::Instant;
 
 use super::ownership::Owner;
+use super::record::{Answer, Body, Decode, Record, Stored};
+use super::write_queue::OUTAGE_MAX;
 use crate::catalog::{LIVES, STATES};
-use crate::error::TableError;
-use crate::proto::View;
+use crate::error::{PendingWrite, TableError};
 use crate::proto::keys::bytes_of;
 use crate::proto::row::Row;
-use crate::transaction::{Encoded, Tx, check_sizes};
+use crate::proto::{NoQuorumCause, View};
+use crate::service::Tables;
+use crate::transaction::{Encoded, Tx};
+use crate::write_window::WriteKind;
 
-pub(super) struct ActorRows {
+pub(super) struct InTables {
+    tables: Tables,
     /// The key of both rows.
     key: Vec<u8>,
     /// The value of the owner row while this instance is the owner.
@@ -23,73 +31,127 @@ pub(super) fn row_key(kind: &str, name: &str) -> Vec<u8> {
     bytes_of(&(kind, name))
 }
 
-impl ActorRows {
-    pub(super) fn new(kind: &str, name: &str, pid: &AnyPid) -> Result<Self, TableError> {
-        let key = row_key(kind, name);
-        check_sizes(&key, None)?;
-        Ok(Self { key, pid: encode_kept(pid).map_err(TableError::BadValue)? })
+impl InTables {
+    pub(super) fn new(tables: Tables, key: Vec<u8>, pid: &AnyPid) -> Result<Self, TableError> {
+        Ok(Self { tables, key, pid: encode_kept(pid).map_err(TableError::BadValue)? })
     }
 
-    pub(super) fn key(&self) -> &[u8] {
-        &self.key
-    }
-
-    pub(super) fn owner_in(&self, view: &View) -> Owner {
+    fn owner_in(&self, view: &View) -> Owner {
         self.owner_by(view.rows.get(LIVES, &self.key))
     }
 
-    /// Whether this instance owns a state that was never saved.
-    pub(super) fn is_unused_in(&self, view: &View) -> bool {
-        self.owner_in(view) == Owner::This && view.rows.get(STATES, &self.key).is_none()
-    }
-
-    /// Makes this instance the owner, and returns the row of the state.
-    pub(super) fn take_over(&self, tx: &mut Tx<'_>) -> Option<Row> {
-        if self.owner(tx) != Owner::This {
-            tx.write(&LIVES.into(), self.key.clone(), Some(self.pid.clone()));
-        }
-        tx.row(&STATES.into(), self.key.clone())
-    }
-
-    pub(super) fn save(&self, tx: &mut Tx<'_>, state: &Encoded) -> Result<(), TableError> {
-        self.write_state(tx, Some(state.clone()))
-    }
-
-    pub(super) fn remove(&self, tx: &mut Tx<'_>) -> Result<(), TableError> {
-        self.write_state(tx, None)?;
-        tx.write(&LIVES.into(), self.key.clone(), None);
-        Ok(())
-    }
-
-    /// Removes the owner row if this instance owns a state that was never saved.
-    pub(super) fn remove_if_unused(&self, tx: &mut Tx<'_>) {
-        if self.owner(tx) == Owner::This && tx.row(&STATES.into(), self.key.clone()).is_none() {
-            tx.write(&LIVES.into(), self.key.clone(), None);
-        }
-    }
-
-    /// Lets the transaction commit only while this instance is the owner, and not after a later write of the state.
-    pub(super) fn fence(&self, tx: &mut Tx<'_>) -> Result<(), TableError> {
-        // Read, so that a transaction whose outcome stayed unknown cannot be applied after the next save.
-        tx.row(&STATES.into(), self.key.clone());
-        if self.owner(tx) == Owner::This { Ok(()) } else { Err(TableError::Replaced) }
-    }
-
-    fn write_state(&self, tx: &mut Tx<'_>, state: Option<Encoded>) -> Result<(), TableError> {
-        self.fence(tx)?;
-        tx.write(&STATES.into(), self.key.clone(), state);
-        Ok(())
-    }
-
-    pub(super) fn owner(&self, tx: &mut Tx<'_>) -> Owner {
-        self.owner_by(tx.row(&LIVES.into(), self.key.clone()).as_ref())
+    fn is_owner(&self, tx: &mut Tx<'_>) -> bool {
+        self.owner_by(tx.row(&LIVES.into(), self.key.clone()).as_ref()) == Owner::This
     }
 
     fn owner_by(&self, row: Option<&Row>) -> Owner {
-        match row {
-            Some(row) if row.value() == self.pid.0 => Owner::This,
-            Some(_) => Owner::Other,
-            None => Owner::Nobody,
+        if row.is_some_and(|row| row.value() == self.pid.0) { Owner::This } else { Owner::Other }
+    }
+
+    /// Runs a transaction. If its outcome is unknown, waits for it, and runs the transaction again if it was not committed.
+    async fn run(&self, body: Body<'_>) -> Result<(), TableError> {
+        let deadline = Instant::now() + OUTAGE_MAX;
+        loop {
+            let transaction = self.tables.transaction(|tx| {
+                tx.kind = WriteKind::SavedState;
+                body(tx)
+            });
+            match transaction.await {
+                Err(TableError::Unknown(unsettled)) => {
+                    if settle(unsettled, deadline).await? {
+                        return Ok(());
+                    }
+                }
+                // The voters may only be slow with a burst or with their disks, and the node's other writes may fill its queue.
+                Err(
+                    TableError::NoQuorum(NoQuorumCause::Electing | NoQuorumCause::Stuck(_))
+                    | TableError::Overloaded,
+                ) => {}
+                outcome => return outcome,
+            }
+            if deadline <= Instant::now() {
+                return Err(self.tables.trouble());
+            }
         }
+    }
+}
+
+async fn settle(mut unsettled: PendingWrite, deadline: Instant) -> Result<bool, TableError> {
+    loop {
+        match unsettled.settle().await {
+            Err(TableError::Unknown(again)) if Instant::now() < deadline => unsettled = again,
+            outcome => return outcome,
+        }
+    }
+}
+
+impl Record for InTables {
+    fn take_over<'a>(&'a self, decode: Decode<'a>) -> Answer<'a, bool> {
+        Box::pin(async move {
+            let mut has_state = false;
+            let mut body = |tx: &mut Tx<'_>| {
+                if !self.is_owner(tx) {
+                    tx.write(&LIVES.into(), self.key.clone(), Some(self.pid.clone()));
+                }
+                let row = tx.row(&STATES.into(), self.key.clone());
+                has_state = row.is_some();
+                row.map_or(Ok(()), |row| decode(Stored::Row(&row)))
+            };
+            self.run(&mut body).await?;
+            Ok(has_state)
+        })
+    }
+
+    fn commit<'a>(&'a self, body: Body<'a>) -> Answer<'a, ()> {
+        Box::pin(async move {
+            let mut fenced = |tx: &mut Tx<'_>| {
+                // Read, so that a transaction whose outcome stayed unknown cannot be applied after the next save.
+                tx.row(&STATES.into(), self.key.clone());
+                if self.is_owner(tx) { body(tx) } else { Err(TableError::Replaced) }
+            };
+            self.run(&mut fenced).await
+        })
+    }
+
+    fn set_state(&self, tx: &mut Tx<'_>, state: Option<&Encoded>) {
+        tx.write(&STATES.into(), self.key.clone(), state.cloned());
+    }
+
+    fn owner(&self) -> Answer<'_, Owner> {
+        Box::pin(async {
+            self.tables.catch_up().await?;
+            Ok(self.owner_in(&*self.tables.view_of_key(LIVES, &self.key).await?))
+        })
+    }
+
+    fn owner_nearby(&self) -> Option<Owner> {
+        self.tables.shared().view.load().as_deref().map(|view| self.owner_in(view))
+    }
+
+    fn may_be_empty(&self, has_state: bool) -> bool {
+        match self.tables.view() {
+            Ok(view) => {
+                self.owner_in(&view) == Owner::This && view.rows.get(STATES, &self.key).is_none()
+            }
+            Err(error) => matches!(error, TableError::NoReplica) && !has_state,
+        }
+    }
+
+    fn remove_if_empty(&self) -> Answer<'_, ()> {
+        Box::pin(async {
+            let mut body = |tx: &mut Tx<'_>| {
+                if self.is_owner(tx) && tx.row(&STATES.into(), self.key.clone()).is_none() {
+                    tx.write(&LIVES.into(), self.key.clone(), None);
+                }
+                Ok(())
+            };
+            self.run(&mut body).await
+        })
+    }
+
+    fn silence(&self) -> Duration {
+        let driver = self.tables.driver();
+        let now = driver.now();
+        driver.read(|state| state.silence(now))
     }
 }

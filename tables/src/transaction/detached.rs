@@ -9,12 +9,12 @@ use crate::proto::View;
 use crate::proto::rows::Rows;
 use crate::proto::wire::Group;
 use crate::service::Tables;
-use crate::store::{Attachment, StoredState};
+use crate::store::{Attachment, StateChange};
 use crate::transaction::{TRANSACTION_BYTES_MAX, WRITES_MAX};
 
 #[derive(Default)]
 pub(crate) struct Detached {
-    pub(crate) state: Option<StoredState>,
+    pub(crate) change: Option<StateChange>,
     pub(crate) attachments: Vec<Attachment>,
     bytes: usize,
 }

@@ -11,6 +11,7 @@ mod planted;
 mod probe;
 mod processes;
 mod repeating;
+mod saved_state;
 mod scale;
 mod schemas;
 mod schemas_file;

@@ -430,6 +430,20 @@ impl<A: Actor> Cx<A> {
         self.handoff()?.name()
     }
 
+    /// Whether a supervisor, or the host of its key, starts another instance if this one exits abnormally.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn will_be_restarted(&self) -> bool {
+        self.cell.core().will_be_restarted()
+    }
+
+    /// Whether a supervisor on another node has placed this actor here.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn has_remote_parent(&self) -> bool {
+        self.cell.core().parent().is_some_and(|parent| !parent.is_local())
+    }
+
     /// Makes a drain of the node treat this actor like a built-in service: the drain neither waits for its calls, nor refuses
     /// new ones.
     #[doc(hidden)]

@@ -14,7 +14,7 @@ use crate::life::backlog::{self, Inherit, SessionLost};
 use crate::life::cell::{ActorCell, ActorRecord};
 use crate::life::draining::{CheckDrained, DrainMarker};
 use crate::life::ending::{ExitReporter, FailedStart};
-use crate::life::gate::{self, Admission, Gate};
+use crate::life::gate::{Admission, Gate};
 use crate::life::handoff::Handoff;
 use crate::life::leftovers::Leftovers;
 use crate::life::postponed::{Postponed, waits_for};
@@ -177,7 +177,10 @@ impl<A: Actor> ActorTask<A> {
     fn finish_init(&mut self, InitResult(outcome, cx): InitResult<A>) -> Result<(), FailedStart> {
         let actor = match outcome {
             Ok(Ok(actor)) => actor,
-            Ok(Err(reason)) | Err(reason) => {
+            Ok(Err(mut reason)) | Err(mut reason) => {
+                if self.ending.cell.core().will_be_restarted() {
+                    excuse(&cx.common, &mut reason);
+                }
                 let refusal = cx.handoff().and_then(Handoff::refusal);
                 drop(cx);
                 self.stage = Stage::Gone;
@@ -334,16 +337,20 @@ impl<A: Actor> Drop for TakenMessages<'_, A> {
     }
 }
 
-/// Changes the exit reason of a replaced instance: a handler that propagates the error of a refused save has not
-/// crashed. Then decides whether the exit counts towards the restart limit.
+/// A handler or an `init` that propagates an error of the store has not crashed.
+fn excuse(common: &Common, reason: &mut ExitReason) {
+    if matches!(reason, ExitReason::Error(_))
+        && let Some(interruption) = common.any_gate().and_then(|gate| gate.interruption())
+    {
+        *reason = interruption;
+    }
+}
+
+/// Decides whether an exit counts towards the restart limit.
 fn note_exit((cell, common): (&dyn ActorRecord, &Common), reason: &mut ExitReason) {
     cell.activity().inspect(|activity| activity.note_terminating());
     cell.core().note_closing();
-    if matches!(reason, ExitReason::Error(_))
-        && common.any_gate().is_some_and(|it| it.is_replaced())
-    {
-        *reason = gate::replaced();
-    }
+    excuse(common, reason);
     if let Some(handoff) = common.handoff() {
         backlog::on_exit(&common.node, cell.core(), handoff, reason);
     }
@@ -449,8 +456,9 @@ fn next_slow_path<A: Actor>(
     let mut next = match admission(cx, batch, postponed) {
         Admission::Open => next_unexpired(actor, cx, cell, batch, postponed),
         Admission::Wait => Next::Gate,
-        Admission::Replaced => {
-            cell.mailbox.stop(gate::replaced());
+        Admission::Exit => {
+            let reason = cx.any_gate().and_then(|gate| gate.interruption());
+            cell.mailbox.stop(reason.unwrap_or(ExitReason::Shutdown));
             Next::Wait
         }
     };
@@ -462,10 +470,15 @@ fn next_slow_path<A: Actor>(
         cell.any().refuse(&mut Typed::<A>::new(call), CallError::NoProc);
     }
     if let Next::Item(item) = &mut next
-        && let Some(reply) = item.message_mut().and_then(A::reply_of)
+        && let Some(message) = item.message_mut()
         && let Some(gate) = cx.any_gate()
     {
-        reply.hold_behind(gate);
+        let method = A::METHOD_NAMES.get(A::method_index(message)).copied();
+        let reply = A::reply_of(message);
+        gate.note_message(method.filter(|_| reply.is_none()));
+        if let Some(reply) = reply {
+            reply.hold_behind(gate);
+        }
     }
     cell.mailbox.make_room();
     next

@@ -31,6 +31,7 @@ pub(crate) struct Core {
     pid: AnyPid,
     type_name: fn() -> &'static str,
     supervised: bool,
+    will_be_restarted: bool,
     /// See `Cx::serve_until_stopped`.
     pub(crate) is_exempt_from_drain: std::sync::atomic::AtomicBool,
     pub(super) closing: Closing,
@@ -143,6 +144,8 @@ impl Core {
             supervised: options.supervised
                 || options.is_stopped_by_owner
                 || options.handoff.is_some(),
+            will_be_restarted: options.handoff.is_some()
+                || (options.supervised && !options.is_temporary),
             is_exempt_from_drain: false.into(),
             closing: Closing::default(),
             parent: options.parent.as_ref().filter(|_| options.link).cloned(),
@@ -172,6 +175,11 @@ impl Core {
     /// Whether a supervisor, or the host of the actor's key, is responsible for stopping the actor.
     pub(crate) fn is_supervised(&self) -> bool {
         self.supervised
+    }
+
+    /// Whether another instance follows if this one exits abnormally.
+    pub(crate) fn will_be_restarted(&self) -> bool {
+        self.will_be_restarted
     }
 
     /// The slot in which the actor leaves state for its next instance, if its supervisor provides one.

@@ -76,8 +76,7 @@ impl CrashHistory {
         supervisor: u32,
         reason: &ExitReason,
     ) -> Option<Verdict> {
-        let is_superseded =
-            [ExitReason::REPLACED, ExitReason::NAME_CONFLICT].contains(&reason.kind());
+        let is_superseded = reason.is_of_store() || reason.kind() == ExitReason::NAME_CONFLICT;
         if is_superseded || *reason == ExitReason::Shutdown {
             return None;
         }

@@ -21,6 +21,13 @@ pub trait Gate: Any + Send + Sync {
     /// Whether another instance is known to have taken over.
     fn is_replaced(&self) -> bool;
 
+    /// The reason with which the instance exits, if it is the store that ends it. That reason replaces the error of a handler
+    /// or of `init`, so that the exit does not count as a crash.
+    fn interruption(&self) -> Option<ExitReason>;
+
+    /// Called when the handler of a call or a cast begins, with the name of the method if it is a cast.
+    fn note_message(&self, cast: Option<&'static str>);
+
     /// Whether a reply that is sent now has to go through [`Gate::hold`].
     fn holds_replies(&self) -> bool {
         false
@@ -46,18 +53,10 @@ pub enum Admission {
     Open,
     /// The actor awaits [`Gate::changed`], and asks again.
     Wait,
-    /// The actor exits with [`ExitReason::REPLACED`], and leaves its messages to its successor.
-    Replaced,
+    /// The actor exits with [`Gate::interruption`], and leaves its messages to its successor.
+    Exit,
 }
 
 /// An event that makes an idle actor ask its gate. No handler sees it.
 #[derive(Debug)]
 pub struct AskGate;
-
-/// The exit reason of an instance whose gate has answered [`Admission::Replaced`].
-pub(crate) fn replaced() -> ExitReason {
-    ExitReason::custom(
-        ExitReason::REPLACED,
-        "another instance of this actor has taken over the saved state",
-    )
-}

@@ -656,6 +656,16 @@ impl Handoff {
     }
 }
 
+impl Node {
+    /// Whether a local instance has lost its name or its shard in a conflict.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn has_lost_conflict(&self, instance: &AnyPid) -> bool {
+        let handoff = self.cell_of(instance).and_then(|cell| cell.core().handoff());
+        handoff.is_some_and(|handoff| handoff.0.lock().is_superseded)
+    }
+}
+
 /// The exit reason of a keyed actor that is passivated.
 pub(crate) fn passivated() -> ExitReason {
     ExitReason::custom("Idle", "the actor was passivated, and the next message will start it again")

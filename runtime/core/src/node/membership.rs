@@ -196,8 +196,14 @@ impl Node {
 
     /// Whether the node of this incarnation is unreachable, and is not known to have shut down.
     pub(crate) fn has_lost(&self, instance: &NodeInstance) -> bool {
+        self.has_lost_node(&instance.node)
+    }
+
+    /// Whether a node is neither connected nor known to have shut down.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn has_lost_node(&self, node: &NodeId) -> bool {
         let membership = self.membership().lock();
-        let node = &instance.node;
         let has_shut_down = |gone: &Disconnected| gone.reason == DownReason::Shutdown;
         node != self.name()
             && !membership.up.contains_key(node)

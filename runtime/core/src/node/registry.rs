@@ -15,6 +15,7 @@ use crate::life::spawn::names::{ClusterName, SpawnNames};
 use crate::node::names::RegisterError;
 use crate::pid::AnyPid;
 use crate::remote::carrier::BoxFuture;
+use crate::routing::dead_letters::Recipient;
 use crate::routing::locator::{Locator, Namespace};
 
 fn no_registry(node: &Node) -> String {
@@ -33,6 +34,12 @@ fn name_needs_tables(node: &Node, name: &str) -> SpawnError {
     SpawnError::BadArguments(format!(
         "cannot register the strong name {name:?}: the node {node} has no tables, which need the feature `tables` of `starlings-core`"
     ))
+}
+
+/// The registry of a node, if it has one.
+#[must_use]
+pub fn registry_of(node: &Node) -> Option<&dyn RegistryPort> {
+    node.registry()
 }
 
 /// The operations on process groups and cluster names that the runtime needs.
@@ -82,6 +89,19 @@ pub trait RegistryPort: Send + Sync + fmt::Debug + 'static {
     fn is_handing_over_keys(&self, node: &Node) -> bool {
         let _ = node;
         false
+    }
+
+    /// The hosts of a keyed actor type, or the candidates for a singleton, on this node and the connected ones.
+    #[doc(hidden)]
+    fn hosts(&self, node: &Node, actor: Recipient<'_>) -> Vec<AnyPid> {
+        let _ = (node, actor);
+        Vec::new()
+    }
+
+    /// Makes this node give up the shards of a keyed actor type because it cannot own their saved state, or take shards again.
+    #[doc(hidden)]
+    fn set_excluded(&self, node: &Node, kind: &str, is_excluded: bool) {
+        let _ = (node, kind, is_excluded);
     }
 
     /// Whether this node can get strong names at present, as far as it knows.

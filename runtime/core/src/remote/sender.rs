@@ -29,6 +29,7 @@ use pin_project_lite::pin_project;
 use tokio::task;
 
 use crate::message::erased::ActorType;
+use crate::pid::AnyPid;
 use crate::remote::carrier::LaneKey;
 use crate::remote::wire::CallRef;
 
@@ -40,6 +41,9 @@ thread_local! {
     static ACTOR: Cell<u64> = const { Cell::new(0) };
     /// Whether that actor is starting inline, on the stack of the task that spawned it.
     static STARTS_INLINE: Cell<bool> = const { Cell::new(false) };
+    /// Whether [`AFTER_POLL`] has entries. Unlike that, it has no destructor, and so is cheap to read.
+    static HAS_DEFERRED: Cell<bool> = const { Cell::new(false) };
+    static AFTER_POLL: RefCell<Vec<Deferred>> = const { RefCell::new(Vec::new()) };
     /// The numbers of the tasks that have sent something, while a [`NumberedSenders`] exists on this thread.
     static NUMBERS: RefCell<Option<HashMap<Option<task::Id>, usize>>> = const { RefCell::new(None) };
 }
@@ -181,8 +185,39 @@ fn enter(serial: u64) -> Entered {
 }
 
 impl Drop for Entered {
+    #[inline]
     fn drop(&mut self) {
-        ACTOR.set(self.0);
+        let serial = ACTOR.replace(self.0);
+        if HAS_DEFERRED.get() {
+            run_deferred(serial);
+        }
+    }
+}
+
+/// A function that runs when the actor with this serial next yields.
+struct Deferred {
+    serial: u64,
+    act: Box<dyn FnOnce()>,
+}
+
+/// Calls `act` when this actor next yields to the scheduler, or at once if this thread is not running that actor.
+pub fn after_yield(actor: &AnyPid, act: Box<dyn FnOnce()>) {
+    if current_actor() != Some(actor.serial()) {
+        return act();
+    }
+    AFTER_POLL.with_borrow_mut(|all| all.push(Deferred { serial: actor.serial(), act }));
+    HAS_DEFERRED.set(true);
+}
+
+#[cold]
+fn run_deferred(serial: u64) {
+    let next = |all: &mut Vec<Deferred>| {
+        let next = all.pop_if(|it| it.serial == serial);
+        HAS_DEFERRED.set(!all.is_empty());
+        next
+    };
+    while let Some(Deferred { act, .. }) = AFTER_POLL.with_borrow_mut(next) {
+        act();
     }
 }
 

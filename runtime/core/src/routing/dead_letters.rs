@@ -59,6 +59,9 @@ pub enum DeadLetterReason {
     /// The node that held the cast has shut down.
     /// Stop nodes one at a time, so that another node can take the actor over.
     Shutdown,
+    /// The actor has handled the cast, but the state that it then passed to `persist` was not stored, or is not known to be.
+    /// The text says why. The cast's other effects have taken place.
+    NotStored(String),
 }
 
 /// The address to which casts were sent.
@@ -92,12 +95,9 @@ impl Node {
         all.subscribers.get_or_init(|| broadcast::Sender::new(UNREAD_MAX)).subscribe()
     }
 
-    pub(crate) fn report_dead_letter(
-        &self,
-        to: Recipient<'_>,
-        method: &str,
-        reason: &DeadLetterReason,
-    ) {
+    /// Reports one cast as a dead letter.
+    #[doc(hidden)]
+    pub fn report_dead_letter(&self, to: Recipient<'_>, method: &str, reason: &DeadLetterReason) {
         let why = format_args!("{to}: {reason}");
         self.report_problem(Loss::DeadLetter.problem(to.kind.unwrap_or(to.name), &why));
         let all = self.extension(DeadLetters::default);
@@ -143,6 +143,13 @@ impl fmt::Display for DeadLetterReason {
                 write!(f, "cannot pass the cast to the actor's next instance: {}", Escaped(why))
             }
             Self::BadMessage(why) => write!(f, "bad message: {}", Escaped(why)),
+            Self::NotStored(why) => {
+                write!(
+                    f,
+                    "the actor handled the cast, but its state was not stored: {}",
+                    Escaped(why)
+                )
+            }
             Self::Shutdown => {
                 f.write_str("the node shut down before an actor could handle the cast")
             }

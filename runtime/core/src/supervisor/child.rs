@@ -375,6 +375,7 @@ impl ChildSpec {
             parent: Some(supervisor),
             link: true,
             supervised: true,
+            is_temporary: self.restart == Restart::Temporary,
             shutdown: Some(self.shutdown),
             names,
             timeout,

@@ -83,7 +83,7 @@ fn the_bytes_are_pinned() {
 
 #[test]
 fn an_unknown_outcome_arrives_as_forgotten_and_is_never_safe_to_retry() {
-    let unknown = TableError::Unknown(PendingWrite(tokio::sync::oneshot::channel().1));
+    let unknown = TableError::Unknown(PendingWrite::new(tokio::sync::oneshot::channel().1));
     assert!(!unknown.is_retry_safe());
     assert!(matches!(received(&unknown), TableError::Forgotten));
     let not_safe = examples().into_iter().filter(|error| !error.is_retry_safe());

@@ -39,17 +39,6 @@ fn messages_wait_again_while_the_store_is_heard() {
     assert_eq!(ownership.decide(ms(9001), || ms(250)), Decision::Begin);
 }
 
-#[test]
-fn a_missing_owner_row_replaces_an_instance_unless_it_has_removed_the_row_itself() {
-    let mut ownership = owner(None);
-    ownership.on_removing();
-    ownership.on_seen(Owner::Nobody);
-    assert_eq!(ownership.decide(ms(1), silent), Decision::Begin);
-    ownership.on_removal_failed();
-    ownership.on_seen(Owner::Nobody);
-    assert_eq!(ownership.decide(ms(1), silent), Decision::Exit);
-}
-
 /// A step in a model of one instance, a store, and a rival that takes over the state.
 #[derive(Debug, Clone, Copy)]
 enum Step {

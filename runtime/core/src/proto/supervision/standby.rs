@@ -83,22 +83,26 @@ impl State {
 }
 
 impl Child {
-    /// Makes the child a standby if it exited because of a name conflict, or if it has a cluster name and another
-    /// instance has taken over its saved state. In the second case, the other instance may have the name too. Waiting
-    /// as a standby also slows down two instances that keep taking the state from each other.
+    /// Makes the child a standby if it exited because of a name conflict, or if it has a cluster name and has lost its saved
+    /// state or its store. In the second case, another instance may have the name too.
     pub(super) fn note_exit(&mut self, reason: &ExitReason) {
-        let is_replaced = self.rules.has_cluster_name && reason.kind() == ExitReason::REPLACED;
-        if is_replaced || reason.kind() == ExitReason::NAME_CONFLICT {
+        let has_lost_state = self.rules.has_cluster_name && reason.is_of_store();
+        if has_lost_state || reason.kind() == ExitReason::NAME_CONFLICT {
             self.standby_attempts = Some(0);
         }
     }
 
-    /// Makes the child a standby if its start failed because its cluster name is taken.
+    /// Makes the child a standby if its start failed because its cluster name is taken, or for lack of its store.
     pub(super) fn note_start_failure(&mut self, error: &SpawnError) {
-        let is_taken = self.rules.has_cluster_name && matches!(error, SpawnError::NameTaken(_));
         // A temporary child is never started again.
-        if is_taken && !self.is_temporary() {
+        if !self.rules.has_cluster_name || self.is_temporary() {
+            return;
+        }
+        if let SpawnError::NameTaken(_) = error {
             self.standby_attempts.get_or_insert(0);
+        } else if matches!(error, SpawnError::InitFailed(reason) if reason.is_of_store()) {
+            // The attempt itself has waited for the store, so the next one needs no longer delay.
+            self.standby_attempts = Some(0);
         }
     }
 

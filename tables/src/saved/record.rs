@@ -1,0 +1,57 @@
+//! The record of one actor in its store: a state, and the instance that owns it. The tables and databases implement it.
+
+use std::time::Duration;
+
+use starlings_runtime::BoxFuture;
+
+use super::ownership::Owner;
+use crate::error::TableError;
+use crate::proto::row::Row;
+use crate::store::{StateKey, StoredState};
+use crate::transaction::{Encoded, Tx};
+
+pub(super) type Answer<'a, T> = BoxFuture<'a, Result<T, TableError>>;
+
+/// A saved state that is being loaded.
+pub(super) enum Stored<'a> {
+    Row(&'a Row),
+    InDatabase(&'a StateKey, &'a StoredState),
+}
+
+/// Decodes a state and keeps it. An error leaves the state with its owner.
+pub(super) type Decode<'a> = &'a mut (dyn FnMut(Stored<'_>) -> Result<(), TableError> + Send);
+
+/// The content of a commit. It may run several times.
+pub(super) type Body<'a> = &'a mut (dyn FnMut(&mut Tx<'_>) -> Result<(), TableError> + Send);
+
+/// An instance runs one takeover or commit at a time.
+pub(super) trait Record: Send + Sync {
+    /// Makes this instance the owner. Returns whether there is a state, which is then the last one that was passed to `decode`.
+    fn take_over<'a>(&'a self, decode: Decode<'a>) -> Answer<'a, bool>;
+
+    /// Commits the writes of `body`, if this instance is the owner. A commit whose outcome stays unknown is never applied after
+    /// a later one.
+    fn commit<'a>(&'a self, body: Body<'a>) -> Answer<'a, ()>;
+
+    /// Sets or removes the state within [`Record::commit`]. The instance stays the owner.
+    fn set_state(&self, tx: &mut Tx<'_>, state: Option<&Encoded>);
+
+    /// Reads the owner as of a moment after this call.
+    fn owner(&self) -> Answer<'_, Owner>;
+
+    /// The owner in a local copy that has all writes of this instance, if there is such a copy.
+    fn owner_nearby(&self) -> Option<Owner> {
+        None
+    }
+
+    /// Whether this instance may be the owner of no state. `has_state` is what it has loaded or written last.
+    fn may_be_empty(&self, has_state: bool) -> bool {
+        !has_state
+    }
+
+    /// Gives up the ownership if there is no state.
+    fn remove_if_empty(&self) -> Answer<'_, ()>;
+
+    /// For how long this node has had no sign that the store is coming back from an outage.
+    fn silence(&self) -> Duration;
+}
