@@ -15,7 +15,10 @@ async fn render(worker: Ref<Worker>, mut next: u32) -> anyhow::Result<()> {
         while let Some(frame) = frames.next().await {
             match frame {
                 Ok(frame) => println!("{frame}"),
-                Err(error) => break println!("frame {next} is rendered again: {error}"),
+                Err(error) => {
+                    println!("frame {next} is rendered again: {error}");
+                    break;
+                }
             }
             next += 1;
         }

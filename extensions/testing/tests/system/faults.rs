@@ -32,6 +32,7 @@ impl Faults {
     pub(crate) fn new(world: World, company: Company) -> Self {
         let is_gentle = world.random(0..6) == 0;
         company.history.records().has_losses = !is_gentle;
+        company.history.records().locks.are_in_database = company.plan.has_database;
         Self {
             started: company.plan.nodes,
             world,

@@ -13,6 +13,9 @@ use crate::history::{Answer, History};
 
 const TIMEOUT: Duration = Duration::from_secs(3);
 
+/// With a database, a lock that has timed out takes this much longer to ask who holds it.
+const HOLDER_LOOKUP_MAX: Duration = Duration::from_millis(200);
+
 #[derive(Debug, Default)]
 pub(crate) struct Records {
     /// The last grant that a client saw while it was held.
@@ -21,6 +24,7 @@ pub(crate) struct Records {
     pub(crate) crashed: BTreeSet<NodeInstance>,
     /// The nodes that were ever paused, and may therefore answer late.
     pub(crate) paused: BTreeSet<NodeId>,
+    pub(crate) are_in_database: bool,
 }
 
 #[derive(Debug)]
@@ -32,8 +36,9 @@ struct Grant {
 pub(crate) async fn hold(node: &Node, history: &History) -> Answer {
     let began = Instant::now();
     let lock = node.lock(["import"]).timeout(TIMEOUT).await;
+    let time_max = TIMEOUT + HOLDER_LOOKUP_MAX * u32::from(history.records().locks.are_in_database);
     let is_on_time =
-        began.elapsed() <= TIMEOUT || history.records().locks.paused.contains(node.name());
+        began.elapsed() <= time_max || history.records().locks.paused.contains(node.name());
     assert!(is_on_time, "a lock with a timeout of {TIMEOUT:?} took {:?}", began.elapsed());
     let Ok(lock) = lock else { return Answer::NotDone };
     if !lock.is_held() {
