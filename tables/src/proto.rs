@@ -225,8 +225,9 @@ pub enum NoQuorumCause {
     /// The node uses a [store](crate::store) instead of the tables, and that database is unreachable, read-only or busy.
     #[error("the database is not available: {}", starlings_runtime::Escaped(.0))]
     Database(String),
-    /// This node has lost its connections to most hosts of the actor type, so it leaves the saved state to them.
-    #[error("this node is cut off from most hosts of the actor type: check its connections")]
+    /// This node is cut off from most hosts of an actor, or has had no answer from one of them about its store, so it leaves
+    /// the saved state to them.
+    #[error("other hosts of the actor do not answer this node: check its connections")]
     CutOff,
     /// Only this node cannot use the store of the saved state. The given node can, so the actors move to other nodes.
     #[error("{0} can use the store, but this node cannot: check this node's disk and connections")]

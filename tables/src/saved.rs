@@ -75,7 +75,7 @@ pub trait SaveState {
     ///
     /// A node runs a keyed actor type or a singleton only while it can own the state. It gives the type up if the other hosts
     /// keep the state in another store, if it is cut off from most of them, or if it alone has lacked the store for 10 s.
-    /// After it has lost two hosts or more at once, it waits 3 s for a sign of life from them in the store.
+    /// After two hosts or more have crashed together, it waits 3 s for a sign of life from them in the store.
     ///
     /// When many actors load or save at once, they wait in a queue instead of failing with `Overloaded`. An actor that
     /// never saves leaves no rows when it exits.

@@ -34,71 +34,89 @@ pub use asking::child;
 use sides::{Presence, Side, SideVerdict, Sight};
 use stores::{Role, StoreVerdict, Stores};
 
-/// A keyed actor type, or the singletons of one Rust type. Its fields are sent.
-#[derive(Debug, Clone, Serialize, Deserialize)]
-pub(super) struct SavedType {
-    /// The kind, or a slash and the name of the Rust type.
-    id: String,
-    /// The name of one of the singletons, whose candidates count as the hosts.
-    singleton: Option<String>,
+/// What the hosts place as a whole: a keyed actor type, or one singleton. Its variants are sent.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(super) enum SavedType {
+    Kind(String),
+    Singleton(String),
 }
 
-/// The types whose state this node has been asked to load, by their ids.
+/// The types whose state this node has been asked to load.
 #[derive(Default)]
-struct Custodies(RwLock<BTreeMap<String, Arc<Custody>>>);
+struct Custodies(RwLock<BTreeMap<SavedType, Arc<Custody>>>);
 
 pub(super) struct Custody {
-    id: String,
+    of: SavedType,
     inner: Mutex<Inner>,
+    /// Held while a verdict is acted on, so that an older one cannot overtake it.
+    acting: Mutex<()>,
     /// Notified after each round of questions, and after each read of the list.
     changed: Notify,
 }
 
 #[derive(Default)]
 struct Inner {
-    singleton: Option<String>,
-    /// The instances of singletons. Those of a kind are stopped by its host.
-    singletons: BTreeSet<AnyPid>,
+    /// The latest instance of a singleton. Those of a kind are stopped by its host.
+    singleton: Option<AnyPid>,
     stores: Stores,
     side: Side,
     /// The role that the node has last acted on.
     role: Role,
+    /// Whether it has updated the list since its shutdown began.
+    has_left: bool,
 }
 
 impl SavedType {
-    pub(super) fn new(StateKey { kind, key }: &StateKey, type_name: &str) -> Self {
+    pub(super) fn of(StateKey { kind, key }: &StateKey) -> Self {
         if kind.is_empty() {
-            Self { id: format!("/{type_name}"), singleton: Some(key.to_string()) }
+            Self::Singleton(key.to_string())
         } else {
-            Self { id: kind.to_string(), singleton: None }
+            Self::Kind(kind.to_string())
         }
+    }
+
+    fn name(&self) -> &str {
+        let (Self::Kind(name) | Self::Singleton(name)) = self;
+        name
+    }
+
+    /// The key of its list of hosts. No kind contains a slash.
+    fn id(&self) -> String {
+        match self {
+            Self::Kind(kind) => kind.clone(),
+            Self::Singleton(name) => format!("/{name}"),
+        }
+    }
+
+    /// Its hosts on the other connected nodes.
+    fn other_hosts(&self, node: &Node) -> Vec<AnyPid> {
+        let kind = matches!(self, Self::Kind(_)).then(|| self.name());
+        let actor = Recipient { kind, name: self.name() };
+        let mut hosts = registry_of(node).map(|it| it.hosts(node, actor)).unwrap_or_default();
+        hosts.retain(|host| host.instance() != node.instance());
+        hosts
     }
 }
 
 impl Custody {
     /// Returns the custody of a type, and starts its task if it is new.
-    pub(super) fn of(node: &Node, SavedType { id, singleton }: SavedType) -> Arc<Self> {
+    pub(super) fn of(node: &Node, of: SavedType) -> Arc<Self> {
         let all = node.extension(Custodies::default);
-        let known = all.0.read().get(&id).cloned();
-        let new = |id: &String| {
-            let inner = Mutex::new(Inner { singleton: singleton.clone(), ..Inner::default() });
-            let custody = Arc::new(Self { id: id.clone(), inner, changed: Notify::new() });
+        let known = all.0.read().get(&of).cloned();
+        let new = |of: &SavedType| {
+            let (inner, acting, changed) = Default::default();
+            let custody = Arc::new(Self { of: of.clone(), inner, acting, changed });
             let (own, tables) = (Arc::clone(&custody), Tables::of(node));
             node.run(async move {
                 tokio::select! {
                     biased;
-                    () = own.drive_questions(&tables) => {}
+                    () = own.drive_questions(tables.node()) => {}
                     () = own.drive_list(&tables) => {}
                 }
             });
             custody
         };
-        let custody =
-            known.unwrap_or_else(|| Arc::clone(all.0.write().entry(id).or_insert_with_key(new)));
-        if singleton.is_some() {
-            custody.inner.lock().singleton = singleton;
-        }
-        custody
+        known.unwrap_or_else(|| Arc::clone(all.0.write().entry(of).or_insert_with_key(new)))
     }
 
     /// Waits until an instance may take its state over.
@@ -107,8 +125,8 @@ impl Custody {
         let verdict = || {
             let mut inner = self.inner.lock();
             inner.side.check(|it| presence(node, it));
-            if inner.singleton.is_some() {
-                inner.singletons.insert(instance.clone());
+            if let SavedType::Singleton(_) = self.of {
+                inner.singleton = Some(instance.clone());
             }
             inner.verdict()
         };
@@ -120,24 +138,22 @@ impl Custody {
             }
         };
         match verdict {
-            Some(Ok(())) => Ok(()),
-            Some(Err(error)) => {
-                // The host may have restarted since it gave up its shards.
-                self.tell_host(node, true);
-                Err(error)
-            }
+            // The host must have closed its shards when it learns of the failed start, so that callers ask another one.
+            Some(verdict) => verdict.inspect_err(|_| self.act(node)),
             None if asking::is_store_up(node) => Err(TableError::NoQuorum(NoQuorumCause::CutOff)),
             None => Err(tables.store_trouble()),
         }
     }
 
-    pub(super) fn note_exit(&self, instance: &AnyPid) {
-        self.inner.lock().singletons.remove(instance);
-    }
-
     /// Why this node has given the type up, if it has.
     pub(super) fn exclusion(&self) -> Option<TableError> {
         self.inner.lock().verdict()?.err()
+    }
+
+    /// Waits until a node that shuts down has taken itself off the list, so that the next start need not wait for it.
+    pub(super) async fn wait_if_leaving(&self, node: &Node) {
+        let is_done = |it: &Inner| it.has_left || it.role != Role::Saving || it.side.has_no_list();
+        self.until(|| (!node.is_leaving() || is_done(&self.inner.lock())).then_some(())).await;
     }
 
     async fn until<T>(&self, look: impl Fn() -> Option<T>) -> T {
@@ -151,44 +167,47 @@ impl Custody {
         }
     }
 
-    fn saved_type(&self) -> SavedType {
-        SavedType { id: self.id.clone(), singleton: self.inner.lock().singleton.clone() }
-    }
-
-    /// The hosts of the type on the other connected nodes.
-    fn other_hosts(&self, node: &Node) -> Vec<AnyPid> {
-        let SavedType { id, singleton } = self.saved_type();
-        let kind = singleton.is_none().then_some(id.as_str());
-        let actor = Recipient { kind, name: singleton.as_deref().unwrap_or_default() };
-        let mut hosts = registry_of(node).map(|it| it.hosts(node, actor)).unwrap_or_default();
-        hosts.retain(|host| host.instance() != node.instance());
-        hosts
-    }
-
     /// Asks the other hosts about their stores, unless all are known to share this node's and it works.
-    async fn drive_questions(&self, tables: &Tables) {
-        let node = tables.node();
-        while !node.is_released() {
+    async fn drive_questions(self: &Arc<Self>, node: &Node) {
+        while !node.is_released() && !self.forget_if_unused(node) {
             let hosts: BTreeSet<_> =
-                self.other_hosts(node).iter().map(|it| it.instance().clone()).collect();
-            let own = asking::status(node, self.inner.lock().role);
+                self.of.other_hosts(node).iter().map(|it| it.instance().clone()).collect();
+            let status = || {
+                let role = self.inner.lock().role;
+                asking::status(node, &self.of, role)
+            };
+            let own = status();
             let must_ask = self.inner.lock().stores.must_ask(&own, &hosts);
-            let asked = hosts.iter().filter(|_| must_ask);
-            let answers = asking::ask_all(node, asked, &self.saved_type(), &own).await;
-            let own = asking::status(node, self.inner.lock().role);
+            let answers =
+                asking::ask_all(node, hosts.iter().filter(|_| must_ask), &self.of, &own).await;
+            let own = status();
             let lost = self.inner.lock().stores.on_round(node.instance(), &own, &hosts, &answers);
             if let Some(peer) = lost {
-                let problem = Problem::error("SavedStateLost", &self.id, &peer);
+                let problem = Problem::error("SavedStateLost", self.of.name(), &peer);
                 starlings_runtime::report_error!(node, problem,
-                    "the saved state of an actor type was only in the memory of a node that is gone, so its actors start empty: give all nodes a list of voters or a database",
-                    node = %node.name(), actor_type = %Escaped(&self.id), %peer);
+                    "the saved state of an actor was only in the memory of a node that is gone, so it starts empty: give all nodes a list of voters or a database",
+                    node = %node.name(), actor = %Escaped(self.of.name()), %peer);
             }
             self.act(node);
             sleep(HEARTBEAT).await;
         }
     }
 
-    /// Reads the store's list of hosts, and keeps it up to date.
+    /// Forgets a singleton that has no instance here and no verdict to remember, since names may come and go.
+    fn forget_if_unused(self: &Arc<Self>, node: &Node) -> bool {
+        // The map and the task have one reference each.
+        let is_unused = || Arc::strong_count(self) == 2;
+        let may_forget = matches!(self.of, SavedType::Singleton(_))
+            && is_unused()
+            && matches!(self.inner.lock().verdict(), Some(Ok(())));
+        let all = node.find_extension::<Custodies>().filter(|_| may_forget);
+        all.is_some_and(|all| {
+            let mut all = all.0.write();
+            is_unused() && all.remove(&self.of).is_some()
+        })
+    }
+
+    /// Keeps the store's list of hosts up to date.
     async fn drive_list(&self, tables: &Tables) {
         let node = tables.node();
         if asking::has_own_store(node) {
@@ -196,46 +215,48 @@ impl Custody {
             self.act(node);
             return std::future::pending().await;
         }
+        let is_shared = || self.inner.lock().stores.verdict() == StoreVerdict::Shared;
         loop {
-            self.until(|| {
-                (self.inner.lock().stores.verdict() == StoreVerdict::Shared).then_some(())
-            })
-            .await;
+            self.until(|| is_shared().then_some(())).await;
+            let is_leaving = node.is_leaving();
             // The next round follows any error.
-            let _ = self.update_list(tables).await;
+            let _ = self.update_list(tables, is_leaving).await;
+            self.inner.lock().has_left = is_leaving;
             self.act(node);
-            sleep(HEARTBEAT).await;
+            let shutdown = node.state_waiters().until(|| node.is_leaving() != is_leaving);
+            let _ = timeout(HEARTBEAT, shutdown).await;
         }
     }
 
-    async fn update_list(&self, tables: &Tables) -> Result<(), TableError> {
+    async fn update_list(&self, tables: &Tables, is_leaving: bool) -> Result<(), TableError> {
         let node = tables.node();
-        let is_alone = self.other_hosts(node).is_empty();
-        {
-            let side = &mut self.inner.lock().side;
-            side.check(|it| presence(node, it));
-            if is_alone && side.has_no_list() {
-                return Ok(());
-            }
-        }
-        let list = host_list::read(tables, &self.id).await?;
-        let mut hosts: BTreeSet<_> =
-            self.other_hosts(node).iter().map(|it| it.node().clone()).collect();
-        hosts.insert(node.name().clone());
         let presence = &|it: &_| presence(node, it);
-        let sight = Sight { hosts, presence, is_informed: node.is_informed() };
-        let wanted = self.inner.lock().side.on_read(list.clone(), &sight);
+        let sight = || {
+            let staying =
+                self.of.other_hosts(node).into_iter().filter(|it| !it.is_on_leaving_node());
+            let hosts = staying.map(|it| it.node().clone()).chain([node.name().clone()]).collect();
+            Sight { hosts, presence, is_informed: node.is_informed(), is_leaving }
+        };
+        let before = sight();
+        if !self.inner.lock().side.must_read(&before) {
+            return Ok(());
+        }
+        let id = self.of.id();
+        let list = host_list::read(tables, &id).await?;
+        let after = sight();
+        let wanted = self.inner.lock().side.on_read(list.clone(), &after);
         self.act(node);
         if let Some(wanted) = wanted
-            && host_list::replace(tables, &self.id, &list, &wanted).await?
+            && host_list::replace(tables, &id, &list, &wanted).await?
         {
             self.inner.lock().side.on_written(wanted);
         }
         Ok(())
     }
 
-    /// Gives the type up or takes it again, if the verdict has changed.
+    /// Gives the type up, or takes it again.
     fn act(&self, node: &Node) {
+        let _acting = self.acting.lock();
         let mut inner = self.inner.lock();
         let verdict = inner.verdict();
         let role = match verdict {
@@ -244,22 +265,22 @@ impl Custody {
             None => inner.role,
         };
         let was_excluded = std::mem::replace(&mut inner.role, role) == Role::Excluded;
-        let singletons = inner.singletons.clone();
+        let singleton = inner.singleton.clone();
         drop(inner);
-        let actor_type = Escaped(&self.id);
+        let actor = Escaped(self.of.name());
         match verdict {
             Some(Err(error)) => {
-                let problem = Problem::error("SavedStateUnusable", &self.id, &error);
+                let problem = Problem::error("SavedStateUnusable", self.of.name(), &error);
                 starlings_runtime::report_error!(node, problem, is_logged: !was_excluded,
-                    "this node cannot own the saved state of an actor type, and leaves its actors to other nodes",
-                    node = %node.name(), %actor_type, %error);
+                    "this node cannot own the saved state of a keyed actor type or singleton, and leaves it to other nodes",
+                    node = %node.name(), %actor, %error);
                 self.tell_host(node, true);
-                for instance in &singletons {
-                    node.notify(instance, AskGate);
+                if let Some(instance) = singleton {
+                    node.notify(&instance, AskGate);
                 }
             }
             Some(Ok(())) if was_excluded => {
-                tracing::info!(node = %node.name(), %actor_type, "this node can own the saved state of an actor type again");
+                tracing::info!(node = %node.name(), %actor, "this node can own the saved state of a keyed actor type or singleton again");
                 self.tell_host(node, false);
             }
             Some(Ok(())) | None => {}
@@ -268,8 +289,8 @@ impl Custody {
     }
 
     fn tell_host(&self, node: &Node, is_excluded: bool) {
-        if let Some(registry) = registry_of(node) {
-            registry.set_excluded(node, &self.id, is_excluded);
+        if let (SavedType::Kind(kind), Some(registry)) = (&self.of, registry_of(node)) {
+            registry.set_excluded(node, kind, is_excluded);
         }
     }
 }
@@ -279,7 +300,7 @@ impl Inner {
     fn verdict(&self) -> Option<Result<(), TableError>> {
         match (self.stores.verdict(), self.side.verdict()) {
             (StoreVerdict::Elsewhere(peer), _) => Some(Err(TableError::WrongStore(format!(
-                "{peer} keeps it in another store: give all nodes the same list of voters or the same database"
+                "{peer} keeps it in another store: give all nodes the same list of voters or the same database, and restart this node"
             )))),
             (StoreVerdict::LostAlone(peer), _) => {
                 Some(Err(TableError::NoQuorum(NoQuorumCause::OnlyHere(peer))))

@@ -8,16 +8,21 @@ use starlings_runtime::service::{Admission, Gate, HeldReply, Problem};
 use starlings_runtime::{BoxFuture, ExitReason};
 use tokio::time::{sleep, timeout};
 
-use super::instance::{Instance, State};
+use super::instance::{Instance, State, no_store};
 use super::ownership::{CHECK_WAIT_MAX, Decision, Role};
 use crate::error::TableError;
 use crate::proto::{HEARTBEAT, NoQuorumCause};
 
-/// How long the exit of an instance waits for the removal of an owner row without a state. After that the removal
-/// continues in the background. 1 s: an outage should not delay the exit for long, since no data depends on it.
+/// How long the exit of an instance waits for the removal of an empty record, and of its node from the list of hosts. After
+/// that the removal continues in the background. 1 s: an outage should not delay the exit for long, since no data depends on it.
 const CLEANUP_WAIT_MAX: Duration = Duration::from_secs(1);
 
 const IN_DOUBT: &str = "the outcome of a write of the saved state is unknown";
+
+fn replaced() -> ExitReason {
+    let why = "another instance of this actor has taken over the saved state";
+    ExitReason::custom(ExitReason::REPLACED, why)
+}
 
 impl State {
     /// A later save that is still under way may remove the doubt.
@@ -29,8 +34,8 @@ impl State {
 
 impl Gate for Instance {
     fn admit(self: Arc<Self>) -> Admission {
-        if self.exclusion().is_some() {
-            return Admission::Exit;
+        if let Some(error) = self.exclusion() {
+            return Admission::Exit(no_store(&error));
         }
         let mut state = self.state.lock();
         (state.cast, state.outage) = (None, None);
@@ -40,7 +45,7 @@ impl Gate for Instance {
         }
         if state.is_in_doubt() {
             if self.traits.will_be_restarted {
-                return Admission::Exit;
+                return Admission::Exit(no_store(&IN_DOUBT));
             }
             state.doubt = None;
             let problem = Problem::error("SaveInDoubt", "saved state", &IN_DOUBT).of(&self.pid);
@@ -61,7 +66,7 @@ impl Gate for Instance {
                 Admission::Wait
             }
             Decision::Wait => Admission::Wait,
-            Decision::Exit => Admission::Exit,
+            Decision::Exit => Admission::Exit(replaced()),
         }
     }
 
@@ -89,15 +94,17 @@ impl Gate for Instance {
         let exclusion = self.exclusion();
         let state = self.state.lock();
         if state.ownership.role() == Role::Replaced {
-            let why = "another instance of this actor has taken over the saved state";
-            Some(ExitReason::custom(ExitReason::REPLACED, why))
+            Some(replaced())
         } else if !self.traits.will_be_restarted {
             None
         } else if let Some(error) = exclusion {
-            Some(ExitReason::custom(ExitReason::NO_STORE, error))
+            Some(no_store(&error))
         } else {
-            let in_doubt = || ExitReason::custom(ExitReason::NO_STORE, IN_DOUBT);
-            state.outage.as_deref().cloned().or_else(|| state.is_in_doubt().then(in_doubt))
+            state
+                .outage
+                .as_deref()
+                .cloned()
+                .or_else(|| state.is_in_doubt().then(|| no_store(&IN_DOUBT)))
         }
     }
 
@@ -120,9 +127,6 @@ impl Gate for Instance {
         if std::mem::replace(&mut self.state.lock().has_exited, true) {
             return Box::pin(std::future::ready(()));
         }
-        if let Some(custody) = &self.custody {
-            custody.note_exit(&self.pid);
-        }
         if self.is_replaced() {
             tracing::info!(node = %self.tables.node().name(), pid = %self.pid,
                 "stopping an actor because its saved state was removed or taken over by another instance");
@@ -130,6 +134,12 @@ impl Gate for Instance {
         let cleanup = self.tables.node().run(Arc::clone(&self).remove_empty_record());
         Box::pin(async move {
             self.flushed().await;
+            let cleanup = async {
+                let _ = cleanup.await;
+                if let Some(custody) = &self.custody {
+                    custody.wait_if_leaving(self.tables.node()).await;
+                }
+            };
             let _ = timeout(CLEANUP_WAIT_MAX, cleanup).await;
         })
     }

@@ -1,6 +1,7 @@
 //! What is kept for one instance of an actor that uses saved state. Its gate and its writer share it.
 
 use std::any::{TypeId, type_name};
+use std::fmt::Display;
 use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
@@ -49,7 +50,6 @@ pub(super) struct Instance {
 #[derive(Clone, Copy)]
 #[expect(clippy::struct_excessive_bools, reason = "they are independent")]
 pub(super) struct Traits {
-    type_name: &'static str,
     /// Whether every reply of the actor passes through the output gate.
     pub(super) holds_all_replies: bool,
     pub(super) will_be_restarted: bool,
@@ -124,9 +124,12 @@ impl State {
     }
 
     pub(super) fn note_error(&mut self, error: Option<&TableError>) {
-        let reason = |error| Box::new(ExitReason::custom(ExitReason::NO_STORE, error));
-        self.outage = error.filter(|it| is_outage(it)).map(reason);
+        self.outage = error.filter(|it| is_outage(it)).map(|it| Box::new(no_store(it)));
     }
+}
+
+pub(super) fn no_store(why: &dyn Display) -> ExitReason {
+    ExitReason::custom(ExitReason::NO_STORE, why)
 }
 
 impl Instance {
@@ -136,7 +139,6 @@ impl Instance {
             return Ok(instance);
         }
         let traits = Traits {
-            type_name: type_name::<A>(),
             holds_all_replies: cx.can_hold_all_replies(),
             will_be_restarted: cx.will_be_restarted(),
             is_on_a_host: cx.will_be_restarted() && !cx.has_remote_parent(),
@@ -163,7 +165,7 @@ impl Instance {
             None => Box::new(InTables::new(tables.clone(), row, pid)?),
         };
         let custody = (node.has_transport() && traits.is_on_a_host)
-            .then(|| Custody::of(node, SavedType::new(&key, traits.type_name)));
+            .then(|| Custody::of(node, SavedType::of(&key)));
         let mut state = State::default();
         if traits.requires_confirmation {
             state.ownership.set_max_staleness(STALENESS_DEFAULT);

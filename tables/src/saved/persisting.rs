@@ -6,7 +6,7 @@ use starlings_runtime::service::Recipient;
 use starlings_runtime::{DeadLetterReason, ExitReason};
 
 use super::commit::Casts;
-use super::instance::Instance;
+use super::instance::{Instance, no_store};
 use crate::error::TableError;
 
 /// The exit reason of an instance whose `persist` has failed with this error.
@@ -40,8 +40,7 @@ impl Instance {
     /// Stops the instance, because the write of a persisted state has failed. Returns the exit reason.
     pub(super) fn stop_after(&self, error: &TableError) -> ExitReason {
         let node = self.tables.node();
-        let excluded = |why| ExitReason::custom(ExitReason::NO_STORE, why);
-        let reason = self.exclusion().map_or_else(|| exit_reason(error), excluded);
+        let reason = self.exclusion().map_or_else(|| exit_reason(error), |it| no_store(&it));
         if !matches!(error, TableError::Replaced) {
             tracing::warn!(node = %node.name(), pid = %self.pid, %error,
                 "stopping an actor because the state that it passed to `persist` could not be stored");

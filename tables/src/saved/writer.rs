@@ -3,7 +3,9 @@
 //!
 //! A task runs while there are commits, so a save makes progress whether or not its future is polled.
 
+use std::future::poll_fn;
 use std::sync::Arc;
+use std::task::Poll;
 
 use starlings_runtime::BoxFuture;
 use starlings_runtime::service::{AskGate, Problem, Timing, after_yield};
@@ -83,7 +85,7 @@ impl Instance {
             state.writer.open.add_caller(caller);
             Ok(())
         })?;
-        Ok(Box::pin(async move { outcome.await.unwrap_or(Err(TableError::Forgotten)) }))
+        Ok(Box::pin(Arc::clone(self).outcome(outcome)))
     }
 
     /// Queues a state for which all later replies wait.
@@ -109,6 +111,25 @@ impl Instance {
             state.writer.open.changes.push(Change { apply, caller });
             Ok(())
         })?;
+        Arc::clone(self).outcome(outcome).await
+    }
+
+    /// Waits for the outcome of a write. A handler that blocks on this future does not yield, so its second poll seals the
+    /// commit too.
+    async fn outcome(
+        self: Arc<Self>,
+        outcome: oneshot::Receiver<Result<(), TableError>>,
+    ) -> Result<(), TableError> {
+        let mut is_polled = false;
+        poll_fn(|task| {
+            if std::mem::replace(&mut is_polled, true) || self.state.lock().writer.open.is_empty() {
+                return Poll::Ready(());
+            }
+            task.waker().wake_by_ref();
+            Poll::Pending
+        })
+        .await;
+        self.seal();
         outcome.await.unwrap_or(Err(TableError::Forgotten))
     }
 
@@ -131,6 +152,9 @@ impl Instance {
     fn seal(self: Arc<Self>) {
         let mut state = self.state.lock();
         let Writer { open, waiting, is_running, .. } = &mut state.writer;
+        if open.is_empty() {
+            return;
+        }
         waiting.append(std::mem::take(open));
         let was_running = std::mem::replace(is_running, true);
         drop(state);

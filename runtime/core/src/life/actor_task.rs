@@ -456,9 +456,8 @@ fn next_slow_path<A: Actor>(
     let mut next = match admission(cx, batch, postponed) {
         Admission::Open => next_unexpired(actor, cx, cell, batch, postponed),
         Admission::Wait => Next::Gate,
-        Admission::Exit => {
-            let reason = cx.any_gate().and_then(|gate| gate.interruption());
-            cell.mailbox.stop(reason.unwrap_or(ExitReason::Shutdown));
+        Admission::Exit(reason) => {
+            cell.mailbox.stop(reason);
             Next::Wait
         }
     };

@@ -47,14 +47,14 @@ pub trait Gate: Any + Send + Sync {
 pub type HeldReply = Box<dyn FnOnce(Result<(), ExitReason>) + Send>;
 
 /// The answer of a [`Gate`].
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Admission {
     /// The actor handles the message.
     Open,
     /// The actor awaits [`Gate::changed`], and asks again.
     Wait,
-    /// The actor exits with [`Gate::interruption`], and leaves its messages to its successor.
-    Exit,
+    /// The actor exits with this reason, and leaves its messages to its successor.
+    Exit(ExitReason),
 }
 
 /// An event that makes an idle actor ask its gate. No handler sees it.

@@ -12,9 +12,12 @@ use tokio::time::{Instant, timeout_at};
 
 use super::stores::{Answers, Role, Status, StoreKind};
 use super::{Custodies, Custody, SavedType};
+use crate::catalog::STATES;
 use crate::database::Database;
 use crate::error::TableError;
+use crate::proto::keys::{Span, bytes_of};
 use crate::proto::{HEARTBEAT, NoQuorumCause, State};
+use crate::saved::rows::row_key;
 use crate::service::Tables;
 
 /// The local name of the server, the same on all nodes.
@@ -61,8 +64,8 @@ impl Effects<()> for Answering {
         };
         let node = driver.node();
         let all = node.find_extension::<Custodies>();
-        let custody = all.and_then(|all| all.0.read().get(&about.id).cloned());
-        let own = status(node, custody.map(|it| it.inner.lock().role).unwrap_or_default());
+        let custody = all.and_then(|all| all.0.read().get(&about).cloned());
+        let own = status(node, &about, custody.map(|it| it.inner.lock().role).unwrap_or_default());
         // This node has to know where the state is before that peer is gone, even if it has not loaded any yet.
         if asker.role == Role::Saving && own.has_same_store(&asker) == Some(false) {
             Custody::of(node, about);
@@ -100,32 +103,49 @@ fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Option<T> {
 }
 
 pub(super) fn is_store_up(node: &Node) -> bool {
-    status(node, Role::Idle).is_up
+    store_of(node).is_up
 }
 
 pub(super) fn has_own_store(node: &Node) -> bool {
-    status(node, Role::Idle).store.is_own()
+    store_of(node).store.is_own()
+}
+
+pub(super) fn status(node: &Node, of: &SavedType, role: Role) -> Status {
+    let status = store_of(node);
+    let tables = node.find_extension::<Tables>().filter(|_| status.store.is_own());
+    let has_own_states = tables.and_then(|it| it.view().ok()).is_some_and(|view| match of {
+        SavedType::Kind(kind) => {
+            view.rows.within(STATES, Span::beginning_with(bytes_of(kind.as_str()))).next().is_some()
+        }
+        SavedType::Singleton(name) => view.rows.get(STATES, &row_key("", name)).is_some(),
+    });
+    Status { role, has_own_states, ..status }
 }
 
 /// Describes a node's store, without starting its tables.
-pub(super) fn status(node: &Node, role: Role) -> Status {
+fn store_of(node: &Node) -> Status {
+    let status = |store, store_id, is_up| Status {
+        store,
+        store_id,
+        is_up,
+        has_own_states: false,
+        role: Role::Idle,
+    };
     if let Some(database) = node.find_extension::<Database>() {
-        let store_id = database.current_id();
-        return Status { store: StoreKind::Database, is_up: store_id.is_some(), store_id, role };
+        let id = database.current_id();
+        let is_up = id.is_some();
+        return status(StoreKind::Database, id, is_up);
     }
-    let tables = node.find_extension::<Tables>();
-    let own = |store| Status { store, store_id: None, is_up: true, role };
-    match tables {
+    match node.find_extension::<Tables>() {
         Some(tables) if tables.driver().read(|state| !state.list().is_empty()) => {
             let replica = tables.shared().view.load().as_deref().map(|view| view.group);
             let group = replica.or_else(|| Some(tables.driver().read(State::guest_status)?.group));
-            let is_stuck = !matches!(tables.trouble(), TableError::NoQuorum(cause) if !matches!(cause, NoQuorumCause::Stuck(_)));
-            let is_up = !is_stuck && tables.voters().leader.is_some();
-            let store_id = group.map(|it| it.family.to_string());
-            Status { store: StoreKind::Voters, store_id, is_up, role }
+            let can_write = matches!(tables.trouble(), TableError::NoQuorum(cause) if !matches!(cause, NoQuorumCause::Stuck(_)));
+            let is_up = can_write && tables.voters().leader.is_some();
+            status(StoreKind::Voters, group.map(|it| it.family.to_string()), is_up)
         }
         #[cfg(feature = "durable")]
-        Some(tables) if tables.shared().file.is_some() => own(StoreKind::OwnFile),
-        Some(_) | None => own(StoreKind::OwnMemory),
+        Some(tables) if tables.shared().file.is_some() => status(StoreKind::OwnFile, None, true),
+        Some(_) | None => status(StoreKind::OwnMemory, None, true),
     }
 }

@@ -14,6 +14,9 @@ use starlings_runtime::NodeId;
 /// that is being cut off loses its peers within this time of each other.
 const ROUNDS_MIN: u32 = 3;
 
+/// Most lost hosts that a node remembers. A process with a new name leaves one behind at each crash.
+const MISSING_MAX: usize = 64;
+
 /// Its fields are stored, and new ones are added last.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub(super) struct HostList {
@@ -37,6 +40,8 @@ pub(super) struct Sight<'a> {
     pub(super) presence: &'a (dyn Fn(&NodeId) -> Presence + Sync),
     /// Whether it knows the shards and names of all connected nodes.
     pub(super) is_informed: bool,
+    /// Whether it is shutting down.
+    pub(super) is_leaving: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -56,6 +61,8 @@ pub(super) struct Side {
     lost_rounds: u32,
     /// For how many rounds the list has had the same challenge.
     challenged_rounds: u32,
+    /// The hosts that it has seen listed and lost. They may write a challenge until they are back.
+    missing: BTreeSet<NodeId>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -103,9 +110,36 @@ impl Side {
         }
     }
 
-    /// Whether the list has been read, and names no other node.
+    /// Whether the list has been read, and is empty.
     pub(super) fn has_no_list(&self) -> bool {
-        self.phase == Phase::Majority && self.list.hosts.len() <= 1
+        self.phase == Phase::Majority && self.list.hosts.is_empty()
+    }
+
+    /// Whether the list may have to be changed, or may have a challenge. A cluster in which nothing happens reads nothing.
+    pub(super) fn must_read(&mut self, sight: &Sight<'_>) -> bool {
+        self.check(sight.presence);
+        self.missing.extend(self.list.with(&sight.presence, Presence::Lost).cloned());
+        self.missing.retain(|host| (sight.presence)(host) == Presence::Lost);
+        while self.missing.len() > MISSING_MAX {
+            self.missing.pop_first();
+        }
+        self.phase != Phase::Majority
+            || !self.missing.is_empty()
+            || self.wanted_hosts(sight, false) != self.list.hosts
+    }
+
+    /// The hosts that a node of the majority lists. While all are well, one that leaves empties the list, since it cannot know
+    /// whether the others leave too. Those that stay fill it again.
+    fn wanted_hosts(&self, sight: &Sight<'_>, is_settled: bool) -> BTreeSet<NodeId> {
+        let stays = |host: &&NodeId| match (sight.presence)(host) {
+            Presence::Connected => true,
+            Presence::Lost => !is_settled,
+            Presence::Departed => false,
+        };
+        let hosts: BTreeSet<_> =
+            self.list.hosts.iter().filter(stays).chain(&sight.hosts).cloned().collect();
+        let is_needless = hosts.len() == 1 || (sight.is_leaving && self.missing.is_empty());
+        if is_needless { BTreeSet::new() } else { hosts }
     }
 
     /// Notices the loss of a majority, without waiting for the store.
@@ -131,15 +165,8 @@ impl Side {
         if was_minority && !(is_settled || (self.lost.is_empty() && sight.is_informed)) {
             return None;
         }
-        let stays = |host: &&NodeId| match (sight.presence)(host) {
-            Presence::Connected => true,
-            Presence::Lost => !is_settled,
-            Presence::Departed => false,
-        };
-        let hosts: BTreeSet<_> =
-            self.list.hosts.iter().filter(stays).chain(&sight.hosts).cloned().collect();
-        let is_needless = self.list.hosts.is_empty() && hosts.len() == 1;
-        let is_current = is_needless || (hosts == self.list.hosts && !self.list.is_challenged);
+        let hosts = self.wanted_hosts(sight, is_settled);
+        let is_current = hosts == self.list.hosts && !self.list.is_challenged;
         if is_current || !was_minority {
             self.phase = Phase::Majority;
         }

@@ -1,14 +1,14 @@
 //! Whose store holds the saved state of an actor type, and whether this node alone has lost that store. Pure: the driver asks
 //! the type's other hosts once in each round.
 //!
-//! The type's store is that of its senior host. A host that is already saving ranks first, then one whose store can be shared,
-//! then one with a file, and then the oldest. The id of a store may change, so two nodes that have once had the same id are not compared again.
+//! The type's store is that of its senior host, by [`Rank`]. The id of a store may change, so two nodes that have once had the same
+//! id are not compared again.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
-use starlings_runtime::{NodeId, NodeInstance};
+use starlings_runtime::{Incarnation, NodeId, NodeInstance};
 
 /// In how many rounds in a row this node must lack the store while another host has it. After an outage of all nodes, they
 /// return within a few rounds of each other.
@@ -21,6 +21,8 @@ pub(super) struct Status {
     /// `None` for a node's own tables, and while the store has not answered.
     pub(super) store_id: Option<String>,
     pub(super) is_up: bool,
+    /// Whether it has tables of its own, with states of the type.
+    pub(super) has_own_states: bool,
     pub(super) role: Role,
 }
 
@@ -99,11 +101,42 @@ impl Status {
         Some(self.store_id.as_ref()? == other.store_id.as_ref()?)
     }
 
-    fn rank<'a>(&self, node: &'a NodeInstance) -> impl Ord + use<'a> {
-        let seniority = Reverse((node.incarnation, &node.node));
-        let store = (!self.store.is_own(), self.store != StoreKind::OwnMemory);
-        (self.role != Role::Excluded, self.role == Role::Saving, store, seniority)
+    /// A host that has loaded nothing, and has not reached its store, has no say.
+    fn has_vote(&self) -> bool {
+        match self.role {
+            Role::Idle => self.store.is_own() || self.store_id.is_some(),
+            Role::Saving => true,
+            Role::Excluded => false,
+        }
     }
+
+    /// `all` are the statuses of all hosts.
+    fn rank<'a>(&self, node: &'a NodeInstance, all: &[&Self]) -> Rank<'a> {
+        let is_saving = self.role == Role::Saving;
+        Rank {
+            is_admitted: self.role != Role::Excluded,
+            has_states: self.has_own_states || (is_saving && !self.store.is_own()),
+            is_saving,
+            is_shareable: !self.store.is_own(),
+            is_durable: self.store != StoreKind::OwnMemory,
+            users: all.iter().filter(|it| it.has_same_store(self) == Some(true)).count(),
+            age: Reverse((node.incarnation, &node.node)),
+        }
+    }
+}
+
+/// The seniority of a host. Earlier fields count more.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+#[expect(clippy::struct_excessive_bools, reason = "they are compared in order")]
+struct Rank<'a> {
+    is_admitted: bool,
+    has_states: bool,
+    is_saving: bool,
+    is_shareable: bool,
+    is_durable: bool,
+    /// How many hosts have its store.
+    users: usize,
+    age: Reverse<(Incarnation, &'a NodeId)>,
 }
 
 impl Stores {
@@ -136,15 +169,20 @@ impl Stores {
             }
         }
         let statuses = answers.iter().filter_map(|(host, it)| Some((host, it.as_ref()?)));
-        let takers = statuses.filter(|(_, it)| it.role != Role::Excluded);
+        let all: Vec<_> = statuses.clone().map(|(_, it)| it).chain([own]).collect();
+        let takers = statuses.filter(|(_, it)| it.has_vote());
 
         let is_healthy = |it: &Status| it.is_up && it.store == own.store && !own.is_up;
         let healthy = takers.clone().find(|(_, it)| is_healthy(it));
         self.healthy_peer = healthy.map(|(host, _)| host.node.clone());
         self.lost_rounds = healthy.map_or(0, |_| self.lost_rounds.saturating_add(1));
 
-        let senior = takers.max_by_key(|(host, it)| it.rank(host));
-        match senior.filter(|(host, it)| it.rank(host) > own.rank(me)) {
+        // Any host that has not answered may be the senior one.
+        if matches!(self.home, Home::Unknown) && answers.len() < hosts.len() {
+            return None;
+        }
+        let senior = takers.max_by_key(|(host, it)| it.rank(host, &all));
+        match senior.filter(|(host, it)| it.rank(host, &all) > own.rank(me, &all)) {
             Some((host, _)) if self.sharing.contains(host) => self.home = Home::Here,
             // A host that has loaded nothing may have the wrong store too.
             Some((_, it)) if it.role == Role::Idle && self.home.is_durable_elsewhere() => {}
@@ -153,6 +191,8 @@ impl Stores {
                 self.home = Home::Elsewhere { host: host.clone(), is_durable };
             }
             Some(_) => {}
+            // Its rank depends on the id of its own store.
+            None if matches!(self.home, Home::Unknown) && !own.has_vote() && all.len() > 1 => {}
             None => return self.on_no_senior(hosts),
         }
         None

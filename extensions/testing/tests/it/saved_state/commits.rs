@@ -106,3 +106,23 @@ fn a_persisted_state_and_its_reminder_are_committed_together() {
         Ok(())
     });
 }
+
+struct Blocker;
+
+#[actor(name = "test.blocker")]
+impl Blocker {
+    async fn init(cx: &mut Cx<Self>) -> Result<Self, TableError> {
+        cx.saved::<bool>().await.map(|_| Self)
+    }
+
+    #[call]
+    fn save(&self, cx: &mut Cx<Self>) -> Result<(), TableError> {
+        tokio::task::block_in_place(|| tokio::runtime::Handle::current().block_on(cx.save(&true)))
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_handler_can_block_on_its_save() -> Outcome {
+    let node = Node::builder("a@localhost").start().await?;
+    Ok(node.spawn::<Blocker>(()).cluster_name("blocker").await?.save().await??)
+}

@@ -159,3 +159,31 @@ fn a_singleton_waits_for_its_store() {
         add_to_all(&a, 1).await
     });
 }
+
+#[test]
+fn a_start_after_a_graceful_stop_waits_for_nobody() {
+    World::seeds(2).run(async |world| {
+        let [a, b, c] = start(&world, ["a", "b", "c"], Store::Database).await?;
+        add_to_all(&a, 1).await?;
+        sleep(secs(2)).await;
+        tokio::join!(biased; a.shutdown(), b.shutdown(), c.shutdown());
+        let [d] = start(&world, ["d"], Store::Database).await?;
+        let began = Instant::now();
+        add_to_all(&d, 2).await?;
+        assert!(began.elapsed() < secs(1));
+        Ok(())
+    });
+}
+
+#[test]
+fn a_singleton_with_one_candidate_runs_in_a_partition() {
+    World::seeds(1).run(async |world| {
+        let [a, b, c] = start(&world, ["a", "b", "c"], Store::Database).await?;
+        Supervisor::one_for_one().child(spec::<Tally>(()).cluster_name("own")).start(&c).await?;
+        add_to_all(&c, 1).await?;
+        world.partition(&[&c], &[&a, &b]);
+        sleep(secs(30)).await;
+        assert_eq!(c.names().get::<Tally>("own").add().await??, 1);
+        Ok(())
+    });
+}

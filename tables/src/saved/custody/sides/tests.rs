@@ -26,10 +26,16 @@ impl Cluster {
         let hosts: BTreeSet<_> = near.map(|it| it.0.clone()).collect();
         let presence =
             |it: &NodeId| if hosts.contains(it) { Presence::Connected } else { Presence::Lost };
-        let sight = Sight { hosts: hosts.clone(), presence: &presence, is_informed: true };
+        let sight = Sight {
+            hosts: hosts.clone(),
+            presence: &presence,
+            is_informed: true,
+            is_leaving: false,
+        };
         let side = &mut self.nodes[at].2;
-        side.check(presence);
-        if let Some(list) = side.on_read(self.list.clone(), &sight) {
+        if side.must_read(&sight)
+            && let Some(list) = side.on_read(self.list.clone(), &sight)
+        {
             self.list = list.clone();
             side.on_written(list);
         }

@@ -10,7 +10,13 @@ fn node(age_rank: u64) -> NodeInstance {
 }
 
 fn status(store: StoreKind, id: Option<&str>, role: Role) -> Status {
-    Status { store, store_id: id.map(str::to_owned), is_up: store.is_own() || id.is_some(), role }
+    Status {
+        store,
+        store_id: id.map(str::to_owned),
+        is_up: store.is_own() || id.is_some(),
+        has_own_states: false,
+        role,
+    }
 }
 
 /// Runs a round of node 5 with these peers, and returns the host whose memory is lost.
@@ -80,5 +86,29 @@ fn only_a_node_that_alone_lacks_the_store_gives_up() {
     }
     assert_eq!(stores.verdict(), StoreVerdict::LostAlone(node(1).node));
     round(&mut stores, &Status { role: Role::Excluded, ..up.clone() }, &[(1, &up)]);
+    assert_eq!(stores.verdict(), StoreVerdict::Shared);
+}
+
+#[test]
+fn a_new_host_waits_for_a_silent_one_but_not_for_an_idle_one_without_its_store() {
+    let [up, down] = [Some("1"), None].map(|id| status(StoreKind::Database, id, Role::Idle));
+    let mut stores = Stores::default();
+    stores.on_round(&node(5), &up, &BTreeSet::from([node(1)]), &Answers::new());
+    assert_eq!(stores.verdict(), StoreVerdict::Unknown);
+    round(&mut stores, &up, &[(1, &down)]);
+    assert_eq!(stores.verdict(), StoreVerdict::Shared);
+}
+
+#[test]
+fn states_and_numbers_count_before_age() {
+    let [right, wrong] = ["1", "2"].map(|id| status(StoreKind::Database, Some(id), Role::Idle));
+    let mut stores = Stores::default();
+    round(&mut stores, &right, &[(1, &wrong), (9, &right)]);
+    assert_eq!(stores.verdict(), StoreVerdict::Shared);
+
+    let empty = status(StoreKind::OwnFile, None, Role::Saving);
+    let full = Status { has_own_states: true, role: Role::Idle, ..empty.clone() };
+    let mut stores = Stores::default();
+    round(&mut stores, &full, &[(1, &empty)]);
     assert_eq!(stores.verdict(), StoreVerdict::Shared);
 }
