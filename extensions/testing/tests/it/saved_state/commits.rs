@@ -80,7 +80,8 @@ impl Plan {
 }
 
 /// Goal: whenever the node is killed, each stored state has its reminder, which ends the plan.
-// promise: state.commit
+// promise: state.commit: What a handler persists and reminds between two awaits is committed together, if both are in one
+// store and the store accepts the reminder.
 #[test]
 fn a_persisted_state_and_its_reminder_are_committed_together() {
     let startup = async |builder: NodeBuilder| {

@@ -5,7 +5,7 @@ use tokio::time::Instant;
 
 use super::*;
 
-// promise: state.home
+// promise: state.home: No node loads an actor's state from another store than that of the hosts that it has met.
 #[test]
 fn a_node_with_another_store_runs_no_actor_even_when_it_is_the_last_host() {
     let pairs = [
@@ -32,7 +32,7 @@ fn a_node_with_another_store_runs_no_actor_even_when_it_is_the_last_host() {
     }
 }
 
-// promise: state.home
+// promise: state.home: If the state was only in the memory of a node that is gone, the actor starts empty.
 #[test]
 fn a_type_whose_state_was_in_memory_starts_empty_on_another_node() {
     World::seeds(1).run(async |world| {
