@@ -23,7 +23,7 @@ impl Worker {
 
     /// Ends at the first error of the engine, or when the caller drops the stream.
     #[call(stream)]
-    async fn render(&self, frames: Range<u32>, out: Items<String>) -> anyhow::Result<()> {
+    async fn render(&self, frames: Range<u32>, out: &Items<String>) -> anyhow::Result<()> {
         for frame in frames {
             out.send(self.0.render(frame)?).await?;
         }

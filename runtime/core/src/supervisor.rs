@@ -54,6 +54,7 @@ use adding::AddChild;
 pub use adding::StartChildError;
 use adopted::ChildRecord;
 pub use info::{ChildCounts, ChildInfo, ChildState};
+use owned::DrainChildren;
 use performing::{Elapsed, record_in_journal};
 use placement::PlacementState;
 use reports::{Reported, Reports};
@@ -109,8 +110,8 @@ pub struct Supervisor {
     /// When the alarm will fire, or `None` if it is not set or has already fired.
     alarm_at: Option<Instant>,
     exit_reason: Option<ExitReason>,
-    /// Whether it supervises the children that its parent [owns](owned).
-    is_owned: bool,
+    /// Whether it drains the children that it stops, because an actor [owns](owned) them or this supervisor.
+    drains_children: bool,
     has_given_up: bool,
 }
 
@@ -150,7 +151,7 @@ impl Supervisor {
             alarm: Alarm::default(),
             alarm_at: None,
             exit_reason: None,
-            is_owned: spec.is_owned,
+            drains_children: spec.rules.is_owned,
             has_given_up: false,
         };
         let strategy = spec.rules.strategy;
@@ -290,6 +291,11 @@ impl Supervisor {
     }
 
     #[info]
+    fn drain_children(&mut self, _drain: DrainChildren) {
+        self.drains_children = true;
+    }
+
+    #[info]
     fn child_interrupted(&mut self, interrupted: Interrupted) {
         self.interrupted.insert(interrupted.0);
     }
@@ -324,7 +330,7 @@ impl Supervisor {
         self.handle_input(Input::Terminate(reason.clone()), cx);
         self.wait_until_stopped(cx).await;
         self.wait_until_finish_is_known(cx).await;
-        if self.is_owned && self.has_given_up {
+        if self.rules.is_owned && self.has_given_up {
             owned::fail_owner(cx);
         }
     }

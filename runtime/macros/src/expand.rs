@@ -422,10 +422,14 @@ fn arm(actor: &Actor, method: &Method) -> TokenStream {
     if let Some(item) = function.item() {
         let (cx, outcome) = (context(), outcome(&quote!(#rt::Outcome::outcome), rt, function));
         let encode = codec::if_remote(actor, method, &codec::encoder(actor, item));
+        // The stream ends only when `__starlings_open` is gone too, so an error of the method overrides this.
+        let finish = function.borrows_items().then(|| quote!(__starlings_items.finish();));
         return quote! {
             #message::#variant { #(#args,)* reply: __starlings_reply } => {
                 let (__starlings_items, __starlings_open) = #cx.open_stream(__starlings_reply, #encode);
-                __starlings_open.finish(#outcome);
+                let __starlings_outcome = #outcome;
+                #finish
+                __starlings_open.finish(__starlings_outcome);
                 ::core::result::Result::Ok(())
             }
         };

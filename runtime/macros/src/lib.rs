@@ -29,7 +29,7 @@ use proc_macro::TokenStream;
 /// | `#[cast] fn add(&mut self, k: i64)` | handles a one-way message |
 /// | `#[call] fn get(&self) -> i64` | handles a request; the return value is the reply |
 /// | `#[call] fn slow(&self, reply: Reply<i64>)` | handles a request, and replies later |
-/// | `#[call(stream)] async fn rows(&self, out: Items<Row>)` | replies with a stream of items |
+/// | `#[call(stream)] async fn rows(&self, out: &Items<Row>)` | replies with a stream of items (server streaming) |
 /// | `#[cast(when = is_open)] fn enter(&mut self)` | postpones the message until `is_open(&self)` is true |
 /// | `#[info] fn down(&mut self, down: Down)` | handles events of its argument's type |
 /// | `fn terminate(&mut self, reason: &ExitReason)` | runs last, unless the actor is killed or exits because of a link |
@@ -107,7 +107,7 @@ use proc_macro::TokenStream;
 /// # Examples
 ///
 #[cfg_attr(not(doctest), doc = include_str!("examples/actor.md"))]
-#[doc(alias("handler", "GenServer"))]
+#[doc(alias("handler", "GenServer", "server streaming"))]
 #[proc_macro_attribute]
 pub fn actor(options: TokenStream, item: TokenStream) -> TokenStream {
     let written = options.into();

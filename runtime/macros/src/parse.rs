@@ -59,8 +59,8 @@ pub(crate) enum Param {
     Context,
     /// `reply: Reply<R>`
     Reply(Type),
-    /// `out: Items<T>`, in a streaming call.
-    Items(Type),
+    /// `out: &Items<T>` or `out: Items<T>`, in a streaming call.
+    Items { item: Type, is_borrowed: bool },
     /// `#[local] pool: Pool`, in `init`.
     Local(Argument),
     /// Anything else: part of the message.
@@ -182,14 +182,16 @@ fn method(
     evolve: Option<Evolve>,
     options: &Options,
 ) -> Result<Method> {
-    let mut function = function(item)?;
+    let mut item = item.clone();
+    let is_borrowed = stream.is_some() && strip_items_reference(&mut item);
+    let mut function = function(&item)?;
     let mut reply = function.params.iter().find_map(|param| match param {
         Param::Reply(ty) => Some(ty.clone()),
         _ => None,
     });
     if let Some(stream) = stream {
-        let help = "a #[call(stream)] method must send through a parameter such as out: Items<Row>, and take no Reply";
-        let item = take_items(&mut function).filter(|_| reply.is_none());
+        let help = "a #[call(stream)] method must send through a parameter such as out: &Items<Row>, and take no Reply";
+        let item = take_items(&mut function, is_borrowed).filter(|_| reply.is_none());
         let (item, rt) = (item.ok_or_else(|| Error::new(stream.span(), help))?, &options.runtime);
         reply = Some(parse_quote!(#rt::ItemStream<#item>));
     }
@@ -212,12 +214,32 @@ fn method(
     Ok(Method { function, kind, guard, evolves, is_local: false })
 }
 
+/// Rewrites the parameter of type `&Items<T>` to `Items<T>`. Returns `false` if there is none.
+fn strip_items_reference(item: &mut ImplItemFn) -> bool {
+    for input in &mut item.sig.inputs {
+        if let FnArg::Typed(typed) = input
+            && let Some(items) = borrowed_items(&typed.ty).cloned()
+        {
+            *typed.ty = items;
+            return true;
+        }
+    }
+    false
+}
+
+/// Returns the `Items<T>` of a type `&Items<T>`.
+fn borrowed_items(ty: &Type) -> Option<&Type> {
+    let Type::Reference(reference) = ty else { return None };
+    let is_items = type_argument(&reference.elem, "Items").is_some();
+    (is_items && reference.mutability.is_none()).then_some(&*reference.elem)
+}
+
 /// Reclassifies the argument of type `Items<T>`, and returns `T`.
-fn take_items(function: &mut Function) -> Option<Type> {
+fn take_items(function: &mut Function, is_borrowed: bool) -> Option<Type> {
     function.params.iter_mut().find_map(|param| {
         let Param::Argument(argument) = param else { return None };
         let item = type_argument(&argument.ty, "Items")?.clone();
-        *param = Param::Items(item.clone());
+        *param = Param::Items { item: item.clone(), is_borrowed };
         Some(item)
     })
 }
@@ -318,7 +340,11 @@ fn param(pat: &Pat, ty: &Type, at: usize) -> Result<Param> {
     if let Type::Reference(reference) = ty {
         let is_static = reference.lifetime.as_ref().is_some_and(|l| l.ident == "static");
         if !is_static || reference.mutability.is_some() {
-            let help = "the arguments of a message must be owned: use String for &str, Vec<T> for &[T], T for &T";
+            let help = if borrowed_items(ty).is_some() {
+                "a method that takes &Items must be marked #[call(stream)]"
+            } else {
+                "the arguments of a message must be owned: use String for &str, Vec<T> for &[T], T for &T"
+            };
             return Err(Error::new(ty.span(), help));
         }
     }
@@ -429,9 +455,14 @@ impl Function {
     /// The type of the items, if this is a streaming call.
     pub(crate) fn item(&self) -> Option<&Type> {
         self.params.iter().find_map(|param| match param {
-            Param::Items(item) => Some(item),
+            Param::Items { item, .. } => Some(item),
             _ => None,
         })
+    }
+
+    /// Whether this is a streaming call that takes `&Items<T>`.
+    pub(crate) fn borrows_items(&self) -> bool {
+        self.params.iter().any(|param| matches!(param, Param::Items { is_borrowed: true, .. }))
     }
 
     /// The variables and types of these arguments.
@@ -440,7 +471,7 @@ impl Function {
     }
 
     pub(crate) fn defers_reply(&self) -> bool {
-        self.params.iter().any(|param| matches!(param, Param::Reply(_) | Param::Items(_)))
+        self.params.iter().any(|param| matches!(param, Param::Reply(_) | Param::Items { .. }))
     }
 
     pub(crate) fn span(&self) -> Span {

@@ -74,7 +74,7 @@ impl<P: Prices> Shop<P> {
     }
 
     #[call(stream)]
-    async fn sales(&self, out: Items<u32>) -> Result<(), SendItemError> {
+    async fn sales(&self, out: &Items<u32>) -> Result<(), SendItemError> {
         for cents in self.journal.entries().await.expect("the journal runs") {
             out.send(cents).await?;
         }

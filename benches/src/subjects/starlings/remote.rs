@@ -51,7 +51,7 @@ impl Source {
         Self
     }
     #[call(stream)]
-    async fn items(&self, count: u64, out: Items<Bytes>) -> Result<(), SendItemError> {
+    async fn items(&self, count: u64, out: &Items<Bytes>) -> Result<(), SendItemError> {
         let payload = Bytes::from(payload(SMALL_BYTES));
         for _ in 0..count {
             out.send(payload.clone()).await?;

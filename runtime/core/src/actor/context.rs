@@ -362,6 +362,7 @@ impl<A: Actor> Cx<A> {
     }
 
     /// Delivers each item of a stream to this actor as an event, for an `#[info]` method that takes the item's type.
+    /// Without such a method, the items are dropped, and one warning is logged for the stream.
     ///
     /// The actor polls the stream itself, one item at a time and in turn with its messages, so a slow actor applies
     /// backpressure to the stream. The end of the stream, or a panic in it, arrives as a

@@ -90,6 +90,8 @@ struct Inner {
     follows: Option<Box<TraceContext>>,
     /// Whether the event was created with [`Info::failure`].
     is_failure: bool,
+    /// Whether the event is the first item of a stream. All items of a stream have one type, so one warning covers them.
+    is_first_item: bool,
 }
 
 enum Content {
@@ -136,9 +138,17 @@ impl Info {
         info
     }
 
+    /// Wraps an item of a stream.
+    #[cfg(feature = "streams")]
+    pub(crate) fn item(item: impl Event, is_first: bool) -> Self {
+        let mut info = Self::new(item);
+        info.0.is_first_item = is_first;
+        info
+    }
+
     fn of(content: Content) -> Self {
         let follows = TraceContext::current().map(Box::new);
-        Self(Box::new(Inner { content, follows, is_failure: false }))
+        Self(Box::new(Inner { content, follows, is_failure: false, is_first_item: false }))
     }
 
     /// Whether the event reports the failure of something on which the actor relies.
@@ -216,7 +226,8 @@ impl fmt::Debug for Info {
 }
 
 /// Logs an event for which the actor has no handler. An event that reports a failure is logged as a warning, because
-/// the actor will not notice that failure. The macro calls this if no `#[info]` method takes the event.
+/// the actor will not notice that failure. So is the first item of a stream.
+/// The macro calls this if no `#[info]` method takes the event.
 #[doc(hidden)]
 pub fn unhandled_info(node: &Node, pid: &impl fmt::Display, info: &Info) {
     log_unhandled(node, pid, info);
@@ -227,6 +238,8 @@ fn log_unhandled(node: &Node, pid: &dyn fmt::Display, info: &Info) {
     let event = info.type_name();
     if info.reports_failure() {
         tracing::warn!(%node, %pid, ?info, "no handler for this event, so the actor will not notice the failure that the event reports: add an #[info] method for the event's type");
+    } else if info.0.is_first_item {
+        tracing::warn!(%node, %pid, event, "no handler for the items of a stream, so all of them are dropped: add an #[info] method for the event's type");
     } else if info.get::<TaskDone<()>>().is_none_or(|done| done.result.is_err()) {
         tracing::debug!(%node, %pid, event, "no handler for this event");
     }

@@ -31,6 +31,8 @@ use crate::remote::wire::Refused;
 /// If the stream is cut short, its last item is an error, so `None` after an `Ok` item means that the stream is complete.
 /// The call's timeout covers only the opening. Dropping this value tells the actor to stop sending.
 ///
+/// An actor that passes this value to `Cx::stream` needs an `#[info]` method that takes `Result<T, StreamError>`.
+///
 /// With the feature `streams`, which `starlings` enables, it implements `futures_core::Stream`. A mock on the caller's node can
 /// reply with a complete stream: `reply.send([1, 2].into_iter().collect())`.
 #[doc(alias("server streaming", "Stream"))]
@@ -61,8 +63,8 @@ type End = Result<(), StreamError>;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 #[non_exhaustive]
 pub enum StreamError {
-    /// The method has returned an error with this text, or has passed it to [`Items::fail`], or the `Items` were dropped without
-    /// [`Items::finish`]. The actor keeps running.
+    /// The method has returned an error with this text, or has passed it to [`Items::fail`], or an owned `Items` was dropped
+    /// without [`Items::finish`]. The actor keeps running.
     #[error("the stream failed: {}", Escaped(.0))]
     Failed(String),
     /// `Down` if the actor has exited, `NoConnection` if its node was lost, and `BadMessage` for an item that cannot be
@@ -88,10 +90,11 @@ impl<T: Send + 'static> ItemStream<T> {
             }
             let end = match &mut self.rest {
                 Rest::Local { items, end, .. } => {
-                    if let Poll::Ready(Some(item)) = items.poll_recv(task) {
-                        return Poll::Ready(Some(Ok(item)));
-                    }
-                    let end = ready!(Pin::new(end).poll(task));
+                    // The end is polled first, because a task may keep sending after the method has failed.
+                    let Poll::Ready(end) = Pin::new(end).poll(task) else {
+                        let item = ready!(items.poll_recv(task));
+                        return item.map_or(Poll::Pending, |item| Poll::Ready(Some(Ok(item))));
+                    };
                     items.close();
                     self.received.extend(std::iter::from_fn(|| items.try_recv().ok()));
                     Some(end.unwrap_or_else(|_| Err(CallError::NoProc.into())))

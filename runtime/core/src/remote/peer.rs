@@ -280,6 +280,18 @@ impl Peer {
         header: &Header,
         payload: PutPayload<'_>,
     ) -> Result<(), CastError> {
+        self.answer_as(Urgency::Forced, lane, header, payload)
+    }
+
+    /// Like [`Peer::answer`], with a choice of urgency. A sender that can retry chooses `Refusable`, so that it cannot overflow
+    /// the lane.
+    pub(crate) fn answer_as(
+        self: &Arc<Self>,
+        urgency: Urgency,
+        lane: LaneKey,
+        header: &Header,
+        payload: PutPayload<'_>,
+    ) -> Result<(), CastError> {
         let lane = if let Header::Reply { call }
         | Header::ReplyError { call, .. }
         | Header::HandlerError { call, .. } = header
@@ -293,7 +305,7 @@ impl Peer {
         let outlives_session = matches!(header, Header::Spawned { .. });
         let options = SendOptions {
             lane,
-            urgency: Urgency::Forced,
+            urgency,
             dials: false,
             outlives_session,
             is_cast: matches!(header, Header::Returned { .. }),

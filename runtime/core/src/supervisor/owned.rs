@@ -1,23 +1,35 @@
 //! The children that an actor owns. They run under a dynamic supervisor that is linked to that actor.
 
+use std::time::Duration;
+
 use super::child::{ChildSpec, spec};
-use super::{StartChildError, Supervisor};
+use super::{StartChildError, Supervisor, is_supervisor, send_event};
 use crate::actor::Actor;
 use crate::actor::context::Cx;
+use crate::node::Node;
 use crate::pid::{AnyPid, Pid};
 use crate::reason::ExitReason;
 use crate::routing::reference::{Ref, Referable};
+
+/// The event that tells a supervisor among the owned children to drain its own children when it exits.
+#[derive(Debug)]
+pub(super) struct DrainChildren;
 
 impl<A: Actor> Cx<A> {
     /// Starts a supervised child that this actor owns, and returns a [`Ref`] that stays valid when the child is restarted.
     /// `with` changes the defaults of the [`ChildSpec`].
     ///
-    /// Whenever this actor exits, its children handle their queued messages and stop, after its `terminate` and before it is
-    /// restarted. If they need more than three restarts in five seconds, all of them are stopped, and this actor exits with an
-    /// error. A child is restarted even after a normal exit, unless `with` makes it `transient` or `temporary`.
+    /// Whenever this actor exits, its children stop after its `terminate` and before it is restarted. They stop one at a time, in
+    /// reverse start order, and each handles its queued messages first. So start a child before the siblings that send to it.
+    /// A child that is still busy after four fifths of its [shutdown time](ChildSpec::shutdown) drops the rest of its mailbox,
+    /// so that its `terminate` can run.
     ///
-    /// This actor handles no message while it awaits the start, so the child's `init` must not call it. A call that a child makes
-    /// to its exiting owner fails with `NoProc`, and a cast goes to the owner's next instance.
+    /// A child is restarted even after a normal exit, unless `with` makes it `transient` or `temporary`. If the children need
+    /// more than three restarts in five seconds, all of them are stopped, and this actor exits with an error.
+    ///
+    /// This actor handles no message while it awaits the start, so the child's `init` must not call it. If a child calls its
+    /// exiting owner, the call waits until the owner's `terminate` has returned, and then fails. So `terminate` must not wait for
+    /// a child that may be calling the owner. A cast through a `Ref` goes to the owner's next instance.
     ///
     /// # Errors
     /// `Failed` or `Ignored` if the child's `init` fails, and `Refused` if the spec is invalid.
@@ -41,6 +53,9 @@ impl<A: Actor> Cx<A> {
     /// Like [`Cx::child`], for any spec: one from [`spec_once`](crate::spec_once) or [`spec_on`](crate::spec_on), or a whole
     /// supervisor. Returns the pid of the first instance.
     ///
+    /// When this actor exits, the children of such a supervisor also handle their queued messages. Put large numbers of
+    /// independent children under a [dynamic](Supervisor::dynamic) one, which stops them concurrently.
+    ///
     /// # Errors
     /// The same as for [`Cx::child`].
     pub async fn start_child(&mut self, spec: ChildSpec) -> Result<AnyPid, StartChildError> {
@@ -54,9 +69,23 @@ impl<A: Actor> Cx<A> {
         if let Some(supervisor) = known.filter(|it| self.node().is_alive(it.any())) {
             return supervisor;
         }
-        let spec = super::SupervisorSpec { is_owned: true, ..Supervisor::dynamic() };
+        let mut spec = Supervisor::dynamic();
+        spec.rules.is_owned = true;
         let supervisor = self.spawn::<Supervisor>(spec).linked().stopped_by_owner().start();
         self.common.own_supervisor().insert(supervisor).clone()
+    }
+}
+
+/// Lets a child handle its mailbox, but keeps a fifth of its shutdown time (1 s by default) for its current message and its
+/// `terminate`. The supervisor kills the child when all of that time has passed.
+pub(super) async fn drain_child(node: Node, pid: AnyPid, shutdown_time: Duration) {
+    if node.cell_of(&pid).is_some_and(|cell| is_supervisor(cell.core())) {
+        let _ = send_event(&pid, DrainChildren);
+    }
+    let drained = node.drain(&pid, shutdown_time);
+    if node.timeout(shutdown_time - shutdown_time / 5, drained).await.is_none() {
+        tracing::warn!(node = %node.name(), %pid, "an owned child has not finished its work and is running out of time to stop, so it drops any queued messages: raise its `shutdown` time");
+        node.stop(&pid, ExitReason::Shutdown);
     }
 }
 
@@ -65,5 +94,6 @@ pub(super) fn fail_owner(cx: &Cx<Supervisor>) {
     let Some(owner) = cx.cell().core().parent().cloned() else { return };
     // Through the link, the owner would exit with `Shutdown` and without its `terminate`, or not at all if it traps exits.
     cx.unlink(&owner);
-    cx.node().stop(&owner, ExitReason::error("the children that it owns have crashed too often"));
+    let why = "the children that this actor owns needed more than three restarts in five seconds: the log shows why each of them exited";
+    cx.node().stop(&owner, ExitReason::error(why));
 }

@@ -19,7 +19,6 @@ pub struct SupervisorSpec {
     pub(super) name: Option<String>,
     pub(super) rules: Rules,
     pub(super) children: Vec<ChildSpec>,
-    pub(super) is_owned: bool,
 }
 
 impl SupervisorSpec {
@@ -60,10 +59,11 @@ impl SupervisorSpec {
             intensity,
             counts_failed_starts: false,
             is_restart: false,
+            is_owned: false,
             auto_shutdown,
             children_max: None,
         };
-        Self { name: None, rules, children: Vec::new(), is_owned: false }
+        Self { name: None, rules, children: Vec::new() }
     }
 
     /// Makes the supervisor give up, and exit with `Shutdown`, after more than `restarts` restarts within `period`.

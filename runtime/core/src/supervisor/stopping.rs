@@ -3,8 +3,8 @@
 
 use std::time::Duration;
 
-use super::Supervisor;
 use super::reports::Report;
+use super::{Supervisor, owned};
 use crate::actor::context::Cx;
 use crate::bond::monitor::DownListener;
 use crate::message::call::CALL_TIMEOUT_MAX;
@@ -33,7 +33,7 @@ impl Supervisor {
     /// Asks a child to stop. An owned child is drained instead, since its mailbox holds work that its owner has accepted.
     /// So is a remote child while this node is draining, because the node's drain covers only local actors.
     fn ask_to_stop(&self, pid: AnyPid, cx: &Cx<Self>) {
-        if !self.is_owned && (pid.is_local() || !cx.node().is_draining()) {
+        if !self.drains_children && (pid.is_local() || !cx.node().is_draining()) {
             return cx.node().stop(&pid, ExitReason::Shutdown);
         }
         let children = self.state.children();
@@ -43,7 +43,11 @@ impl Supervisor {
                 Some(Shutdown::Brutal | Shutdown::Infinity) | None => CALL_TIMEOUT_MAX,
             };
         let node = cx.node().clone();
-        cx.node().run(async move { node.drain(&pid, within).await });
+        if self.drains_children {
+            cx.node().run(owned::drain_child(node, pid, within));
+        } else {
+            cx.node().run(async move { node.drain(&pid, within).await });
+        }
     }
 
     /// Stops waiting for a killed child, unless the child is only waiting for its own children.

@@ -43,6 +43,7 @@ struct DirectionState {
     cut: bool,
     /// The size of the longest envelope that is accepted, or `None` for no limit.
     bytes_max: Option<usize>,
+    is_congested: bool,
     /// Whether all envelopes are refused, as by a session that may be about to close because it is idle.
     frozen: bool,
 }
@@ -102,7 +103,7 @@ impl Outlet for Direction {
     fn send(
         &self,
         lane: LaneKey,
-        _: Urgency,
+        urgency: Urgency,
         encode: &mut dyn FnMut(&mut Envelope) -> Result<(), WireError>,
     ) -> Result<(), OutletError> {
         let mut envelope = Envelope::default();
@@ -121,6 +122,9 @@ impl Outlet for Direction {
                 return Err(OutletError::Closed);
             }
             if state.bytes_max.is_some_and(|bytes_max| bytes.len() > bytes_max) {
+                return Err(OutletError::Overloaded);
+            }
+            if state.is_congested && urgency == Urgency::Refusable {
                 return Err(OutletError::Overloaded);
             }
             state.sent.push_back((lane, bytes));
@@ -212,6 +216,11 @@ impl Bridge {
     /// From now on, refuses envelopes from `from` that are longer than `bytes_max`.
     pub(crate) fn refuse_above(&self, from: &Node, bytes_max: usize) {
         self.direction(from).state.lock().bytes_max = Some(bytes_max);
+    }
+
+    /// Sets whether the lanes of `from` are above their soft limit, where they accept only forced envelopes.
+    pub(crate) fn set_congested(&self, from: &Node, is_congested: bool) {
+        self.direction(from).state.lock().is_congested = is_congested;
     }
 
     /// From now on, refuses envelopes from `from`, like a session that may be about to close because it is idle.

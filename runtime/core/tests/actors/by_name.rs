@@ -124,7 +124,7 @@ macro_rules! release {
                 }
 
                 #[call(stream)]
-                async fn doors(&self, out: Items<Door>) {
+                async fn doors(&self, out: &Items<Door>) {
                     out.send(Door::default()).await.unwrap();
                 }
 

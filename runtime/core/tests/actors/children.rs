@@ -49,6 +49,11 @@ impl Writer {
     }
 
     #[call]
+    fn write_now(&self, line: &'static str) {
+        self.0.lock().push(line);
+    }
+
+    #[call]
     fn instance(&self, cx: &mut Cx<Self>) -> AnyPid {
         cx.pid().into()
     }
@@ -117,6 +122,77 @@ async fn a_child_finishes_its_mailbox_and_does_not_wait_for_its_exiting_owner() 
     assert_eq!(*log.lock(), ["writer starts", "no owner", "last line", "writer stops"]);
 }
 
+struct Parser(Ref<Writer>);
+
+#[actor(crate = starlings_runtime)]
+impl Parser {
+    fn init(writer: Ref<Writer>) -> Self {
+        Self(writer)
+    }
+
+    #[cast]
+    async fn parse(&self) {
+        sleep(Duration::from_millis(1)).await;
+        self.0.write("cast").unwrap();
+        self.0.write_now("call").await.unwrap();
+    }
+}
+
+/// Owns a writer, and a parser that sends to the writer.
+struct Pipeline(Ref<Parser>);
+
+#[actor(crate = starlings_runtime)]
+impl Pipeline {
+    async fn init(log: Log, is_nested: bool, cx: &mut Cx<Self>) -> Result<Self, StartChildError> {
+        let (first, writer) = spec::<Writer>(log).with_ref::<Writer>(cx.node());
+        let (second, parser) = spec::<Parser>(writer).with_ref::<Parser>(cx.node());
+        if is_nested {
+            let inner = Supervisor::one_for_one().child(first).child(second).into_child("inner");
+            cx.start_child(Supervisor::one_for_one().child(inner).into_child("outer")).await?;
+        } else {
+            cx.start_child(first).await?;
+            cx.start_child(second).await?;
+        }
+        Ok(Self(parser))
+    }
+
+    #[call]
+    fn submit(&self, count: usize) {
+        (0..count).for_each(|_| self.0.parse().unwrap());
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn work_that_a_child_passes_to_an_earlier_sibling_survives_the_exit_of_their_owner() {
+    for (is_nested, shuts_down) in [(false, false), (false, true), (true, false), (true, true)] {
+        let (node, log) = (node("a@h"), Log::default());
+        let owner = node.spawn::<Pipeline>((Arc::clone(&log), is_nested)).await.unwrap();
+        owner.submit(10).await.unwrap();
+        if shuts_down {
+            node.shutdown().await;
+        } else {
+            node.stop(&owner, ExitReason::error("failed"));
+            node.monitor(&owner).await;
+        }
+        let expected = [vec!["writer starts"], ["cast", "call"].repeat(10), vec!["writer stops"]];
+        assert_eq!(*log.lock(), expected.concat(), "{is_nested} {shuts_down}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_child_with_more_backlog_than_shutdown_time_still_runs_terminate() {
+    let (node, log) = (node("a@h"), Log::default());
+    let owner = node.spawn::<Owner>((Arc::clone(&log), false)).await.unwrap();
+    let writer = owner.writer().await.unwrap();
+    writer.instance().await.unwrap();
+    (0..6000).for_each(|_| writer.write("line").unwrap());
+    node.kill(&owner);
+    node.monitor(&owner).await;
+    let log = log.lock();
+    assert!((1000..6000).contains(&log.len()), "{}", log.len());
+    assert_eq!(log.last(), Some(&"writer stops"));
+}
+
 #[tokio::test(start_paused = true)]
 async fn a_call_behind_a_lost_cast_fails() {
     let owner = node("a@h").spawn::<Owner>((Log::default(), false)).await.unwrap();
@@ -147,7 +223,7 @@ async fn queued_calls_reach_the_next_instance_and_too_many_crashes_fail_the_owne
         }
         assert_eq!(node.counters().read().discarded, 0);
         writer.crash().unwrap();
-        assert!(exit.await.reason.message().unwrap().contains("crashed too often"));
+        assert!(exit.await.reason.message().unwrap().contains("more than three restarts"));
         assert_eq!(log.lock().last(), Some(&"owner stops alone"));
     }
 }

@@ -8,10 +8,13 @@ use serde::{Deserialize, Serialize};
 use starlings_runtime::{
     CallError, Cx, ExitReason, ItemStream, Items, Node, Pid, SendItemError, StreamError, actor,
 };
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 use crate::bridge::Bridge;
-use crate::fixture::{node, parts};
+use crate::fixture::{eventually, node, parts};
+use crate::logs::{Log, lines_containing};
+
+const UNFINISHED: &str = "the sender dropped its `Items` without finishing the stream: call `finish` after the last item, or take `&Items` in a method that sends the items itself";
 
 struct Feed {
     sent: Arc<AtomicU32>,
@@ -36,7 +39,7 @@ impl Feed {
     }
 
     #[call(stream)]
-    async fn count(&self, to: u32, size: usize, out: Items<Vec<u8>>) -> Result<(), SendItemError> {
+    async fn count(&self, to: u32, size: usize, out: &Items<Vec<u8>>) -> Result<(), SendItemError> {
         for number in 0..to {
             out.send(vec![number as u8; size]).await?;
             self.sent.fetch_add(1, SeqCst);
@@ -45,7 +48,7 @@ impl Feed {
     }
 
     #[call(stream)]
-    async fn fail(&self, panics: bool, out: Items<u32>) -> anyhow::Result<()> {
+    async fn fail(&self, panics: bool, out: &Items<u32>) -> anyhow::Result<()> {
         out.send(1).await?;
         assert!(!panics, "on purpose");
         Err(anyhow::anyhow!("no disk").context("cannot read"))
@@ -63,18 +66,35 @@ impl Feed {
     }
 
     #[call(stream)]
+    async fn time_out(&self, fails: bool, out: Items<u32>) -> Result<(), &'static str> {
+        let send = async move {
+            out.send(1).await.unwrap();
+            sleep(Duration::from_secs(60)).await;
+            out.finish();
+        };
+        timeout(Duration::from_secs(1), send).await.unwrap_err();
+        if fails { Err("too slow") } else { Ok(()) }
+    }
+
+    #[call(stream)]
+    fn deny(&self, out: Items<u32>, cx: &mut Cx<Self>) -> Result<(), &'static str> {
+        cx.task(async move { while out.send(1).await.is_ok() {} });
+        Err("denied")
+    }
+
+    #[call(stream)]
     fn keep(&mut self, out: Items<u32>) {
         self.kept.push(out);
     }
 
     #[call(stream)]
-    async fn until_closed(&self, out: Items<u32>) {
+    async fn until_closed(&self, out: &Items<u32>) {
         out.closed().await;
         self.sent.fetch_add(1, SeqCst);
     }
 
     #[call(stream)]
-    async fn evens(&self, out: Items<Even>) {
+    async fn evens(&self, out: &Items<Even>) {
         for number in [2, 3, 4] {
             let _ = out.send(Even(number)).await;
         }
@@ -151,9 +171,7 @@ async fn an_error_is_the_last_item_and_the_actor_keeps_running() {
     for it in both().await {
         let failed = |text: &str| vec![Ok(1), Err(StreamError::Failed(text.to_owned()))];
         assert_eq!(all(it.feed.fail(false).await.unwrap()).await, failed("cannot read: no disk"));
-        let dropped =
-            failed("its `Items` were dropped without a call of `finish`, outside of their method");
-        assert_eq!(all(it.feed.in_task(true).await.unwrap()).await, dropped);
+        assert_eq!(all(it.feed.in_task(true).await.unwrap()).await, failed(UNFINISHED));
         assert_eq!(all(it.feed.in_task(false).await.unwrap()).await, [Ok(1)]);
     }
 }
@@ -240,4 +258,73 @@ async fn an_item_that_cannot_be_sent_fails_the_stream() {
         matches!(&items[..], [Ok(Even(2)), Err(StreamError::Call(CallError::BadMessage(_)))]),
         "{items:?}"
     );
+}
+
+#[tokio::test(start_paused = true)]
+async fn owned_items_that_their_method_drops_unfinished_fail_the_stream() {
+    for it in both().await {
+        for (fails, text) in [(false, UNFINISHED), (true, "too slow")] {
+            let items = all(it.feed.time_out(fails).await.unwrap()).await;
+            assert_eq!(items, [Ok(1), Err(StreamError::Failed(text.to_owned()))]);
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_slow_reader_sees_the_error_of_a_method_whose_task_keeps_sending() {
+    for it in both().await {
+        let mut stream = it.feed.deny().await.unwrap();
+        let mut last = None;
+        for _ in 0..100 {
+            sleep(Duration::from_millis(1)).await;
+            last = stream.next().await.or(last);
+        }
+        assert_eq!(last, Some(Err(StreamError::Failed("denied".to_owned()))));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_small_batch_waits_for_room_in_a_full_lane() {
+    let it = setup(true).await;
+    let bridge = it.bridge.unwrap();
+    bridge.set_congested(&it.host, true);
+    let mut stream = it.feed.count(2, 1).await.unwrap();
+    timeout(Duration::from_secs(10), stream.next()).await.unwrap_err();
+    bridge.set_congested(&it.host, false);
+    assert_eq!(all(stream).await, [Ok(vec![0]), Ok(vec![1])]);
+}
+
+/// Has no handler for `Result<u32, StreamError>`.
+struct Mistaken(bool);
+
+#[actor(crate = starlings_runtime)]
+impl Mistaken {
+    fn init(cx: &mut Cx<Self>) -> Self {
+        cx.stream((0..3).collect::<ItemStream<u32>>());
+        Self(false)
+    }
+
+    #[info]
+    fn item(&self, _: u32) {}
+
+    #[info]
+    fn done(&mut self, _: starlings_runtime::TaskDone<()>) {
+        self.0 = true;
+    }
+
+    #[call]
+    fn is_done(&self) -> bool {
+        self.0
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_stream_whose_items_have_no_handler_causes_one_warning_that_names_their_type() {
+    let log = Log::default();
+    let _listening = log.listen();
+    let reader = node("a@h").spawn::<Mistaken>(()).await.unwrap();
+    eventually("the end of the stream", async || reader.is_done().await.unwrap()).await;
+    let lines = lines_containing(&log, "no handler for the items of a stream");
+    let [line] = &lines[..] else { panic!("{lines:#?}") };
+    assert!(line.starts_with("WARN") && line.contains("Result<u32, "), "{line}");
 }

@@ -40,7 +40,8 @@ pub(super) fn invoke(function: &Function) -> TokenStream {
     let args = function.params.iter().map(|param| match param {
         Param::Context => context().into_token_stream(),
         Param::Reply(_) => quote!(__starlings_reply),
-        Param::Items(_) => quote!(__starlings_items),
+        Param::Items { is_borrowed: true, .. } => quote!(&__starlings_items),
+        Param::Items { is_borrowed: false, .. } => quote!(__starlings_items),
         Param::Argument(argument) | Param::Local(argument) => argument.binding.to_token_stream(),
     });
     let args = receiver.into_iter().chain(args);

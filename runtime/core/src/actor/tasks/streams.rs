@@ -129,8 +129,10 @@ impl Tasks {
     ) -> TaskRef {
         let task = TaskRef(node.next_ref());
         let mut stream = Box::pin(stream);
+        let mut is_first = true;
         let poll_item = Box::new(move |context: &mut Context<'_>| {
-            stream.as_mut().poll_next(context).map(|item| item.map(Info::new))
+            let wrap = |item| Info::item(item, std::mem::take(&mut is_first));
+            stream.as_mut().poll_next(context).map(|item| item.map(wrap))
         });
         let cell = Arc::downgrade(cell);
         let waker = Arc::new(MailboxWaker { task, cell, is_queued: AtomicBool::new(false) });

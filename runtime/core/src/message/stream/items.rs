@@ -20,7 +20,6 @@ use crate::message::reply::{Encode, Reply};
 use crate::panics::send_answer;
 use crate::reason::ExitReason;
 use crate::remote::envelope::Envelope;
-use crate::remote::sender::current_actor;
 use crate::remote::wire;
 
 /// How many items may wait for a reader on the same node. Their size is unknown, so they are few.
@@ -28,16 +27,20 @@ const LOCAL_ITEMS_MAX: usize = 16;
 
 /// The sending side of a streaming call: the parameter of a `#[call(stream)]` method.
 ///
-/// The caller reads the items from an [`ItemStream`]. If the method sends them itself, the stream is complete when the method
-/// returns. If it returns an error, the reader gets [`StreamError::Failed`] and the actor keeps running, so the method can use
-/// `?` on [`send`](Self::send).
+/// The caller reads the items from an [`ItemStream`]. A method that sends them itself takes `&Items<T>`, and its stream is
+/// complete when it returns without an error. The actor handles no other message meanwhile, so one slow reader blocks it.
 ///
-/// To handle other messages meanwhile, including calls from the reader, move this value into a [task](Cx::task), the actor's
-/// state or another actor. Then call [`finish`](Self::finish) after the last item. If it is dropped without that, the reader
-/// gets `Failed`, or `Down` if the actor has exited.
+/// To send from a [task](Cx::task), from later handlers or from another actor, take an owned `Items<T>`, and call
+/// [`finish`](Self::finish) after the last item. If the value is dropped without that call, the reader gets
+/// [`StreamError::Failed`], or `Down` if the actor has exited.
 ///
-/// Until it has ended or its reader has left, a stream counts as a reply that the actor owes: a drain waits for it, and a keyed
-/// actor is not passivated. Its end waits for state that the actor persists, as a reply does, but its items do not.
+/// If either kind of method returns an error, the reader gets `Failed` and the actor keeps running, so the method can use `?` on
+/// [`send`](Self::send).
+///
+/// Until it has ended or its reader has left, a stream counts as a reply that the actor owes. So a keyed actor is not
+/// passivated, and a draining node waits for the stream. [`Node::drain`](crate::Node::drain) waits for it only if the actor has
+/// tasks or timers. The successful end of a stream waits until the state that the actor persists is stored, as a reply does.
+/// Items and errors do not wait for that.
 ///
 /// # Examples
 ///
@@ -46,7 +49,6 @@ const LOCAL_ITEMS_MAX: usize = 16;
 pub struct Items<T> {
     sink: Sink<T>,
     ending: Arc<Ending>,
-    is_finished: bool,
 }
 
 enum Sink<T> {
@@ -66,12 +68,13 @@ pub enum SendItemError {
     BadMessage(String),
 }
 
-/// Ends a stream when its [`Items`] and its [`OpenStream`] are both gone, unless it has failed before.
+/// Ends a stream when its [`Items`] and its [`OpenStream`] are both gone, unless it has failed before. Waiting for both lets
+/// the reader see the method's error or panic, although the method drops its `Items` first.
 struct Ending {
     end: Mutex<Option<NotifyEnd>>,
     actor: Arc<dyn AnyCell>,
     gate: Option<Arc<dyn Gate>>,
-    has_method_returned: AtomicBool,
+    is_finished: AtomicBool,
 }
 
 /// Tells the reader how its stream has ended.
@@ -79,7 +82,10 @@ type NotifyEnd = Box<dyn FnOnce(End) + Send>;
 
 /// Keeps a stream open while its method runs. If this is dropped without [`OpenStream::finish`], the actor is exiting.
 #[doc(hidden)]
-pub struct OpenStream(Arc<Ending>);
+pub struct OpenStream {
+    ending: Arc<Ending>,
+    has_method_returned: bool,
+}
 
 impl<A: Actor> Cx<A> {
     /// Answers a streaming call, and returns the parameter for its method. The macro's code calls this.
@@ -110,8 +116,9 @@ impl<A: Actor> Cx<A> {
             };
         reply.send(ItemStream::of(rest));
         let (end, actor, gate) = (Mutex::new(Some(end)), self.cell(), self.any_gate());
-        let ending = Arc::new(Ending { end, actor, gate, has_method_returned: false.into() });
-        (Items { sink, ending: Arc::clone(&ending), is_finished: false }, OpenStream(ending))
+        let ending = Arc::new(Ending { end, actor, gate, is_finished: false.into() });
+        let items = Items { sink, ending: Arc::clone(&ending) };
+        (items, OpenStream { ending, has_method_returned: false })
     }
 }
 
@@ -152,8 +159,8 @@ impl<T> Items<T> {
     }
 
     /// Completes the stream, after the items that were sent.
-    pub fn finish(mut self) {
-        self.is_finished = true;
+    pub fn finish(self) {
+        self.ending.is_finished.store(true, Ordering::Relaxed);
     }
 
     /// Ends the stream with [`StreamError::Failed`], after the items that were sent.
@@ -162,28 +169,20 @@ impl<T> Items<T> {
     }
 }
 
-impl<T> Drop for Items<T> {
-    fn drop(&mut self) {
-        if !self.is_finished {
-            self.ending.on_dropped();
-        }
-    }
-}
-
 impl OpenStream {
     /// Takes the outcome of the method.
-    pub fn finish(self, outcome: Result<(), ExitReason>) {
-        self.0.has_method_returned.store(true, Ordering::Relaxed);
+    pub fn finish(mut self, outcome: Result<(), ExitReason>) {
+        self.has_method_returned = true;
         if let Err(error) = outcome {
-            self.0.fail(&error);
+            self.ending.fail(&error);
         }
     }
 }
 
 impl Drop for OpenStream {
     fn drop(&mut self) {
-        if !self.0.has_method_returned.load(Ordering::Relaxed) {
-            self.0.end_at_exit();
+        if !self.has_method_returned {
+            self.ending.end_at_exit();
         }
     }
 }
@@ -202,20 +201,13 @@ impl Ending {
         self.end(Err(StreamError::Failed(text)));
     }
 
-    /// Called when the [`Items`] are dropped without `finish`. If the method itself drops them, its outcome decides.
-    fn on_dropped(&self) {
-        let core = self.actor.core();
-        if !self.has_method_returned.load(Ordering::Relaxed)
-            && current_actor() == Some(core.pid().serial())
-        {
-            return;
-        }
-        if self.actor.activity().is_some_and(Activity::is_terminating) || core.is_doomed() {
+    fn end_unfinished(&self) {
+        let is_terminating = self.actor.activity().is_some_and(Activity::is_terminating);
+        if is_terminating || self.actor.core().is_doomed() {
             return self.end_at_exit();
         }
-        self.fail(&ExitReason::error(
-            "its `Items` were dropped without a call of `finish`, outside of their method",
-        ));
+        let why = "the sender dropped its `Items` without finishing the stream: call `finish` after the last item, or take `&Items` in a method that sends the items itself";
+        self.end(Err(StreamError::Failed(why.to_owned())));
     }
 
     fn end_at_exit(&self) {
@@ -229,6 +221,9 @@ impl Ending {
 
 impl Drop for Ending {
     fn drop(&mut self) {
+        if !*self.is_finished.get_mut() {
+            return self.end_unfinished();
+        }
         let Some(end) = self.end.get_mut().take() else { return };
         match self.gate.as_ref().filter(|gate| gate.holds_replies()) {
             Some(gate) => {

@@ -25,7 +25,7 @@ use super::{End, SendItemError};
 use crate::error::{CallError, CastError};
 use crate::message::reply::{RemoteCall, Reply};
 use crate::remote::answer::AnswerCell;
-use crate::remote::carrier::LaneKey;
+use crate::remote::carrier::{LaneKey, Urgency};
 use crate::remote::decoding;
 use crate::remote::envelope::Envelope;
 use crate::remote::peer::Peer;
@@ -156,10 +156,10 @@ struct Outgoing {
 }
 
 impl Outgoing {
-    /// Returns `false` if the queue to the peer is full, as it can be when many streams send large items at once.
+    /// Returns `false` if the queue to the peer is full, as it can be when many streams send at once.
     fn try_send(&self, peer: &Arc<Peer>, stream: CallRef) -> bool {
         let (lane, call) = (LaneKey::of_sender(), self.call);
-        let sent = peer.answer(lane, &Header::Reply { call }, &mut |out| {
+        let sent = peer.answer_as(Urgency::Refusable, lane, &Header::Reply { call }, &mut |out| {
             wire::append(&(self.len, &self.end), out.end())?;
             out.append_shared(&self.bytes);
             Ok(())

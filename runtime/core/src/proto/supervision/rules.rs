@@ -120,12 +120,20 @@ pub(crate) struct Rules {
     pub(crate) counts_failed_starts: bool,
     /// Whether the supervisor replaces an earlier instance. An initial child that cannot start may then become pending.
     pub(crate) is_restart: bool,
+    /// Whether the supervisor runs the children that an actor owns.
+    pub(crate) is_owned: bool,
     pub(crate) auto_shutdown: AutoShutdown,
     /// The most children that the supervisor may have at once.
     pub(crate) children_max: Option<usize>,
 }
 
 impl Rules {
+    /// Whether a shutdown stops all children at once. Owned children stop one at a time, so that each can still pass work to
+    /// those that started before it.
+    pub(super) fn stops_concurrently(&self) -> bool {
+        self.strategy == Strategy::Dynamic && !self.is_owned
+    }
+
     pub(crate) fn check(&self) -> Result<(), SpecError> {
         if self.intensity.period.is_zero() { Err(SpecError::ZeroPeriod) } else { Ok(()) }
     }

@@ -2,7 +2,7 @@
 
 use super::children::{ChildKey, ChildStatus};
 use super::requests::refuse;
-use super::rules::{AutoShutdown, ChildError, Strategy};
+use super::rules::{AutoShutdown, ChildError};
 use super::tracks::Work;
 use super::{Answer, Outbox, Output, State};
 use crate::reason::ExitReason;
@@ -60,7 +60,7 @@ impl State {
     }
 
     /// Begins the shutdown: refuses all pending requests, stops the children in reverse start order, and then exits. A
-    /// dynamic supervisor stops its children concurrently.
+    /// dynamic supervisor stops its children concurrently, unless an actor owns them.
     pub(super) fn shut_down(&mut self, reason: ExitReason, cause: ExitCause, outbox: &mut Outbox) {
         if self.phase.is_shutting_down() {
             return;
@@ -90,7 +90,7 @@ impl State {
     /// Whether a dynamic supervisor that is shutting down has another batch of children to stop.
     pub(super) fn has_more_to_stop(&self) -> bool {
         let Phase::ShuttingDown { remaining, .. } = &self.phase else { return false };
-        self.rules.strategy == Strategy::Dynamic && !remaining.is_empty()
+        self.rules.stops_concurrently() && !remaining.is_empty()
     }
 
     /// Stops the next children, or exits if none remain. `start_finished` is a child whose start has finished during
@@ -105,7 +105,7 @@ impl State {
         else {
             return;
         };
-        let is_concurrent = self.rules.strategy == Strategy::Dynamic;
+        let is_concurrent = self.rules.stops_concurrently();
         if let Some(key) = start_finished.filter(|_| is_concurrent) {
             self.begin_stop(key, outbox);
         }

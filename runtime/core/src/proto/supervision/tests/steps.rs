@@ -52,6 +52,7 @@ impl Run {
             intensity,
             counts_failed_starts: true,
             is_restart: false,
+            is_owned: false,
             auto_shutdown,
             children_max: None,
         };
@@ -292,6 +293,7 @@ fn specs_that_cannot_be_are_refused_and_change_nothing() {
     let mut rules = Rules {
         counts_failed_starts: true,
         is_restart: false,
+        is_owned: false,
         strategy: Strategy::OneForOne,
         intensity: Intensity::default(),
         auto_shutdown: AutoShutdown::AnySignificant,

@@ -103,6 +103,7 @@ impl Setup {
             intensity,
             counts_failed_starts: self.counts_failed_starts,
             is_restart: false,
+            is_owned: false,
             auto_shutdown,
             children_max: self.children_max,
         }
