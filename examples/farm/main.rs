@@ -3,27 +3,27 @@
 
 mod worker;
 
+use std::ops::Range;
+
 use anyhow::Context as _;
 use starlings::prelude::*;
 use worker::{COOKIE, Worker};
 
-/// Renders 30 frames. If the worker's host is lost, the `Ref` leads to the worker that replaces it.
-async fn render(worker: Ref<Worker>, mut next: u32) -> anyhow::Result<()> {
-    let end = next + 30;
-    while next < end {
-        let mut frames = worker.render(next..end).await?;
-        while let Some(frame) = frames.next().await {
-            match frame {
-                Ok(frame) => println!("{frame}"),
-                Err(error) => {
-                    println!("frame {next} is rendered again: {error}");
-                    break;
-                }
-            }
-            next += 1;
-        }
+/// Prints a range of frames, and removes from it those that are done.
+async fn print(worker: &Ref<Worker>, scene: &mut Range<u32>) -> anyhow::Result<()> {
+    let mut frames = worker.render(scene.clone()).await?;
+    while let Some(frame) = frames.next().await {
+        println!("{}", frame?);
+        scene.start += 1;
     }
     Ok(())
+}
+
+/// If the worker's host is lost, the `Ref` leads to the worker that replaces it.
+async fn render(worker: Ref<Worker>, mut scene: Range<u32>) {
+    while let Err(error) = print(&worker, &mut scene).await {
+        println!("frame {} is rendered again: {error}", scene.start);
+    }
 }
 
 #[tokio::main]
@@ -38,8 +38,9 @@ async fn main() -> anyhow::Result<()> {
         let child = spec_on::<Worker>(Placement::Spread, ()).id(format!("worker {scene}"));
         let (child, worker) = child.with_ref(&node);
         farm = farm.child(child);
-        scenes.spawn(render(worker, 30 * scene));
+        scenes.spawn(render(worker, 30 * scene..30 * (scene + 1)));
     }
     farm.start(&node).await?;
-    scenes.join_all().await.into_iter().collect()
+    scenes.join_all().await;
+    Ok(())
 }

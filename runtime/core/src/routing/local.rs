@@ -58,13 +58,17 @@ struct ChildState {
 }
 
 impl Instances for Arc<ChildInstance> {
-    fn current(&self, _: &Node, _: &str) -> Result<Option<AnyPid>, RefError> {
+    fn current(&self, node: &Node, _: &str) -> Result<Option<AnyPid>, RefError> {
         if let Some(why) = &self.mismatch {
             return Err(RefError::Mismatch(why.clone()));
         }
         match &*self.state.lock() {
             ChildState { pid: None, is_removed: true } => Err(CallError::NoProc.into()),
-            ChildState { pid, .. } => Ok(pid.clone()),
+            // A caller may learn that the child's node is lost before the monitor has fired.
+            ChildState { pid, .. } => Ok(pid.clone().filter(|pid| {
+                pid.is_local()
+                    || node.connected_instance(pid.node()).as_ref() == Some(pid.instance())
+            })),
         }
     }
 
