@@ -14,6 +14,7 @@ use crate::proto::id::JobId;
 use crate::proto::lifecycle::{Key, Options, Phase, Priority, Schedule, Status};
 use crate::proto::wire::Payload;
 use crate::proto::{Micros, micros};
+use crate::reminders::periodic_function;
 use crate::store::{Addition, Change, Changed, OnKeyTaken, Spec};
 
 /// The largest encoded arguments of a job. Every replica keeps them in memory.
@@ -91,6 +92,8 @@ pub struct NewJob {
     on_key_taken: OnKeyTaken,
     priority: Priority,
     due: Option<Micros>,
+    /// Set for a periodic reminder.
+    period: Option<Micros>,
     refusal: Option<fn() -> JobError>,
 }
 
@@ -114,6 +117,7 @@ impl NewJob {
             on_key_taken: OnKeyTaken::KeepOther,
             priority: Priority::Normal,
             due: None,
+            period: None,
             refusal: None,
         }
     }
@@ -200,7 +204,14 @@ impl NewJob {
         self
     }
 
+    pub(crate) const fn every(mut self, period: Micros) -> Self {
+        self.period = Some(period);
+        self
+    }
+
     /// Limits the time of each attempt: 15 minutes by default, and 30 days at most. An attempt that takes longer fails.
+    ///
+    /// For a reminder, the default is 30 days, because the time includes its wait in the actor's mailbox.
     pub fn timeout(mut self, time: Duration) -> Self {
         self.timeout_ms = micros(time.min(TIMEOUT_MAX)).div_ceil(1000);
         self
@@ -208,13 +219,14 @@ impl NewJob {
 
     /// Sets the number of failures after which the job is dead: 20 by default. With 1, it is never retried.
     ///
-    /// For a cron job, this limits the failures of each run, and there is no limit by default.
+    /// For a cron job, this limits the failures of each run, and there is no limit by default. A periodic reminder ignores it.
     ///
     /// The delay before a retry doubles from 1 s up to an hour, with up to 25% of jitter. A queue keeps its latest
     /// 10,000 dead jobs for seven days.
     ///
     /// Arguments that cannot be decoded count as a failure. So does the loss of a worker, for all its jobs, even one
-    /// that had not reached it yet. With a limit of 1, a job can therefore die without having run.
+    /// that had not reached it yet. With a limit of 1, a job can therefore die without having run. A reminder is
+    /// postponed instead.
     #[doc(alias("max_attempts", "retries"))]
     pub const fn max_failures(mut self, count: u32) -> Self {
         self.failures_max = Some(count);
@@ -251,19 +263,24 @@ impl NewJob {
         if let Some(refusal) = self.refusal {
             return Err(refusal());
         }
-        JobError::check_name(self.function)?;
+        let function = self
+            .period
+            .map_or_else(|| self.function.to_owned(), |_| periodic_function(self.function));
+        JobError::check_name(&function)?;
         let Self { key, schedule, timeout_ms, .. } = self;
         let default = if schedule.is_some() { u32::MAX } else { FAILURES_DEFAULT };
-        let failures_max = self.failures_max.unwrap_or(default);
+        let failures_max =
+            if self.period.is_some() { u32::MAX } else { self.failures_max.unwrap_or(default) };
         key.as_ref().map_or(Ok(()), check_key)?;
         if *timeout_ms == 0 || failures_max == 0 {
             return Err(JobError::BadSetting("`timeout` and `max_failures` must not be zero"));
         }
         let args = self.args.clone().map_err(|it| JobError::of_arguments(it, ARGS_BYTES_MAX))?;
+        let args = Payload { form: self.period.unwrap_or(args.form), ..args };
         let first_run = schedule.as_ref().map(|it| it.next_after(self.created_at)).transpose()?;
         let due = first_run.or(self.due);
         let status = Status {
-            function: self.function.to_owned(),
+            function,
             priority: self.priority,
             phase: Phase::Waiting,
             due: due.unwrap_or(self.created_at),

@@ -5,10 +5,12 @@
 //! | `roster` | which worker runs which attempt, and when an attempt counts as lost |
 //! | `picking` | which waiting jobs go to which workers |
 //! | `lifecycle` | what becomes of a durable job after an attempt |
+//! | `lines` | which reminder of an actor is next |
 //! | `rate` | how many jobs a rate limit allows |
 
 pub(crate) mod id;
 pub(crate) mod lifecycle;
+pub(crate) mod lines;
 pub(crate) mod picking;
 pub(crate) mod rate;
 pub(crate) mod roster;

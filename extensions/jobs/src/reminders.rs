@@ -1,10 +1,8 @@
 //! Reminders: timers of keyed actors and singletons that outlive the actor. Each is a job that calls the actor.
 
-mod outages;
-mod queues;
+pub(crate) mod ordering;
 
 use std::collections::BTreeSet;
-use std::fmt;
 use std::future::IntoFuture;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
@@ -14,21 +12,23 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use starlings_registry::DEFAULT_SCOPE;
 use starlings_runtime::service::{Namespace, ReadBack, decode_kept};
-use starlings_runtime::{Addressable, ChildSpec, Cx, Node, Ref, RefError, Supervisor};
+use starlings_runtime::{
+    Addressable, CallError, ChildSpec, Cx, ExitReason, Node, Ref, RefError, Supervisor,
+};
 use starlings_tables::OwnerFence;
 
+use crate::builder::store_of;
 use crate::error::JobError;
 use crate::handle::{Cancel, QueueHandle, system_time};
 use crate::job::JobResult;
 use crate::new_job::{ARGS_BYTES_MAX, Due, NewJob};
-use crate::proto::Micros;
-use crate::proto::lifecycle::Key;
+use crate::proto::id::JobId;
+use crate::proto::lifecycle::{Key, Status};
 use crate::proto::wire::{Failure, Outcome, Payload, truncated};
+use crate::proto::{Micros, micros};
 use crate::queue::Queue;
 use crate::store::{OnKeyTaken, encode};
 use crate::worker::{Handler, Worker, outcome_of};
-use outages::Outages;
-use queues::DeliveryQueues;
 
 /// How many reminders one node delivers at once.
 const SLOTS_DEFAULT: usize = 256;
@@ -44,7 +44,8 @@ pub struct Reminder {
     value: Payload,
 }
 
-/// The arguments of a reminder's job. They are stored.
+/// The arguments of a reminder's job. They are stored. The [form](Payload::form) of their payload is the period of a periodic
+/// reminder in microseconds, and otherwise 0.
 #[derive(Debug, Serialize, Deserialize)]
 struct Delivery {
     /// Empty for a singleton.
@@ -60,7 +61,8 @@ impl Reminder {
         &self.name
     }
 
-    /// The time for which the reminder was set, rounded up to a microsecond.
+    /// The time for which the reminder was set, rounded up to a microsecond. For a periodic reminder, it is the latest
+    /// occurrence that has passed.
     ///
     /// To recognize an outdated reminder, compare this with the deadline in the actor's state. Do not compare that deadline with
     /// the clock, which may be behind that of the node that has found the reminder due.
@@ -85,22 +87,17 @@ impl Reminder {
 ///
 /// With tables, at least one node with this child must have a replica, so start it on the voters too.
 ///
-/// While no node runs an actor's keyed actor type or singleton, delivery is retried at least every 15 s, without
-/// counting failures. A singleton's reminders work only if its name is in the default scope.
+/// While an actor cannot be reached or fails to start, its first reminder is retried at least every 15 s, without
+/// counting failures, and its later ones wait. A singleton's reminders work only if its name is in the default scope.
 ///
 /// An instance that was replaced must not judge a reminder by its outdated state. So an actor type with reminders and
 /// saved state behaves as if it had called `cx.max_staleness` with 2 s: without a quorum, its calls time out.
-#[derive(Clone)]
+#[derive(Debug, Clone)]
 #[must_use]
 #[doc(alias("alarm", "durable timer"))]
 pub struct Reminders {
     worker: Worker,
-    slots: usize,
-    deliveries: Vec<(&'static str, NewHandler)>,
 }
-
-/// Creates the handler of one actor type, for a node with this many slots.
-type NewHandler = Arc<dyn Fn(usize) -> Handler + Send + Sync>;
 
 /// The actor types whose reminders this node delivers.
 #[derive(Default)]
@@ -112,15 +109,16 @@ impl Reminders {
 
     /// Declares reminders for no actor type yet.
     pub fn new() -> Self {
-        Self { worker: Worker::of(Self::QUEUE), slots: SLOTS_DEFAULT, deliveries: Vec::new() }
+        Self { worker: Worker::of(Self::QUEUE).slots(SLOTS_DEFAULT) }
     }
 
     /// Delivers the reminders of the actor type `A` with a call, as in `|cart: Ref<Cart>, reminder| cart.due(reminder)`.
     ///
-    /// A reminder is done when the call has returned `()` or `Ok`. After an error, it is retried like a job.
+    /// A reminder is done when the call has returned `()` or `Ok`. If the handler returns an error or panics, the reminder is
+    /// retried like a job, and the actor's later reminders do not wait for it.
     ///
-    /// The call has the usual timeout of 10 s; for a slower handler, write `cart.due(reminder).timeout(time)`. Each
-    /// node delivers one reminder at a time to an actor, but a call also waits behind those of other nodes.
+    /// The call waits in the actor's mailbox without a deadline. To limit that wait and the handler together, write
+    /// `cart.due(reminder).timeout(time)`; a call that times out counts as a failure.
     ///
     /// Reminders are stored under the `name` of the actor type, so keep that name.
     pub fn deliver<A, C, R>(
@@ -133,28 +131,22 @@ impl Reminders {
         R: JobResult + 'static,
     {
         let call = Arc::new(call);
-        let new_handler = move |slots| -> Handler {
+        let handler: Handler = Arc::new(move |node, job, args| {
             let call = Arc::clone(&call);
-            let courier = Arc::new(Courier {
-                call,
-                outages: Arc::default(),
-                queues: DeliveryQueues::new(slots),
-            });
-            Arc::new(move |node, _, args| Box::pin(Arc::clone(&courier).deliver(node, args)))
-        };
-        self.deliveries.push((A::NAME, Arc::new(new_handler)));
+            Box::pin(async move { deliver(&*call, &node, job.id(), args).await })
+        });
         self.worker.settings.on_start.push(declare::<A>);
-        self
+        Self { worker: self.worker.handler(A::NAME, handler) }
     }
 
     /// Deletes the reminders of an actor type that the program no longer has, each when it is due. They otherwise wait for ever.
     pub fn discard(self, actor_type: &'static str) -> Self {
-        Self { worker: self.worker.discard(actor_type), ..self }
+        Self { worker: self.worker.discard(actor_type) }
     }
 
-    /// Sets how many reminders this node delivers at once: 256 by default.
+    /// Sets how many reminders this node delivers at once: 256 by default. Each actor occupies at most one slot.
     pub fn slots(self, count: usize) -> Self {
-        Self { slots: count, ..self }
+        Self { worker: self.worker.slots(count) }
     }
 
     /// Returns the child spec. The child fails to start if no actor type is declared, or if the node has a cookie but no list of
@@ -162,21 +154,8 @@ impl Reminders {
     #[must_use]
     pub fn into_child(self) -> ChildSpec {
         let queue = Queue::new(Self::QUEUE).into_child();
-        let mut worker = self.worker.slots(self.slots);
-        for (actor_type, new_handler) in self.deliveries {
-            worker = worker.handler(actor_type, new_handler(self.slots));
-        }
+        let worker = self.worker.with_aliases(periodic_function);
         Supervisor::one_for_one().child(queue).child(worker.into_child()).into_child("reminders")
-    }
-}
-
-impl fmt::Debug for Reminders {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let actor_types: Vec<_> = self.deliveries.iter().map(|(name, _)| name).collect();
-        f.debug_struct("Reminders")
-            .field("actor_types", &actor_types)
-            .field("slots", &self.slots)
-            .finish_non_exhaustive()
     }
 }
 
@@ -192,49 +171,59 @@ fn declare<A: Addressable>(node: &Node) {
     OwnerFence::require_confirmation::<A>(node);
 }
 
-/// Delivers the reminders of one actor type.
-struct Courier<F> {
-    call: Arc<F>,
-    outages: Arc<Outages>,
-    queues: DeliveryQueues,
+/// Periodic reminders have a function of their own, so that a worker which would end them after one delivery never gets them.
+pub(crate) fn periodic_function(actor_type: &str) -> String {
+    format!("{actor_type}/periodic")
 }
 
-impl<F> Courier<F> {
-    async fn deliver<A, C, R>(self: Arc<Self>, node: Node, args: Payload) -> Outcome
-    where
-        F: Fn(Ref<A>, Reminder) -> C,
-        A: Addressable,
-        C: IntoFuture<Output = Result<R, RefError>>,
-        R: JobResult,
-    {
-        let unreadable = |why| Outcome::Failed(Failure::BadArguments(truncated(&why)));
-        let delivery: Delivery = match decode_kept(&args.bytes, 0) {
-            Ok(delivery) => delivery,
-            Err(why) => return unreadable(why),
-        };
-        let Some(admitted) = self.outages.admit(delivery.service().to_owned()) else {
-            let why = "no connected node runs this keyed actor type or singleton";
-            return Outcome::Postponed(why.to_owned());
-        };
-        let Some(_turn) = self.queues.wait(delivery.encoded_ref()).await else {
-            return Outcome::Postponed("the actor is busy with other reminders".to_owned());
-        };
-        let call = match node.read_kept(&delivery.encoded_ref(), 0) {
-            Ok(actor) => (self.call)(actor, delivery.reminder).into_future(),
-            Err(why) => return unreadable(why),
-        };
-        let answer = call.await;
-        admitted.end(matches!(answer, Err(RefError::Unavailable(_))));
-        answer.map_or_else(|error| outcome_of_error(&error), outcome_of)
-    }
+/// The latest occurrence up to `time`, or else the first one. A period of 0 means that there is only one.
+fn occurrence_at(first: Micros, period: Micros, time: Micros) -> Micros {
+    first + time.saturating_sub(first).checked_div(period).unwrap_or(0) * period
+}
+
+async fn deliver<A, C, R>(
+    call: &(impl Fn(Ref<A>, Reminder) -> C + Sync),
+    node: &Node,
+    job: JobId,
+    args: Payload,
+) -> Outcome
+where
+    A: Addressable,
+    C: IntoFuture<Output = Result<R, RefError>>,
+    R: JobResult,
+{
+    let decoded = decode_kept(&args.bytes, 0)
+        .and_then(|it: Delivery| Ok((node.read_kept(&it.encoded_ref(), 0)?, it.reminder)));
+    let (actor, reminder) = match decoded {
+        Ok(decoded) => decoded,
+        Err(why) => return Outcome::Failed(Failure::BadArguments(truncated(&why))),
+    };
+    let (first, period) = (reminder.due, args.form);
+    let due = match if period == 0 { Ok(first) } else { due_in_store(node, job).await } {
+        Ok(due) => due,
+        Err(outcome) => return outcome,
+    };
+    let latest = || occurrence_at(first, period, due.max(micros(node.platform().wall_clock())));
+    let Some(actor) = Ref::without_deadline(actor) else {
+        let why = "no connected node runs this keyed actor type or singleton";
+        return Outcome::Postponed(why.to_owned());
+    };
+    let answer = call(actor, Reminder { due: latest(), ..reminder }).into_future();
+    let outcome = answer.await.map_or_else(|error| outcome_of_error(&error), outcome_of);
+    if period == 0 { outcome } else { outcome.recurring(latest().saturating_add(period)) }
+}
+
+/// Returns the time at which the dispatcher has found a periodic reminder due, or the outcome if it must not be delivered.
+async fn due_in_store(node: &Node, job: JobId) -> Result<Micros, Outcome> {
+    let store = store_of(node).queue(Reminders::QUEUE);
+    let status = store.job(job).await.map_err(|error| Outcome::Postponed(truncated(&error)))?;
+    let Status { due, error, .. } = status.ok_or(Outcome::NotStarted)?;
+    // A dispatcher that does not know periodic reminders stores the text of the outcome, and claims the job again within 15 s.
+    let last = error.map(Outcome::Postponed);
+    last.filter(|it| it.recurrence().is_some_and(|(_, next)| due < next)).map_or(Ok(due), Err)
 }
 
 impl Delivery {
-    /// The kind of a keyed actor, or the name of a singleton.
-    fn service(&self) -> &str {
-        if self.kind.is_empty() { &self.key } else { &self.kind }
-    }
-
     /// The bytes of a stored `Ref` to the actor.
     fn encoded_ref(&self) -> Vec<u8> {
         let namespace = if self.kind.is_empty() {
@@ -246,19 +235,26 @@ impl Delivery {
     }
 }
 
-/// A reminder whose actor has no host waits without counting failures.
+/// Only an error of the handler, of its message, or of a `timeout` that the program has set counts as a failure.
 fn outcome_of_error(error: &RefError) -> Outcome {
-    if error.is_retry_safe() && !matches!(error, RefError::Start(_)) {
-        Outcome::Postponed(truncated(error))
-    } else {
+    use CallError::{BadMessage, Down, Timeout, TooLarge};
+    use ExitReason::{Error, Normal, Panic};
+    if let RefError::BadAddress(_)
+    | RefError::Call(
+        Down(Panic(_) | Error(_) | Normal) | BadMessage(_) | TooLarge { .. } | Timeout,
+    ) = error
+    {
         Outcome::Failed(Failure::Error(truncated(error)))
+    } else {
+        Outcome::Postponed(truncated(error))
     }
 }
 
 /// Adds methods to the context of a keyed actor or a singleton that set and cancel its reminders.
 ///
-/// A reminder survives passivation, moves and restarts, and starts the actor when it is due. It can arrive twice, or shortly
-/// after it was cancelled or replaced, so the handler must check the actor's state.
+/// A reminder survives passivation, moves and restarts, and starts the actor when it is due. An actor gets its reminders
+/// one at a time, by due time. A reminder can arrive twice after a fault, and cancelling or replacing it does not take it out
+/// of the actor's mailbox, so the handler must check the actor's state.
 pub trait Remind {
     /// Prepares a reminder, which replaces any earlier one of this actor with the same name. Await the result to set it, or pass
     /// it to [`JobsTx::enqueue`](crate::JobsTx::enqueue) to commit it together with the actor's state.
@@ -285,6 +281,28 @@ pub trait Remind {
         value: &T,
     ) -> NewJob;
 
+    /// Prepares a reminder that is due at `first`, and then after each `period`, until it is cancelled or replaced. It is set
+    /// like one from [`remind`](Remind::remind), and fails with `BadSetting` if the period is zero.
+    ///
+    /// Occurrences that are missed during an outage are merged into one delivery, and those that pass during a delivery are
+    /// skipped. If the handler fails, the reminder is retried until its next occurrence, and it never becomes dead.
+    #[doc(alias("periodic", "recurring", "interval"))]
+    fn remind_every<T: Serialize + DeserializeOwned>(
+        &self,
+        name: &str,
+        first: impl Into<Due>,
+        period: Duration,
+        value: &T,
+    ) -> NewJob {
+        let job = self.remind(name, first, value).every(micros(period));
+        if (Duration::from_micros(1)..DELAY_MAX).contains(&period) {
+            return job;
+        }
+        job.refused(|| {
+            JobError::BadSetting("the period of a reminder must be between 1 µs and 50 years")
+        })
+    }
+
     /// Prepares the cancellation of a reminder. Await the result, or pass it to [`JobsTx::cancel`](crate::JobsTx::cancel).
     ///
     /// If the state and the reminders are both in Postgres, the result is `true` even if there was no reminder.
@@ -310,7 +328,7 @@ impl<A: Addressable> Remind for Cx<A> {
                 (encode(&Delivery { kind: kind.to_string(), key: key.to_string(), reminder }), 0)
                     .into()
             });
-        let job = NewJob::new(queue, A::NAME, args).due_at(due);
+        let job = NewJob::new(queue, A::NAME, args).due_at(due).timeout(Duration::MAX);
         let is_declared = node.extension(Declared::default).0.read().contains(A::NAME);
         match key_of(self, name) {
             Ok(_) if is_too_far => job.refused(|| {

@@ -29,6 +29,12 @@ pub use step::{Claim, ClaimedJob, DEAD_MAX, DEAD_TIME, Plan, Step, Stepped};
 /// The future of an operation on a job store. After an error other than `Unknown` and `Forgotten`, nothing was written.
 pub type Answer<'a, T> = BoxFuture<'a, Result<T, TableError>>;
 
+/// A job that [`QueueStore::attempted_jobs`] returns, with its status and the beginning of its arguments.
+pub type Attempted = (JobId, Status, Payload);
+
+/// How many bytes of a job's arguments an [`Attempted`] needs at most. They cover the address, name and due time of a reminder.
+pub const ATTEMPTED_ARGS_BYTES: usize = 2048;
+
 /// How often a dispatcher looks for jobs that it has not been told of, unless its store can watch them.
 const JOBS_POLL: Duration = Duration::from_millis(200);
 
@@ -75,6 +81,14 @@ pub trait QueueStore: fmt::Debug + Send + Sync {
 
     /// Replaces the head by [`Takeover::head_after`]. Returns `None` if that refuses, or if the head has changed meanwhile.
     fn take_over<'a>(&'a self, takeover: &'a Takeover) -> Answer<'a, Option<Inheritance>>;
+
+    /// Returns the jobs that are running, and the waiting ones that have an [error](Status::error), as of after a takeover.
+    ///
+    /// A new dispatcher restores the order of each actor's reminders from them. The default returns `None`, so reminders that
+    /// are overdue during a takeover can arrive in any order.
+    fn attempted_jobs(&self) -> Answer<'_, Option<Vec<Attempted>>> {
+        Box::pin(async { Ok(None) })
+    }
 
     /// Records outcomes and claims jobs, as [`Step`] describes.
     fn step<'a>(&'a self, step: &'a Step) -> Answer<'a, Stepped>;

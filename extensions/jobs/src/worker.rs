@@ -57,7 +57,7 @@ pub struct Worker<Of = Queue> {
 #[derive(Clone)]
 pub(crate) struct Settings {
     source: Source,
-    handlers: BTreeMap<&'static str, Handler>,
+    handlers: BTreeMap<String, Handler>,
     has_duplicate_function: bool,
     /// Each checks that the node provides the `#[local]` parameters of one function.
     resource_checks: Vec<CheckProvided>,
@@ -190,8 +190,20 @@ impl<Of> Worker<Of> {
     }
 
     pub(crate) fn handler(mut self, function: &'static str, handler: Handler) -> Self {
-        let earlier = self.settings.handlers.insert(function, handler);
+        let earlier = self.settings.handlers.insert(function.to_owned(), handler);
         self.settings.has_duplicate_function |= earlier.is_some();
+        self
+    }
+
+    /// Offers each function under a second name too, as far as the limits on names and functions allow.
+    pub(crate) fn with_aliases(mut self, alias_of: fn(&str) -> String) -> Self {
+        let handlers = &mut self.settings.handlers;
+        for (function, handler) in handlers.clone() {
+            let alias = alias_of(&function);
+            if handlers.len() < FUNCTIONS_MAX && JobError::check_name(&alias).is_ok() {
+                handlers.entry(alias).or_insert(handler);
+            }
+        }
         self
     }
 

@@ -16,8 +16,9 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 use starlings_jobs::store::{
-    Answer, Change, Changed, Head, Inheritance, Inherited, JobStore, OnKeyTaken, QueueStore,
-    QueueSummary, Status, Step, Stepped, Takeover, Target, WorkerId,
+    ATTEMPTED_ARGS_BYTES, Answer, Attempted, Change, Changed, Head, Inheritance, Inherited,
+    JobStore, OnKeyTaken, QueueStore, QueueSummary, Status, Step, Stepped, Takeover, Target,
+    WorkerId,
 };
 use starlings_jobs::{Cancel, Job, JobError, JobId, NewJob};
 use starlings_tables::store::DatabaseError;
@@ -306,6 +307,21 @@ impl QueueStore for Queue {
             attempts.retain(|it| !ended.contains(&it.attempt));
             *self.memory.lock() = Memory::new(get(&run, "server_run")?, deferred);
             Ok(Some(Inheritance { head, attempts }))
+        })
+    }
+
+    fn attempted_jobs(&self) -> Answer<'_, Option<Vec<Attempted>>> {
+        Box::pin(async move {
+            let text = format!(
+                "select {STATUS_COLUMNS}, form, substring(args for {ATTEMPTED_ARGS_BYTES}) as args from starlings.jobs
+                where queue = $1 and (state = 1 or state = 0 and error is not null)"
+            );
+            let rows = self.postgres.read(&text, &[(&self.name, Type::TEXT)]).await?;
+            let attempted = |row: &Row| {
+                let args = (get(row, "args")?, unsigned(row, "form")?);
+                Ok((id_in(row)?, status_in(row)?, args.into()))
+            };
+            rows.iter().map(attempted).collect::<Result<_, _>>().map(Some)
         })
     }
 

@@ -24,6 +24,17 @@ const BACKOFF_MAX: Duration = Duration::from_secs(60 * 60);
 /// The longest delay of a job that cannot run yet.
 const POSTPONEMENT_MAX: Duration = Duration::from_secs(15);
 
+/// The delays of a reminder that waits in its actor's line. The dispatcher wakes it, so they matter only if a dispatcher
+/// without lines takes over. They double, so that a long line is rarely claimed.
+const IN_LINE_MIN: Duration = Duration::from_secs(15);
+const IN_LINE_MAX: Duration = Duration::from_secs(15 * 60);
+
+/// Begins the error of a job whose last attempt was postponed. These three texts are stored, and later dispatchers read them.
+const POSTPONED: &str = "postponed: ";
+pub(crate) const IN_LINE: &str = "the actor has an earlier reminder";
+/// Like `IN_LINE`, but with the delays of any other postponement.
+pub(crate) const IN_LINE_BRIEFLY: &str = "the actor is busy with other reminders";
+
 /// Which jobs start first. A job starts only if no job of a higher priority is due for its worker.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default, Serialize, Deserialize)]
 pub enum Priority {
@@ -132,7 +143,7 @@ pub enum Decision {
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Recurrence {
     Once,
-    /// The first occurrence of a cron job after [`Status::due`].
+    /// The first occurrence of a cron job or a periodic reminder after [`Status::due`].
     Next(Micros),
     /// Another job has taken its key.
     Over,
@@ -153,6 +164,11 @@ impl Status {
     pub fn running_attempt(&self, job: JobId) -> Option<AttemptId> {
         let attempt = AttemptId { job, number: self.attempt, token: self.token };
         matches!(self.phase, Phase::Running { .. }).then_some(attempt)
+    }
+
+    /// Why the job was postponed, unless an attempt has succeeded or failed since.
+    pub(crate) fn postponement(&self) -> Option<&str> {
+        self.error.as_deref()?.strip_prefix(POSTPONED)
     }
 
     pub(crate) fn claimed(&self, worker: WorkerId, token: u64, now: Micros, is_cron: bool) -> Self {
@@ -185,11 +201,15 @@ impl Status {
                 Some(Self { phase: Phase::Waiting, is_delayed: false, ..self.clone() })
             }
             (None, Outcome::Postponed(why), _) => {
-                let delay =
-                    backoff_delay(BACKOFF_MIN, self.attempt.saturating_sub(1), POSTPONEMENT_MAX);
+                let (min, max) = if why == IN_LINE {
+                    (IN_LINE_MIN, IN_LINE_MAX)
+                } else {
+                    (BACKOFF_MIN, POSTPONEMENT_MAX)
+                };
+                let delay = backoff_delay(min, self.attempt.saturating_sub(1), max);
                 // Up to a half is taken off, so that jobs which are postponed together do not all return together.
                 let delay = micros(delay) - circumstances.random % micros(delay / 2);
-                let error = Some(truncated(why));
+                let error = Some(truncated(&format_args!("{POSTPONED}{why}")));
                 Some(Self { error, ..self.waiting_until(now.saturating_add(delay)) })
             }
         }

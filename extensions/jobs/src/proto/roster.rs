@@ -318,6 +318,12 @@ impl Roster {
         self.with_orders.insert(id.clone());
     }
 
+    /// Ends an attempt that no worker gets.
+    pub(crate) fn refuse(&mut self, attempt: AttemptId, outcome: Outcome) {
+        self.ended.push_back(Ended { attempt, outcome });
+        self.ended_count += 1;
+    }
+
     /// Takes over an attempt that an earlier dispatcher has assigned. The worker has a whole lease to attach.
     pub(crate) fn inherit(
         &mut self,

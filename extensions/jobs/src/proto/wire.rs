@@ -6,10 +6,14 @@ use std::fmt;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
+use super::Micros;
 use super::id::JobId;
 
 /// The longest error text that is kept, in bytes.
 const ERROR_BYTES_MAX: usize = 4 << 10;
+
+/// Begins the text of an outcome that names the next occurrence of a periodic reminder. The time, a colon and any error follow.
+const NEXT_DUE: &str = "starlings.next_due=";
 
 /// One run of one worker. It is also stored.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -135,6 +139,31 @@ pub(crate) enum Failure {
 }
 
 impl Outcome {
+    /// Adds the next occurrence of a periodic reminder. A success becomes a postponement, so that a dispatcher which does not
+    /// know periodic reminders keeps the job.
+    pub(crate) fn recurring(self, next: Micros) -> Self {
+        let text = |error: &str| truncated(&format_args!("{NEXT_DUE}{next}:{error}"));
+        match self {
+            Self::Succeeded(_) => Self::Postponed(text("")),
+            Self::Failed(failure) => Self::Failed(Failure::Error(text(&failure.text()))),
+            Self::NotStarted | Self::Interrupted | Self::Postponed(_) => self,
+        }
+    }
+
+    /// The inverse of [`Outcome::recurring`].
+    pub(crate) fn recurrence(&self) -> Option<(Self, Micros)> {
+        let (Self::Postponed(text) | Self::Failed(Failure::Error(text))) = self else {
+            return None;
+        };
+        let (next, error) = text.strip_prefix(NEXT_DUE)?.split_once(':')?;
+        let outcome = if matches!(self, Self::Postponed(_)) {
+            Self::Succeeded(Payload::default())
+        } else {
+            Self::Failed(Failure::Error(error.to_owned()))
+        };
+        Some((outcome, next.parse().ok()?))
+    }
+
     /// The bytes of its output or its text.
     pub(crate) fn size(&self) -> usize {
         use Failure::{

@@ -7,6 +7,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::join_all;
 use starlings_registry::Registry as _;
 use starlings_runtime::{
     AnyPid, Cx, Down, Escaped, ExitReason, Node, Reply, Result, TaskDone, TaskRef, Timeout, actor,
@@ -18,7 +19,11 @@ use super::Queue;
 use crate::attached::{Leaving, Tick, Workers, leaving};
 use crate::endpoint::{Endpoint, Source};
 use crate::proto::id::JobId;
+use crate::proto::lines::Checked;
+use crate::proto::micros;
 use crate::proto::wire::{Orders, Request, Response, WorkerId};
+use crate::reminders::Reminders;
+use crate::reminders::ordering::{Ordering, check};
 use crate::store::{
     Claim, Head, Inheritance, Inherited, QueueStore, Step, Stepped, Takeover, Vacancy,
 };
@@ -48,6 +53,8 @@ pub(crate) struct Dispatcher {
     settings: Queue,
     store: Arc<dyn QueueStore>,
     workers: Workers,
+    /// Only the queue of the reminders has one.
+    ordering: Option<Ordering>,
     /// `None` during the takeover, and while a step is being committed.
     head: Option<Head>,
     /// The requests that the step in progress will answer.
@@ -62,10 +69,10 @@ pub(crate) struct Dispatcher {
 }
 
 #[derive(Debug)]
-struct TakenOver(Result<Option<Inheritance>, TableError>);
+struct TakenOver(Result<Option<(Inheritance, Option<Ordering>)>, TableError>);
 
 #[derive(Debug)]
-struct Committed(Result<Stepped, TableError>);
+struct Committed(Result<Stepped, TableError>, Vec<(JobId, Checked)>);
 
 #[derive(Debug)]
 struct RowsChanged;
@@ -87,13 +94,15 @@ impl Dispatcher {
         cx.task({
             let store = Arc::clone(&store);
             let takeover = Takeover { dispatcher: cx.pid().into(), vacancy };
-            async move { TakenOver(store.take_over(&takeover).await) }
+            let (node, is_ordered) = (cx.node().clone(), settings.name == Reminders::QUEUE);
+            async move { TakenOver(take_over(&node, &*store, &takeover, is_ordered).await) }
         });
         Self {
             workers: Workers::new(settings.source(), cx),
             candidate,
             settings,
             store,
+            ordering: None,
             head: None,
             confirmable: Vec::new(),
             confirmed_at: Instant::now(),
@@ -140,11 +149,12 @@ impl Dispatcher {
 
     #[info]
     fn taken_over(&mut self, done: TaskDone<TakenOver>, cx: &mut Cx<Self>) -> Result<()> {
-        let Inheritance { head, attempts } = done
+        let (Inheritance { head, attempts }, ordering) = done
             .result?
             .0
             .map_err(|error| self.resign(&error, cx.node()))?
             .ok_or(ExitReason::Normal)?;
+        self.ordering = ordering;
         let now = self.workers.now();
         for Inherited { attempt, worker, timeout_ms } in attempts {
             self.workers.roster.inherit(now, &worker, attempt, timeout_ms);
@@ -160,15 +170,26 @@ impl Dispatcher {
 
     #[info]
     fn committed(&mut self, done: TaskDone<Committed>, cx: &mut Cx<Self>) -> Result<()> {
-        let mut stepped = done.result?.0.map_err(|error| self.resign(&error, cx.node()))?;
+        let Committed(stepped, checks) = done.result?;
+        let mut stepped = stepped.map_err(|error| self.resign(&error, cx.node()))?;
         let (now, roster) = (self.workers.now(), &mut self.workers.roster);
         let has_claimed = !stepped.claims.is_empty();
+        if let Some(Ordering { lines, .. }) = &mut self.ordering {
+            for (job, checked) in checks {
+                lines.finish_check(now, job, checked);
+                self.is_step_due |= checked == Checked::Gone;
+            }
+        }
         // A cancelled job may have been deleted, added again and claimed within this step, so the claims come second.
         for job in &stepped.cancelled {
             roster.cancel_job(*job);
         }
         for Claim { worker, assignment } in stepped.claims.drain(..) {
-            roster.assign(now, &worker, assignment);
+            let time = micros(stepped.now);
+            match self.ordering.as_mut().and_then(|it| it.refusal(now, time, &assignment)) {
+                Some(outcome) => roster.refuse(assignment.attempt, outcome),
+                None => roster.assign(now, &worker, assignment),
+            }
         }
         let has_more = roster.taken_count() < roster.ended_count()
             || (has_claimed && !roster.offers().is_empty());
@@ -248,8 +269,20 @@ impl Dispatcher {
     fn advance(&mut self, cx: &Cx<Self>) {
         self.is_step_due = self.head.is_none();
         if let Some(head) = self.head.take() {
-            let (store, step) = (Arc::clone(&self.store), self.next_step(head, cx.node()));
-            cx.task(async move { Committed(store.step(&step).await) });
+            let (store, mut step) = (Arc::clone(&self.store), self.next_step(head, cx.node()));
+            let (now, time) = (self.workers.now(), micros(cx.node().platform().wall_clock()));
+            let to_check =
+                self.ordering.as_mut().map_or_else(Vec::new, |Ordering { lines, .. }| {
+                    for ended in &mut step.ended {
+                        lines.end(now, ended.attempt.job, &mut ended.outcome);
+                    }
+                    lines.take_checks(now, STEP_JOBS_MAX)
+                });
+            cx.task(async move {
+                // The checks come first, so that the step claims the jobs that they wake, and changes none while they read it.
+                let checks = join_all(to_check.iter().map(|job| check(&*store, *job, time))).await;
+                Committed(store.step(&step).await, to_check.into_iter().zip(checks).collect())
+            });
         }
         self.workers.deliver();
     }
@@ -294,6 +327,19 @@ impl Dispatcher {
             }));
         }
     }
+}
+
+async fn take_over(
+    node: &Node,
+    store: &dyn QueueStore,
+    takeover: &Takeover,
+    is_ordered: bool,
+) -> Result<Option<(Inheritance, Option<Ordering>)>, TableError> {
+    let Some(inheritance) = store.take_over(takeover).await? else { return Ok(None) };
+    let time = micros(node.platform().wall_clock());
+    let ordering =
+        if is_ordered { Some(Ordering::load(store, &inheritance, time).await?) } else { None };
+    Ok(Some((inheritance, ordering)))
 }
 
 /// The number of other nodes that a node is connected to.

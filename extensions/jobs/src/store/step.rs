@@ -190,10 +190,12 @@ impl Step {
         options: &Options,
         is_replaced: bool,
     ) -> Option<Status> {
+        let periodic = outcome.recurrence();
+        let outcome = periodic.as_ref().map_or(outcome, |(outcome, _)| outcome);
         let recurrence = match &options.schedule {
             _ if is_replaced => Ok(Recurrence::Over),
             Some(schedule) => schedule.next_after(before.due).map(Recurrence::Next),
-            None => Ok(Recurrence::Once),
+            None => Ok(periodic.as_ref().map_or(Recurrence::Once, |it| Recurrence::Next(it.1))),
         };
         let now = micros(now);
         let random = splitmix64(&mut (self.random ^ attempt.job.random_part()));

@@ -10,8 +10,8 @@ use super::planning::queue_names;
 use crate::proto::id::JobId;
 use crate::proto::micros;
 use crate::store::{
-    Answer, Change, Changed, Head, Inheritance, JobStore, QueueStore, QueueSummary, Status, Step,
-    Stepped, Takeover,
+    Answer, Attempted, Change, Changed, Head, Inheritance, JobStore, QueueStore, QueueSummary,
+    Status, Step, Stepped, Takeover,
 };
 
 /// The jobs in the tables of a node.
@@ -108,6 +108,14 @@ impl QueueStore for QueueInTables {
                 return Ok(None);
             };
             Ok(Some(Inheritance { head, attempts: self.rows.running_attempts(&self.snapshot()?) }))
+        })
+    }
+
+    fn attempted_jobs(&self) -> Answer<'_, Option<Vec<Attempted>>> {
+        Box::pin(async {
+            let (rows, snapshot) = (QueueRows::new(&self.rows.name), self.snapshot()?);
+            let scan = move || Some(rows.attempted_jobs(&snapshot));
+            self.node.platform().here().spawn_blocking(scan).await.map_err(|_| TableError::Closed)
         })
     }
 

@@ -8,12 +8,15 @@ use starlings_tables::proto::keys::Span;
 use starlings_tables::proto::row::Row;
 use starlings_tables::proto::tree::Item as _;
 
-use super::{CONTROLS, HEAD, QueueRows, lane_prefix, peek, queues_table};
+use super::{CONTROLS, HEAD, QueueRows, decode, lane_prefix, peek, queues_table};
 use crate::proto::id::JobId;
 use crate::proto::lifecycle::{Options, Phase, Priority, Status};
 use crate::proto::picking::{Lane, Ready};
 use crate::proto::{Micros, micros};
-use crate::store::{Controls, DEAD_MAX, DEAD_TIME, Head, Inherited, QueueSummary};
+use crate::store::{
+    ATTEMPTED_ARGS_BYTES, Attempted, Controls, DEAD_MAX, DEAD_TIME, Head, Inherited, QueueSummary,
+    Spec,
+};
 
 /// A queue refuses new jobs when it has this many, or this many bytes of arguments and settings. Dead jobs count too.
 const JOBS_MAX: usize = 1 << 20;
@@ -95,6 +98,21 @@ impl QueueRows {
             Some(Inherited { attempt, worker, timeout_ms })
         };
         snapshot.within(&self.running, Span::default()).filter_map(inherited).collect()
+    }
+
+    pub(super) fn attempted_jobs(&self, snapshot: &ReservedSnapshot) -> Vec<Attempted> {
+        let is_attempted = |status: &Status| match status.phase {
+            Phase::Waiting => status.error.is_some(),
+            Phase::Running { .. } => true,
+            Phase::Dead => false,
+        };
+        let attempted = |row: Row| {
+            let status = decode(&row).ok().filter(is_attempted)?;
+            let Spec { args, .. } = peek(&self.specs, snapshot, row.key())?;
+            let bytes = args.bytes.iter().take(ATTEMPTED_ARGS_BYTES).copied().collect();
+            Some((JobId::at_end_of(row.key())?, status, (bytes, args.form).into()))
+        };
+        snapshot.within(&self.statuses, Span::default()).filter_map(attempted).collect()
     }
 
     pub(crate) fn cancelled_jobs(

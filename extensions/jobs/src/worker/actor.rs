@@ -302,7 +302,7 @@ impl WorkerActor {
     fn attach(&self, cx: &Cx<Self>) {
         let slots = self.slots();
         let request = self.request(Body::Attach(Attach {
-            functions: self.settings.handlers.keys().map(|name| (*name).to_owned()).collect(),
+            functions: self.settings.handlers.keys().cloned().collect(),
             slots,
             attempts: self.attempts.ids(),
         }));

@@ -8,6 +8,7 @@ mod bad_input;
 mod common;
 mod cron;
 mod deadlines;
+mod delivery;
 mod failover;
 mod formats;
 mod gateway;

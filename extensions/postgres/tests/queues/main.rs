@@ -8,6 +8,7 @@ mod backlog;
 mod common;
 mod contention;
 mod health;
+mod reminders;
 #[expect(dead_code, reason = "these tests need only a single PostgreSQL server")]
 #[path = "../../../../tests/tests/databases/servers.rs"]
 mod servers;

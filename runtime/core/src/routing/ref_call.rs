@@ -49,7 +49,8 @@ pub struct RefCall<A: Actor, R> {
 
 impl<A: Actor, R> RefCall<A, R> {
     pub(super) fn new(target: Target, message: A::Message, decode: DecodeReply<R>) -> Self {
-        Self { target, message, decode, timeout: REF_TIMEOUT_DEFAULT }
+        let timeout = if target.has_deadline() { REF_TIMEOUT_DEFAULT } else { CALL_TIMEOUT_MAX };
+        Self { target, message, decode, timeout }
     }
 
     /// Sets how long to wait for the reply, 10 s by default. The time includes any wait for the actor to start or move.
@@ -168,7 +169,8 @@ async fn follow(
     })?;
     let sample = method.sample(&router.context.timings);
     let mut outcome = Outcome { router, method, sample, is_known: false };
-    let answer = send(router, call, method, timeout).await;
+    let find_max = if target.has_deadline() { timeout } else { timeout.min(REF_TIMEOUT_DEFAULT) };
+    let answer = send(router, call, method, timeout, find_max).await;
     outcome.is_known = true;
     match &answer {
         Ok(()) => {}
@@ -183,6 +185,7 @@ async fn send(
     call: &mut dyn AnyCall,
     method: CalledMethod,
     timeout: Duration,
+    find_max: Duration,
 ) -> Result<(), RefError> {
     let until = Instant::now() + timeout;
     let address = || router.context.address_of(&router.key);
@@ -191,7 +194,9 @@ async fn send(
     // A call from `terminate` enters no mailbox whose instance is still waiting to start, so that it can give up safely.
     let start_wait_max = router.context.node.start_wait_max();
     let need = if start_wait_max.is_some() { Need::Started } else { Need::Mailbox };
-    let found_by = start_wait_max.map_or(until, |max| until - timeout.saturating_sub(max));
+    let find_max = start_wait_max.map_or(find_max, |max| max.min(find_max));
+    let found_by =
+        if find_max < timeout { until - timeout.saturating_sub(find_max) } else { until };
     let wait_for_key = |position| (Callee::Key(address()), Awaited::Call { method, position });
     let mut bound = router.pid_now(need);
     if bound.is_none()

@@ -110,6 +110,8 @@ pub struct Target(Place);
 #[derive(Debug, Clone)]
 enum Place {
     Bound(Address),
+    /// See [`Ref::without_deadline`].
+    WithoutDeadline(Address),
     /// The `Ref` was decoded outside of a node.
     Unbound(Arc<(Space, String)>),
 }
@@ -157,14 +159,16 @@ impl Target {
 
     pub(crate) fn node(&self) -> Option<&Node> {
         match &self.0 {
-            Place::Bound(address) => Some(&address.context().node),
+            Place::Bound(address) | Place::WithoutDeadline(address) => {
+                Some(&address.context().node)
+            }
             Place::Unbound(_) => None,
         }
     }
 
     pub(super) fn router(&self, actor: &ActorType) -> Result<&Arc<Router>, RefError> {
         match &self.0 {
-            Place::Bound(address) => address.router(actor),
+            Place::Bound(address) | Place::WithoutDeadline(address) => address.router(actor),
             Place::Unbound(_) => Err(RefError::BadAddress(format!(
                 "the `Ref` to {self} was decoded outside of a node: call `bind` on it first. \
                  With `starlings-core`, the node also needs the feature `registry` for a name, or `keyed` for a key"
@@ -172,9 +176,15 @@ impl Target {
         }
     }
 
+    pub(super) const fn has_deadline(&self) -> bool {
+        !matches!(self.0, Place::WithoutDeadline(_))
+    }
+
     fn parts(&self) -> (&Space, &str) {
         match &self.0 {
-            Place::Bound(address) => (&address.context().space, address.key()),
+            Place::Bound(address) | Place::WithoutDeadline(address) => {
+                (&address.context().space, address.key())
+            }
             Place::Unbound(parts) => (&parts.0, &parts.1),
         }
     }
@@ -197,6 +207,19 @@ impl<A: Referable> Ref<A> {
     #[must_use]
     pub fn from_address(address: Address) -> Self {
         Self::of(Target(Place::Bound(address)))
+    }
+
+    /// Returns a `Ref` whose calls wait for their reply without a time limit, unless they set a `timeout`. They still fail with
+    /// `Unavailable` if they find no instance within 10 s. Returns `None` if no connected node runs the actor or could start it.
+    ///
+    /// It takes no `self`, so that it hides no method of the actor.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn without_deadline(this: Self) -> Option<Self> {
+        let Place::Bound(address) = &this.target().0 else { return Some(this) };
+        let Ok(router) = address.router(ActorType::of::<A>()) else { return Some(this) };
+        let has_host = router.context.locator.has_candidates(&router.key);
+        has_host.then(|| Self::of(Target(Place::WithoutDeadline(address.clone()))))
     }
 
     /// Returns the pid of the current instance, for a link or a monitor. A keyed actor is started if necessary.

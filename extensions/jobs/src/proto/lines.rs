@@ -1,0 +1,151 @@
+//! The order of each actor's reminders, which the dispatcher keeps in memory.
+//!
+//! Jobs are claimed by due time, and a claimed reminder joins the *line* of its actor. It stays there until its handler has
+//! succeeded or failed. Only the first one gets a worker. The others go back to the store, where they wait to be woken.
+//!
+//! Any node may delete a waiting job, so the first job of a line is *checked* in the store before it is woken.
+//!
+//! Invariant: a line is not empty, and has either a running attempt or a check that is scheduled or under way.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::Micros;
+use super::id::JobId;
+use super::wire::{Failure, Outcome};
+
+/// How long a line waits for its first job before it checks that the job still exists. It exceeds the longest postponement.
+const RECHECK_DELAY: Duration = Duration::from_secs(20);
+
+/// The kind and the key of an actor.
+type Actor = Arc<(String, String)>;
+
+#[derive(Debug, Clone)]
+pub(crate) struct Place {
+    pub(crate) actor: Actor,
+    pub(crate) due: Micros,
+}
+
+/// What a check has found in the store.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Checked {
+    /// The job will be claimed, or the store has not answered.
+    Coming,
+    /// The outcome of its last attempt is not recorded yet.
+    Unrecorded,
+    /// It holds up no other job.
+    Gone,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Lines {
+    by_actor: BTreeMap<Actor, Line>,
+    places: BTreeMap<JobId, Place>,
+    checks: BTreeSet<(Duration, Actor)>,
+}
+
+#[derive(Debug, Default)]
+struct Line {
+    jobs: BTreeSet<(Micros, JobId)>,
+    /// It has more than one only after a takeover.
+    running: BTreeSet<JobId>,
+    check_at: Option<Duration>,
+}
+
+impl Lines {
+    /// Takes over a job that an earlier dispatcher had in a line.
+    pub(crate) fn inherit(&mut self, job: JobId, place: Place, is_running: bool) {
+        let actor = self.join(job, place);
+        self.update(actor, Duration::ZERO, |line| line.running.extend(is_running.then_some(job)));
+    }
+
+    /// Returns whether it is the job's turn. If not, the caller must end the attempt.
+    pub(crate) fn admit(&mut self, now: Duration, job: JobId, place: Place) -> bool {
+        let actor = self.join(job, place);
+        self.update(actor, now + RECHECK_DELAY, |line| {
+            line.running.is_empty() && line.first() == Some(job) && line.running.insert(job)
+        })
+    }
+
+    /// Takes note of an outcome that the next step records. The loss of a worker becomes a postponement.
+    pub(crate) fn end(&mut self, now: Duration, job: JobId, outcome: &mut Outcome) {
+        if let Outcome::Failed(Failure::WorkerLost(why)) = outcome {
+            *outcome = Outcome::Postponed(std::mem::take(why));
+        }
+        let was_handled = matches!(outcome, Outcome::Succeeded(_) | Outcome::Failed(_));
+        if was_handled || outcome.recurrence().is_some() {
+            return self.leave(now, job);
+        }
+        let Some(Place { actor, .. }) = self.places.get(&job).cloned() else { return };
+        let is_alone = |line: &Line| line.jobs.len() == 1 && line.running.contains(&job);
+        let check_at =
+            if self.by_actor.get(&actor).is_some_and(is_alone) { now + RECHECK_DELAY } else { now };
+        self.update(actor, check_at, |line| line.running.remove(&job));
+    }
+
+    /// Takes the jobs to check. The result of each must be passed to [`Lines::finish_check`].
+    pub(crate) fn take_checks(&mut self, now: Duration, count_max: usize) -> Vec<JobId> {
+        let mut jobs = Vec::new();
+        while jobs.len() < count_max
+            && self.checks.first().is_some_and(|(at, _)| *at <= now)
+            && let Some(line) = self.checks.pop_first().and_then(|it| self.by_actor.get_mut(&it.1))
+        {
+            line.check_at = None;
+            jobs.extend(line.first());
+        }
+        jobs
+    }
+
+    pub(crate) fn finish_check(&mut self, now: Duration, job: JobId, checked: Checked) {
+        let Some(Place { actor, .. }) = self.places.get(&job).cloned() else { return };
+        match checked {
+            Checked::Coming => self.update(actor, now + RECHECK_DELAY, |_| ()),
+            Checked::Unrecorded => self.update(actor, now, |_| ()),
+            Checked::Gone => self.leave(now, job),
+        }
+    }
+
+    /// A job that is in a line already keeps its place.
+    fn join(&mut self, job: JobId, place: Place) -> Actor {
+        let Place { actor, due } = self.places.entry(job).or_insert(place).clone();
+        self.by_actor.entry(Arc::clone(&actor)).or_default().jobs.insert((due, job));
+        actor
+    }
+
+    fn leave(&mut self, now: Duration, job: JobId) {
+        let Some(Place { actor, due }) = self.places.remove(&job) else { return };
+        self.update(actor, now, |line| (line.jobs.remove(&(due, job)), line.running.remove(&job)));
+    }
+
+    /// Changes a line, and restores the invariant. If nothing runs, the line is checked at `check_at` at the latest.
+    fn update<T>(
+        &mut self,
+        actor: Actor,
+        check_at: Duration,
+        change: impl FnOnce(&mut Line) -> T,
+    ) -> T {
+        let line = self.by_actor.entry(Arc::clone(&actor)).or_default();
+        let result = change(line);
+        let earlier = line.check_at.take();
+        if let Some(at) = earlier {
+            self.checks.remove(&(at, Arc::clone(&actor)));
+        }
+        if line.jobs.is_empty() {
+            self.by_actor.remove(&actor);
+        } else if line.running.is_empty() {
+            let at = line.check_at.insert(earlier.map_or(check_at, |at| at.min(check_at)));
+            self.checks.insert((*at, actor));
+        }
+        result
+    }
+}
+
+impl Line {
+    fn first(&self) -> Option<JobId> {
+        self.jobs.first().map(|(_, job)| *job)
+    }
+}
+
+#[cfg(test)]
+mod tests;

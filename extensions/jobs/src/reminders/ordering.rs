@@ -1,0 +1,77 @@
+//! What the dispatcher of the reminders reads and writes for its [lines](crate::proto::lines).
+
+use std::time::Duration;
+
+use starlings_tables::TableError;
+
+use super::occurrence_at;
+use crate::proto::Micros;
+use crate::proto::id::JobId;
+use crate::proto::lifecycle::{IN_LINE, IN_LINE_BRIEFLY, Phase};
+use crate::proto::lines::{Checked, Lines, Place};
+use crate::proto::wire::{Assignment, Outcome, Payload};
+use crate::store::{Change, Inheritance, QueueStore, decode};
+
+#[derive(Debug)]
+pub(crate) struct Ordering {
+    pub(crate) lines: Lines,
+    /// Whether the next dispatcher can restore the lines. If not, the jobs in them must come back soon by themselves.
+    is_restorable: bool,
+}
+
+impl Ordering {
+    /// Restores the lines of the previous dispatcher.
+    pub(crate) async fn load(
+        store: &dyn QueueStore,
+        inheritance: &Inheritance,
+        time: Micros,
+    ) -> Result<Self, TableError> {
+        let jobs = store.attempted_jobs().await?;
+        let mut ordering = Self { lines: Lines::default(), is_restorable: jobs.is_some() };
+        let mut running: Vec<_> = inheritance.attempts.iter().map(|it| it.attempt.job).collect();
+        running.sort_unstable();
+        for (job, status, args) in jobs.into_iter().flatten() {
+            if (status.phase != Phase::Waiting || status.postponement().is_some())
+                && let Some(place) = place_of(&args, status.failures, time)
+            {
+                ordering.lines.inherit(job, place, running.binary_search(&job).is_ok());
+            }
+        }
+        Ok(ordering)
+    }
+
+    /// Returns the outcome of an attempt that has just been claimed, if it is not the reminder's turn.
+    pub(crate) fn refusal(
+        &mut self,
+        now: Duration,
+        time: Micros,
+        Assignment { attempt, args, failures, .. }: &Assignment,
+    ) -> Option<Outcome> {
+        let is_admitted = self.lines.admit(now, attempt.job, place_of(args, *failures, time)?);
+        let why = if self.is_restorable { IN_LINE } else { IN_LINE_BRIEFLY };
+        (!is_admitted).then(|| Outcome::Postponed(why.to_owned()))
+    }
+}
+
+/// Checks the first job of a line, and wakes it if it has only waited for its turn.
+pub(crate) async fn check(store: &dyn QueueStore, job: JobId, time: Micros) -> Checked {
+    let Ok(status) = store.job(job).await else { return Checked::Coming };
+    let Some(status) = status else { return Checked::Gone };
+    match (&status.phase, status.postponement()) {
+        (Phase::Running { .. }, _) => Checked::Unrecorded,
+        (Phase::Waiting, Some(IN_LINE | IN_LINE_BRIEFLY)) if status.is_delayed => {
+            drop(store.change(&Change::Retry(job, time)).await);
+            Checked::Coming
+        }
+        (Phase::Waiting, Some(_)) => Checked::Coming,
+        // It backs off, or it was interrupted and has kept its due time, so that it is claimed before the next one.
+        (Phase::Waiting, None) | (Phase::Dead, _) => Checked::Gone,
+    }
+}
+
+/// Reads the beginning of a [`Delivery`](super::Delivery). A reminder whose handler has failed goes to the end of the line.
+fn place_of(args: &Payload, failures: u32, time: Micros) -> Option<Place> {
+    let (kind, key, _name, first): (String, String, String, Micros) = decode(&args.bytes).ok()?;
+    let due = if failures > 0 { time } else { occurrence_at(first, args.form, time) };
+    Some(Place { actor: (kind, key).into(), due })
+}
