@@ -225,8 +225,8 @@ impl NewJob {
     /// 10,000 dead jobs for seven days.
     ///
     /// Arguments that cannot be decoded count as a failure. So does the loss of a worker, for all its jobs, even one
-    /// that had not reached it yet. With a limit of 1, a job can therefore die without having run. A reminder is
-    /// postponed instead.
+    /// that had not reached it yet. With a limit of 1, a job can therefore die without having run. For a reminder,
+    /// a lost worker counts only from the second time in a row.
     #[doc(alias("max_attempts", "retries"))]
     pub const fn max_failures(mut self, count: u32) -> Self {
         self.failures_max = Some(count);

@@ -12,6 +12,7 @@ pub(crate) mod id;
 pub(crate) mod lifecycle;
 pub(crate) mod lines;
 pub(crate) mod picking;
+pub(crate) mod postponement;
 pub(crate) mod rate;
 pub(crate) mod roster;
 pub(crate) mod wire;

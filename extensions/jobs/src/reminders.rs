@@ -3,6 +3,7 @@
 pub(crate) mod ordering;
 
 use std::collections::BTreeSet;
+use std::fmt::Display;
 use std::future::IntoFuture;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
@@ -24,6 +25,8 @@ use crate::job::JobResult;
 use crate::new_job::{ARGS_BYTES_MAX, Due, NewJob};
 use crate::proto::id::JobId;
 use crate::proto::lifecycle::{Key, Status};
+use crate::proto::lines::occurrence_at;
+use crate::proto::postponement::Cause;
 use crate::proto::wire::{Failure, Outcome, Payload, truncated};
 use crate::proto::{Micros, micros};
 use crate::queue::Queue;
@@ -33,8 +36,16 @@ use crate::worker::{Handler, Worker, outcome_of};
 /// How many reminders one node delivers at once.
 const SLOTS_DEFAULT: usize = 256;
 
+/// How long a delivery occupies its slot. It then continues without one, so that hung actors do not stop the reminders of
+/// others. A slower handler is taken for one that only waits.
+const SLOT_TIME: Duration = Duration::from_secs(10);
+
 /// A delay of 50 years or more is almost certainly a time since 1970, such as a sum with `unix_time`.
 const DELAY_MAX: Duration = Duration::from_secs(50 * 365 * 24 * 60 * 60);
+
+/// The kinds of the exits that do not count against a reminder.
+const INTERRUPTIONS: [&str; 5] =
+    ["Shutdown", "NoConnection", "NoStore", ExitReason::REPLACED, ExitReason::NAME_CONFLICT];
 
 /// A reminder that is due. It is the argument of the actor's handler.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -87,8 +98,9 @@ impl Reminder {
 ///
 /// With tables, at least one node with this child must have a replica, so start it on the voters too.
 ///
-/// While an actor cannot be reached or fails to start, its first reminder is retried at least every 15 s, without
-/// counting failures, and its later ones wait. A singleton's reminders work only if its name is in the default scope.
+/// While an actor cannot be reached, its first reminder is retried at least every 15 s, and while it fails to start, at least
+/// every 2 minutes. These attempts are not failures, and the actor's later reminders wait.
+/// A singleton's reminders work only if its name is in the default scope.
 ///
 /// An instance that was replaced must not judge a reminder by its outdated state. So an actor type with reminders and
 /// saved state behaves as if it had called `cx.max_staleness` with 2 s: without a quorum, its calls time out.
@@ -109,15 +121,18 @@ impl Reminders {
 
     /// Declares reminders for no actor type yet.
     pub fn new() -> Self {
-        Self { worker: Worker::of(Self::QUEUE).slots(SLOTS_DEFAULT) }
+        let mut worker = Worker::of(Self::QUEUE).slots(SLOTS_DEFAULT);
+        worker.settings.slot_time = SLOT_TIME;
+        Self { worker }
     }
 
     /// Delivers the reminders of the actor type `A` with a call, as in `|cart: Ref<Cart>, reminder| cart.due(reminder)`.
     ///
-    /// A reminder is done when the call has returned `()` or `Ok`. If the handler returns an error or panics, the reminder is
-    /// retried like a job, and the actor's later reminders do not wait for it.
+    /// A reminder is done when the call has returned `()` or `Ok`. If the handler returns an error, panics, stops its actor
+    /// without a reply or drops its `Reply`, the reminder is retried like a job, and the actor's later reminders do not wait
+    /// for it. After a shutdown, a replaced instance or a lost node, it is retried too, but that is not a failure.
     ///
-    /// The call waits in the actor's mailbox without a deadline. To limit that wait and the handler together, write
+    /// The call waits in the actor's mailbox without a deadline, even if that is full. To limit the wait and the handler together, write
     /// `cart.due(reminder).timeout(time)`; a call that times out counts as a failure.
     ///
     /// Reminders are stored under the `name` of the actor type, so keep that name.
@@ -145,6 +160,8 @@ impl Reminders {
     }
 
     /// Sets how many reminders this node delivers at once: 256 by default. Each actor occupies at most one slot.
+    ///
+    /// A delivery that takes longer than 10 s continues without a slot. With those, a node has at most 16,384 deliveries.
     pub fn slots(self, count: usize) -> Self {
         Self { worker: self.worker.slots(count) }
     }
@@ -174,11 +191,6 @@ fn declare<A: Addressable>(node: &Node) {
 /// Periodic reminders have a function of their own, so that a worker which would end them after one delivery never gets them.
 pub(crate) fn periodic_function(actor_type: &str) -> String {
     format!("{actor_type}/periodic")
-}
-
-/// The latest occurrence up to `time`, or else the first one. A period of 0 means that there is only one.
-fn occurrence_at(first: Micros, period: Micros, time: Micros) -> Micros {
-    first + time.saturating_sub(first).checked_div(period).unwrap_or(0) * period
 }
 
 async fn deliver<A, C, R>(
@@ -235,18 +247,21 @@ impl Delivery {
     }
 }
 
-/// Only an error of the handler, of its message, or of a `timeout` that the program has set counts as a failure.
+/// An error is a failure, unless the actor was out of reach, or has exited for a reason that is not its own.
 fn outcome_of_error(error: &RefError) -> Outcome {
-    use CallError::{BadMessage, Down, Timeout, TooLarge};
-    use ExitReason::{Error, Normal, Panic};
-    if let RefError::BadAddress(_)
-    | RefError::Call(
-        Down(Panic(_) | Error(_) | Normal) | BadMessage(_) | TooLarge { .. } | Timeout,
-    ) = error
-    {
-        Outcome::Failed(Failure::Error(truncated(error)))
+    let postponed = |cause: Cause, why: &dyn Display| {
+        Outcome::Postponed(truncated(&format_args!("{}{why}", cause.text())))
+    };
+    let is_interruption = matches!(error, RefError::Call(CallError::NoConnection(_)))
+        || matches!(error, RefError::Call(CallError::Down(it)) if INTERRUPTIONS.contains(&it.kind()));
+    if let RefError::Start(why) = error {
+        postponed(Cause::NotStarted, why)
+    } else if error.is_retry_safe() {
+        postponed(Cause::Unreachable, error)
+    } else if is_interruption {
+        postponed(Cause::Interrupted, error)
     } else {
-        Outcome::Postponed(truncated(error))
+        Outcome::Failed(Failure::Error(truncated(error)))
     }
 }
 

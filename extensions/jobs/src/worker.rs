@@ -62,6 +62,8 @@ pub(crate) struct Settings {
     /// Each checks that the node provides the `#[local]` parameters of one function.
     resource_checks: Vec<CheckProvided>,
     slots: usize,
+    /// After this time, an attempt continues without occupying a slot.
+    pub(crate) slot_time: Duration,
     prefetch: usize,
     shutdown: Duration,
     gateway: Option<String>,
@@ -179,6 +181,7 @@ impl<Of> Worker<Of> {
             has_duplicate_function: false,
             resource_checks: Vec::new(),
             slots: SLOTS_DEFAULT,
+            slot_time: Duration::MAX,
             prefetch: 0,
             shutdown: SHUTDOWN_DEFAULT,
             gateway: None,

@@ -14,26 +14,13 @@ use serde::{Deserialize, Deserializer, Serialize};
 use starlings_runtime::service::backoff_delay;
 
 use super::id::JobId;
+use super::postponement::{Cause, Postponement};
 use super::wire::{AttemptId, Outcome, WorkerId, truncated};
 use super::{Micros, micros};
 
 /// The delay after the first failure. It doubles with each further one.
 const BACKOFF_MIN: Duration = Duration::from_secs(1);
 const BACKOFF_MAX: Duration = Duration::from_secs(60 * 60);
-
-/// The longest delay of a job that cannot run yet.
-const POSTPONEMENT_MAX: Duration = Duration::from_secs(15);
-
-/// The delays of a reminder that waits in its actor's line. The dispatcher wakes it, so they matter only if a dispatcher
-/// without lines takes over. They double, so that a long line is rarely claimed.
-const IN_LINE_MIN: Duration = Duration::from_secs(15);
-const IN_LINE_MAX: Duration = Duration::from_secs(15 * 60);
-
-/// Begins the error of a job whose last attempt was postponed. These three texts are stored, and later dispatchers read them.
-const POSTPONED: &str = "postponed: ";
-pub(crate) const IN_LINE: &str = "the actor has an earlier reminder";
-/// Like `IN_LINE`, but with the delays of any other postponement.
-pub(crate) const IN_LINE_BRIEFLY: &str = "the actor is busy with other reminders";
 
 /// Which jobs start first. A job starts only if no job of a higher priority is due for its worker.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default, Serialize, Deserialize)]
@@ -167,8 +154,8 @@ impl Status {
     }
 
     /// Why the job was postponed, unless an attempt has succeeded or failed since.
-    pub(crate) fn postponement(&self) -> Option<&str> {
-        self.error.as_deref()?.strip_prefix(POSTPONED)
+    pub(crate) fn postponement(&self) -> Option<Cause> {
+        Postponement::read(self.error.as_deref()?).map(Postponement::cause)
     }
 
     pub(crate) fn claimed(&self, worker: WorkerId, token: u64, now: Micros, is_cron: bool) -> Self {
@@ -201,15 +188,16 @@ impl Status {
                 Some(Self { phase: Phase::Waiting, is_delayed: false, ..self.clone() })
             }
             (None, Outcome::Postponed(why), _) => {
-                let (min, max) = if why == IN_LINE {
-                    (IN_LINE_MIN, IN_LINE_MAX)
-                } else {
-                    (BACKOFF_MIN, POSTPONEMENT_MAX)
+                let Some(postponement) = Postponement::after(self.error.as_deref(), why) else {
+                    return Some(Self {
+                        error: Some(truncated(why)),
+                        ..self.failed(circumstances)
+                    });
                 };
-                let delay = backoff_delay(min, self.attempt.saturating_sub(1), max);
+                let delay = postponement.delay();
                 // Up to a half is taken off, so that jobs which are postponed together do not all return together.
                 let delay = micros(delay) - circumstances.random % micros(delay / 2);
-                let error = Some(truncated(&format_args!("{POSTPONED}{why}")));
+                let error = Some(truncated(&postponement));
                 Some(Self { error, ..self.waiting_until(now.saturating_add(delay)) })
             }
         }

@@ -1,7 +1,7 @@
 //! The order of each actor's reminders, which the dispatcher keeps in memory.
 //!
-//! Jobs are claimed by due time, and a claimed reminder joins the *line* of its actor. It stays there until its handler has
-//! succeeded or failed. Only the first one gets a worker. The others go back to the store, where they wait to be woken.
+//! Jobs are claimed by due time, and a claimed reminder joins the *line* of its actor. It stays there until its handler may
+//! have had the call. Only the first one gets a worker. The others go back to the store, where they wait to be woken.
 //!
 //! Any node may delete a waiting job, so the first job of a line is *checked* in the store before it is woken.
 //!
@@ -13,9 +13,10 @@ use std::time::Duration;
 
 use super::Micros;
 use super::id::JobId;
+use super::postponement::Cause;
 use super::wire::{Failure, Outcome};
 
-/// How long a line waits for its first job before it checks that the job still exists. It exceeds the longest postponement.
+/// How long a line waits for its first job before it checks that the job still exists.
 const RECHECK_DELAY: Duration = Duration::from_secs(20);
 
 /// The kind and the key of an actor.
@@ -25,6 +26,10 @@ type Actor = Arc<(String, String)>;
 pub(crate) struct Place {
     pub(crate) actor: Actor,
     pub(crate) due: Micros,
+    /// The first occurrence.
+    pub(crate) first: Micros,
+    /// It is 0 unless the reminder is periodic.
+    pub(crate) period: Micros,
 }
 
 /// What a check has found in the store.
@@ -68,31 +73,44 @@ impl Lines {
         })
     }
 
-    /// Takes note of an outcome that the next step records. The loss of a worker becomes a postponement.
-    pub(crate) fn end(&mut self, now: Duration, job: JobId, outcome: &mut Outcome) {
-        if let Outcome::Failed(Failure::WorkerLost(why)) = outcome {
-            *outcome = Outcome::Postponed(std::mem::take(why));
+    /// Takes note of an outcome that the next step records, and completes it: every failure of a periodic reminder names the
+    /// next occurrence, and any other reminder that has lost its worker is postponed.
+    pub(crate) fn end(&mut self, now: Duration, time: Micros, job: JobId, outcome: &mut Outcome) {
+        let Some(Place { actor, due, first, period }) = self.places.get(&job).cloned() else {
+            return;
+        };
+        if period > 0 && matches!(outcome, Outcome::Failed(_)) && outcome.recurrence().is_none() {
+            let next = occurrence_at(first, period, time.max(due)).saturating_add(period);
+            *outcome = outcome.clone().recurring(next);
+        } else if let Outcome::Failed(Failure::WorkerLost(why)) = outcome {
+            *outcome = Outcome::Postponed(format!("{}{why}", Cause::WorkerLost.text()));
         }
-        let was_handled = matches!(outcome, Outcome::Succeeded(_) | Outcome::Failed(_));
-        if was_handled || outcome.recurrence().is_some() {
+        let keeps_place = match &*outcome {
+            Outcome::Succeeded(_) | Outcome::Failed(_) => false,
+            Outcome::Postponed(why) => {
+                Cause::of(why).keeps_place() && outcome.recurrence().is_none()
+            }
+            // The job is due again at once, so it would return to the same place.
+            Outcome::NotStarted | Outcome::Interrupted => true,
+        };
+        if !keeps_place {
             return self.leave(now, job);
         }
-        let Some(Place { actor, .. }) = self.places.get(&job).cloned() else { return };
         let is_alone = |line: &Line| line.jobs.len() == 1 && line.running.contains(&job);
         let check_at =
             if self.by_actor.get(&actor).is_some_and(is_alone) { now + RECHECK_DELAY } else { now };
         self.update(actor, check_at, |line| line.running.remove(&job));
     }
 
-    /// Takes the jobs to check. The result of each must be passed to [`Lines::finish_check`].
-    pub(crate) fn take_checks(&mut self, now: Duration, count_max: usize) -> Vec<JobId> {
+    /// Takes the jobs to check, with their due times. The result of each must be passed to [`Lines::finish_check`].
+    pub(crate) fn take_checks(&mut self, now: Duration, count_max: usize) -> Vec<(Micros, JobId)> {
         let mut jobs = Vec::new();
         while jobs.len() < count_max
             && self.checks.first().is_some_and(|(at, _)| *at <= now)
             && let Some(line) = self.checks.pop_first().and_then(|it| self.by_actor.get_mut(&it.1))
         {
             line.check_at = None;
-            jobs.extend(line.first());
+            jobs.extend(line.jobs.first());
         }
         jobs
     }
@@ -108,13 +126,13 @@ impl Lines {
 
     /// A job that is in a line already keeps its place.
     fn join(&mut self, job: JobId, place: Place) -> Actor {
-        let Place { actor, due } = self.places.entry(job).or_insert(place).clone();
+        let Place { actor, due, .. } = self.places.entry(job).or_insert(place).clone();
         self.by_actor.entry(Arc::clone(&actor)).or_default().jobs.insert((due, job));
         actor
     }
 
     fn leave(&mut self, now: Duration, job: JobId) {
-        let Some(Place { actor, due }) = self.places.remove(&job) else { return };
+        let Some(Place { actor, due, .. }) = self.places.remove(&job) else { return };
         self.update(actor, now, |line| (line.jobs.remove(&(due, job)), line.running.remove(&job)));
     }
 
@@ -145,6 +163,11 @@ impl Line {
     fn first(&self) -> Option<JobId> {
         self.jobs.first().map(|(_, job)| *job)
     }
+}
+
+/// The latest occurrence up to `time`, or else the first one. A period of 0 means that there is only one.
+pub(crate) fn occurrence_at(first: Micros, period: Micros, time: Micros) -> Micros {
+    first + time.saturating_sub(first).checked_div(period).unwrap_or(0) * period
 }
 
 #[cfg(test)]

@@ -3,7 +3,7 @@
 //! Invariants:
 //! - Each attempt that is assigned or inherited ends exactly once.
 //! - An attempt ends only when its worker reports it, is known not to have it, has exited, or has been disconnected for
-//!   [`LEASE`], or when its timeout has been exceeded by as much.
+//!   [`LEASE`], or when its timeout has been exceeded by as much. The dispatcher of the reminders ends leases early.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -250,6 +250,14 @@ impl Roster {
         }
         for Assignment { attempt, .. } in unfetched {
             self.end(id, attempt, Outcome::NotStarted);
+        }
+    }
+
+    /// Ends the leases of the disconnected workers that `is_gone` selects, before they have run out.
+    pub(crate) fn end_leases(&mut self, is_gone: impl Fn(&WorkerId) -> bool) {
+        let gone = self.workers.iter().filter(|(id, it)| it.lease_ends_at.is_some() && is_gone(id));
+        for id in gone.map(|it| it.0.clone()).collect::<Vec<_>>() {
+            self.remove(&id, "was disconnected");
         }
     }
 

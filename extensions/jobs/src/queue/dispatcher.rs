@@ -242,6 +242,10 @@ impl Dispatcher {
     #[info]
     fn ticked(&mut self, _tick: Tick, cx: &mut Cx<Self>) {
         self.workers.on_tick(None, cx);
+        if self.ordering.is_some() {
+            // A lease would hold up the lines of healthy actors. It is not needed, because a mailbox keeps two deliveries apart.
+            self.workers.roster.end_leases(|worker| !is_connected(cx.node(), worker));
+        }
         self.advance(cx);
     }
 
@@ -274,14 +278,16 @@ impl Dispatcher {
             let to_check =
                 self.ordering.as_mut().map_or_else(Vec::new, |Ordering { lines, .. }| {
                     for ended in &mut step.ended {
-                        lines.end(now, ended.attempt.job, &mut ended.outcome);
+                        lines.end(now, time, ended.attempt.job, &mut ended.outcome);
                     }
                     lines.take_checks(now, STEP_JOBS_MAX)
                 });
             cx.task(async move {
                 // The checks come first, so that the step claims the jobs that they wake, and changes none while they read it.
-                let checks = join_all(to_check.iter().map(|job| check(&*store, *job, time))).await;
-                Committed(store.step(&step).await, to_check.into_iter().zip(checks).collect())
+                let checks = to_check.iter().map(|(due, job)| check(&*store, *job, time.min(*due)));
+                let checks =
+                    to_check.iter().map(|(_, job)| *job).zip(join_all(checks).await).collect();
+                Committed(store.step(&step).await, checks)
             });
         }
         self.workers.deliver();
@@ -340,6 +346,12 @@ async fn take_over(
     let ordering =
         if is_ordered { Some(Ordering::load(store, &inheritance, time).await?) } else { None };
     Ok(Some((inheritance, ordering)))
+}
+
+fn is_connected(node: &Node, worker: &WorkerId) -> bool {
+    let mut names =
+        node.nodes().into_iter().chain(node.hidden_nodes()).chain([node.name().clone()]);
+    names.any(|name| name.to_string() == worker.node)
 }
 
 /// The number of other nodes that a node is connected to.

@@ -4,11 +4,11 @@ use std::time::Duration;
 
 use starlings_tables::TableError;
 
-use super::occurrence_at;
 use crate::proto::Micros;
 use crate::proto::id::JobId;
-use crate::proto::lifecycle::{IN_LINE, IN_LINE_BRIEFLY, Phase};
-use crate::proto::lines::{Checked, Lines, Place};
+use crate::proto::lifecycle::Phase;
+use crate::proto::lines::{Checked, Lines, Place, occurrence_at};
+use crate::proto::postponement::Cause;
 use crate::proto::wire::{Assignment, Outcome, Payload};
 use crate::store::{Change, Inheritance, QueueStore, decode};
 
@@ -31,7 +31,8 @@ impl Ordering {
         let mut running: Vec<_> = inheritance.attempts.iter().map(|it| it.attempt.job).collect();
         running.sort_unstable();
         for (job, status, args) in jobs.into_iter().flatten() {
-            if (status.phase != Phase::Waiting || status.postponement().is_some())
+            if (status.phase != Phase::Waiting
+                || status.postponement().is_some_and(Cause::keeps_place))
                 && let Some(place) = place_of(&args, status.failures, time)
             {
                 ordering.lines.inherit(job, place, running.binary_search(&job).is_ok());
@@ -48,24 +49,25 @@ impl Ordering {
         Assignment { attempt, args, failures, .. }: &Assignment,
     ) -> Option<Outcome> {
         let is_admitted = self.lines.admit(now, attempt.job, place_of(args, *failures, time)?);
-        let why = if self.is_restorable { IN_LINE } else { IN_LINE_BRIEFLY };
-        (!is_admitted).then(|| Outcome::Postponed(why.to_owned()))
+        let cause = if self.is_restorable { Cause::InLine } else { Cause::InLineBriefly };
+        (!is_admitted).then(|| Outcome::Postponed(cause.text().to_owned()))
     }
 }
 
-/// Checks the first job of a line, and wakes it if it has only waited for its turn.
-pub(crate) async fn check(store: &dyn QueueStore, job: JobId, time: Micros) -> Checked {
+/// Checks the first job of a line, and wakes it if it has only waited for its turn. With its own due time, it does not
+/// wait behind the later reminders of other actors.
+pub(crate) async fn check(store: &dyn QueueStore, job: JobId, due: Micros) -> Checked {
     let Ok(status) = store.job(job).await else { return Checked::Coming };
     let Some(status) = status else { return Checked::Gone };
     match (&status.phase, status.postponement()) {
         (Phase::Running { .. }, _) => Checked::Unrecorded,
-        (Phase::Waiting, Some(IN_LINE | IN_LINE_BRIEFLY)) if status.is_delayed => {
-            drop(store.change(&Change::Retry(job, time)).await);
+        (Phase::Waiting, Some(Cause::InLine | Cause::InLineBriefly)) if status.is_delayed => {
+            drop(store.change(&Change::Retry(job, due)).await);
             Checked::Coming
         }
-        (Phase::Waiting, Some(_)) => Checked::Coming,
+        (Phase::Waiting, Some(cause)) if cause.keeps_place() => Checked::Coming,
         // It backs off, or it was interrupted and has kept its due time, so that it is claimed before the next one.
-        (Phase::Waiting, None) | (Phase::Dead, _) => Checked::Gone,
+        (Phase::Waiting | Phase::Dead, _) => Checked::Gone,
     }
 }
 
@@ -73,5 +75,5 @@ pub(crate) async fn check(store: &dyn QueueStore, job: JobId, time: Micros) -> C
 fn place_of(args: &Payload, failures: u32, time: Micros) -> Option<Place> {
     let (kind, key, _name, first): (String, String, String, Micros) = decode(&args.bytes).ok()?;
     let due = if failures > 0 { time } else { occurrence_at(first, args.form, time) };
-    Some(Place { actor: (kind, key).into(), due })
+    Some(Place { actor: (kind, key).into(), due, first, period: args.form })
 }

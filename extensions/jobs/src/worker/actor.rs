@@ -227,6 +227,7 @@ impl WorkerActor {
             Timer::Attach => self.attach(cx),
             Timer::Progress => {
                 cx.send_after(PROGRESS_INTERVAL, Timer::Progress);
+                self.attempts.release_slots(Instant::now(), &self.settings);
                 self.attempts.fill_slots(Instant::now(), &self.settings, cx);
                 if let Connection::Attached(session) = &mut self.connection {
                     session.is_progress_due = true;
@@ -291,11 +292,12 @@ impl WorkerActor {
     }
 
     /// How many slots the worker offers.
-    const fn slots(&self) -> u32 {
+    fn slots(&self) -> u32 {
         if self.is_draining {
             0
         } else {
-            self.settings.slots.saturating_sub(self.settings.slots_taken) as u32
+            self.attempts.running_max(&self.settings).saturating_sub(self.settings.slots_taken)
+                as u32
         }
     }
 

@@ -2,7 +2,7 @@
 //!
 //! Invariant: an outcome exists only once the attempt's task has ended.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 use starlings_runtime::{Actor, Cx, TaskDone, TaskRef};
@@ -11,7 +11,7 @@ use tokio::time::{Instant, timeout};
 
 use super::Settings;
 use crate::job::{Job, Progress};
-use crate::proto::roster::MESSAGE_BYTES;
+use crate::proto::roster::{MESSAGE_BYTES, SLOTS_MAX};
 use crate::proto::wire::{Assignment, AttemptId, Failure, Outcome, truncated};
 
 /// The most outcomes in one report.
@@ -29,6 +29,8 @@ pub(super) struct Attempts {
     /// The attempts that wait for a slot, the oldest first.
     prefetched: VecDeque<Prefetched>,
     running: BTreeMap<AttemptId, Running>,
+    /// The running attempts that have exceeded the `slot_time`.
+    without_slot: BTreeSet<AttemptId>,
     by_task: BTreeMap<TaskRef, AttemptId>,
     /// The oldest first.
     outcomes: VecDeque<(AttemptId, Outcome)>,
@@ -76,11 +78,22 @@ impl Attempts {
         while let Some(expired) = self.prefetched.pop_front_if(is_expired) {
             self.refuse(expired.assignment.attempt);
         }
-        while self.running.len() < settings.slots
+        while self.running.len() < self.running_max(settings)
             && let Some(next) = self.prefetched.pop_front()
         {
             self.start(now, next.assignment, settings, cx);
         }
+    }
+
+    /// Frees the slots of the attempts that have exceeded the `slot_time`.
+    pub(super) fn release_slots(&mut self, now: Instant, settings: &Settings) {
+        let overdue = self.running.iter().filter(|(_, it)| now - it.began_at >= settings.slot_time);
+        self.without_slot.extend(overdue.map(|(attempt, _)| *attempt));
+    }
+
+    /// How many attempts may run, with or without a slot.
+    pub(super) fn running_max(&self, settings: &Settings) -> usize {
+        (settings.slots + self.without_slot.len()).min(SLOTS_MAX)
     }
 
     /// How many attempts to prefetch, if the next ones take as long as the last one, and that has ended recently.
@@ -154,6 +167,7 @@ impl Attempts {
 
     pub(super) fn on_ended(&mut self, now: Instant, TaskDone { task, result }: TaskDone<Outcome>) {
         let Some(attempt) = self.by_task.remove(&task) else { return };
+        self.without_slot.remove(&attempt);
         let last_run = |it: Running| LastRun { duration: now - it.began_at, ended_at: now };
         self.last_run = self.running.remove(&attempt).map(last_run);
         let outcome = result.unwrap_or_else(|panic| {

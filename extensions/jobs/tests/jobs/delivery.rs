@@ -11,7 +11,7 @@ use starlings_jobs::{JobInfo, JobState, QueueHandle};
 use starlings_testing::World;
 use tokio::time::sleep;
 
-use crate::common::{Fallible, Log, Task, VOTERS, most_at_once, secs, simulate, tables};
+use crate::common::{DAY, Fallible, Log, Task, VOTERS, most_at_once, secs, simulate, tables};
 
 /// The number of reminders that one actor has in the test of a long line.
 const LINE_LEN: u32 = if cfg!(starlings_long) { 5000 } else { 60 };
@@ -23,7 +23,7 @@ struct Outage(Arc<AtomicBool>);
 /// Logs each reminder under its name, which is a number, and performs its task.
 struct Agenda;
 
-#[actor(name = "test.agenda")]
+#[actor(name = "test.agenda", capacity = 50)]
 impl Agenda {
     fn init(cx: &mut Cx<Self>) -> Result<Self, String> {
         let is_out = cx.node().extension(Outage::default).0.load(Ordering::SeqCst);
@@ -55,6 +55,11 @@ impl Agenda {
         cx.remind_every("0", period, period, &task).max_failures(1).await.ok()
     }
 
+    #[call]
+    async fn repeat_within(&self, period: Duration, limit: Duration, cx: &mut Cx<Self>) {
+        cx.remind_every("0", period, period, &Task::Sleep(2 * limit)).timeout(limit).await.unwrap();
+    }
+
     #[cast]
     async fn work(&self, time: Duration) {
         sleep(time).await;
@@ -70,6 +75,33 @@ impl Agenda {
             Task::Succeed => {}
         }
         Ok(())
+    }
+}
+
+/// Treats the `Reply` of a reminder as the reminder's name says.
+struct Vandal;
+
+#[actor(name = "test.vandal")]
+impl Vandal {
+    fn init() -> Self {
+        Self
+    }
+
+    #[call]
+    async fn set(&self, name: String, delay: Duration, cx: &mut Cx<Self>) -> JobId {
+        cx.remind(&name, delay, &()).max_failures(3).await.unwrap()
+    }
+
+    #[call]
+    fn due(&self, reminder: Reminder, reply: Reply<()>, cx: &mut Cx<Self>) {
+        match reminder.name() {
+            "custom" => cx.stop(ExitReason::custom("Invalid", "bad order")),
+            "killed" => cx.stop(ExitReason::Killed),
+            "shutdown" => cx.stop(ExitReason::Shutdown),
+            "forward" => reply.fail(CallError::NoConnection("gone@test".parse().unwrap())),
+            "dropped" => drop(reply),
+            _ => reply.send(()),
+        }
     }
 }
 
@@ -100,10 +132,12 @@ impl Shop {
                 let call = agenda.due(it);
                 if let Some(time) = timeout { call.timeout(time) } else { call }
             });
+            let reminders = reminders.deliver(|vandal: Ref<Vandal>, it| vandal.due(it));
             let agendas = Keyed::<Agenda>::by(|_| ()).idle(secs(2)).into_child("agendas");
             Supervisor::one_for_one()
                 .child(reminders.into_child())
                 .child(agendas)
+                .child(Keyed::<Vandal>::by(|_| ()).into_child("vandals"))
                 .start(&node)
                 .await?;
             Ok(node)
@@ -204,16 +238,20 @@ fn the_order_outlasts_a_failing_init_and_a_crash_of_all_nodes() {
     });
 }
 
-// promise: reminder.failure: A failing `init`, a move or a lost node postpones a reminder, and is not its failure.
+/// A handler that aborts its process causes this sequence.
+// promise: reminder.failure: A failing `init`, a move or a lost node postpones a reminder, and is not its failure. The
+// loss of its worker is a failure from the second time in a row.
 #[test]
-fn the_loss_of_its_worker_does_not_count_against_a_reminder() {
+fn only_the_repeated_loss_of_its_worker_counts_against_a_reminder() {
     simulate(async |world| {
         let shop = Shop::start(&world, None).await?;
-        shop.agenda("x").set(vec![1, 2], secs(1), Task::Sleep(secs(5))).await?;
-        shop.log.until(1).await;
-        shop.crash_all_for(secs(1)).await?;
-        shop.log.until(3).await;
-        assert_eq!(shop.log.labels(), [1, 1, 2]);
+        let ids = shop.agenda("x").set(vec![1], secs(1), Task::Sleep(secs(5))).await?;
+        for count in 1..=2 {
+            shop.log.until(count).await;
+            shop.crash_all_for(secs(1)).await?;
+        }
+        until(secs(30), async || shop.status(ids[0]).await.state == JobState::Dead).await?;
+        assert_eq!(shop.log.labels(), [1, 1]);
         Ok(())
     });
 }
@@ -287,6 +325,148 @@ fn a_periodic_reminder_whose_handler_always_fails_comes_at_each_occurrence() {
         let times = shop.seconds_since(origin);
         assert!((1..=4).all(|it| times.contains(&(10 * it))) && times.len() <= 16, "{times:?}");
         assert_eq!(shop.status(id).await.error.as_deref(), Some("no"));
+        Ok(())
+    });
+}
+
+/// Each actor gets several reminders, so that some come from its own node and some from another.
+// promise: reminder.order
+#[test]
+fn a_reminder_takes_its_turn_in_a_mailbox_that_senders_keep_full() {
+    simulate(async |world| {
+        let shop = Shop::start(&world, None).await?;
+        let (by_pid, by_ref) = (shop.agenda("pid"), shop.agenda("ref"));
+        by_pid.set(vec![1, 2, 3], secs(3), Task::Succeed).await?;
+        by_ref.set(vec![4, 5, 6], secs(3), Task::Succeed).await?;
+        let work = || AgendaMessage::Work { time: secs(1) / 20 };
+        for node in world.nodes() {
+            let pid = by_pid.bind(&node).pid().await?;
+            let by_ref = by_ref.bind(&node);
+            // The pause keeps a sender from filling its session before it hears that the mailbox is full.
+            let pause = || sleep(secs(1) / 25);
+            world.spawn(async move {
+                while pid.cast_wait(work()).await.is_ok() {
+                    pause().await;
+                }
+            });
+            world.spawn(async move {
+                while by_ref.cast_wait(work()).await.is_ok() {
+                    pause().await;
+                }
+            });
+        }
+        until(secs(120), async || shop.log.labels().len() == 6).await?;
+        Ok(())
+    });
+}
+
+// promise: reminder.order
+// promise: reminder.failure
+#[test]
+fn a_handler_that_never_replies_holds_up_no_later_reminder_and_fails_unless_it_was_shut_down() {
+    simulate(async |world| {
+        let shop = Shop::start(&world, None).await?;
+        let mut cases = Vec::new();
+        for name in ["custom", "killed", "shutdown", "forward", "dropped"] {
+            // With several keys, some calls are local and some are not.
+            for key in 0..3 {
+                let vandal =
+                    world.nodes()[0].keyed::<Vandal>("vandals").get(format!("{name}{key}"));
+                let first = vandal.set(name.into(), secs(1)).await?;
+                cases.push((name, first, vandal.set("later".into(), secs(2)).await?));
+            }
+        }
+        sleep(secs(30)).await;
+        for (name, first, later) in cases {
+            let JobInfo { state, failures, error, .. } = shop.status(first).await;
+            let expected = if name == "shutdown" { (false, 0) } else { (true, 3) };
+            assert_eq!((state == JobState::Dead, failures), expected, "{name}: {error:?}");
+            assert!(shop.queue().status(later).await?.is_none(), "{name}");
+        }
+        Ok(())
+    });
+}
+
+/// Sequence: the reminders have had many attempts, and a node is killed while its worker delivers some of them.
+#[test]
+fn a_kill_delays_periodic_reminders_neither_by_a_lease_nor_by_their_earlier_attempts() {
+    simulate(async |world| {
+        let shop = Shop::start(&world, None).await?;
+        let mut ids = Vec::new();
+        for key in 0..9 {
+            let agenda = shop.agenda(&key.to_string());
+            ids.extend(agenda.repeat(secs(1), Task::Sleep(secs(9) / 10)).await?);
+        }
+        sleep(secs(17) / 2).await;
+        let mut counts = Vec::new();
+        for id in &ids {
+            counts.push(shop.status(*id).await.attempts);
+        }
+        world.kill(&world.nodes()[2]);
+        sleep(secs(12)).await;
+        for (id, before) in ids.into_iter().zip(counts) {
+            let JobInfo { attempts, error, .. } = shop.status(id).await;
+            assert!(attempts >= before + 3 && error.is_none(), "{before}, {attempts}: {error:?}");
+        }
+        Ok(())
+    });
+}
+
+#[test]
+fn more_hung_handlers_than_slots_do_not_stop_the_reminders_of_other_actors() {
+    simulate(async |world| {
+        let shop = Shop::start(&world, None).await?;
+        for key in 0..14 {
+            shop.agenda(&key.to_string()).set(vec![1, 2], secs(2), Task::Sleep(DAY)).await?;
+        }
+        shop.agenda("healthy").set(vec![3], secs(4), Task::Succeed).await?;
+        until(secs(20), async || shop.log.labels().contains(&3)).await?;
+        sleep(secs(15)).await;
+        assert_eq!(shop.log.labels().len(), 15);
+        Ok(())
+    });
+}
+
+// promise: reminder.periodic
+#[test]
+fn a_periodic_reminder_whose_attempts_time_out_keeps_its_period() {
+    simulate(async |world| {
+        let shop = Shop::start(&world, None).await?;
+        let origin = world.now();
+        shop.agenda("x").repeat_within(secs(10), secs(1) / 10).await?;
+        sleep(secs(55)).await;
+        let times = shop.seconds_since(origin);
+        assert!((1..=5).all(|it| times.contains(&(10 * it))), "{times:?}");
+        Ok(())
+    });
+}
+
+#[test]
+fn a_woken_reminder_does_not_wait_behind_the_later_reminders_of_other_actors() {
+    simulate(async |world| {
+        let shop = Shop::start(&world, None).await?;
+        shop.agenda("x").set(vec![1, 2], secs(1), Task::Sleep(secs(5))).await?;
+        for key in 0..30 {
+            shop.agenda(&key.to_string()).set(vec![3], secs(2), Task::Sleep(secs(8))).await?;
+        }
+        let runs = shop.log.until(14).await;
+        assert!(runs[..14].iter().any(|it| it.label == 2), "{:?}", shop.log.labels());
+        Ok(())
+    });
+}
+
+#[test]
+#[ignore = "second stage"]
+fn a_failing_init_is_retried_ever_more_rarely_but_within_two_minutes() {
+    simulate(async |world| {
+        let shop = Shop::start(&world, None).await?;
+        let ids = shop.agenda("x").set(vec![1], secs(20), Task::Succeed).await?;
+        shop.set_outage(true);
+        sleep(secs(320)).await;
+        let JobInfo { attempts, failures, .. } = shop.status(ids[0]).await;
+        assert!(attempts <= 13 && failures == 0, "{attempts} attempts, {failures} failures");
+        shop.set_outage(false);
+        until(secs(122), async || shop.log.labels() == [1]).await?;
         Ok(())
     });
 }

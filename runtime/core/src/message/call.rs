@@ -5,6 +5,7 @@
 
 mod failed;
 mod forward;
+pub(crate) mod no_deadline;
 pub(crate) mod tracking;
 mod wait;
 
@@ -25,7 +26,7 @@ use tracking::{CalledMethod, Failure, Recorded, Tracking};
 
 use crate::actor::Actor;
 use crate::error::{CallError, CastError};
-use crate::life::cell::{ActorCell, AnyCell};
+use crate::life::cell::{ActorCell, ActorRecord, AnyCell};
 use crate::message::erased::{AnyMessage, Typed};
 use crate::message::reply::{LocalCaller, Reply};
 use crate::node::timers::{Deadline, Timers};
@@ -290,6 +291,20 @@ impl<R: Send + 'static> PendingCall<R> {
         let tracking = Tracking::local(&cell, &message, Recorded::WaitOnly, true);
         let caller = attach_caller::<A, R>(&mut message);
         send_local(cell, message, answer, caller, deadline, tracking)
+    }
+
+    /// Like [`PendingCall::local`], but ignores the capacity of the mailbox. Waiting for room would not do, because
+    /// senders on other nodes can keep a mailbox above its capacity.
+    pub(crate) fn local_exempt(
+        cell: Arc<dyn ActorRecord>,
+        message: &mut dyn AnyMessage,
+        answer: oneshot::Receiver<Answer<R>>,
+        timeout: Duration,
+    ) -> Self {
+        let tracking = Tracking::new(message.called(), Recorded::WaitOnly);
+        cell.push_exempt_call(message);
+        let state = Pending::Local { answer, callee: cell };
+        Self { state, deadline: Deadline::from_first_poll(timeout), detach: None, tracking }
     }
 
     /// Like [`PendingCall::local`], for an actor on another node. If this fails, nothing was sent.

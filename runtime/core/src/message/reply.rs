@@ -20,6 +20,7 @@ use crate::error::{CallError, CastError};
 use crate::life::cell::AnyCell;
 use crate::life::draining::PendingReplies;
 use crate::life::handoff::Busy;
+use crate::message::call::no_deadline::{NO_DEADLINE, ReplyDropped};
 use crate::message::call::{Answer, Failed};
 use crate::panics::{discard, send_answer};
 use crate::remote::carrier::LaneKey;
@@ -324,11 +325,22 @@ impl RemoteCall {
     }
 
     fn refuse_on_exit(self: &Arc<Self>) {
+        if self.deadline - self.arrived == NO_DEADLINE {
+            // The caller ignores the second answer, which follows when the actor exits.
+            let call = Arc::clone(self);
+            ReplyDropped::send(&*self.callee, move |error| {
+                *call.state.lock() = ReplyState::Sent;
+                call.refuse(error);
+            });
+        }
         let late = Arc::clone(self);
         let waiting = Arc::clone(self);
         self.callee.core().on_unanswerable(
             Box::new(move |reason| late.refuse(CallError::Down(reason.clone()))),
-            Box::new(move || Instant::now() >= waiting.deadline || waiting.is_cancelled()),
+            Box::new(move || {
+                let is_answered = *waiting.state.lock() == ReplyState::Sent;
+                is_answered || Instant::now() >= waiting.deadline || waiting.is_cancelled()
+            }),
         );
     }
 }

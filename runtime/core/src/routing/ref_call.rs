@@ -20,6 +20,7 @@ use crate::error::CallError;
 use crate::life::awaiting::{Awaited, Callee, Waiting};
 use crate::life::cell::{ActorCell, ActorRecord};
 use crate::life::core::Core;
+use crate::message::call::no_deadline::{DropWatch, NO_DEADLINE};
 use crate::message::call::tracking::{CalledMethod, Failure, may_answer_later};
 use crate::message::call::{CALL_TIMEOUT_MAX, DecodeReply, PendingCall};
 use crate::message::erased::{ActorType, AnyMessage, Typed};
@@ -27,6 +28,7 @@ use crate::message::reply::{Reply, ReturnSlot};
 use crate::node::timings::Sample;
 use crate::pid::AnyPid;
 use crate::remote::carrier::BoxFuture;
+use crate::remote::pause::ReceiverKey;
 
 /// How long a call through a [`Ref`](crate::Ref) waits if it sets no `timeout`. It is long enough for another node to take
 /// over from one that has failed.
@@ -49,7 +51,7 @@ pub struct RefCall<A: Actor, R> {
 
 impl<A: Actor, R> RefCall<A, R> {
     pub(super) fn new(target: Target, message: A::Message, decode: DecodeReply<R>) -> Self {
-        let timeout = if target.has_deadline() { REF_TIMEOUT_DEFAULT } else { CALL_TIMEOUT_MAX };
+        let timeout = if target.has_deadline() { REF_TIMEOUT_DEFAULT } else { NO_DEADLINE };
         Self { target, message, decode, timeout }
     }
 
@@ -76,8 +78,14 @@ impl<A: Actor, R: Send + 'static> RefCall<A, R> {
 
     async fn run(self) -> Result<R, RefError> {
         let Self { target, message, decode, timeout } = self;
-        let mut call =
-            TypedCall { message: Typed::<A>::new(message), decode, pending: None, reply: None };
+        let watch = (!target.has_deadline()).then(Box::default);
+        let mut call = TypedCall {
+            message: Typed::<A>::new(message),
+            decode,
+            pending: None,
+            reply: None,
+            watch,
+        };
         follow(&target, &mut call, timeout).await?;
         call.reply.ok_or(RefError::Call(CallError::NoProc))
     }
@@ -88,6 +96,9 @@ trait AnyCall: Send {
     fn message(&self) -> &dyn AnyMessage;
 
     fn may_answer_later(&self) -> bool;
+
+    /// Whether a full mailbox cannot refuse the call.
+    fn outlasts_overload(&self) -> bool;
 
     /// Returns whether the request was sent.
     fn send_relayed(&mut self, request: &HostRequest, timeout: Duration) -> bool;
@@ -109,6 +120,8 @@ struct TypedCall<A: Actor, R> {
     decode: DecodeReply<R>,
     pending: Option<PendingCall<R>>,
     reply: Option<R>,
+    /// Only a call through a [`Ref::without_deadline`](crate::Ref::without_deadline) has one.
+    watch: Option<Box<DropWatch>>,
 }
 
 impl<A: Actor, R: Send + 'static> AnyCall for TypedCall<A, R> {
@@ -118,6 +131,10 @@ impl<A: Actor, R: Send + 'static> AnyCall for TypedCall<A, R> {
 
     fn may_answer_later(&self) -> bool {
         may_answer_later::<A>(self.message.get())
+    }
+
+    fn outlasts_overload(&self) -> bool {
+        self.watch.is_some()
     }
 
     fn send_relayed(&mut self, request: &HostRequest, timeout: Duration) -> bool {
@@ -132,7 +149,9 @@ impl<A: Actor, R: Send + 'static> AnyCall for TypedCall<A, R> {
         {
             *field = reply.returnable(slot);
         }
-        if let Some(cell) = ActorCell::<A>::downcast(to) {
+        if self.outlasts_overload() {
+            self.pending = Some(PendingCall::local_exempt(to, &mut self.message, answer, timeout));
+        } else if let Some(cell) = ActorCell::<A>::downcast(to) {
             self.pending = Some(PendingCall::local(cell, self.message.take(), answer, timeout));
         }
     }
@@ -148,7 +167,10 @@ impl<A: Actor, R: Send + 'static> AnyCall for TypedCall<A, R> {
 
     fn poll(&mut self, task: &mut Context<'_>) -> Poll<Result<(), CallError>> {
         let Some(pending) = &mut self.pending else { return Poll::Ready(Err(CallError::NoProc)) };
-        let answer = ready!(Pin::new(pending).poll(task));
+        let answer = ready!(match &mut self.watch {
+            None => Pin::new(pending).poll(task),
+            Some(watch) => pending.poll_without_deadline(watch, task),
+        });
         self.pending = None;
         self.reply = Some(answer?);
         Poll::Ready(Ok(()))
@@ -220,8 +242,13 @@ async fn send(
             let finding = timeout_at(found_by, router.pid(need));
             // Boxed, so that the future of a call to a known instance stays small.
             let found = Box::pin(Waiting::during(finding, || wait_for_key(None))).await;
-            left = until.saturating_duration_since(Instant::now());
-            found.map_err(|_| RefError::Unavailable(address()))??
+            if timeout != NO_DEADLINE {
+                left = until.saturating_duration_since(Instant::now());
+            }
+            // If the instance is known, only queued casts were in the way, which a full mailbox can hold up for ever.
+            let may_overtake = call.outlasts_overload() && !left.is_zero();
+            let found = found.ok().or_else(|| router.target().filter(|_| may_overtake).map(Ok));
+            found.ok_or_else(|| RefError::Unavailable(address()))??
         };
         if let Some(answer) = attempt(&instance, call, left).await {
             return Ok(answer?);
@@ -261,11 +288,17 @@ async fn attempt(
             call.send_local(Arc::clone(cell), slot.clone(), timeout);
             Some(slot)
         }
-        Instance::Remote(pid) => match call.send_remote(pid, timeout) {
-            Ok(()) => None,
-            Err(CallError::NoProc | CallError::NoConnection(_)) => return None,
-            Err(error) => return Some(Err(error)),
-        },
+        Instance::Remote(pid) => {
+            let mut sent = call.send_remote(pid, timeout);
+            if sent == Err(CallError::Overloaded) && call.outlasts_overload() {
+                sent = Box::pin(send_when_room(pid, call, timeout)).await;
+            }
+            match sent {
+                Ok(()) => None,
+                Err(CallError::NoProc | CallError::NoConnection(_)) => return None,
+                Err(error) => return Some(Err(error)),
+            }
+        }
     };
     let answer = poll_fn(|task| call.poll(task)).await;
     if answer != Err(CallError::NoProc) {
@@ -274,6 +307,24 @@ async fn attempt(
     let Some(mut message) = slot?.take() else { return Some(answer) };
     call.put_back(&mut *message);
     None
+}
+
+/// Sends a call once the actor's node accepts messages for it again. If this fails, nothing was sent.
+async fn send_when_room(
+    to: &AnyPid,
+    call: &mut dyn AnyCall,
+    timeout: Duration,
+) -> Result<(), CallError> {
+    let (until, method) = (Instant::now() + timeout, call.message().identify()?.key);
+    loop {
+        let room = to.home().ready(ReceiverKey::of_actor(to.serial()), method);
+        timeout_at(until, room).await.map_err(|_| CallError::Overloaded)?;
+        let left = until.saturating_duration_since(Instant::now());
+        match call.send_remote(to, if timeout == NO_DEADLINE { timeout } else { left }) {
+            Err(CallError::Overloaded) => tokio::task::coop::consume_budget().await,
+            sent => return sent,
+        }
+    }
 }
 
 /// Records the duration of a call when it is dropped, and counts the call as abandoned unless its outcome is known.

@@ -212,6 +212,9 @@ impl<A: Referable> Ref<A> {
     /// Returns a `Ref` whose calls wait for their reply without a time limit, unless they set a `timeout`. They still fail with
     /// `Unavailable` if they find no instance within 10 s. Returns `None` if no connected node runs the actor or could start it.
     ///
+    /// A full mailbox does not refuse the calls, so make only one at a time. They fail with `Down` if the handler drops its `Reply`, or fails it with the
+    /// `NoConnection` of another node.
+    ///
     /// It takes no `self`, so that it hides no method of the actor.
     #[doc(hidden)]
     #[must_use]

@@ -14,6 +14,7 @@ use crate::life::core::Core;
 use crate::life::draining::{CheckDrained, DeferredReplies, DrainMarker};
 use crate::life::gate::{AskGate, Gate};
 use crate::life::handoff::{self, Handoff, ValueReceived};
+use crate::message::call::no_deadline::ReplyDropped;
 use crate::node::Node;
 use crate::panics::discard;
 use crate::pid::Pid;
@@ -197,6 +198,10 @@ impl Common {
                 return self.handoff()?.take_event(&self.node);
             }
             Err(info) if info.is::<AskGate>() => return None,
+            Err(info) if info.is::<ReplyDropped>() => {
+                info.downcast::<ReplyDropped>().ok()?.fail_call();
+                return None;
+            }
             Err(info) => self.consume_drain_event(cell, info)?,
         };
         match info.get::<Down>().map(|down| down.monitor) {

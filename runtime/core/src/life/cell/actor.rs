@@ -175,6 +175,13 @@ impl dyn ActorRecord {
         self.mailbox().push_when_room(message, trace_for(self.core())).await
     }
 
+    /// Appends a call even if the mailbox is full, and refuses it if the mailbox is closed.
+    pub(crate) fn push_exempt_call(&self, call: &mut dyn AnyMessage) {
+        if !self.mailbox().push_exempt(call, trace_for(self.core())) {
+            self.refuse(call, CallError::NoProc);
+        }
+    }
+
     /// Counts a dropped message, and answers it if it is a call.
     #[cold]
     pub(crate) fn drop_message(&self, message: &mut dyn AnyMessage) {

@@ -199,6 +199,22 @@ impl AnyMailbox {
         self.append_in_turn(message.guarded(), &mut |queue| message.append_to(queue, trace)).await
     }
 
+    /// Like [`AnyMailbox::push_when_room`], but exceeds the capacity instead of waiting. The sender must bound its messages.
+    pub(crate) fn push_exempt(
+        &self,
+        message: &mut dyn AnyMessage,
+        trace: Option<TraceContext>,
+    ) -> bool {
+        let mut locked = self.locked.lock();
+        if locked.state.is_shut {
+            return false;
+        }
+        locked.state.note_pushed(1);
+        message.append_to(&mut locked.queue, trace);
+        self.wake(locked);
+        true
+    }
+
     /// `method` is that of the message if it has a guard.
     pub(super) async fn append_in_turn(
         &self,
