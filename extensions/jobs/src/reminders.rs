@@ -44,8 +44,13 @@ const SLOT_TIME: Duration = Duration::from_secs(10);
 const DELAY_MAX: Duration = Duration::from_secs(50 * 365 * 24 * 60 * 60);
 
 /// The kinds of the exits that do not count against a reminder.
-const INTERRUPTIONS: [&str; 5] =
-    ["Shutdown", "NoConnection", "NoStore", ExitReason::REPLACED, ExitReason::NAME_CONFLICT];
+const INTERRUPTIONS: [&str; 5] = [
+    "Shutdown",
+    "NoConnection",
+    ExitReason::NO_STORE,
+    ExitReason::REPLACED,
+    ExitReason::NAME_CONFLICT,
+];
 
 /// A reminder that is due. It is the argument of the actor's handler.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -280,15 +285,14 @@ pub trait Remind {
     /// If the handler of a reminder sets the same name again, the current reminder is not retried when the handler
     /// fails. `UNIX_EPOCH + node.unix_time()` is the current `SystemTime`, also in a simulation.
     ///
-    /// Awaiting this or a cancellation first waits for earlier calls to `persist`, `save` and `remove_saved`, and for a
-    /// `persist` even through an outage. The reminder is changed even if an earlier `save` or `remove_saved` has
-    /// failed. After `remove_saved`, the change may succeed although a successor exists, if that successor has not
-    /// saved a state.
+    /// A reminder or a cancellation is committed together with what the actor has passed to `persist`, `save` or `remove_saved`
+    /// since its last await. After a `persist`, it waits even through an outage. If the store refuses the reminder, as it does
+    /// when the queue is full, the state is stored without it.
     ///
-    /// If the state and the reminders are in different stores, they cannot be committed together, and a paused instance
-    /// can overwrite its successor's reminder. Then put the deadline into the reminder's name, set the new reminder,
-    /// save the state, and only then cancel the old reminder. A crash in between leaves a spare reminder instead of a
-    /// missing one.
+    /// If the state and the reminders are in different stores, they cannot be committed together. With the reminders in Postgres,
+    /// a paused instance can then also overwrite its successor's reminder. So put the deadline into the reminder's name, set
+    /// the new reminder, save the state, and only then cancel the old reminder. A crash in between leaves a spare reminder
+    /// instead of a missing one.
     fn remind<T: Serialize + DeserializeOwned>(
         &self,
         name: &str,
