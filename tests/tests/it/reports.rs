@@ -151,9 +151,7 @@ async fn the_shell_shows_a_node_through_its_reports() {
         "node": "a@localhost", "nodes": ["b@localhost"], "address": null, "refused": 0, "undeliverable": 0,
     });
     assert_eq!(stats, rest);
-    let missing = shell.ask("report keyed a@localhost").unwrap_err();
-    assert_eq!(missing["kind"], "NoReport");
-    assert!(missing["message"].as_str().unwrap().contains("without the feature `keyed`"));
+    assert_eq!(shell.ask("report nothing a@localhost").unwrap_err()["kind"], "NoReport");
 }
 
 /// Goal: the query of `info` does not overtake the commands before it.

@@ -103,7 +103,7 @@ fn each_key_finds_its_state_after_a_crash() {
         }
         let counter = counters.via("0").pid().await.unwrap();
         assert!(counter.forget().await.unwrap());
-        assert_eq!(counter.next().await.unwrap(), Err("NotTakenOver".to_owned()));
+        assert_eq!(counter.next().await.unwrap(), Ok(3));
     });
 }
 

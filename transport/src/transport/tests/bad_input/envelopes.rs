@@ -66,7 +66,7 @@ async fn stranger(to: &(Runtime, Arc<Transport>)) -> Node {
 // promise: node.too-old: A node refuses a peer whose release is older than the previous one, and says what to do.
 #[tokio::test]
 async fn a_release_that_is_too_old_is_refused_with_advice() {
-    let (node, transport) = start("new").await;
+    let (node, transport) = start("new@h").await;
     let flags = vec![".notices", ".traced-requests", ".wide-traces"];
     let greeting = postcard::to_allocvec(&(flags, Vec::<u8>::new())).unwrap();
     let [dialled, dialling] = [
