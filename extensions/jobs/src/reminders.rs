@@ -261,7 +261,7 @@ fn outcome_of_error(error: &RefError) -> Outcome {
         || matches!(error, RefError::Call(CallError::Down(it)) if INTERRUPTIONS.contains(&it.kind()));
     if let RefError::Start(why) = error {
         postponed(Cause::NotStarted, why)
-    } else if error.is_retry_safe() {
+    } else if error.is_retry_safe() || matches!(error, RefError::Mismatch(_)) {
         postponed(Cause::Unreachable, error)
     } else if is_interruption {
         postponed(Cause::Interrupted, error)

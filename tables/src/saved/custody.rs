@@ -16,6 +16,7 @@ mod sides;
 mod stores;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::mem::replace;
 use std::pin::pin;
 use std::sync::Arc;
 
@@ -62,7 +63,7 @@ struct Inner {
     side: Side,
     /// The role that the node has last acted on.
     role: Role,
-    /// Whether it has updated the list since its shutdown began.
+    /// Whether [`Custody::leave`] has had its turn.
     has_left: bool,
 }
 
@@ -150,10 +151,13 @@ impl Custody {
         self.inner.lock().verdict()?.err()
     }
 
-    /// Waits until a node that shuts down has taken itself off the list, so that the next start need not wait for it.
-    pub(super) async fn wait_if_leaving(&self, node: &Node) {
-        let is_done = |it: &Inner| it.has_left || it.role != Role::Saving || it.side.has_no_list();
-        self.until(|| (!node.is_leaving() || is_done(&self.inner.lock())).then_some(())).await;
+    /// Takes a node that shuts down off the list, so that the next start need not wait for it. Only the first call tries that.
+    pub(super) async fn leave(&self, tables: &Tables) {
+        let node = tables.node();
+        let is_first = |it: &mut Inner| it.role == Role::Saving && !replace(&mut it.has_left, true);
+        if node.is_leaving() && is_first(&mut self.inner.lock()) && asking::is_store_up(node) {
+            let _ = self.update_list(tables).await;
+        }
     }
 
     async fn until<T>(&self, look: impl Fn() -> Option<T>) -> T {
@@ -218,24 +222,26 @@ impl Custody {
         let is_shared = || self.inner.lock().stores.verdict() == StoreVerdict::Shared;
         loop {
             self.until(|| is_shared().then_some(())).await;
-            let is_leaving = node.is_leaving();
             // The next round follows any error.
-            let _ = self.update_list(tables, is_leaving).await;
-            self.inner.lock().has_left = is_leaving;
+            let _ = self.update_list(tables).await;
             self.act(node);
-            let shutdown = node.state_waiters().until(|| node.is_leaving() != is_leaving);
-            let _ = timeout(HEARTBEAT, shutdown).await;
+            sleep(HEARTBEAT).await;
         }
     }
 
-    async fn update_list(&self, tables: &Tables, is_leaving: bool) -> Result<(), TableError> {
+    async fn update_list(&self, tables: &Tables) -> Result<(), TableError> {
         let node = tables.node();
         let presence = &|it: &_| presence(node, it);
         let sight = || {
             let staying =
                 self.of.other_hosts(node).into_iter().filter(|it| !it.is_on_leaving_node());
             let hosts = staying.map(|it| it.node().clone()).chain([node.name().clone()]).collect();
-            Sight { hosts, presence, is_informed: node.is_informed(), is_leaving }
+            Sight {
+                hosts,
+                presence,
+                is_informed: node.is_informed(),
+                is_leaving: node.is_leaving(),
+            }
         };
         let before = sight();
         if !self.inner.lock().side.must_read(&before) {
@@ -264,7 +270,7 @@ impl Custody {
             Some(Err(_)) => Role::Excluded,
             None => inner.role,
         };
-        let was_excluded = std::mem::replace(&mut inner.role, role) == Role::Excluded;
+        let was_excluded = replace(&mut inner.role, role) == Role::Excluded;
         let singleton = inner.singleton.clone();
         drop(inner);
         let actor = Escaped(self.of.name());

@@ -137,7 +137,7 @@ impl Gate for Instance {
             let cleanup = async {
                 let _ = cleanup.await;
                 if let Some(custody) = &self.custody {
-                    custody.wait_if_leaving(self.tables.node()).await;
+                    custody.leave(&self.tables).await;
                 }
             };
             let _ = timeout(CLEANUP_WAIT_MAX, cleanup).await;

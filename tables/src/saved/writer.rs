@@ -28,6 +28,8 @@ const CHANGES_MAX: usize = 1024;
 pub(super) struct Writer {
     /// What the actor has written since it last yielded.
     open: Commit,
+    /// Whether a future of `open` has been polled.
+    is_awaited: bool,
     waiting: Commit,
     /// The casts of the commits that have been tried.
     tried_casts: Casts,
@@ -114,22 +116,28 @@ impl Instance {
         Arc::clone(self).outcome(outcome).await
     }
 
-    /// Waits for the outcome of a write. A handler that blocks on this future does not yield, so its second poll seals the
-    /// commit too.
+    /// Waits for the outcome of a write. A handler that blocks on this future does not yield, so the first future of each commit
+    /// seals it too, at its second poll.
     async fn outcome(
         self: Arc<Self>,
         outcome: oneshot::Receiver<Result<(), TableError>>,
     ) -> Result<(), TableError> {
-        let mut is_polled = false;
-        poll_fn(|task| {
-            if std::mem::replace(&mut is_polled, true) || self.state.lock().writer.open.is_empty() {
-                return Poll::Ready(());
-            }
-            task.waker().wake_by_ref();
-            Poll::Pending
-        })
-        .await;
-        self.seal();
+        let is_first = {
+            let writer = &mut self.state.lock().writer;
+            !writer.open.is_empty() && !std::mem::replace(&mut writer.is_awaited, true)
+        };
+        if is_first {
+            let mut is_woken = false;
+            poll_fn(|task| {
+                if std::mem::replace(&mut is_woken, true) {
+                    return Poll::Ready(());
+                }
+                task.waker().wake_by_ref();
+                Poll::Pending
+            })
+            .await;
+            self.seal();
+        }
         outcome.await.unwrap_or(Err(TableError::Forgotten))
     }
 
@@ -151,7 +159,8 @@ impl Instance {
 
     fn seal(self: Arc<Self>) {
         let mut state = self.state.lock();
-        let Writer { open, waiting, is_running, .. } = &mut state.writer;
+        let Writer { open, is_awaited, waiting, is_running, .. } = &mut state.writer;
+        *is_awaited = false;
         if open.is_empty() {
             return;
         }

@@ -14,9 +14,6 @@ use starlings_runtime::NodeId;
 /// that is being cut off loses its peers within this time of each other.
 const ROUNDS_MIN: u32 = 3;
 
-/// Most lost hosts that a node remembers. A process with a new name leaves one behind at each crash.
-const MISSING_MAX: usize = 64;
-
 /// Its fields are stored, and new ones are added last.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub(super) struct HostList {
@@ -61,8 +58,6 @@ pub(super) struct Side {
     lost_rounds: u32,
     /// For how many rounds the list has had the same challenge.
     challenged_rounds: u32,
-    /// The hosts that it has seen listed and lost. They may write a challenge until they are back.
-    missing: BTreeSet<NodeId>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -115,17 +110,10 @@ impl Side {
         self.phase == Phase::Majority && self.list.hosts.is_empty()
     }
 
-    /// Whether the list may have to be changed, or may have a challenge. A cluster in which nothing happens reads nothing.
+    /// A node that has found no list, and sees no other host, reads nothing.
     pub(super) fn must_read(&mut self, sight: &Sight<'_>) -> bool {
         self.check(sight.presence);
-        self.missing.extend(self.list.with(&sight.presence, Presence::Lost).cloned());
-        self.missing.retain(|host| (sight.presence)(host) == Presence::Lost);
-        while self.missing.len() > MISSING_MAX {
-            self.missing.pop_first();
-        }
-        self.phase != Phase::Majority
-            || !self.missing.is_empty()
-            || self.wanted_hosts(sight, false) != self.list.hosts
+        !self.has_no_list() || !self.wanted_hosts(sight, false).is_empty()
     }
 
     /// The hosts that a node of the majority lists. While all are well, one that leaves empties the list, since it cannot know
@@ -138,7 +126,7 @@ impl Side {
         };
         let hosts: BTreeSet<_> =
             self.list.hosts.iter().filter(stays).chain(&sight.hosts).cloned().collect();
-        let is_needless = hosts.len() == 1 || (sight.is_leaving && self.missing.is_empty());
+        let is_needless = hosts.len() == 1 || (sight.is_leaving && self.lost.is_empty());
         if is_needless { BTreeSet::new() } else { hosts }
     }
 

@@ -129,3 +129,11 @@ fn a_node_that_restarts_while_it_is_cut_off_waits() {
         assert_ne!(cluster.verdict(2), SideVerdict::Majority);
     }
 }
+
+#[test]
+fn a_new_node_that_reaches_only_the_store_is_cut_off() {
+    let mut cluster = Cluster::new(3);
+    cluster.nodes.push(("new@h".parse().unwrap(), Some(1), Side::default()));
+    cluster.run(10);
+    assert_eq!(cluster.verdict(3), SideVerdict::CutOff);
+}
