@@ -40,6 +40,7 @@ use kept::KeptInDatabase;
 pub(crate) use missing::look_for_stores;
 use owners::Checks;
 use peers::Peers;
+pub(crate) use records::{PAGE_MAX, first_write};
 use session::Session;
 
 /// The delay before an operation is tried again. It doubles up to the maximum.
@@ -71,7 +72,7 @@ pub fn install_store(node: &Node, store: Arc<dyn Store>) -> ChildSpec {
     });
     // This takes the place of the tables' record, which is installed later.
     node.extension::<Arc<dyn KeptStore>>(|| {
-        Arc::new(KeptInDatabase { node: node.clone(), database })
+        Arc::new(KeptInDatabase { node: node.clone(), database, takes_states: Arc::default() })
     });
     reports::add(node);
     session::child()

@@ -174,7 +174,9 @@ impl Tables {
         &self.0.driver
     }
 
-    pub(crate) fn node(&self) -> &Node {
+    #[doc(hidden)]
+    #[must_use]
+    pub fn node(&self) -> &Node {
         self.driver().node()
     }
 

@@ -27,7 +27,7 @@ use crate::proto::id::JobId;
 use crate::proto::lifecycle::{Decision, Key, Options, Phase, Priority, Status};
 use crate::store::{Controls, Spec, encode};
 pub use copying::CopyJobs;
-pub(crate) use copying::check_reminders_moved;
+pub(crate) use copying::check_queue_moved;
 pub(crate) use job_store::InTables;
 
 /// The format of the rows. A queue of a later format is refused. Format 2 adds a token to the end of each status.

@@ -6,56 +6,53 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use starlings_replication::proto::batch;
 use starlings_runtime::Node;
+use starlings_runtime::service::Problem;
 use tokio::sync::OnceCell;
 use tokio::time::timeout;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-use super::records::{self, kept_kind};
-use super::{Database, Purpose};
+use super::{Database, Purpose, kept::merge, records};
 use crate::catalog::{KEPT, STATES};
 use crate::error::TableError;
 use crate::fetch::{Direction, Wanted};
+use crate::kept::decode;
 use crate::proto::keys::{Span, bytes_of, key_of};
 use crate::proto::row::Row;
-use crate::proto::rows::Rows;
 use crate::proto::tree::Item as _;
 use crate::proto::{View, WAIT_MAX};
 use crate::service::Tables;
-use crate::store::{Answer, StateKey, Store, StoredState};
+use crate::store::{Answer, Loaded, StateKey, Store, StoredState};
 
-/// The kind of the records of hosts, which describe the store that they are in, and are not copied.
-const HOSTS: &str = "starlings.hosts";
+const OUTDATED: &str = "the states in the tables have changed since they were copied: copy them again, into an empty database; if the database is the current one, remove all states from the tables, on a node without `store`";
 
 /// How far the move to a database has come. It is stored, so variants may only be added at the end.
 #[derive(Debug, Serialize, Deserialize)]
 enum Stage {
-    /// A copy of these kinds has begun.
-    Copying { kinds: BTreeSet<String> },
-    /// The copy is complete, and the states of the tables had this digest.
-    Copied { kinds: BTreeSet<String>, digest: u64 },
-    /// A node has accepted the database, so the states in the tables are obsolete.
-    InUse,
+    /// A copy of the states with this digest has begun.
+    Copying(u64),
+    /// That copy is complete.
+    Copied(u64),
+    /// A node has found that an earlier release has made the copy, or that none was needed.
+    Moved,
 }
 
-/// Set once [`Tables::check_moved`] has succeeded.
+/// The kinds for which [`Tables::check_moved`] has succeeded.
 #[derive(Default)]
-struct Accepted(OnceCell<()>);
+struct Accepted(Mutex<BTreeMap<Arc<str>, Arc<OnceCell<()>>>>);
 
 impl Tables {
-    /// Copies the saved states of all keyed actors and singletons, and the kept keys, from the tables into a database. Returns
-    /// how many states it has copied.
-    ///
-    /// This is [`copy_states_only_to`](Self::copy_states_only_to) for tables that hold no jobs or reminders. To take those along,
-    /// call `copy_all_to` of the trait `starlings_jobs::CopyJobs`.
+    /// Like [`copy_states_only_to`](Self::copy_states_only_to), but refuses to leave jobs or reminders behind. To take those
+    /// along, call `copy_all_to` of the trait `starlings_jobs::CopyJobs`.
     ///
     /// # Errors
     /// `WrongStore` if a job or a reminder is waiting or running, and the errors of `copy_states_only_to`.
     #[doc(alias("migrate", "export"))]
     pub async fn copy_states_to(&self, store: impl Store) -> Result<u64, TableError> {
-        if let Some(queue) = queue_with_jobs(&self.fresh_view().await?.rows) {
+        if let Some(queue) = queue_with_jobs(&*self.fresh_view().await?) {
             return Err(TableError::WrongStore(format!(
                 "the queue {queue:?} has jobs or reminders in the tables, so nothing was copied: call `copy_all_to` of `starlings_jobs::CopyJobs`, or `copy_states_only_to` if they are to stay there"
             )));
@@ -72,7 +69,6 @@ impl Tables {
     /// # Errors
     /// `WrongStore` names a key if the database has a state that the tables do not have, as after a rehearsal. Nothing was
     /// copied then. It also fails with `WrongStore` if an actor has saved a state during the copy.
-    ///
     /// After `NoQuorum`, `NoReplica`, `Database` or `Forgotten`, some of the states may have been copied.
     pub async fn copy_states_only_to(&self, store: impl Store) -> Result<u64, TableError> {
         self.copy_states_with(&store, async { Ok(0) }).await
@@ -89,121 +85,123 @@ impl Tables {
         rest: impl Future<Output = Result<u64, TableError>>,
     ) -> Result<u64, TableError> {
         let view = self.fresh_view().await?;
-        let mut missing = rows_to_copy(&view);
-        if missing.is_empty() {
+        let rows = |table| view.rows.within(table, Span::default()).map(|row| (key_in(&row), row));
+        let [mut missing, kept] = [STATES, KEPT].map(|it| rows(it).collect::<BTreeMap<_, _>>());
+        if missing.is_empty() && kept.is_empty() && queue_with_jobs(&view).is_none() {
             return rest.await;
         }
-        let stage =
-            store.load(&Stage::key()).await?.state.as_ref().map(Stage::decode).transpose()?;
-        let mut kinds: BTreeSet<_> = missing.keys().map(|key| key.kind.to_string()).collect();
-        if let Some(Stage::Copying { kinds: earlier } | Stage::Copied { kinds: earlier, .. }) =
-            &stage
-        {
-            kinds.extend(earlier.iter().cloned());
-        }
-        for kind in &kinds {
-            remove_copied(store, kind, &mut missing).await?;
-        }
-        if matches!(stage, Some(Stage::InUse)) {
-            // An actor may have removed the missing state since.
-            return match missing.keys().next() {
-                Some(key) => Err(differs(key)),
-                None => rest.await,
+        let kinds: BTreeSet<_> = missing.keys().map(|key| Arc::clone(&key.kind)).collect();
+        for kind in kinds {
+            let is_copied = |key: &str, state: &StoredState| {
+                let key = StateKey { kind: Arc::clone(&kind), key: key.into() };
+                missing.remove(&key).is_some_and(|row| state_of(&row) == *state)
             };
+            if let Some(key) = records::scan(store, &kind, is_copied).await? {
+                return Err(differs(&name_of(&key)));
+            }
         }
-
-        let node = self.node();
-        Stage::Copying { kinds: kinds.clone() }.record(store, node).await?;
-        let count = missing.keys().filter(|key| !key.kind.starts_with(&*kept_kind(""))).count();
-        records::run_all(missing, |(key, row)| {
-            records::update(store, node, key, move |old| {
-                old.cloned().or_else(|| Some(state_of(&row)))
-            })
-        })
-        .await?;
-        let rest_count = rest.await?;
-        let digest = digest_of(&view);
+        let (node, digest) = (self.node(), digest_of(&view));
+        match (Stage::of(&store.load(&Stage::key()).await?)?, missing.keys().next().map(name_of)) {
+            (None, _) => Stage::Copying(digest).record(store, node).await?,
+            // An actor may have removed the missing state since.
+            (Some(Stage::Copied(_) | Stage::Moved), Some(key)) => return Err(differs(&key)),
+            (Some(Stage::Copying(earlier) | Stage::Copied(earlier)), _) if earlier != digest => {
+                return Err(differs("the states of an earlier copy"));
+            }
+            (Some(_), _) => {}
+        }
+        let count = missing.len() as u64;
+        let add = |row| move |old: Option<&_>| old.cloned().or_else(|| Some(state_of(&row)));
+        records::run_all(missing, |(key, row)| records::update(store, node, key, add(row))).await?;
+        records::run_all(kept, |(key, row)| merge(store, node, key, decode(row.value()))).await?;
+        let count = count + rest.await?;
         if digest_of(&*self.fresh_view().await?) != digest {
             let why = "a state in the tables has changed during the copy: stop the actors, and copy into an empty database";
             return Err(TableError::WrongStore(why.to_owned()));
         }
-        Stage::Copied { kinds, digest }.record(store, node).await?;
-        Ok(count as u64 + rest_count)
+        Stage::Copied(digest).record(store, node).await?;
+        Ok(count)
     }
 
-    /// Fails with `WrongStore` if this node's database lacks the saved states of its tables.
-    pub(crate) async fn check_moved(&self) -> Result<(), TableError> {
+    /// Fails with `WrongStore` if this node's database lacks the saved states that its tables have of a kind.
+    pub(crate) async fn check_moved(&self, kind: &Arc<str>) -> Result<(), TableError> {
         let Some(database) = self.database() else { return Ok(()) };
-        let accepted = self.node().extension(Accepted::default);
-        if accepted.0.initialized() {
+        let kinds = self.node().extension(Accepted::default);
+        let accepted = Arc::clone(kinds.0.lock().entry(Arc::clone(kind)).or_default());
+        if accepted.initialized() {
             return Ok(());
         }
         // Boxed, to keep the future of every takeover small.
         Box::pin(async {
             let key = Stage::key();
             let loaded = database.insist(Purpose::Read, || database.store.load(&key)).await?;
-            let stage = loaded.state.as_ref().map(Stage::decode).transpose()?;
+            let may_lack_copy = loaded.state.is_none() && self.are_started();
+            let accept = || async {
+                if may_lack_copy && self.has_moved(database, kind).await? {
+                    let record = || Stage::Moved.record(&*database.store, self.node());
+                    database.insist(Purpose::Write, record).await?;
+                }
+                self.check_stage(&loaded).await
+            };
             // Callers take turns here, so each needs a limit of its own.
-            let accepting = accepted.0.get_or_try_init(|| self.accept(database, stage));
-            timeout(2 * WAIT_MAX, accepting).await.map_err(|_| self.trouble())?.map(drop)
+            let outcome = timeout(2 * WAIT_MAX, accepted.get_or_try_init(accept)).await;
+            if let Ok(Err(error @ TableError::WrongStore(_))) = &outcome {
+                self.node().report_problem(Problem::error("WrongStore", kind, error));
+            }
+            outcome.map_err(|_| self.trouble())?.map(drop)
         })
         .await
     }
 
-    async fn accept(&self, database: &Database, stage: Option<Stage>) -> Result<(), TableError> {
-        let refusal = match stage {
-            Some(Stage::InUse) => return Ok(()),
-            None if !self.are_started() => return Ok(()),
-            None => self.find_uncopied(database).await?.map(|key| {
-                format!(
-                    "the tables have states such as {}, but the database has none: copy them with `copy_states_to`, or remove them from the tables if they are obsolete",
-                    name_of(&key)
-                )
-            }),
-            Some(Stage::Copying { .. }) => {
-                Some("the copy from the tables is not complete: repeat the copy".to_owned())
-            }
-            Some(Stage::Copied { .. }) if !self.are_started() => None,
-            Some(Stage::Copied { digest, .. }) => match self.first_view().await {
-                // The comparison is left to a node with a replica.
-                Err(TableError::NoReplica) => return Ok(()),
-                // Tables without a file lose their states when all nodes stop.
-                view => (![digest, 0].contains(&digest_of(&*view?))).then(|| {
-                    "the states in the tables have changed since they were copied: copy them again, into an empty database".to_owned()
-                }),
-            },
-        };
-        if let Some(why) = refusal {
-            return Err(TableError::WrongStore(why));
-        }
-        database.insist(Purpose::Write, || Stage::InUse.record(&*database.store, self.node())).await
+    /// Checks the copy for a queue, unless the store fails to answer: it may serve only locks, and the queue does not need it.
+    ///
+    /// # Errors
+    /// `WrongStore` if a copy into this node's database is incomplete or outdated, and `NoQuorum`.
+    #[doc(hidden)]
+    pub async fn check_copy(&self) -> Result<(), TableError> {
+        let Some(database) = self.database() else { return Ok(()) };
+        self.check_stage(&database.store.load(&Stage::key()).await.unwrap_or_default()).await
     }
 
-    /// Returns a key of the tables, unless the database has a state of one of their kinds. Earlier releases have recorded no
-    /// stage, and any single state may have been removed since their copy.
-    async fn find_uncopied(&self, database: &Database) -> Result<Option<StateKey>, TableError> {
-        let mut uncopied = None;
-        let mut from = Some(Vec::new());
-        while let Some(mut span) = from.map(|from| Span { from, to: None }) {
+    async fn check_stage(&self, stage: &Loaded) -> Result<(), TableError> {
+        let why = match Stage::of(stage)? {
+            Some(Stage::Copying(_)) => "the copy from the tables is not complete: repeat the copy",
+            Some(Stage::Copied(digest)) if self.are_started() => match self.first_view().await {
+                Err(TableError::NoReplica) => return Ok(()),
+                // Tables without a file lose their states when all nodes stop.
+                Ok(view) if [digest, 0].contains(&digest_of(&view)) => return Ok(()),
+                view => view.map(|_| OUTDATED)?,
+            },
+            Some(Stage::Copied(_) | Stage::Moved) | None => return Ok(()),
+        };
+        Err(TableError::WrongStore(why.to_owned()))
+    }
+
+    /// Judges a database without a stage, as earlier releases leave it. The move is complete if the tables have no state, or
+    /// the database has one of this kind or of one of theirs. Otherwise this fails if the tables have a state of this kind.
+    async fn has_moved(&self, database: &Database, kind: &str) -> Result<bool, TableError> {
+        let (mut uncopied, mut span) = (Vec::<StateKey>::new(), Span::default());
+        loop {
+            // The database is asked first, because the tables need a quorum.
+            let range = records::page_of(uncopied.last().map_or(kind, |it| &it.kind), 1);
+            if !database.insist(Purpose::Read, || database.store.states(&range)).await?.is_empty() {
+                return Ok(true);
+            }
             let mut wanted = Wanted::default();
             wanted.add_range(STATES, span.clone(), Direction::Ascending, 1);
             let view = self.source(&wanted).await?.view;
-            let first = Direction::Ascending.read(&view.rows, STATES, &mut span, 1);
+            let first = Direction::Ascending.read(&view.rows, STATES, &mut span.clone(), 1);
             let Some(key) = first.first().map(key_in) else { break };
-            from = Span::beginning_with(bytes_of(&*key.kind)).to;
-            if &*key.kind != HOSTS {
-                let range = records::page_of(&key.kind, 1);
-                if !database
-                    .insist(Purpose::Read, || database.store.states(&range))
-                    .await?
-                    .is_empty()
-                {
-                    return Ok(None);
-                }
-                uncopied = Some(key);
-            }
+            let Some(next) = Span::beginning_with(bytes_of(&*key.kind)).to else { break };
+            span.from = next;
+            uncopied.push(key);
         }
-        Ok(uncopied)
+        let Some(key) = uncopied.iter().find(|it| &*it.kind == kind).map(name_of) else {
+            return Ok(uncopied.is_empty());
+        };
+        Err(TableError::WrongStore(format!(
+            "the tables have states such as {key}, but the database has none: on a node without `store`, copy them with `copy_states_to`, or remove them if they are obsolete"
+        )))
     }
 }
 
@@ -218,50 +216,20 @@ impl Stage {
         records::update(store, node, Self::key(), move |_| Some(state.clone()))
     }
 
-    fn decode(state: &StoredState) -> Result<Self, TableError> {
-        let bad =
-            |error| TableError::BadValue(format!("cannot decode the stage of the move: {error}"));
-        Ok(postcard::take_from_bytes(&state.bytes).map_err(bad)?.0)
-    }
-}
-
-/// The states and the kept keys, by their keys in a database.
-fn rows_to_copy(view: &View) -> BTreeMap<StateKey, Row> {
-    let rows = |table| view.rows.within(table, Span::default()).map(|row| (key_in(&row), row));
-    let kept = rows(KEPT).filter(|(_, row)| crate::kept::decode(row.value()).is_kept);
-    let kept = kept.map(|(key, row)| (StateKey { kind: kept_kind(&key.kind), ..key }, row));
-    rows(STATES).filter(|(key, _)| &*key.kind != HOSTS).chain(kept).collect()
-}
-
-/// Removes the rows of a kind that the database has already. Fails if it has any other state of that kind.
-async fn remove_copied(
-    store: &dyn Store,
-    kind: &str,
-    missing: &mut BTreeMap<StateKey, Row>,
-) -> Result<(), TableError> {
-    let mut range = records::page_of(kind, records::PAGE_MAX);
-    loop {
-        let page = records::next_page(store, &mut range).await?;
-        if page.is_empty() {
-            return Ok(());
-        }
-        for (key, state) in page {
-            let key = StateKey { kind: Arc::clone(&range.kind), key: key.into() };
-            if missing.remove(&key).is_none_or(|row| state_of(&row) != state) {
-                return Err(differs(&key));
-            }
-        }
+    fn of(loaded: &Loaded) -> Result<Option<Self>, TableError> {
+        let stage = loaded.state.as_ref().map(|it| postcard::from_bytes(&it.bytes)).transpose();
+        stage.map_err(|why| TableError::BadValue(format!("cannot decode the move's stage: {why}")))
     }
 }
 
 /// A hash of all states, or 0 if there is none. Unlike versions, it is the same after a restore. It is stored.
 fn digest_of(view: &View) -> u64 {
-    let rows = view.rows.within(STATES, Span::default()).filter(|row| &*key_in(row).kind != HOSTS);
+    let rows = view.rows.within(STATES, Span::default());
     rows.fold(0, |digest, row| xxh3_64_with_seed(row.value(), xxh3_64_with_seed(row.key(), digest)))
 }
 
 /// The name of a queue that has a waiting or running job. `starlings-jobs` chooses the names of these tables.
-fn queue_with_jobs(rows: &Rows) -> Option<String> {
+fn queue_with_jobs(View { rows, .. }: &View) -> Option<String> {
     let queues = rows.within("starlings.queues", Span::default());
     queues.map(|row| String::from_utf8_lossy(row.key()).into_owned()).find(|queue| {
         let tables = ["waiting", "running"].map(|it| format!("starlings.queue\t{queue}\t{it}"));
@@ -282,9 +250,8 @@ fn name_of(StateKey { kind, key }: &StateKey) -> String {
     if kind.is_empty() { format!("the singleton {key:?}") } else { format!("{key:?} of {kind:?}") }
 }
 
-fn differs(key: &StateKey) -> TableError {
-    let key = name_of(key);
+fn differs(what: &str) -> TableError {
     TableError::WrongStore(format!(
-        "the database and the tables differ in {key}: nothing was copied; unless the move is already complete, copy into an empty database"
+        "the database and the tables differ in {what}: nothing was copied; unless the move is already complete, copy into an empty database"
     ))
 }

@@ -14,7 +14,7 @@ use crate::store::{
 };
 
 /// The most states in one query.
-pub(super) const PAGE_MAX: usize = 256;
+pub(crate) const PAGE_MAX: usize = 256;
 
 /// How many states are changed at once.
 const CONCURRENT_MAX: usize = 16;
@@ -27,21 +27,29 @@ pub(super) fn kept_kind(kind: &str) -> Arc<str> {
     format!("starlings/kept/{kind}").into()
 }
 
-/// The first states of a kind.
 pub(super) fn page_of(kind: &str, count: usize) -> StateRange {
     StateRange { kind: kind.into(), from: String::new(), to: None, count }
 }
 
-/// Reads a page, and moves the range behind it. An empty page is the end.
-pub(super) async fn next_page(
+/// Passes the states of a kind to `accept`, and returns the first key for which that returns `false`.
+pub(super) async fn scan(
     store: &dyn Store,
-    range: &mut StateRange,
-) -> Result<Vec<(String, StoredState)>, DatabaseError> {
-    let page = store.states(range).await?;
-    if let Some((last, _)) = page.last() {
+    kind: &str,
+    mut accept: impl FnMut(&str, &StoredState) -> bool,
+) -> Result<Option<StateKey>, DatabaseError> {
+    let mut range = page_of(kind, PAGE_MAX);
+    loop {
+        let page = store.states(&range).await?;
+        let Some((last, _)) = page.last() else { return Ok(None) };
         range.from = format!("{last}\0");
+        if let Some((key, _)) = page.into_iter().find(|(key, state)| !accept(key, state)) {
+            return Ok(Some(StateKey { kind: range.kind, key: key.into() }));
+        }
     }
-    Ok(page)
+}
+
+pub(crate) fn first_write(key: &StateKey, owner: u64, change: StateChange) -> StateWrite {
+    StateWrite { key: key.clone(), owner, number: 1, change, attachments: Vec::new() }
 }
 
 /// Replaces a state by a function of it, atomically. `None` stands for no state.
@@ -62,14 +70,7 @@ pub(super) fn update<'a>(
             if taken.owner == Some(owner) {
                 let change =
                     change(taken.state.as_ref()).map_or(StateChange::Remove, StateChange::Save);
-                let write = StateWrite {
-                    key: key.clone(),
-                    owner,
-                    number: 1,
-                    change,
-                    attachments: Vec::new(),
-                };
-                if store.write(&write).await? == Some(owner) {
+                if store.write(&first_write(&key, owner, change)).await? == Some(owner) {
                     return Ok(());
                 }
             }

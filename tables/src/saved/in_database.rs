@@ -88,7 +88,7 @@ impl Record for InDatabase {
     fn take_over<'a>(&'a self, decode: Decode<'a>) -> Answer<'a, bool> {
         Box::pin(async move {
             let Self { tables, database, key, .. } = self;
-            tables.check_moved().await?;
+            tables.check_moved(&key.kind).await?;
             let mut decode = |state: Option<&StoredState>| {
                 state.map(|it| decode(Stored::InDatabase(key, it))).transpose()
             };

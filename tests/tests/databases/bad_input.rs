@@ -113,6 +113,37 @@ async fn persisted_casts_outlast_a_server_that_hangs_and_then_restarts() -> Fall
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_redis_that_serves_only_locks_leaves_the_kept_keys_to_the_tables() -> Fallible {
+    struct Poller;
+
+    #[actor(name = "test.kept_poller")]
+    impl Poller {
+        fn init(cx: &mut Cx<Self>) -> Self {
+            cx.node().extension(tokio::sync::Notify::new).notify_one();
+            Self
+        }
+    }
+
+    let Some(server) = Process::redis("").await else { return Ok(()) };
+    let folder = tempfile::tempdir()?;
+    for is_first in [true, false] {
+        let tables = TablesConfig::alone().stored_in(folder.path().join("tables"));
+        let redis = Redis::new(&format!("redis://{}", server.address))?;
+        let node = Node::builder("a@test").tables(tables).store(redis).start().await?;
+        let pollers = Keyed::<Poller>::by(|_| ()).into_child("pollers");
+        Supervisor::one_for_one().child(pollers).start(&node).await?;
+        if is_first {
+            node.keyed::<Poller>("pollers").keep("k").await?;
+        }
+        let started = node.extension(tokio::sync::Notify::new);
+        tokio::time::timeout(DEADLINE, started.notified()).await?;
+        node.tables().check_ready()?;
+        node.shutdown().await;
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn redis_is_refused_for_what_its_settings_cannot_keep() -> Fallible {
     let Some(server) =
         Process::redis(&format!("--requirepass {PASSWORD} --maxmemory-policy allkeys-lru")).await

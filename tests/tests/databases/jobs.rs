@@ -8,7 +8,9 @@ use starlings_jobs::prelude::*;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
-use crate::common::{DEADLINE, Fallible, node_with_jobs, serve_reminders, serve_tallies, tally};
+use crate::common::{
+    DEADLINE, Fallible, cell, node_with_jobs, serve_reminders, serve_tallies, tally,
+};
 use crate::servers::PostgresServer;
 
 #[remote(name = "test.count_run")]
@@ -97,5 +99,53 @@ async fn reminders_are_refused_until_a_copy_has_taken_them_along_with_the_jobs()
     until(DEADLINE, async || matches!(tally(&node, "k").add(0).await, Ok(Ok(5)))).await?;
     let again = node.tables().copy_jobs_to(pg.clone()).await;
     assert!(matches!(again, Err(TableError::WrongStore(_))), "{again:?}");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_queue_does_not_run_the_jobs_of_an_outdated_copy() -> Fallible {
+    let Some(server) = PostgresServer::start().await else { return Ok(()) };
+    let (pg, folder) = (server.store(), tempfile::tempdir()?);
+    let tables = || TablesConfig::alone().stored_in(folder.path().join("tables"));
+    let node = Node::builder("a@test").tables(tables()).start().await?;
+    serve_tallies(&node).await;
+    node.queue("work").add(count_run, ()).await?;
+    node.tables().copy_all_to(pg.clone()).await?;
+    tally(&node, "k").add(1).await??;
+    node.shutdown().await;
+
+    let node =
+        Node::builder("a@test").tables(tables()).store(pg.clone()).jobs_in(pg).start().await?;
+    Supervisor::one_for_one().child(Queue::new("work").into_child()).start(&node).await?;
+    let is_refused =
+        async || cell(&node, "problems", "kind").await == Some("JobStoreUnusable".into());
+    until(DEADLINE, is_refused).await?;
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_reminder_that_was_postponed_is_copied_with_its_own_due_time() -> Fallible {
+    let Some(server) = PostgresServer::start().await else { return Ok(()) };
+    let folder = tempfile::tempdir()?;
+    let tables = || TablesConfig::alone().stored_in(folder.path().join("tables"));
+    let node = Node::builder("a@test").tables(tables()).start().await?;
+    serve_reminders(&node).await;
+    serve_tallies(&node).await;
+    node.queue(Reminders::QUEUE).pause().await?;
+    tally(&node, "k").add_later(5, std::time::Duration::ZERO).await??;
+    node.tables().copy_jobs_to(server.store()).await?;
+    node.shutdown().await;
+    let query = "select due, encode(id, 'hex') from starlings.jobs";
+    let row = server.client().await.query_one(query, &[]).await?;
+    let id = row.get::<_, &str>(1).parse()?;
+
+    // No node runs the actor.
+    let node = Node::builder("a@test").tables(tables()).start().await?;
+    serve_reminders(&node).await;
+    let queue = node.queue(Reminders::QUEUE);
+    queue.resume().await?;
+    until(DEADLINE, async || queue.status(id).await.unwrap().unwrap().error.is_some()).await?;
+    node.tables().copy_jobs_to(server.store()).await?;
+    assert_eq!(server.number(query).await, row.get::<_, i64>(0));
     Ok(())
 }

@@ -119,6 +119,19 @@ fn a_copy_takes_kept_keys_along() {
     });
 }
 
+#[test]
+fn a_copy_merges_the_kept_keys_with_those_that_the_database_has() {
+    World::seeds(1).run(async |world| {
+        set_kept(&redeploy(&world, Stores::Tables).await?.0, "abc", true).await?;
+        let (node, _) = redeploy(&world, Stores::Database).await?;
+        set_kept(&node, "ad", true).await?;
+        set_kept(&node, "b", false).await?;
+        redeploy(&world, Stores::Tables).await?.0.tables().copy_states_to(world.database()).await?;
+        assert_eq!(redeploy(&world, Stores::Database).await?.1, "acd");
+        Ok(())
+    });
+}
+
 /// A host of 0.1.3 with a database and no tables behaves like the host without a store.
 #[test]
 fn a_release_through_a_host_that_records_nothing_reaches_the_database() {

@@ -52,8 +52,8 @@ async fn deploy(world: &World, store: Option<SimulatedDatabase>) -> Fallible<Nod
 async fn serve(builder: NodeBuilder) -> Fallible<Node> {
     let node = builder.start().await?;
     node.ready().await;
-    let counts = Keyed::<Count>::by(|_| ()).shards(8).into_child("counts");
-    Supervisor::one_for_one().child(counts).start(&node).await?;
+    let kind = |name: &str| Keyed::<Count>::by(|_| ()).shards(8).into_child(name);
+    Supervisor::one_for_one().child(kind("counts")).child(kind("others")).start(&node).await?;
     Ok(node)
 }
 
@@ -131,6 +131,53 @@ fn after_a_move_by_an_earlier_release_removed_states_stay_removed() {
             }
         }
         assert_refused(world.nodes()[0].tables().copy_states_to(world.database()).await, "removed");
+        Ok(())
+    });
+}
+
+#[test]
+fn a_rehearsal_that_has_loaded_an_actor_is_refused_after_the_tables_have_changed() {
+    World::seeds(1).run(async |world| {
+        let node = deploy(&world, None).await?;
+        add(&node, "k").await?;
+        node.tables().copy_states_to(world.database()).await?;
+        assert_eq!(add(&deploy(&world, Some(world.database())).await?, "k").await?, 2);
+        add(&deploy(&world, None).await?, "k").await?;
+        assert_refused(add(&deploy(&world, Some(world.database())).await?, "k").await, "changed");
+        Ok(())
+    });
+}
+
+#[test]
+fn only_the_kind_with_uncopied_states_is_refused_until_they_are_removed() {
+    World::seeds(1).run(async |world| {
+        add(&deploy(&world, None).await?, "k").await?;
+        let node = deploy(&world, Some(world.database())).await?;
+        let other = node.keyed::<Count>("others").get("k");
+        assert_eq!(other.add().await??, 1);
+        assert_refused(add(&node, "k").await, "without `store`");
+
+        deploy(&world, None).await?.tables().keyed_states::<u64>("counts").remove("k").await?;
+        assert_eq!(add(&deploy(&world, Some(world.database())).await?, "k").await?, 1);
+        Ok(())
+    });
+}
+
+#[test]
+fn a_kind_with_a_state_in_the_database_needs_no_quorum_of_the_tables() {
+    World::seeds(1).run(async |world| {
+        for (voters, count) in [(&[][..], 1), (&["a@test", "b@test"], 2)] {
+            let database = world.database();
+            let startup = async move |mut builder: NodeBuilder| {
+                if !voters.is_empty() {
+                    builder = builder.tables(TablesConfig::voters(voters.iter().copied()));
+                }
+                serve(builder.store(database.clone())).await
+            };
+            let [node] = world.start(["a"], startup).await?;
+            assert_eq!(add(&node, "k").await?, count);
+            node.shutdown().await;
+        }
         Ok(())
     });
 }

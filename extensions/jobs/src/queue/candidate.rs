@@ -23,7 +23,7 @@ use crate::error::JobError;
 use crate::handle::QueueHandle;
 use crate::proto::id::JobId;
 use crate::store::{Head, QueueStore, Vacancy};
-use crate::tables::check_reminders_moved;
+use crate::tables::check_queue_moved;
 
 /// How long an unreachable dispatcher has to show that it is alive, in addition to three times the time that a commit takes.
 const ANSWER_TIME: Duration = Duration::from_secs(1);
@@ -79,8 +79,9 @@ impl Candidate {
         let node = &cx.node().clone();
         let queue = QueueHandle::new(node, &settings.name);
         let store = Arc::clone(queue.checked_store(node)?);
-        let moved = timeout(MOVE_CHECK_MAX, check_reminders_moved(node, &settings.name, &*store));
-        if let Ok(Err(error @ TableError::WrongStore(_))) = moved.await {
+        let moved = || timeout(MOVE_CHECK_MAX, check_queue_moved(node, &settings.name, &*store));
+        let is_reminders = settings.name == crate::Reminders::QUEUE;
+        if is_reminders && let Ok(Err(error @ TableError::WrongStore(_))) = moved().await {
             return Err(error.into());
         }
         crate::reports::add_for_queues(node);
@@ -180,7 +181,7 @@ impl Election {
     async fn next_vacancy(&self) -> Vacancy {
         loop {
             let Some(head) = self.head_when(|_| true).await else {
-                match check_reminders_moved(&self.node, &self.settings.name, &*self.store).await {
+                match check_queue_moved(&self.node, &self.settings.name, &*self.store).await {
                     Ok(()) => return Vacancy { epoch: 0, unless_answered: None },
                     Err(error) => self.settings.report_if_misconfigured(&error, &self.node),
                 }

@@ -15,7 +15,8 @@ use crate::builder::is_in_database;
 use crate::error::JobError;
 use crate::proto::id::JobId;
 use crate::proto::lifecycle::{Decision, Phase, Status};
-use crate::reminders::Reminders;
+use crate::proto::{micros, postponement::Cause};
+use crate::reminders::{Reminders, ordering::place_of};
 use crate::store::{Addition, Change, JobStore, OnKeyTaken, QueueStore, Spec, Target, encode};
 
 /// How many of the latest reminders are searched for one that is waiting.
@@ -40,38 +41,36 @@ pub trait CopyJobs {
     ///
     /// # Errors
     /// `WrongStore` names a queue that has already run in the database, or has jobs there that the tables do not have, as after
-    /// a rehearsal. Nothing was copied then. After any other error, some of the jobs may have been copied.
+    /// a rehearsal. Nothing was copied then. After any other error, such as a job that is added meanwhile, some may have been copied.
     fn copy_jobs_to(&self, store: impl JobStore) -> BoxFuture<'_, Result<u64, TableError>>;
 }
 
 impl CopyJobs for Tables {
     fn copy_all_to(&self, store: impl Store + JobStore) -> BoxFuture<'_, Result<u64, TableError>> {
         Box::pin(async move {
-            let snapshot = self.fresh_reserved_snapshot().await?;
-            check_target(&snapshot, &store).await?;
-            self.copy_states_with(&store, copy_queues(&snapshot, &store)).await
+            let snapshot = check_target(self, &store).await?;
+            self.copy_states_with(&store, copy_queues(self, &snapshot, &store)).await
         })
     }
 
     fn copy_jobs_to(&self, store: impl JobStore) -> BoxFuture<'_, Result<u64, TableError>> {
-        Box::pin(async move {
-            let snapshot = self.fresh_reserved_snapshot().await?;
-            check_target(&snapshot, &store).await?;
-            copy_queues(&snapshot, &store).await
-        })
+        Box::pin(async move { copy_queues(self, &check_target(self, &store).await?, &store).await })
     }
 }
 
-/// Fails with `WrongStore` if the queue is that of the reminders, is new in the node's database, and lacks the latest reminder
-/// of the tables. A copy adds that reminder last.
-pub(crate) async fn check_reminders_moved(
+/// Fails with `WrongStore` if the queue is new in the node's database, and the copy is incomplete or outdated, or the queue is
+/// that of the reminders and lacks the latest reminder of the tables. A copy adds that reminder last.
+pub(crate) async fn check_queue_moved(
     node: &Node,
     queue: &str,
     store: &dyn QueueStore,
 ) -> Result<(), TableError> {
+    if !is_in_database(node) || store.head().await?.is_some() {
+        return Ok(());
+    }
     let tables = Tables::of(node);
-    let may_strand = queue == Reminders::QUEUE && is_in_database(node) && tables.are_started();
-    if !may_strand || store.head().await?.is_some() {
+    tables.check_copy().await?;
+    if queue != Reminders::QUEUE || !tables.are_started() {
         return Ok(());
     }
     let rows = QueueRows::new(queue);
@@ -91,16 +90,14 @@ pub(crate) async fn check_reminders_moved(
 }
 
 /// Fails unless each queue of the tables has only jobs of the tables in the database, none of which may have run there.
-async fn check_target(snapshot: &ReservedSnapshot, store: &dyn JobStore) -> Result<(), TableError> {
-    let names = queue_names(snapshot);
-    for summary in store.summaries(0).await? {
-        if !names.contains(&summary.name) {
-            continue;
-        }
+async fn check_target(from: &Tables, store: &dyn JobStore) -> Result<ReservedSnapshot, TableError> {
+    let snapshot = from.fresh_reserved_snapshot().await?;
+    let names = queue_names(&snapshot);
+    for summary in store.summaries(0).await?.iter().filter(|it| names.contains(&it.name)) {
         let (rows, target) = (QueueRows::new(&summary.name), store.queue(&summary.name));
         let (mut copied, mut is_in_use) = (0, false);
         for row in snapshot.within(&rows.statuses, Span::default()) {
-            if let Some(job) = rows.addition_for(snapshot, &row)? {
+            if let Some(job) = rows.addition_for(&snapshot, &row)? {
                 copied += u64::from(target.job(job.id).await?.is_some());
                 is_in_use = summary.head.is_some();
             }
@@ -112,21 +109,31 @@ async fn check_target(snapshot: &ReservedSnapshot, store: &dyn JobStore) -> Resu
             )));
         }
     }
-    Ok(())
+    Ok(snapshot)
 }
 
-async fn copy_queues(snapshot: &ReservedSnapshot, store: &dyn JobStore) -> Result<u64, TableError> {
-    let mut count = 0;
+async fn copy_queues(
+    from: &Tables,
+    snapshot: &ReservedSnapshot,
+    store: &dyn JobStore,
+) -> Result<u64, TableError> {
+    let (mut count, now) = (0, micros(from.node().platform().wall_clock()));
     for name in queue_names(snapshot) {
         let (rows, target) = (QueueRows::new(&name), store.queue(&name));
-        if let Some(format) =
-            peek(&rows.queues, snapshot, name.as_bytes()).filter(|it| *it > FORMAT)
-        {
+        let format = peek(&rows.queues, snapshot, name.as_bytes()).unwrap_or(FORMAT);
+        if format > FORMAT {
             return Err(JobError::NewerFormat(format).into());
         }
         target.change(&Change::SetPaused(rows.peek_controls(snapshot).is_paused)).await?;
         for row in snapshot.within(&rows.statuses, Span::default()) {
-            let Some(job) = rows.addition_for(snapshot, &row)? else { continue };
+            let Some(mut job) = rows.addition_for(snapshot, &row)? else { continue };
+            // No dispatcher in the database would wake a reminder that waits in a line.
+            if name == Reminders::QUEUE
+                && job.status.postponement().is_some_and(Cause::keeps_place)
+                && let Some(place) = place_of(&job.spec.args, job.status.failures, now)
+            {
+                job.status.due = place.due;
+            }
             // Since an earlier copy, a cron job may have run or been declared again.
             let is_copied = target.job(job.id).await?.is_some();
             if is_copied {
@@ -135,6 +142,14 @@ async fn copy_queues(snapshot: &ReservedSnapshot, store: &dyn JobStore) -> Resul
             target.change(&Change::Add(Box::new(job))).await?;
             count += u64::from(!is_copied);
         }
+    }
+    let ids = |of: &ReservedSnapshot| -> Vec<_> {
+        let rows = |name: &String| of.within(&QueueRows::new(name).statuses, Span::default());
+        queue_names(of).iter().flat_map(rows).map(|row| JobId::at_end_of(row.key())).collect()
+    };
+    if ids(&from.fresh_reserved_snapshot().await?) != ids(snapshot) {
+        let why = "a job was added or has ended during the copy: stop the queues and whatever adds jobs, and repeat the copy";
+        return Err(TableError::WrongStore(why.to_owned()));
     }
     Ok(count)
 }

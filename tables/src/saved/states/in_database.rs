@@ -5,16 +5,13 @@ use std::ops::{Bound, RangeBounds};
 use serde::de::DeserializeOwned;
 
 use super::SavedStates;
-use crate::database::{Database, Purpose};
+use crate::database::{Database, PAGE_MAX, Purpose, first_write};
 use crate::error::{TableError, counted};
-use crate::store::{StateChange, StateKey, StateRange, StateWrite, StoredState};
+use crate::store::{StateChange, StateKey, StateRange, StoredState};
 
 /// The most bytes that one listing loads. Each state counts with its key and some overhead.
 const LISTED_BYTES_MAX: usize = 64 << 20;
 const OVERHEAD_BYTES: usize = 64;
-
-/// The most states in one query.
-const PAGE_MAX: usize = 256;
 
 impl<T: DeserializeOwned> SavedStates<T> {
     pub(super) async fn get_in(
@@ -34,13 +31,7 @@ impl<T: DeserializeOwned> SavedStates<T> {
         key: &str,
     ) -> Result<bool, TableError> {
         let key = self.key_of(key)?;
-        let removal_by = |owner| StateWrite {
-            key: key.clone(),
-            owner,
-            number: 1,
-            change: StateChange::Remove,
-            attachments: Vec::new(),
-        };
+        let removal_by = |owner| first_write(&key, owner, StateChange::Remove);
         loop {
             let loaded = database.insist(Purpose::Read, || database.store.load(&key)).await?;
             if loaded.owner.is_none() {
