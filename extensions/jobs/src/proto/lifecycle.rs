@@ -14,7 +14,7 @@ use serde::{Deserialize, Deserializer, Serialize};
 use starlings_runtime::service::backoff_delay;
 
 use super::id::JobId;
-use super::postponement::{Cause, Postponement};
+use super::postponement::Postponement;
 use super::wire::{AttemptId, Outcome, WorkerId, truncated};
 use super::{Micros, micros};
 
@@ -154,8 +154,8 @@ impl Status {
     }
 
     /// Why the job was postponed, unless an attempt has succeeded or failed since.
-    pub(crate) fn postponement(&self) -> Option<Cause> {
-        Postponement::read(self.error.as_deref()?).map(Postponement::cause)
+    pub(crate) fn postponement(&self) -> Option<Postponement<'_>> {
+        Postponement::read(self.error.as_deref()?)
     }
 
     pub(crate) fn claimed(&self, worker: WorkerId, token: u64, now: Micros, is_cron: bool) -> Self {

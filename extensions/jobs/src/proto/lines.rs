@@ -1,7 +1,7 @@
 //! The order of each actor's reminders, which the dispatcher keeps in memory.
 //!
-//! Jobs are claimed by due time, and a claimed reminder joins the *line* of its actor. It stays there until its handler may
-//! have had the call. Only the first one gets a worker. The others go back to the store, where they wait to be woken.
+//! Jobs are claimed by due time, and a claimed reminder joins the *line* of its actor. It stays there until its handler has
+//! succeeded or failed. Only the first one gets a worker. The others go back to the store, where they wait to be woken.
 //!
 //! Any node may delete a waiting job, so the first job of a line is *checked* in the store before it is woken.
 //!
@@ -87,9 +87,8 @@ impl Lines {
         }
         let keeps_place = match &*outcome {
             Outcome::Succeeded(_) | Outcome::Failed(_) => false,
-            Outcome::Postponed(why) => {
-                Cause::of(why).keeps_place() && outcome.recurrence().is_none()
-            }
+            // The check finds out whether it has been interrupted too often.
+            Outcome::Postponed(_) => outcome.recurrence().is_none(),
             // The job is due again at once, so it would return to the same place.
             Outcome::NotStarted | Outcome::Interrupted => true,
         };

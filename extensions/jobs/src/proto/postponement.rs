@@ -57,14 +57,6 @@ impl Cause {
         }
     }
 
-    /// Whether the handler certainly has not had the call. Only then does the reminder stay in its line.
-    pub(crate) const fn keeps_place(self) -> bool {
-        match self {
-            Self::InLine | Self::InLineBriefly | Self::NotStarted | Self::Unreachable => true,
-            Self::Interrupted | Self::WorkerLost => false,
-        }
-    }
-
     /// The first delay and the longest one, in seconds. The delay doubles in between.
     const fn delays_secs(self) -> (u64, u64) {
         match self {
@@ -112,6 +104,11 @@ impl<'a> Postponement<'a> {
 
     pub(crate) fn cause(self) -> Cause {
         Cause::of(self.why)
+    }
+
+    /// Whether the reminder stays first in its line. Repeated interruptions may be the handler's own doing.
+    pub(crate) fn keeps_place(self) -> bool {
+        self.cause() != Cause::Interrupted || self.count == 1
     }
 
     pub(crate) fn delay(self) -> Duration {

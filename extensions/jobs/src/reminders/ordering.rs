@@ -8,7 +8,7 @@ use crate::proto::Micros;
 use crate::proto::id::JobId;
 use crate::proto::lifecycle::Phase;
 use crate::proto::lines::{Checked, Lines, Place, occurrence_at};
-use crate::proto::postponement::Cause;
+use crate::proto::postponement::{Cause, Postponement};
 use crate::proto::wire::{Assignment, Outcome, Payload};
 use crate::store::{Change, Inheritance, QueueStore, decode};
 
@@ -32,7 +32,7 @@ impl Ordering {
         running.sort_unstable();
         for (job, status, args) in jobs.into_iter().flatten() {
             if (status.phase != Phase::Waiting
-                || status.postponement().is_some_and(Cause::keeps_place))
+                || status.postponement().is_some_and(Postponement::keeps_place))
                 && let Some(place) = place_of(&args, status.failures, time)
             {
                 ordering.lines.inherit(job, place, running.binary_search(&job).is_ok());
@@ -59,13 +59,14 @@ impl Ordering {
 pub(crate) async fn check(store: &dyn QueueStore, job: JobId, due: Micros) -> Checked {
     let Ok(status) = store.job(job).await else { return Checked::Coming };
     let Some(status) = status else { return Checked::Gone };
-    match (&status.phase, status.postponement()) {
+    let cause = status.postponement().filter(|it| it.keeps_place()).map(Postponement::cause);
+    match (&status.phase, cause) {
         (Phase::Running { .. }, _) => Checked::Unrecorded,
         (Phase::Waiting, Some(Cause::InLine | Cause::InLineBriefly)) if status.is_delayed => {
             drop(store.change(&Change::Retry(job, due)).await);
             Checked::Coming
         }
-        (Phase::Waiting, Some(cause)) if cause.keeps_place() => Checked::Coming,
+        (Phase::Waiting, Some(_)) => Checked::Coming,
         // It backs off, or it was interrupted and has kept its due time, so that it is claimed before the next one.
         (Phase::Waiting | Phase::Dead, _) => Checked::Gone,
     }

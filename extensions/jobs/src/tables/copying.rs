@@ -15,7 +15,7 @@ use crate::builder::is_in_database;
 use crate::error::JobError;
 use crate::proto::id::JobId;
 use crate::proto::lifecycle::{Decision, Phase, Status};
-use crate::proto::{micros, postponement::Cause};
+use crate::proto::{micros, postponement::Postponement};
 use crate::reminders::{Reminders, ordering::place_of};
 use crate::store::{Addition, Change, JobStore, OnKeyTaken, QueueStore, Spec, Target, encode};
 
@@ -129,7 +129,7 @@ async fn copy_queues(
             let Some(mut job) = rows.addition_for(snapshot, &row)? else { continue };
             // No dispatcher in the database would wake a reminder that waits in a line.
             if name == Reminders::QUEUE
-                && job.status.postponement().is_some_and(Cause::keeps_place)
+                && job.status.postponement().is_some_and(Postponement::keeps_place)
                 && let Some(place) = place_of(&job.spec.args, job.status.failures, now)
             {
                 job.status.due = place.due;

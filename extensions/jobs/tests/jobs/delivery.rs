@@ -238,6 +238,20 @@ fn the_order_outlasts_a_failing_init_and_a_crash_of_all_nodes() {
     });
 }
 
+// promise: reminder.order
+#[test]
+fn a_reminder_that_a_crash_has_interrupted_still_comes_before_the_next() {
+    simulate(async |world| {
+        let shop = Shop::start(&world, None).await?;
+        shop.agenda("x").set(vec![1, 2], secs(1), Task::Sleep(secs(5))).await?;
+        shop.log.until(1).await;
+        shop.crash_all_for(secs(1)).await?;
+        shop.log.until(3).await;
+        assert_eq!(shop.log.labels(), [1, 1, 2]);
+        Ok(())
+    });
+}
+
 /// A handler that aborts its process causes this sequence.
 // promise: reminder.failure: A failing `init`, a move or a lost node postpones a reminder, and is not its failure. The
 // loss of its worker is a failure from the second time in a row.
