@@ -548,12 +548,6 @@ impl Cache {
         }
     }
 
-    /// Like [`Cache::increment`], but a counter that this call creates expires after `ttl`. An existing counter keeps its
-    /// remaining time to live. Use it for a rate limit:
-    ///
-    /// ```
-    /// # use std::time::Duration;
-    /// # fn f(cache: &starlings_cache::Cache, user: &str) -> Result<bool, starlings_cache::CacheError> {
     /// Removes a key, and returns its value.
     ///
     /// For a counter, it removes only the amount that it returns, so other nodes can keep counting.

@@ -32,6 +32,12 @@ impl Cache {
         self.increment(key, change)
     }
 
+    /// Like [`Cache::increment`], but a counter that this call creates expires after `ttl`. An existing counter keeps its
+    /// remaining time to live. Use it for a rate limit:
+    ///
+    /// ```
+    /// # use std::time::Duration;
+    /// # fn f(cache: &starlings_cache::Cache, user: &str) -> Result<bool, starlings_cache::CacheError> {
     /// let requests = cache.increment_with_ttl(user, 1, Duration::from_secs(60))?;
     /// let is_allowed = requests <= 100;
     /// # Ok(is_allowed)
