@@ -67,6 +67,12 @@ impl Supervisor {
             {
                 *error = SpawnError::InitFailed(ExitReason::error(&*error));
             }
+            // The child has lost its name while its `init` was loading the saved state.
+            if let (SpawnError::InitFailed(reason), Some(name)) = (&*error, cluster_name)
+                && reason.kind() == ExitReason::REPLACED
+            {
+                *error = SpawnError::NameTaken(name.to_owned());
+            }
             if self.runs_once_elsewhere(key, error, cx) {
                 report = Input::Ignored { key };
             }
