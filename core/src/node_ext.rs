@@ -185,7 +185,7 @@ pub trait NodeExt {
     /// A query travels on its own lane, so it can overtake messages that you sent to that node earlier.
     ///
     /// Every node has the reports `node`, `actors`, `tree`, `events`, `sessions` and more, which the module
-    /// `inspection` describes. A program can add its own with [`Reports`](crate::inspection::Reports).
+    /// `inspection` describes. A program can add its own with [`Reports`].
     ///
     /// ```
     /// # use starlings::prelude::*;
