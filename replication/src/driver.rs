@@ -71,7 +71,7 @@ pub trait Effects<M: Machine>: Send + Sync + fmt::Debug + Sized + 'static {
         let _ = (node, machine);
     }
 
-    /// Answers a question from another node; both are [`batch`]es. An empty answer means that the question is unknown.
+    /// Answers a question from another node; both are [batches](crate::proto::batch). An empty answer means that the question is unknown.
     #[deprecated = "implement `on_question`, which can also reply at once"]
     fn answer(
         &self,
@@ -83,7 +83,7 @@ pub trait Effects<M: Machine>: Send + Sync + fmt::Debug + Sized + 'static {
         Vec::new()
     }
 
-    /// Answers a question from another node, at once or later while the server continues. Both are [`batch`]es, and an
+    /// Answers a question from another node, at once or later while the server continues. Both are [batches](crate::proto::batch), and an
     /// empty answer means that the question is unknown. The service must bound the number of pending replies.
     fn on_question(
         &self,
@@ -201,7 +201,7 @@ impl<M: Machine, S: Effects<M>> Driver<M, S> {
         server::child_on(S::ON_SERVICE_THREAD, id.into(), Arc::new(move |node| open(node)))
     }
 
-    /// Sends a question to this service on any node, and returns the answer; both are [`batch`]es.
+    /// Sends a question to this service on any node, and returns the answer; both are [batches](crate::proto::batch).
     ///
     /// # Errors
     /// `NoProc` if that node does not run the service, `Timeout` after 5 s, and any other [`CallError`].

@@ -77,7 +77,7 @@ impl AnyMailbox {
         self.push_info_waking_if(info, &|| true);
     }
 
-    /// Like [`Mailbox::push_info`], but wakes the actor only if `is_urgent` returns `true`. `is_urgent` is called under
+    /// Like `push_info`, but wakes the actor only if `is_urgent` returns `true`. `is_urgent` is called under
     /// the lock.
     pub(crate) fn push_info_waking_if(&self, info: Info, is_urgent: &dyn Fn() -> bool) {
         let mut locked = self.locked.lock();
@@ -90,7 +90,7 @@ impl AnyMailbox {
         }
     }
 
-    /// Like [`Mailbox::push_info`], for an event that the actor did not ask for. Returns `false` if the queue is too
+    /// Like `push_info`, for an event that the actor did not ask for. Returns `false` if the queue is too
     /// long.
     pub(crate) fn push_unasked(&self, info: Info) -> bool {
         let mut locked = self.locked.lock();
@@ -102,7 +102,7 @@ impl AnyMailbox {
         has_room
     }
 
-    /// Whether [`Mailbox::push_unasked`] would accept an event.
+    /// Whether `push_unasked` would accept an event.
     pub(crate) fn has_room_unasked(&self) -> bool {
         self.takes_unasked(&self.locked.lock())
     }
