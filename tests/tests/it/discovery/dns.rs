@@ -3,6 +3,7 @@
 use std::fs;
 use std::io::{Read as _, Write as _};
 use std::net::{TcpListener, TcpStream};
+use std::os::unix::process::CommandExt as _;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 
@@ -38,7 +39,9 @@ impl Dnsmasq {
         if !Self::is_here() {
             return None;
         }
-        let dns = Self::start_by(Command::new("dnsmasq"), free(), hosts, options);
+        // At 127.0.0.1, another test could take the port before dnsmasq does.
+        let address = free().replace("127.0.0.1", "127.0.53.1");
+        let dns = Self::start_by(Command::new("dnsmasq"), address, hosts, options);
         let deadline = Instant::now() + DEADLINE;
         while TcpStream::connect(&dns.address).is_err() {
             assert!(Instant::now() < deadline, "dnsmasq does not answer");
@@ -55,7 +58,7 @@ impl Dnsmasq {
         command.args(["--no-resolv", "--no-hosts", "--local-ttl=1", "--pid-file="]);
         command.arg(format!("--listen-address={ip}")).arg(format!("--port={port}"));
         command.arg(format!("--addn-hosts={}", folder.path().join("hosts").display()));
-        let child = command.args(options).stderr(Stdio::null()).spawn().unwrap();
+        let child = command.args(options).stderr(Stdio::null()).process_group(0).spawn().unwrap();
         Self { child, folder, address }
     }
 
@@ -68,7 +71,8 @@ impl Dnsmasq {
 
 impl Drop for Dnsmasq {
     fn drop(&mut self) {
-        let _ = self.child.kill();
+        // dnsmasq forks for each TCP connection, and those processes would go on answering.
+        let _ = Command::new("kill").args(["-KILL", "--", &format!("-{}", self.child.id())]).status();
         let _ = self.child.wait();
     }
 }
@@ -129,15 +133,17 @@ async fn answers_of_all_kinds_are_read() {
         builder = builder.discover(format!("dns:{name}?server={}", dns.address));
     }
     let node = builder.discover(format!("dns:a.test:1?server={broken_at}")).start().await.unwrap();
+    // On a busy machine, a query can time out. The node then repeats it.
     let known = known_once(&node, |known| {
-        known.iter().all(|it| it.error.is_some() || !it.places.is_empty())
+        known[..3].iter().all(|it| it.error.is_none() && !it.places.is_empty())
+            && known[1].places.len() == 4
+            && known[3..].iter().all(|it| it.error.is_some())
     });
     let known = known.await;
     let places = |at: usize| known[at].places.iter().map(|(at, _)| at.as_str()).collect::<Vec<_>>();
     assert_eq!(places(0), ["127.0.0.1:1", "[::1]:1"]);
     assert_eq!(places(1), ["127.0.0.1:1", "127.0.0.1:2", "[::1]:1", "[::1]:2"]);
     assert_eq!(places(2).len(), 200);
-    assert!(known[3].error.is_some() && known[4].error.is_some(), "{known:?}");
 
     drop(dns);
     let known = known_once(&node, |known| known[0].error.is_some()).await;
