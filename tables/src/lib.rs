@@ -41,6 +41,7 @@ mod lock;
 mod read_set;
 mod reform;
 mod reserved;
+mod retries;
 mod rewrite;
 mod saved;
 mod service;

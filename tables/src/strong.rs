@@ -65,6 +65,7 @@ impl Tables {
     pub async fn whereis_strong(&self, name: &str) -> Result<Option<AnyPid>, TableError> {
         if let Some(database) = self.database() {
             let held = database
+                .begin()
                 .insist(Purpose::Read, || database.store.holder(LockSpace::Names, name))
                 .await?;
             return held.map(|held| self.holder_in(&held)).transpose();

@@ -134,12 +134,12 @@ impl Tables {
         // Boxed, to keep the future of every takeover small.
         Box::pin(async {
             let key = Stage::key();
-            let loaded = database.insist(Purpose::Read, || database.store.load(&key)).await?;
+            let loaded = database.begin().load(&key).await?;
             let may_lack_copy = loaded.state.is_none() && self.are_started();
             let accept = || async {
                 if may_lack_copy && self.has_moved(database, kind).await? {
                     let record = || Stage::Moved.record(&*database.store, self.node());
-                    database.insist(Purpose::Write, record).await?;
+                    database.begin().insist(Purpose::Write, record).await?;
                 }
                 self.check_stage(&loaded).await
             };
@@ -184,7 +184,12 @@ impl Tables {
         loop {
             // The database is asked first, because the tables need a quorum.
             let range = records::page_of(uncopied.last().map_or(kind, |it| &it.kind), 1);
-            if !database.insist(Purpose::Read, || database.store.states(&range)).await?.is_empty() {
+            if !database
+                .begin()
+                .insist(Purpose::Read, || database.store.states(&range))
+                .await?
+                .is_empty()
+            {
                 return Ok(true);
             }
             let mut wanted = Wanted::default();

@@ -8,7 +8,7 @@ use std::task::Poll;
 use starlings_runtime::Node;
 use tokio::time::sleep;
 
-use super::retry_pause;
+use crate::retries::retry_pause;
 use crate::store::{
     Answer, DatabaseError, StateChange, StateKey, StateRange, StateWrite, Store, StoredState,
 };

@@ -8,9 +8,10 @@ use tokio::time::timeout;
 
 use super::{Hold, Holder, Lock, Locking};
 use crate::catalog::{LOCKS, NAMES};
-use crate::database::{Database, Purpose, retry_pause};
+use crate::database::{Database, Purpose};
 use crate::error::{TableError, counted};
 use crate::proto::WAIT_MAX;
+use crate::retries::retry_pause;
 use crate::service::Tables;
 use crate::store::{Acquired, Claim, ClaimId, DatabaseError, HeldKey, LockSpace};
 use crate::transaction::TRANSACTION_BYTES_MAX;
@@ -100,6 +101,7 @@ impl Locking {
                     }
                     database.holders.end(held.claim.number, Hold::Released);
                     database
+                        .begin()
                         .insist(Purpose::Release, || database.store.release(held.claim))
                         .await?;
                 }
@@ -158,7 +160,7 @@ impl Lock {
         claim: ClaimId,
     ) -> Result<(), TableError> {
         database.holders.end(claim.number, Hold::Released);
-        database.insist(Purpose::Release, || database.store.release(claim)).await?;
+        database.begin().insist(Purpose::Release, || database.store.release(claim)).await?;
         let (table, key) = &self.0.row;
         self.0.holder.tables.shared().waiters.wake(table, key);
         Ok(())

@@ -4,16 +4,15 @@ use std::time::Duration;
 
 use starlings_runtime::AnyPid;
 use starlings_runtime::service::encode_kept;
-use tokio::time::Instant;
 
 use super::ownership::Owner;
 use super::record::{Answer, Body, Decode, Record, Stored};
-use super::write_queue::OUTAGE_MAX;
 use crate::catalog::{LIVES, STATES};
 use crate::error::{PendingWrite, TableError};
 use crate::proto::keys::bytes_of;
 use crate::proto::row::Row;
 use crate::proto::{NoQuorumCause, View};
+use crate::retries::{Retries, Setback};
 use crate::service::Tables;
 use crate::transaction::{Encoded, Tx};
 use crate::write_window::WriteKind;
@@ -50,37 +49,36 @@ impl InTables {
 
     /// Runs a transaction. If its outcome is unknown, waits for it, and runs the transaction again if it was not committed.
     async fn run(&self, body: Body<'_>) -> Result<(), TableError> {
-        let deadline = Instant::now() + OUTAGE_MAX;
+        let mut retries = Retries::begin();
+        let mut unsettled: Option<PendingWrite> = None;
         loop {
-            let transaction = self.tables.transaction(|tx| {
-                tx.kind = WriteKind::SavedState;
-                body(tx)
-            });
-            match transaction.await {
-                Err(TableError::Unknown(unsettled)) => {
-                    if settle(unsettled, deadline).await? {
-                        return Ok(());
-                    }
+            let is_committed = match unsettled.take() {
+                Some(write) => write.settle().await,
+                None => {
+                    let transaction = self.tables.transaction(|tx| {
+                        tx.kind = WriteKind::SavedState;
+                        body(tx)
+                    });
+                    transaction.await.map(|()| true)
+                }
+            };
+            let setback = match is_committed {
+                Ok(true) => return Ok(()),
+                Err(TableError::Unknown(write)) => {
+                    unsettled = Some(write);
+                    Setback::InDoubt
                 }
                 // The voters may only be slow with a burst or with their disks, and the node's other writes may fill its queue.
-                Err(
+                Ok(false)
+                | Err(
                     TableError::NoQuorum(NoQuorumCause::Electing | NoQuorumCause::Stuck(_))
                     | TableError::Overloaded,
-                ) => {}
-                outcome => return outcome,
+                ) => Setback::Slow,
+                Err(error) => return Err(error),
+            };
+            if !retries.allow_another(setback).await {
+                return Err(unsettled.map_or_else(|| self.tables.trouble(), TableError::Unknown));
             }
-            if deadline <= Instant::now() {
-                return Err(self.tables.trouble());
-            }
-        }
-    }
-}
-
-async fn settle(mut unsettled: PendingWrite, deadline: Instant) -> Result<bool, TableError> {
-    loop {
-        match unsettled.settle().await {
-            Err(TableError::Unknown(again)) if Instant::now() < deadline => unsettled = again,
-            outcome => return outcome,
         }
     }
 }

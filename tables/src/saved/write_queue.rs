@@ -4,13 +4,13 @@
 //! of their bytes, so locks and the program's own transactions do not queue behind all of them.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use starlings_runtime::AnyPid;
 use tokio::sync::OwnedSemaphorePermit;
 
 use crate::error::TableError;
 use crate::fair_queue::{FairQueue, Limits};
+use crate::retries::OUTAGE_MAX;
 use crate::service::Tables;
 
 /// Most writes of saved state that one node has in flight, which is half of its limit for all writes. Further ones
@@ -19,11 +19,6 @@ const SAVES_MAX: usize = 512;
 
 /// The limit on their total size in bytes, which is half of the node's limit.
 const SAVES_BYTES_MAX: usize = 8 << 20;
-
-/// How long a write of saved state waits for slow voters or an unknown outcome, and how long it waits for room while no other one
-/// is committed. 15 s: that outlasts the election after a leader has fallen silent. Without a limit, an actor on a minority
-/// node would block in its handler, and answer no read until the partition heals.
-pub(super) const OUTAGE_MAX: Duration = Duration::from_secs(15);
 
 /// Shared by all instances on one node.
 struct Queue(FairQueue);

@@ -4,7 +4,6 @@ use starlings_replication::proto::batch::encode;
 
 use super::sides::HostList;
 use crate::catalog::HOSTS;
-use crate::database::Purpose;
 use crate::error::TableError;
 use crate::proto::keys::bytes_of;
 use crate::proto::row::Row;
@@ -28,7 +27,7 @@ fn key_of(id: &str) -> StateKey {
 pub(super) async fn read(tables: &Tables, id: &str) -> Result<HostList, TableError> {
     if let Some(database) = tables.database() {
         let key = key_of(id);
-        return Ok(list_in(&database.insist(Purpose::Read, || database.store.load(&key)).await?));
+        return Ok(list_in(&database.begin().load(&key).await?));
     }
     let key = bytes_of(id);
     tables.catch_up().await?;
@@ -54,12 +53,13 @@ pub(super) async fn replace(
         return replacement.await;
     };
     let key = key_of(id);
-    let seen = database.insist(Purpose::Read, || database.store.load(&key)).await?;
-    let (owner, loaded) = database.try_take_over(tables.node(), &key, seen.owner).await?;
+    let mut operation = database.begin();
+    let seen = operation.load(&key).await?;
+    let (owner, loaded) = operation.try_take_over(tables.node(), &key, seen.owner).await?;
     if loaded.owner != Some(owner) || list_in(&loaded) != *before {
         return Ok(false);
     }
     let change = StateChange::Save(StoredState { bytes: encode(after), form: 0 });
     let write = StateWrite { key, owner, number: 1, change, attachments: Vec::new() };
-    database.write(&write).await.map(|()| true)
+    operation.write(&write).await.map(|()| true)
 }

@@ -20,7 +20,7 @@ impl<T: DeserializeOwned> SavedStates<T> {
         key: &str,
     ) -> Result<Option<T>, TableError> {
         let key = self.key_of(key)?;
-        let loaded = database.insist(Purpose::Read, || database.store.load(&key)).await?;
+        let loaded = database.begin().load(&key).await?;
         loaded.state.map(|state| self.tables.decode_stored(&key, &state)).transpose()
     }
 
@@ -32,19 +32,20 @@ impl<T: DeserializeOwned> SavedStates<T> {
     ) -> Result<bool, TableError> {
         let key = self.key_of(key)?;
         let removal_by = |owner| first_write(&key, owner, StateChange::Remove);
+        let mut operation = database.begin();
         loop {
-            let loaded = database.insist(Purpose::Read, || database.store.load(&key)).await?;
+            let loaded = operation.load(&key).await?;
             if loaded.owner.is_none() {
                 // The load may show a removal that is not durable yet. No state has this random owner, so the write changes
                 // nothing, but it waits until that removal is durable.
                 let write = removal_by(self.tables.node().platform().random());
-                database.insist(Purpose::Write, || database.store.write(&write)).await?;
+                operation.insist(Purpose::Write, || database.store.write(&write)).await?;
                 return Ok(false);
             }
             let (owner, loaded) =
-                database.try_take_over(self.tables.node(), &key, loaded.owner).await?;
+                operation.try_take_over(self.tables.node(), &key, loaded.owner).await?;
             if loaded.owner == Some(owner) {
-                match database.write(&removal_by(owner)).await {
+                match operation.write(&removal_by(owner)).await {
                     Err(TableError::Replaced) => {}
                     outcome => return outcome.map(|()| loaded.state.is_some()),
                 }
@@ -92,7 +93,7 @@ pub(super) async fn load(
     let mut bytes = 0;
     while states.len() < count {
         range.count = PAGE_MAX.min(count - states.len());
-        let page = database.insist(Purpose::Read, || database.store.states(&range)).await?;
+        let page = database.begin().insist(Purpose::Read, || database.store.states(&range)).await?;
         let Some((last, _)) = page.last() else { break };
         range.from = successor(last);
         bytes += page

@@ -1,0 +1,55 @@
+//! The retries of one operation on a store, be it the tables or a database. All steps of the operation share one deadline.
+
+use std::time::Duration;
+
+use starlings_runtime::service::backoff_delay;
+use tokio::time::{Instant, sleep};
+
+use crate::proto::WAIT_MAX;
+
+/// How long an operation waits for slow voters or an unknown outcome. 15 s outlasts the election after a leader has fallen
+/// silent. Without a limit, an actor on a minority node would block in its handler, and answer no read until the partition heals.
+pub(crate) const OUTAGE_MAX: Duration = Duration::from_secs(15);
+
+/// The delay before an operation is tried again. It doubles up to the maximum.
+const RETRY_PAUSE_MIN: Duration = Duration::from_millis(2);
+const RETRY_PAUSE_MAX: Duration = Duration::from_millis(200);
+
+pub(crate) fn retry_pause(attempts: u32) -> Duration {
+    backoff_delay(RETRY_PAUSE_MIN, attempts, RETRY_PAUSE_MAX)
+}
+
+/// Why an attempt has neither succeeded nor been refused.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Setback {
+    /// The store cannot be reached, and nothing has changed.
+    Unavailable,
+    /// The store is electing a leader or is overloaded, and nothing has changed.
+    Slow,
+    /// A write may have been applied.
+    InDoubt,
+}
+
+#[derive(Debug)]
+pub(crate) struct Retries {
+    began: Instant,
+    count: u32,
+}
+
+impl Retries {
+    pub(crate) fn begin() -> Self {
+        Self { began: Instant::now(), count: 0 }
+    }
+
+    /// Waits until the next attempt is due, or returns `false` if the operation must fail. One attempt can take all of the time on
+    /// a connection that hangs, so there is always a second one.
+    pub(crate) async fn allow_another(&mut self, setback: Setback) -> bool {
+        let time_max = if setback == Setback::Unavailable { WAIT_MAX } else { OUTAGE_MAX };
+        if self.count > 0 && self.began.elapsed() >= time_max {
+            return false;
+        }
+        sleep(retry_pause(self.count)).await;
+        self.count += 1;
+        true
+    }
+}
