@@ -19,3 +19,5 @@ mod restores;
 mod servers;
 mod tls;
 mod transactions;
+#[cfg(feature = "upgrade")]
+mod upgrade;
