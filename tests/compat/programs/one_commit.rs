@@ -55,7 +55,7 @@ async fn copy(node: &Node, postgres: starlings_postgres::Postgres) -> Result<u64
 
 fn main() {
     assert_eq!(TableError::WrongStore(String::new()).kind(), "WrongStore");
-    let _ = (ExitReason::NO_STORE, starlings::DeadLetterReason::NotStored);
+    let _ = (ExitReason::NO_STORE, starlings::actors::DeadLetterReason::NotStored);
     World::seeds(1).run(async |world| {
         let [a] = world.start(["a"], start).await?;
         let meter = a.keyed::<Meter>("meters").get("gas");
