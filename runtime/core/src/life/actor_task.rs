@@ -60,14 +60,12 @@ impl<A: Actor> ActorTask<A> {
     ) -> Self {
         let mut cx = Cx::new(ending.node.clone(), cell, handoff);
         let init = async move {
-            if let Some(arrival) = cx.handoff().and_then(Handoff::take_arrival) {
-                arrival.await;
-                if cx.handoff().and_then(Handoff::refusal).is_some() {
-                    return InitResult(Err(ExitReason::Normal), cx);
-                }
-            }
-            if let Some(handoff) = cx.handoff() {
-                handoff.note_started();
+            let arrived = match cx.handoff().and_then(Handoff::take_arrival) {
+                Some(arrival) => arrival.await,
+                None => Ok(()),
+            };
+            if cx.handoff().is_some_and(|handoff| !handoff.begin_init(arrived)) {
+                return InitResult(Err(ExitReason::Normal), cx);
             }
             // `init` is called inside the future, because a hand-written `init` may panic before it returns its own
             // future.

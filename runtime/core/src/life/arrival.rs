@@ -143,7 +143,8 @@ impl dyn ActorRecord {
         };
         if let (CallError::BadMessage(why), Some(handoff)) = (&error, self.core().handoff()) {
             source.node.counters().note_refused();
-            handoff.report_dead_letter(source.node, "", &DeadLetterReason::BadMessage(why.clone()));
+            let reason = DeadLetterReason::BadMessage(why.clone());
+            source.node.report_dead_letter(handoff.recipient(), "", &reason);
         } else {
             self.note_refused(source, &error);
         }

@@ -24,7 +24,7 @@ use crate::life::arrival::{Cast, decode_cast};
 use crate::life::cell::{ActorRecord, Unhandled};
 use crate::life::core::Core;
 use crate::life::crash_history::CrashHistory;
-use crate::life::handoff::{Busy, Encoded, HAND_ON_BYTES_MAX, Handoff};
+use crate::life::handoff::{Busy, Encoded, HAND_ON_BYTES_MAX, Handoff, OVERTAKEN};
 use crate::message::erased::{AnyItem, AnyMessage};
 use crate::message::mailbox::{Fill, Item};
 use crate::node::Node;
@@ -209,7 +209,7 @@ impl ChunkWriter {
 pub(super) fn on_exit(node: &Node, core: &Core, handoff: &Handoff, reason: &ExitReason) {
     let Some(parent) = core.parent() else { return };
     let supervisor = BuildHasherDefault::<DefaultHasher>::new().hash_one(parent) as u32;
-    let Some(verdict) = handoff.update_crash_history(supervisor, reason) else { return };
+    let Some(verdict) = handoff.judge_exit(supervisor, reason) else { return };
     if let Some(recovery) = verdict.recovery {
         crate::supervisor::report_inherited_crash(parent, core.pid().clone(), recovery);
     } else if verdict.history.is_hopeless() {
@@ -237,7 +237,7 @@ pub(super) fn hand_off_unhandled(
                 && let Some(node) = &node
             {
                 let reason = DeadLetterReason::CannotHandOff(why);
-                handoff.report_dead_letter(node, message.method_name(), &reason);
+                node.report_dead_letter(handoff.recipient(), message.method_name(), &reason);
             }
             cell.refuse(&mut **message, CallError::NoProc);
         }
@@ -254,10 +254,7 @@ fn append(
     writer: &mut ChunkWriter,
     message: &dyn AnyMessage,
 ) -> Result<(), String> {
-    let is_stale = handoff.has_session_marker();
-    if let Some(why) = handoff.why_barred(is_stale) {
-        return Err(why.to_owned());
-    }
+    let is_stale = handoff.judge_oldest_cast()?;
     if !message.actor_type().hands_off_casts {
         return Err("the actor type does not set `HANDS_OFF_CASTS`".to_owned());
     }
@@ -281,7 +278,7 @@ pub(super) fn inherit(
             for _ in 0..late.count_casts() {
                 cell.mailbox().note_handled();
             }
-            return handoff.drop_late_chunk(node, late);
+            return handoff.drop_chunk(node, &late, OVERTAKEN);
         }
         None => return,
     };
@@ -299,7 +296,8 @@ pub(super) fn inherit(
             Err(error) => {
                 cell.mailbox().note_handled();
                 let reason = DeadLetterReason::CannotHandOff(error.to_string());
-                handoff.report_dead_letter(node, entry.map_or("", |it| it.method), &reason);
+                let method = entry.map_or("", |it| it.method);
+                node.report_dead_letter(handoff.recipient(), method, &reason);
             }
         }
     }

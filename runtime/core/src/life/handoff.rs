@@ -4,12 +4,16 @@
 //! of keyed actors. The service gives it the values that earlier instances have left, and collects the remaining values
 //! when the instance exits. The chunks of the [backlog](super::backlog) are transferred in the same way.
 //!
+//! A handoff has three parts: the instance's identity, which is set once and read without a lock; the data that it has
+//! inherited; and its phase, which holds what exists only during that phase.
+//!
 //! Invariant: a value leaves a handoff exactly once. It is consumed when an actor whose `init` has read it starts,
 //! delivered to the actor as an event, or returned to the service.
 
 use std::collections::VecDeque;
 use std::fmt;
-use std::sync::{Arc, Weak};
+use std::mem::{replace, take};
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -44,7 +48,7 @@ pub const HAND_ON_BYTES_MAX: usize = 8 << 20;
 const BACKLOG_BYTES_MAX: usize = 256 << 20;
 
 /// Why [stale](super::backlog) casts are dropped.
-const OVERTAKEN: &str =
+pub(super) const OVERTAKEN: &str =
     "another instance took over while a connection was lost, and may have handled later messages";
 
 /// Why a state handoff failed, either in sending the value or in taking it. Nothing has changed.
@@ -126,87 +130,118 @@ impl Encoded {
 /// The values that one instance of an actor has received from its predecessors, and those that it leaves to its
 /// successor.
 #[derive(Default)]
-pub struct Handoff(Mutex<Values>);
+pub struct Handoff {
+    /// The kind and key of a keyed actor, or an empty string and a cluster name.
+    name: OnceLock<(Arc<str>, Arc<str>)>,
+    /// The host of a keyed actor, which receives its [`Notice`]s, and the `shutdown` time of its type.
+    host: OnceLock<(AnyPid, Duration)>,
+    state: Mutex<State>,
+}
 
 #[derive(Default)]
-struct Values {
-    /// Values from earlier instances that the actor has not seen yet.
-    received: VecDeque<Encoded>,
-    /// Values that `init` has read. They are returned to the service if the start fails.
-    read: Vec<Encoded>,
+struct State {
+    phase: Phase,
+    inherited: Inherited,
+    /// The value for the next instance.
     left: Option<Encoded>,
-    /// The future that must complete before `init` runs.
-    arrival: Option<BoxFuture<'static, ()>>,
-    /// If set when `arrival` completes, `init` is skipped and the spawn fails with this error.
-    refusal: Option<Box<SpawnError>>,
-    /// The kind and key of a keyed actor, or an empty string and a cluster name.
-    name: Option<(Arc<str>, Arc<str>)>,
-    /// Set once the actor has started.
-    actor: Option<Weak<dyn AnyCell>>,
+    /// Set once the instance is asked to exit, which can happen in any phase.
+    stop: Option<Stop>,
+    /// Whether a drain stops the instance with the reason `Idle`.
     is_idle: bool,
-    /// The host of a keyed actor, which receives its [`Notice`]s.
-    host: Option<AnyPid>,
-    /// The `shutdown` time of a keyed actor's type.
-    shutdown_time: Option<Duration>,
-    /// Whether the instance was asked to exit, and [settles](super::draining) with its mailbox open.
-    is_settling: bool,
-    /// How long `terminate` may take, if the instance was asked to exit.
-    terminate_time: Option<Duration>,
-    /// When that time is up.
-    terminate_by: Option<Instant>,
+    /// Whether the instance has lost its name, its shard or its saved state.
+    is_superseded: bool,
     /// The actor's pending replies.
     pending_replies: BusyCount,
     /// The actor's tasks and one-shot timers.
     work: BusyCount,
-    /// Called if `init` waits for another instance to start.
-    on_wait: Option<Box<dyn FnOnce() + Send>>,
-    /// Chunks of casts, in the order in which they are to be handled.
-    backlog: VecDeque<Encoded>,
-    phase: Phase,
-    /// The [`SessionLost`] markers that are still among the actor's messages.
-    lost_sessions: BusyCount,
-    /// Whether the instance has lost its name, its shard or its saved state.
-    is_superseded: bool,
-    /// How many inherited casts the instance has taken from `backlog`.
-    taken_casts: u64,
-    /// How many casts the instance has inherited, and the history that came with them.
-    inherited_casts: u64,
-    inherited_history: CrashHistory,
-    /// Set if the message loop has ended on an inherited cast.
-    attempt: Option<Attempt>,
-    /// Set if the instance has exited because of an inherited cast.
-    next_history: Option<CrashHistory>,
 }
 
-impl Values {
-    /// Whether a chunk is stale, and an actor that has begun `handled` messages has begun one from its own mailbox.
-    const fn is_overtaken(&self, chunk: &Encoded, handled: u64) -> bool {
-        chunk.is_stale() && handled > self.taken_casts
+/// What earlier instances have left.
+#[derive(Default)]
+struct Inherited {
+    /// The values that the actor has not seen yet.
+    values: VecDeque<Encoded>,
+    /// Chunks of casts, in the order in which they are to be handled. An exiting instance adds its own.
+    backlog: VecDeque<Encoded>,
+    /// How many casts have come, and how many of them the instance has taken from `backlog`.
+    casts: u64,
+    taken_casts: u64,
+    history: CrashHistory,
+    /// The [`SessionLost`] markers that are still among the actor's messages.
+    lost_sessions: BusyCount,
+}
+
+/// The lifecycle phase of the instance. It only advances.
+enum Phase {
+    /// `init` may run when `arrival` has succeeded.
+    Waiting { arrival: Option<Arrival>, on_wait: Option<OnWait> },
+    /// `init` is skipped, and the spawn fails with this error.
+    Refused(Box<SpawnError>),
+    /// The values that `init` has read are returned to the service if the start fails.
+    Initializing { read: Vec<Encoded>, on_wait: Option<OnWait> },
+    /// `init` has succeeded.
+    Running(Weak<dyn AnyCell>),
+    /// The instance handles no more messages.
+    Exiting(Weak<dyn AnyCell>, Exit),
+    /// The service has collected the values that the instance has left.
+    Collected,
+}
+
+type Arrival = BoxFuture<'static, Result<(), SpawnError>>;
+
+/// Called if `init` waits for another instance to start.
+type OnWait = Box<dyn FnOnce() + Send>;
+
+#[derive(Default)]
+struct Exit {
+    /// When the time for `terminate` is up, if the instance was asked to exit.
+    terminate_by: Option<Instant>,
+    /// Whether `terminate` has returned, and the instance is waiting until its state is saved.
+    is_flushing: bool,
+    /// Set if the message loop has ended on an inherited cast.
+    attempt: Option<Attempt>,
+    /// The history that the backlog takes along.
+    history: CrashHistory,
+}
+
+#[derive(Clone, Copy)]
+struct Stop {
+    /// How long `terminate` may take.
+    terminate_time: Duration,
+    /// Whether the instance [settles](super::draining) with its mailbox open.
+    is_settling: bool,
+}
+
+impl Default for Phase {
+    fn default() -> Self {
+        Self::Waiting { arrival: None, on_wait: None }
+    }
+}
+
+impl State {
+    /// The actor, once it has started.
+    fn actor(&self) -> Option<Arc<dyn AnyCell>> {
+        let (Phase::Running(actor) | Phase::Exiting(actor, _)) = &self.phase else { return None };
+        actor.upgrade()
     }
 
-    fn why_barred(&self, is_stale: bool) -> Option<&'static str> {
+    const fn exit(&mut self) -> Option<&mut Exit> {
+        if let Phase::Exiting(_, exit) = &mut self.phase { Some(exit) } else { None }
+    }
+
+    /// Whether a chunk is stale, and an actor that has begun `handled` messages has begun one from its own mailbox.
+    const fn is_overtaken(&self, chunk: &Encoded, handled: u64) -> bool {
+        chunk.is_stale() && handled > self.inherited.taken_casts
+    }
+
+    /// Returns why a cast must not be passed to another instance, or `None` if it may be.
+    fn why_barred(&mut self, is_stale: bool) -> Option<&'static str> {
         if is_stale && self.is_superseded {
             return Some(OVERTAKEN);
         }
-        self.next_history
-            .is_some_and(CrashHistory::is_hopeless)
-            .then_some("the actor keeps crashing on the casts that it inherits")
+        let is_hopeless = self.exit()?.history.is_hopeless();
+        is_hopeless.then_some("the actor keeps crashing on the casts that it inherits")
     }
-}
-
-/// The lifecycle phase of the instance.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-enum Phase {
-    /// `init` is not allowed to run yet.
-    #[default]
-    Waiting,
-    Started,
-    /// The instance handles no more messages.
-    Terminating,
-    /// The instance is waiting until its state is saved.
-    Flushing,
-    /// The service has collected the values that the instance has left.
-    Collected,
 }
 
 /// A guard that is counted while it exists, for example to keep a keyed actor from being passivated.
@@ -238,102 +273,94 @@ pub(crate) struct ValueReceived;
 impl Handoff {
     /// Makes `init` wait for `arrival`, which completes when the values in transit have arrived.
     pub fn wait_for(&self, arrival: BoxFuture<'static, ()>) {
-        self.0.lock().arrival = Some(arrival);
+        self.start_if(Box::pin(async {
+            arrival.await;
+            Ok(())
+        }));
     }
 
     /// Makes `init` wait for `gate` first. If `gate` fails, the spawn fails with its error.
-    pub fn start_if(self: &Arc<Self>, gate: BoxFuture<'static, Result<(), SpawnError>>) {
-        let arrival = self.take_arrival();
-        let handoff = Arc::downgrade(self);
-        self.wait_for(Box::pin(async move {
-            match (gate.await, arrival) {
-                (Err(error), _) => {
-                    if let Some(handoff) = handoff.upgrade() {
-                        handoff.0.lock().refusal = Some(Box::new(error));
-                    }
-                }
-                (Ok(()), Some(arrival)) => arrival.await,
-                (Ok(()), None) => {}
-            }
-        }));
+    pub fn start_if(&self, gate: BoxFuture<'static, Result<(), SpawnError>>) {
+        let Phase::Waiting { arrival, .. } = &mut self.state.lock().phase else { return };
+        *arrival = Some(match arrival.take() {
+            Some(later) => Box::pin(async {
+                gate.await?;
+                later.await
+            }),
+            None => gate,
+        });
     }
 
     /// Sets a function that is called once if `init` waits for a keyed or named actor that may not have started.
     pub fn on_wait(&self, act: Box<dyn FnOnce() + Send>) {
-        self.0.lock().on_wait = Some(act);
+        if let Phase::Waiting { on_wait, .. } = &mut self.state.lock().phase {
+            *on_wait = Some(act);
+        }
     }
 
-    /// Sets the name that all instances of the actor share: see [`Cx::lasting_name`](crate::Cx::lasting_name).
+    /// Sets the name that all instances of the actor share: see [`Cx::lasting_name`](crate::Cx::lasting_name). It is set once.
     pub fn set_name(&self, kind: Arc<str>, name: Arc<str>) {
-        self.0.lock().name = Some((kind, name));
+        _ = self.name.set((kind, name));
     }
 
-    /// Sets the actor that receives the [`Notice`]s of a keyed instance, and the `shutdown` time of its type.
+    /// Sets the actor that receives the [`Notice`]s of a keyed instance, and the `shutdown` time of its type. They are set once.
     pub fn set_host(&self, host: AnyPid, shutdown_time: Duration) {
-        let mut values = self.0.lock();
-        values.host = Some(host);
-        values.shutdown_time = Some(shutdown_time);
+        _ = self.host.set((host, shutdown_time));
     }
 
     /// Whether the instance was asked to exit, but must still receive the messages of its key, because it may owe replies.
     #[must_use]
     pub fn is_settling(&self) -> bool {
-        self.0.lock().is_settling
+        self.state.lock().stop.is_some_and(|stop| stop.is_settling)
     }
 
     /// Gives the actor a value, or a chunk of casts, from another instance. Stale casts become dead letters if the actor has
     /// already begun a message of its own.
     pub fn give(&self, value: Encoded) {
-        let mut values = self.0.lock();
-        let actor = values.actor.as_ref().and_then(Weak::upgrade);
-        let casts = value.is_backlog().then(|| value.count_casts());
-        if let Some(casts) = casts {
-            if let Some(actor) =
-                actor.as_ref().filter(|it| values.is_overtaken(&value, it.fill().handled))
-            {
-                drop(values);
-                if let Some(node) = actor.core().pid().home().owner() {
-                    self.drop_chunks(&node, [value], OVERTAKEN);
-                }
-                return;
-            }
-            values.inherited_casts += casts;
-            values.inherited_history = values.inherited_history.or(value.crash_history());
-            let precedes = |chunk: &Encoded| value.is_from_waiting() || !chunk.is_from_waiting();
-            let place = values.backlog.iter().rposition(precedes);
-            values.backlog.insert(place.map_or(0, |before| before + 1), value);
-        } else {
-            values.received.push_back(value);
-        }
-        let Some(actor) = actor else { return };
-        // This runs under the lock, so that the casts are counted before the actor can take them.
-        if let Some(count) = casts {
-            actor.note_inherited(count);
-        }
-        drop(values);
-        actor.push_info(if casts.is_some() {
-            Info::new(Inherit)
-        } else {
+        let mut state = self.state.lock();
+        let actor = state.actor();
+        let marker = if !value.is_backlog() {
+            state.inherited.values.push_back(value);
             Info::new(ValueReceived)
-        });
+        } else if let Some(actor) =
+            actor.as_ref().filter(|it| state.is_overtaken(&value, it.fill().handled))
+        {
+            drop(state);
+            let Some(node) = actor.core().pid().home().owner() else { return };
+            return self.drop_chunk(&node, &value, OVERTAKEN);
+        } else {
+            let Inherited { backlog, casts, history, .. } = &mut state.inherited;
+            *casts += value.count_casts();
+            *history = history.or(value.crash_history());
+            // This runs under the lock, so that the casts are counted before the actor can take them.
+            actor.iter().for_each(|actor| actor.note_inherited(value.count_casts()));
+            let precedes = |chunk: &Encoded| value.is_from_waiting() || !chunk.is_from_waiting();
+            let place = backlog.iter().rposition(precedes);
+            backlog.insert(place.map_or(0, |before| before + 1), value);
+            Info::new(Inherit)
+        };
+        drop(state);
+        if let Some(actor) = actor {
+            actor.push_info(marker);
+        }
     }
 
     /// Whether the actor handles no more messages, and is running `terminate`.
     #[must_use]
     pub fn is_terminating(&self) -> bool {
-        self.0.lock().phase == Phase::Terminating
+        self.state.lock().exit().is_some_and(|exit| !exit.is_flushing)
     }
 
     /// Whether the actor has calls that it has started to handle, but has not answered.
     #[must_use]
     pub fn owes_replies(&self) -> bool {
-        !self.0.lock().pending_replies.is_zero()
+        !self.state.lock().pending_replies.is_zero()
     }
 
     /// Whether the actor has taken any message. Valid while the actor is running or being torn down.
     #[must_use]
     pub fn has_taken_messages(&self) -> bool {
-        let actor = self.0.lock().actor.as_ref().and_then(Weak::upgrade);
+        let actor = self.state.lock().actor();
         actor.is_some_and(|actor| actor.fill().handled > 0)
     }
 
@@ -341,10 +368,10 @@ impl Handoff {
     /// handling a message, while messages or callers wait for it, and while it has tasks or one-shot timers.
     #[must_use]
     pub fn handled_at_rest(&self) -> Option<u64> {
-        let values = self.0.lock();
-        let is_free = values.pending_replies.is_zero() && values.work.is_zero();
-        let actor = values.actor.as_ref().filter(|_| is_free)?.upgrade();
-        drop(values);
+        let state = self.state.lock();
+        let is_free = state.pending_replies.is_zero() && state.work.is_zero();
+        let actor = is_free.then(|| state.actor())?;
+        drop(state);
         let fill = actor?.fill();
         (fill.is_waiting && fill.postponed == 0).then_some(fill.handled)
     }
@@ -352,77 +379,90 @@ impl Handoff {
     /// Returns the actor's exit reason while the actor is being torn down.
     #[must_use]
     pub fn exit_reason(&self) -> Option<ExitReason> {
-        let actor = self.0.lock().actor.as_ref()?.upgrade();
+        let actor = self.state.lock().actor();
         actor?.core().ended()
     }
 
     /// Records that the instance has lost its name, its shard or its saved state, so that the stale casts which it leaves
     /// become dead letters.
     pub fn note_superseded(&self, node: &Node) {
-        self.0.lock().is_superseded = true;
+        self.state.lock().is_superseded = true;
         // An exiting instance has put its casts here already. A running one drops those that it has inherited at its exit.
-        if self.0.lock().phase != Phase::Started {
+        if !matches!(self.state.lock().phase, Phase::Initializing { .. } | Phase::Running(_)) {
             self.drop_barred_backlog(node);
         }
     }
 
     /// Makes the actor exit with the reason `Idle` when it is drained.
     pub fn note_idle(&self) {
-        self.0.lock().is_idle = true;
+        self.state.lock().is_idle = true;
     }
 
     /// Takes the values for the next instance, after this one has exited. The instance's own value comes first.
     #[must_use]
     pub fn take_left(&self) -> Vec<Encoded> {
-        let mut values = self.0.lock();
-        let name = values.name.clone();
-        let phase = Phase::Collected;
-        let Values { received, read, left, actor, mut backlog, phase, next_history, .. } =
-            std::mem::replace(&mut *values, Values { name, phase, ..Values::default() });
-        drop(values);
-        if phase != Phase::Waiting {
+        let collected = State { phase: Phase::Collected, ..State::default() };
+        let State { phase, inherited, left, .. } = replace(&mut *self.state.lock(), collected);
+        let Inherited { values, mut backlog, .. } = inherited;
+        if !matches!(phase, Phase::Waiting { .. } | Phase::Refused(_)) {
             backlog.iter_mut().for_each(Encoded::mark_from_started);
         }
-        if let Some(first) = backlog.front_mut() {
-            first.set_crash_history(next_history.unwrap_or_default());
+        let (first, history) = match phase {
+            Phase::Initializing { read, .. } => (read, CrashHistory::default()),
+            Phase::Running(_) => (Vec::from_iter(left), CrashHistory::default()),
+            Phase::Exiting(_, exit) => (Vec::from_iter(left), exit.history),
+            Phase::Waiting { .. } | Phase::Refused(_) | Phase::Collected => Default::default(),
+        };
+        if let Some(chunk) = backlog.front_mut() {
+            chunk.set_crash_history(history);
         }
-        let left = left.filter(|_| actor.is_some());
-        left.into_iter().chain(read).chain(received).chain(backlog).collect()
+        first.into_iter().chain(values).chain(backlog).collect()
     }
 }
 
 /// Methods that the actor calls.
 impl Handoff {
-    pub(crate) fn take_arrival(&self) -> Option<BoxFuture<'static, ()>> {
-        self.0.lock().arrival.take()
+    pub(crate) fn take_arrival(&self) -> Option<Arrival> {
+        let Phase::Waiting { arrival, .. } = &mut self.state.lock().phase else { return None };
+        arrival.take()
     }
 
-    /// Records that `init` is about to run.
-    pub(crate) fn note_started(&self) {
-        self.advance(Phase::Waiting, Phase::Started);
+    /// Ends the wait with the outcome of the arrival. Returns whether `init` may run, which it may not once the service has
+    /// given the instance up.
+    pub(crate) fn begin_init(&self, arrived: Result<(), SpawnError>) -> bool {
+        let phase = &mut self.state.lock().phase;
+        let Phase::Waiting { on_wait, .. } = phase else {
+            return !matches!(phase, Phase::Collected);
+        };
+        *phase = match arrived {
+            Ok(()) => Phase::Initializing { read: Vec::new(), on_wait: on_wait.take() },
+            Err(error) => Phase::Refused(Box::new(error)),
+        };
+        matches!(phase, Phase::Initializing { .. })
     }
 
     pub(crate) fn note_wait(&self) {
-        let act = self.0.lock().on_wait.take();
-        if let Some(act) = act {
-            act();
-        }
+        let mut state = self.state.lock();
+        let Phase::Initializing { on_wait, .. } = &mut state.phase else { return };
+        let Some(act) = on_wait.take() else { return };
+        drop(state);
+        act();
     }
 
-    pub(crate) fn note_asked_to_exit(&self, is_settling: bool, terminate_time: Duration) {
-        let mut values = self.0.lock();
-        values.is_settling = is_settling && matches!(values.phase, Phase::Waiting | Phase::Started);
-        values.terminate_time = Some(terminate_time);
+    pub(crate) fn note_asked_to_exit(&self, may_settle: bool, terminate_time: Duration) {
+        let mut state = self.state.lock();
+        let has_ended = matches!(state.phase, Phase::Exiting(..) | Phase::Collected);
+        state.stop = Some(Stop { terminate_time, is_settling: may_settle && !has_ended });
     }
 
     /// Tells the host that the instance passivates itself, unless it is already stopping. Returns `false` if it has no host.
     pub(crate) fn note_passivating(&self, node: &Node) -> bool {
-        let mut values = self.0.lock();
-        let Some(shutdown_time) = values.shutdown_time else { return false };
-        if values.terminate_time.is_none() {
+        let Some(&(_, terminate_time)) = self.host.get() else { return false };
+        let mut state = self.state.lock();
+        if state.stop.is_none() {
             // `terminate` may begin before the host has reacted.
-            values.terminate_time = Some(shutdown_time);
-            drop(values);
+            state.stop = Some(Stop { terminate_time, is_settling: false });
+            drop(state);
             self.notify_host(node, Notice::Passivating);
         }
         true
@@ -430,63 +470,64 @@ impl Handoff {
 
     /// Records that the mailbox has been shut. The host must not send the key's messages to the next instance before that.
     pub(crate) fn end_settling(&self, node: &Node) {
-        let was_settling = std::mem::take(&mut self.0.lock().is_settling);
-        if was_settling {
+        if self.state.lock().stop.as_mut().is_some_and(|stop| take(&mut stop.is_settling)) {
             self.notify_host(node, Notice::Settled);
         }
     }
 
     fn notify_host(&self, node: &Node, notice: fn(Arc<str>) -> Notice) {
-        let values = self.0.lock();
-        let Some((host, (_, key))) = values.host.clone().zip(values.name.clone()) else { return };
-        drop(values);
-        node.notify(&host, notice(key));
+        if let Some(((host, _), (_, key))) = self.host.get().zip(self.name.get()) {
+            node.notify(host, notice(Arc::clone(key)));
+        }
     }
 
     pub(crate) fn note_terminating(&self) {
-        self.advance(Phase::Started, Phase::Terminating);
-        let mut values = self.0.lock();
-        values.terminate_by = values.terminate_time.map(|it| saturating_add(Instant::now(), it));
+        let State { phase, stop, .. } = &mut *self.state.lock();
+        let Phase::Running(actor) = phase else { return };
+        let terminate_by = stop.map(|it| saturating_add(Instant::now(), it.terminate_time));
+        *phase = Phase::Exiting(Weak::clone(actor), Exit { terminate_by, ..Exit::default() });
     }
 
     /// How long a call from `terminate` may wait for its callee to start: half of the time that `terminate` has left, and at
     /// least a tenth of its whole time.
     pub(crate) fn start_wait_max(&self) -> Option<Duration> {
-        let values = self.0.lock();
-        let left = values.terminate_by?.saturating_duration_since(Instant::now());
-        Some((left / 2).max(values.terminate_time? / 10))
+        let mut state = self.state.lock();
+        let left = state.exit()?.terminate_by?.saturating_duration_since(Instant::now());
+        Some((left / 2).max(state.stop?.terminate_time / 10))
     }
 
     pub(crate) fn note_flushing(&self) {
-        self.advance(Phase::Terminating, Phase::Flushing);
-    }
-
-    fn advance(&self, from: Phase, to: Phase) {
-        let phase = &mut self.0.lock().phase;
-        if *phase == from {
-            *phase = to;
+        if let Some(exit) = self.state.lock().exit() {
+            exit.is_flushing = true;
         }
     }
 
     pub(crate) fn busy(&self) -> Busy {
-        self.0.lock().work.add()
+        self.state.lock().work.add()
     }
 
     pub(crate) fn refusal(&self) -> Option<SpawnError> {
-        self.0.lock().refusal.as_deref().cloned()
+        let Phase::Refused(error) = &self.state.lock().phase else { return None };
+        Some(SpawnError::clone(error))
     }
 
     pub(crate) fn name(&self) -> Option<(Arc<str>, Arc<str>)> {
-        self.0.lock().name.clone()
+        self.name.get().cloned()
+    }
+
+    /// It is displayed as `kind/key` for a keyed actor, and as the cluster name for a singleton.
+    pub(crate) fn recipient(&self) -> Recipient<'_> {
+        let (kind, name) = self.name.get().map_or(("", ""), |(kind, name)| (&**kind, &**name));
+        Recipient { kind: Some(kind).filter(|kind| !kind.is_empty()), name }
     }
 
     /// Returns `kind/key` for a keyed actor, and the cluster name for a singleton.
     pub(crate) fn address(&self) -> String {
-        self.with_recipient(|to| to.to_string())
+        self.recipient().to_string()
     }
 
     pub(crate) fn add_pending_reply(&self) -> Busy {
-        self.0.lock().pending_replies.add()
+        self.state.lock().pending_replies.add()
     }
 
     pub(crate) fn leave<T: Serialize + ?Sized>(
@@ -495,31 +536,34 @@ impl Handoff {
         value: &T,
     ) -> Result<(), HandOnError> {
         let value = Encoded::new(node, value)?;
-        self.0.lock().left = Some(value);
+        self.state.lock().left = Some(value);
         Ok(())
     }
 
     pub(crate) fn read<T: DeserializeOwned>(&self, node: &Node) -> Result<T, HandOnError> {
-        let first = self.0.lock().received.front().cloned();
+        let first = self.state.lock().inherited.values.front().cloned();
         // Decode outside of the lock, because decoding runs application code.
         let value = first.ok_or(HandOnError::Nothing)?.read(node)?;
-        let mut values = self.0.lock();
-        let first = values.received.pop_front().filter(|_| values.actor.is_none());
-        values.read.extend(first);
+        let State { phase, inherited, .. } = &mut *self.state.lock();
+        if let (Some(first), Phase::Initializing { read, .. }) =
+            (inherited.values.pop_front(), phase)
+        {
+            read.push(first);
+        }
         Ok(value)
     }
 
     /// Records that `init` has succeeded. The values that it has not read are delivered as events.
     pub(crate) fn note_init_succeeded(&self, actor: &Arc<dyn AnyCell>) {
-        let mut values = self.0.lock();
-        values.actor = Some(Arc::downgrade(actor));
-        values.read = Vec::new();
-        values.on_wait = None;
-        let count = values.received.len();
-        if !values.backlog.is_empty() {
-            actor.note_inherited(values.backlog.iter().map(Encoded::count_casts).sum());
+        let mut state = self.state.lock();
+        let Phase::Initializing { .. } = state.phase else { return };
+        state.phase = Phase::Running(Arc::downgrade(actor));
+        let Inherited { values, backlog, .. } = &state.inherited;
+        let count = values.len();
+        if !backlog.is_empty() {
+            actor.note_inherited(backlog.iter().map(Encoded::count_casts).sum());
         }
-        drop(values);
+        drop(state);
         for _ in 0..count {
             actor.push_info(Info::new(ValueReceived));
         }
@@ -527,110 +571,91 @@ impl Handoff {
 
     /// Returns the event for a [`ValueReceived`] marker, unless a handler has read the value in the meantime.
     pub(crate) fn take_event(&self, node: &Node) -> Option<Info> {
-        let value = self.0.lock().received.pop_front()?;
+        let value = self.state.lock().inherited.values.pop_front()?;
         Some(Info::failure(HandedOn { node: node.clone(), value }))
     }
 
     /// Returns the reason with which a drain stops the actor, if that differs from the usual one.
     pub(crate) fn drain_reason(&self) -> Option<ExitReason> {
-        self.0.lock().is_idle.then(passivated)
+        self.state.lock().is_idle.then(passivated)
     }
 }
 
 /// Methods that the backlog uses.
 impl Handoff {
     pub(super) fn has_backlog(&self) -> bool {
-        !self.0.lock().backlog.is_empty()
+        !self.state.lock().inherited.backlog.is_empty()
     }
 
     /// Takes the next chunk for an actor that has begun `handled` messages. The error holds a chunk that has come too late.
     pub(super) fn take_chunk(&self, handled: u64) -> Option<Result<Encoded, Encoded>> {
-        let mut values = self.0.lock();
-        let chunk = values.backlog.pop_front()?;
-        let is_late = values.is_overtaken(&chunk, handled);
-        values.taken_casts += chunk.count_casts();
+        let mut state = self.state.lock();
+        let chunk = state.inherited.backlog.pop_front()?;
+        let is_late = state.is_overtaken(&chunk, handled);
+        state.inherited.taken_casts += chunk.count_casts();
         Some(if is_late { Err(chunk) } else { Ok(chunk) })
     }
 
-    pub(super) fn drop_late_chunk(&self, node: &Node, chunk: Encoded) {
-        self.drop_chunks(node, [chunk], OVERTAKEN);
-    }
-
     pub(super) fn mark_backlog_stale(&self) {
-        self.0.lock().backlog.iter_mut().for_each(Encoded::mark_stale);
-    }
-
-    /// Whether a [`SessionLost`] marker follows the oldest cast that the actor has not begun.
-    pub(super) fn has_session_marker(&self) -> bool {
-        !self.0.lock().lost_sessions.is_zero()
+        self.state.lock().inherited.backlog.iter_mut().for_each(Encoded::mark_stale);
     }
 
     pub(super) fn mark_lost_session(&self) -> SessionLost {
-        SessionLost { _count: self.0.lock().lost_sessions.add() }
+        SessionLost { _count: self.state.lock().inherited.lost_sessions.add() }
     }
 
-    /// Returns why a cast must not be passed to another instance, or `None` if it may be.
-    pub(super) fn why_barred(&self, is_stale: bool) -> Option<&'static str> {
-        self.0.lock().why_barred(is_stale)
+    /// Returns whether the oldest cast that the actor has not begun is stale, which it is if a [`SessionLost`] marker follows
+    /// it. The error says why the cast must not be passed to another instance.
+    pub(super) fn judge_oldest_cast(&self) -> Result<bool, &'static str> {
+        let mut state = self.state.lock();
+        let is_stale = !state.inherited.lost_sessions.is_zero();
+        state.why_barred(is_stale).map_or(Ok(is_stale), Err)
     }
 
     pub(super) fn drop_barred_backlog(&self, node: &Node) {
-        let mut values = self.0.lock();
+        let mut state = self.state.lock();
         let mut barred = Vec::new();
-        for chunk in std::mem::take(&mut values.backlog) {
-            match values.why_barred(chunk.is_stale()) {
+        for chunk in take(&mut state.inherited.backlog) {
+            match state.why_barred(chunk.is_stale()) {
                 Some(why) => barred.push((chunk, why)),
-                None => values.backlog.push_back(chunk),
+                None => state.inherited.backlog.push_back(chunk),
             }
         }
-        drop(values);
-        for (chunk, why) in barred {
-            self.drop_chunks(node, [chunk], why);
-        }
+        drop(state);
+        barred.iter().for_each(|(chunk, why)| self.drop_chunk(node, chunk, why));
     }
 
     /// Records that the message loop has ended on an inherited cast, after it had begun this many.
     pub(super) fn note_exit_on_inherited_cast(&self, begun_casts: u64) {
-        let mut values = self.0.lock();
-        values.attempt = Some(Attempt { inherited_casts: values.inherited_casts, begun_casts });
+        if let State { phase: Phase::Exiting(_, exit), inherited, .. } = &mut *self.state.lock() {
+            exit.attempt = Some(Attempt { inherited_casts: inherited.casts, begun_casts });
+        }
     }
 
     /// Adds the exit to the backlog's history. Returns `None` if no inherited cast has caused it.
-    pub(super) fn update_crash_history(
-        &self,
-        supervisor: u32,
-        reason: &ExitReason,
-    ) -> Option<Verdict> {
-        let mut values = self.0.lock();
-        let verdict = values.inherited_history.after(values.attempt?, supervisor, reason)?;
-        values.next_history = Some(verdict.history);
+    pub(super) fn judge_exit(&self, supervisor: u32, reason: &ExitReason) -> Option<Verdict> {
+        let mut state = self.state.lock();
+        let verdict = state.inherited.history.after(state.exit()?.attempt?, supervisor, reason)?;
+        state.exit()?.history = verdict.history;
         Some(verdict)
     }
 
-    fn drop_chunks(&self, node: &Node, chunks: impl IntoIterator<Item = Encoded>, why: &str) {
+    pub(super) fn drop_chunk(&self, node: &Node, chunk: &Encoded, why: &str) {
         let reason = DeadLetterReason::CannotHandOff(why.to_owned());
-        self.with_recipient(|to| {
-            for chunk in chunks {
-                node.drop_backlog(to, &chunk, &reason);
-            }
-        });
+        node.drop_backlog(self.recipient(), chunk, &reason);
     }
 
     pub(super) fn leave_backlog(&self, node: &Node, part: Part, mut chunks: Vec<Encoded>) {
         if chunks.is_empty() {
             return;
         }
-        let mut values = self.0.lock();
-        let why = if values.phase == Phase::Collected {
+        let mut state = self.state.lock();
+        let why = if matches!(state.phase, Phase::Collected) {
             "the actor was killed together with its `Keyed` child"
         } else {
-            let backlog = &mut values.backlog;
+            let backlog = &mut state.inherited.backlog;
             match part {
-                Part::Taken => {
-                    for chunk in chunks.drain(..).rev() {
-                        backlog.push_front(chunk);
-                    }
-                }
+                Part::Taken => chunks.drain(..).rev().for_each(|chunk| backlog.push_front(chunk)),
                 Part::Queued => backlog.extend(chunks.drain(..)),
             }
             let mut bytes = 0;
@@ -642,17 +667,8 @@ impl Handoff {
             chunks.extend(backlog.drain(fitting..));
             "the casts that wait for the actor exceed 256 MiB"
         };
-        drop(values);
-        self.drop_chunks(node, chunks, why);
-    }
-
-    pub(super) fn report_dead_letter(&self, node: &Node, method: &str, reason: &DeadLetterReason) {
-        self.with_recipient(|to| node.report_dead_letter(to, method, reason));
-    }
-
-    fn with_recipient<T>(&self, act: impl FnOnce(Recipient<'_>) -> T) -> T {
-        let (kind, name) = self.name().unwrap_or_default();
-        act(Recipient { kind: Some(&*kind).filter(|kind| !kind.is_empty()), name: &name })
+        drop(state);
+        chunks.iter().for_each(|chunk| self.drop_chunk(node, chunk, why));
     }
 }
 
@@ -662,7 +678,7 @@ impl Node {
     #[must_use]
     pub fn has_lost_conflict(&self, instance: &AnyPid) -> bool {
         let handoff = self.cell_of(instance).and_then(|cell| cell.core().handoff());
-        handoff.is_some_and(|handoff| handoff.0.lock().is_superseded)
+        handoff.is_some_and(|handoff| handoff.state.lock().is_superseded)
     }
 }
 
