@@ -4,8 +4,9 @@
 //!
 //! | file | holds |
 //! |---|---|
-//! | `table` | the state of the keys |
-//! | `starting`, `stopping` | the start and the exit of one instance |
+//! | `table` | the [lives](crate::proto::life) of the keys, and the values of keys without an instance |
+//! | `driving` | the driver of those lives |
+//! | `starting` | the start of one instance, and the window for starts |
 //! | `sweeping` | the passivation of idle actors |
 //! | `keeping` | the keys whose actors always run |
 //! | `moving` | the handoff of one shard |
@@ -15,49 +16,47 @@
 //! A host that is asked to stop first closes its shards, and keeps serving meanwhile. If it exits in any other way, its
 //! actors are killed, and what they have handed on by then is left for other nodes.
 
+mod driving;
 mod keeping;
 mod leaving;
 mod moving;
 mod starting;
-mod stopping;
 mod sweeping;
 mod table;
 mod troubles;
 
+use std::sync::Arc;
+use std::time::Duration;
+
 use serde::{Deserialize, Serialize};
 use starlings_cache::{CacheChanged, CacheLagged, OpenCaches};
 use starlings_registry::Key;
-use starlings_replication::proto::batch::encode;
 use starlings_runtime::service::{Need, Notice, RelayedCall};
 use starlings_runtime::{
-    AnyPid, Cx, Escaped, ExitReason, Node, NodeEvent, NodeInstance, Reply, Result, SpawnError,
-    actor,
+    AnyPid, Cx, Escaped, ExitReason, Node, NodeEvent, NodeInstance, Reply, Result, Timeout, actor,
 };
-use tokio::time::Instant;
 
 use crate::error::KeyedError;
+use crate::proto::life::{Event, Request};
 use crate::proto::window::TICK;
-use crate::proto::{Order, Shard, kind_of, shard_of};
+use crate::proto::{Order, Refusal, Shard, kind_of, shard_of};
 use crate::service::{self, Keying};
 use crate::spec::Rules;
 use crate::stats::Stats;
+use driving::{Caller, Due};
 use keeping::{Keeping, RecordsChanged, RecordsFetched, RecordsWritten};
 pub(crate) use leaving::Leave;
 use leaving::{Leaving, Stop};
-use moving::{NotesExpired, Overdue};
-use starting::{Blocked, Exited, PauseOver, Started, Starts};
-use stopping::Checks;
+use moving::Overdue;
+use starting::{Blocked, Reported, Starts};
 use sweeping::Sweep;
-use table::{Asker, Counts, Stage, Table};
+use table::{Stage, Table};
 use troubles::{Trouble, Troubles};
 
 /// A shard is reported as skewed when it has this many actors or more, and nine tenths of those of a host that has at least
 /// [`SKEW_SHARDS_MIN`] shards.
 const SKEW_ACTORS_MIN: usize = 64;
 const SKEW_SHARDS_MIN: usize = 4;
-
-/// The lease on the pid of a settling instance. It is short, because the loss of that instance's node changes no route.
-const SETTLING_LEASE_MS: u32 = 250;
 
 /// The answer to a question for a pid. Its fields are sent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -75,34 +74,6 @@ pub(crate) struct Opened {
     pub(crate) on: Option<NodeInstance>,
 }
 
-/// Why a host does not do what it is asked for. Its variants are sent.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) enum Refusal {
-    /// The shard is not open here, or the records of its kept keys have yet to arrive.
-    Later,
-    Full,
-    Start(Failure),
-    Unconfirmed,
-}
-
-/// Why an actor did not start. Not the error itself: that may get variants, and the schema of a call may not.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Failure {
-    encoded: Vec<u8>,
-    text: String,
-}
-
-impl Failure {
-    fn new(error: &SpawnError) -> Self {
-        Self { encoded: encode(error), text: error.to_string() }
-    }
-
-    pub(crate) fn into_error(self) -> SpawnError {
-        let in_words = |_| SpawnError::InitFailed(ExitReason::error(&self.text));
-        postcard::from_bytes(&self.encoded).unwrap_or_else(in_words)
-    }
-}
-
 pub(crate) struct Host {
     pid: AnyPid,
     kind: Key,
@@ -111,7 +82,8 @@ pub(crate) struct Host {
     table: Table,
     keeping: Keeping,
     starts: Starts,
-    checks: Checks,
+    /// The timer for the earliest deadline of a key, and its time. It keeps running if that deadline is removed.
+    alarm: Option<(Duration, Timeout)>,
     troubles: Troubles,
     /// How many actors have been passivated.
     passivations: u64,
@@ -127,7 +99,7 @@ pub(crate) struct Host {
     is_ticking: bool,
 }
 
-/// Comes every [`TICK`] while instances are queued or stopping.
+/// Comes every [`TICK`] while instances are queued, shards are left to close, or an evacuation is awaited.
 #[derive(Debug)]
 struct Tick;
 
@@ -157,7 +129,7 @@ impl Host {
             pid: me.clone(),
             table: Table::new(rules.shape.slots),
             starts: Starts::new(rules.concurrency),
-            checks: Checks::new(),
+            alarm: None,
             troubles: Troubles::new(kind.clone()),
             passivations: 0,
             moves: 0,
@@ -172,8 +144,9 @@ impl Host {
             service,
         };
         host.refresh_all_kept(&keys, cx);
+        let service = Arc::clone(&host.service);
         cx.node().at_stop(cx.pid().any(), move |reason| {
-            node.notify(&me, Stop { reason: reason.clone(), asked_at: Instant::now() });
+            node.notify(&me, Stop { reason: reason.clone(), asked_at: service.now() });
         });
         Ok(host)
     }
@@ -182,7 +155,8 @@ impl Host {
     /// first session with this node.
     #[call]
     fn find(&mut self, key: String, reply: Reply<Result<Found, Refusal>>, cx: &mut Cx<Self>) {
-        self.answer(&key, Need::Started, Asker::Find(reply), cx);
+        let caller = Caller::Find(reply);
+        self.request(&key, Request { caller, need: Need::Started, accepts_settling: false }, cx);
     }
 
     /// Keeps the actor of a key running, or releases it.
@@ -223,36 +197,25 @@ impl Host {
         cx: &mut Cx<Self>,
     ) {
         let need = if is_started { Need::Started } else { Need::Mailbox };
-        match self.settling_instance(&key, cx) {
-            Some(pid) => {
-                let found = Found { serial: pid.serial(), lease_ms: SETTLING_LEASE_MS };
-                let on = Some(pid.instance().clone());
-                reply.send(Ok(Opened { found, on }));
-            }
-            None => self.answer(&key, need, Asker::Open(reply), cx),
-        }
+        self.request(
+            &key,
+            Request { caller: Caller::Open(reply), need, accepts_settling: true },
+            cx,
+        );
     }
 
     /// Passes a call to the instance of a key, which answers it in the host's place.
     #[call]
     fn relay(&mut self, key: String, call: RelayedCall, reply: Reply<()>, cx: &mut Cx<Self>) {
-        if self.settling_instance(&key, cx).is_some() {
-            return RelayedCall::refuse(reply);
-        }
-        // The caller asks again after a refusal, which is counted then.
-        let current =
-            self.has_room_for(self.shard_of(&key), &key).then(|| self.instance_for(&key, cx).ok());
-        match current.flatten().and_then(|current| current.instance.pid.as_ref()) {
-            Some(pid) => call.deliver(cx.node(), pid, reply),
-            None => RelayedCall::refuse(reply),
-        }
+        let caller = Caller::Relay(call, reply);
+        self.request(&key, Request { caller, need: Need::Mailbox, accepts_settling: true }, cx);
     }
 
     /// Returns whether the actor was running.
     #[call]
     fn passivate(&mut self, key: String, cx: &mut Cx<Self>) -> Result<bool, Refusal> {
         let shard = self.open_shard_of(&key).ok_or(Refusal::Later)?;
-        Ok(self.passivate_on_request(shard, &key, cx))
+        Ok(self.passivate_on_request(shard, &key.into(), cx))
     }
 
     /// Gives up all shards, and returns whether that has emptied the host.
@@ -267,13 +230,8 @@ impl Host {
     }
 
     #[info]
-    fn started(&mut self, started: Started, cx: &mut Cx<Self>) {
-        self.on_started(started, cx);
-    }
-
-    #[info]
-    fn exited(&mut self, exited: Exited, cx: &mut Cx<Self>) {
-        self.on_exited(exited, cx);
+    fn reported(&mut self, reported: Reported, cx: &mut Cx<Self>) {
+        self.on_reported(reported, cx);
     }
 
     #[info]
@@ -315,14 +273,9 @@ impl Host {
     }
 
     #[info]
-    fn notes_expired(&mut self, expired: NotesExpired, cx: &mut Cx<Self>) {
-        self.recheck_awaited(expired.0, cx);
-    }
-
-    #[info]
     fn node_changed(&mut self, event: NodeEvent, cx: &mut Cx<Self>) {
-        for shard in 0..self.rules.shape.slots {
-            self.recheck_awaited(shard, cx);
+        for (shard, key) in self.table.awaiting() {
+            self.report(shard, &key, Event::Prompted, cx);
         }
         if matches!(event, NodeEvent::Up { hidden: false, .. }) {
             self.fetch_records_again(cx);
@@ -330,8 +283,8 @@ impl Host {
     }
 
     #[info]
-    fn pause_over(&mut self, over: PauseOver, cx: &mut Cx<Self>) {
-        self.on_pause_over(over, cx);
+    fn due(&mut self, _: Due, cx: &mut Cx<Self>) {
+        self.on_due(cx);
     }
 
     #[info]
@@ -341,7 +294,6 @@ impl Host {
         if let Some(leaving) = &mut self.leaving {
             leaving.window.tick(true);
         }
-        self.check_stopping(cx.node());
         self.report_evacuation(cx);
         self.start_queued(cx);
         self.close_shards(cx);
@@ -402,11 +354,10 @@ impl Host {
     }
 
     fn stats(&self) -> Stats {
-        let Counts { actors, values, value_bytes } = self.table.counts();
         Stats {
-            actors: actors as u64,
-            values: values as u64,
-            value_bytes: value_bytes as u64,
+            actors: self.table.census.actors as u64,
+            values: self.table.values as u64,
+            value_bytes: self.table.value_bytes as u64,
             failed_starts: self.troubles.count(Trouble::FailedStart),
             dropped_values: self.troubles.count(Trouble::DroppedValue),
             refused: self.troubles.count(Trouble::NoRoom),
@@ -414,7 +365,7 @@ impl Host {
             crashes: self.troubles.count(Trouble::Crash),
             kills: self.troubles.count(Trouble::Kill),
             skews: self.troubles.count(Trouble::Skew),
-            starts: self.starts.count(),
+            starts: self.starts.last_id,
             passivations: self.passivations,
             moves: self.moves,
         }
@@ -422,10 +373,8 @@ impl Host {
 
     /// Sets the timer for the next [`Tick`], if anything waits for one.
     fn keep_ticking(&mut self, cx: &Cx<Self>) {
-        let is_needed = self.starts.has_queue()
-            || !self.checks.is_empty()
-            || self.leaving.is_some()
-            || !self.evacuations.is_empty();
+        let is_needed =
+            self.starts.has_queue() || self.leaving.is_some() || !self.evacuations.is_empty();
         if is_needed && !std::mem::replace(&mut self.is_ticking, true) {
             cx.send_after(TICK, Tick);
         }
@@ -433,10 +382,10 @@ impl Host {
 
     /// Warns if a new actor's shard has nearly all actors of this host.
     fn check_skew(&mut self, shard: Shard, key: &str, node: &Node) {
-        let count = self.table.count_current(shard);
+        let count = self.table.shard(shard).census.current;
         if count >= SKEW_ACTORS_MIN
             && count.is_power_of_two()
-            && 10 * count >= 9 * self.table.counts().actors
+            && 10 * count >= 9 * self.table.census.actors
             && self.table.count_open() >= SKEW_SHARDS_MIN
         {
             let why = "only the part of a key before its first slash chooses the shard: write `user-1` instead of `user/1`";

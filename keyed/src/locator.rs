@@ -9,8 +9,8 @@ use starlings_runtime::{AnyPid, BoxFuture, CallError, Node, Pid, RefError};
 use tokio::time::{Instant, timeout};
 
 use crate::error::KeyedError;
-use crate::host::{Found, Host, HostMessage, HostMethods as _, Opened, Refusal};
-use crate::proto::kind_of;
+use crate::host::{Found, Host, HostMessage, HostMethods as _, Opened};
+use crate::proto::{Refusal, kind_of};
 use crate::routes::{OpenShard, Owner, Routes, Version};
 use crate::service;
 

@@ -7,11 +7,12 @@
 //!
 //! | file | what it decides |
 //! |---|---|
-//! | `wire` | the names, and their metadata |
+//! | `wire` | the names, their metadata, and the refusals of hosts |
 //! | `candidates` | which nodes run a kind, and whether they agree on it |
 //! | `shards` | when this node takes, opens, closes and gives up a shard |
 //! | `late` | which owners of a shard are told of the actors that still run on this node |
 //! | `balance` | which shards move, so that all nodes have the same number |
+//! | `life` | when the instances of one key start and stop |
 //! | `window` | how many actors a host starts or stops at a time |
 //! | `report` | the state of a kind, for people |
 //!
@@ -21,6 +22,7 @@
 mod balance;
 mod candidates;
 mod late;
+pub(crate) mod life;
 mod report;
 mod shards;
 pub(crate) mod window;
@@ -44,11 +46,11 @@ pub use report::{KindInfo, Move, MoveCause, RebalanceStatus};
 #[doc(hidden)]
 pub use RebalanceStatus as Evening;
 use shards::{Context, Shards};
+pub(crate) use wire::{Failure, Refusal, SHARDS_MAX, Shard, shard_of};
 pub use wire::{
     KIND_BYTES_MAX, SHARDS_MAX as SLOTS_MAX, Shard as Slot, kind_of, shard_of as slot_of,
 };
 use wire::{Mark, Name, Stage};
-pub(crate) use wire::{SHARDS_MAX, Shard, shard_of};
 
 /// What happens to the kinds, as this node sees them.
 #[derive(Debug, Clone, PartialEq, Eq)]

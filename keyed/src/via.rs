@@ -12,8 +12,9 @@ use tokio::task::coop::consume_budget;
 use tokio::time::{Instant, timeout_at};
 
 use crate::error::KeyedError;
-use crate::host::{Host, HostMethods as _, Refusal};
+use crate::host::{Host, HostMethods as _};
 use crate::kind::Kind;
+use crate::proto::Refusal;
 
 /// How long a message waits while no node has its key. 5 s, as a call waits for its answer.
 const OWNER_WAIT_MAX: Duration = Duration::from_secs(5);

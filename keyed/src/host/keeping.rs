@@ -23,8 +23,9 @@ use starlings_runtime::{AnyPid, Cx, Reply};
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep, timeout_at};
 
-use super::{Host, Refusal};
-use crate::proto::Shard;
+use super::Host;
+use crate::proto::life::Event;
+use crate::proto::{Refusal, Shard};
 use fetched::Fetched;
 pub(super) use fetched::RecordsFetched;
 
@@ -156,7 +157,7 @@ impl Host {
         self.table.set_kept(self.shard_of(key), key, is_kept);
         let Some(shard) = self.open_shard_of(key) else { return };
         if is_kept {
-            self.continue_key(shard, key, cx);
+            self.report(shard, &key.into(), Event::Prompted, cx);
         }
         if pending.is_some() {
             return;

@@ -3,6 +3,7 @@
 //! Shards close one after another, while the concurrency limit ([`Window`]) leaves room for their actors to stop. The others keep serving meanwhile.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use starlings_runtime::{Cx, ExitReason, Reply};
 use tokio::time::Instant;
@@ -19,7 +20,8 @@ pub(crate) struct Leave;
 #[derive(Debug)]
 pub(super) struct Stop {
     pub(super) reason: ExitReason,
-    pub(super) asked_at: Instant,
+    /// In the time of the service.
+    pub(super) asked_at: Duration,
 }
 
 /// Exists while the host has shards left to close.
@@ -57,7 +59,7 @@ impl Host {
         while let Some(leaving) = &mut self.leaving
             && (leaving
                 .window
-                .has_room(self.checks.len() + leaving.closing.values().sum::<usize>())
+                .has_room(self.table.census.stopping + leaving.closing.values().sum::<usize>())
                 || leaving.hurry_at <= Instant::now())
         {
             match self
@@ -65,7 +67,7 @@ impl Host {
                 .apply(|state, now, out| state.close_next(now, kind, is_stopping, out))
             {
                 Some(shard) => {
-                    if let count @ 1.. = self.table.count_current(shard) {
+                    if let count @ 1.. = self.table.shard(shard).census.current {
                         leaving.closing.insert(shard, count);
                     }
                 }
@@ -111,7 +113,7 @@ impl Host {
         let has_failed =
             self.service.read(|state| state.is_active(kind) || !state.has_takers(kind));
         let is_empty = !has_failed
-            && self.table.counts().actors == 0
+            && self.table.census.actors == 0
             && self.service.read(|state| state.is_open_elsewhere(kind, shards));
         if is_empty || has_failed {
             for done in self.evacuations.drain(..) {
@@ -136,7 +138,7 @@ impl Host {
 
     /// Exits once the host has neither shards nor late actors.
     pub(super) fn exit_if_done(&self, cx: &Cx<Self>) {
-        if !self.is_candidate && self.checks.is_empty() {
+        if !self.is_candidate && self.table.census.stopping == 0 {
             let gave_way = "another node declared this keyed actor type first, with a different actor or number of shards: use the same declaration on all nodes";
             let asked = self.stop.as_ref().map(|stop| stop.reason.clone());
             cx.stop(asked.unwrap_or_else(|| ExitReason::error(gave_way)));

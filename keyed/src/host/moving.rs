@@ -14,25 +14,19 @@ use starlings_registry::proto::names::Value;
 use starlings_replication::proto::batch::encode;
 use starlings_runtime::service::Encoded;
 use starlings_runtime::{AnyPid, Cx, NodeInstance};
-use tokio::time::Instant;
 
 use super::Host;
-use super::table::{Awaited, Instance, Stage, Stopping, with_key};
+use super::driving::Removed;
+use super::table::{Life, Stage, with_key};
 use crate::proto::Shard;
+use crate::proto::life::{Event, Instance, Stopping};
 
 /// How long a shard waits for the ends of its actors. 250 ms: most end within it, and all its keys wait meanwhile.
 const DRAIN_WAIT_MAX: Duration = Duration::from_millis(250);
 
-/// How long a disconnected node may take to come back before its late actors count as lost.
-const RECONNECT_WAIT: Duration = Duration::from_secs(2);
-
 /// A shard has waited long enough for its actors.
 #[derive(Debug)]
 pub(super) struct Overdue(pub(super) Shard);
-
-/// The notes that came with a shard have expired, unless they were renewed.
-#[derive(Debug)]
-pub(super) struct NotesExpired(pub(super) Shard);
 
 /// What is said of a late actor. It travels as a value without a key. Its fields are sent.
 #[derive(Debug, Serialize, Deserialize)]
@@ -72,15 +66,15 @@ impl Host {
     /// Makes the actors of a shard finish their messages and exit.
     pub(super) fn drain(&mut self, shard: Shard, cx: &Cx<Self>) {
         self.table.set_stage(shard, Stage::Draining);
-        self.table.clear_pauses(shard);
-        for (key, current) in self.table.take_all_current(shard) {
-            self.stop(shard, key, current, cx);
+        let patience = self.patience();
+        for key in self.table.live_keys(shard) {
+            self.report(shard, &key, Event::StopRequested { patience }, cx);
         }
         self.supersede_if_lost(shard);
-        if self.table.all_stopping(shard).all(|(_, stopping)| stopping.is_late) {
+        if self.table.shard(shard).census.draining == 0 {
             self.release(shard);
         } else {
-            self.table.limit_stage(shard, cx.timeout(DRAIN_WAIT_MAX, Overdue(shard)));
+            self.table.shard_mut(shard).deadline = Some(cx.timeout(DRAIN_WAIT_MAX, Overdue(shard)));
         }
         if let Some(leaving) = &mut self.leaving {
             leaving.on_drained(shard);
@@ -90,10 +84,11 @@ impl Host {
 
     /// Stops the actors of a shard that was lost in a conflict after their current messages, because the winner's actors are
     /// already running.
-    fn supersede_if_lost(&mut self, shard: Shard) {
+    fn supersede_if_lost(&self, shard: Shard) {
         if self.service.read(|state| state.has_lost(&self.kind, shard)) {
             let node = self.service.node();
-            for (_, Stopping { instance, .. }) in self.table.all_stopping(shard) {
+            let lives = self.table.shard(shard).lives.values();
+            for Stopping { instance, .. } in lives.filter_map(Life::stopping) {
                 instance.handoff.note_superseded(node);
                 if let Some(pid) = &instance.pid {
                     node.stop_hosted(pid);
@@ -113,8 +108,12 @@ impl Host {
         }
     }
 
-    /// Sends what a late instance has left to the next host of its shard.
-    pub(super) fn send_after_shard(&self, shard: Shard, key: &str, left: Vec<Encoded>) {
+    /// Passes what an instance has left to the key's next instance, or to the next host of its shard if it is late.
+    pub(super) fn collect(&mut self, shard: Shard, key: &str, removed: &Removed) {
+        let left = removed.instance.handoff.take_left();
+        if !removed.is_late {
+            return left.into_iter().for_each(|value| self.table.give(shard, key, value));
+        }
         let last_note = Note::of(key, self.service.node().instance(), None, None);
         self.hand_on(shard, with_key(key, left).chain([last_note]).collect());
         let shard = (&self.kind, shard);
@@ -122,8 +121,9 @@ impl Host {
     }
 
     /// Sends or renews the note about the late instance of a key, if it has one.
-    pub(super) fn send_note(&mut self, shard: Shard, key: &str) {
-        let Some(late) = self.table.stopping(shard, key).filter(|it| it.is_late) else { return };
+    pub(super) fn send_note(&self, shard: Shard, key: &str) {
+        let stopping = self.table.life(shard, key).and_then(Life::stopping);
+        let Some(late) = stopping.filter(|it| it.is_late) else { return };
         let Instance { pid, handoff, .. } = &late.instance;
         let settling = pid.as_ref().filter(|_| handoff.is_settling()).map(AnyPid::serial);
         let note = Note::of(key, self.pid.instance(), Some(self.note_time()), settling);
@@ -136,18 +136,10 @@ impl Host {
     pub(super) fn abandon(&mut self) {
         let mut left = Vec::new();
         for shard in 0..self.rules.shape.slots {
-            let node = self.service.node().clone();
-            let kill = |(key, stopping): (&Arc<str>, &mut Stopping)| {
-                if let Some(pid) = &stopping.instance.pid {
-                    node.kill_hosted(pid);
+            for key in self.table.live_keys(shard) {
+                while let Some(removed) = self.table.update(shard, &key, Life::abandon) {
+                    self.kill(shard, &key, &removed);
                 }
-                Arc::clone(key)
-            };
-            for key in self.table.all_stopping(shard).map(kill).collect::<Vec<_>>() {
-                self.remove_stopping(shard, &key);
-            }
-            for (key, current) in self.table.take_all_current(shard) {
-                self.kill(shard, &key, &current.instance);
             }
             left.push((shard, self.pack(shard)));
         }
@@ -156,19 +148,28 @@ impl Host {
         }
     }
 
+    pub(super) fn kill(&mut self, shard: Shard, key: &str, removed: &Removed) {
+        if let Some(pid) = &removed.instance.pid {
+            self.service.node().kill_hosted(pid);
+        }
+        self.collect(shard, key, removed);
+    }
+
     /// Shuts a shard, sends the notes about its late instances, and takes all else that goes with it.
     fn pack(&mut self, shard: Shard) -> Vec<Value> {
         self.table.set_stage(shard, Stage::Closed);
-        let make_late = |(key, stopping): (&Arc<str>, &mut Stopping)| {
-            (!std::mem::replace(&mut stopping.is_late, true)).then(|| Arc::clone(key))
-        };
-        for key in self.table.all_stopping(shard).filter_map(make_late).collect::<Vec<_>>() {
-            self.send_note(shard, &key);
-        }
-        let now = Instant::now();
+        let now = self.service.now();
         let mut values = Vec::new();
-        for (key, Awaited { on, until, settling, .. }) in self.table.take_awaited(shard) {
-            values.push(Note::of(&key, &on, Some(until.saturating_duration_since(now)), settling));
+        for key in self.table.live_keys(shard) {
+            let (has_become_late, remote) = self.table.update(shard, &key, Life::release);
+            if has_become_late {
+                self.send_note(shard, &key);
+            }
+            values.extend(
+                remote.map(|it| {
+                    Note::of(&key, &it.on, Some(it.until.saturating_sub(now)), it.settling)
+                }),
+            );
         }
         values.extend(self.table.take_all_values(shard));
         values
@@ -200,7 +201,7 @@ impl Host {
             match self.shard_of(&value.key) {
                 _ if value.key.is_empty() => notes.extend(Note::read(&value)),
                 own if own == shard => {
-                    affected.extend(value.encoded.is_backlog().then(|| value.key.clone()));
+                    affected.extend(value.encoded.is_backlog().then(|| Arc::from(&*value.key)));
                     self.table.give(shard, &value.key, value.encoded);
                 }
                 // The kind had another number of shards when the value was handed on.
@@ -209,58 +210,20 @@ impl Host {
         }
         // The notes about an actor may have come by different ways.
         notes.sort_by_key(|note| note.ends_within_ms.is_none());
-        let longest = notes.iter().filter_map(|note| note.ends_within_ms).max();
         let mut has_any_settled = false;
         for Note { key, on, ends_within_ms, settling } in notes {
-            let was_settling = self.table.awaited(shard, &key).map(|it| it.settling.is_some());
-            has_any_settled |= was_settling == Some(true) && settling.is_none();
-            if let Some(ms) = ends_within_ms {
-                let until = Instant::now() + Duration::from_millis(ms.into());
-                let settling = settling.filter(|_| was_settling != Some(false));
-                let awaited = Awaited { on, until, disconnected_at: None, settling };
-                self.table.await_exit(shard, &key, awaited);
-            } else if self.table.awaited(shard, &key).is_some_and(|awaited| awaited.on == on) {
-                self.table.stop_awaiting(shard, &key);
-                affected.insert(key);
-            }
+            let remote = self.table.life(shard, &key).and_then(Life::remote);
+            has_any_settled |= remote.is_some_and(|it| it.settling.is_some()) && settling.is_none();
+            let until =
+                ends_within_ms.map(|ms| self.service.now() + Duration::from_millis(ms.into()));
+            self.report(shard, &key.into(), Event::Noted { on, until, settling }, cx);
         }
         // The node of such an instance may be about to close its sessions.
         if has_any_settled {
             self.invalidate_pids(shard);
         }
-        if let Some(ms) = longest {
-            cx.send_after(Duration::from_millis(ms.into()), NotesExpired(shard));
-        }
         for key in &affected {
-            self.continue_key(shard, key, cx);
+            self.report(shard, key, Event::Prompted, cx);
         }
-    }
-
-    /// Starts the keys of a shard whose late instances can no longer be waited for.
-    pub(super) fn recheck_awaited(&mut self, shard: Shard, cx: &Cx<Self>) {
-        for key in self.table.awaited_keys(shard) {
-            if self.table.awaited(shard, &key).is_some_and(|it| it.until <= Instant::now()) {
-                self.table.stop_awaiting(shard, &key);
-            }
-            self.continue_key(shard, &key, cx);
-        }
-    }
-}
-
-impl Awaited {
-    /// Whether the late actor may still be running, on a node that is connected or may be about to reconnect.
-    pub(super) fn may_be_running(&mut self, shard: Shard, cx: &Cx<Host>) -> bool {
-        let node = cx.node();
-        let now = Instant::now();
-        if self.on == *node.instance()
-            || node.connected_instance(&self.on.node).as_ref() == Some(&self.on)
-        {
-            self.disconnected_at = None;
-        } else if self.disconnected_at.is_none() {
-            self.disconnected_at = Some(now);
-            self.settling = None;
-            cx.send_after(RECONNECT_WAIT, NotesExpired(shard));
-        }
-        now < self.until && self.disconnected_at.is_none_or(|at| now < at + RECONNECT_WAIT)
     }
 }

@@ -1,15 +1,15 @@
-//! The rounds of a host through its shards: idle actors are passivated, and old values are dropped if there are too many.
+//! Passivation. In rounds through its shards, a host stops idle actors, and drops old values if there are too many.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use starlings_runtime::Cx;
-use tokio::time::Instant;
 
 use super::Host;
-use super::table::{Phase, Stage};
+use super::table::Stage;
 use super::troubles::Trouble;
 use crate::proto::Shard;
+use crate::proto::life::{Event, Life};
 
 /// Passivation rounds per idle period. An actor's last message is noticed a round late, and its exit comes another
 /// round late.
@@ -49,16 +49,15 @@ impl Host {
     }
 
     fn sweep_shard(&mut self, shard: Shard, cx: &Cx<Self>) {
-        let now = Instant::now();
-        let idle = self.rules.idle;
+        let now = self.service.now();
+        let keys = self.table.shard_mut(shard);
         let mut idle_keys = Vec::new();
-        for (key, current, is_kept) in self.table.all_current(shard) {
-            let Phase::Running(usage) = &mut current.phase else { continue };
-            let handled = current.instance.handoff.handled_at_rest();
-            if is_kept || handled != Some(usage.handled) {
-                usage.used_at = now;
-                usage.handled = handled.unwrap_or(u64::MAX);
-            } else if usage.used_at + idle <= now {
+        for (key, life) in &mut keys.lives {
+            let taken = life.active().and_then(|it| it.handoff.handled_at_rest());
+            if keys.kept.contains(key) {
+                life.use_running(now);
+            }
+            if life.observe(now, taken).is_some_and(|used_at| used_at + self.rules.idle <= now) {
                 idle_keys.push(Arc::clone(key));
             }
         }
@@ -66,5 +65,29 @@ impl Host {
         for key in &idle_keys {
             _ = self.passivate_key(shard, key, cx);
         }
+    }
+
+    /// Stops the actor of a key with the reason `Idle`. Returns `false` if it is not running.
+    fn passivate_key(&mut self, shard: Shard, key: &Arc<str>, cx: &Cx<Self>) -> bool {
+        let Some(instance) = self.table.life(shard, key).and_then(Life::active) else {
+            return false;
+        };
+        instance.handoff.note_idle();
+        self.report(shard, key, Event::StopRequested { patience: self.patience() }, cx);
+        true
+    }
+
+    /// Like [`Host::passivate_key`], for an actor whose pid senders may still be using.
+    pub(super) fn passivate_on_request(
+        &mut self,
+        shard: Shard,
+        key: &Arc<str>,
+        cx: &Cx<Self>,
+    ) -> bool {
+        let was_running = self.passivate_key(shard, key, cx);
+        if was_running {
+            self.invalidate_pids(shard);
+        }
+        was_running
     }
 }

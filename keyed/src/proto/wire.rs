@@ -1,4 +1,5 @@
-//! The names that keyed actors have in their scope, and the metadata of these. Fields and variants are added last.
+//! The names that keyed actors have in their scope, the metadata of these, and the refusals of hosts.
+//! Fields and variants are added last.
 //!
 //! | name | owner | metadata |
 //! |---|---|---|
@@ -11,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use starlings_registry::proto::names::Owner;
 use starlings_registry::{Key, Metadata};
 use starlings_replication::proto::batch::encode;
-use starlings_runtime::{NodeId, NodeInstance};
+use starlings_runtime::{ExitReason, NodeId, NodeInstance, SpawnError};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::Shape;
@@ -24,6 +25,34 @@ pub const SHARDS_MAX: u16 = 16_384;
 
 /// The number of a shard within its kind.
 pub type Shard = u16;
+
+/// Why a host does not do what it is asked for. Its variants are sent.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Refusal {
+    /// The shard is not open here, or the records of its kept keys have yet to arrive.
+    Later,
+    Full,
+    Start(Failure),
+    Unconfirmed,
+}
+
+/// Why an actor did not start. Not the error itself: that may get variants, and the schema of a call may not.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub(crate) struct Failure {
+    encoded: Vec<u8>,
+    pub(crate) text: String,
+}
+
+impl Failure {
+    pub(crate) fn new(error: &SpawnError) -> Self {
+        Self { encoded: encode(error), text: error.to_string() }
+    }
+
+    pub(crate) fn into_error(self) -> SpawnError {
+        let in_words = |_| SpawnError::InitFailed(ExitReason::error(&self.text));
+        postcard::from_bytes(&self.encoded).unwrap_or_else(in_words)
+    }
+}
 
 /// The name of a kind, if this is one.
 #[must_use]
