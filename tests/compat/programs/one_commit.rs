@@ -39,7 +39,7 @@ impl Meter {
 }
 
 async fn start(builder: NodeBuilder) -> Result<Node, Box<dyn std::error::Error>> {
-    let node = builder.start().await?;
+    let node = builder.tables(["a@test"]).start().await?;
     Supervisor::one_for_one()
         .child(Reminders::new().deliver(|meter: Ref<Meter>, it| meter.due(it)).into_child())
         .child(Keyed::<Meter>::by(|_| ()).into_child("meters"))
