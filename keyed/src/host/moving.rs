@@ -216,7 +216,10 @@ impl Host {
             has_any_settled |= remote.is_some_and(|it| it.settling.is_some()) && settling.is_none();
             let until =
                 ends_within_ms.map(|ms| self.service.now() + Duration::from_millis(ms.into()));
-            self.report(shard, &key.into(), Event::Noted { on, until, settling }, cx);
+            let key: Arc<str> = key.into();
+            self.report(shard, &key, Event::Noted { on, until, settling }, cx);
+            // The note may have outlived the connection to its node, which a prompt checks.
+            affected.insert(key);
         }
         // The node of such an instance may be about to close its sessions.
         if has_any_settled {
