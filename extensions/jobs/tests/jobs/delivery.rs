@@ -185,6 +185,7 @@ fn a_long_line_of_slow_reminders_arrives_once_in_order_and_holds_up_no_other_act
         let labels = Vec::from_iter(0..LINE_LEN);
         let (delay, task) = (secs((LINE_LEN / 20).into()), Task::Sleep(secs(1) / 4));
         shop.agenda("slow").set(labels.clone(), delay, task).timeout(delay).await?;
+        until(delay + secs(60), async || !shop.log.labels().is_empty()).await?;
         shop.log.until(LINE_LEN as usize / 20).await;
         shop.agenda("other").set(vec![LINE_LEN], secs(0), Task::Succeed).await?;
         until(secs(3), async || shop.log.labels().contains(&LINE_LEN)).await?;
