@@ -310,7 +310,8 @@ fn casts_meet_the_moves_to_a_node_that_has_joined() {
             cluster.tell_all(&Command::Cast(child));
             cluster.world.run_for(TICK / 40);
             let tally = cluster.tally();
-            cluster.expect(tally.starts + 64 >= tally.ends + 240, "each of two gives 32 at a time");
+            // A few more are stopped, because a shard that its taker is still opening no longer counts for its giver.
+            cluster.expect(tally.starts + 72 >= tally.ends + 240, "each of two gives 32 at a time");
         }
         expect_starts(&cluster, starts + 80);
         cluster.rest();
