@@ -330,6 +330,11 @@ impl Supervisor {
         self.handle_input(Input::Terminate(reason.clone()), cx);
         self.wait_until_stopped(cx).await;
         self.wait_until_finish_is_known(cx).await;
+        // The next instance of this supervisor will not know of these.
+        let lost = Vec::from_iter(self.records.values().filter_map(ChildRecord::lost_instance));
+        if !lost.is_empty() && !cx.node().is_leaving() {
+            Box::pin(starting::wait_for_lost_instances(cx.node(), lost)).await;
+        }
         if self.rules.is_owned && self.has_given_up {
             owned::fail_owner(cx);
         }

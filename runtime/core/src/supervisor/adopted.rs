@@ -45,6 +45,12 @@ impl ChildRecord {
         Self { spec, slot, assignment: None, previous: None, setbacks: None }
     }
 
+    /// The latest instance, if it may be running on another node without its link.
+    pub(super) fn lost_instance(&self) -> Option<AnyPid> {
+        let lost = self.previous.as_ref().filter(|it| it.epoch != it.pid.home().epoch());
+        lost.map(|instance| instance.pid.clone())
+    }
+
     /// Drops the record, and logs any panic. The child's arguments and the state that it left for its next instance are
     /// user values, and a panic in their `Drop` must not crash the supervisor.
     pub(super) fn discard(self, supervisor: &AnyPid) {

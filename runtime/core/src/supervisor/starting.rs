@@ -172,8 +172,7 @@ impl Supervisor {
         let reporter = self.reports.reporter(key);
         let Some(record) = self.records.get_mut(&key) else { return };
         let restarted_id = self.state.is_restarting(key).then(|| record.spec.id.clone());
-        let lost = record.previous.as_ref().filter(|it| it.epoch != it.pid.home().epoch());
-        let lost = lost.map(|instance| instance.pid.clone());
+        let lost = record.lost_instance();
         let is_local = lost.is_none() && target.as_ref().is_none_or(|it| it == cx.node().name());
         let child_start = ChildStart {
             node: cx.node().clone(),
@@ -196,7 +195,7 @@ impl Supervisor {
             // report.
             let start = async move {
                 if let Some(pid) = lost {
-                    Box::pin(wait_for_lost_instance(&child_start.node, &pid)).await;
+                    Box::pin(wait_for_lost_instances(&child_start.node, vec![pid])).await;
                 }
                 start(child_start).await
             };
@@ -217,13 +216,18 @@ impl Supervisor {
     }
 }
 
-/// Waits for an instance whose session was lost, because it may still be stopping. If its node cannot be reached within
-/// the time that a reset connection takes to return, the child is restarted without waiting.
-async fn wait_for_lost_instance(node: &Node, pid: &AnyPid) {
-    if node.may_return(pid.instance()) {
-        node.timeout(LOST_NODE_WAIT, node.reach(pid.node())).await;
+/// Waits for instances whose sessions were lost, because they may still be stopping. An instance is not waited for if its
+/// node cannot be reached within the time that a reset connection takes to return.
+pub(super) async fn wait_for_lost_instances(node: &Node, pids: Vec<AnyPid>) {
+    let reconnecting = async {
+        for pid in pids.iter().filter(|pid| node.may_return(pid.instance())) {
+            let _ = node.reach(pid.node()).await;
+        }
+    };
+    node.timeout(LOST_NODE_WAIT, reconnecting).await;
+    for pid in &pids {
+        node.wait_if_exiting(pid).await;
     }
-    node.wait_if_exiting(pid).await;
 }
 
 /// Reports a panic that was caught during a start.

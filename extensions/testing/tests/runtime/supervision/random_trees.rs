@@ -174,29 +174,37 @@ async fn fault_of_a_node(
 #[test]
 #[ignore = "second stage"]
 fn a_tree_outlasts_any_one_fault() {
-    World::seeds(SEEDS).run(async |world| {
-        let [boss] = world.start(["boss"], boss).await?;
-        let mut hosts = world.start(["a", "b", "c"], host).await?;
-        for host in &hosts {
-            world.delay(&boss, host, millis(1)..=millis(20));
+    World::seeds(SEEDS).run(outlast_faults);
+}
+
+/// In this seed, a reset makes a supervisor restart a branch whose remote child is still stopping.
+#[test]
+fn a_restarted_branch_waits_for_the_children_that_a_reset_has_cut_off() {
+    World::only_seed(47).allow_nondeterminism().run(outlast_faults);
+}
+
+async fn outlast_faults(world: World) -> Fallible {
+    let [boss] = world.start(["boss"], boss).await?;
+    let mut hosts = world.start(["a", "b", "c"], host).await?;
+    for host in &hosts {
+        world.delay(&boss, host, millis(1)..=millis(20));
+    }
+    let mut tree = Tree::new(world.seed(), &hosts, secs(2));
+    let top = tree.supervisor(0).start(&boss).await?;
+    for _ in 0..FAULTS_PER_SEED {
+        if world.random(0..3) == 0 {
+            world.note(tree.fault_of_an_actor(&boss)?);
+        } else if fault_of_a_node(&world, &tree, &boss, &mut hosts).await? {
+            // A successor may start while the old instance cannot be reached, and the nodes may then reconnect.
+            sleep(secs(20)).await;
+            tree.ledger.with(|it| it.overlaps.clear());
         }
-        let mut tree = Tree::new(world.seed(), &hosts, secs(2));
-        let top = tree.supervisor(0).start(&boss).await?;
-        for _ in 0..FAULTS_PER_SEED {
-            if world.random(0..3) == 0 {
-                world.note(tree.fault_of_an_actor(&boss)?);
-            } else if fault_of_a_node(&world, &tree, &boss, &mut hosts).await? {
-                // A successor may start while the old instance cannot be reached, and the nodes may then reconnect.
-                sleep(secs(20)).await;
-                tree.ledger.with(|it| it.overlaps.clear());
-            }
-            sleep(secs(90)).await;
-            assert!(boss.is_alive(top.any()), "the top supervisor has given up");
-            assert!(tree.is_whole(), "{:?} of {}", tree.ledger.ids(), tree.parts.len());
-            tree.ledger.assert_no_overlap();
-        }
-        Ok(())
-    });
+        sleep(secs(90)).await;
+        assert!(boss.is_alive(top.any()), "the top supervisor has given up");
+        assert!(tree.is_whole(), "{:?} of {}", tree.ledger.ids(), tree.parts.len());
+        tree.ledger.assert_no_overlap();
+    }
+    Ok(())
 }
 
 #[test]
