@@ -65,7 +65,8 @@ fn view(node: &Node, without: &Node) -> BTreeSet<String> {
         }
     }
     for (name, owner) in names.list() {
-        let data = names.metadata(&name).unwrap();
+        // The name may have been unregistered since it was listed.
+        let Some(data) = names.metadata(&name) else { continue };
         lines.insert(format!("{owner:?} is {name} {:?}", data.as_bytes()));
     }
     lines
