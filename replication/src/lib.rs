@@ -11,6 +11,7 @@
 //! |---|---|
 //! | decide what is sent | `proto::feed` (one node's change log), `proto::reading` (a reader's cursor in it) |
 //! | serve subscribers | `proto::subscriptions` |
+//! | give readers snapshots of a sorted map | `proto::tree` |
 //! | read and write messages | `proto::batch` |
 //! | know which node runs what | [`Services`], on `proto::directory` |
 //! | know what a service holds | [`holdings`] |

@@ -13,6 +13,7 @@ pub mod readers;
 pub mod reading;
 pub mod report;
 pub mod subscriptions;
+pub mod tree;
 
 use std::fmt;
 use std::time::Duration;

@@ -14,7 +14,7 @@
 //!                        ├─ leader ── proposals, reconfiguration, progress ── snapshot_transfer
 //!                        │            └─ reservations, guest_reports
 //!                        └─ replica ─┬─ log   the Raft log
-//!                                    └─ store ── rows ── spare, tree, row
+//!                                    └─ store ── rows ── spare, row
 //! ```
 //!
 //! Names follow Ongaro's dissertation, *Consensus: Bridging Theory and Practice*. The public types in [`wire`] differ:
@@ -25,8 +25,9 @@ pub mod keys;
 pub mod row;
 pub mod rows;
 pub mod store;
-pub mod tree;
 pub mod wire;
+
+pub use starlings_replication::proto::tree;
 
 mod catch_up;
 mod client;

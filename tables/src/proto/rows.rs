@@ -28,17 +28,13 @@ struct Counted {
     named: usize,
 }
 
-impl Item for Arc<Counted> {
+impl Item for Counted {
     fn key(&self) -> &[u8] {
         self.table.key()
     }
 
     fn is_same(&self, other: &Self) -> bool {
         self.table.is_same(&other.table)
-    }
-
-    fn is_shared(&self, other: &Self) -> bool {
-        Self::ptr_eq(self, other)
     }
 }
 

@@ -1,7 +1,7 @@
 //! A sorted map whose clone is a snapshot: a copy-on-write B+ tree, which copies a shared node before it changes it.
 //!
 //! Each change gives the nodes that it touches new revisions. Clones that receive the same changes with the same revisions
-//! can therefore be compared quickly, even if they share no nodes. The double buffering in `spare.rs` relies on that.
+//! can therefore be compared quickly, even if they share no nodes. The double buffering of the tables relies on that.
 
 #![expect(clippy::indexing_slicing, reason = "indices come from a search in the same node")]
 
@@ -37,6 +37,20 @@ pub trait Item: Clone {
     }
 }
 
+impl<T: Item> Item for Arc<T> {
+    fn key(&self) -> &[u8] {
+        T::key(self)
+    }
+
+    fn is_same(&self, other: &Self) -> bool {
+        T::is_same(self, other)
+    }
+
+    fn is_shared(&self, other: &Self) -> bool {
+        Self::ptr_eq(self, other)
+    }
+}
+
 /// The map.
 #[derive(Debug, Clone)]
 pub struct Tree<T> {
@@ -48,9 +62,10 @@ pub struct Tree<T> {
 
 /// The revisions for the nodes that one change touches.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Revisions(u64);
+pub struct Revisions(u64);
 
 impl Revisions {
+    #[inline]
     const fn next(&mut self) -> u64 {
         self.0 += 1;
         self.0
@@ -88,7 +103,8 @@ type Separator = Arc<[u8]>;
 
 /// The first eight bytes of a key. Most comparisons need no more, and so follow no pointer.
 #[inline]
-pub(crate) fn key_prefix(key: &[u8]) -> u64 {
+#[must_use]
+pub fn key_prefix(key: &[u8]) -> u64 {
     match key.first_chunk() {
         Some(first) => u64::from_be_bytes(*first),
         None => key.iter().rev().fold(0, |prefix, byte| prefix >> 8 | u64::from(*byte) << 56),
@@ -181,11 +197,12 @@ impl<T: Item> Tree<T> {
     }
 
     /// Reserves the revisions for one change. They may be used again only for the same change to an equal tree.
-    pub(super) fn reserve_revisions(&self) -> Revisions {
+    pub fn reserve_revisions(&self) -> Revisions {
         Revisions(self.last_revision.fetch_add(REVISIONS_PER_CHANGE, Ordering::Relaxed))
     }
 
-    pub(super) fn insert_with(&mut self, item: T, mut revisions: Revisions) -> Option<T> {
+    /// Like [`Tree::insert`], with reserved revisions.
+    pub fn insert_with(&mut self, item: T, mut revisions: Revisions) -> Option<T> {
         let root = make_mut(&mut self.root, &mut revisions);
         let before = root.insert(item, &mut revisions);
         if let Some((separator, right)) = root.split(true, &mut revisions) {
@@ -201,7 +218,8 @@ impl<T: Item> Tree<T> {
         before
     }
 
-    pub(super) fn remove_with(&mut self, key: &[u8], mut revisions: Revisions) -> Option<T> {
+    /// Like [`Tree::remove`], with reserved revisions.
+    pub fn remove_with(&mut self, key: &[u8], mut revisions: Revisions) -> Option<T> {
         self.get(key)?;
         let removed = make_mut(&mut self.root, &mut revisions).remove(key, &mut revisions);
         if let Content::Branch(branch) = &self.root.content
@@ -214,7 +232,7 @@ impl<T: Item> Tree<T> {
     }
 
     /// Whether a clone or a cursor has the same root, so that a change would copy its whole path.
-    pub(super) fn is_shared(&self) -> bool {
+    pub fn is_shared(&self) -> bool {
         Arc::strong_count(&self.root) > 1
     }
 

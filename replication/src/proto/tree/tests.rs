@@ -1,7 +1,8 @@
 use std::collections::BTreeMap;
 
+use starlings_runtime::service::splitmix64;
+
 use super::*;
-use crate::proto::Random;
 
 impl Item for (Vec<u8>, u64) {
     fn key(&self) -> &[u8] {
@@ -14,8 +15,8 @@ impl Item for (Vec<u8>, u64) {
 }
 
 /// Short keys, and long ones whose first eight bytes are the same.
-fn key(random: &mut Random, count: u64) -> Vec<u8> {
-    let number = (random.next() % count).to_be_bytes();
+fn key(random: &mut u64, count: u64) -> Vec<u8> {
+    let number = (splitmix64(random) % count).to_be_bytes();
     let skipped = number.iter().take_while(|byte| **byte == 0).count();
     [&b"the same"[..usize::from(number[7] & 1) * 8], &number[skipped..]].concat()
 }
@@ -24,14 +25,14 @@ fn key(random: &mut Random, count: u64) -> Vec<u8> {
 #[test]
 fn tree_is_a_sorted_map_whose_clones_are_snapshots() {
     for (seed, count) in [(1, 20), (2, 500), (3, 20_000)] {
-        let mut random = Random(seed);
+        let mut random = seed;
         let mut tree = Tree::default();
         let mut model = BTreeMap::new();
         let mut earlier = (tree.clone(), model.clone());
         for step in 0..8 * count {
             let key = key(&mut random, count);
             let puts_in_8 = if step < 3 * count { 7 } else { 0 };
-            let (before, wanted) = match random.next() % 8 < puts_in_8 {
+            let (before, wanted) = match splitmix64(&mut random) % 8 < puts_in_8 {
                 true => (tree.insert((key.clone(), step)), model.insert(key.clone(), step)),
                 false => (tree.remove(&key), model.remove(&key)),
             };
@@ -43,7 +44,7 @@ fn tree_is_a_sorted_map_whose_clones_are_snapshots() {
                 tree.last_before(Some(&key)).cloned(),
                 model.range(..key).next_back().map(pair)
             );
-            if random.next().is_multiple_of(1 + count / 20) {
+            if splitmix64(&mut random).is_multiple_of(1 + count / 20) {
                 assert!(earlier.0.from(&[]).eq(earlier.1.iter().map(pair)));
                 tree.changes_since(&earlier.0, |old, new| {
                     let key = old.or(new).unwrap().0.clone();
