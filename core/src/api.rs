@@ -207,7 +207,7 @@ pub mod supervision {
 #[doc(alias("cluster", "membership"))]
 pub mod nodes {
     #[doc(hidden)]
-    pub use crate::builder::listens_as_member;
+    pub use crate::builder::{is_hidden, listens_as_member, share_a_cookie};
     #[cfg(feature = "reports")]
     #[doc(hidden)]
     pub use crate::system::{check_tables_ready, has_peer_data};

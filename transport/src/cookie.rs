@@ -94,6 +94,11 @@ impl Cookie {
         self.secrets().any(|secret| secret.0.len() < COOKIE_BYTES_MIN)
     }
 
+    /// Whether some secret is accepted by both cookies.
+    pub(crate) fn overlaps(&self, other: &Self) -> bool {
+        self.secrets().any(|own| other.secrets().any(|secret| secret == own))
+    }
+
     fn secrets(&self) -> impl Iterator<Item = &Arc<Secret>> {
         std::iter::once(&self.first).chain(&self.others)
     }

@@ -201,6 +201,12 @@ impl Transport {
         self.hub.settings.cookie.cluster()
     }
 
+    /// Whether both transports accept a common cookie, so that a peer of one can connect to the other.
+    #[must_use]
+    pub fn shares_cookie_with(&self, other: &Self) -> bool {
+        self.hub.settings.cookie.overlaps(&other.hub.settings.cookie)
+    }
+
     /// Derives the key that authenticates the cluster's datagrams for one purpose.
     #[must_use]
     pub fn seal(&self, purpose: &str) -> Seal {

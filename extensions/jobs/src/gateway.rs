@@ -6,14 +6,16 @@
 //!                └─ the child, on the inner node ◀┘
 //! ```
 //!
-//! Invariant: only the requests of workers cross, and only for the listed queues and pools. They contain no pids.
+//! Invariant: only the requests of workers cross, and only for the listed queues and pools. They contain no pids. The
+//! outer node admits nothing but calls to the relay, so a worker cannot make the child on the inner node exit.
 
 mod relay;
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use starlings_core::nodes::listens_as_member;
+use starlings_core::nodes::{listens_as_member, share_a_cookie};
+use starlings_runtime::service::{Lasting, Problem};
 use starlings_runtime::{
     ChildSpec, Cx, Down, ExitReason, Node, Pid, Result, Shutdown, TaskDone, actor, spec,
 };
@@ -32,11 +34,13 @@ pub(crate) const NAME: &str = "starlings.gateway";
 ///
 /// The gateway uses a second node in the same process, the *outer* node, which is hidden and has its own cookie and transport.
 /// Remote workers connect to that node, and so never learn the cluster's cookie or hold a replica. They can read and complete the
-/// jobs of the listed queues, and can stop the gateway or take each other's jobs, so use one gateway for each group of workers
-/// that trust each other.
+/// jobs of the listed queues, and can take each other's jobs, so use one gateway for each group of workers that trust each other.
 ///
-/// Give a gateway its own supervisor, with a backoff and a generous restart limit. A hostile worker can also shut the
-/// outer node down, and the gateway then fails to start until its supervisor gives up.
+/// Once a gateway has started on the outer node, that node admits only the requests of workers, until it shuts down. Its peers
+/// cannot inspect it, spawn on it, or message, monitor or stop its actors, and their attempts are reported there as the error
+/// `NotAdmitted`. Start the gateway soon after the outer node, which is unrestricted until then.
+///
+/// If the outer node accepts a cookie of the cluster, the gateway starts, and reports the error `GatewayCookie`.
 ///
 /// Any transport works, and each worker's node needs a name of its own. The outer node must be hidden, so that a worker
 /// can neither make it dial other addresses nor share groups and caches with it. If the process has
@@ -118,6 +122,15 @@ impl Owner {
                 "the outer node of a gateway must be hidden, or workers could make it dial any address: call `hidden` on its builder",
             ));
         }
+        if share_a_cookie(&outer, cx.node()) {
+            starlings_runtime::report_error!(
+                cx.node(),
+                Problem::error("GatewayCookie", outer.name().as_str(), &"").lasting(Lasting::UntilRestart),
+                "a gateway's outer node accepts the cluster's cookie, so its workers can join the cluster: give that node and its workers another cookie",
+                outer = %outer.name()
+            );
+        }
+        outer.admit_only_calls_to(NAME);
         let relay = outer.spawn::<Relay>((cx.node().clone(), cx.pid().into(), allowed));
         let relay = relay.await.map_err(ExitReason::error)?;
         let owner = Self { outer, relay, shutdown };

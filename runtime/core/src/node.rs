@@ -114,6 +114,8 @@ pub(crate) struct NodeInner {
     problems: Problems,
     timings: Timings,
     peer_limits: PeerLimits,
+    /// See [`Node::admit_only_calls_to`].
+    only_callee: OnceLock<&'static str>,
     /// How long a shutdown waits for work in progress to finish.
     drain_time: Duration,
     /// Whether the program's values are stored with the names of their fields and variants.
@@ -345,6 +347,10 @@ impl Node {
     /// Notified when a local name is registered.
     pub(crate) fn name_changes(&self) -> &tokio::sync::Notify {
         &self.0.names.changes
+    }
+
+    pub(crate) fn only_callee(&self) -> &OnceLock<&'static str> {
+        &self.0.only_callee
     }
 
     pub(crate) fn needs(&self) -> &Needs {

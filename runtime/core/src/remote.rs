@@ -1,5 +1,6 @@
 //! Communication with other nodes: the port to a transport, sending, receiving, and the wire format.
 
+mod admission;
 pub(crate) mod answer;
 pub(crate) mod batch;
 mod cancels;

@@ -132,3 +132,75 @@ async fn an_outer_node_that_workers_could_join_is_refused() -> Fallible {
     assert!(error.to_string().contains("must be hidden"), "{error}");
     Ok(())
 }
+
+struct Tally(u32);
+
+#[actor(name = "test.tally")]
+impl Tally {
+    fn init() -> Self {
+        Self(0)
+    }
+    #[cast]
+    fn add(&mut self) {
+        self.0 += 1;
+    }
+    #[call]
+    fn count(&self) -> u32 {
+        self.0
+    }
+}
+
+fn counted(node: &Node, kind: &str) -> u64 {
+    node.problems().iter().filter(|it| it.kind == kind).map(|it| it.count).sum()
+}
+
+// promise: job.gateway.admission: The outer node of a gateway admits only the requests of workers.
+#[tokio::test(flavor = "multi_thread")]
+async fn the_outer_node_admits_only_calls_to_its_relay() -> Fallible {
+    let Site { inner, remote, outer, .. } = start().await?;
+    let of_pool = Worker::of_pool("hosts").function(host).through("gate@h1").into_child();
+    Supervisor::one_for_one().child(of_pool).start(&remote).await?;
+    assert_eq!(inner.pool("hosts").run(host, ()).await?, "far@h2");
+    assert_eq!(counted(&outer, "NotAdmitted"), 0);
+
+    let tally = outer.spawn::<Tally>(()).await?;
+    outer.register("tally", &tally)?;
+    let relay = outer.whereis("starlings.gateway").unwrap();
+    let (gate, seen) = (remote.on(outer.name()), remote.pid::<Tally>(tally.any()));
+    assert_eq!(seen.count().await, Err(CallError::NoProc));
+    assert_eq!(gate.whereis("tally").await, Err(CallError::NoProc));
+    assert!(matches!(gate.spawn::<Tally>(()).await, Err(SpawnError::NotAllowed(_))));
+    assert!(matches!(gate.run(host, ()).await, Err(starlings::spawning::RunError::NotAllowed(_))));
+    assert_eq!(remote.monitor(&seen).await.reason, ExitReason::NoProc);
+    seen.add()?;
+    gate.cast_named::<Tally>("tally", TallyMessage::Add {})?;
+    for pid in [tally.any(), &relay] {
+        remote.stop(pid, ExitReason::Shutdown);
+        remote.kill(pid);
+    }
+    until(secs(30), async || counted(&outer, "NotAdmitted") == 11).await?;
+    assert!(remote.report(outer.name(), "actors").await.is_err());
+    assert_eq!(tally.count().await?, 0);
+    assert_eq!(inner.pool("hosts").run(host, ()).await?, "far@h2");
+    assert!(outer.is_alive(&relay));
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_cookie_that_both_nodes_of_a_gateway_accept_is_reported() -> Fallible {
+    let [cluster, workers, old] = ["cluster", "workers", "old"].map(|it| it.repeat(8));
+    for (accepted, count) in [(&workers, 0), (&cluster, 1), (&old, 1)] {
+        let start = |name, cookies: [&String; 2]| {
+            Node::builder(name)
+                .cookies(cookies.map(String::as_str))
+                .port_mapper(None)
+                .hidden()
+                .start()
+        };
+        let inner = start("shop@h1", [&cluster, &old]).await?;
+        let gateway = Gateway::on(start("gate@h1", [&workers, accepted]).await?).queues([QUEUE]);
+        Supervisor::one_for_one().child(gateway.into_child()).start(&inner).await?;
+        assert_eq!(counted(&inner, "GatewayCookie"), count);
+    }
+    Ok(())
+}

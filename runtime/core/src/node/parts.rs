@@ -144,6 +144,7 @@ impl NodeParts {
                 problems: Problems::default(),
                 timings: Timings::default(),
                 peer_limits: self.peer_limits,
+                only_callee: OnceLock::new(),
                 drain_time: self.drain_time,
                 has_named_values: self.has_named_values,
                 stage: Progress::default(),

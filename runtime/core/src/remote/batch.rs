@@ -73,9 +73,12 @@ impl Batch<'_> {
         envelopes: impl IntoIterator<Item = &'e [u8]>,
     ) -> Result<(), ProtocolViolation> {
         let mut run = CastRun::default();
+        // Runs of casts bypass the admission of envelopes.
+        let admits_all = self.session.node().only_callee().get().is_none();
         let outcome = envelopes.into_iter().try_for_each(|envelope| {
             let (check, envelope) = Check::split(envelope);
-            let Some((to, method, payload)) = wire::split_cast(envelope) else {
+            let Some((to, method, payload)) = wire::split_cast(envelope).filter(|_| admits_all)
+            else {
                 self.deliver_run(&mut run);
                 return self.deliver_one(check, envelope);
             };

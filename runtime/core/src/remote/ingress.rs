@@ -26,6 +26,7 @@ use crate::node::types::PeerSchemas;
 use crate::pid::AnyPid;
 use crate::proto::supervision::Shutdown;
 use crate::reason::{DownReason, ExitReason};
+use crate::remote::admission::admit;
 use crate::remote::answer::WakeBatch;
 use crate::remote::carrier::{LaneKey, Outlet, SessionInfo};
 use crate::remote::decoding::Source;
@@ -203,6 +204,9 @@ impl SessionIngress {
         tail: &[u8],
         wakes: &mut WakeBatch<'_>,
     ) -> Result<(), ProtocolViolation> {
+        if self.node.only_callee().get().is_some_and(|it| !admit(self.source(), it, &header)) {
+            return Ok(());
+        }
         match header {
             Header::Cast { to, method } => {
                 let cast = [Cast { key: self.method(method)?, check, payload: tail }];
