@@ -39,10 +39,9 @@ const SEARCH_PAUSE_MAX: Duration = Duration::from_millis(200);
 /// A function runs at most once, and a pool needs no tables. The child is a cluster singleton: start it on several nodes, and
 /// one of them takes over if the active one is lost.
 ///
-/// When the pool moves, its waiting calls follow it, and its running calls continue. A call fails with `Lost` if the
-/// pool's node is lost or cut off, if its worker is disconnected or paused during a move, or if its worker loses its
-/// connection while stopping. If the pool's former node is killed, the calls that it gave out keep their slots for up
-/// to 15 s.
+/// When the pool moves, its waiting calls follow it, and its running calls continue with the node that gave them out. A call
+/// fails with `Lost` if that node is lost or cut off from the caller, if the worker is lost or disconnected for 15 s, or if the
+/// worker's gateway restarts after a move. The calls of a node that is lost keep their slots for up to 15 s.
 #[derive(Debug, Clone)]
 #[must_use]
 #[doc(alias("worker pool", "poolboy", "nkcluster"))]

@@ -4,7 +4,7 @@
 //! |---|---|
 //! | `actor` | the session with the dispatcher, and the shutdown |
 //! | `attempts` | the running attempts, and their outcomes |
-//! | `keeper` | the actors of a pool's worker, which has several after the pool has moved |
+//! | `keeper` | the actors of a pool's worker, which has several after a move or a lost session |
 
 mod actor;
 mod attempts;

@@ -44,8 +44,6 @@ struct Session {
     attempts: BTreeMap<AttemptId, Option<DrainHold>>,
     /// Runs from the moment at which the worker or the dispatcher was lost.
     lease: Option<Timeout>,
-    /// Whether the worker was told that its pool has moved. It then only finishes its calls, with the dispatcher that gave them.
-    has_moved: bool,
 }
 
 /// Tells the relay to pass on no more jobs, and to exit when its workers have reported theirs.
@@ -141,9 +139,6 @@ impl Relay {
             reply.fail(CallError::Timeout);
             return Ok(());
         };
-        if let (Some(session), Err(Refusal::Moved)) = (self.sessions.get_mut(&worker), &response) {
-            session.has_moved = true;
-        }
         if let (Some(session), Ok(orders)) = (self.sessions.get_mut(&worker), &response) {
             session.add_attempts(orders.start.iter().map(|it| it.attempt), &self.inner);
             for attempt in &reported {
@@ -239,11 +234,11 @@ impl Relay {
         let Body::Attach(attach) = &request.body else {
             return known.map(|session| session.endpoint.clone()).ok_or(Refusal::Detached);
         };
-        // A worker that still offers slots has missed the news of the move, and looks for the current dispatcher.
-        let has_moved = |it: &&Session| it.has_moved && attach.slots == 0;
-        let moved = known.or_else(|| self.awaited.get(pid)).filter(has_moved);
-        let former = moved.map(|it| it.endpoint.clone());
-        let has_moved = former.is_some();
+        // A pool's call is tied to the dispatcher that gave it. A worker that offers slots looks for the current dispatcher.
+        let has_calls =
+            |it: &&Session| matches!(it.endpoint, Endpoint::Pool(_)) && !it.attempts.is_empty();
+        let tied = known.or_else(|| self.awaited.get(pid)).filter(has_calls);
+        let former = tied.filter(|_| attach.slots == 0).map(|it| it.endpoint.clone());
         let Some(endpoint) = former.or_else(|| Endpoint::find(&self.inner, source)) else {
             if let Some(session) = self.sessions.get_mut(pid) {
                 session.lease.get_or_insert_with(|| cx.timeout(LEASE, LeaseEnded(pid.clone())));
@@ -269,7 +264,6 @@ impl Relay {
             endpoint: endpoint.clone(),
             attempts: BTreeMap::new(),
             lease: None,
-            has_moved,
         };
         session.add_attempts(attach.attempts.iter().copied(), &self.inner);
         // A drain that has begun to wait does not wait for new holds.

@@ -49,8 +49,8 @@ pub(super) struct WorkerActor {
     last_route: Option<Route>,
     /// Set when the node or the worker begins to shut down.
     is_draining: bool,
-    /// Whether its pool has moved, so that another actor of this worker takes the new calls.
-    has_moved: bool,
+    /// Whether it only finishes its calls with the dispatcher that gave them, while another actor takes the pool's new calls.
+    is_finishing: bool,
     stop_reason: Option<ExitReason>,
 }
 
@@ -147,7 +147,7 @@ impl WorkerActor {
             connection: Connection::detached(),
             last_route: None,
             is_draining: false,
-            has_moved: false,
+            is_finishing: false,
             stop_reason: None,
         };
         worker.attach(cx);
@@ -184,10 +184,7 @@ impl WorkerActor {
                 }
             }
             Ok(Answer::Moved) => {
-                self.has_moved = true;
-                self.inform_keeper(cx);
-                self.drain();
-                self.stop_reason.get_or_insert(ExitReason::Normal);
+                self.finish_calls(cx);
                 // The report comes first, because the dispatcher refuses polls until it knows that the worker takes no more calls.
                 self.report(cx);
                 self.call(Body::Poll, Answer::Orders, cx);
@@ -277,8 +274,15 @@ impl WorkerActor {
         Request { worker: self.id.clone(), session: self.session_number, body }
     }
 
+    fn finish_calls(&mut self, cx: &Cx<Self>) {
+        self.is_finishing = true;
+        self.inform_keeper(cx);
+        self.drain();
+        self.stop_reason.get_or_insert(ExitReason::Normal);
+    }
+
     fn inform_keeper(&self, cx: &Cx<Self>) {
-        if let Some(keeper) = self.settings.keeper.as_ref().filter(|_| self.has_moved) {
+        if let Some(keeper) = self.settings.keeper.as_ref().filter(|_| self.is_finishing) {
             cx.node().notify(
                 keeper,
                 Finishing { actor: cx.pid().into(), running: self.attempts.running_len() },
@@ -311,7 +315,8 @@ impl WorkerActor {
         let session = self.session_number;
         let (node, me) = (cx.node().clone(), AnyPid::from(cx.pid()));
         let (source, gateway) = (self.settings.source.clone(), self.gateway.clone());
-        let fixed = self.last_route.clone().filter(|_| self.has_moved);
+        // A gateway may have restarted. It finds the dispatcher that gave the calls.
+        let fixed = self.last_route.clone().filter(|_| self.is_finishing && gateway.is_none());
         cx.task(async move {
             let attach = async {
                 let route = match fixed {
@@ -340,13 +345,18 @@ impl WorkerActor {
         self.session_number += 1;
         if matches!(self.connection, Connection::Attached(_)) {
             self.connection = Connection::detached();
+            // The pool may move before the next session, and its next dispatcher would stop these calls.
+            if self.settings.keeper.is_some() && !self.attempts.is_empty() {
+                self.finish_calls(cx);
+            }
         }
         let Connection::Detached { since, failures, has_warned } = &mut self.connection else {
             return;
         };
-        // Only the dispatcher that has moved waits for the outcomes.
-        let is_turned_away = *failures > 0 && matches!(lost, Lost::Ended(_));
-        if self.has_moved && (is_turned_away || since.elapsed() >= LEASE) {
+        // Only the dispatcher that gave the calls waits for the outcomes. A gateway also refuses while it finds no dispatcher.
+        let is_turned_away =
+            *failures > 0 && self.gateway.is_none() && matches!(lost, Lost::Ended(_));
+        if self.is_finishing && (is_turned_away || since.elapsed() >= LEASE) {
             return cx.stop(ExitReason::Normal);
         }
         let (Lost::Unreachable(why) | Lost::Denied(why) | Lost::Ended(why)) = lost;

@@ -1,5 +1,7 @@
-//! The child of a pool's worker. It runs one [`WorkerActor`] for the pool's dispatcher, and one more for each earlier dispatcher
+//! The child of a pool's worker. It runs one [`WorkerActor`] for the pool's dispatcher, and one more for each earlier session
 //! whose calls are still running. They share the worker's slots.
+//!
+//! Invariant: an actor that holds calls attaches only to the dispatcher that gave them.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -10,7 +12,7 @@ use super::actor::WorkerActor;
 use super::{Handler, Settings};
 use crate::attached::{Stop, intercept_stop};
 
-/// Sent by an actor whose pool has moved, and again whenever one of its calls has ended.
+/// Sent by an actor whose pool has moved or whose session has ended, and again whenever one of its calls has ended.
 #[derive(Debug)]
 pub(super) struct Finishing {
     pub(super) actor: AnyPid,

@@ -275,3 +275,107 @@ fn a_remote_worker_that_has_missed_the_move_of_its_pool_serves_the_new_dispatche
         Ok(())
     });
 }
+
+/// The worker misses the news of the move, and could reach the next dispatcher before the one that gave it the call.
+#[test]
+fn a_call_survives_a_move_while_its_worker_is_disconnected_or_paused() {
+    for (is_paused, time) in [(false, 1), (false, 10), (true, 10)] {
+        simulate(async |world| {
+            let log = Log::default();
+            let [first, _, one, other, client] = start(&world, &log).await?;
+            let call = world.spawn(client.pool(POOL).run(double, (1, secs(time))).into_future());
+            log.until(1).await;
+            for worker in [&one, &other] {
+                if is_paused {
+                    world.pause(worker);
+                }
+                world.reset(worker, &first);
+            }
+            world.partition(&[&one, &other], &[&first]);
+            let _shutdown = world.spawn(async move { first.shutdown().await });
+            if !is_paused {
+                sleep(secs(1)).await;
+                let next = client.pool(POOL).run(double, (2, secs(0))).timeout(secs(2));
+                assert_eq!(next.await, Ok(4));
+            }
+            sleep(secs(2)).await;
+            world.heal();
+            if is_paused {
+                world.resume(&one);
+                world.resume(&other);
+            }
+            assert_eq!(call.await?, Ok(2));
+            Ok(())
+        });
+    }
+}
+
+#[test]
+fn a_call_survives_a_reset_while_its_worker_stops() {
+    simulate(async |world| {
+        let log = Log::default();
+        let [first, _, one, other, client] = start(&world, &log).await?;
+        let call = world.spawn(client.pool(POOL).run(double, (1, secs(13))).into_future());
+        let is_on_one = log.until(1).await[0].node == one.name().as_str();
+        let worker = if is_on_one { one } else { other };
+        let leaving = worker.clone();
+        let _shutdown = world.spawn(async move { leaving.shutdown().await });
+        sleep(secs(11)).await;
+        world.reset(&worker, &first);
+        assert_eq!(call.await?, Ok(2));
+        Ok(())
+    });
+}
+
+#[test]
+fn the_calls_of_a_lost_session_keep_their_slots() {
+    simulate(async |world| {
+        let log = Log::default();
+        let [first, _, one, other, client] = start(&world, &log).await?;
+        let call = |_| world.spawn(client.pool(POOL).run(double, (1, secs(5))).into_future());
+        let calls: Vec<_> = (0..8).map(call).collect();
+        log.until(4).await;
+        world.reset(&one, &first);
+        world.reset(&other, &first);
+        for call in calls {
+            assert_eq!(call.await?, Ok(2));
+        }
+        assert_eq!(crate::common::most_at_once(&log.runs()), 4);
+        Ok(())
+    });
+}
+
+#[test]
+fn a_call_through_a_gateway_survives_a_move_while_either_connection_is_down() {
+    for is_outside in [false, true] {
+        simulate(async |world| {
+            let [inner, first, second, gate, far] = start_with_gateway(&world).await?;
+            let call = world.spawn(second.pool(POOL).run(double, (1, secs(20))).into_future());
+            far.extension(Log::default).until(1).await;
+            let (one, other) = if is_outside { (&gate, &far) } else { (&inner, &first) };
+            world.reset(one, other);
+            world.partition(&[one], &[other]);
+            let leaving = first.clone();
+            let _shutdown = world.spawn(async move { leaving.shutdown().await });
+            sleep(secs(2)).await;
+            world.heal();
+            world.partition(&[&inner, &first, &second], &[&gate, &far]);
+            assert_eq!(call.await?, Ok(2));
+            Ok(())
+        });
+    }
+}
+
+#[test]
+fn a_call_survives_a_restart_of_its_gateway() {
+    simulate(async |world| {
+        let [inner, _, second, gate, far] = start_with_gateway(&world).await?;
+        let call = world.spawn(second.pool(POOL).run(double, (1, secs(20))).into_future());
+        far.extension(Log::default).until(1).await;
+        let relay = gate.whereis("starlings.gateway").unwrap();
+        gate.kill(&relay);
+        assert_eq!(call.await?, Ok(2));
+        assert!(gate.whereis("starlings.gateway") != Some(relay) && !inner.is_leaving());
+        Ok(())
+    });
+}
