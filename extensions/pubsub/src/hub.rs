@@ -7,12 +7,13 @@ pub(crate) mod reader;
 
 use std::any::Any;
 use std::collections::{BTreeMap, VecDeque};
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Once, OnceLock};
 use std::task::Waker;
 
 use parking_lot::Mutex;
 use starlings_runtime::Node;
+use starlings_runtime::service::Problem;
 use tokio::sync::Notify;
 
 use crate::proto::gap::Gap;
@@ -75,6 +76,8 @@ pub(crate) struct Hub {
     work: Mutex<Work>,
     has_work: Notify,
     started: Once,
+    /// Whether the node is hidden, and has not yet reported that it shares nothing.
+    owes_warning: AtomicBool,
 }
 
 #[derive(Debug, Default)]
@@ -119,9 +122,10 @@ impl Channel {
 
 impl Hub {
     pub(crate) fn of(node: &Node) -> Arc<Self> {
+        let owes_warning = starlings_core::nodes::is_hidden(node).into();
         let hub = node.extension(|| {
             let (rings, bytes, work, has_work) = Default::default();
-            Self { rings, bytes, work, has_work, started: Once::new() }
+            Self { rings, bytes, work, has_work, started: Once::new(), owes_warning }
         });
         hub.started.call_once(|| {
             node.task(Arc::clone(&hub).drive());
@@ -132,6 +136,18 @@ impl Hub {
             }
         });
         hub
+    }
+
+    /// Reports once that the events and presence entries of a hidden node do not reach the nodes that it is connected to.
+    pub(crate) fn warn_if_hidden(&self, node: &Node, topic: &str) {
+        if self.owes_warning.load(Ordering::Relaxed)
+            && !node.hidden_nodes().is_empty()
+            && self.owes_warning.swap(false, Ordering::Relaxed)
+        {
+            let text = "the events and presence entries of a hidden node stay on that node: to reach others, publish or track on a node that is not hidden";
+            tracing::warn!(node = %node.name(), ?topic, "{text}");
+            node.report_problem(Problem::error("TopicHidden", topic, &"").described(text));
+        }
     }
 
     /// Appends an item to a ring. Without readers, only drops the item.

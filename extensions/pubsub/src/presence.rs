@@ -28,7 +28,10 @@ const READY_WAIT_MAX: std::time::Duration = std::time::Duration::from_secs(5);
 pub const META_BYTES_MAX: usize = 4 << 10;
 
 /// The memory that an entry takes in addition to its key and metadata.
-const RECORD_BYTES: usize = 128;
+const RECORD_BYTES: usize = 192;
+
+/// The memory that a diff takes in addition to its entries: the roots of three trees.
+const DIFF_BYTES: usize = 1536;
 
 /// Tracks who is present in a topic, on all nodes. Each entry has a key, such as a user name, and metadata of type `M`.
 ///
@@ -77,6 +80,7 @@ impl<M: Serialize + DeserializeOwned + 'static> Presence<M> {
             key: key.clone(),
             meta: encode(self.driver.node(), meta, META_BYTES_MAX)?,
         };
+        self.hub().warn_if_hidden(self.driver.node(), self.name());
         let entry_key = flatten(self.driver.command(|state, now, _| {
             let entry_key = state.new_key(&self.claim.topic);
             state.put(now, entry_key.clone(), Some(value)).map(|()| entry_key)
@@ -84,7 +88,8 @@ impl<M: Serialize + DeserializeOwned + 'static> Presence<M> {
         Ok(Tracked { presence: self.clone(), entry_key, key })
     }
 
-    /// Returns the entries that this node knows, without waiting for an actor or another node.
+    /// Returns the entries that this node knows, without waiting for an actor or another node. The list is a snapshot
+    /// that shares its memory with the node, so its cost does not depend on the number of entries.
     #[must_use]
     pub fn list(&self) -> PresenceList<M> {
         self.list_of(self.driver.read(|state| state.list(&self.claim.topic)))
@@ -175,11 +180,11 @@ impl<M> fmt::Debug for Tracked<M> {
 impl Effects<State> for Delivery {
     fn on_event(&self, _: &Node, _: &mut State, diff: Diff) {
         let records =
-            [&diff.joined, &diff.updated, &diff.left].into_iter().flat_map(|it| it.iter());
+            [&diff.joined, &diff.updated, &diff.left].into_iter().flat_map(|it| it.iter_from(&[]));
         let bytes = records
-            .map(|it| RECORD_BYTES + it.value.key.as_str().len() + it.value.meta.bytes.len())
-            .sum();
+            .map(|it| RECORD_BYTES + 2 * it.value.key.as_str().len() + it.value.meta.bytes.len())
+            .sum::<usize>();
         let key = RingKey { kind: Kind::Presence, topic: diff.topic.clone() };
-        self.hub.push(&key, Ok(Value::Diff(Arc::new(diff))), bytes);
+        self.hub.push(&key, Ok(Value::Diff(Arc::new(diff))), DIFF_BYTES + bytes);
     }
 }

@@ -73,10 +73,13 @@ impl<T: Serialize + DeserializeOwned + Send + Sync + 'static> Topic<T> {
     /// A short-lived publisher must await `node.ready()` first. Otherwise it may exit before it has found the other
     /// nodes, whose subscribers then get neither the event nor a gap.
     ///
+    /// The events of a hidden node stay on that node. If it is connected, it warns once, and reports the error `TopicHidden`.
+    ///
     /// # Errors
     /// `TooLarge`, `BadValue` or `Closed`; no subscriber gets the event.
     pub fn publish(&self, event: T) -> Result<(), TopicError> {
         let encoded = encode(self.driver.node(), &event, EVENT_BYTES_MAX)?;
+        self.hub().warn_if_hidden(self.driver.node(), self.name());
         let event = Arc::new(event);
         let published = self.driver.frequent_command(|state| {
             // A clone, so that the event is not dropped under the lock if there are no local subscribers.

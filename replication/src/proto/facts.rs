@@ -253,7 +253,7 @@ where
     }
 
     /// Schedules an immediate acknowledgement of the changes received from a node.
-    pub(super) fn acknowledge(&mut self, now: Duration, peer: &NodeInstance) {
+    pub fn acknowledge(&mut self, now: Duration, peer: &NodeInstance) {
         if let Some(copy) = self.copies.get_mut(peer) {
             copy.reading.acknowledge(now);
         }

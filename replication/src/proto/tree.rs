@@ -8,6 +8,7 @@
 mod changes;
 
 use std::hint::black_box;
+use std::slice::Iter;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -257,6 +258,22 @@ impl<T: Item> Tree<T> {
         }
     }
 
+    /// Like [`Tree::from`], but borrows the items from the tree.
+    pub fn iter_from(&self, key: &[u8]) -> impl Iterator<Item = &T> + use<'_, T> {
+        // The siblings that follow on each level of the path to the current leaf.
+        let mut later = Vec::new();
+        let mut items = self.root.descend(key, &mut later);
+        std::iter::from_fn(move || {
+            while items.len() == 0 {
+                match later.last_mut()?.next() {
+                    Some(node) => items = node.descend(&[], &mut later),
+                    None => _ = later.pop(),
+                }
+            }
+            items.next().map(|(_, item)| item)
+        })
+    }
+
     /// The last item before `key`, or the last item if `key` is `None`.
     #[must_use]
     pub fn last_before(&self, key: Option<&[u8]>) -> Option<&T> {
@@ -276,6 +293,22 @@ impl<T: Item> Node<T> {
         match &self.content {
             Content::Leaf(items) => items.len(),
             Content::Branch(branch) => branch.children.len(),
+        }
+    }
+
+    /// Returns the items of one leaf from `key` on, and pushes the nodes to the right of the path to that leaf.
+    fn descend<'a>(
+        &'a self,
+        key: &[u8],
+        later: &mut Vec<Iter<'a, Arc<Self>>>,
+    ) -> Iter<'a, (u64, T)> {
+        match &self.content {
+            Content::Leaf(items) => items[find(items, key).unwrap_or_else(|at| at)..].iter(),
+            Content::Branch(branch) => {
+                let at = branch.find(key);
+                later.push(branch.children[at + 1..].iter());
+                branch.children[at].descend(key, later)
+            }
         }
     }
 

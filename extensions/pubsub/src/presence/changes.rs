@@ -3,7 +3,6 @@
 use std::fmt;
 use std::future::poll_fn;
 use std::pin::Pin;
-use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
 use futures_core::Stream;
@@ -82,7 +81,7 @@ impl<M> Stream for PresenceChanges<M> {
         Poll::Ready(item.map(|item| match item {
             Ok(Value::Diff(diff)) => {
                 let lists = [&diff.joined, &diff.updated, &diff.left];
-                let [joined, updated, left] = lists.map(|it| this.presence.list_of(Arc::clone(it)));
+                let [joined, updated, left] = lists.map(|it| this.presence.list_of(it.clone()));
                 PresenceEvent::Diff(PresenceDiff { joined, updated, left })
             }
             Ok(Value::Local(_) | Value::Remote(_)) => unreachable!("only topics have events"),

@@ -2,14 +2,13 @@
 
 use std::fmt;
 use std::marker::PhantomData;
-use std::sync::Arc;
 
 use serde::de::DeserializeOwned;
 use starlings_runtime::{Node, NodeId};
 
 use crate::TopicError;
 pub use crate::proto::presence::EntryId;
-use crate::proto::presence::{Record, Records};
+use crate::proto::presence::{Record, Records, sortable};
 
 /// An immutable list of presence entries, sorted by key. Clones share their memory.
 pub struct PresenceList<M> {
@@ -43,15 +42,16 @@ impl<M> PresenceList<M> {
 
     /// Returns all entries.
     pub fn iter(&self) -> impl ExactSizeIterator<Item = PresenceEntry<'_, M>> {
-        self.records.iter().map(|record| PresenceEntry { list: self, record })
+        let mut records = self.records.iter_from(&[]);
+        let mut next = move || records.next().expect("the tree has as many records as it counts");
+        (0..self.len()).map(move |_| PresenceEntry { list: self, record: next() })
     }
 
     /// Returns the entries with one key.
     pub fn get(&self, key: &str) -> impl ExactSizeIterator<Item = PresenceEntry<'_, M>> {
-        let start = self.records.partition_point(|record| record.value.key.as_str() < key);
-        let end = self.records.partition_point(|record| record.value.key.as_str() <= key);
-        let records = self.records.get(start..end).unwrap_or_default();
-        records.iter().map(|record| PresenceEntry { list: self, record })
+        let records = self.records.iter_from(&sortable(key).collect::<Vec<_>>());
+        let records: Vec<_> = records.take_while(|it| it.value.key.as_str() == key).collect();
+        records.into_iter().map(|record| PresenceEntry { list: self, record })
     }
 }
 
@@ -89,7 +89,7 @@ impl<'a, M> PresenceEntry<'a, M> {
 
 impl<M> Clone for PresenceList<M> {
     fn clone(&self) -> Self {
-        Self::new(self.node.clone(), Arc::clone(&self.records))
+        Self::new(self.node.clone(), self.records.clone())
     }
 }
 

@@ -1,16 +1,17 @@
 //! The machine of the presence service: the entries of all nodes, and the diffs between their states.
 //!
-//! Each entry is a fact of the node that tracks it. The changes to a watched topic are merged into one diff.
+//! Each entry is a fact of the node that tracks it. A topic's entries are a copy-on-write tree, so a list is a clone, and a
+//! diff compares the tree with its clone from the previous diff.
 //!
 //! Invariant: a topic's baseline, with the next diff applied, equals its current entries.
 
-use std::cell::OnceCell;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
 use starlings_replication::Holding;
 use starlings_replication::proto::facts::{Changed, Facts, Home, TooManyFacts};
+use starlings_replication::proto::tree::{Item, Tree};
 use starlings_replication::proto::{Input, Machine, Output};
 use starlings_runtime::{AnyPid, NodeInstance};
 
@@ -29,16 +30,18 @@ pub struct EntryId {
 }
 
 /// One state of one entry.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(crate) struct Record {
+    /// The key and the id, as bytes that sort in the same order.
+    position: Box<[u8]>,
     pub(crate) id: EntryId,
     pub(crate) value: EntryValue,
     /// The session in which the entry arrived.
     home: Arc<Home>,
 }
 
-/// Records in the order of their keys.
-pub(crate) type Records = Arc<[Arc<Record>]>;
+/// Records in the order of their keys, and then of their ids.
+pub(crate) type Records = Tree<Arc<Record>>;
 
 #[derive(Debug)]
 pub(crate) struct Diff {
@@ -54,23 +57,44 @@ pub(crate) struct State {
     last_serial: u64,
     /// The topics that have entries.
     topics: BTreeMap<Name, Entries>,
-    /// The topics that have readers, each with its entries as of its latest diff, if a reader has asked for them.
-    watched: BTreeMap<Name, OnceCell<Records>>,
-    /// For each watched topic with changes, the changed entries as they were at its latest diff.
-    changed: BTreeMap<Name, BTreeMap<EntryId, Option<Arc<Record>>>>,
+    /// The topics that have readers, each with its entries as of its latest diff.
+    watched: BTreeMap<Name, Records>,
+    /// The watched topics that have changed since their latest diff.
+    changed: BTreeSet<Name>,
     diffs_at: Duration,
 }
 
 #[derive(Debug, Default)]
 struct Entries {
-    by_id: BTreeMap<EntryId, Arc<Record>>,
-    /// Shared by all callers of `list` until the next change.
-    list: OnceCell<Records>,
+    /// The serial comes first, because it is cheaper to compare than the node.
+    by_id: BTreeMap<(u64, NodeInstance), Arc<Record>>,
+    sorted: Records,
+    /// How many of them this node tracks.
+    local_len: usize,
 }
 
-fn sorted(mut records: Vec<Arc<Record>>) -> Records {
-    records.sort_by(|one, other| (&one.value.key, &one.id).cmp(&(&other.value.key, &other.id)));
-    records.into()
+/// Encodes a text so that texts keep their order whatever follows them. UTF-8 never contains the byte 255.
+pub(crate) fn sortable(text: &str) -> impl Iterator<Item = u8> {
+    text.bytes().map(|byte| byte + 1).chain([0])
+}
+
+impl Record {
+    fn new(home: Arc<Home>, serial: u64, value: EntryValue) -> Self {
+        let node = home.instance().clone();
+        let texts = sortable(value.key.as_str()).chain(sortable(node.node.as_str()));
+        let position = texts.chain(node.incarnation.0.to_be_bytes()).chain(serial.to_be_bytes());
+        Self { position: position.collect(), id: EntryId { node, serial }, value, home }
+    }
+}
+
+impl Item for Record {
+    fn key(&self) -> &[u8] {
+        &self.position
+    }
+
+    fn is_same(&self, other: &Self) -> bool {
+        self.value == other.value
+    }
 }
 
 impl State {
@@ -99,13 +123,12 @@ impl State {
     }
 
     pub(crate) fn list(&self, topic: &Name) -> Records {
-        let Some(entries) = self.topics.get(topic) else { return Records::default() };
-        Arc::clone(entries.list.get_or_init(|| sorted(entries.by_id.values().cloned().collect())))
+        self.topics.get(topic).map(|entries| entries.sorted.clone()).unwrap_or_default()
     }
 
     /// Starts to report the diffs of a topic.
     pub(crate) fn watch(&mut self, topic: &Name) {
-        self.watched.entry(topic.clone()).or_default();
+        self.watched.insert(topic.clone(), self.baseline(topic));
     }
 
     pub(crate) fn unwatch(&mut self, topic: &Name) {
@@ -115,41 +138,39 @@ impl State {
 
     /// Returns the entries to which the next diff of a topic applies.
     pub(crate) fn baseline(&self, topic: &Name) -> Records {
-        let (Some(baseline), Some(changed)) = (self.watched.get(topic), self.changed.get(topic))
-        else {
-            return self.list(topic);
-        };
-        Arc::clone(baseline.get_or_init(|| {
-            let current = self.topics.get(topic).into_iter().flat_map(|it| it.by_id.values());
-            let unchanged = current.filter(|record| !changed.contains_key(&record.id));
-            sorted(unchanged.chain(changed.values().flatten()).cloned().collect())
-        }))
+        self.watched.get(topic).cloned().unwrap_or_else(|| self.list(topic))
     }
 
     /// Calls `visit` with each topic, its number of entries, and how many of them are this node's.
     pub(crate) fn visit_counts(&self, mut visit: impl FnMut(&Name, usize, usize)) {
-        let id = |serial| EntryId { node: self.facts.me().instance().clone(), serial };
         for (topic, entries) in &self.topics {
-            visit(topic, entries.by_id.len(), entries.by_id.range(id(0)..=id(u64::MAX)).count());
+            visit(topic, entries.by_id.len(), entries.local_len);
         }
     }
 
     fn on_changed(&mut self, now: Duration, changed: Changed<EntryKey, EntryValue>) {
         let Changed { home, key: EntryKey { topic, serial }, value } = changed;
-        let id = EntryId { node: home.instance().clone(), serial };
+        let id = (serial, home.instance().clone());
         let entries = self.topics.entry(topic.clone()).or_default();
         // The entries of a lost session are removed in slices. Meanwhile, the next session may have brought them back.
-        if entries.by_id.get(&id).is_some_and(|it| home.is_gone() && !Arc::ptr_eq(&it.home, &home))
+        if home.is_gone() && entries.by_id.get(&id).is_some_and(|it| !Arc::ptr_eq(&it.home, &home))
         {
             return;
         }
-        entries.list.take();
-        let before = match value {
-            Some(value) => {
-                entries.by_id.insert(id.clone(), Arc::new(Record { id: id.clone(), value, home }))
-            }
+        let local_count = usize::from(Arc::ptr_eq(&home, self.facts.me()));
+        let record = value.map(|value| Arc::new(Record::new(home, serial, value)));
+        let before = match &record {
+            Some(record) => entries.by_id.insert(id, Arc::clone(record)),
             None => entries.by_id.remove(&id),
         };
+        if let Some(before) = before {
+            entries.sorted.remove(before.key());
+            entries.local_len -= local_count;
+        }
+        if let Some(record) = record {
+            entries.sorted.insert(record);
+            entries.local_len += local_count;
+        }
         if entries.by_id.is_empty() {
             self.topics.remove(&topic);
         }
@@ -157,27 +178,22 @@ impl State {
             if self.changed.is_empty() {
                 self.diffs_at = now + MERGE_TIME;
             }
-            self.changed.entry(topic).or_default().entry(id).or_insert(before);
+            self.changed.insert(topic);
         }
     }
 
     fn report_diffs(&mut self, outbox: &mut Vec<Output<Diff>>) {
-        for (topic, changed) in std::mem::take(&mut self.changed) {
-            self.watched.insert(topic.clone(), OnceCell::new());
-            let (mut joined, mut updated, mut left) = (Vec::new(), Vec::new(), Vec::new());
-            let entries = self.topics.get(&topic);
-            for (id, before) in changed {
-                match (before, entries.and_then(|it| it.by_id.get(&id)).cloned()) {
-                    (None, Some(after)) => joined.push(after),
-                    (Some(before), Some(after)) if before.value != after.value => {
-                        updated.push(after);
-                    }
-                    (Some(before), None) => left.push(before),
-                    (Some(_), Some(_)) | (None, None) => {}
-                }
-            }
+        for topic in std::mem::take(&mut self.changed) {
+            let current = self.list(&topic);
+            let baseline = self.watched.insert(topic.clone(), current.clone()).unwrap_or_default();
+            let [mut joined, mut updated, mut left]: [Records; 3] = Default::default();
+            current.changes_since(&baseline, |before, after| match (before, after) {
+                (None, Some(after)) => drop(joined.insert(Arc::clone(after))),
+                (Some(_), Some(after)) => drop(updated.insert(Arc::clone(after))),
+                (Some(before), None) => drop(left.insert(Arc::clone(before))),
+                (None, None) => {}
+            });
             if !(joined.is_empty() && updated.is_empty() && left.is_empty()) {
-                let [joined, updated, left] = [joined, updated, left].map(sorted);
                 outbox.push(Output::Event(Diff { topic, joined, updated, left }));
             }
         }
@@ -221,6 +237,22 @@ mod tests {
 
     use super::*;
     use crate::proto::wire::Encoded;
+
+    /// A list is the topic's own tree, so neither taking it nor looking up a key visits all entries.
+    #[test]
+    fn a_list_after_a_change_shares_most_entries_with_the_one_before() {
+        let me = NodeInstance { node: "a@h".parse().unwrap(), incarnation: Incarnation(1) };
+        let (mut state, topic) = (State::new(AnyPid::unbound(me, 0)), Name::new("t").unwrap());
+        let mut lists = Vec::new();
+        for _ in 0..1000 {
+            let meta = Encoded { form: 0, bytes: bytes::Bytes::new() };
+            let (key, value) = (state.new_key(&topic), EntryValue { key: topic.clone(), meta });
+            state.put(Duration::ZERO, key, Some(value)).unwrap();
+            lists.push(state.list(&topic));
+        }
+        let oldest = lists[0].iter_from(&[]).next().unwrap();
+        assert!(Arc::strong_count(oldest) < 100);
+    }
 
     /// Sequence: a session is lost, the next one brings an entry back, and only then is the first copy removed.
     #[test]

@@ -283,7 +283,11 @@ impl State {
             },
             _ => {
                 let before = self.facts.home(from).cloned();
-                self.facts.changes(now, &Input::Received { from, message }, outbox);
+                let changes = self.facts.changes(now, &Input::Received { from, message }, outbox);
+                // A new subscriber may be waiting in `ready`.
+                if changes.iter().any(|it| it.value.is_some()) {
+                    self.facts.acknowledge(now, from);
+                }
                 if let Some(before) = before.filter(|it| it.is_gone()) {
                     // The copy of the peer's subscriptions has started over, and is incomplete as in a new session.
                     self.on_up(now, before.pid(0), outbox);

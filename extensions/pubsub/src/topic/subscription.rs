@@ -54,7 +54,7 @@ impl<T: DeserializeOwned + Send + Sync + 'static> Subscription<T> {
         Ok(Self { topic, reader, position, ready_at: OnceLock::new() })
     }
 
-    /// Waits until the subscription is in effect on all connected nodes, which normally takes at most 200 ms. Every event
+    /// Waits until the subscription is in effect on all connected nodes, which normally takes one round trip. Every event
     /// that is published afterwards either arrives or is reported as missed.
     ///
     /// Call it before loading the state that the events change: a [`Gap::Node`] from before the first `ready` is not

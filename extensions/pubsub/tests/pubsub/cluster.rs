@@ -336,3 +336,40 @@ fn a_graceful_shutdown_is_no_gap_and_the_next_incarnation_that_connects_is_one()
         Ok(())
     });
 }
+
+#[test]
+fn ready_takes_one_round_trip() {
+    World::seeds(1).run(async |world| {
+        let [a, b] = world.start(["a", "b"], plain).await?;
+        let delay = Duration::from_millis(10);
+        world.delay(&a, &b, delay..=delay);
+        let _unused = [a.topic::<u8>("t")?, b.topic::<u8>("t")?];
+        sleep(Duration::from_secs(5)).await;
+        // The same topic is subscribed again before its removal has been acknowledged.
+        for name in ["first", "second", "second"] {
+            let events = a.topic::<u8>(name)?.subscribe()?;
+            timeout(4 * delay, events.ready()).await?;
+        }
+        Ok(())
+    });
+}
+
+#[test]
+fn a_connected_hidden_node_reports_once_that_it_shares_nothing() {
+    for is_presence in [false, true] {
+        World::seeds(1).run(async |world| {
+            let share = |node: &starlings::Node| match is_presence {
+                true => drop(node.presence::<u8>("t").unwrap().track("ada", &1).unwrap()),
+                false => node.topic::<u8>("t").unwrap().publish(1).unwrap(),
+            };
+            let [tool] = world.start(["tool"], async |it| plain(it.hidden()).await).await?;
+            share(&tool);
+            assert_eq!(counted(&tool, "TopicHidden"), 0);
+            let [member] = world.start(["member"], plain).await?;
+            until(DEADLINE, async || !tool.hidden_nodes().is_empty()).await?;
+            [&tool, &tool, &member].into_iter().for_each(share);
+            assert_eq!([&tool, &member].map(|node| counted(node, "TopicHidden")), [1, 0]);
+            Ok(())
+        });
+    }
+}

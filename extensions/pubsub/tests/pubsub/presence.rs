@@ -174,3 +174,19 @@ fn ready_says_whether_the_list_is_complete() {
         Ok(())
     });
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_list_is_sorted_by_key_and_age_and_does_not_change() {
+    let node = alone().await;
+    let room = node.presence::<u64>("room").unwrap();
+    let keys = ["b", "a\0", "a", "\u{10ffff}", "a\u{1}", "ab", "\0", "a long common prefix"];
+    let mut model: Vec<_> = (0..2000).map(|at| (keys[at as usize % keys.len()], at)).collect();
+    let entries: Vec<_> = model.iter().map(|(key, at)| room.track(key, at).unwrap()).collect();
+    let list = room.list();
+    drop(entries);
+    model.sort_unstable();
+    assert_eq!(list.iter().map(|it| (it.key(), it.meta().unwrap())).collect::<Vec<_>>(), model);
+    assert_eq!(keys.map(|key| list.get(key).len()), [250; 8]);
+    assert_eq!(["", "aa", "c"].map(|key| list.get(key).len()), [0; 3]);
+    assert!(room.list().is_empty());
+}

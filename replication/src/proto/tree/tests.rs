@@ -40,12 +40,14 @@ fn tree_is_a_sorted_map_whose_clones_are_snapshots() {
             assert_eq!(tree.get(&key).map(|it| &it.1), model.get(&key));
             let pair = |(key, value): (&Vec<u8>, &u64)| (key.clone(), *value);
             assert!(tree.from(&key).take(3).eq(model.range(key.clone()..).take(3).map(pair)));
+            assert!(tree.iter_from(&key).take(3).cloned().eq(tree.from(&key).take(3)));
             assert_eq!(
                 tree.last_before(Some(&key)).cloned(),
                 model.range(..key).next_back().map(pair)
             );
             if splitmix64(&mut random).is_multiple_of(1 + count / 20) {
                 assert!(earlier.0.from(&[]).eq(earlier.1.iter().map(pair)));
+                assert!(tree.iter_from(&[]).cloned().eq(model.iter().map(pair)));
                 tree.changes_since(&earlier.0, |old, new| {
                     let key = old.or(new).unwrap().0.clone();
                     assert_ne!(old, new);
