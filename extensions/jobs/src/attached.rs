@@ -106,9 +106,8 @@ impl Workers {
                 return false;
             }
             Body::Interrupt => {
-                self.roster.interrupt(&worker);
                 reply.send(Ok(Orders::default()));
-                return true;
+                return false;
             }
             Body::Report(report) => {
                 let has_outcomes = !report.outcomes.is_empty();

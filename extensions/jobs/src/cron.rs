@@ -1,8 +1,11 @@
 //! Cron expressions and time zones. The database of zones is compiled in, so that all nodes of one build agree.
 
+use std::ops::RangeInclusive;
+
 use croner::parser::{CronParser, FixedTimeRule};
 use jiff::Timestamp;
 use jiff::tz::{TimeZone, TimeZoneDatabase};
+use starlings_runtime::Escaped;
 
 use crate::error::JobError;
 use crate::proto::Micros;
@@ -10,6 +13,19 @@ use crate::proto::lifecycle::Schedule;
 
 /// The longest cron expression, in bytes.
 const EXPRESSION_BYTES_MAX: usize = 1024;
+
+/// The values of the fields of an expression, from the seconds to the year.
+const FIELDS: [RangeInclusive<u16>; 7] = [0..=59, 0..=59, 0..=23, 1..=31, 1..=12, 0..=6, 1..=5000];
+
+/// Writes `5/15` as `5-59/15`, which dispatchers of 0.1.3 can parse too. Warns of a step that never repeats.
+fn with_range(item: &str, values: &RangeInclusive<u16>) -> String {
+    let Some((start, step)) = item.split_once('/') else { return item.to_owned() };
+    if step.parse().is_ok_and(|step: usize| step > values.len()) {
+        tracing::warn!(item = %Escaped(item), "a step in a cron expression exceeds the range of its field, so only the first value matches: use a step in a larger field");
+    }
+    let is_single = !start.is_empty() && start.chars().all(char::is_alphanumeric);
+    if is_single { format!("{start}-{}/{step}", values.end()) } else { item.to_owned() }
+}
 
 /// `TimeZone::get` would prefer the host's files as soon as any other crate of the program enables them.
 fn zone_named(name: &str) -> Result<TimeZone, jiff::Error> {
@@ -26,9 +42,14 @@ impl Schedule {
             }
             text.push_str(&word.to_uppercase());
         }
+        let mut fields: Vec<_> = text.split(' ').map(str::to_owned).collect();
+        let ranges = FIELDS.iter().skip(usize::from(fields.len() == 5));
+        for (field, values) in fields.iter_mut().zip(ranges) {
+            *field = Vec::from_iter(field.split(',').map(|it| with_range(it, values))).join(",");
+        }
         let known = zone_named(zone.trim()).ok();
         let zone = known.as_ref().and_then(TimeZone::iana_name).unwrap_or(zone);
-        Self { expression: text, zone: zone.to_owned() }
+        Self { expression: fields.join(" "), zone: zone.to_owned() }
     }
 
     /// Returns the first occurrence that is later than `time`.
@@ -79,6 +100,15 @@ mod tests {
         assert_eq!(Schedule::new(" 0  9\t* * mon, Fri\r\n", " europe/berlin "), plain);
         let days = next_two("0 9 * * mon , Fri", "2027-01-01T12:00:00.5Z");
         assert_eq!(days, ["2027-01-04T08:00:00Z", "2027-01-08T08:00:00Z"]);
+    }
+
+    #[test]
+    fn a_step_from_a_single_value_runs_to_the_end_of_its_field() {
+        let text = |expression| Schedule::new(expression, "UTC").expression;
+        assert_eq!(text("0/15 1/6,2 */2 1-6/2 mon/2"), "0-59/15 1-23/6,2 */2 1-6/2 MON-6/2");
+        assert_eq!(text("5/20 * 3/8 * * * 2030/2"), "5-59/20 * 3-23/8 * * * 2030-5000/2");
+        let times = next_two("5/15 * * * *", "2027-01-01T12:40:00Z");
+        assert_eq!(times, ["2027-01-01T12:50:00Z", "2027-01-01T13:05:00Z"]);
     }
 
     #[test]

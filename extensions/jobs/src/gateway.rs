@@ -24,7 +24,7 @@ use tokio::time::timeout;
 use crate::endpoint::Source;
 use crate::error::JobError;
 use crate::worker::{REPORT_TIME, SHUTDOWN_DEFAULT};
-use relay::{Close, Interrupt};
+use relay::Close;
 pub(crate) use relay::{Relay, RelayMethods};
 
 /// The local name of the relay on the outer node.
@@ -75,8 +75,8 @@ impl Gateway {
         self
     }
 
-    /// Sets how long running jobs may continue once the gateway is stopped: 5 s by default. They are then interrupted, and a
-    /// durable job goes to another worker without counting a failure.
+    /// Sets how long the gateway waits for running jobs once it is stopped: 5 s by default. Longer jobs continue on their
+    /// workers, which report them through the gateway's next instance.
     pub const fn shutdown(mut self, time: Duration) -> Self {
         self.shutdown = time;
         self
@@ -151,8 +151,6 @@ impl Owner {
         self.outer.notify(self.relay.any(), Close);
         let _ =
             timeout(cx.node().grace_period(self.shutdown), self.outer.monitor(&self.relay)).await;
-        self.outer.notify(self.relay.any(), Interrupt);
-        let _ = timeout(REPORT_TIME, self.outer.monitor(&self.relay)).await;
         self.outer.kill(&self.relay);
         self.outer.monitor(&self.relay).await;
     }

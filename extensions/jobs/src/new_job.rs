@@ -11,7 +11,7 @@ use crate::builder::is_in_database;
 use crate::error::JobError;
 use crate::handle::QueueHandle;
 use crate::proto::id::JobId;
-use crate::proto::lifecycle::{Key, Options, Phase, Priority, Schedule, Status};
+use crate::proto::lifecycle::{COALESCING, Key, Options, Phase, Priority, Schedule, Status};
 use crate::proto::wire::Payload;
 use crate::proto::{Micros, micros};
 use crate::reminders::periodic_function;
@@ -171,15 +171,36 @@ impl NewJob {
         self.with_key(Key::Unique(key.into()), OnKeyTaken::Replace)
     }
 
+    /// Lets this key have at most one running job and one waiting job, which starts after the running one has ended. Use it to
+    /// keep something in sync with a record: the job that starts last sees the latest change, and finishes last.
+    ///
+    /// As with [`replace`](Self::replace), the new job replaces a waiting one, and a running one is not retried. These keys are
+    /// separate from those of `unique` and `replace`, so cancel such a job by its id.
+    ///
+    /// The waiting job tries to start after delays that double from 1 s to 15 s. Each try uses an attempt number and counts
+    /// towards the queue's `rate`, but is no failure. Two jobs overlap only if the first one's worker is lost, or while a node of
+    /// 0.1.3 dispatches the queue. A job store that cannot do this refuses the job with `BadSetting`.
+    #[doc(alias("serialize", "mutex", "until_executing"))]
+    pub fn coalesce(self, key: impl Into<String>) -> Self {
+        let store = self.queue.checked_store(self.queue.node());
+        if store.is_ok_and(|it| it.running_keys().is_none()) {
+            return self
+                .refused(|| JobError::BadSetting("the job store does not support `coalesce`"));
+        }
+        self.replace(format!("{COALESCING}{}", key.into()))
+    }
+
     /// Runs the job at each time that matches a cron expression in a time zone, such as `"0 3 * * *"` in `"Europe/Berlin"`.
     ///
     /// The queue has one job for each `name`, so every node can declare it at each start. Declaring the same schedule again
     /// keeps the next due time, and everything else is updated. Runs do not overlap, and missed runs are merged into
-    /// one. This overrides `after`, `at`, `unique` and `replace`.
+    /// one. This overrides `after`, `at`, `unique`, `replace` and `coalesce`.
     ///
     /// An expression has the five fields of a crontab, or six if it begins with seconds, or seven if it also ends with
     /// the year. If it restricts both the day of the month and the day of the week, either may match; unlike in a
     /// crontab, `*/2` counts as a restriction. The job becomes dead only if its schedule has no further occurrence.
+    /// `5/15` means every 15 from 5 on. A step starts over in each hour or day, so `*/90` in the minutes runs hourly, and logs a
+    /// warning.
     ///
     /// At a change of daylight saving time, a skipped time runs after the gap if that is on the same day, and a
     /// repeated time runs once. But an expression with `*` or `/` in its hours, minutes or seconds misses the skipped
@@ -217,16 +238,16 @@ impl NewJob {
         self
     }
 
-    /// Sets the number of failures after which the job is dead: 20 by default. With 1, it is never retried.
+    /// Sets the number of failures after which the job is dead: 20 by default. With 1, no failure is retried.
     ///
     /// For a cron job, this limits the failures of each run, and there is no limit by default. A periodic reminder ignores it.
     ///
     /// The delay before a retry doubles from 1 s up to an hour, with up to 25% of jitter. A queue keeps its latest
     /// 10,000 dead jobs for seven days.
     ///
-    /// Arguments that cannot be decoded count as a failure. So does the loss of a worker, for all its jobs, even one
-    /// that had not reached it yet. With a limit of 1, a job can therefore die without having run. For a reminder,
-    /// a lost worker counts only from the second time in a row.
+    /// Arguments that cannot be decoded count as a failure. An error while the worker's node shuts down does not. A lost
+    /// worker counts only from the third time in a row, when the job may be the cause; a node runs one such job at a time. For
+    /// a reminder, it counts from the second time.
     #[doc(alias("max_attempts", "retries"))]
     pub const fn max_failures(mut self, count: u32) -> Self {
         self.failures_max = Some(count);
@@ -314,7 +335,10 @@ fn id_of(changed: Changed) -> Result<JobId, JobError> {
 
 pub(crate) fn check_key(key: &Key) -> Result<(), JobError> {
     match key {
-        Key::Unique(key) => JobError::check_size("bytes of a key", key.len(), KEY_BYTES_MAX),
+        Key::Unique(key) => {
+            let key = key.strip_prefix(COALESCING).unwrap_or(key);
+            JobError::check_size("bytes of a key", key.len(), KEY_BYTES_MAX)
+        }
         Key::Cron(name) | Key::Reminder { name, .. } => JobError::check_name(name),
     }
 }

@@ -19,15 +19,15 @@ use crate::error::JobError;
 use crate::proto::rate::Rate;
 use candidate::{Candidate, RETIREMENT_TIME};
 pub use candidate::{Control, control};
-pub(crate) use dispatcher::{Dispatcher, DispatcherMethods, progress, wake};
+pub(crate) use dispatcher::{CHECK_INTERVAL, Dispatcher, DispatcherMethods, progress, wake};
 
 /// The declaration of a durable queue, whose jobs are stored in the tables or [in a database](crate::JobsIn).
 ///
 /// Start it on several nodes, with the same settings. One of them dispatches the jobs to the [workers](crate::Worker), and
 /// another takes over if that node is lost. If the jobs are in the tables, a node without a replica never dispatches.
 ///
-/// The settings of the dispatcher's node apply, and running jobs continue through a failover. A node whose threads are
-/// all blocked stays connected, so it keeps the dispatcher, and the queue waits for it.
+/// The settings of the dispatcher's node apply, and running jobs continue through a failover. The dispatcher renews a lease in
+/// the store every 2 s. If it does not for 6 s, for example because its node's threads are blocked, another node takes over.
 #[derive(Debug, Clone)]
 #[must_use]
 #[doc(alias("Oban", "Sidekiq", "background job", "task queue"))]

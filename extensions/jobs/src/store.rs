@@ -24,6 +24,7 @@ pub use crate::proto::picking::{Lane, Pick, Ready};
 pub use crate::proto::roster::Ended;
 pub use crate::proto::wire::{AttemptId, Payload, WorkerId};
 pub use change::{Addition, Change, Changed, OnKeyTaken, Spec, Target};
+pub(crate) use step::Lease;
 pub use step::{Claim, ClaimedJob, DEAD_MAX, DEAD_TIME, Plan, Step, Stepped};
 
 /// The future of an operation on a job store. After an error other than `Unknown` and `Forgotten`, nothing was written.
@@ -76,7 +77,7 @@ pub trait QueueStore: fmt::Debug + Send + Sync {
         Box::pin(tokio::time::sleep(HEAD_POLL))
     }
 
-    /// Raises [`Controls::requests`], and returns its new value.
+    /// Raises [`Controls::requests`], and returns its new value. A dispatcher of 0.1.3 renews its lease only then.
     fn probe_dispatcher(&self) -> Answer<'_, u64>;
 
     /// Replaces the head by [`Takeover::head_after`]. Returns `None` if that refuses, or if the head has changed meanwhile.
@@ -87,6 +88,30 @@ pub trait QueueStore: fmt::Debug + Send + Sync {
     /// A new dispatcher restores the order of each actor's reminders from them. The default returns `None`, so reminders that
     /// are overdue during a takeover can arrive in any order.
     fn attempted_jobs(&self) -> Answer<'_, Option<Vec<Attempted>>> {
+        Box::pin(async { Ok(None) })
+    }
+
+    /// Returns the keys of the running jobs, including keys that other jobs have taken since, as of after a takeover.
+    ///
+    /// A store that implements this must also put the key into each [`Claim`]. The default returns `None`, so
+    /// [`coalesce`](crate::NewJob::coalesce) is refused.
+    fn running_keys(&self) -> Option<Answer<'_, Vec<(AttemptId, Key)>>> {
+        None
+    }
+
+    /// Lets a waiting or dead job run again as the attempt that a dispatcher has given up, and returns the job's options.
+    ///
+    /// The job gets the worker, loses its error, and takes its key back if that is free. Nothing changes, and the result is
+    /// `None`, unless the queue has this head, and the job has the attempt, token and due time of `lost`. The default always
+    /// returns `None`, so a job whose worker was cut off for longer than its lease runs again, even if it has succeeded.
+    fn resume<'a>(
+        &'a self,
+        head: &'a Head,
+        job: JobId,
+        lost: &'a Status,
+        worker: &'a WorkerId,
+    ) -> Answer<'a, Option<Options>> {
+        let _ = (head, job, lost, worker);
         Box::pin(async { Ok(None) })
     }
 
@@ -106,9 +131,12 @@ pub struct Head {
     /// The fencing token of the dispatcher. Each takeover raises it.
     pub(crate) epoch: u64,
     pub(crate) node: NodeInstance,
+    /// No actor has the serial 0, which a dispatcher stores to release the queue.
     pub(crate) serial: u64,
     /// The value of [`Controls::requests`] that the dispatcher has acted on.
     pub(crate) answered: u64,
+    /// A renewal of the lease adds a nanosecond. Candidates of 0.1.3 would misread a change of any other field, and could not
+    /// replace a head that has a new one.
     pub(crate) bucket_full_at: crate::proto::rate::FullAt,
     /// Whether its node shuts down, so that a candidate that stays should take over.
     pub(crate) is_leaving: bool,
@@ -140,7 +168,7 @@ pub struct Controls {
     pub is_paused: bool,
     /// Only for the tables: set by the dispatcher, for the nodes that have no replica in which to count jobs.
     pub is_full: bool,
-    /// Raised to make the dispatcher show that it is alive.
+    /// Raised to make the dispatcher change its head.
     pub requests: u64,
     /// Whether several sides of a partition may reach the store, as they may a database. The queue then moves to the largest side.
     #[serde(skip)]
@@ -155,12 +183,12 @@ pub struct Takeover {
 }
 
 /// The conditions under which a candidate may take a queue over.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone)]
 pub(crate) struct Vacancy {
     /// The epoch of the dispatcher that is to be replaced, or 0 if there has been none.
     pub(crate) epoch: u64,
-    /// If the dispatcher has answered this request, it is alive and stays.
-    pub(crate) unless_answered: Option<u64>,
+    /// Set if the lease of this head has expired. If the head has changed after all, the dispatcher stays.
+    pub(crate) expired: Option<Head>,
 }
 
 /// What a new dispatcher takes over.
@@ -210,15 +238,14 @@ impl Takeover {
     /// Returns the head of the new dispatcher, or `None` if the present one is to stay.
     #[must_use]
     pub fn head_after(&self, before: Option<&Head>) -> Option<Head> {
-        let Vacancy { epoch, unless_answered } = self.vacancy;
-        let answered = before.map_or(0, |head| head.answered);
+        let Vacancy { epoch, ref expired } = self.vacancy;
         let is_vacant = before.map_or(0, |head| head.epoch) == epoch
-            && unless_answered.is_none_or(|request| answered < request);
+            && expired.as_ref().is_none_or(|it| before == Some(it));
         is_vacant.then(|| Head {
             epoch: epoch + 1,
             node: self.dispatcher.instance().clone(),
             serial: self.dispatcher.serial(),
-            answered,
+            answered: before.map_or(0, |head| head.answered),
             bucket_full_at: before.map_or(0, |head| head.bucket_full_at),
             is_leaving: false,
             peer_count: None,

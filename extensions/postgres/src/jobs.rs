@@ -16,9 +16,9 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 use starlings_jobs::store::{
-    ATTEMPTED_ARGS_BYTES, Answer, Attempted, Change, Changed, Head, Inheritance, Inherited,
-    JobStore, OnKeyTaken, QueueStore, QueueSummary, Status, Step, Stepped, Takeover, Target,
-    WorkerId,
+    ATTEMPTED_ARGS_BYTES, Answer, AttemptId, Attempted, Change, Changed, Head, Inheritance,
+    Inherited, JobStore, Key, OnKeyTaken, Options, QueueStore, QueueSummary, Status, Step, Stepped,
+    Takeover, Target, WorkerId,
 };
 use starlings_jobs::{Cancel, Job, JobError, JobId, NewJob};
 use starlings_tables::store::DatabaseError;
@@ -30,7 +30,7 @@ use crate::connection::{Failure, get, only};
 use crate::parameters::Parameters;
 use crate::store::{JobChange, unsigned};
 use crate::{Postgres, Sql};
-use rows::{STATUS_COLUMNS, attempt_in, id_in, json_of, status_in};
+use rows::{OPTIONS_COLUMNS, STATUS_COLUMNS, attempt_in, id_in, json_of, options_in, status_in};
 use step::Memory;
 
 /// The SQLSTATE of a dispatcher's statement if the queue has another dispatcher.
@@ -48,6 +48,14 @@ const SUMMARIES: &str = "
         group by queue
     ) counts on queue = name
     order by 1 limit 256";
+
+/// Like a step, it locks the queue's row against a takeover, and waits for no job's row.
+const RESUME: &str = "
+    update starlings.jobs job set state = 1, worker = $3, error = null, revision = revision + 1,
+        has_key = has_key or key is not null and not exists (select from starlings.jobs where queue = $1 and key = job.key and has_key)
+    where exists (select from starlings.queues where name = $1 and head = $2 for share) and id = (
+        select id from starlings.jobs where id = $4 and queue = $1 and worker is null and array[attempt, coalesce(token, 0), due] = $5
+        for update skip locked)";
 
 #[derive(Debug)]
 struct Queue {
@@ -322,6 +330,36 @@ impl QueueStore for Queue {
                 Ok((id_in(row)?, status_in(row)?, args.into()))
             };
             rows.iter().map(attempted).collect::<Result<_, _>>().map(Some)
+        })
+    }
+
+    fn running_keys(&self) -> Option<Answer<'_, Vec<(AttemptId, Key)>>> {
+        Some(Box::pin(async move {
+            let text = "select id, attempt, token, key from starlings.jobs where queue = $1 and state = 1 and key is not null";
+            let rows = self.postgres.read(text, &[(&self.name, Type::TEXT)]).await?;
+            rows.iter().map(|row| Ok((attempt_in(row)?, Key::decode(get(row, "key")?)?))).collect()
+        }))
+    }
+
+    fn resume<'a>(
+        &'a self,
+        head: &'a Head,
+        job: JobId,
+        lost: &'a Status,
+        worker: &'a WorkerId,
+    ) -> Answer<'a, Option<Options>> {
+        Box::pin(async move {
+            let numbers =
+                [lost.attempt.into(), lost.token, lost.due].map(u64::cast_signed).to_vec();
+            let parameters: &Parameters<'_> = &[
+                (&self.name, Type::TEXT),
+                (&head.encode(), Type::BYTEA),
+                (&worker.encode(), Type::BYTEA),
+                (&job.to_bytes().to_vec(), Type::BYTEA),
+                (&numbers, Type::INT8_ARRAY),
+            ];
+            let text = format!("{RESUME} returning {OPTIONS_COLUMNS}");
+            self.postgres.write(&text, parameters).await?.first().map(options_in).transpose()
         })
     }
 

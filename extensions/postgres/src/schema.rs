@@ -15,7 +15,11 @@ pub(crate) const MIGRATIONS: &[&str] = &[
     include_str!("../migrations/2.sql"),
     include_str!("../migrations/3.sql"),
     include_str!("../migrations/4.sql"),
+    include_str!("../migrations/5.sql"),
 ];
+
+/// The oldest schema that has all that this build calls.
+const VERSION_MIN: usize = 4;
 
 pub(crate) const READ_META: &str =
     "select version, oldest_client, starlings.micros() as clock from starlings.meta";
@@ -89,9 +93,9 @@ async fn run_scripts(connection: &mut Connection) -> Result<(), Failure> {
 /// Refuses an older schema, and a newer one that no longer serves this build.
 pub(crate) fn check_row(meta: &Row) -> Result<(), DatabaseError> {
     let (version, own) = (version_in(meta, "version")?, MIGRATIONS.len());
-    let why = if version < own {
+    let why = if version < VERSION_MIN {
         format!(
-            "the schema `starlings` has version {version}, but this build needs {own}: call `migrate` first"
+            "the schema `starlings` has version {version}, but this build needs {VERSION_MIN}: call `migrate` first"
         )
     } else if own < version_in(meta, "oldest_client")? {
         format!(

@@ -2,10 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use futures_util::FutureExt as _;
+use futures_util::future::join_all;
 use starlings_runtime::service::DrainHold;
 use starlings_runtime::{
-    AnyPid, CallError, Cx, Down, ExitReason, Node, Origin, PendingCall, Reply, Result, TaskDone,
-    Timeout, actor,
+    AnyPid, CallError, Cx, Down, ExitReason, Node, Origin, Reply, Result, TaskDone, Timeout, actor,
 };
 
 use crate::endpoint::{Endpoint, Source};
@@ -30,7 +31,6 @@ pub(crate) struct Relay {
     sessions: BTreeMap<AnyPid, Session>,
     calls: usize,
     is_closing: bool,
-    is_interrupting: bool,
     /// The sessions that were disconnected with attempts, until their leases end.
     awaited: BTreeMap<AnyPid, Session>,
 }
@@ -49,10 +49,6 @@ struct Session {
 /// Tells the relay to pass on no more jobs, and to exit when its workers have reported theirs.
 #[derive(Debug)]
 pub(super) struct Close;
-
-/// Tells a closing relay to have the running jobs interrupted, so that they do not count as failed.
-#[derive(Debug)]
-pub(super) struct Interrupt;
 
 #[derive(Debug)]
 struct LeaseEnded(AnyPid);
@@ -76,7 +72,6 @@ impl Relay {
             sessions: BTreeMap::new(),
             calls: 0,
             is_closing: false,
-            is_interrupting: false,
             awaited: BTreeMap::new(),
         }
     }
@@ -115,12 +110,7 @@ impl Relay {
             Body::Attach(_) | Body::Poll | Body::Interrupt => {}
         }
         // Sent from the actor, so that the notice of a lost worker cannot overtake it.
-        let interrupts = self.is_interrupting && matches!(request.body, Body::Attach(_));
-        let interruption = interrupts.then(|| Request { body: Body::Interrupt, ..request.clone() });
-        let call = endpoint.send(self.owner.clone(), request);
-        if let Some(request) = interruption {
-            cx.task(answered(vec![endpoint.send(self.owner.clone(), request)]));
-        }
+        let call = endpoint.exchange(&self.inner, &source, self.owner.clone(), request);
         self.calls += 1;
         cx.task(async move {
             let response = match call.await {
@@ -182,13 +172,13 @@ impl Relay {
     fn asked_to_close(&mut self, _close: Close, cx: &mut Cx<Self>) {
         self.is_closing = true;
         let withdrawal = Body::Report(Report { slots: Some(0), ..Report::default() });
-        cx.task(answered(self.send_for_all(&withdrawal)));
-    }
-
-    #[info]
-    fn asked_to_interrupt(&mut self, _interrupt: Interrupt, cx: &mut Cx<Self>) {
-        self.is_interrupting = true;
-        cx.task(answered(self.send_for_all(&Body::Interrupt)));
+        let send = |Session { worker, number, endpoint, .. }: &Session| {
+            let request =
+                Request { worker: worker.clone(), session: *number, body: withdrawal.clone() };
+            endpoint.send(self.owner.clone(), request)
+        };
+        let calls = join_all(self.sessions.values().map(send));
+        cx.task(calls.map(|_| Close));
     }
 
     #[info]
@@ -198,17 +188,6 @@ impl Relay {
 }
 
 impl Relay {
-    /// Sends a request in the name of each worker.
-    fn send_for_all(&self, body: &Body) -> Vec<PendingCall<Response>> {
-        let send = |Session { worker, number, endpoint, .. }: &Session| {
-            endpoint.send(
-                self.owner.clone(),
-                Request { worker: worker.clone(), session: *number, body: body.clone() },
-            )
-        };
-        self.sessions.values().map(send).collect()
-    }
-
     fn exit_if_closed(&self, cx: &Cx<Self>) {
         if self.is_closing
             && self.awaited.is_empty()
@@ -287,13 +266,6 @@ impl Session {
         let is_of_pool = matches!(self.endpoint, Endpoint::Pool(_));
         self.attempts.extend(attempts.map(|it| (it, is_of_pool.then(|| inner.hold_drain()))));
     }
-}
-
-async fn answered(calls: Vec<PendingCall<Response>>) -> Close {
-    for call in calls {
-        let _ = call.await;
-    }
-    Close
 }
 
 /// Refuses what no `Worker` sends.

@@ -14,13 +14,22 @@ use serde::{Deserialize, Deserializer, Serialize};
 use starlings_runtime::service::backoff_delay;
 
 use super::id::JobId;
-use super::postponement::Postponement;
-use super::wire::{AttemptId, Outcome, WorkerId, truncated};
+use super::postponement::{Cause, Postponement};
+use super::wire::{AttemptId, Failure, Outcome, WorkerId, truncated};
 use super::{Micros, micros};
 
 /// The delay after the first failure. It doubles with each further one.
 const BACKOFF_MIN: Duration = Duration::from_secs(1);
 const BACKOFF_MAX: Duration = Duration::from_secs(60 * 60);
+
+/// Begins the error of a job whose worker was lost. The number of losses in a row, a parenthesis and the cause follow.
+const LOST: &str = "lost its worker (";
+
+/// After this many lost workers in a row, a job is a suspect. With 1, the jobs of any crashed node would recover one by one.
+const FREE_LOSSES: u32 = 2;
+
+/// Begins a [`Key::Unique`] that coalesces. A dispatcher of 0.1.3 could not decode a new variant.
+pub(crate) const COALESCING: &str = "\0coalesce\0";
 
 /// Which jobs start first. A job starts only if no job of a higher priority is due for its worker.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default, Serialize, Deserialize)]
@@ -51,7 +60,7 @@ pub struct Options {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum Key {
-    /// What was passed to `unique` or `replace`.
+    /// What was passed to `unique` or `replace`, or a prefix and what was passed to `coalesce`.
     Unique(String),
     /// The name of a cron job.
     Cron(String),
@@ -145,7 +154,34 @@ pub(crate) struct Circumstances {
     pub(crate) random: u64,
 }
 
+impl Key {
+    /// The whole text of the key, if at most one of its jobs may run at a time.
+    pub(crate) fn coalescing(&self) -> Option<&str> {
+        let Self::Unique(key) = self else { return None };
+        key.starts_with(COALESCING).then_some(key)
+    }
+}
+
+/// How many workers in a row a job with this error has lost.
+fn loss_count(error: Option<&str>) -> u32 {
+    error.and_then(|it| it.strip_prefix(LOST)?.split_once(')')?.0.parse().ok()).unwrap_or(0)
+}
+
+/// Whether a job with this error may be what kills its workers. A node runs one such job at a time, and only they are charged
+/// for a lost worker.
+pub(crate) fn is_suspect(error: Option<&str>) -> bool {
+    loss_count(error) >= FREE_LOSSES
+}
+
 impl Status {
+    /// Whether a dispatcher has given this attempt up, and neither another attempt nor another run of a cron job has followed.
+    pub(crate) fn may_resume(&self, attempt: AttemptId) -> bool {
+        (self.attempt, self.token) == (attempt.number, attempt.token)
+            && !matches!(self.phase, Phase::Running { .. })
+            && loss_count(self.error.as_deref()) > 0
+            && (!self.is_delayed || self.failures > 0)
+    }
+
     /// Returns the attempt that is running, given the job's id. Only that attempt may end or finish the job.
     #[must_use]
     pub fn running_attempt(&self, job: JobId) -> Option<AttemptId> {
@@ -180,13 +216,23 @@ impl Status {
                 let Recurrence::Next(next) = recurrence else { return None };
                 Some(Self { error: None, ..self.next_run(next) })
             }
+            (None, Outcome::Failed(Failure::WorkerLost(why)), _) => {
+                let count = loss_count(self.error.as_deref()).saturating_add(1);
+                let status = if count > FREE_LOSSES {
+                    self.failed(circumstances)
+                } else {
+                    self.interrupted()
+                };
+                Some(Self {
+                    error: Some(truncated(&format_args!("{LOST}{count}): {why}"))),
+                    ..status
+                })
+            }
             (None, Outcome::Failed(failure), _) => {
                 Some(Self { error: Some(failure.text()), ..self.failed(circumstances) })
             }
             (None, Outcome::NotStarted, _) => Some(Self { phase: Phase::Waiting, ..self.clone() }),
-            (None, Outcome::Interrupted, _) => {
-                Some(Self { phase: Phase::Waiting, is_delayed: false, ..self.clone() })
-            }
+            (None, Outcome::Interrupted, _) => Some(self.interrupted()),
             (None, Outcome::Postponed(why), _) => {
                 let Some(postponement) = Postponement::after(self.error.as_deref(), why) else {
                     return Some(Self {
@@ -197,10 +243,16 @@ impl Status {
                 let delay = postponement.delay();
                 // Up to a half is taken off, so that jobs which are postponed together do not all return together.
                 let delay = micros(delay) - circumstances.random % micros(delay / 2);
-                let error = Some(truncated(&postponement));
+                let is_suspect = postponement.cause() == Cause::Suspect;
+                let error =
+                    if is_suspect { self.error.clone() } else { Some(truncated(&postponement)) };
                 Some(Self { error, ..self.waiting_until(now.saturating_add(delay)) })
             }
         }
+    }
+
+    fn interrupted(&self) -> Self {
+        Self { phase: Phase::Waiting, is_delayed: false, ..self.clone() }
     }
 
     fn failed(&self, circumstances: Circumstances) -> Self {

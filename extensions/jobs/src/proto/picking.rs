@@ -1,8 +1,10 @@
 //! Chooses the jobs that start next, and their workers.
 
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet, BinaryHeap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
 use std::sync::Arc;
+
+use starlings_runtime::service::splitmix64;
 
 use super::Micros;
 use super::id::JobId;
@@ -42,17 +44,11 @@ pub struct Pick {
     pub worker: WorkerId,
 }
 
-/// The slots of an offer that are still free.
-struct Slots<'a> {
-    offer: &'a Offer,
-    free: usize,
-}
-
-/// The offers that can run one function, as indexes, in the order of their turns.
+/// The offers that can run one function, as indexes.
 #[derive(Default)]
-struct Rotation {
-    immediate: VecDeque<usize>,
-    prefetching: VecDeque<usize>,
+struct Eligible {
+    immediate: Vec<usize>,
+    prefetching: Vec<usize>,
 }
 
 /// Picks up to `count_max` jobs. `lanes_of` returns the due jobs of a function, and is called only for functions that a free
@@ -60,36 +56,33 @@ struct Rotation {
 pub(crate) fn pick<'a>(
     offers: &[Offer],
     count_max: usize,
-    random: u64,
+    mut random: u64,
     mut lanes_of: impl FnMut(&str) -> Vec<Lane<'a>>,
 ) -> Vec<Pick> {
-    let mut slots: Vec<_> = offers.iter().map(|offer| Slots { offer, free: offer.free }).collect();
-    // Otherwise one broken worker would get every retry of a job in a quiet queue.
-    slots.rotate_left((random as usize).checked_rem(offers.len()).unwrap_or(0));
-    slots.sort_by_key(|slots| Reverse(slots.free));
-    // The workers of each function take turns, beginning with the least busy one.
-    let mut rotations: BTreeMap<&str, Rotation> = BTreeMap::new();
-    for (index, offer) in slots.iter().map(|slots| slots.offer).enumerate() {
+    let mut free: Vec<_> = offers.iter().map(|offer| offer.free).collect();
+    let mut eligible: BTreeMap<&str, Eligible> = BTreeMap::new();
+    for (index, offer) in offers.iter().enumerate() {
         for function in offer.functions.iter() {
-            let Rotation { immediate, prefetching } = rotations.entry(function).or_default();
-            if offer.is_prefetch { prefetching } else { immediate }.push_back(index);
+            let Eligible { immediate, prefetching } = eligible.entry(function).or_default();
+            if offer.is_prefetch { prefetching } else { immediate }.push(index);
         }
     }
     let mut lanes = Vec::new();
     let mut first_jobs = BinaryHeap::new();
-    for function in rotations.keys() {
+    for (function, eligible) in &eligible {
         for mut lane in lanes_of(function) {
             first_jobs.extend(lane.next().map(|ready| Reverse((ready, lanes.len()))));
-            lanes.push((*function, lane));
+            lanes.push((eligible, lane));
         }
     }
     let mut picks = Vec::new();
     while picks.len() < count_max
         && let Some(Reverse((ready, index))) = first_jobs.pop()
     {
-        if let Some((function, lane)) = lanes.get_mut(index)
-            && let Some(worker) =
-                rotations.get_mut(function).and_then(|it| it.take_slot(&mut slots))
+        let mut draw = |among| take_slot(among, &mut free, splitmix64(&mut random));
+        if let Some((Eligible { immediate, prefetching }, lane)) = lanes.get_mut(index)
+            && let Some(offer) = draw(immediate).or_else(|| draw(prefetching))
+            && let Some(Offer { worker, .. }) = offers.get(offer)
         {
             picks.push(Pick { job: ready.job, worker: worker.clone() });
             first_jobs.extend(lane.next().map(|ready| Reverse((ready, index))));
@@ -98,19 +91,18 @@ pub(crate) fn pick<'a>(
     picks
 }
 
-impl Rotation {
-    fn take_slot<'a>(&mut self, all: &mut [Slots<'a>]) -> Option<&'a WorkerId> {
-        take_slot(&mut self.immediate, all).or_else(|| take_slot(&mut self.prefetching, all))
-    }
-}
-
-fn take_slot<'a>(order: &mut VecDeque<usize>, all: &mut [Slots<'a>]) -> Option<&'a WorkerId> {
-    while let Some(index) = order.pop_front() {
-        if let Some(slots) = all.get_mut(index).filter(|slots| slots.free > 0) {
-            slots.free -= 1;
-            order.push_back(index);
-            return Some(&slots.offer.worker);
+/// Draws one of the free slots of these offers, and returns its offer. A worker that fails fast is always the least busy one,
+/// so any preference for idle workers would give it every retry.
+fn take_slot(among: &[usize], free: &mut [usize], random: u64) -> Option<usize> {
+    let count: usize = among.iter().filter_map(|index| free.get(*index)).sum();
+    let mut position = (random as usize).checked_rem(count)?;
+    for index in among {
+        let slots = free.get_mut(*index)?;
+        if position < *slots {
+            *slots -= 1;
+            return Some(*index);
         }
+        position -= *slots;
     }
     None
 }

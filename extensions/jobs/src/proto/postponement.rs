@@ -1,4 +1,4 @@
-//! Why a reminder is postponed, and for how long.
+//! Why a job or a reminder is postponed, and for how long.
 //!
 //! The schemas of outcomes and statuses must not change, so both carry this in their texts. The texts are stored, and later
 //! dispatchers read them.
@@ -7,6 +7,8 @@ use std::fmt;
 use std::time::Duration;
 
 use starlings_runtime::service::backoff_delay;
+
+use super::wire::Outcome;
 
 /// The cause of a postponement. Its [text](Cause::text) begins that of the outcome.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -21,6 +23,10 @@ pub(crate) enum Cause {
     Interrupted,
     /// The handler may have had the call, and may be the reason why the worker was lost.
     WorkerLost,
+    /// An earlier job with the same key is running, and the key [coalesces](crate::NewJob::coalesce).
+    KeyBusy,
+    /// The job is a [suspect](super::lifecycle::is_suspect), and another one is running on the worker's node.
+    Suspect,
     /// The call has not reached the actor. This is also the meaning of every text from a worker of 0.1.3.
     Unreachable,
 }
@@ -42,6 +48,7 @@ impl Cause {
     pub(crate) fn of(why: &str) -> Self {
         [Self::InLine, Self::InLineBriefly, Self::NotStarted, Self::Interrupted, Self::WorkerLost]
             .into_iter()
+            .chain([Self::KeyBusy, Self::Suspect])
             .find(|cause| why.starts_with(cause.text()))
             .unwrap_or(Self::Unreachable)
     }
@@ -53,8 +60,14 @@ impl Cause {
             Self::NotStarted => "the keyed actor did not start: ",
             Self::Interrupted => "the delivery was interrupted: ",
             Self::WorkerLost => "the delivery has lost its worker: ",
+            Self::KeyBusy => "an earlier job with the same key is running",
+            Self::Suspect => "the node runs another job that has lost its workers",
             Self::Unreachable => "",
         }
+    }
+
+    pub(crate) fn outcome(self) -> Outcome {
+        Outcome::Postponed(self.text().to_owned())
     }
 
     /// The first delay and the longest one, in seconds. The delay doubles in between.
@@ -64,9 +77,13 @@ impl Cause {
             Self::InLine => (15, 15 * 60),
             // Each attempt runs the program's `init`.
             Self::NotStarted => (1, 2 * 60),
-            Self::InLineBriefly | Self::Interrupted | Self::WorkerLost | Self::Unreachable => {
-                (1, 15)
-            }
+            // A suspect keeps its error, so its postponements are not counted.
+            Self::Suspect => (10, 10),
+            Self::KeyBusy
+            | Self::InLineBriefly
+            | Self::Interrupted
+            | Self::WorkerLost
+            | Self::Unreachable => (1, 15),
         }
     }
 }

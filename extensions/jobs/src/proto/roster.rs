@@ -4,6 +4,7 @@
 //! - Each attempt that is assigned or inherited ends exactly once.
 //! - An attempt ends only when its worker reports it, is known not to have it, has exited, or has been disconnected for
 //!   [`LEASE`], or when its timeout has been exceeded by as much. The dispatcher of the reminders ends leases early.
+//! - An attempt that a worker has, but the roster has not, is stopped only after the store has refused to resume it.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -13,8 +14,9 @@ use serde::{Deserialize, Serialize};
 
 use super::id::JobId;
 use super::picking::Offer;
+use super::postponement::Cause;
 use super::wire::{
-    Assignment, Attach, AttemptId, Failure, Orders, Outcome, Refusal, Report, WorkerId,
+    Assignment, Attach, AttemptId, Failure, Orders, Outcome, Payload, Refusal, Report, WorkerId,
 };
 
 /// How long a disconnected worker keeps its attempts.
@@ -39,6 +41,11 @@ pub(crate) struct Roster {
     /// The attempts whose outcomes the dispatcher has yet to record, the oldest first.
     ended: VecDeque<Ended>,
     ended_count: u64,
+    /// The attempts that the store is to be asked about.
+    returned: VecDeque<Returned>,
+    /// The attempts that exclude each other, by a coalescing key or, for suspects, by their node. Those that have ended do not
+    /// count, and are removed lazily.
+    turns: BTreeMap<String, Vec<AttemptId>>,
     /// The workers that may have orders to fetch.
     with_orders: BTreeSet<WorkerId>,
     totals: Totals,
@@ -67,6 +74,14 @@ struct Attempt {
     overdue_at: Duration,
     is_cancelled: bool,
     progress: Option<f32>,
+}
+
+/// An attempt that a worker still has, or has completed, although this dispatcher or an earlier one has ended it.
+#[derive(Debug)]
+pub(crate) struct Returned {
+    pub(crate) attempt: AttemptId,
+    pub(crate) worker: WorkerId,
+    has_succeeded: bool,
 }
 
 /// An attempt that has ended, with its outcome.
@@ -130,10 +145,15 @@ impl Roster {
             Some(_) | None => {}
         }
         let held: BTreeSet<_> = attempts.into_iter().collect();
-        let is_wanted = |attempt: &AttemptId| {
-            self.attempts.get(attempt).is_some_and(|it| it.worker == *id && !it.is_cancelled)
-        };
-        let kill = held.iter().copied().filter(|attempt| !is_wanted(attempt)).collect();
+        let mut kill = Vec::new();
+        self.returned.retain(|it| it.worker != *id || it.has_succeeded);
+        for &attempt in &held {
+            match self.attempts.get(&attempt) {
+                Some(known) if known.worker == *id && !known.is_cancelled => {}
+                None if !self.is_unfenced => self.note_returned(id, attempt, false),
+                Some(_) | None => kill.push(attempt),
+            }
+        }
         self.withdraw_offer(id);
         let earlier = self.workers.remove(id).unwrap_or_default();
         for missing in earlier.held.difference(&held) {
@@ -183,10 +203,13 @@ impl Roster {
             }
         }
         for (attempt, outcome) in report.outcomes {
-            if let Some(worker) = self.workers.get_mut(id) {
-                worker.held.remove(&attempt);
+            let was_held = self.release(id, attempt);
+            let is_late = was_held && !self.is_unfenced && !self.attempts.contains_key(&attempt);
+            if is_late && matches!(outcome, Outcome::Succeeded(_)) {
+                self.note_returned(id, attempt, true);
+            } else {
+                self.totals.ignored += u64::from(!self.end(id, attempt, outcome));
             }
-            self.totals.ignored += u64::from(!self.end(id, attempt, outcome));
         }
         let Some(worker) = self.workers.get_mut(id) else { return };
         worker.prefetch = report.prefetch as usize;
@@ -195,6 +218,15 @@ impl Roster {
             Some(slots) => worker.slots = slots as usize,
             None => {}
         }
+    }
+
+    /// Frees the slot of an attempt. Returns `false` if it had none.
+    fn release(&mut self, id: &WorkerId, attempt: AttemptId) -> bool {
+        self.workers.get_mut(id).is_some_and(|worker| worker.held.remove(&attempt))
+    }
+
+    fn note_returned(&mut self, id: &WorkerId, attempt: AttemptId, has_succeeded: bool) {
+        self.returned.push_back(Returned { attempt, worker: id.clone(), has_succeeded });
     }
 
     /// Takes the orders for a worker, if there are any.
@@ -207,6 +239,9 @@ impl Roster {
             before < MESSAGE_BYTES
         };
         let count = start.iter().take_while(fits).count();
+        let suspects = self.turns.get(&id.node).into_iter().flatten();
+        let suspects = suspects.filter(|id| start.iter().take(count).any(|it| it.attempt == **id));
+        kill.extend(suspects.map(|it| it.suspect_mark()));
         let orders = Orders { start: start.drain(..count).collect(), kill: std::mem::take(kill) };
         (count > 0 || !orders.kill.is_empty()).then_some(orders)
     }
@@ -229,7 +264,7 @@ impl Roster {
         }
     }
 
-    /// Removes a worker that runs nothing any more. Its attempts have failed.
+    /// Removes a worker that runs nothing any more. Its attempts are lost.
     pub(crate) fn remove(&mut self, id: &WorkerId, what_happened: &str) {
         self.withdraw_offer(id);
         let Some(worker) = self.workers.remove(id) else { return };
@@ -272,8 +307,13 @@ impl Roster {
         let overdue: Vec<_> = overdue.map(|(id, it)| (*id, it.worker.clone())).collect();
         for (attempt, worker) in overdue {
             self.cancel(attempt);
-            self.end(&worker, attempt, Outcome::Failed(Failure::Timeout));
+            // The worker enforces the timeout itself, so something blocks it, which may be another job.
+            let why = format!("the worker on {} is blocked beyond the timeout", worker.node);
+            let failure =
+                if self.is_unfenced { Failure::Timeout } else { Failure::WorkerLost(why) };
+            self.end(&worker, attempt, Outcome::Failed(failure));
         }
+        self.turns.retain(|_, holders| holders.iter().any(|it| self.attempts.contains_key(it)));
     }
 }
 
@@ -326,6 +366,19 @@ impl Roster {
         self.with_orders.insert(id.clone());
     }
 
+    /// Gives an attempt a turn, or returns its postponement if another attempt has that turn.
+    pub(crate) fn take_turn(
+        &mut self,
+        turn: &str,
+        attempt: AttemptId,
+        cause: Cause,
+    ) -> Option<Outcome> {
+        let holders = self.turns.entry(turn.to_owned()).or_default();
+        holders.retain(|it| self.attempts.contains_key(it));
+        holders.push(attempt);
+        (holders.len() > 1).then(|| cause.outcome())
+    }
+
     /// Ends an attempt that no worker gets.
     pub(crate) fn refuse(&mut self, attempt: AttemptId, outcome: Outcome) {
         self.ended.push_back(Ended { attempt, outcome });
@@ -352,11 +405,23 @@ impl Roster {
             .insert(attempt, Attempt { worker, overdue_at, is_cancelled: false, progress: None });
     }
 
-    /// Has a worker stop all its attempts.
-    pub(crate) fn interrupt(&mut self, id: &WorkerId) {
-        self.withdraw_offer(id);
-        for attempt in self.workers.get(id).map(|worker| worker.held.clone()).unwrap_or_default() {
-            self.cancel(attempt);
+    /// Takes returned attempts, but only once the outcomes by which they may have been lost are taken.
+    pub(crate) fn take_returned(&mut self, count_max: usize) -> Vec<Returned> {
+        let count = if self.ended.is_empty() { count_max.min(self.returned.len()) } else { 0 };
+        self.returned.drain(..count).collect()
+    }
+
+    /// Completes a returned attempt, which must have been inherited if the store has resumed it. Otherwise it is stale.
+    pub(crate) fn settle(&mut self, Returned { attempt, worker: id, has_succeeded }: Returned) {
+        if has_succeeded {
+            self.release(&id, attempt);
+            let outcome = Outcome::Succeeded(Payload::default());
+            self.totals.ignored += u64::from(!self.end(&id, attempt, outcome));
+        } else if !self.attempts.contains_key(&attempt)
+            && let Some(worker) = self.workers.get_mut(&id)
+        {
+            worker.orders.kill.push(attempt);
+            self.with_orders.insert(id);
         }
     }
 
@@ -416,6 +481,10 @@ impl Roster {
     /// The number of attempts that are running, or whose outcomes have not been taken.
     pub(crate) fn unrecorded_len(&self) -> usize {
         self.attempts.len() + self.ended.len()
+    }
+
+    pub(crate) fn has_returned(&self) -> bool {
+        !self.returned.is_empty()
     }
 
     /// Whether a connected worker has attempts, and takes no more jobs because it shuts down.

@@ -61,7 +61,7 @@ pub(crate) enum Body {
     Poll,
     /// Answered when the outcomes are recorded.
     Report(Report),
-    /// Sent by a gateway that shuts down: the worker's attempts are to be interrupted.
+    /// Sent by a gateway of 0.1.3 that shuts down. It has no effect, because the lease covers a gateway's restart.
     Interrupt,
 }
 
@@ -136,6 +136,14 @@ pub(crate) enum Failure {
     /// These two are answers of a pool, and not outcomes.
     NoWorker(String),
     Overloaded,
+}
+
+impl AttemptId {
+    /// In [`Orders::kill`], this id says that the attempt is of a [suspect](super::lifecycle::is_suspect). No attempt has the
+    /// number 0, so a worker of 0.1.3 ignores it.
+    pub(crate) const fn suspect_mark(self) -> Self {
+        Self { number: 0, ..self }
+    }
 }
 
 impl Outcome {

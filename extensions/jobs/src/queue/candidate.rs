@@ -1,35 +1,39 @@
 //! The election of a queue's dispatcher. The head row alone says who it is.
 //!
-//! A candidate monitors the dispatcher, and takes over when that has exited or its node shuts down. A dispatcher that is merely
-//! unreachable may still serve others, so the candidate first asks it for a sign of life through the store.
+//! The head is a lease, which the dispatcher renews by changing it. A candidate takes over when the head stands still or was
+//! released. What it knows of the dispatcher's node only shortens the wait, since the two need not be connected.
 //! A node that shuts down stays a candidate until its `Queue` child is stopped, since its workers have outcomes to report.
 
+use std::future::pending;
+use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use starlings_runtime::service::Problem;
 use starlings_runtime::{
     AnyPid, CallError, Cx, Escaped, ExitReason, Node, NodeId, Reply, TaskDone, actor,
 };
-use starlings_tables::TableError;
+use starlings_tables::{TableError, Tables};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use super::Queue;
-use super::dispatcher::{Appointment, Dispatcher, DispatcherMethods as _, Retire, peer_count};
-use crate::endpoint::Source;
+use super::dispatcher::{
+    Appointment, CHECK_INTERVAL, Dispatcher, DispatcherMethods as _, Retire, is_connected,
+    peer_count,
+};
+use crate::builder::is_in_database;
+use crate::endpoint::{Endpoint, Source};
 use crate::error::JobError;
 use crate::handle::QueueHandle;
 use crate::proto::id::JobId;
 use crate::store::{Head, QueueStore, Vacancy};
 use crate::tables::check_queue_moved;
 
-/// How long an unreachable dispatcher has to show that it is alive, in addition to three times the time that a commit takes.
-const ANSWER_TIME: Duration = Duration::from_secs(1);
-
-/// How long a candidate waits before it asks an unreachable dispatcher again.
-const ASKING_PAUSE: Duration = Duration::from_secs(2);
+/// For how long a head may stand still, in addition to the time of one commit. Half of it exceeds the time between renewals.
+const HEAD_LEASE: Duration = CHECK_INTERVAL.saturating_mul(3);
 
 /// How long a candidate waits after its own dispatcher has exited, which gives the other nodes the first turn.
 const RETRY_PAUSE: Duration = Duration::from_millis(250);
@@ -165,6 +169,7 @@ impl Election {
                 biased;
                 reason = self.stopped() => return Withdrawn(reason),
                 vacancy = self.next_vacancy() => vacancy,
+                () = self.report_missing_replica() => continue,
             };
             self.dispatch(vacancy).await;
             let _ = timeout(RETRY_PAUSE, self.stopped()).await;
@@ -182,14 +187,32 @@ impl Election {
         loop {
             let Some(head) = self.head_when(|_| true).await else {
                 match check_queue_moved(&self.node, &self.settings.name, &*self.store).await {
-                    Ok(()) => return Vacancy { epoch: 0, unless_answered: None },
+                    Ok(()) => return Vacancy { epoch: 0, expired: None },
                     Err(error) => self.settings.report_if_misconfigured(&error, &self.node),
                 }
-                sleep(ASKING_PAUSE).await;
+                sleep(CHECK_INTERVAL).await;
                 continue;
             };
-            if let Some(vacancy) = self.wait_for_vacancy(&head).await {
+            if let Some(vacancy) = self.wait_for_vacancy(head).await {
                 return vacancy;
+            }
+        }
+    }
+
+    /// A node without a replica cannot read the head. That is a problem only while no other node dispatches. Never returns.
+    async fn report_missing_replica(&self) {
+        let is_unserved = || {
+            !is_in_database(&self.node)
+                && !Tables::of(&self.node).has_replica()
+                && Endpoint::find(&self.node, &self.settings.source()).is_none()
+        };
+        loop {
+            let was_unserved = is_unserved();
+            sleep(HEAD_LEASE).await;
+            if was_unserved && is_unserved() {
+                let why = "a node without a replica of the tables cannot dispatch jobs: start the `Queue` or `Reminders` on the voters";
+                let problem = Problem::error("QueueWithoutReplica", &self.settings.name, &why);
+                self.node.report_problem(problem.described("no node dispatches a queue"));
             }
         }
     }
@@ -215,46 +238,63 @@ impl Election {
     }
 
     /// Returns `None` if the candidate should look at the head again.
-    async fn wait_for_vacancy(&self, head: &Head) -> Option<Vacancy> {
-        let dispatcher = self.node.bind(&AnyPid::unbound(head.node.clone(), head.serial));
-        let is_replaced = |latest: Option<&Head>| latest.is_none_or(|it| it.epoch != head.epoch);
-        let should_relieve = |latest: Option<&Head>| {
-            latest.is_some_and(|it| it.is_leaving) && !self.node.is_leaving()
-        };
-        let mut vacancy = Vacancy { epoch: head.epoch, unless_answered: None };
-        tokio::select! {
-            biased;
-            latest = self.head_when(|it| is_replaced(it) || should_relieve(it)) => {
-                return (!is_replaced(latest.as_ref())).then_some(vacancy);
-            }
-            down = self.node.monitor(&dispatcher) => if down.reason != ExitReason::NoConnection {
-                return Some(vacancy);
-            }
-        }
-        let asked_at = Instant::now();
-        if let Ok(request) = self.store.probe_dispatcher().await {
-            let answer = self.head_when(|latest| latest.is_none_or(|it| it.answered >= request));
-            let Ok(latest) = timeout(ANSWER_TIME + 3 * asked_at.elapsed(), answer).await else {
-                vacancy.unless_answered = Some(request);
-                return Some(vacancy);
-            };
-            // Links seldom fail at the same moment, so the difference has to last.
-            if self.has_more_peers(latest.as_ref())
-                && timeout(ANSWER_TIME, self.head_when(|it| !self.has_more_peers(it)))
-                    .await
-                    .is_err()
+    async fn wait_for_vacancy(&self, mut head: Head) -> Option<Vacancy> {
+        let epoch = head.epoch;
+        let mut exit = pin!(self.exit_of(AnyPid::unbound(head.node.clone(), head.serial)));
+        let mut outnumbered_at = None;
+        loop {
+            let is_connected = self.is_connected_to(&head);
+            // A leaving node does not compete, because the others would take the queue back.
+            let competes = !self.node.is_leaving();
+            let has_more_peers = head.peer_count.is_some_and(|it| peer_count(&self.node) > it);
+            outnumbered_at = (competes && !is_connected && has_more_peers)
+                .then(|| outnumbered_at.unwrap_or_else(Instant::now));
+            // Without a connection, the workers of a leaving node could not report to this one. Links seldom fail at the same
+            // moment, so a difference in peers has to last.
+            if head.serial == 0
+                || (competes && is_connected && head.is_leaving)
+                || outnumbered_at.is_some_and(|at: Instant| at.elapsed() >= HEAD_LEASE / 2)
             {
-                return Some(vacancy);
+                return Some(Vacancy { epoch, expired: None });
+            }
+            tokio::select! {
+                biased;
+                latest = self.head_when(|it| it != Some(&head)) => head = latest.filter(|it| it.epoch == epoch)?,
+                () = &mut exit => return Some(Vacancy { epoch, expired: None }),
+                () = self.expiry_of(&head) => return Some(Vacancy { epoch, expired: Some(head) }),
             }
         }
-        let _ = timeout(ASKING_PAUSE, self.head_when(is_replaced)).await;
-        None
     }
 
-    /// A leaving node does not compete, because the other side would take the queue back.
-    fn has_more_peers(&self, head: Option<&Head>) -> bool {
-        !self.node.is_leaving()
-            && head.and_then(|it| it.peer_count).is_some_and(|count| peer_count(&self.node) > count)
+    /// Waits until a dispatcher is known to have exited. Two instances of a program that share a database may have the same
+    /// name, and each takes the other's actors for those of its own earlier run.
+    async fn exit_of(&self, dispatcher: AnyPid) {
+        let is_namesake = is_in_database(&self.node)
+            && dispatcher.node() == self.node.name()
+            && dispatcher.instance() != self.node.instance();
+        if is_namesake
+            || self.node.monitor(&self.node.bind(&dispatcher)).await.reason
+                == ExitReason::NoConnection
+        {
+            pending::<()>().await;
+        }
+    }
+
+    /// Waits for the length of a lease, or for half of it if the session with the dispatcher's node ends.
+    async fn expiry_of(&self, head: &Head) {
+        let was_connected = self.is_connected_to(head);
+        sleep(HEAD_LEASE / 2).await;
+        // A dispatcher of 0.1.3 renews only on request. The write also stretches the lease while the store is slow or down.
+        while self.store.probe_dispatcher().await.is_err() {
+            sleep(RETRY_PAUSE).await;
+        }
+        if !was_connected || self.is_connected_to(head) {
+            sleep(HEAD_LEASE / 2).await;
+        }
+    }
+
+    fn is_connected_to(&self, Head { node: other, .. }: &Head) -> bool {
+        other.node != *self.node.name() && is_connected(&self.node, other.node.as_str())
     }
 
     /// Runs a dispatcher until it exits, which it does at once if another candidate has been quicker.

@@ -7,8 +7,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::future::join_all;
-use starlings_registry::Registry as _;
+use futures_util::future::{join_all, try_join_all};
+use starlings_registry::{Metadata, Registry as _};
 use starlings_runtime::{
     AnyPid, Cx, Down, Escaped, ExitReason, Node, Reply, Result, TaskDone, TaskRef, Timeout, actor,
 };
@@ -17,24 +17,27 @@ use tokio::time::Instant;
 
 use super::Queue;
 use crate::attached::{Leaving, Tick, Workers, leaving};
+use crate::builder::is_in_database;
 use crate::endpoint::{Endpoint, Source};
 use crate::proto::id::JobId;
 use crate::proto::lines::Checked;
 use crate::proto::micros;
-use crate::proto::wire::{Orders, Request, Response, WorkerId};
+use crate::proto::postponement::Cause;
+use crate::proto::roster::Returned;
+use crate::proto::wire::{AttemptId, Orders, Outcome, Request, Response, WorkerId};
 use crate::reminders::Reminders;
 use crate::reminders::ordering::{Ordering, check};
 use crate::store::{
-    Claim, Head, Inheritance, Inherited, QueueStore, Step, Stepped, Takeover, Vacancy,
+    Claim, Head, Inheritance, Inherited, Key, Lease, Options, QueueStore, Step, Stepped, Takeover,
+    Vacancy,
 };
 
 /// The most new outcomes, and the most claims, in one step. Even with the longest error texts, they fit into a
 /// transaction.
 const STEP_JOBS_MAX: usize = 256;
 
-/// How often an idle dispatcher checks that it can still reach the store. Otherwise it would not notice that new jobs no
-/// longer reach its replica of the tables.
-const CHECK_INTERVAL: Duration = Duration::from_secs(2);
+/// How often a dispatcher renews its lease. This also shows it whether it can still reach the store.
+pub(crate) const CHECK_INTERVAL: Duration = Duration::from_secs(2);
 
 /// How long a caller waits for the progress of a job.
 const PROGRESS_TIMEOUT: Duration = Duration::from_secs(1);
@@ -59,7 +62,7 @@ pub(crate) struct Dispatcher {
     head: Option<Head>,
     /// The requests that the step in progress will answer.
     confirmable: Vec<Reply<Response>>,
-    confirmed_at: Instant,
+    renewed_at: Instant,
     /// Whether something has happened during the step in progress.
     is_step_due: bool,
     /// The task that waits for a change of the rows.
@@ -69,10 +72,16 @@ pub(crate) struct Dispatcher {
 }
 
 #[derive(Debug)]
-struct TakenOver(Result<Option<(Inheritance, Option<Ordering>)>, TableError>);
+struct TakenOver(Result<Option<Legacy>, TableError>);
+
+/// All that a dispatcher loads at its takeover.
+type Legacy = (Inheritance, Option<Ordering>, Vec<(AttemptId, Key)>);
 
 #[derive(Debug)]
-struct Committed(Result<Stepped, TableError>, Vec<(JobId, Checked)>);
+struct Committed(Result<(Stepped, Vec<Resumption>), TableError>, Vec<(JobId, Checked)>);
+
+/// A returned attempt, with its job's options if the store has resumed it.
+type Resumption = (Returned, Option<Options>);
 
 #[derive(Debug)]
 struct RowsChanged;
@@ -105,7 +114,7 @@ impl Dispatcher {
             ordering: None,
             head: None,
             confirmable: Vec::new(),
-            confirmed_at: Instant::now(),
+            renewed_at: Instant::now(),
             is_step_due: false,
             watch: None,
             alarm: None,
@@ -149,7 +158,7 @@ impl Dispatcher {
 
     #[info]
     fn taken_over(&mut self, done: TaskDone<TakenOver>, cx: &mut Cx<Self>) -> Result<()> {
-        let (Inheritance { head, attempts }, ordering) = done
+        let (Inheritance { head, attempts }, ordering, keys) = done
             .result?
             .0
             .map_err(|error| self.resign(&error, cx.node()))?
@@ -159,8 +168,12 @@ impl Dispatcher {
         for Inherited { attempt, worker, timeout_ms } in attempts {
             self.workers.roster.inherit(now, &worker, attempt, timeout_ms);
         }
+        for (attempt, key) in keys {
+            self.take_key(attempt, Some(&key));
+        }
         let group = self.settings.source().registered_name();
-        cx.node().groups().join(&group, &cx.pid()).map_err(ExitReason::error)?;
+        let epoch = Metadata::new(&head.epoch.to_be_bytes()).map_err(ExitReason::error)?;
+        cx.node().groups().join_with(&group, &cx.pid(), epoch).map_err(ExitReason::error)?;
         let (node, queue) = (cx.node().name(), Escaped(&self.settings.name));
         tracing::info!(%node, %queue, epoch = head.epoch, "this node dispatches the jobs of a queue");
         self.head = Some(head);
@@ -171,8 +184,11 @@ impl Dispatcher {
     #[info]
     fn committed(&mut self, done: TaskDone<Committed>, cx: &mut Cx<Self>) -> Result<()> {
         let Committed(stepped, checks) = done.result?;
-        let mut stepped = stepped.map_err(|error| self.resign(&error, cx.node()))?;
-        let (now, roster) = (self.workers.now(), &mut self.workers.roster);
+        let (mut stepped, resumptions) = stepped.map_err(|error| self.resign(&error, cx.node()))?;
+        let now = self.workers.now();
+        for (returned, options) in resumptions {
+            self.settle(returned, options);
+        }
         let has_claimed = !stepped.claims.is_empty();
         if let Some(Ordering { lines, .. }) = &mut self.ordering {
             for (job, checked) in checks {
@@ -182,16 +198,14 @@ impl Dispatcher {
         }
         // A cancelled job may have been deleted, added again and claimed within this step, so the claims come second.
         for job in &stepped.cancelled {
-            roster.cancel_job(*job);
+            self.workers.roster.cancel_job(*job);
         }
-        for Claim { worker, assignment } in stepped.claims.drain(..) {
-            let time = micros(stepped.now);
-            match self.ordering.as_mut().and_then(|it| it.refusal(now, time, &assignment)) {
-                Some(outcome) => roster.refuse(assignment.attempt, outcome),
-                None => roster.assign(now, &worker, assignment),
-            }
+        for claim in stepped.claims.drain(..) {
+            self.assign(claim, now, stepped.now);
         }
+        let roster = &self.workers.roster;
         let has_more = roster.taken_count() < roster.ended_count()
+            || roster.has_returned()
             || (has_claimed && !roster.offers().is_empty());
         for reply in self.confirmable.drain(..) {
             reply.send(Ok(Orders::default()));
@@ -244,7 +258,7 @@ impl Dispatcher {
         self.workers.on_tick(None, cx);
         if self.ordering.is_some() {
             // A lease would hold up the lines of healthy actors. It is not needed, because a mailbox keeps two deliveries apart.
-            self.workers.roster.end_leases(|worker| !is_connected(cx.node(), worker));
+            self.workers.roster.end_leases(|worker| !is_connected(cx.node(), &worker.node));
         }
         self.advance(cx);
     }
@@ -269,11 +283,49 @@ impl Dispatcher {
         ExitReason::Normal
     }
 
+    /// Gives a claimed job to its worker, or returns it to the queue if it must wait for another attempt.
+    fn assign(&mut self, claim: Claim, now: Duration, time: Duration) {
+        let Claim { worker, assignment, key, is_suspect } = claim;
+        let attempt = assignment.attempt;
+        let refusal =
+            self.ordering.as_mut().and_then(|it| it.refusal(now, micros(time), &assignment));
+        let mut refusal = refusal.or_else(|| self.take_key(attempt, key.as_ref()));
+        let roster = &mut self.workers.roster;
+        if is_suspect && refusal.is_none() {
+            refusal = roster.take_turn(&worker.node, attempt, Cause::Suspect);
+        }
+        match refusal {
+            Some(outcome) => roster.refuse(attempt, outcome),
+            None => roster.assign(now, &worker, assignment),
+        }
+    }
+
+    /// Returns a postponement if the key coalesces, and another attempt has it.
+    fn take_key(&mut self, attempt: AttemptId, key: Option<&Key>) -> Option<Outcome> {
+        self.workers.roster.take_turn(key?.coalescing()?, attempt, Cause::KeyBusy)
+    }
+
+    fn settle(&mut self, returned: Returned, options: Option<Options>) {
+        let (now, attempt) = (self.workers.now(), returned.attempt);
+        if let Some(Options { key, timeout_ms, .. }) = options {
+            self.workers.roster.inherit(now, &returned.worker, attempt, timeout_ms);
+            // Other jobs may have started in its place. If it has already succeeded, that still counts.
+            if self.take_key(attempt, key.as_ref()).is_some()
+                || self.workers.roster.unrecorded_len() > self.settings.limit
+            {
+                self.workers.roster.cancel(attempt);
+            }
+        }
+        self.workers.roster.settle(returned);
+        self.is_step_due = true;
+    }
+
     /// Begins a step, or has one follow the step in progress.
     fn advance(&mut self, cx: &Cx<Self>) {
         self.is_step_due = self.head.is_none();
         if let Some(head) = self.head.take() {
             let (store, mut step) = (Arc::clone(&self.store), self.next_step(head, cx.node()));
+            let returned = self.workers.roster.take_returned(STEP_JOBS_MAX);
             let (now, time) = (self.workers.now(), micros(cx.node().platform().wall_clock()));
             let to_check =
                 self.ordering.as_mut().map_or_else(Vec::new, |Ordering { lines, .. }| {
@@ -287,7 +339,7 @@ impl Dispatcher {
                 let checks = to_check.iter().map(|(due, job)| check(&*store, *job, time.min(*due)));
                 let checks =
                     to_check.iter().map(|(_, job)| *job).zip(join_all(checks).await).collect();
-                Committed(store.step(&step).await, checks)
+                Committed(commit(&*store, &step, returned).await, checks)
             });
         }
         self.workers.deliver();
@@ -296,19 +348,32 @@ impl Dispatcher {
     fn next_step(&mut self, head: Head, node: &Node) -> Step {
         let roster = &mut self.workers.roster;
         let ended = roster.take_ended(STEP_JOBS_MAX);
-        let room = self.settings.limit.saturating_sub(roster.unrecorded_len());
+        // Until the returned attempts are settled, their jobs must not be claimed, and their workers must not report them.
+        let is_resuming = roster.has_returned();
+        let room = if is_resuming {
+            0
+        } else {
+            self.settings.limit.saturating_sub(roster.unrecorded_len())
+        };
+        // With a database, the successor may be unable to monitor this dispatcher.
+        let lease = if self.is_retiring && !roster.has_draining_worker() && is_in_database(node) {
+            Lease::Release
+        } else if self.renewed_at.elapsed() >= CHECK_INTERVAL {
+            self.renewed_at = Instant::now();
+            Lease::Renew
+        } else {
+            Lease::Keep
+        };
         let mut offers = if self.is_retiring { Vec::new() } else { roster.offers() };
         // A job that waits in a worker would use up a part of the limit that another job could run with.
         offers.retain(|offer| !offer.is_prefetch || !self.settings.has_limits());
-        self.confirmable = self.workers.take_confirmable();
-        let must_confirm =
-            !self.confirmable.is_empty() || self.confirmed_at.elapsed() >= CHECK_INTERVAL;
-        if must_confirm {
-            self.confirmed_at = Instant::now();
+        if !is_resuming {
+            self.confirmable = self.workers.take_confirmable();
         }
         Step {
             head,
-            must_confirm,
+            must_confirm: !self.confirmable.is_empty(),
+            lease,
             is_leaving: node.is_leaving(),
             peer_count: peer_count(node),
             ended,
@@ -340,18 +405,39 @@ async fn take_over(
     store: &dyn QueueStore,
     takeover: &Takeover,
     is_ordered: bool,
-) -> Result<Option<(Inheritance, Option<Ordering>)>, TableError> {
+) -> Result<Option<Legacy>, TableError> {
     let Some(inheritance) = store.take_over(takeover).await? else { return Ok(None) };
     let time = micros(node.platform().wall_clock());
     let ordering =
         if is_ordered { Some(Ordering::load(store, &inheritance, time).await?) } else { None };
-    Ok(Some((inheritance, ordering)))
+    let keys = if let Some(keys) = store.running_keys() { keys.await? } else { Vec::new() };
+    Ok(Some((inheritance, ordering, keys)))
 }
 
-fn is_connected(node: &Node, worker: &WorkerId) -> bool {
+/// Commits a step, and then resumes those of the returned attempts that no other attempt has followed.
+async fn commit(
+    store: &dyn QueueStore,
+    step: &Step,
+    returned: Vec<Returned>,
+) -> Result<(Stepped, Vec<Resumption>), TableError> {
+    let stepped = store.step(step).await?;
+    let head = &stepped.head;
+    let resume = |it: Returned| async move {
+        let job = it.attempt.job;
+        let options = match store.job(job).await?.filter(|status| status.may_resume(it.attempt)) {
+            Some(lost) => store.resume(head, job, &lost, &it.worker).await?,
+            None => None,
+        };
+        Ok((it, options))
+    };
+    try_join_all(returned.into_iter().map(resume)).await.map(|all| (stepped, all))
+}
+
+/// Whether a node has this name, or is connected to a node that has it.
+pub(super) fn is_connected(node: &Node, name: &str) -> bool {
     let mut names =
         node.nodes().into_iter().chain(node.hidden_nodes()).chain([node.name().clone()]);
-    names.any(|name| name.to_string() == worker.node)
+    names.any(|it| it.as_str() == name)
 }
 
 /// The number of other nodes that a node is connected to.

@@ -50,7 +50,7 @@ impl Ordering {
     ) -> Option<Outcome> {
         let is_admitted = self.lines.admit(now, attempt.job, place_of(args, *failures, time)?);
         let cause = if self.is_restorable { Cause::InLine } else { Cause::InLineBriefly };
-        (!is_admitted).then(|| Outcome::Postponed(cause.text().to_owned()))
+        (!is_admitted).then(|| cause.outcome())
     }
 }
 

@@ -7,7 +7,7 @@ use starlings_runtime::service::splitmix64;
 
 use super::{Controls, Head, Spec};
 use crate::proto::id::JobId;
-use crate::proto::lifecycle::{Circumstances, Options, Phase, Recurrence, Status};
+use crate::proto::lifecycle::{Circumstances, Key, Options, Phase, Recurrence, Status, is_suspect};
 use crate::proto::picking::{Lane, Offer, Pick, pick};
 use crate::proto::rate::Rate;
 use crate::proto::roster::{Ended, MESSAGE_BYTES};
@@ -39,6 +39,7 @@ pub const DEAD_TIME: Duration = Duration::from_secs(7 * 24 * 60 * 60);
 pub struct Step {
     pub(crate) head: Head,
     pub(crate) must_confirm: bool,
+    pub(crate) lease: Lease,
     pub(crate) is_leaving: bool,
     pub(crate) peer_count: u32,
     pub(crate) ended: Vec<Ended>,
@@ -47,6 +48,14 @@ pub struct Step {
     pub(crate) room: usize,
     pub(crate) rate: Option<Rate>,
     pub(crate) random: u64,
+}
+
+/// What a step does to the dispatcher's lease, by changing the head.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Lease {
+    Keep,
+    Renew,
+    Release,
 }
 
 /// The jobs that a step should claim.
@@ -83,6 +92,8 @@ pub struct Stepped {
 pub struct Claim {
     pub(crate) worker: WorkerId,
     pub(crate) assignment: Assignment,
+    pub(crate) key: Option<Key>,
+    pub(crate) is_suspect: bool,
 }
 
 /// What a [`Claim`] needs of a job, for a store that does not read the rest. The fields are those of the job's [`Status`] and
@@ -154,7 +165,9 @@ impl Step {
     pub fn allows_read_ahead(&self) -> bool {
         let prefetching: BTreeSet<_> =
             self.offers.iter().filter(|it| it.is_prefetch).map(|it| &it.worker).collect();
-        !prefetching.is_empty() && self.offers.iter().all(|it| prefetching.contains(&it.worker))
+        self.lease == Lease::Keep
+            && !prefetching.is_empty()
+            && self.offers.iter().all(|it| prefetching.contains(&it.worker))
     }
 
     /// Picks jobs. `lanes_of` returns the due jobs of a function, in any number of sorted lanes.
@@ -175,6 +188,11 @@ impl Step {
             // This changes the head only if the clock has gone back.
             head.bucket_full_at = head.bucket_full_at.min(rate.clamp(head.bucket_full_at, now));
             room = room.min(rate.available(head.bucket_full_at, now));
+        }
+        match self.lease {
+            Lease::Keep => {}
+            Lease::Renew => head.bucket_full_at += 1,
+            Lease::Release => head.serial = 0,
         }
         Plan { picks: pick(&self.offers, room, self.random, lanes_of), head, now, rate: self.rate }
     }
@@ -267,7 +285,15 @@ impl Claim {
             timeout_ms: options.timeout_ms,
             args,
         };
-        Some(claimed.into())
+        Some(Self::from(claimed).with(options.key, status.error.as_deref()))
+    }
+
+    /// Adds the job's [key](Options::key) and [error](Status::error) to a claim that was made from a [`ClaimedJob`].
+    ///
+    /// The error tells whether the job may be what kills its workers, so that it must not run beside another such job.
+    #[must_use]
+    pub fn with(self, key: Option<Key>, error: Option<&str>) -> Self {
+        Self { key, is_suspect: is_suspect(error), ..self }
     }
 }
 
@@ -275,9 +301,7 @@ impl From<ClaimedJob> for Claim {
     fn from(job: ClaimedJob) -> Self {
         let ClaimedJob { attempt, worker, function, failures, runs, timeout_ms, args } = job;
         let run = runs.wrapping_add(1);
-        Self {
-            worker,
-            assignment: Assignment { attempt, function, args, run, failures, timeout_ms },
-        }
+        let assignment = Assignment { attempt, function, args, run, failures, timeout_ms };
+        Self { worker, assignment, key: None, is_suspect: false }
     }
 }

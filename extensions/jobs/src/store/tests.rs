@@ -51,6 +51,7 @@ fn a_store_may_read_ahead_only_if_all_workers_that_want_jobs_prefetch() {
     let step = |offers| Step {
         head: Head::decode(HEAD).unwrap(),
         must_confirm: false,
+        lease: Lease::Keep,
         is_leaving: false,
         peer_count: 0,
         ended: Vec::new(),
@@ -62,4 +63,29 @@ fn a_store_may_read_ahead_only_if_all_workers_that_want_jobs_prefetch() {
     assert!(step(vec![offer(1, false), offer(1, true), offer(2, true)]).allows_read_ahead());
     assert!(!step(vec![offer(1, true), offer(2, false)]).allows_read_ahead());
     assert!(!step(Vec::new()).allows_read_ahead());
+}
+
+/// A candidate of 0.1.3 takes a dispatcher for alive if `answered` has reached its request.
+#[test]
+fn a_renewal_answers_no_request_and_refuses_the_takeover_of_an_expired_head() {
+    let head = Head::decode(HEAD).unwrap();
+    let step = Step {
+        head: head.clone(),
+        must_confirm: false,
+        lease: Lease::Renew,
+        is_leaving: false,
+        peer_count: 0,
+        ended: Vec::new(),
+        offers: Vec::new(),
+        room: 0,
+        rate: None,
+        random: 0,
+    };
+    let renewed = step.plan(Duration::ZERO, Controls::default(), |_| Vec::new()).head_after(0);
+    assert_eq!(renewed.answered, head.answered);
+    let vacancy = Vacancy { epoch: head.epoch, expired: Some(head.clone()) };
+    let takeover = Takeover { dispatcher: AnyPid::unbound(head.node.clone(), 1), vacancy };
+    assert!(
+        takeover.head_after(Some(&head)).is_some() && takeover.head_after(Some(&renewed)).is_none()
+    );
 }

@@ -103,7 +103,11 @@ impl QueueRows {
         let is_too_late = addition.latest_kept_due().is_some_and(|latest| latest < before.due);
         if self.options(tx, id)?.schedule != spec.options.schedule || is_too_late {
             if before.phase == Phase::Waiting {
-                after = Status { due: status.due, is_delayed: true, failures: 0, ..after };
+                // A run that may have begun is dropped, and its number with it.
+                let runs = before
+                    .runs
+                    .wrapping_add(u32::from(before.error.is_some() || !before.is_delayed));
+                after = Status { due: status.due, is_delayed: true, failures: 0, runs, ..after };
             } else {
                 after.due = *created_at;
             }
@@ -177,7 +181,7 @@ impl QueueRows {
     }
 
     /// If another job has the key by now, this job continues without one. Otherwise it would count as replaced.
-    fn take_key_back(&self, tx: &mut Tx<'_>, id: JobId) -> Result<(), TableError> {
+    pub(super) fn take_key_back(&self, tx: &mut Tx<'_>, id: JobId) -> Result<(), TableError> {
         let Some(key) = self.options(tx, id)?.key else { return Ok(()) };
         if self.holder(tx, &key)?.is_none_or(|holder| holder == id) {
             return self.keys.set(tx, &encode(&key), Some(id.to_bytes().to_vec()));
@@ -194,7 +198,7 @@ impl QueueRows {
         self.meta.set(tx, CONTROLS, Some(encode(&controls)))
     }
 
-    /// Asks the dispatcher for a step, and returns the number with which it will answer.
+    /// Raises the number of requests, which the dispatcher copies into its head.
     pub(crate) fn probe_dispatcher(&self, tx: &mut Tx<'_>) -> Result<u64, TableError> {
         let mut controls = self.controls(tx)?;
         controls.requests += 1;

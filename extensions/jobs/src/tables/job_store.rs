@@ -10,8 +10,8 @@ use super::planning::queue_names;
 use crate::proto::id::JobId;
 use crate::proto::micros;
 use crate::store::{
-    Answer, Attempted, Change, Changed, Head, Inheritance, JobStore, QueueStore, QueueSummary,
-    Status, Step, Stepped, Takeover,
+    Answer, AttemptId, Attempted, Change, Changed, Head, Inheritance, JobStore, Key, Options,
+    QueueStore, QueueSummary, Status, Step, Stepped, Takeover, WorkerId,
 };
 
 /// The jobs in the tables of a node.
@@ -117,6 +117,26 @@ impl QueueStore for QueueInTables {
             let scan = move || Some(rows.attempted_jobs(&snapshot));
             self.node.platform().here().spawn_blocking(scan).await.map_err(|_| TableError::Closed)
         })
+    }
+
+    fn running_keys(&self) -> Option<Answer<'_, Vec<(AttemptId, Key)>>> {
+        Some(Box::pin(async {
+            let snapshot = self.snapshot()?;
+            let attempts = self.rows.running_attempts(&snapshot).into_iter().map(|it| it.attempt);
+            Ok(attempts
+                .filter_map(|it| Some((it, self.rows.peek_options(&snapshot, it.job)?.key?)))
+                .collect())
+        }))
+    }
+
+    fn resume<'a>(
+        &'a self,
+        head: &'a Head,
+        job: JobId,
+        lost: &'a Status,
+        worker: &'a WorkerId,
+    ) -> Answer<'a, Option<Options>> {
+        self.transaction(move |tx| self.rows.resume(tx, head, job, lost, worker))
     }
 
     fn step<'a>(&'a self, step: &'a Step) -> Answer<'a, Stepped> {

@@ -18,7 +18,7 @@ use crate::store::{
     Spec,
 };
 
-/// A queue refuses new jobs when it has this many, or this many bytes of arguments and settings. Dead jobs count too.
+/// A queue refuses new jobs when it has this many, or this many bytes of arguments and settings. Dead jobs expire to make room.
 const JOBS_MAX: usize = 1 << 20;
 const BYTES_MAX: usize = 256 << 20;
 
@@ -62,7 +62,10 @@ impl QueueRows {
 
     pub(crate) fn is_full(&self, snapshot: &ReservedSnapshot) -> bool {
         let specs = snapshot.stats(&self.specs);
-        specs.rows >= JOBS_MAX || specs.bytes >= BYTES_MAX
+        let dead_count = snapshot.stats(&self.dead).rows;
+        // Dead jobs have at most `BYTES_MAX` themselves. The dispatcher deletes them, unless it is not running.
+        let bytes_max = if dead_count > 0 { 2 * BYTES_MAX } else { BYTES_MAX };
+        specs.rows >= JOBS_MAX + dead_count || specs.bytes >= bytes_max
     }
 
     pub(super) fn summary(&self, snapshot: &ReservedSnapshot, dead_count: usize) -> QueueSummary {
@@ -179,16 +182,20 @@ impl QueueRows {
         snapshot.within(&self.dead, Span::default()).filter_map(|row| time_and_id(&row))
     }
 
-    /// The dead jobs that are too old or too many.
+    /// The dead jobs that are too old or too many, or whose room is needed.
     pub(crate) fn expired_jobs(
         &self,
         snapshot: &ReservedSnapshot,
         now: Micros,
-    ) -> impl Iterator<Item = JobId> + use<> {
+    ) -> impl Iterator<Item = JobId> {
         let surplus = snapshot.stats(&self.dead).rows.saturating_sub(DEAD_MAX);
         let oldest_kept = now.saturating_sub(micros(DEAD_TIME));
-        let all = self.peek_dead(snapshot).enumerate();
-        all.take_while(move |(index, (died_at, _))| *index < surplus || *died_at < oldest_kept)
-            .map(|(_, (_, id))| id)
+        let mut bytes = snapshot.stats(&self.specs).bytes;
+        self.peek_dead(snapshot).enumerate().map_while(move |(index, (died_at, id))| {
+            let is_expired = index < surplus || died_at < oldest_kept || bytes >= BYTES_MAX;
+            let spec = snapshot.get(&self.specs, &id.to_bytes());
+            bytes = bytes.saturating_sub(spec.map_or(0, |it| it.value().len()));
+            is_expired.then_some(id)
+        })
     }
 }

@@ -6,9 +6,11 @@ use starlings_tables::{ReservedSnapshot, TableError, Tx};
 
 use super::{CONTROLS, HEAD, QueueRows, read};
 use crate::proto::id::JobId;
-use crate::proto::lifecycle::{Phase, Status};
+use crate::proto::lifecycle::{Options, Phase, Status};
 use crate::proto::micros;
-use crate::store::{Claim, Controls, Ended, Head, Pick, Plan, Step, Stepped, Takeover, encode};
+use crate::store::{
+    Claim, Controls, Ended, Head, Pick, Plan, Step, Stepped, Takeover, WorkerId, encode,
+};
 
 /// The most dead jobs that one step deletes.
 const EXPIRED_MAX: usize = 256;
@@ -35,6 +37,25 @@ impl QueueRows {
             return Ok(None);
         };
         self.meta.set(tx, HEAD, Some(encode(&head))).map(|()| Some(head))
+    }
+
+    pub(super) fn resume(
+        &self,
+        tx: &mut Tx<'_>,
+        head: &Head,
+        job: JobId,
+        lost: &Status,
+        worker: &WorkerId,
+    ) -> Result<Option<Options>, TableError> {
+        if read(&self.meta, tx, HEAD)?.as_ref() != Some(head)
+            || self.status(tx, job)?.as_ref() != Some(lost)
+        {
+            return Ok(None);
+        }
+        let phase = Phase::Running { worker: worker.clone(), decision: None };
+        self.set_status(tx, job, Some(lost), Some(&Status { phase, error: None, ..lost.clone() }))?;
+        self.take_key_back(tx, job)?;
+        self.options(tx, job).map(Some)
     }
 
     pub(super) fn prepare<'a>(
@@ -146,7 +167,7 @@ mod tests {
     use starlings::prelude::*;
 
     use super::*;
-    use crate::store::{JobStore as _, Vacancy};
+    use crate::store::{JobStore as _, Lease, Vacancy};
     use crate::tables::InTables;
 
     #[tokio::test]
@@ -155,14 +176,14 @@ mod tests {
         let store = InTables(node.clone()).queue("work");
         let take_over = async |epoch| {
             let dispatcher = AnyPid::unbound(node.instance().clone(), 1);
-            let takeover =
-                Takeover { dispatcher, vacancy: Vacancy { epoch, unless_answered: None } };
+            let takeover = Takeover { dispatcher, vacancy: Vacancy { epoch, expired: None } };
             store.take_over(&takeover).await.unwrap().map(|it| it.head)
         };
         let step = async |head| {
             let step = Step {
                 head,
                 must_confirm: true,
+                lease: Lease::Keep,
                 is_leaving: false,
                 peer_count: 0,
                 ended: Vec::new(),

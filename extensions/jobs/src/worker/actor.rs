@@ -7,10 +7,11 @@ use std::time::Duration;
 
 use starlings_runtime::service::backoff_delay;
 use starlings_runtime::{
-    AnyPid, CallError, Cx, Down, Escaped, ExitReason, Node, NodeId, Origin, PendingCall, Pid,
-    Result, TaskDone, actor,
+    AnyPid, BoxFuture, CallError, Cx, Down, Escaped, ExitReason, Node, NodeId, Origin, Pid, Result,
+    TaskDone, actor,
 };
 use starlings_tables::Tables;
+use tokio::sync::{Mutex, OwnedMutexGuard};
 use tokio::time::{Instant, timeout};
 
 use super::Settings;
@@ -19,9 +20,10 @@ use super::keeper::{Finishing, SlotsTaken};
 use crate::attached::{Leaving, Stop, intercept_stop, leaving};
 use crate::endpoint::{CALL_TIMEOUT, Endpoint, Source};
 use crate::gateway::{self, Relay, RelayMethods as _};
+use crate::proto::postponement::Cause;
 use crate::proto::roster::LEASE;
 use crate::proto::wire::{
-    Attach, Body, Orders, Outcome, Refusal, Report, Request, Response, WorkerId,
+    Attach, AttemptId, Body, Failure, Orders, Outcome, Refusal, Report, Request, Response, WorkerId,
 };
 
 /// How long a worker that has interrupted its jobs tries to report them.
@@ -52,7 +54,12 @@ pub(super) struct WorkerActor {
     /// Whether it only finishes its calls with the dispatcher that gave them, while another actor takes the pool's new calls.
     is_finishing: bool,
     stop_reason: Option<ExitReason>,
+    suspect: Option<(AttemptId, OwnedMutexGuard<SuspectTurn>)>,
 }
+
+/// A node runs one [suspect](crate::proto::lifecycle::is_suspect) at a time. A dispatcher sees to that only within its queue.
+#[derive(Debug, Default)]
+struct SuspectTurn;
 
 #[derive(Debug)]
 enum Connection {
@@ -149,6 +156,7 @@ impl WorkerActor {
             is_draining: false,
             is_finishing: false,
             stop_reason: None,
+            suspect: None,
         };
         worker.attach(cx);
         Ok(worker)
@@ -196,8 +204,15 @@ impl WorkerActor {
     }
 
     #[info]
-    fn attempt_ended(&mut self, done: TaskDone<Outcome>, cx: &mut Cx<Self>) {
+    fn attempt_ended(&mut self, mut done: TaskDone<Outcome>, cx: &mut Cx<Self>) {
         let now = Instant::now();
+        // The shutdown may have caused the error, and a kill would not have counted one.
+        if cx.node().is_leaving()
+            && matches!(self.settings.source, Source::Queue(_))
+            && matches!(done.result, Err(_) | Ok(Outcome::Failed(Failure::Error(_))))
+        {
+            done.result = Ok(Outcome::Interrupted);
+        }
         self.attempts.on_ended(now, done);
         self.attempts.fill_slots(now, &self.settings, cx);
         self.inform_keeper(cx);
@@ -242,7 +257,7 @@ impl WorkerActor {
                 // The queue had no dispatcher. To avoid this, list the `Queue` before the `Worker`, and stop the nodes
                 // that have only workers first.
                 tracing::warn!(%node, %source, count = self.attempts.ids().len(),
-                    "a worker is stopping before it could report the outcomes of its last jobs; they will count as failed and run again");
+                    "a worker is stopping before it could report the outcomes of its last jobs; they will run again");
                 cx.stop(self.stop_reason.clone().unwrap_or(ExitReason::Shutdown));
             }
         }
@@ -389,7 +404,15 @@ impl WorkerActor {
         });
     }
 
-    fn obey(&mut self, Orders { start, kill }: Orders, cx: &Cx<Self>) {
+    fn obey(&mut self, Orders { mut start, kill }: Orders, cx: &Cx<Self>) {
+        if let Some(index) = start.iter().position(|it| kill.contains(&it.attempt.suspect_mark())) {
+            match cx.node().extension(Mutex::default).try_lock_owned() {
+                Ok(turn) => self.suspect = start.get(index).map(|it| (it.attempt, turn)),
+                Err(_) => {
+                    self.attempts.refuse_with(start.remove(index).attempt, Cause::Suspect.outcome())
+                }
+            }
+        }
         if self.is_draining {
             for assignment in start {
                 self.attempts.refuse(assignment.attempt);
@@ -404,6 +427,7 @@ impl WorkerActor {
 
     /// Sends what the dispatcher does not know yet, unless a report is under way. Exits if a stop has nothing left to wait for.
     fn report(&mut self, cx: &Cx<Self>) {
+        self.suspect.take_if(|(attempt, _)| !self.attempts.is_active(*attempt));
         let slots = self.slots();
         let prefetch =
             if slots == 0 { 0 } else { self.attempts.prefetch_count(&self.settings) as u32 };
@@ -465,11 +489,12 @@ impl Route {
         me: AnyPid,
         source: &Source,
         request: Request,
-    ) -> PendingCall<Response> {
+    ) -> BoxFuture<'static, Result<Response, CallError>> {
         match self {
-            Self::Direct(endpoint) => endpoint.send(me, request),
+            Self::Direct(endpoint) => endpoint.exchange(node, source, me, request),
             Self::Gateway(relay) => {
-                relay.relay(Origin::of(node), source.clone(), request).timeout(CALL_TIMEOUT).send()
+                let call = relay.relay(Origin::of(node), source.clone(), request);
+                Box::pin(call.timeout(CALL_TIMEOUT).send())
             }
         }
     }

@@ -139,7 +139,17 @@ impl Attempts {
 
     /// Gives an attempt back without starting it.
     pub(super) fn refuse(&mut self, attempt: AttemptId) {
-        self.outcomes.push_back((attempt, Outcome::NotStarted));
+        self.refuse_with(attempt, Outcome::NotStarted);
+    }
+
+    pub(super) fn refuse_with(&mut self, attempt: AttemptId, outcome: Outcome) {
+        self.outcomes.push_back((attempt, outcome));
+    }
+
+    /// Whether an attempt is running, or waits for a slot.
+    pub(super) fn is_active(&self, attempt: AttemptId) -> bool {
+        self.running.contains_key(&attempt)
+            || self.prefetched.iter().any(|it| it.assignment.attempt == attempt)
     }
 
     pub(super) fn refuse_prefetched(&mut self) {

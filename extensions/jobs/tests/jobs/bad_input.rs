@@ -105,3 +105,28 @@ async fn a_long_error_is_cut_between_characters() -> Fallible {
     assert_eq!(node.queue(QUEUE).dead_jobs(1).await?[0].error, Some("€".repeat(1365)));
     Ok(())
 }
+
+#[remote(name = "test.reject")]
+async fn reject(_job: Job, _body: String) -> Result<(), String> {
+    Err("gone".to_owned())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "second stage"]
+async fn dead_jobs_make_room_for_new_ones() -> Fallible {
+    let node = Node::builder("a@h").start().await?;
+    let worker = Worker::of(QUEUE).job(reject).into_child();
+    Supervisor::one_for_one()
+        .child(Queue::new(QUEUE).into_child())
+        .child(worker)
+        .start(&node)
+        .await?;
+    let (queue, body) = (node.queue(QUEUE), "x".repeat(250_000));
+    let oldest = queue.add(reject, body.clone()).max_failures(1).await?;
+    for _ in 0..1100 {
+        queue.add(reject, body.clone()).max_failures(1).await?;
+    }
+    starlings::until(secs(60), async || queue.status(oldest).await.unwrap().is_none()).await?;
+    assert_eq!(queue.dead_jobs(1000).await?.len(), 1000);
+    Ok(())
+}

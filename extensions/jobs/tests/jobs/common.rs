@@ -133,6 +133,8 @@ pub(crate) struct Cluster {
     pub(crate) log: Log,
     /// For the nodes that start from now on.
     pub(crate) drain_time: Duration,
+    /// For the voters that start from now on.
+    pub(crate) missed_heartbeats_max: u32,
     declaration: Queue,
 }
 
@@ -146,6 +148,7 @@ impl Cluster {
             world: world.clone(),
             log: Log::default(),
             drain_time: Duration::ZERO,
+            missed_heartbeats_max: 5,
             declaration,
         };
         cluster.start_voters().await.map(|()| cluster)
@@ -158,8 +161,9 @@ impl Cluster {
     /// Starts the voters with further children after the queue.
     pub(crate) async fn start_voters_with(&self, workers: Vec<Worker>) -> Fallible {
         let (log, drain_time) = (self.log.clone(), self.drain_time);
-        let queue = self.declaration.clone();
+        let (queue, missed_max) = (self.declaration.clone(), self.missed_heartbeats_max);
         let startup = async move |builder: NodeBuilder| -> Fallible<Node> {
+            let builder = builder.heartbeat(secs(1), missed_max);
             let node = builder.drain_within(drain_time).tables(tables()).start().await?;
             log.install(&node);
             let supervisor = Supervisor::one_for_one().child(queue.clone().into_child());

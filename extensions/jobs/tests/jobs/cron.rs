@@ -2,10 +2,12 @@
 
 use std::time::SystemTime;
 
+use starlings::prelude::*;
+use starlings_jobs::prelude::*;
 use tokio::time::sleep;
 
 use crate::common::Task::{Fail, Sleep, Succeed};
-use crate::common::{Cluster, DAY, secs, simulate};
+use crate::common::{Cluster, DAY, Log, QUEUE, secs, simulate};
 
 const EVERY_20_S: &str = "*/20 * * * * *";
 
@@ -170,6 +172,28 @@ fn a_retry_that_starts_late_leaves_the_next_occurrence_its_own_run() {
         cluster.queue().resume().await?;
         sleep_until(&cluster, 55).await;
         assert_eq!(seconds(&cluster), [20, 45, 45]);
+        Ok(())
+    });
+}
+
+#[remote(name = "test.digest")]
+async fn digest(job: Job, node: &Node) -> Result<(), String> {
+    let _running = Log::begin(node, job.run(), job.failures());
+    Err("half of the mails were sent".to_owned())
+}
+
+#[test]
+fn a_run_that_a_new_schedule_drops_does_not_leave_its_number_to_the_next() {
+    simulate(async |world| {
+        let cluster = Cluster::start(&world).await?;
+        cluster.worker_of("w", Worker::of(QUEUE).job(digest)).await?;
+        let declare =
+            |expression| cluster.queue().add(digest, ()).cron("digest", expression, "UTC");
+        let id = declare("1/30 * * * *").await?;
+        cluster.log.until(3).await;
+        starlings::until(secs(3), async || cluster.status(id).await.failures == 3).await?;
+        declare("2/30 * * * *").await?;
+        assert_eq!(cluster.log.until(4).await[3].label, 2);
         Ok(())
     });
 }

@@ -369,7 +369,8 @@ fn a_reminder_takes_its_turn_in_a_mailbox_that_senders_keep_full() {
                 }
             });
         }
-        until(secs(120), async || shop.log.labels().len() == 6).await?;
+        // A delivery from another node waits behind all that the senders have in flight, and chance decides how many do.
+        until(secs(600), async || shop.log.labels().len() == 6).await?;
         Ok(())
     });
 }

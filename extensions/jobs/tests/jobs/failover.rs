@@ -1,6 +1,7 @@
 //! Lost workers, lost dispatchers and cut links.
 
 use starlings::prelude::*;
+use starlings::until;
 use starlings_jobs::prelude::*;
 use starlings_testing::World;
 use tokio::time::{Instant, sleep};
@@ -23,7 +24,7 @@ fn the_jobs_of_a_killed_worker_restart_after_its_lease() {
         let killed_at = Instant::now();
         let retry = cluster.log.until(2).await.remove(1);
         assert!((secs(15)..secs(17)).contains(&(retry.began - killed_at)), "{retry:?}");
-        assert_eq!((retry.node.as_str(), retry.failures), ("second@test", 1));
+        assert_eq!((retry.node.as_str(), retry.failures), ("second@test", 0));
         Ok(())
     });
 }
@@ -63,7 +64,7 @@ fn a_long_job_runs_once_however_its_dispatcher_is_lost() {
     });
 }
 
-fn isolate(world: &World, node: &Node) {
+pub(crate) fn isolate(world: &World, node: &Node) {
     let nodes = world.nodes();
     let others: Vec<_> = nodes.iter().filter(|it| it.name() != node.name()).collect();
     world.partition(&[node], &others);
@@ -246,9 +247,9 @@ fn a_repeated_outcome_does_not_end_a_job_that_was_added_again() {
         cluster.log.until(1).await;
         world.one_way(&dispatcher, &worker);
         let attempts = async || cluster.queue().status(id).await.unwrap().map(|it| it.attempts);
-        starlings::until(secs(3), async || attempts().await.is_none()).await?;
+        until(secs(3), async || attempts().await.is_none()).await?;
         job.await?;
-        starlings::until(secs(1), async || attempts().await == Some(1)).await?;
+        until(secs(1), async || attempts().await == Some(1)).await?;
         world.reset(&dispatcher, &worker);
         world.heal();
         cluster.until_empty().await;
@@ -268,6 +269,47 @@ fn a_worker_interrupts_its_jobs_before_the_deadline_of_a_shutdown() {
         sleep(secs(20)).await;
         let job = cluster.status(id).await;
         assert_eq!((job.state, job.failures), (starlings_jobs::JobState::Waiting, 0));
+        Ok(())
+    });
+}
+
+/// The nodes allow a long silence, so a paused one looks like one whose program blocks its threads.
+// promise: job.takeover: A dispatcher that makes no progress for 6 s is replaced, even if its node stays connected.
+#[test]
+fn a_dispatcher_that_stands_still_loses_its_queue_and_an_idle_one_keeps_it() {
+    simulate(async |world| {
+        let mut cluster = Cluster::start(&world).await?;
+        cluster.voters().iter().for_each(|node| world.kill(node));
+        cluster.missed_heartbeats_max = 120;
+        cluster.start_voters().await?;
+        cluster.worker("w", 1).await?;
+        sleep(secs(10)).await;
+        let first = cluster.dispatcher().await;
+        let other = cluster.voters().into_iter().find(|it| it.name() != first.name()).unwrap();
+        for _ in 0..30 {
+            sleep(secs(1)).await;
+            assert_eq!(cluster.dispatcher().await.name(), first.name());
+        }
+        cluster.add(1, Succeed).after(secs(1)).await?;
+        world.pause(&first);
+        until(secs(15), async || cluster.log.labels() == [1]).await?;
+        assert!(other.nodes().contains(first.name()));
+        world.resume(&first);
+        Ok(())
+    });
+}
+
+#[test]
+fn a_queue_that_runs_only_on_nodes_without_a_replica_is_a_problem() {
+    simulate(async |world| {
+        let cluster = Cluster::start(&world).await?;
+        let guest = cluster.worker("guest", 1).await?;
+        let queues = Supervisor::one_for_one().child(Queue::new(QUEUE).into_child());
+        queues.child(Queue::new("stranded").into_child()).start(&guest).await?;
+        sleep(secs(30)).await;
+        let problems = format!("{:?}", guest.report(guest.name(), "problems").await?.rows);
+        assert_eq!(problems.matches("QueueWithoutReplica").count(), 1, "{problems}");
+        assert!(problems.contains("stranded"), "{problems}");
         Ok(())
     });
 }

@@ -111,15 +111,20 @@ async fn a_gateway_that_stops_lets_running_jobs_finish() -> Fallible {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_job_that_outlasts_its_gateway_is_interrupted_without_a_failure() -> Fallible {
-    let Site { inner, remote, log, gateway, .. } = start().await?;
+async fn a_job_that_outlasts_its_gateway_continues_through_the_next_one() -> Fallible {
+    let Site { inner, remote, log, gateway, outer } = start().await?;
     Supervisor::one_for_one().child(worker(QUEUE)).start(&remote).await?;
-    let id = inner.queue(QUEUE).add(work, (1, Sleep(secs(600)))).await?;
+    inner.queue(QUEUE).add(work, (1, Sleep(secs(600)))).await?;
     log.until(1).await;
     inner.stop(&gateway, ExitReason::Shutdown);
     inner.monitor(&gateway).await;
-    let job = inner.queue(QUEUE).status(id).await?.unwrap();
-    assert_eq!((job.state, job.failures), (starlings_jobs::JobState::Waiting, 0));
+    Supervisor::one_for_one()
+        .child(Gateway::on(outer).queues([QUEUE]).into_child())
+        .start(&inner)
+        .await?;
+    inner.queue(QUEUE).add(work, (2, Succeed)).await?;
+    assert!(log.until(2).await[0].ended.is_none());
+    assert_eq!(log.labels(), [1, 2]);
     Ok(())
 }
 

@@ -5,6 +5,8 @@
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test fails by panicking")]
 
 mod bad_input;
+mod charging;
+mod coalescing;
 mod common;
 mod cron;
 mod deadlines;

@@ -89,16 +89,19 @@ fn a_job_that_kills_its_worker_becomes_dead() {
         let cluster = Cluster::start(&world).await?;
         let mut worker = cluster.worker("w", 1).await?;
         let id = cluster.add(1, Sleep(DAY)).max_failures(3).await?;
-        for count in 1..=3 {
+        for count in 1..=5 {
             cluster.log.until(count).await;
             world.kill(&worker);
             worker = world.restart(&worker).await?;
         }
         until(secs(10), async || cluster.status(id).await.state == JobState::Dead).await?;
-        assert_eq!(cluster.status(id).await.error.unwrap(), "the worker on w@test has restarted");
+        assert_eq!(
+            cluster.status(id).await.error.unwrap(),
+            "lost its worker (5): the worker on w@test has restarted"
+        );
         cluster.add(2, Succeed).await?;
         cluster.until_empty().await;
-        assert_eq!(cluster.log.labels(), [1, 1, 1, 2]);
+        assert_eq!(cluster.log.labels(), [1, 1, 1, 1, 1, 2]);
         Ok(())
     });
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use serde_json::Value;
 use starlings_jobs::store::{
-    AttemptId, ClaimedJob, DEAD_MAX, Ended, Head, Phase, Plan, Step, Stepped, WorkerId,
+    AttemptId, Claim, ClaimedJob, DEAD_MAX, Ended, Head, Key, Phase, Plan, Step, Stepped, WorkerId,
 };
 use starlings_tables::TableError;
 use tokio::time::Instant;
@@ -23,7 +23,7 @@ use crate::parameters::Parameters;
 use crate::store::unsigned;
 
 const COMMIT: &str = "
-    select id, attempt, token, worker, function, failures, runs, timeout_ms, form, args
+    select id, attempt, token, worker, function, failures, runs, timeout_ms, form, args, key, error
     from starlings.write_step($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13) order by priority desc, due, id";
 
 /// The shortest time between two rechecks of the locked jobs. An idle dispatcher polls at the same interval.
@@ -336,7 +336,9 @@ fn collect(step: &Step, rows: &[Row], stepped: &mut Stepped) -> Result<Unapplied
                 timeout_ms: unsigned(row, "timeout_ms")?,
                 args: (get(row, "args")?, unsigned(row, "form")?).into(),
             };
-            stepped.claims.push(claimed.into());
+            let key = get::<Option<&[u8]>>(row, "key")?.map(Key::decode).transpose()?;
+            let error = get::<Option<&[u8]>>(row, "error")?.map(String::from_utf8_lossy);
+            stepped.claims.push(Claim::from(claimed).with(key, error.as_deref()));
         } else {
             unapplied.insert(attempt);
             stepped.died.retain(|(dead, _)| *dead != attempt.job);

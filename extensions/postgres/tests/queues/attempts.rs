@@ -1,9 +1,11 @@
 //! The identity of attempts, also across an upgrade of the schema.
 
+use starlings::prelude::*;
+use starlings::until;
 use starlings_jobs::prelude::*;
 use starlings_postgres::Postgres;
 
-use crate::common::{Fallible, QUEUE, execute, serve, shown, start, until_gone};
+use crate::common::{DEADLINE, Fallible, QUEUE, execute, serve, shown, start, until_gone};
 use crate::servers::PostgresServer;
 
 #[tokio::test(flavor = "multi_thread")]
@@ -77,5 +79,59 @@ async fn a_late_retry_of_a_cron_job_does_not_cover_the_next_occurrence() -> Fall
     let mut attempts = serve(&node).await?;
     assert_eq!(attempts.next().await?.job.run(), 1);
     assert_eq!(attempts.next().await?.job.run(), 2);
+    Ok(())
+}
+
+/// The database has schema 4 at first, which this build accepts.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_run_that_a_new_schedule_drops_does_not_leave_its_number_to_the_next() -> Fallible {
+    let Some(server) = PostgresServer::start_empty().await else { return Ok(()) };
+    let client = server.client().await;
+    client.batch_execute(&Postgres::MIGRATIONS[..4].concat()).await?;
+    let node = start("a@test", &server).await?;
+    node.queue(QUEUE).add(shown, ()).cron("tick", "0 0 1 1 *", "UTC").await?;
+    client.batch_execute("update starlings.jobs set failures = 1, error = 'no'").await?;
+    server.store().migrate().await?;
+    node.queue(QUEUE).add(shown, ()).cron("tick", "* * * * * *", "UTC").await?;
+    assert_eq!(serve(&node).await?.next().await?.job.run(), 2);
+    Ok(())
+}
+
+/// The test writes what a dispatcher leaves that has given the attempt up, and then has another one take over.
+#[tokio::test(flavor = "multi_thread")]
+async fn an_attempt_that_was_given_up_resumes_even_if_its_job_is_dead() -> Fallible {
+    let Some(server) = PostgresServer::start().await else { return Ok(()) };
+    let node = start("a@test", &server).await?;
+    let mut attempts = serve(&node).await?;
+    let id = node.queue(QUEUE).add(shown, ()).unique("key").await?;
+    let running = attempts.next().await?;
+    let loss = "update starlings.jobs set state = 2, worker = null, has_key = false, error = 'lost its worker (3): ';
+        update starlings.queues set head = null";
+    server.client().await.batch_execute(loss).await?;
+    let resumed = "select count(*) from starlings.jobs where state = 1 and has_key and attempt = 1";
+    until(DEADLINE, async || server.number(resumed).await == 1).await?;
+    drop(running);
+    until_gone(&node, id).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_job_waits_for_the_running_one_with_its_key_even_after_a_takeover() -> Fallible {
+    let Some(server) = PostgresServer::start().await else { return Ok(()) };
+    let node = start("a@test", &server).await?;
+    let mut attempts = serve(&node).await?;
+    Supervisor::one_for_one().child(Worker::of(QUEUE).job(shown).into_child()).start(&node).await?;
+    let queue = node.queue(QUEUE);
+    queue.add(shown, ()).coalesce("key").await?;
+    let running = attempts.next().await?;
+    let add_waiting = async || -> Fallible<JobId> {
+        let id = queue.add(shown, ()).coalesce("key").await?;
+        until(DEADLINE, async || queue.status(id).await.unwrap().unwrap().error.is_some()).await?;
+        Ok(id)
+    };
+    add_waiting().await?;
+    server.client().await.batch_execute("update starlings.queues set head = null").await?;
+    let latest = add_waiting().await?;
+    drop(running);
+    assert_eq!(attempts.next().await?.job.id(), latest);
     Ok(())
 }

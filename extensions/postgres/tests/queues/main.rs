@@ -7,6 +7,7 @@ mod attempts;
 mod backlog;
 mod common;
 mod contention;
+mod election;
 mod health;
 mod reminders;
 #[expect(dead_code, reason = "these tests need only a single PostgreSQL server")]

@@ -79,3 +79,12 @@ fn only_the_first_attempt_of_a_run_covers_the_occurrences_that_were_missed() {
         assert_eq!(claimed.due > NOW + DAY, covers, "{outcome:?}");
     }
 }
+
+#[test]
+fn a_lost_attempt_of_a_cron_job_cannot_resume_once_its_run_is_over() {
+    let lost = Outcome::Failed(Failure::WorkerLost(String::new()));
+    let suspect = Status { error: Some(format!("{LOST}2): ")), ..running(0) };
+    let attempt = suspect.running_attempt(JobId::new(0, 1)).unwrap();
+    let after = |next| suspect.after(&lost, at(NOW, Recurrence::Next(next))).unwrap();
+    assert_eq!([NOW + DAY, NOW + 1].map(|next| after(next).may_resume(attempt)), [true, false]);
+}

@@ -65,6 +65,10 @@ fn attaching_again_returns_what_never_arrived_and_kills_what_is_stale() {
     attach(&mut roster, &a, 2, &[1, 9]).unwrap();
     roster.on_elapsed(secs(30));
     assert_eq!(ended(&mut roster), [(attempt(3), false), (attempt(2), false)]);
+    assert_eq!(roster.take_orders(&a), None, "the store may still resume it");
+    for returned in roster.take_returned(9) {
+        roster.settle(returned);
+    }
     assert_eq!(roster.take_orders(&a).unwrap().kill, [attempt(9)]);
     assert_eq!(roster.offers()[0].free, 2, "the stale attempt keeps its slot until it has ended");
     assert_eq!(attach(&mut roster, &a, 1, &[]), Err(Refusal::Detached), "a late request");
@@ -166,4 +170,19 @@ fn remote_workers_cannot_lock_out_those_of_the_cluster() {
     }
     assert!(attach(&mut roster, &remote(u64::MAX), 1, &[]).is_err());
     attach(&mut roster, &worker("near"), 1, &[]).unwrap();
+}
+
+#[test]
+fn a_success_after_the_timeout_counts_if_the_store_resumes_its_attempt() {
+    let (mut roster, a) = busy();
+    roster.on_elapsed(secs(75));
+    let outcomes = [1, 2].map(|job| (attempt(job), Outcome::Succeeded(Payload::default())));
+    roster.report(&a, Report { outcomes: outcomes.to_vec(), ..Report::default() });
+    assert!(roster.take_returned(9).is_empty(), "the losses are recorded first");
+    ended(&mut roster);
+    roster.inherit(secs(75), &a, attempt(1), 1);
+    for returned in roster.take_returned(9) {
+        roster.settle(returned);
+    }
+    assert_eq!((ended(&mut roster), roster.totals().ignored), (vec![(attempt(1), false)], 1));
 }
