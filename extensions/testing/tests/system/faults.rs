@@ -7,9 +7,10 @@ use std::time::Duration;
 use starlings::prelude::*;
 use starlings_testing::{DatabaseFault, World};
 use tokio::task::JoinHandle;
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 use crate::company::Company;
+use crate::jobs::Defect;
 use crate::plan::NODES_MAX;
 use crate::{Fallible, RECOVERY, deliveries};
 
@@ -62,7 +63,7 @@ impl Faults {
     }
 
     async fn inject(&mut self, node: Node, others: &[Node]) -> Fallible<()> {
-        let kinds = if self.company.plan.has_database { 24 } else { 20 };
+        let kinds = if self.company.plan.has_database { 26 } else { 22 };
         match self.world.random(if self.is_gentle { 0..4 } else { 0..kinds }) {
             0 => self.rolling_restart().await?,
             1 => self.scale_out().await?,
@@ -74,14 +75,22 @@ impl Faults {
             9 => self.world.slow_disk(&node, Duration::ZERO..=self.up_to(3)),
             10..12 => self.world.heal(),
             19 => self.add_misconfigured_node(node.name()).await?,
-            20 => self.world.restart_database(),
-            21.. => self.break_database(&node, others),
+            20 => self.damage_worker(&node, Defect::Broken),
+            21 => self.damage_worker(&node, Defect::Blocked),
+            22 => self.world.restart_database(),
+            23.. => self.break_database(&node, others),
             _ if others.is_empty() => {}
             12 => self.flap(node.name()).await?,
             13 => self.rolling_restart().await?,
             _ => self.break_network(&node, others),
         }
         Ok(())
+    }
+
+    fn damage_worker(&self, node: &Node, defect: Defect) {
+        self.world.note(format_args!("the worker on {} is {defect:?}", node.name()));
+        let end = Instant::now() + self.up_to(20);
+        self.company.history.records().jobs.defects.insert(node.name().clone(), (defect, end));
     }
 
     fn break_network(&self, node: &Node, others: &[Node]) {

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use starlings::prelude::*;
 use starlings_jobs::prelude::*;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, sleep_until};
 
 use crate::Fallible;
 use crate::company::Company;
@@ -20,9 +20,22 @@ const LIMIT: usize = 8;
 /// How long a disconnected worker keeps its jobs.
 const LEASE: Duration = Duration::from_secs(15);
 
+/// A defect spares a job that has failed this often, whose next delay could outlast the test.
+const FAILURES_MAX: u32 = 4;
+
 #[derive(Debug, Default)]
 pub(crate) struct Records {
     attempts: Vec<Attempt>,
+    /// The nodes whose workers are out of order, each until a time.
+    pub(crate) defects: BTreeMap<NodeId, (Defect, Instant)>,
+}
+
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Defect {
+    /// Attempts fail at once.
+    Broken,
+    /// Attempts make no progress, and keep their slots.
+    Blocked,
 }
 
 #[derive(Debug)]
@@ -68,7 +81,16 @@ async fn finished(node: &Node) -> Result<Table<u64, u32>, TableError> {
 /// Takes up to a second. Every fifth job fails once.
 #[remote(name = "company.chore")]
 async fn chore(job: Job, id: RequestId, node: &Node) -> Result<(), TableError> {
-    let _running = Running::begin(&node.extension(History::default), id, job.attempt());
+    let history = node.extension(History::default);
+    let _running = Running::begin(&history, id, job.attempt());
+    let defect = history.records().jobs.defects.get(node.name()).copied();
+    match defect.filter(|(_, end)| Instant::now() < *end && job.failures() < FAILURES_MAX) {
+        Some((Defect::Broken, _)) => {
+            return Err(TableError::Aborted("the worker is broken".into()));
+        }
+        Some((Defect::Blocked, end)) => sleep_until(end).await,
+        None => {}
+    }
     sleep(Duration::from_millis(id as u64 * 37 % 1000)).await;
     if id.is_multiple_of(5) && job.attempt() == 1 {
         return Err(TableError::Aborted("the first attempt fails".into()));
@@ -132,7 +154,10 @@ pub(crate) fn children(node: &Node, company: &Company) -> ChildSpec {
 }
 
 pub(crate) async fn add(node: &Node, id: RequestId) -> Answer {
-    match node.queue(QUEUE).add(chore, id).unique(id.to_string()).await {
+    let job = node.queue(QUEUE).add(chore, id).unique(id.to_string());
+    // A blocked worker exceeds this timeout, and a paused one makes the dispatcher give the attempt up.
+    let job = if id.is_multiple_of(3) { job.timeout(Duration::from_secs(4)) } else { job };
+    match job.await {
         Ok(_) => Answer::Done,
         Err(JobError::Table(error)) if !error.is_retry_safe() => Answer::Unknown,
         Err(_) => Answer::NotDone,
