@@ -264,7 +264,7 @@ impl<T: Item> Tree<T> {
         let mut later = Vec::new();
         let mut items = self.root.descend(key, &mut later);
         std::iter::from_fn(move || {
-            while items.len() == 0 {
+            while items.as_slice().is_empty() {
                 match later.last_mut()?.next() {
                     Some(node) => items = node.descend(&[], &mut later),
                     None => _ = later.pop(),

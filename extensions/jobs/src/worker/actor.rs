@@ -98,7 +98,6 @@ enum Answer {
     Attached { route: Route, slots: u32 },
     Orders(Orders),
     Acknowledged(usize),
-    Moved,
 }
 
 /// Why a session has ended, or has not begun.
@@ -106,7 +105,7 @@ enum Answer {
 enum Lost {
     Unreachable(String),
     Denied(String),
-    /// The dispatcher does not know the session, or has exited.
+    /// The dispatcher does not know the session, has moved, or has exited.
     Ended(String),
 }
 
@@ -190,12 +189,6 @@ impl WorkerActor {
                 if let Connection::Attached(session) = &mut self.connection {
                     session.is_reporting = false;
                 }
-            }
-            Ok(Answer::Moved) => {
-                self.finish_calls(cx);
-                // The report comes first, because the dispatcher refuses polls until it knows that the worker takes no more calls.
-                self.report(cx);
-                self.call(Body::Poll, Answer::Orders, cx);
             }
             Err(lost) => self.detach(&lost, cx),
         }
@@ -289,13 +282,6 @@ impl WorkerActor {
         Request { worker: self.id.clone(), session: self.session_number, body }
     }
 
-    fn finish_calls(&mut self, cx: &Cx<Self>) {
-        self.is_finishing = true;
-        self.inform_keeper(cx);
-        self.drain();
-        self.stop_reason.get_or_insert(ExitReason::Normal);
-    }
-
     fn inform_keeper(&self, cx: &Cx<Self>) {
         if let Some(keeper) = self.settings.keeper.as_ref().filter(|_| self.is_finishing) {
             cx.node().notify(
@@ -360,9 +346,12 @@ impl WorkerActor {
         self.session_number += 1;
         if matches!(self.connection, Connection::Attached(_)) {
             self.connection = Connection::detached();
-            // The pool may move before the next session, and its next dispatcher would stop these calls.
+            // The pool has moved, or may move before the next session. Its next dispatcher would stop these calls.
             if self.settings.keeper.is_some() && !self.attempts.is_empty() {
-                self.finish_calls(cx);
+                self.is_finishing = true;
+                self.inform_keeper(cx);
+                self.drain();
+                self.stop_reason.get_or_insert(ExitReason::Normal);
             }
         }
         let Connection::Detached { since, failures, has_warned } = &mut self.connection else {
@@ -395,13 +384,7 @@ impl WorkerActor {
         let call =
             route.send(cx.node(), cx.pid().into(), &self.settings.source, self.request(body));
         let session = self.session_number;
-        cx.task(async move {
-            let result = match call.await {
-                Ok(Err(Refusal::Moved)) => Ok(Answer::Moved),
-                other => orders_of(other).map(answer),
-            };
-            Answered { session, result }
-        });
+        cx.task(async move { Answered { session, result: orders_of(call.await).map(answer) } });
     }
 
     fn obey(&mut self, Orders { mut start, kill }: Orders, cx: &Cx<Self>) {

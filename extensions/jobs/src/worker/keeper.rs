@@ -12,7 +12,7 @@ use super::actor::WorkerActor;
 use super::{Handler, Settings};
 use crate::attached::{Stop, intercept_stop};
 
-/// Sent by an actor whose pool has moved or whose session has ended, and again whenever one of its calls has ended.
+/// Sent by an actor whose session has ended while it held calls, and again whenever one of its calls has ended.
 #[derive(Debug)]
 pub(super) struct Finishing {
     pub(super) actor: AnyPid,
