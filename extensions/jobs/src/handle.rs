@@ -11,15 +11,14 @@ use starlings_tables::{OwnerFence, TableError, Tables, Tx};
 use crate::builder::{is_in_database, store_of};
 use crate::error::JobError;
 use crate::job::JobArgs;
+use crate::job::arguments::parameters_of;
+use crate::listing::JobList;
 use crate::new_job::{ARGS_BYTES_MAX, NewJob, check_key};
 use crate::proto::id::JobId;
 use crate::proto::lifecycle::{Decision, Key, Phase, Priority, Status};
 use crate::proto::wire::Payload;
 use crate::proto::{Micros, micros};
-use crate::store::{Change, Changed, QueueStore, Target};
-
-/// The most dead jobs that one call returns.
-const DEAD_LISTED_MAX: usize = 1000;
+use crate::store::{Change, Changed, JobFilter, QueueStore, Target};
 
 /// A durable queue, as one node sees it. `node.queue(name)` returns it, and it is cheap to clone.
 ///
@@ -69,7 +68,7 @@ pub enum JobState {
         /// What the job last passed to [`Job::progress`](crate::Job::progress).
         progress: Option<f32>,
     },
-    /// It has failed too often, and runs again only after [`QueueHandle::retry`].
+    /// It has failed too often or has given up, and runs again only after [`QueueHandle::retry`].
     Dead,
 }
 
@@ -101,6 +100,7 @@ impl QueueHandle {
         let reader = ReadBack::unchanged::<<F::Args as JobArgs>::Stored>();
         let args = self.node.encode_stored(&args, ARGS_BYTES_MAX, &[reader]);
         NewJob::new(self.clone(), F::NAME, args.map(Payload::from))
+            .with_parameters(parameters_of::<F>())
     }
 
     /// Returns what is known of a job, or `None` if it has succeeded, was cancelled, or never existed.
@@ -116,14 +116,19 @@ impl QueueHandle {
         Ok(info)
     }
 
+    /// Prepares a list of the jobs in a state, with their arguments. Await the result to get the first 100.
+    #[doc(alias("list", "retries", "scheduled"))]
+    pub fn jobs(&self, filter: JobFilter) -> JobList {
+        JobList::new(self.clone(), filter)
+    }
+
     /// Returns up to `count` dead jobs, and 1,000 at most, the latest first.
     ///
     /// # Errors
     /// See [`QueueHandle`].
     pub async fn dead_jobs(&self, count: usize) -> Result<Vec<JobInfo>, JobError> {
-        let count = count.min(DEAD_LISTED_MAX);
-        let dead = self.checked_store(&self.node)?.dead_jobs(count).await?;
-        Ok(dead.into_iter().filter_map(|(id, status)| JobInfo::of(id, status)).collect())
+        let dead = self.jobs(JobFilter::Dead).limit(count).await?;
+        Ok(dead.into_iter().map(|job| job.info).collect())
     }
 
     /// Cancels a job, or deletes a dead one.
@@ -186,6 +191,7 @@ impl QueueHandle {
         if !is_in_database(&self.node) && Tables::of(node).are_private_in_a_cluster() {
             return Err(JobError::NotShared);
         }
+        crate::problems::watch_for_unserved_work(node);
         Ok(&self.store)
     }
 
@@ -224,7 +230,7 @@ impl QueueHandle {
 
 impl JobInfo {
     /// Returns `None` if the job only waits for its deletion.
-    fn of(id: JobId, status: Status) -> Option<Self> {
+    pub(crate) fn of(id: JobId, status: Status) -> Option<Self> {
         let Status { function, priority, phase, due, attempt, failures, error, .. } = status;
         let state = match phase {
             Phase::Waiting => JobState::Waiting,

@@ -1,17 +1,33 @@
 //! What the function of a durable job receives and returns.
+//!
+//! | file | holds |
+//! |---|---|
+//! | `arguments` | how stored arguments are matched with a function's parameters, and how they are shown |
+//! | `shared` | the state that a job's function shares with its worker, and the end of an attempt |
+//! | `threads` | the threads that run blocking work |
+
+pub(crate) mod arguments;
+mod shared;
+mod threads;
 
 use std::fmt::{self, Display};
 use std::sync::Arc;
+use std::time::Duration;
 
-use parking_lot::Mutex;
-use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use crate::proto::id::JobId;
 use crate::proto::wire::{Assignment, AttemptId, truncated};
+use crate::proto::wish::Wish;
 use crate::store::Change;
+pub use arguments::JobArgs;
+pub(crate) use shared::Shared;
+pub(crate) use threads::Threads;
 
 /// The running attempt of a durable job. It is the first argument of the job's function.
+///
+/// Clones refer to the same attempt. A copy that was sent to another node can only identify it, as for
+/// [`finish`](crate::JobsTx::finish): it reports no progress, cannot snooze or give up, and is never cancelled.
 #[derive(Clone, Serialize, Deserialize)]
 pub struct Job {
     pub(crate) queue: String,
@@ -19,16 +35,36 @@ pub struct Job {
     run: u32,
     failures: u32,
     #[serde(skip)]
-    pub(crate) progress: Progress,
+    pub(crate) shared: Arc<Shared>,
 }
 
-/// The progress of an attempt that its worker has not reported yet.
-pub(crate) type Progress = Arc<Mutex<Option<f32>>>;
-
 impl Job {
-    pub(crate) fn new(queue: &str, assignment: &Assignment) -> Self {
+    pub(crate) fn new(queue: &str, assignment: &Assignment, shared: Arc<Shared>) -> Self {
         let Assignment { attempt, run, failures, .. } = *assignment;
-        Self { queue: queue.to_owned(), attempt, run, failures, progress: Progress::default() }
+        Self { queue: queue.to_owned(), attempt, run, failures, shared }
+    }
+
+    /// Creates a job that has failed this many times, so that a unit test can call a job's function without a node.
+    ///
+    /// ```
+    /// # use starlings::prelude::*;
+    /// # use starlings_jobs::prelude::*;
+    /// #[remote]
+    /// fn charge(job: Job, cents: u64) {
+    ///     if cents == 0 {
+    ///         job.give_up("nothing to charge");
+    ///     }
+    /// }
+    ///
+    /// let job = Job::for_test(0);
+    /// charge::here(job.clone(), 0);
+    /// assert_eq!(job.given_up().as_deref(), Some("nothing to charge"));
+    /// ```
+    #[must_use]
+    pub fn for_test(failures: u32) -> Self {
+        let attempt =
+            AttemptId { job: JobId::new(0, 0), number: failures.saturating_add(1), token: 0 };
+        Self { queue: "test".to_owned(), attempt, run: 1, failures, shared: Arc::default() }
     }
 
     /// The id of the job, which is the same in all its attempts. Use it as an idempotency key for external services.
@@ -72,7 +108,65 @@ impl Job {
     /// Reports how much of the job is done, from 0 to 1. [`QueueHandle::status`](crate::QueueHandle::status) shows it about a
     /// second later. Progress is not stored.
     pub fn progress(&self, fraction: f32) {
-        *self.progress.lock() = Some(fraction);
+        self.shared.state.lock().progress = Some(fraction);
+    }
+
+    /// Runs the job again after `delay`, without counting a failure. Return after this call: it takes effect when the attempt
+    /// ends, whatever the function returns, unless it panics.
+    ///
+    /// The job keeps its id and its key, and a cron job stays in the same run. A job that was cancelled, replaced or finished does
+    /// not run again. A dispatcher of release 0.1.3 ignores the delay, and waits for up to 15 s.
+    #[doc(alias("postpone", "reschedule"))]
+    pub fn snooze(&self, delay: Duration) {
+        self.shared.state.lock().decided = Some(Wish::Snooze(delay).into_outcome());
+    }
+
+    /// Makes the job dead without further retries, with `why` as its error. Return after this call, as after
+    /// [`snooze`](Self::snooze).
+    ///
+    /// A cron job gives up only its current run. A dispatcher of release 0.1.3 counts an ordinary failure.
+    #[doc(alias("discard", "cancel"))]
+    pub fn give_up(&self, why: impl Display) {
+        self.shared.state.lock().decided = Some(Wish::GiveUp(format!("{why:#}")).into_outcome());
+    }
+
+    /// The delay that was passed to [`snooze`](Self::snooze), for a test.
+    #[must_use]
+    pub fn snoozed(&self) -> Option<Duration> {
+        if let Wish::Snooze(delay) = self.shared.wish()? { Some(delay) } else { None }
+    }
+
+    /// The reason that was passed to [`give_up`](Self::give_up), for a test.
+    #[must_use]
+    pub fn given_up(&self) -> Option<String> {
+        if let Wish::GiveUp(why) = self.shared.wish()? { Some(why) } else { None }
+    }
+
+    /// Whether the attempt should stop, because the job was cancelled, its timeout has passed, or its worker is stopping. It is also
+    /// `true` once the attempt has ended.
+    ///
+    /// Blocking work cannot be stopped from outside, so it should check this regularly. Once it has returned `true`, the function's
+    /// result is ignored. A synchronous function that never sees `true` runs to its end, and its result counts even if it is late.
+    #[must_use]
+    pub fn is_cancelled(&self) -> bool {
+        let mut state = self.shared.state.lock();
+        state.has_noticed_end = state.is_over;
+        state.is_over
+    }
+
+    /// Runs blocking work on tokio's blocking pool, as a synchronous job's whole function is run.
+    ///
+    /// Unlike with tokio's `spawn_blocking`, an attempt that is cancelled or times out keeps its slot until the work has returned,
+    /// so the job does not overlap its own retry. The queue waits for up to 15 s beyond the timeout. In a `World`, the work takes no time.
+    ///
+    /// # Panics
+    /// If the work panics.
+    #[doc(alias = "spawn_blocking")]
+    pub async fn blocking<T: Send + 'static>(
+        &self,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> T {
+        self.shared.run_blocking(work).await
     }
 }
 
@@ -85,49 +179,6 @@ impl fmt::Debug for Job {
             .finish_non_exhaustive()
     }
 }
-
-/// The parameters of a job's function: a [`Job`], and up to four others.
-#[diagnostic::on_unimplemented(
-    message = "a function with the parameters `{Self}` cannot be a job",
-    note = "the first parameter must be `job: Job`, and at most four others may follow"
-)]
-pub trait JobArgs {
-    /// What is stored: `()`, the one other argument, or a tuple of the others.
-    type Stored: Serialize + DeserializeOwned + 'static;
-
-    #[doc(hidden)]
-    fn join(job: Job, stored: Self::Stored) -> Self;
-}
-
-impl JobArgs for Job {
-    type Stored = ();
-
-    fn join(job: Job, (): ()) -> Self {
-        job
-    }
-}
-
-impl<A: Serialize + DeserializeOwned + 'static> JobArgs for (Job, A) {
-    type Stored = A;
-
-    fn join(job: Job, stored: A) -> Self {
-        (job, stored)
-    }
-}
-
-macro_rules! job_args {
-    ($(($($type:ident $index:tt),*))*) => {$(
-        impl<$($type: Serialize + DeserializeOwned + 'static),*> JobArgs for (Job, $($type),*) {
-            type Stored = ($($type),*);
-
-            fn join(job: Job, stored: Self::Stored) -> Self {
-                (job, $(stored.$index),*)
-            }
-        }
-    )*};
-}
-
-job_args!((A 0, B 1) (A 0, B 1, C 2) (A 0, B 1, C 2, D 3));
 
 /// The return type of a job's function or of a reminder's handler: `()`, or a `Result` whose error counts as a failure.
 #[diagnostic::on_unimplemented(

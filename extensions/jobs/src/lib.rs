@@ -39,10 +39,12 @@ mod error;
 mod gateway;
 mod handle;
 mod job;
+mod listing;
 #[cfg(doctest)]
 mod manual;
 mod new_job;
 mod pool;
+mod problems;
 mod proto;
 mod queue;
 mod reminders;
@@ -59,6 +61,7 @@ pub use error::{JobError, PoolError};
 pub use gateway::Gateway;
 pub use handle::{Cancel, JobInfo, JobState, QueueHandle};
 pub use job::{Job, JobArgs, JobResult};
+pub use listing::{JobList, ListedJob};
 pub use new_job::{Due, NewJob};
 pub use pool::{Pool, PoolHandle, PoolRun};
 pub use proto::id::{BadJobId, JobId};
@@ -67,6 +70,7 @@ pub use queue::Queue;
 #[doc(hidden)]
 pub use queue::{Control, control};
 pub use reminders::{Remind, Reminder, Reminders};
+pub use store::JobFilter;
 pub use tables::CopyJobs;
 pub use tx::JobsTx;
 pub use worker::Worker;

@@ -84,6 +84,7 @@ pub struct NewJob {
     created_at: Micros,
     function: &'static str,
     args: Result<Payload, StoreError>,
+    parameters: &'static str,
     key: Option<Key>,
     schedule: Option<Schedule>,
     timeout_ms: u64,
@@ -110,6 +111,7 @@ impl NewJob {
             created_at,
             function,
             args,
+            parameters: "",
             key: None,
             schedule: None,
             timeout_ms: micros(TIMEOUT_DEFAULT) / 1000,
@@ -120,6 +122,11 @@ impl NewJob {
             period: None,
             refusal: None,
         }
+    }
+
+    pub(crate) const fn with_parameters(mut self, parameters: &'static str) -> Self {
+        self.parameters = parameters;
+        self
     }
 
     /// The id that the job will have, unless another job has its key.
@@ -323,6 +330,7 @@ impl NewJob {
             id: self.id,
             created_at: self.created_at,
             spec,
+            parameters: self.parameters.to_owned(),
             status,
             on_key_taken: self.on_key_taken,
         })

@@ -16,6 +16,7 @@ pub(crate) mod postponement;
 pub(crate) mod rate;
 pub(crate) mod roster;
 pub(crate) mod wire;
+pub(crate) mod wish;
 
 use std::time::Duration;
 

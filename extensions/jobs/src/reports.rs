@@ -1,9 +1,9 @@
-//! The reports `queues`, `dead_jobs`, `dispatchers` and `workers`.
+//! The reports `queues`, `dead_jobs`, `dispatchers` and `workers`. The report `jobs` is in `listing`.
 //!
 //! The first two are read from the store, so they also show a queue that nobody dispatches. The others show what the
 //! dispatchers on this node have published.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -87,13 +87,24 @@ pub(crate) fn add_for_queues(node: &Node) {
     let reports = Reports::of(node);
     reports.add_fallible("queues", QUEUES, queues);
     reports.add_fallible("dead_jobs", DEAD_JOBS, dead_jobs);
+    reports.add_fallible("jobs", crate::listing::COLUMNS, crate::listing::report);
+}
+
+/// The functions that the workers of a queue have, if this node dispatches it.
+pub(crate) fn served_functions(node: &Node, queue: &Source) -> Option<Vec<String>> {
+    let summaries = node.extension(Summaries::default);
+    let summaries = summaries.0.lock();
+    let (_, summary) = summaries.iter().rfind(|((source, _), _)| source == queue)?;
+    let functions: BTreeSet<_> =
+        summary.workers.iter().flat_map(|it| it.functions.iter()).collect();
+    Some(functions.into_iter().cloned().collect())
 }
 
 async fn summaries(node: &Node, dead_count: usize) -> Result<Vec<QueueSummary>, ExitReason> {
     store_of(node).summaries(dead_count).await.map_err(ExitReason::error)
 }
 
-fn age(node: &Node, time: u64) -> Duration {
+pub(crate) fn age(node: &Node, time: u64) -> Duration {
     Duration::from_micros(micros(node.platform().wall_clock()).saturating_sub(time))
 }
 
@@ -151,7 +162,7 @@ fn dispatchers(node: &Node, rows: &mut Rows) {
 
 fn workers(node: &Node, rows: &mut Rows) {
     for ((source, _), summary) in node.extension(Summaries::default).0.lock().iter() {
-        for WorkerSummary { id, is_connected, slots, running } in &summary.workers {
+        for WorkerSummary { id, is_connected, slots, running, .. } in &summary.workers {
             rows.push([
                 source.name().into(),
                 source.kind().into(),

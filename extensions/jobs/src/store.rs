@@ -7,6 +7,7 @@
 //! A queue's *head* is its leader record, which names the dispatcher. A *candidate* is a node that may become the dispatcher.
 
 mod change;
+mod listing;
 mod step;
 
 use std::fmt;
@@ -24,6 +25,7 @@ pub use crate::proto::picking::{Lane, Pick, Ready};
 pub use crate::proto::roster::Ended;
 pub use crate::proto::wire::{AttemptId, Payload, WorkerId};
 pub use change::{Addition, Change, Changed, OnKeyTaken, Spec, Target};
+pub use listing::{JobFilter, Selection, StoredJob};
 pub(crate) use step::Lease;
 pub use step::{Claim, ClaimedJob, DEAD_MAX, DEAD_TIME, Plan, Step, Stepped};
 
@@ -67,6 +69,13 @@ pub trait QueueStore: fmt::Debug + Send + Sync {
 
     /// Returns up to `count` dead jobs, the latest first.
     fn dead_jobs(&self, count: usize) -> Answer<'_, Vec<(JobId, Status)>>;
+
+    /// Returns the selected jobs that have the greatest due times and ids, in descending order.
+    ///
+    /// The default lists only dead jobs, without their arguments.
+    fn jobs<'a>(&'a self, selection: &'a Selection) -> Answer<'a, Vec<StoredJob>> {
+        Box::pin(selection.among_dead(self))
+    }
 
     /// Returns the head, or `None` if the queue has never had a dispatcher. It may be outdated.
     fn head(&self) -> Answer<'_, Option<Head>>;

@@ -8,12 +8,14 @@
 //! | `changes` | what any node may do: add, cancel, retry, pause, finish |
 //! | `copying` | the move to a database |
 //! | `job_store` | the implementation of the [store](crate::store) traits |
+//! | `listing` | the pages of a list of jobs |
 //! | `planning` | what the dispatcher reads from its replica |
 //! | `step` | what only the dispatcher writes |
 
 mod changes;
 mod copying;
 mod job_store;
+mod listing;
 mod planning;
 mod step;
 
@@ -51,6 +53,14 @@ pub(crate) struct QueueRows {
     /// The running jobs whose attempts are to be stopped.
     cancelled: ReservedTable,
     dead: ReservedTable,
+}
+
+/// A row of `specs`. Release 0.1.3 writes no names, and ignores them.
+#[derive(serde::Deserialize)]
+struct SpecRow {
+    spec: Spec,
+    #[serde(deserialize_with = "crate::proto::lifecycle::default_if_absent")]
+    parameters: String,
 }
 
 fn queues_table() -> ReservedTable {
@@ -91,7 +101,7 @@ impl QueueRows {
         read(&self.specs, tx, &id.to_bytes())?.ok_or_else(|| missing_spec(id))
     }
 
-    fn spec(&self, tx: &mut Tx<'_>, id: JobId) -> Result<Spec, TableError> {
+    fn spec(&self, tx: &mut Tx<'_>, id: JobId) -> Result<SpecRow, TableError> {
         read(&self.specs, tx, &id.to_bytes())?.ok_or_else(|| missing_spec(id))
     }
 

@@ -22,10 +22,10 @@ use starlings_runtime::{
 
 use crate::endpoint::Source;
 use crate::error::JobError;
-use crate::job::{Job, JobArgs, JobResult};
+use crate::job::{Job, JobArgs, JobResult, arguments};
 use crate::pool::{Pool, VALUE_BYTES_MAX};
 use crate::proto::roster::{FUNCTIONS_MAX, SLOTS_MAX};
-use crate::proto::wire::{Failure, Outcome, Payload, truncated};
+use crate::proto::wire::{Failure, Outcome, Payload, READS_NAMES, truncated};
 use crate::queue::Queue;
 pub(crate) use actor::REPORT_TIME;
 use actor::WorkerActor;
@@ -84,22 +84,25 @@ impl Worker<Queue> {
 
     /// Lets the worker run the jobs of a `#[remote]` function, whose first parameter is a [`Job`].
     ///
-    /// An attempt fails if the function returns an error, panics or times out.
+    /// An attempt fails if the function returns an error, panics or times out. A function that is not `async` runs on tokio's
+    /// blocking pool: see [`Job::blocking`] and [`Job::is_cancelled`].
     pub fn job<F>(mut self, function: F) -> Self
     where
         F: RemoteFunction<Args: JobArgs, Output: JobResult>,
     {
         let _ = function;
         self.settings.resource_checks.push(F::check_provided);
+        self.settings.on_start.push(arguments::add_describer::<F>);
         self.handler(
             F::NAME,
             Arc::new(|node, job, args| {
                 Box::pin(async move {
-                    let args = match node.read_kept(&args.bytes, args.form) {
+                    let shared = Arc::clone(&job.shared);
+                    let args = match arguments::read::<F>(&node, &args, &shared.parameters) {
                         Ok(stored) => F::Args::join(job, stored),
                         Err(why) => return Outcome::Failed(Failure::BadArguments(truncated(&why))),
                     };
-                    outcome_of(F::run(args, &node).await)
+                    shared.call::<F>(args, node, |_, result| outcome_of(result)).await
                 })
             }),
         )
@@ -148,25 +151,32 @@ impl Worker<Pool> {
     }
 
     /// Lets the worker run a `#[remote]` function for the pool's callers. Unlike a job, the function takes no [`Job`].
+    ///
+    /// A function that is not `async` runs on tokio's blocking pool, and keeps its slot until it returns.
     pub fn function<F: RemoteFunction>(mut self, function: F) -> Self {
         let _ = function;
         self.settings.resource_checks.push(F::check_provided);
         self.handler(
             F::NAME,
-            Arc::new(|node, _, args| {
+            Arc::new(|node, job, args| {
                 Box::pin(async move {
                     let args = match node.read_kept(&args.bytes, args.form) {
                         Ok(args) => args,
                         Err(why) => return Outcome::Failed(Failure::BadArguments(truncated(&why))),
                     };
-                    match node.encode_stored(&F::run(args, &node).await, VALUE_BYTES_MAX, &[]) {
+                    let outcome = |node: &Node, output| match node.encode_stored(
+                        &output,
+                        VALUE_BYTES_MAX,
+                        &[],
+                    ) {
                         Ok(output) => Outcome::Succeeded(output.into()),
                         Err(error) => {
                             let error =
                                 JobError::of_encoding(error, "bytes of output", VALUE_BYTES_MAX);
                             Outcome::Failed(Failure::BadOutput(truncated(&error)))
                         }
-                    }
+                    };
+                    job.shared.call::<F>(args, node, outcome).await
                 })
             }),
         )
@@ -253,6 +263,13 @@ impl<Of> Worker<Of> {
 }
 
 impl Settings {
+    /// The functions that the worker announces to its dispatcher.
+    fn functions(&self) -> Vec<String> {
+        let reads_names =
+            matches!(self.source, Source::Queue(_)) && self.handlers.len() < FUNCTIONS_MAX;
+        self.handlers.keys().cloned().chain(reads_names.then(|| READS_NAMES.to_owned())).collect()
+    }
+
     fn check_on(&self, node: &Node) -> Result<(), ExitReason> {
         self.check()?;
         Ok(self.resource_checks.iter().try_for_each(|check| check(node))?)

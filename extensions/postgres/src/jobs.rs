@@ -3,9 +3,11 @@
 //! | file | holds |
 //! |---|---|
 //! | `snapshot` | what a step reads of the queue |
+//! | `listing` | the pages of a list of jobs |
 //! | `rows` | jobs as rows, and changes as JSON |
 //! | `step` | the step of a dispatcher |
 
+mod listing;
 mod rows;
 mod snapshot;
 mod step;
@@ -17,8 +19,8 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use starlings_jobs::store::{
     ATTEMPTED_ARGS_BYTES, Answer, AttemptId, Attempted, Change, Changed, Head, Inheritance,
-    Inherited, JobStore, Key, OnKeyTaken, Options, QueueStore, QueueSummary, Status, Step, Stepped,
-    Takeover, Target, WorkerId,
+    Inherited, JobStore, Key, OnKeyTaken, Options, QueueStore, QueueSummary, Selection, Status,
+    Step, Stepped, StoredJob, Takeover, Target, WorkerId,
 };
 use starlings_jobs::{Cancel, Job, JobError, JobId, NewJob};
 use starlings_tables::store::DatabaseError;
@@ -248,6 +250,10 @@ impl QueueStore for Queue {
             ).await?;
             rows.iter().map(|row| Ok((id_in(row)?, status_in(row)?))).collect()
         })
+    }
+
+    fn jobs<'a>(&'a self, selection: &'a Selection) -> Answer<'a, Vec<StoredJob>> {
+        Box::pin(self.list(selection))
     }
 
     fn head(&self) -> Answer<'_, Option<Head>> {

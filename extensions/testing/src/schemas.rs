@@ -9,6 +9,7 @@ mod describer;
 mod difference;
 mod edges;
 mod error;
+mod jobs;
 mod lock_file;
 mod messages;
 mod moves;
@@ -34,7 +35,7 @@ use serde::de::DeserializeOwned;
 use starlings::NodeBuilder;
 use starlings::tables::TableKey;
 use starlings_runtime::service::Interface;
-use starlings_runtime::{DuplicateType, Remote};
+use starlings_runtime::{DuplicateType, Remote, RemoteFunction};
 use stored::Store;
 
 /// The environment variable that makes [`Schemas::check`] rewrite the file.
@@ -91,6 +92,7 @@ const VARIABLE: &str = "STARLINGS_SCHEMAS";
 #[must_use = "nothing is compared until `check` is called"]
 pub struct Schemas {
     interfaces: Vec<Interface>,
+    jobs: BTreeMap<&'static str, Interface>,
     /// Set if the builder has two types with one name.
     duplicate: Option<DuplicateType>,
     has_named_values: bool,
@@ -114,6 +116,7 @@ impl Schemas {
         let duplicate = builder.add_types_to(&mut parts).err();
         Self {
             interfaces: parts.interfaces(),
+            jobs: BTreeMap::new(),
             duplicate,
             has_named_values: builder.has_named_values(),
             stores: Vec::new(),
@@ -127,6 +130,15 @@ impl Schemas {
         if self.interfaces.iter().all(|known| known.rust_name != interface.rust_name) {
             self.interfaces.push(interface);
         }
+        self
+    }
+
+    /// Adds the parameters of a job's function.
+    ///
+    /// They are compared by their descriptions, so a change that serde tolerates, such as a wider number, is reported as breaking.
+    pub fn job<F: RemoteFunction>(mut self, function: F) -> Self {
+        let _ = function;
+        self.jobs.insert(F::NAME, Interface::of_function::<F>());
         self
     }
 
@@ -233,6 +245,11 @@ impl Schemas {
             }
         }
         let writer = Writer::start(self.has_named_values);
+        for job in self.jobs.values() {
+            let entry = jobs::entry(job, writer.setting(), &self.samples)?;
+            changes.extend(jobs::compare(locked.remove(&entry.label), &entry));
+            entries.push(entry);
+        }
         for store in &self.stores {
             let entry = store.entry(&writer, &self.samples)?;
             entries.push(store.compare(locked.remove(&entry.label), entry, &mut changes));
@@ -267,7 +284,11 @@ impl Schemas {
     }
 
     fn check_samples_are_used(&self) -> Result<(), SchemaError> {
-        let operations = self.interfaces.iter().flat_map(|interface| &interface.operations);
+        let operations = self
+            .interfaces
+            .iter()
+            .chain(self.jobs.values())
+            .flat_map(|interface| &interface.operations);
         let signatures = operations.filter_map(|operation| operation.signature);
         let shapes = signatures.flat_map(|it| it.args.iter().chain(&it.tails).chain([&it.reply]));
         let shapes = shapes.chain(self.stores.iter().map(|store| &store.values.shape));

@@ -234,6 +234,12 @@ impl Rows {
         self.filter.take()
     }
 
+    /// The most rows that the query asks for.
+    #[must_use]
+    pub const fn limit(&self) -> usize {
+        self.limit
+    }
+
     /// Adds to the [cost](Report::cost) of the report.
     pub const fn note_cost(&mut self, time: Duration) {
         self.report.cost = self.report.cost.saturating_add(time);

@@ -16,6 +16,7 @@
 //! Source: OTP's `erpc` and `spawn/4`; D25 in `docs/contributing/decisions.md`.
 
 pub(crate) mod error;
+pub(crate) mod output;
 pub(crate) mod registered;
 pub(crate) mod run;
 pub(crate) mod running;
@@ -42,6 +43,14 @@ use crate::remote::wire::MethodKey;
 pub trait RemoteFunction: Send + Sync + 'static {
     /// The function's stable name in the cluster. Functions and spawnable types share one namespace.
     const NAME: &'static str;
+
+    /// The names of the arguments, separated by commas. It is empty if they are unknown.
+    #[doc(hidden)]
+    const PARAMETERS: &'static str = "";
+
+    /// Whether the function is not `async`, so that [`run`](Self::run) finishes in its first poll.
+    #[doc(hidden)]
+    const IS_BLOCKING: bool = false;
 
     /// The type of the argument, or a tuple of the arguments' types.
     type Args: Serialize + DeserializeOwned + Send + 'static;

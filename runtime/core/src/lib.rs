@@ -121,6 +121,8 @@ pub use actor::info::unhandled_info;
 #[doc(hidden)]
 pub use actor::returned;
 #[doc(hidden)]
+pub use function::output::{JobOutput, NotSendable, Sendable};
+#[doc(hidden)]
 pub use function::{FunctionTrips, function_key_of};
 #[doc(hidden)]
 pub use message::reply::AnyReply;

@@ -147,7 +147,7 @@ impl Platform {
     /// on a thread that runs tasks. A simulator therefore runs the work on another thread, and waits for that thread
     /// within one poll.
     #[track_caller]
-    pub(crate) fn spawn_program_blocking<T: Send + 'static>(
+    pub fn spawn_program_blocking<T: Send + 'static>(
         &self,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> JoinHandle<T> {

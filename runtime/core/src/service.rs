@@ -121,7 +121,7 @@
 //! | Method | Purpose |
 //! |---|---|
 //! | `Node::encode_stored` | encodes a value, and returns its bytes and its [`Form`] (a tag for the encoding and schema) |
-//! | `Node::read_kept` | decodes a stored value, and binds its pids to the node |
+//! | `Node::read_kept`, `Node::read_seeded` | decodes a stored value, and binds its pids to the node |
 //! | `Node::binding` | runs any decoder, and binds the pids that it reads to the node |
 //! | `Node::has_named_values` | whether the node was built with `named_values` |
 //!
@@ -159,6 +159,7 @@
 //! | `NodeParts::interfaces` | the [`Interface`] of each actor type and function that was added |
 //! | `NodeParts::announce` | tells peers that the node has an actor's methods, without letting them spawn it |
 //! | `Node::knows_methods_of` | whether a peer has announced all methods of an actor |
+//! | `RemoteFunction::PARAMETERS`, `RemoteFunction::IS_BLOCKING` | the names of a function's arguments, and whether it is synchronous |
 //! | `Remote::invoke` | sends a message whose arguments an [`Invoker`] supplies |
 //! | `Wire::method_name` | the name of the method that a message is for |
 //!

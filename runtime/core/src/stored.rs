@@ -15,7 +15,7 @@ use std::collections::BTreeSet;
 
 use parking_lot::Mutex;
 use serde::Serialize;
-use serde::de::DeserializeOwned;
+use serde::de::{DeserializeOwned, DeserializeSeed};
 
 use crate::node::Node;
 use crate::panics::catch_panic;
@@ -150,6 +150,17 @@ impl Node {
     #[doc(hidden)]
     pub fn read_kept<T: DeserializeOwned>(&self, bytes: &[u8], form: Form) -> Result<T, String> {
         self.with_own_pids(|| decode_kept(bytes, form))
+    }
+
+    /// Like `read_kept`, for a reader that has state. It may make several passes over the value.
+    #[doc(hidden)]
+    pub fn read_seeded<T>(
+        &self,
+        seed: impl for<'de> DeserializeSeed<'de, Value = T> + Copy,
+        bytes: &[u8],
+        form: Form,
+    ) -> Result<T, String> {
+        self.with_own_pids(|| form::decode_seeded(seed, bytes, form))
     }
 
     fn with_own_pids<T>(&self, decode: impl FnOnce() -> T) -> T {

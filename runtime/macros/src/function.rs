@@ -6,8 +6,8 @@ use quote::quote;
 use syn::parse::{Parse, ParseStream};
 use syn::spanned::Spanned;
 use syn::{
-    Error, FnArg, Ident, ItemFn, LitStr, Pat, Path, Result, ReturnType, Token, Type, TypeReference,
-    parse_quote, parse2,
+    Error, FnArg, Ident, ItemFn, LitStr, Pat, Path, Result, ReturnType, Token, Type, parse_quote,
+    parse2,
 };
 
 use crate::expand::{check_provided, checks_function, wire_call};
@@ -43,6 +43,14 @@ pub(crate) fn remote(options: TokenStream, item: TokenStream) -> Result<TokenStr
         ReturnType::Type(_, ty) => owned(ty, "its output").map(|()| (**ty).clone())?,
     };
     Ok(expand(&options, &function, &params, &output))
+}
+
+/// Returns the trait that converts the output of a job, whose first argument is a `Job`.
+fn job_output(rt: &Path, params: &[Param], output: &Type) -> Option<TokenStream> {
+    arguments(params).next().filter(|ty| is_named(ty, "Job"))?;
+    Some(
+        quote!(<#output as #rt::JobOutput<{ use #rt::NotSendable as _; #rt::Sendable::<#output>::IS }>>),
+    )
 }
 
 impl Parse for Options {
@@ -99,7 +107,7 @@ fn param(input: &mut FnArg) -> Result<Param> {
         return Err(Error::new(input.span(), help));
     };
     if let Type::Reference(reference) = &*typed.ty
-        && is_node(reference)
+        && is_named(&reference.elem, "Node")
     {
         return Ok(Param::Node);
     }
@@ -108,9 +116,9 @@ fn param(input: &mut FnArg) -> Result<Param> {
     Ok(kind(typed.ty.clone()))
 }
 
-fn is_node(reference: &TypeReference) -> bool {
-    match &*reference.elem {
-        Type::Path(path) => path.path.segments.last().is_some_and(|it| it.ident == "Node"),
+fn is_named(ty: &Type, name: &str) -> bool {
+    match ty {
+        Type::Path(path) => path.path.segments.last().is_some_and(|it| it.ident == name),
         _ => false,
     }
 }
@@ -137,6 +145,8 @@ fn owned(ty: &Type, what: &str) -> Result<()> {
 
 fn expand(options: &Options, function: &ItemFn, params: &[Param], output: &Type) -> TokenStream {
     let rt = &options.runtime;
+    let job_output = job_output(rt, params, output);
+    let output = &job_output.as_ref().map_or_else(|| output.clone(), |it| parse_quote!(#it::Sent));
     let ident = &function.sig.ident;
     let docs: Vec<_> = function.attrs.iter().filter(|it| it.path().is_ident("doc")).collect();
     let others: Vec<_> = function.attrs.iter().filter(|it| !it.path().is_ident("doc")).collect();
@@ -160,7 +170,7 @@ fn expand(options: &Options, function: &ItemFn, params: &[Param], output: &Type)
             .with_names("", &[#(#written),*])
     };
     let checks = checks_function(rt, &checks);
-    let run = run(rt, function, params, output);
+    let run = run(rt, function, params, output, job_output.map(|it| quote!(#it::into_sent)));
     quote! {
         #(#docs)*
         #[allow(non_camel_case_types, reason = "it stands for a function")]
@@ -174,7 +184,7 @@ fn expand(options: &Options, function: &ItemFn, params: &[Param], output: &Type)
         }
 
         #[automatically_derived]
-        #[allow(unused_variables, clippy::unused_async, clippy::unit_arg, reason = "not every function takes everything")]
+        #[allow(unused_variables, unused_imports, clippy::unused_async, clippy::unit_arg, reason = "not every function takes everything")]
         impl #rt::RemoteFunction for #ident {
             const NAME: &'static str = #name;
             type Output = #output;
@@ -198,7 +208,13 @@ fn expand(options: &Options, function: &ItemFn, params: &[Param], output: &Type)
 }
 
 /// Generates `run`, and the other items of `RemoteFunction` that follow from the parameters.
-fn run(rt: &Path, function: &ItemFn, params: &[Param], output: &Type) -> TokenStream {
+fn run(
+    rt: &Path,
+    function: &ItemFn,
+    params: &[Param],
+    output: &Type,
+    convert: Option<TokenStream>,
+) -> TokenStream {
     let variables: Vec<_> =
         (0..params.len()).map(|at| hygienic_ident(&format!("argument{at}"))).collect();
     let node = hygienic_ident("node");
@@ -220,13 +236,19 @@ fn run(rt: &Path, function: &ItemFn, params: &[Param], output: &Type) -> TokenSt
         _ => (quote!((#(#names),*)), quote!((#(#types),*))),
     };
     let wait = function.sig.asyncness.map(|_| quote!(.await));
+    let call = quote!(Self::here(#(#variables),*) #wait);
+    let call = convert.map_or_else(|| call.clone(), |convert| quote!(#convert(#call)));
+    let is_blocking = wait.is_none();
+    let parameters = written_names(function, params).join(",");
     let check = check_provided(rt, resources.into_iter());
     quote! {
+        const PARAMETERS: &'static str = #parameters;
+        const IS_BLOCKING: bool = #is_blocking;
         type Args = #args_ty;
 
         async fn run(#args_pat: #args_ty, #node: &#rt::Node) -> #output {
             #(#others)*
-            Self::here(#(#variables),*) #wait
+            #call
         }
 
         #check

@@ -135,6 +135,9 @@ pub fn actor(options: TokenStream, item: TokenStream) -> TokenStream {
 /// is cloned from the value that the node provides for its type. All other parameters are arguments; they are serialized, and so is the output. A function that does not await blocks a thread
 /// of its node while it computes.
 ///
+/// A function whose first argument is a `Job` is a job of `starlings-jobs`. Its error needs only `Display`, as in
+/// `anyhow::Result<()>`.
+///
 /// Options:
 /// - `name = "…"`: the stable name of the function in the cluster. Without it, the name is made of the package
 ///   and the function, `package.total`, whatever the module.

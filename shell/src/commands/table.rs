@@ -120,7 +120,7 @@ pub(crate) const COMMANDS: &[Command] = commands! {
     later tables::reform: "reform" "" "forms a new Raft group from this node's rows, after the quorum is permanently lost; can lose writes";
 
     ["Jobs"]
-    later jobs::retry: "job retry" "QUEUE ID [NODE]" "makes a dead or waiting job due at once; returns false if it is running or does not exist; `report dead_jobs` lists the ids";
+    later jobs::retry: "job retry" "QUEUE ID [NODE]" "makes a dead or waiting job due at once; returns false if it is running or does not exist; `report jobs filter state=dead` lists the ids";
     later jobs::cancel: "job cancel" "QUEUE ID [NODE]" "deletes a job, and stops its running attempt; returns false if there is no such job";
     later jobs::pause: "queue pause" "QUEUE [NODE]" "lets no more jobs of a queue start, in the whole cluster; NODE is any node that runs the queue";
     later jobs::resume: "queue resume" "QUEUE [NODE]" "ends the pause of a queue";

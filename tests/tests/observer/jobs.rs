@@ -16,6 +16,9 @@ fn shop_with_dead_job() -> (Shop, String) {
     shop.ok(&format!("make dead_job {}", json!(ERROR)));
     let dead = until(|| shop.ok("report dead_jobs"), |report| report["total"] == 1);
     assert_eq!(dead["rows"][0]["error"], ERROR);
+    let listed = shop.ok("report jobs filter state=dead");
+    assert_eq!((&listed["total"], &listed["rows"][0]["id"]), (&json!(1), &dead["rows"][0]["id"]));
+    assert!(listed["rows"][0]["arguments"].as_str().unwrap().contains(ERROR), "{listed}");
     (shop, dead["rows"][0]["id"].as_str().unwrap().to_owned())
 }
 
@@ -53,6 +56,7 @@ fn the_page_shows_a_dead_job_until_the_shell_cancels_it() {
     page.shows("#dead tbody tr", &[&id, "shop.mail", ERROR]);
     page.shows("#queues tbody tr", &["mail", "running", "shop@a"]);
     page.shows("#workers tbody tr", &["shop@a", "mail", "10"]);
+    page.shows("#list tbody", &[&id, "dead", "waiting", ERROR]);
     page.picture("jobs");
     assert_eq!(shop.ok(&format!("job cancel mail {id}")), true);
     page.shows("#dead", &["None."]);

@@ -23,7 +23,7 @@ const PAGE_WORDS_MAX: &[(&str, usize)] = &[
     ("docs/features.md", 400),
     ("docs/guarantees.md", 2000),
     ("docs/introduction.md", 150),
-    ("docs/jobs.md", 1250),
+    ("docs/jobs.md", 1400),
     ("docs/keyed-actors.md", 850),
     ("docs/limits.md", 1150),
     ("docs/links-and-monitors.md", 750),

@@ -16,6 +16,7 @@ use starlings_runtime::service::backoff_delay;
 use super::id::JobId;
 use super::postponement::{Cause, Postponement};
 use super::wire::{AttemptId, Failure, Outcome, WorkerId, truncated};
+use super::wish::Wish;
 use super::{Micros, micros};
 
 /// The delay after the first failure. It doubles with each further one.
@@ -106,7 +107,7 @@ pub struct Status {
     /// How many runs of a cron job are over.
     pub runs: u32,
     /// The token of the latest attempt, or 0 if it has none.
-    #[serde(deserialize_with = "zero_if_absent")]
+    #[serde(deserialize_with = "default_if_absent")]
     pub token: u64,
 }
 
@@ -210,12 +211,24 @@ impl Status {
     pub(crate) fn after(&self, outcome: &Outcome, circumstances: Circumstances) -> Option<Self> {
         let Circumstances { now, recurrence, .. } = circumstances;
         let Phase::Running { decision, .. } = self.phase else { return Some(self.clone()) };
+        let wished = Wish::of(outcome).map(|wish| match wish {
+            // If `due` went back with the clock, an occurrence could come twice.
+            Wish::Snooze(delay) => Self {
+                error: None,
+                ..self.waiting_until(now.saturating_add(micros(delay)).max(self.due))
+            },
+            Wish::GiveUp(why) => Self {
+                error: Some(why),
+                ..self.failed(Circumstances { failures_max: 0, ..circumstances })
+            },
+        });
         match (decision, outcome, recurrence) {
             (Some(Decision::Cancelled), _, _) | (_, _, Recurrence::Over) => None,
             (Some(Decision::Finished), _, _) | (None, Outcome::Succeeded(_), _) => {
                 let Recurrence::Next(next) = recurrence else { return None };
                 Some(Self { error: None, ..self.next_run(next) })
             }
+            (None, _, _) if wished.is_some() => wished,
             (None, Outcome::Failed(Failure::WorkerLost(why)), _) => {
                 let count = loss_count(self.error.as_deref()).saturating_add(1);
                 let status = if count > FREE_LOSSES {
@@ -291,9 +304,11 @@ impl Status {
     }
 }
 
-/// A status of format 1 ends before the token.
-fn zero_if_absent<'de, D: Deserializer<'de>>(deserializer: D) -> Result<u64, D::Error> {
-    u64::deserialize(deserializer).or(Ok(0))
+/// Reads a field that older rows end before, as a status of format 1 ends before the token.
+pub(crate) fn default_if_absent<'de, D: Deserializer<'de>, T: Deserialize<'de> + Default>(
+    deserializer: D,
+) -> Result<T, D::Error> {
+    Ok(T::deserialize(deserializer).unwrap_or_default())
 }
 
 #[cfg(test)]

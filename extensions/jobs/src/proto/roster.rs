@@ -16,7 +16,8 @@ use super::id::JobId;
 use super::picking::Offer;
 use super::postponement::Cause;
 use super::wire::{
-    Assignment, Attach, AttemptId, Failure, Orders, Outcome, Payload, Refusal, Report, WorkerId,
+    Assignment, Attach, AttemptId, Failure, NAMES_SEPARATOR, Orders, Outcome, Payload, READS_NAMES,
+    Refusal, Report, WorkerId,
 };
 
 /// How long a disconnected worker keeps its attempts.
@@ -64,6 +65,7 @@ struct Worker {
     is_leaving: bool,
     /// The attempts that occupy its slots, including stale ones that are being killed.
     held: BTreeSet<AttemptId>,
+    reads_names: bool,
     /// What it has not fetched yet.
     orders: Orders,
 }
@@ -116,6 +118,7 @@ pub(crate) struct WorkerSummary {
     pub(crate) is_connected: bool,
     pub(crate) slots: usize,
     pub(crate) running: usize,
+    pub(crate) functions: Arc<BTreeSet<String>>,
 }
 
 /// Requests of workers.
@@ -168,7 +171,8 @@ impl Roster {
         let worker = Worker {
             session,
             lease_ends_at: None,
-            functions: Arc::new(functions.into_iter().collect()),
+            reads_names: functions.iter().any(|it| it == READS_NAMES),
+            functions: Arc::new(functions.into_iter().filter(|it| it != READS_NAMES).collect()),
             slots: slots as usize,
             prefetch: 0,
             is_leaving: false,
@@ -354,7 +358,7 @@ impl Roster {
     }
 
     /// Gives an attempt to a worker. If the worker takes no more jobs, the attempt ends at once.
-    pub(crate) fn assign(&mut self, now: Duration, id: &WorkerId, assignment: Assignment) {
+    pub(crate) fn assign(&mut self, now: Duration, id: &WorkerId, mut assignment: Assignment) {
         let attempt = assignment.attempt;
         self.add_attempt(now, id, attempt, assignment.timeout_ms);
         let Some(worker) = self.workers.get_mut(id).filter(|worker| worker.slots > 0) else {
@@ -362,6 +366,11 @@ impl Roster {
             return;
         };
         worker.held.insert(attempt);
+        if !worker.reads_names
+            && let Some(end) = assignment.function.find(NAMES_SEPARATOR)
+        {
+            assignment.function.truncate(end);
+        }
         worker.orders.start.push(assignment);
         self.with_orders.insert(id.clone());
     }
@@ -529,6 +538,7 @@ impl Roster {
             is_connected: worker.lease_ends_at.is_none(),
             slots: worker.slots,
             running: worker.held.len(),
+            functions: Arc::clone(&worker.functions),
         };
         self.workers.iter().map(summary).collect()
     }

@@ -15,6 +15,12 @@ const ERROR_BYTES_MAX: usize = 4 << 10;
 /// Begins the text of an outcome that names the next occurrence of a periodic reminder. The time, a colon and any error follow.
 const NEXT_DUE: &str = "starlings.next_due=";
 
+/// A worker lists this among its functions if it understands [`NAMES_SEPARATOR`]. No job has this function.
+pub(crate) const READS_NAMES: &str = "starlings.reads_names";
+
+/// In the function of an assignment, the names of the job's arguments follow this character, which no function's name contains.
+pub(crate) const NAMES_SEPARATOR: char = '\t';
+
 /// One run of one worker. It is also stored.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct WorkerId {

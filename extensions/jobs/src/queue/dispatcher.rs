@@ -19,12 +19,13 @@ use super::Queue;
 use crate::attached::{Leaving, Tick, Workers, leaving};
 use crate::builder::is_in_database;
 use crate::endpoint::{Endpoint, Source};
+use crate::problems::{allows_log, report_failure};
 use crate::proto::id::JobId;
 use crate::proto::lines::Checked;
 use crate::proto::micros;
 use crate::proto::postponement::Cause;
-use crate::proto::roster::Returned;
-use crate::proto::wire::{AttemptId, Orders, Outcome, Request, Response, WorkerId};
+use crate::proto::roster::{Ended, Returned};
+use crate::proto::wire::{AttemptId, Failure, Orders, Outcome, Request, Response, WorkerId};
 use crate::reminders::Reminders;
 use crate::reminders::ordering::{Ordering, check};
 use crate::store::{
@@ -210,7 +211,9 @@ impl Dispatcher {
         for reply in self.confirmable.drain(..) {
             reply.send(Ok(Orders::default()));
         }
-        if let Some((job, function)) = stepped.died.first() {
+        if let Some((job, function)) = stepped.died.first()
+            && allows_log(cx.node(), format!("dead {}", self.settings.name))
+        {
             let (node, queue) = (cx.node().name(), Escaped(&self.settings.name));
             tracing::warn!(%node, %queue, %job, function = %Escaped(function), count = stepped.died.len(),
                 "a job is dead: the report `dead_jobs` shows its last error");
@@ -348,6 +351,12 @@ impl Dispatcher {
     fn next_step(&mut self, head: Head, node: &Node) -> Step {
         let roster = &mut self.workers.roster;
         let ended = roster.take_ended(STEP_JOBS_MAX);
+        // Workers report the other failures themselves.
+        for Ended { attempt, outcome } in &ended {
+            if let Outcome::Failed(Failure::WorkerLost(why)) = outcome {
+                report_failure(node, &self.settings.name, "(lost worker)", attempt.job, why);
+            }
+        }
         // Until the returned attempts are settled, their jobs must not be claimed, and their workers must not report them.
         let is_resuming = roster.has_returned();
         let room = if is_resuming {

@@ -11,7 +11,7 @@ use crate::proto::lifecycle::{Circumstances, Key, Options, Phase, Recurrence, St
 use crate::proto::picking::{Lane, Offer, Pick, pick};
 use crate::proto::rate::Rate;
 use crate::proto::roster::{Ended, MESSAGE_BYTES};
-use crate::proto::wire::{Assignment, AttemptId, Payload, WorkerId};
+use crate::proto::wire::{Assignment, AttemptId, NAMES_SEPARATOR, Payload, WorkerId};
 use crate::proto::{Micros, micros};
 
 /// How many dead jobs a queue keeps.
@@ -269,6 +269,16 @@ impl Claim {
     #[must_use]
     pub const fn job(&self) -> JobId {
         self.assignment.attempt.job
+    }
+
+    /// Adds the [names of the job's arguments](super::Addition::parameters).
+    #[must_use]
+    pub fn with_parameters(mut self, parameters: &str) -> Self {
+        if !parameters.is_empty() {
+            self.assignment.function.push(NAMES_SEPARATOR);
+            self.assignment.function.push_str(parameters);
+        }
+        self
     }
 
     /// Describes a job that was just claimed. Returns `None` unless its status is `Running`.

@@ -75,7 +75,7 @@ impl QueueRows {
         if let Some(key) = key {
             self.keys.set(tx, &encode(key), Some(id.to_bytes().to_vec()))?;
         }
-        self.specs.set(tx, &id.to_bytes(), Some(encode(spec)))?;
+        self.specs.set(tx, &id.to_bytes(), Some(encode(&(spec, &addition.parameters))))?;
         self.set_status(tx, id, None, Some(status)).map(|()| id)
     }
 
@@ -112,7 +112,7 @@ impl QueueRows {
                 after.due = *created_at;
             }
         }
-        self.specs.set(tx, &id.to_bytes(), Some(encode(spec)))?;
+        self.specs.set(tx, &id.to_bytes(), Some(encode(&(spec, &addition.parameters))))?;
         self.set_status(tx, id, Some(before), Some(&after))
     }
 
@@ -186,10 +186,10 @@ impl QueueRows {
         if self.holder(tx, &key)?.is_none_or(|holder| holder == id) {
             return self.keys.set(tx, &encode(&key), Some(id.to_bytes().to_vec()));
         }
-        let mut spec = self.spec(tx, id)?;
+        let super::SpecRow { mut spec, parameters } = self.spec(tx, id)?;
         spec.options.key = None;
         spec.options.schedule = None;
-        self.specs.set(tx, &id.to_bytes(), Some(encode(&spec)))
+        self.specs.set(tx, &id.to_bytes(), Some(encode(&(spec, parameters))))
     }
 
     fn set_paused(&self, tx: &mut Tx<'_>, is_paused: bool) -> Result<(), TableError> {

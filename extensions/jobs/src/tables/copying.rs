@@ -17,7 +17,7 @@ use crate::proto::id::JobId;
 use crate::proto::lifecycle::{Decision, Phase, Status};
 use crate::proto::{micros, postponement::Postponement};
 use crate::reminders::{Reminders, ordering::place_of};
-use crate::store::{Addition, Change, JobStore, OnKeyTaken, QueueStore, Spec, Target, encode};
+use crate::store::{Addition, Change, JobStore, OnKeyTaken, QueueStore, Target, encode};
 
 /// How many of the latest reminders are searched for one that is waiting.
 const SEARCHED_MAX: usize = 1024;
@@ -163,7 +163,7 @@ impl QueueRows {
     ) -> Result<Option<Addition>, TableError> {
         let Some(id) = JobId::at_end_of(row.key()) else { return Ok(None) };
         let status: Status = decode(row)?;
-        let spec: Spec =
+        let super::SpecRow { spec, parameters } =
             decode(snapshot.get(&self.specs, row.key()).ok_or_else(|| missing_spec(id))?)?;
         let has_key = spec.options.key.as_ref().is_none_or(|key| {
             snapshot.get(&self.keys, &encode(key)).is_some_and(|it| it.value() == row.key())
@@ -181,7 +181,14 @@ impl QueueRows {
         Ok(due.map(|due| {
             let is_delayed = status.is_delayed || due != status.due;
             let status = Status { phase: Phase::Waiting, due, is_delayed, ..status };
-            Addition { id, created_at: due, spec, status, on_key_taken: OnKeyTaken::KeepOther }
+            Addition {
+                id,
+                created_at: due,
+                spec,
+                parameters,
+                status,
+                on_key_taken: OnKeyTaken::KeepOther,
+            }
         }))
     }
 }

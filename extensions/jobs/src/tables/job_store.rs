@@ -11,7 +11,7 @@ use crate::proto::id::JobId;
 use crate::proto::micros;
 use crate::store::{
     Answer, AttemptId, Attempted, Change, Changed, Head, Inheritance, JobStore, Key, Options,
-    QueueStore, QueueSummary, Status, Step, Stepped, Takeover, WorkerId,
+    QueueStore, QueueSummary, Selection, Status, Step, Stepped, StoredJob, Takeover, WorkerId,
 };
 
 /// The jobs in the tables of a node.
@@ -76,6 +76,19 @@ impl QueueStore for QueueInTables {
 
     fn dead_jobs(&self, count: usize) -> Answer<'_, Vec<(JobId, Status)>> {
         self.transaction(move |tx| self.rows.dead_jobs(tx, count))
+    }
+
+    fn jobs<'a>(&'a self, selection: &'a Selection) -> Answer<'a, Vec<StoredJob>> {
+        Box::pin(async move {
+            if !selection.allows_stale {
+                // This brings the replica up to date.
+                self.transaction(|_| Ok(())).await?;
+            }
+            let Ok(snapshot) = self.snapshot() else { return selection.among_dead(self).await };
+            let (rows, selection) = (QueueRows::new(&self.rows.name), selection.clone());
+            let scan = move || rows.list(&snapshot, &selection);
+            self.node.platform().here().spawn_blocking(scan).await.map_err(|_| TableError::Closed)
+        })
     }
 
     /// Never returns on a node without a replica, which therefore never dispatches.

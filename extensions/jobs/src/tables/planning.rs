@@ -163,15 +163,22 @@ impl QueueRows {
 
     /// The waiting job that is due first, with its due time.
     fn earliest_job(&self, snapshot: &ReservedSnapshot) -> Option<(Micros, JobId)> {
+        self.lanes(snapshot).filter_map(|(_, first)| time_and_id(&first)).min()
+    }
+
+    /// The prefix and the first row of each lane of `waiting`.
+    pub(super) fn lanes(
+        &self,
+        snapshot: &ReservedSnapshot,
+    ) -> impl Iterator<Item = (Vec<u8>, Row)> {
         let mut from = Some(Vec::new());
-        let first_of_each_lane = std::iter::from_fn(|| {
+        std::iter::from_fn(move || {
             let row =
                 snapshot.within(&self.waiting, Span { from: from.take()?, to: None }).next()?;
             let (prefix, _) = row.key().split_last_chunk::<SUFFIX_BYTES>()?;
             from = Span::beginning_with(prefix.to_vec()).to;
-            time_and_id(&row)
-        });
-        first_of_each_lane.min()
+            Some((prefix.to_vec(), row))
+        })
     }
 
     /// The dead jobs with the times of their deaths, the oldest first.

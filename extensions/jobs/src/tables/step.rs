@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use starlings_tables::{ReservedSnapshot, TableError, Tx};
 
-use super::{CONTROLS, HEAD, QueueRows, read};
+use super::{CONTROLS, HEAD, QueueRows, SpecRow, read};
 use crate::proto::id::JobId;
 use crate::proto::lifecycle::{Options, Phase, Status};
 use crate::proto::micros;
@@ -155,10 +155,10 @@ impl QueueRows {
         let now = micros(now);
         let is_due = |it: &Status| it.phase == Phase::Waiting && (!it.is_delayed || it.due <= now);
         let Some(before) = self.status(tx, job)?.filter(is_due) else { return Ok(None) };
-        let spec = self.spec(tx, job)?;
+        let SpecRow { spec, parameters } = self.spec(tx, job)?;
         let after = before.claimed(worker.clone(), token, now, spec.options.schedule.is_some());
         self.set_status(tx, job, Some(&before), Some(&after))?;
-        Ok(Claim::new(job, after, spec))
+        Ok(Claim::new(job, after, spec).map(|claim| claim.with_parameters(&parameters)))
     }
 }
 

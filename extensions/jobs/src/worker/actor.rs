@@ -206,7 +206,7 @@ impl WorkerActor {
         {
             done.result = Ok(Outcome::Interrupted);
         }
-        self.attempts.on_ended(now, done);
+        self.attempts.on_ended(now, done, &self.settings, cx.node());
         self.attempts.fill_slots(now, &self.settings, cx);
         self.inform_keeper(cx);
         self.report(cx);
@@ -309,7 +309,7 @@ impl WorkerActor {
     fn attach(&self, cx: &Cx<Self>) {
         let slots = self.slots();
         let request = self.request(Body::Attach(Attach {
-            functions: self.settings.handlers.keys().cloned().collect(),
+            functions: self.settings.functions(),
             slots,
             attempts: self.attempts.ids(),
         }));

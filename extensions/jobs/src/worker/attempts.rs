@@ -3,16 +3,20 @@
 //! Invariant: an outcome exists only once the attempt's task has ended.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::sync::Arc;
 use std::time::Duration;
 
-use starlings_runtime::{Actor, Cx, TaskDone, TaskRef};
+use starlings_runtime::{Actor, Cx, Node, TaskDone, TaskRef};
 use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout};
+use tracing::{Instrument as _, Span};
 
 use super::Settings;
-use crate::job::{Job, Progress};
+use crate::endpoint::Source;
+use crate::job::{Job, Shared, Threads};
+use crate::problems;
 use crate::proto::roster::{MESSAGE_BYTES, SLOTS_MAX};
-use crate::proto::wire::{Assignment, AttemptId, Failure, Outcome, truncated};
+use crate::proto::wire::{Assignment, AttemptId, Failure, NAMES_SEPARATOR, Outcome, truncated};
 
 /// The most outcomes in one report.
 pub(crate) const REPORTED_MAX: usize = 1024;
@@ -35,6 +39,7 @@ pub(super) struct Attempts {
     /// The oldest first.
     outcomes: VecDeque<(AttemptId, Outcome)>,
     last_run: Option<LastRun>,
+    threads: Option<Arc<Threads>>,
 }
 
 /// The attempt that has ended last.
@@ -54,7 +59,8 @@ struct Prefetched {
 struct Running {
     /// Dropping it stops the attempt.
     keep_running: Option<oneshot::Sender<()>>,
-    progress: Progress,
+    shared: Arc<Shared>,
+    span: Span,
     began_at: Instant,
 }
 
@@ -112,19 +118,31 @@ impl Attempts {
         settings: &Settings,
         cx: &Cx<A>,
     ) {
-        let job = Job::new(settings.source.name(), &assignment);
-        let Assignment { attempt, function, args, timeout_ms, .. } = assignment;
-        let Some(handler) = settings.handlers.get(function.as_str()) else {
+        let (node, queue, attempt) = (cx.node(), settings.source.name(), assignment.attempt);
+        let function = assignment.function.as_str();
+        let (function, parameters) = function.split_once(NAMES_SEPARATOR).unwrap_or((function, ""));
+        let Some(handler) = settings.handlers.get(function) else {
             return self.refuse(attempt);
         };
+        let span = tracing::info_span!("job", node = %node.name(), queue, function, id = %attempt.job, attempt = attempt.number);
+        let threads = self.threads.get_or_insert_with(|| Threads::new(node.platform().clone()));
+        let shared = Arc::new(Shared {
+            function: function.to_owned(),
+            parameters: parameters.to_owned(),
+            threads: Some(Arc::clone(threads)),
+            ..Shared::default()
+        });
+        let job = Job::new(queue, &assignment, Arc::clone(&shared));
         let (keep_running, stopped) = oneshot::channel();
         let running = Running {
             keep_running: Some(keep_running),
-            progress: job.progress.clone(),
+            shared: Arc::clone(&shared),
+            span: span.clone(),
             began_at: now,
         };
-        let work = handler(cx.node().clone(), job, args);
-        let task = cx.task(async move {
+        let Assignment { args, timeout_ms, .. } = assignment;
+        let work = handler(node.clone(), job, args);
+        let until_stopped = async move {
             tokio::select! {
                 biased;
                 _ = stopped => Outcome::Interrupted,
@@ -132,7 +150,8 @@ impl Attempts {
                     outcome.unwrap_or(Outcome::Failed(Failure::Timeout))
                 }
             }
-        });
+        };
+        let task = cx.task(async move { shared.drive(until_stopped).await }.instrument(span));
         self.running.insert(attempt, running);
         self.by_task.insert(task, attempt);
     }
@@ -175,14 +194,30 @@ impl Attempts {
         }
     }
 
-    pub(super) fn on_ended(&mut self, now: Instant, TaskDone { task, result }: TaskDone<Outcome>) {
+    pub(super) fn on_ended(
+        &mut self,
+        now: Instant,
+        TaskDone { task, result }: TaskDone<Outcome>,
+        settings: &Settings,
+        node: &Node,
+    ) {
         let Some(attempt) = self.by_task.remove(&task) else { return };
         self.without_slot.remove(&attempt);
-        let last_run = |it: Running| LastRun { duration: now - it.began_at, ended_at: now };
-        self.last_run = self.running.remove(&attempt).map(last_run);
+        let Some(Running { shared, span, began_at, .. }) = self.running.remove(&attempt) else {
+            return;
+        };
+        self.last_run = Some(LastRun { duration: now - began_at, ended_at: now });
         let outcome = result.unwrap_or_else(|panic| {
             Outcome::Failed(Failure::Panic(truncated(&panic.message().unwrap_or_default())))
         });
+        // The caller of a pool gets the failure itself.
+        if let Source::Queue(queue) = &settings.source
+            && let Some(error) = problems::error_of(&outcome)
+        {
+            span.in_scope(|| {
+                problems::report_failure(node, queue, &shared.function, attempt.job, &error)
+            });
+        }
         self.outcomes.push_back((attempt, outcome));
     }
 
@@ -216,8 +251,9 @@ impl Attempts {
     }
 
     pub(super) fn take_progress(&self) -> Vec<(AttemptId, f32)> {
-        let take =
-            |(id, running): (&AttemptId, &Running)| Some((*id, running.progress.lock().take()?));
+        let take = |(id, running): (&AttemptId, &Running)| {
+            Some((*id, running.shared.state.lock().progress.take()?))
+        };
         self.running.iter().filter_map(take).collect()
     }
 }

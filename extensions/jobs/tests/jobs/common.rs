@@ -122,6 +122,13 @@ pub(crate) async fn work(job: Job, label: u32, task: Task, node: &Node) -> Resul
     Ok(())
 }
 
+/// Starts the queue and this worker on a node.
+pub(crate) async fn serve(node: &Node, worker: Worker) -> Fallible {
+    let supervisor = Supervisor::one_for_one().child(Queue::new(QUEUE).into_child());
+    supervisor.child(worker.into_child()).start(node).await?;
+    Ok(())
+}
+
 /// The tables of the three voters. Other nodes get no replica.
 pub(crate) fn tables() -> TablesConfig {
     TablesConfig::voters(VOTERS).replicas_max(3).stored_in("tables")

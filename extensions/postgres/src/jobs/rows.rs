@@ -42,6 +42,7 @@ pub(super) fn json_of(queue: &str, change: &Change) -> String {
                 "failures_max": options.failures_max,
                 "form": args.form.cast_signed(),
                 "args": HEXLOWER.encode(&args.bytes),
+                "parameters": addition.parameters,
             })
         }
         Change::Cancel(Target::Id(id)) => {
@@ -76,7 +77,7 @@ pub(super) fn outcome_of(id: JobId, revision: i64, status: Option<&Status>) -> V
     })
 }
 
-fn signed(time: Micros) -> i64 {
+pub(super) fn signed(time: Micros) -> i64 {
     i64::try_from(time).unwrap_or(i64::MAX)
 }
 

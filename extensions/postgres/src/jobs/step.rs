@@ -22,9 +22,11 @@ use crate::connection::{get, only};
 use crate::parameters::Parameters;
 use crate::store::unsigned;
 
+/// Schema 4 has no `parameters`. That name then refers to the outer column, so the type of the result is the same.
 const COMMIT: &str = "
-    select id, attempt, token, worker, function, failures, runs, timeout_ms, form, args, key, error
-    from starlings.write_step($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13) order by priority desc, due, id";
+    select job.* from (select ''::text as parameters) defaults, lateral (
+    select parameters, id, attempt, token, worker, function, failures, runs, timeout_ms, form, args, key, error
+    from starlings.write_step($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13) order by priority desc, due, id) job";
 
 /// The shortest time between two rechecks of the locked jobs. An idle dispatcher polls at the same interval.
 /// A job that was unlocked waits for the next recheck, so jobs that were read ahead may start first.
@@ -338,7 +340,10 @@ fn collect(step: &Step, rows: &[Row], stepped: &mut Stepped) -> Result<Unapplied
             };
             let key = get::<Option<&[u8]>>(row, "key")?.map(Key::decode).transpose()?;
             let error = get::<Option<&[u8]>>(row, "error")?.map(String::from_utf8_lossy);
-            stepped.claims.push(Claim::from(claimed).with(key, error.as_deref()));
+            let parameters = get::<Option<&str>>(row, "parameters")?.unwrap_or_default();
+            stepped
+                .claims
+                .push(Claim::from(claimed).with(key, error.as_deref()).with_parameters(parameters));
         } else {
             unapplied.insert(attempt);
             stepped.died.retain(|(dead, _)| *dead != attempt.job);

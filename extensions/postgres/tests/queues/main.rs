@@ -9,6 +9,7 @@ mod common;
 mod contention;
 mod election;
 mod health;
+mod listing;
 mod reminders;
 #[expect(dead_code, reason = "these tests need only a single PostgreSQL server")]
 #[path = "../../../../tests/tests/databases/servers.rs"]

@@ -49,7 +49,7 @@ pub(super) fn entry(
     Ok(entry)
 }
 
-fn describe(
+pub(super) fn describe(
     entry: &Part,
     shape: &Shape,
     label: &str,

@@ -230,7 +230,8 @@ pub(super) fn problem(entry: &Part) -> Option<&'static str> {
 /// The change for an entry that this build does not have; `None` if it is not that of a stored type.
 pub(super) fn removed(entry: &Part) -> Option<SchemaChange> {
     let text = "was removed or renamed; values that are stored under this name are left behind";
-    entry.part(SAMPLE).map(|_| SchemaChange::new(Verdict::Breaks, &entry.label, "", text))
+    let is_stored = entry.part(SAMPLE).is_some() || entry.label.starts_with("job ");
+    is_stored.then(|| SchemaChange::new(Verdict::Breaks, &entry.label, "", text))
 }
 
 /// The decoder does not say where it has failed, so this names all differences between the types.

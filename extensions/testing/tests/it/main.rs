@@ -15,6 +15,7 @@ mod saved_state;
 mod scale;
 mod schemas;
 mod schemas_file;
+mod schemas_jobs;
 mod schemas_messages;
 mod schemas_stored;
 mod shop;

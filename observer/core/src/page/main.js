@@ -97,7 +97,7 @@ async function save(event) {
 
 document.getElementById('search').addEventListener('submit', event => {
   event.preventDefault();
-  const place = readPlace(), filters = ['actors', 'keyed', 'names', 'losses', 'sessions', 'events', 'more'].includes(place.view);
+  const place = readPlace(), filters = ['actors', 'keyed', 'names', 'jobs', 'losses', 'sessions', 'events', 'more'].includes(place.view);
   location.hash = href({ ...filters ? place : { view: 'names' }, q: search.value.trim() });
 });
 main.addEventListener('click', event => {

@@ -43,10 +43,12 @@ const tables = {
   },
 };
 
+const JOBS_PAGE = 50;
+
 const jobs = {
   title: 'Jobs',
-  queries: ({ node }) => ({ queues: { name: 'queues', node, limit: 256 }, dispatchers: { name: 'dispatchers', limit: 256 }, workers: { name: 'workers', sort: 'running' }, dead: { name: 'dead_jobs', node, limit: 100 } }),
-  draw({ queues, dispatchers, workers, dead }) {
+  queries: ({ node, q }) => ({ list: { name: 'jobs', node, filter: q, limit: JOBS_PAGE }, queues: { name: 'queues', node, limit: 256 }, dispatchers: { name: 'dispatchers', limit: 256 }, workers: { name: 'workers', sort: 'running' }, dead: { name: 'dead_jobs', node, limit: 100 } }),
+  draw({ list: page, queues, dispatchers, workers, dead }, place) {
     // Every node that runs a queue reports the same rows, and the other nodes have none of these reports.
     const distinct = (report, keyOf) => [...groupBy(report.rows, keyOf).values()].map(([row]) => row);
     const list = (columns, report, rows, empty) => listingOfSome(columns, { ...report, total: report.rows.length }, rows, empty);
@@ -59,11 +61,19 @@ const jobs = {
     };
     const all = distinct(queues, row => row.queue).map(withDispatcher), pools = dispatchers.rows.filter(row => row.kind === 'pool');
     const deaths = distinct(dead, row => row.id).sort(descending('age')).reverse();
+    // Each link replaces one word of the report's filter, and leads to the first page unless it sets `after`.
+    const narrowed = (key, value, text = value) => link({ ...place, q: [...(place.q ?? '').split(' ').filter(word => word && !word.startsWith(`${key}=`) && !word.startsWith('after=')), `${key}=${value}`].join(' ') }, text);
+    const linked = (key, title) => ({ key, title, show: row => narrowed(key, row[key]) });
+    const listed = distinct(page, row => row.id).sort((one, other) => byName(other.cursor, one.cursor)).slice(0, JOBS_PAGE);
     return [card('queues', 'Queues', 'successes and failures are counted since the dispatcher started', list([NAME, { key: 'state', title: 'State', show: row => row.state }, counter('waiting', 'Waiting'),
       { key: 'lag', title: 'Lag', as: 'span', warn: LIMITS.jobLag, hint: 'How long the oldest due job has waited' }, counter('running', 'Running'), counter('dead', 'Dead', { warn: 1 }), ...TOTALS, { key: 'dispatcher', title: 'Dispatcher' }], queues, all, 'No node runs a queue.')),
       pools.length > 0 && card('pools', 'Pools', null, table([NAME, counter('waiting', 'Waiting'), counter('running', 'Running'), ...TOTALS, { ...NODE, title: 'Dispatcher' }], pools)),
       card('workers', 'Workers', null, list([{ key: 'node', title: 'Node', show: row => [mark(row.is_connected ? 'good' : 'warn'), row.node] }, { ...NAME, title: 'Works for' },
         { key: 'is_connected', title: 'Connected' }, { key: 'is_remote', title: 'Through a gateway' }, counter('slots', 'Slots'), counter('running', 'Running')], workers, workers.rows, 'No worker is attached.')),
+      card('list', 'Jobs', ['the latest due time first; show only ', ['waiting', 'retrying', 'running', 'dead'].map(state => [narrowed('state', state), ' '])],
+        list([linked('queue', 'Queue'), { key: 'id', title: 'Id', show: row => el('code', null, row.id) }, linked('function', 'Function'), linked('state', 'State'), { key: 'due_in', title: 'Due in', as: 'span' },
+          { key: 'age', title: 'Due for', as: 'span' }, counter('failures', 'Failures', { warn: 1 }), { key: 'arguments', title: 'Arguments', long: true }, { key: 'error', title: 'Last error', long: true }], page, listed),
+        listed.length === JOBS_PAGE && el('p', null, narrowed('after', listed.at(-1).cursor, 'Next page'))),
       card('dead', 'Dead jobs', 'the latest; `job retry QUEUE ID` in the shell runs one again', list([{ key: 'queue', title: 'Queue' }, { key: 'id', title: 'Id', show: row => el('code', null, row.id) }, { key: 'function', title: 'Function' },
         counter('failures', 'Failures'), { key: 'age', title: 'Dead for', as: 'span' }, { key: 'error', title: 'Last error', long: true }], dead, deaths))];
   },

@@ -68,7 +68,9 @@ impl Interface {
         interface
     }
 
-    pub(crate) fn of_function<F: RemoteFunction>() -> Self {
+    /// The arguments and the output of a function.
+    #[must_use]
+    pub fn of_function<F: RemoteFunction>() -> Self {
         let run = Operation {
             kind: OperationKind::Run,
             key: F::key(),

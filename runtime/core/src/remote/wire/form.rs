@@ -9,10 +9,12 @@
 mod reader;
 mod variants;
 
+use std::marker::PhantomData;
+
 use postcard::Error::{DeserializeBadEncoding, SerializeBufferFull};
 use reader::Reader;
 use serde::Serialize;
-use serde::de::DeserializeOwned;
+use serde::de::{DeserializeOwned, DeserializeSeed};
 use variants::{Pass, Written};
 
 use super::encoder::{Encoder, Observer};
@@ -157,20 +159,36 @@ pub(crate) fn encode<T: Serialize + ?Sized>(value: &T) -> Result<Positional, Str
 /// # Errors
 /// Fails with the reason why the value cannot be read as a `T`.
 pub fn decode_kept<T: DeserializeOwned>(bytes: &[u8], form: Form) -> Result<T, String> {
-    let type_name = std::any::type_name::<T>();
     match form {
         0 => decode(bytes).map_err(|error| error.to_string()),
-        NAMED_FORM => named::decode(bytes)
-            .map_err(|why| format!("the value cannot be read as `{type_name}`: {why}")),
-        _ => variants::read_checked(form, type_name, |pass| read(bytes, form, pass))
-            .map_err(|refused| explain(type_name, &refused)),
+        _ => decode_seeded(PhantomData, bytes, form),
     }
 }
 
+/// Like [`decode_kept`], for a reader that has state, and a form other than 0.
+pub(crate) fn decode_seeded<T>(
+    seed: impl for<'de> DeserializeSeed<'de, Value = T> + Copy,
+    bytes: &[u8],
+    form: Form,
+) -> Result<T, String> {
+    let type_name = std::any::type_name::<T>();
+    if form == NAMED_FORM {
+        return named::decode_seeded(seed, bytes)
+            .map_err(|why| format!("the value cannot be read as `{type_name}`: {why}"));
+    }
+    variants::read_checked(form, type_name, |pass| read(seed, bytes, form, pass))
+        .map_err(|refused| explain(type_name, &refused))
+}
+
 /// Runs one decoding pass over a value in postcard.
-fn read<T: DeserializeOwned>(bytes: &[u8], form: Form, pass: &mut Pass) -> Result<T, Refused> {
+fn read<T>(
+    seed: impl for<'de> DeserializeSeed<'de, Value = T> + Copy,
+    bytes: &[u8],
+    form: Form,
+    pass: &mut Pass,
+) -> Result<T, Refused> {
     let mut reader = Reader::new(nesting::deserializer(bytes), pass);
-    let value = T::deserialize(&mut reader)?;
+    let value = seed.deserialize(&mut reader)?;
     if reader.finish()?.bits() == form >> VARIANT_BITS {
         Ok(value)
     } else {

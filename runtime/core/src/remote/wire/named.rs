@@ -11,8 +11,10 @@ mod complete;
 mod scan;
 mod walk;
 
+use std::marker::PhantomData;
+
 use serde::Serialize;
-use serde::de::DeserializeOwned;
+use serde::de::{DeserializeOwned, DeserializeSeed};
 
 use crate::panics::catch_panic;
 
@@ -45,9 +47,16 @@ pub(crate) fn encode_unchecked<T: Serialize + ?Sized>(value: &T) -> Result<Vec<u
 }
 
 pub(super) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, String> {
+    decode_seeded(PhantomData, bytes)
+}
+
+pub(super) fn decode_seeded<'de, S: DeserializeSeed<'de>>(
+    seed: S,
+    bytes: &'de [u8],
+) -> Result<S::Value, String> {
     scan::check(bytes)?;
     let mut from = rmp_serde::Deserializer::from_read_ref(bytes).with_human_readable();
-    T::deserialize(&mut from).map_err(|error| without_value(error.to_string()))
+    seed.deserialize(&mut from).map_err(|error| without_value(error.to_string()))
 }
 
 /// Checks that a `T` reads all of a value that [`encode`] has returned.

@@ -24,6 +24,10 @@ pub(super) fn decode<T>(_bytes: &[u8]) -> Result<T, String> {
     absent()
 }
 
+pub(super) fn decode_seeded<S, T>(_seed: S, bytes: &[u8]) -> Result<T, String> {
+    decode(bytes)
+}
+
 pub(crate) fn check_complete<T>(bytes: &[u8]) -> Result<(), String> {
     decode::<T>(bytes).map(drop)
 }
