@@ -210,8 +210,7 @@ impl SessionIngress {
         match header {
             Header::Cast { to, method } => {
                 let cast = [Cast { key: self.method(method)?, check, payload: tail }];
-                let receiver = ReceiverKey::of_actor(to);
-                self.on_casts(receiver, self.node.cell(to).as_ref(), &cast);
+                self.on_casts(ReceiverKey::of_actor(to), self.node.cell(to).as_ref(), &cast);
             }
             Header::CastNamed { to, method } => {
                 let cast = [Cast { key: self.method(method)?, check, payload: tail }];

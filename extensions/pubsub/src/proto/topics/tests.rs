@@ -83,6 +83,10 @@ impl Pair {
     }
 
     fn check(&mut self, event: Event) {
+        // Like `ready`, this gap covers all that was published before it, although some of those events may still arrive.
+        if matches!(event, Event::AcknowledgedLate { .. }) {
+            self.expected = self.expected.map(|_| self.published);
+        }
         let Event::Received { event, .. } = event else {
             self.has_gap = true;
             return;
