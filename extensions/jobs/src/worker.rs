@@ -122,7 +122,7 @@ impl Worker<Queue> {
     /// Without prefetching, a slot stays empty after each job until the queue has committed the claim of the next one. Use it
     /// for jobs that take only milliseconds, or for a distant worker, and begin with the number of slots.
     ///
-    /// A prefetched job counts as running, and fails if the worker is lost. It can start up to a second after
+    /// A prefetched job counts as running, and is lost with its worker. It can start up to a second after
     /// the queue was paused, or a job of a higher priority was added. If it gets no slot, it returns to the queue within two
     /// seconds, without counting a failure. Nothing is prefetched while jobs take more than 250 ms, or from a queue with a `limit`
     /// or a `rate`.

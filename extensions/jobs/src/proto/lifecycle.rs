@@ -214,7 +214,8 @@ impl Status {
         let wished = Wish::of(outcome).map(|wish| match wish {
             // If `due` went back with the clock, an occurrence could come twice.
             Wish::Snooze(delay) => Self {
-                error: None,
+                // Shows a new schedule that this run has begun, and has used its number.
+                error: matches!(recurrence, Recurrence::Next(_)).then(|| "snoozed".to_owned()),
                 ..self.waiting_until(now.saturating_add(micros(delay)).max(self.due))
             },
             Wish::GiveUp(why) => Self {

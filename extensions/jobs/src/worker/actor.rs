@@ -392,7 +392,8 @@ impl WorkerActor {
             match cx.node().extension(Mutex::default).try_lock_owned() {
                 Ok(turn) => self.suspect = start.get(index).map(|it| (it.attempt, turn)),
                 Err(_) => {
-                    self.attempts.refuse_with(start.remove(index).attempt, Cause::Suspect.outcome())
+                    self.attempts
+                        .refuse_with(start.remove(index).attempt, Cause::Suspect.outcome());
                 }
             }
         }

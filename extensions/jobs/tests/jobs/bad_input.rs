@@ -108,6 +108,7 @@ async fn a_long_error_is_cut_between_characters() -> Fallible {
 
 #[remote(name = "test.reject")]
 async fn reject(_job: Job, _body: String) -> Result<(), String> {
+    tokio::task::yield_now().await;
     Err("gone".to_owned())
 }
 

@@ -13,6 +13,7 @@ use crate::failover::isolate;
 
 #[remote(name = "test.mail")]
 async fn mail(_job: Job, node: &Node) -> Result<(), String> {
+    tokio::task::yield_now().await;
     if node.name().as_str() == "broken@test" { Err("no password".to_owned()) } else { Ok(()) }
 }
 

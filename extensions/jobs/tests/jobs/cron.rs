@@ -179,6 +179,7 @@ fn a_retry_that_starts_late_leaves_the_next_occurrence_its_own_run() {
 #[remote(name = "test.digest")]
 async fn digest(job: Job, node: &Node) -> Result<(), String> {
     let _running = Log::begin(node, job.run(), job.failures());
+    tokio::task::yield_now().await;
     Err("half of the mails were sent".to_owned())
 }
 

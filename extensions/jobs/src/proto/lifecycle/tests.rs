@@ -88,3 +88,11 @@ fn a_lost_attempt_of_a_cron_job_cannot_resume_once_its_run_is_over() {
     let after = |next| suspect.after(&lost, at(NOW, Recurrence::Next(next))).unwrap();
     assert_eq!([NOW + DAY, NOW + 1].map(|next| after(next).may_resume(attempt)), [true, false]);
 }
+
+#[test]
+fn a_snoozed_run_of_a_cron_job_shows_that_it_has_begun() {
+    let snooze = Wish::Snooze(Duration::from_secs(1)).into_outcome();
+    let has_error =
+        |recurrence| running(0).after(&snooze, at(NOW, recurrence)).unwrap().error.is_some();
+    assert_eq!([Recurrence::Next(NOW + DAY), Recurrence::Once].map(has_error), [true, false]);
+}
