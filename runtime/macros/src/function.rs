@@ -170,6 +170,7 @@ fn expand(options: &Options, function: &ItemFn, params: &[Param], output: &Type)
             .with_names("", &[#(#written),*])
     };
     let checks = checks_function(rt, &checks);
+    let allowed = job_output.as_ref().map(|_| quote!(#[allow(clippy::unused_async, reason = "a job without `async` runs on a blocking thread")]));
     let run = run(rt, function, params, output, job_output.map(|it| quote!(#it::into_sent)));
     quote! {
         #(#docs)*
@@ -177,6 +178,7 @@ fn expand(options: &Options, function: &ItemFn, params: &[Param], output: &Type)
         #[derive(::core::clone::Clone, ::core::marker::Copy, ::core::fmt::Debug)]
         #vis struct #ident;
 
+        #allowed
         impl #ident {
             #(#docs)*
             #(#others)*

@@ -60,7 +60,7 @@ impl JobArgs for Job {
 
 macro_rules! job_args {
     ($(($($type:ident $name:ident $index:tt),*))*) => {$(
-        #[allow(unused_parens, reason = "a single argument is stored bare")]
+        #[allow(unused_parens, clippy::needless_question_mark, reason = "a single argument is stored bare")]
         impl<$($type: Serialize + DeserializeOwned + 'static),*> JobArgs for (Job, $($type),*) {
             type Stored = ($($type),*);
 

@@ -215,7 +215,7 @@ impl Attempts {
             && let Some(error) = problems::error_of(&outcome)
         {
             span.in_scope(|| {
-                problems::report_failure(node, queue, &shared.function, attempt.job, &error)
+                problems::report_failure(node, queue, &shared.function, attempt.job, &error);
             });
         }
         self.outcomes.push_back((attempt, outcome));

@@ -27,7 +27,7 @@ pub(super) fn entry(
 pub(super) fn compare(old: Option<Part>, new: &Part) -> Vec<SchemaChange> {
     let mut changes = Vec::new();
     let mut note = |verdict, path: &str, text: &str| {
-        changes.push(SchemaChange::new(verdict, &new.label, path, text))
+        changes.push(SchemaChange::new(verdict, &new.label, path, text));
     };
     let Some(old) = old else {
         return vec![SchemaChange::new(Verdict::Compatible, &new.label, "", "was added")];
