@@ -132,6 +132,8 @@ pub struct Facts<K, V> {
 struct Copy<K> {
     home: Arc<Home>,
     reading: Reading,
+    /// See [`Facts::withhold_acknowledgements`].
+    is_withheld: bool,
     keys: BTreeSet<K>,
     weights: Weights<K>,
 }
@@ -248,7 +250,8 @@ where
     #[must_use]
     pub fn deadline(&self) -> Option<Duration> {
         let slice = (!self.gone.is_empty()).then_some(self.slice_at);
-        let acks = self.copies.values().filter_map(|copy| copy.reading.deadline());
+        let copies = self.copies.values().filter(|copy| !copy.is_withheld);
+        let acks = copies.filter_map(|copy| copy.reading.deadline());
         acks.chain(self.own.deadline()).chain(slice).min()
     }
 
@@ -256,6 +259,13 @@ where
     pub fn acknowledge(&mut self, now: Duration, peer: &NodeInstance) {
         if let Some(copy) = self.copies.get_mut(peer) {
             copy.reading.acknowledge(now);
+        }
+    }
+
+    /// Suspends or resumes the acknowledgements to a node. Its changes are still applied while they are suspended.
+    pub fn withhold_acknowledgements(&mut self, peer: &NodeInstance, is_withheld: bool) {
+        if let Some(copy) = self.copies.get_mut(peer) {
+            copy.is_withheld = is_withheld;
         }
     }
 
@@ -314,7 +324,7 @@ where
         let mut reading = Reading::default();
         reading.ask_at(if is_early { now } else { now + ACK_WAIT });
         let (keys, weights) = Default::default();
-        self.copies.insert(peer.clone(), Copy { home, reading, keys, weights });
+        self.copies.insert(peer.clone(), Copy { home, reading, is_withheld: false, keys, weights });
         self.own.add_reader(peer.clone());
     }
 
@@ -410,7 +420,7 @@ where
         // node had before them.
         let sends = self.own.sends(now).into_iter();
         outbox.extend(sends.map(|(to, bytes)| Output::Send { to, bytes }));
-        for (peer, copy) in &mut self.copies {
+        for (peer, copy) in self.copies.iter_mut().filter(|(_, copy)| !copy.is_withheld) {
             if let Some(have) = copy.reading.have(now) {
                 let bytes = Batch::of(HAVE, Need::Required, &have);
                 outbox.push(Output::Send { to: vec![peer.clone()], bytes });

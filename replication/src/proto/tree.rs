@@ -259,7 +259,7 @@ impl<T: Item> Tree<T> {
     }
 
     /// Like [`Tree::from`], but borrows the items from the tree.
-    pub fn iter_from(&self, key: &[u8]) -> impl Iterator<Item = &T> + use<'_, T> {
+    pub fn iter_from(&self, key: &[u8]) -> impl Iterator<Item = &T> + Clone + use<'_, T> {
         // The siblings that follow on each level of the path to the current leaf.
         let mut later = Vec::new();
         let mut items = self.root.descend(key, &mut later);

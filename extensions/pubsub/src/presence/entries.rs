@@ -23,6 +23,9 @@ pub struct PresenceEntry<'a, M> {
     record: &'a Record,
 }
 
+/// An iterator that counts its remaining items only when it is asked for their number.
+struct Counted<I>(I);
+
 impl<M> PresenceList<M> {
     pub(super) fn new(node: Node, records: Records) -> Self {
         Self { node, records, meta: PhantomData }
@@ -50,10 +53,25 @@ impl<M> PresenceList<M> {
     /// Returns the entries with one key.
     pub fn get(&self, key: &str) -> impl ExactSizeIterator<Item = PresenceEntry<'_, M>> {
         let records = self.records.iter_from(&sortable(key).collect::<Vec<_>>());
-        let records: Vec<_> = records.take_while(|it| it.value.key.as_str() == key).collect();
-        records.into_iter().map(|record| PresenceEntry { list: self, record })
+        let records = records.take_while(move |it| it.value.key.as_str() == key);
+        Counted(records).map(|record| PresenceEntry { list: self, record })
     }
 }
+
+impl<I: Iterator + Clone> Iterator for Counted<I> {
+    type Item = I::Item;
+
+    fn next(&mut self) -> Option<I::Item> {
+        self.0.next()
+    }
+
+    fn size_hint(&self) -> (usize, Option<usize>) {
+        let len = self.0.clone().count();
+        (len, Some(len))
+    }
+}
+
+impl<I: Iterator + Clone> ExactSizeIterator for Counted<I> {}
 
 impl<'a, M> PresenceEntry<'a, M> {
     /// Returns the identity of the entry, which tells the entries of one key apart.

@@ -87,6 +87,16 @@ impl Backlog {
         self.counts_bytes
     }
 
+    /// The finish time of the event that is sent next.
+    pub(crate) fn earliest(&self) -> Option<u64> {
+        self.events.first_key_value().map(|((finish, _), _)| *finish)
+    }
+
+    /// The finish time of a topic's newest waiting event.
+    pub(crate) fn newest(&self, topic: &Name) -> Option<u64> {
+        self.flows.get(topic).map(|flow| flow.finish)
+    }
+
     pub(crate) fn push(&mut self, Source { topic, type_name }: &Source, event: Encoded) {
         let flow = self.flows.entry(topic.clone()).or_insert_with(|| {
             let count = self.counts.remove(topic);

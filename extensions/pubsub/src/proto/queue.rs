@@ -5,11 +5,12 @@
 //!
 //! Invariant: a numbered item never changes, and `Closed` is the last one.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use starlings_replication::proto::readers::BATCH_BYTES;
 
 use super::backlog::{Backlog, COUNTS_BYTES, ITEM_BYTES, Source, count_bytes};
+use super::name::Name;
 use super::wire::{Encoded, Item};
 
 /// The maximum size of the queue for one peer. It absorbs a burst of 14 of the largest events, or about 80,000 small ones.
@@ -30,6 +31,16 @@ pub(crate) struct Queue {
     backlog: Backlog,
     /// The item that follows the backlog.
     closing: Option<Item>,
+    barrier: Barrier,
+}
+
+/// The end of the events that were passed to [`Queue::set_barrier`].
+#[derive(Debug, Default)]
+struct Barrier {
+    /// Among the numbered items.
+    number: u64,
+    /// In the backlog, as a finish time.
+    finish: u64,
 }
 
 fn bytes_of(item: &Item) -> usize {
@@ -43,7 +54,8 @@ fn bytes_of(item: &Item) -> usize {
 impl Queue {
     pub(crate) fn new(first: Item) -> Self {
         let (bytes, backlog) = (bytes_of(&first), Backlog::default());
-        Self { items: [first].into(), acked: 0, bytes, backlog, closing: None }
+        let barrier = Barrier::default();
+        Self { items: [first].into(), acked: 0, bytes, backlog, closing: None, barrier }
     }
 
     /// The number of the latest numbered item.
@@ -58,6 +70,26 @@ impl Queue {
 
     pub(crate) const fn acked(&self) -> u64 {
         self.acked
+    }
+
+    /// Extends the barrier to the events of these topics that are in the queue.
+    pub(crate) fn set_barrier(&mut self, topics: &BTreeSet<&Name>) {
+        let is_meant =
+            |it: &Item| matches!(it, Item::Event { topic, .. } if topics.contains(topic));
+        if self.items.iter().any(is_meant) {
+            self.barrier.number = self.last();
+        }
+        let finishes = topics.iter().filter_map(|topic| self.backlog.newest(topic));
+        self.barrier.finish = finishes.fold(self.barrier.finish, u64::max);
+    }
+
+    /// Whether an event before the barrier has not been acknowledged.
+    pub(crate) fn is_before_barrier(&self) -> bool {
+        self.acked < self.barrier.number || self.is_next_before_barrier()
+    }
+
+    fn is_next_before_barrier(&self) -> bool {
+        self.backlog.earliest().is_some_and(|finish| finish <= self.barrier.finish)
     }
 
     /// Ends the stream after all that is queued.
@@ -112,7 +144,11 @@ impl Queue {
         if self.backlog.is_empty() {
             self.items.extend(self.closing.take());
         } else {
+            let is_before_barrier = self.is_next_before_barrier();
             self.backlog.move_earliest(&mut self.items);
+            if is_before_barrier {
+                self.barrier.number = self.last();
+            }
         }
         self.bytes += self.items.range(len..).map(bytes_of).sum::<usize>();
     }

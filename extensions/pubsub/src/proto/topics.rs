@@ -5,7 +5,7 @@
 //! Invariant: after [`State::stop_waiting`] for a topic, each event of a peer either arrives, or is covered by a gap
 //! that is reported before the peer's next event.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use starlings_replication::Holding;
@@ -283,10 +283,18 @@ impl State {
             },
             _ => {
                 let before = self.facts.home(from).cloned();
+                let was_sent_all = self.facts.lacks(from);
                 let changes = self.facts.changes(now, &Input::Received { from, message }, outbox);
-                // A new subscriber may be waiting in `ready`.
-                if changes.iter().any(|it| it.value.is_some()) {
+                let added: BTreeSet<_> =
+                    changes.iter().filter(|it| it.value.is_some()).map(|it| &it.key).collect();
+                if !added.is_empty() {
+                    // A new subscriber may be waiting in `ready`.
                     self.facts.acknowledge(now, from);
+                    // Events that were queued for an earlier subscription may have a hole behind them. They must arrive
+                    // before `ready` returns or a late gap is reported, so the acknowledgement waits for them.
+                    if let Some(peer) = self.peers.get_mut(from).filter(|_| !was_sent_all) {
+                        peer.link.queue.set_barrier(&added);
+                    }
                 }
                 if let Some(before) = before.filter(|it| it.is_gone()) {
                     // The copy of the peer's subscriptions has started over, and is incomplete as in a new session.
@@ -295,6 +303,8 @@ impl State {
                 self.report_late(from, outbox);
             }
         }
+        let is_withheld = self.peers.get(from).is_some_and(|it| it.link.queue.is_before_barrier());
+        self.facts.withhold_acknowledgements(from, is_withheld);
     }
 }
 

@@ -83,10 +83,6 @@ impl Pair {
     }
 
     fn check(&mut self, event: Event) {
-        // Like `ready`, this gap covers all that was published before it, although some of those events may still arrive.
-        if matches!(event, Event::AcknowledgedLate { .. }) {
-            self.expected = self.expected.map(|_| self.published);
-        }
         let Event::Received { event, .. } = event else {
             self.has_gap = true;
             return;
@@ -197,6 +193,37 @@ fn no_event_is_repeated_reordered_or_lost_without_a_gap() {
         pair.publish();
         pair.settle();
         assert_eq!(pair.last_received, Some(pair.published - 1), "seed {seed}");
+    }
+}
+
+/// Sequence: events for an earlier subscription are delayed, one is skipped, and the next subscription stops waiting.
+#[test]
+fn an_acknowledgement_does_not_overtake_the_events_of_an_earlier_subscription() {
+    // The larger number exceeds the window, so that some events are still in the backlog.
+    for count in [1, 5000] {
+        let mut pair = Pair::new(0);
+        pair.toggle_subscription();
+        pair.settle();
+        (0..count).for_each(|_| pair.publish());
+        pair.handle(PUBLISHER, Input::Elapsed);
+        pair.batches[SUBSCRIBER].clear();
+        let toggle = |pair: &mut Pair| {
+            pair.toggle_subscription();
+            pair.handle(SUBSCRIBER, Input::Elapsed);
+            while let Some(bytes) = pair.batches[PUBLISHER].pop_front() {
+                pair.receive(PUBLISHER, &bytes);
+            }
+        };
+        toggle(&mut pair);
+        pair.publish();
+        toggle(&mut pair);
+        pair.states[SUBSCRIBER].stop_waiting(&topic());
+        (pair.expected, pair.has_gap) = (Some(pair.published), false);
+        pair.settle();
+        assert_eq!((pair.last_received, pair.has_gap), (None, true));
+        pair.publish();
+        pair.settle();
+        assert_eq!(pair.last_received, Some(count + 1));
     }
 }
 
