@@ -57,6 +57,8 @@ struct LeaseEnded(AnyPid);
 struct Answered {
     worker: AnyPid,
     reported: Vec<AttemptId>,
+    /// The number of the session, if its dispatcher has exited.
+    orphaned: Option<u64>,
     /// `None` if the dispatcher could not be reached.
     response: Option<Response>,
     reply: Reply<Response>,
@@ -109,22 +111,30 @@ impl Relay {
             }
             Body::Attach(_) | Body::Poll | Body::Interrupt => {}
         }
+        let number = request.session;
         // Sent from the actor, so that the notice of a lost worker cannot overtake it.
         let call = endpoint.exchange(&self.inner, &source, self.owner.clone(), request);
         self.calls += 1;
         cx.task(async move {
-            let response = match call.await {
-                Err(CallError::NoProc | CallError::Down(_)) => Some(Err(Refusal::Detached)),
-                outcome => outcome.ok(),
+            let (response, orphaned) = match call.await {
+                Err(CallError::NoProc | CallError::Down(_)) => {
+                    (Some(Err(Refusal::Detached)), Some(number))
+                }
+                outcome => (outcome.ok(), None),
             };
-            Answered { worker: pid, reported, response, reply }
+            Answered { worker: pid, reported, orphaned, response, reply }
         });
     }
 
     #[info]
     fn answered(&mut self, done: TaskDone<Answered>, cx: &mut Cx<Self>) -> Result<()> {
-        let Answered { worker, reported, response, reply } = done.result?;
+        let Answered { worker, reported, orphaned, response, reply } = done.result?;
         self.calls -= 1;
+        if let Some(session) =
+            self.sessions.get_mut(&worker).filter(|it| Some(it.number) == orphaned)
+        {
+            session.forget_pool_calls();
+        }
         let Some(mut response) = response else {
             reply.fail(CallError::Timeout);
             return Ok(());
@@ -162,8 +172,7 @@ impl Relay {
     fn lease_ended(&mut self, ended: LeaseEnded, cx: &mut Cx<Self>) {
         self.awaited.remove(&ended.0);
         if let Some(session) = self.sessions.get_mut(&ended.0) {
-            // Nobody waits for the calls of a pool that is gone.
-            session.attempts.retain(|_, hold| hold.is_none());
+            session.forget_pool_calls();
         }
         self.exit_if_closed(cx);
     }
@@ -262,6 +271,11 @@ impl Relay {
 }
 
 impl Session {
+    /// Nobody waits for the calls of a pool that is gone.
+    fn forget_pool_calls(&mut self) {
+        self.attempts.retain(|_, hold| hold.is_none());
+    }
+
     fn add_attempts(&mut self, attempts: impl Iterator<Item = AttemptId>, inner: &Node) {
         let is_of_pool = matches!(self.endpoint, Endpoint::Pool(_));
         self.attempts.extend(attempts.map(|it| (it, is_of_pool.then(|| inner.hold_drain()))));

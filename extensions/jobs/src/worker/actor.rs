@@ -247,10 +247,14 @@ impl WorkerActor {
             }
             Timer::GiveUp => {
                 let (node, source) = (cx.node().name(), Escaped(self.settings.source.name()));
+                let result = match self.settings.source {
+                    Source::Queue(_) => "they will run again",
+                    Source::Pool(_) => "their callers get an error",
+                };
                 // The queue had no dispatcher. To avoid this, list the `Queue` before the `Worker`, and stop the nodes
                 // that have only workers first.
                 tracing::warn!(%node, %source, count = self.attempts.ids().len(),
-                    "a worker is stopping before it could report the outcomes of its last jobs; they will run again");
+                    "a worker is stopping before it could report the outcomes of its last jobs; {result}");
                 cx.stop(self.stop_reason.clone().unwrap_or(ExitReason::Shutdown));
             }
         }
@@ -361,10 +365,15 @@ impl WorkerActor {
         let is_turned_away =
             *failures > 0 && self.gateway.is_none() && matches!(lost, Lost::Ended(_));
         if self.is_finishing && (is_turned_away || since.elapsed() >= LEASE) {
-            return cx.stop(ExitReason::Normal);
+            // A call that blocks a thread cannot be stopped at once, and keeps its slot until it has ended.
+            self.attempts.stop_all();
+            if self.attempts.running_len() == 0 {
+                return cx.stop(ExitReason::Normal);
+            }
         }
         let (Lost::Unreachable(why) | Lost::Denied(why) | Lost::Ended(why)) = lost;
-        if !*has_warned && (matches!(lost, Lost::Denied(_)) || since.elapsed() >= WARNING_DELAY) {
+        let is_serious = matches!(lost, Lost::Denied(_)) || since.elapsed() >= WARNING_DELAY;
+        if is_serious && !*has_warned && !self.is_finishing {
             *has_warned = true;
             let (node, source) = (cx.node().name(), Escaped(self.settings.source.name()));
             tracing::warn!(%node, %source, why = %Escaped(why), "a worker cannot attach to its queue or pool, and keeps trying");

@@ -379,3 +379,22 @@ fn a_call_survives_a_restart_of_its_gateway() {
         Ok(())
     });
 }
+
+#[test]
+fn a_gateway_forgets_the_calls_of_a_dispatcher_that_has_exited() {
+    simulate(async |world| {
+        let [inner, first, second, _, far] = start_with_gateway(&world).await?;
+        let call = world.spawn(second.pool(POOL).run(double, (1, secs(40))).into_future());
+        let log = far.extension(Log::default);
+        log.until(1).await;
+        let group = first.groups().snapshot("starlings.pool/images");
+        first.kill(&group.with_metadata().next().unwrap().0);
+        assert!(call.await?.is_err());
+        sleep(secs(3)).await;
+        assert!(log.runs()[0].ended.is_some());
+        let began = Instant::now();
+        inner.shutdown().await;
+        assert!(began.elapsed() < secs(5));
+        Ok(())
+    });
+}
