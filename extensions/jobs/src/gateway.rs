@@ -7,7 +7,7 @@
 //! ```
 //!
 //! Invariant: only the requests of workers cross, and only for the listed queues and pools. They contain no pids. The
-//! outer node admits nothing but calls to the relay, so a worker cannot make the child on the inner node exit.
+//! outer node admits nothing for built-in actors but calls to the relay, so a worker cannot make the child on the inner node exit.
 
 mod relay;
 
@@ -36,9 +36,10 @@ pub(crate) const NAME: &str = "starlings.gateway";
 /// Remote workers connect to that node, and so never learn the cluster's cookie or hold a replica. They can read and complete the
 /// jobs of the listed queues, and can take each other's jobs, so use one gateway for each group of workers that trust each other.
 ///
-/// Once a gateway has started on the outer node, that node admits only the requests of workers, until it shuts down. Its peers
-/// cannot inspect it, spawn on it, or message, monitor or stop its actors, and their attempts are reported there as the error
-/// `NotAdmitted`. Start the gateway soon after the outer node, which is unrestricted until then.
+/// Once a gateway has started on the outer node, that node is restricted until it shuts down. Its peers cannot inspect it, or
+/// message, monitor or stop its supervisors and other built-in actors, and their attempts are reported there as the error
+/// `NotAdmitted`. They can still use, and stop, the program's own actors on that node, and use the types and functions that
+/// its builder lists. Start the gateway soon after the outer node, which is unrestricted until then.
 ///
 /// If the outer node accepts a cookie of the cluster, the gateway starts, and reports the error `GatewayCookie`.
 ///

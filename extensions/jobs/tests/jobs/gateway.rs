@@ -159,7 +159,7 @@ fn counted(node: &Node, kind: &str) -> u64 {
     node.problems().iter().filter(|it| it.kind == kind).map(|it| it.count).sum()
 }
 
-// promise: job.gateway.admission: The outer node of a gateway admits only the requests of workers.
+// promise: job.gateway.admission: The outer node of a gateway admits only the requests of workers, and those for the program's own actors and functions.
 #[tokio::test(flavor = "multi_thread")]
 async fn the_outer_node_admits_only_calls_to_its_relay() -> Fallible {
     let Site { inner, remote, outer, .. } = start().await?;
@@ -168,26 +168,71 @@ async fn the_outer_node_admits_only_calls_to_its_relay() -> Fallible {
     assert_eq!(inner.pool("hosts").run(host, ()).await?, "far@h2");
     assert_eq!(counted(&outer, "NotAdmitted"), 0);
 
-    let tally = outer.spawn::<Tally>(()).await?;
-    outer.register("tally", &tally)?;
+    let top = Supervisor::one_for_one().start(&outer).await?;
+    outer.register("top", &top)?;
     let relay = outer.whereis("starlings.gateway").unwrap();
-    let (gate, seen) = (remote.on(outer.name()), remote.pid::<Tally>(tally.any()));
+    let (gate, seen) = (remote.on(outer.name()), remote.pid::<Tally>(top.any()));
     assert_eq!(seen.count().await, Err(CallError::NoProc));
-    assert_eq!(gate.whereis("tally").await, Err(CallError::NoProc));
+    assert_eq!(gate.whereis("top").await, Err(CallError::NoProc));
     assert!(matches!(gate.spawn::<Tally>(()).await, Err(SpawnError::NotAllowed(_))));
     assert!(matches!(gate.run(host, ()).await, Err(starlings::spawning::RunError::NotAllowed(_))));
     assert_eq!(remote.monitor(&seen).await.reason, ExitReason::NoProc);
     seen.add()?;
-    gate.cast_named::<Tally>("tally", TallyMessage::Add {})?;
-    for pid in [tally.any(), &relay] {
+    gate.cast_named::<Tally>("top", TallyMessage::Add {})?;
+    for pid in [top.any(), &relay] {
         remote.stop(pid, ExitReason::Shutdown);
         remote.kill(pid);
     }
     until(secs(30), async || counted(&outer, "NotAdmitted") == 11).await?;
     assert!(remote.report(outer.name(), "actors").await.is_err());
-    assert_eq!(tally.count().await?, 0);
+    assert!(outer.is_alive(top.any()));
     assert_eq!(inner.pool("hosts").run(host, ()).await?, "far@h2");
     assert!(outer.is_alive(&relay));
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn what_the_program_has_put_on_the_outer_node_stays_reachable() -> Fallible {
+    let inner = Node::builder("shop@h1").start().await?;
+    let outer = outside("gate@h1").hidden().spawnable::<Tally>().function(host);
+    let outer = outer.listen("ws://127.0.0.1:0/jobs").start().await?;
+    let gateway = Gateway::on(outer.clone()).queues([QUEUE]).into_child();
+    Supervisor::one_for_one().child(gateway).start(&inner).await?;
+    let remote = outside("far@h2").hidden().keep_connected("gate@h1", outer.address().unwrap());
+    let remote = remote.start().await?;
+    until(secs(30), async || !remote.hidden_nodes().is_empty()).await?;
+    let gate = remote.on(outer.name());
+    assert_eq!(gate.run(host, ()).await?, "gate@h1");
+    assert_eq!(gate.whereis("tally").await, Ok(None));
+    outer.register("tally", &outer.spawn::<Tally>(()).await?)?;
+    for tally in [gate.named::<Tally>("tally").await?, gate.spawn::<Tally>(()).await?] {
+        tally.add()?;
+        assert_eq!(tally.count().await, Ok(1));
+        remote.stop(&tally, ExitReason::Shutdown);
+        remote.monitor(&tally).await;
+    }
+    assert_eq!(counted(&outer, "NotAdmitted"), 0);
+    Ok(())
+}
+
+struct Parent;
+
+#[actor]
+impl Parent {
+    async fn init(gate: NodeId, cx: &mut Cx<Self>) -> Self {
+        let child = cx.node().on(&gate).spawn::<Tally>(()).from(cx).linked().await;
+        assert!(matches!(child, Err(SpawnError::NotAllowed(_))));
+        Self
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_actor_whose_child_was_refused_by_the_outer_node_can_exit() -> Fallible {
+    let Site { remote, outer, inner: _inner, .. } = start().await?;
+    until(secs(30), async || !remote.hidden_nodes().is_empty()).await?;
+    let parent = remote.spawn::<Parent>(outer.name().clone()).await?;
+    remote.stop(&parent, ExitReason::Shutdown);
+    tokio::time::timeout(secs(30), remote.monitor(&parent)).await?;
     Ok(())
 }
 

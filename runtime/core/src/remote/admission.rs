@@ -1,7 +1,10 @@
 //! Restricts what peers may do on a node that does not trust them, such as the outer node of a job gateway.
 //!
-//! Invariant: on such a node, a peer can call one actor, and can answer the node's own requests. No other envelope reaches
-//! an actor. A refused request is answered, so its sender does not wait, and the session continues.
+//! Invariant: on such a node, a peer can call one of the library's actors, and can answer the node's own requests. No other
+//! envelope reaches the library's actors or functions. Those of the program stay reachable, since the program has put them on
+//! that node. A refused request is answered, so its sender does not wait, and the session continues.
+
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use crate::error::{CallError, SpawnError};
 use crate::function::error::RunError;
@@ -13,7 +16,7 @@ use crate::remote::decoding::Source;
 use crate::remote::wire::Header as H;
 
 impl Node {
-    /// Lets peers do nothing on this node but look up this local name, and call the actor that has it. The restriction
+    /// Hides the library's actors and functions from peers, except for calls to the actor with this local name. The restriction
     /// applies to open sessions too, and lasts until the node shuts down. Only the first call has an effect.
     #[doc(hidden)]
     pub fn admit_only_calls_to(&self, name: &'static str) {
@@ -21,16 +24,27 @@ impl Node {
     }
 }
 
+/// Whether a node has logged a refusal. It logs only the first, because a peer can cause any number of them.
+#[derive(Debug, Default)]
+struct HasLogged(AtomicBool);
+
 /// Decides on an envelope for a node that admits only calls to `callee`. A refused one is counted and answered.
 #[expect(clippy::wildcard_enum_match_arm, reason = "a new kind of envelope must be refused")]
 pub(super) fn admit(Source { node, from: peer }: Source<'_>, callee: &str, header: &H) -> bool {
     let here = || node.name().clone();
+    let is_offered = |name: &str| node.spawnable(name).is_some();
+    let target = target_of(node, header).map(|serial| node.cell(serial));
+    let activity = target.iter().flatten().find_map(|cell| cell.activity());
+    if is_harmless(header) || activity.is_some_and(|it| !it.is_built_in()) {
+        return true;
+    }
     let answer = match *header {
-        H::WhereIs { ref name, .. } if name == callee => return true,
+        H::WhereIs { ref name, .. } if name == callee || target.is_none() => return true,
         H::Call { to, .. } if node.whereis(callee).map(|it| it.serial()) == Some(to) => {
             return true;
         }
-        _ if is_harmless(header) => return true,
+        H::Spawn(ref it) | H::SpawnChild(ref it, _) if is_offered(&it.type_name) => return true,
+        H::Run(ref it) if is_offered(&it.name) => return true,
         H::Call { call, .. } | H::WhereIs { call, .. } => {
             Some(H::ReplyError { call, error: CallError::NoProc })
         }
@@ -38,19 +52,49 @@ pub(super) fn admit(Source { node, from: peer }: Source<'_>, callee: &str, heade
             Some(H::SpawnFailed { call: it.call, error: SpawnError::NotAllowed(here()) })
         }
         H::Run(ref it) => Some(H::RunFailed { call: it.call, error: RunError::NotAllowed(here()) }),
+        H::AwaitExit { call, .. } => Some(H::Reply { call }),
         H::Link { from, to } => Some(H::Exit { from: to, to: from, reason: NoProc, linked: true }),
         H::Monitor { watcher, monitor, to } => {
             Some(H::Down { watcher, monitor, from: to, reason: NoProc })
         }
         _ => None,
     };
-    // Calls to an earlier instance of the callee are expected.
-    if !matches!(*header, H::Call { to, .. } if node.cell(to).is_none()) {
-        let problem = Problem::error("NotAdmitted", peer.instance().node.as_str(), &callee);
-        node.report_problem(problem.described("refused a peer, which may call only one actor"));
+    // Calls and signals to an actor that has exited are expected, but a cast to one is a loss.
+    let has_exited = target.is_some_and(|cell| cell.is_none());
+    if !has_exited || matches!(header, H::Cast { .. } | H::RoutedCast { .. }) {
+        let from = &peer.instance().node;
+        crate::report_error!(
+            node,
+            Problem::error("NotAdmitted", from.as_str(), &""),
+            is_logged: !node.extension(HasLogged::default).0.swap(true, Ordering::Relaxed),
+            "a gateway's outer node refused a peer, which may reach only the gateway and the actors and functions that the program has put on that node",
+            node = %node.name(), peer = %from
+        );
     }
     answer.iter().for_each(|answer| peer.send_notice(LaneKey::of_sender(), answer));
     false
+}
+
+/// Returns the serial of the local actor that a request or signal is addressed to.
+#[expect(clippy::wildcard_enum_match_arm, reason = "a new kind of envelope must be refused")]
+fn target_of(node: &Node, header: &H) -> Option<u64> {
+    match *header {
+        H::WhereIs { ref name, .. } | H::CastNamed { to: ref name, .. } => {
+            node.whereis(name).map(|it| it.serial())
+        }
+        H::Call { to, .. }
+        | H::Cast { to, .. }
+        | H::RoutedCast { to, .. }
+        | H::Link { to, .. }
+        | H::Monitor { to, .. }
+        | H::Exit { to, .. }
+        | H::Stop { to, .. }
+        | H::Kill { to, .. }
+        | H::Drain { to, .. }
+        | H::Drained { to, .. }
+        | H::AwaitExit { to, .. } => Some(to),
+        _ => None,
+    }
 }
 
 /// Whether the envelope is an answer, which is ignored unless this node has asked for it, or concerns only its sender.
@@ -61,4 +105,5 @@ const fn is_harmless(header: &H) -> bool {
         || matches!(header, H::Pause { .. } | H::Resume { .. } | H::Cancel { .. } | H::Flush { .. })
         || matches!(header, H::Leaving | H::Stopping { .. } | H::Farewell { .. })
         || matches!(header, H::Unlink { .. } | H::Demonitor { .. })
+        || matches!(header, H::ParentExited { .. } | H::Pull { .. })
 }
