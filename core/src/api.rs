@@ -544,7 +544,7 @@ pub mod tables {
 /// | `store`, `store_gauges` | database; measurement of it, such as `dead_job_rows` and `oldest_transaction_age` |
 /// | `topics`, `presence` | topic with subscribers; topic with presence entries or readers |
 /// | `queues`, `dead_jobs` | job queue; one of its latest 1,000 dead jobs; both fail if the job store cannot be read |
-/// | `jobs` | job, the latest due time first; the filter may have the words `queue=`, `state=`, `function=` and `after=CURSOR` |
+/// | `jobs` | job, the latest due time first; the filter may have the words `queue=`, `state=`, `function=`, `after=CURSOR` and `show=arguments` |
 /// | `dispatchers`, `workers` | queue or pool that this node dispatches; one of its workers |
 ///
 /// # Columns

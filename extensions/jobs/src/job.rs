@@ -118,7 +118,7 @@ impl Job {
     /// not run again. A dispatcher of release 0.1.3 ignores the delay, and waits for up to 15 s.
     #[doc(alias("postpone", "reschedule"))]
     pub fn snooze(&self, delay: Duration) {
-        self.shared.state.lock().decided = Some(Wish::Snooze(delay).into_outcome());
+        self.shared.state.lock().wish = Some(Wish::Snooze(delay));
     }
 
     /// Makes the job dead without further retries, with `why` as its error. Return after this call, as after
@@ -127,19 +127,21 @@ impl Job {
     /// A cron job gives up only its current run. A dispatcher of release 0.1.3 counts an ordinary failure.
     #[doc(alias("discard", "cancel"))]
     pub fn give_up(&self, why: impl Display) {
-        self.shared.state.lock().decided = Some(Wish::GiveUp(format!("{why:#}")).into_outcome());
+        self.shared.state.lock().wish = Some(Wish::GiveUp(format!("{why:#}")));
     }
 
     /// The delay that was passed to [`snooze`](Self::snooze), for a test.
     #[must_use]
     pub fn snoozed(&self) -> Option<Duration> {
-        if let Wish::Snooze(delay) = self.shared.wish()? { Some(delay) } else { None }
+        let Some(Wish::Snooze(delay)) = self.shared.state.lock().wish else { return None };
+        Some(delay)
     }
 
     /// The reason that was passed to [`give_up`](Self::give_up), for a test.
     #[must_use]
     pub fn given_up(&self) -> Option<String> {
-        if let Wish::GiveUp(why) = self.shared.wish()? { Some(why) } else { None }
+        let Some(Wish::GiveUp(why)) = &self.shared.state.lock().wish else { return None };
+        Some(why.clone())
     }
 
     /// Whether the attempt should stop, because the job was cancelled, its timeout has passed, or its worker is stopping. It is also

@@ -1,6 +1,7 @@
 //! The paged list of a queue's jobs, for programs and as the report `jobs`.
 
 use std::future::IntoFuture;
+use std::time::Duration;
 
 use starlings_replication::{Cell, Rows};
 use starlings_runtime::{BoxFuture, ExitReason, Node};
@@ -32,6 +33,8 @@ pub(crate) const COLUMNS: &[&str] = &[
     "error",
     "cursor",
 ];
+
+type Row = [Cell; COLUMNS.len()];
 
 /// A query for one page of a queue's jobs, the latest due time first. [`QueueHandle::jobs`] returns it; await it for the page.
 ///
@@ -119,15 +122,17 @@ fn position_of(cursor: &str) -> Result<(Micros, JobId), JobError> {
 }
 
 /// Words such as `state=dead` in the filter select jobs in the store. Other words are searched for in the first 1,000 of those.
+/// Arguments may be secrets, and reports are saved in files, so they are shown only with `show=arguments`.
 pub(crate) async fn report(node: Node, mut rows: Rows) -> Result<Rows, ExitReason> {
     let filter = rows.take_filter().unwrap_or_default();
     let mut selection = Selection { allows_stale: true, ..Selection::default() };
-    let (mut queues, mut searched) = (Vec::new(), Vec::new());
+    let (mut queues, mut searched, mut shows_arguments) = (Vec::new(), Vec::new(), false);
     for word in filter.split_whitespace() {
         match word.split_once('=') {
             Some(("queue", name)) => queues.push(name.to_owned()),
             Some(("function", name)) => selection.function = Some(name.to_owned()),
             Some(("after", cursor)) => selection.before = Some(position_of(cursor)?),
+            Some(("show", "arguments")) => shows_arguments = true,
             Some(("state", "waiting")) => selection.filter = JobFilter::Waiting,
             Some(("state", "retrying")) => selection.filter = JobFilter::Retrying,
             Some(("state", "running")) => selection.filter = JobFilter::Running,
@@ -151,7 +156,8 @@ pub(crate) async fn report(node: Node, mut rows: Rows) -> Result<Rows, ExitReaso
         jobs.sort_by_key(|(_, job)| job.order());
         jobs.truncate(selection.count);
     }
-    for row in jobs.into_iter().filter_map(|(queue, job)| row_of(&node, queue, job)) {
+    for (queue, job) in jobs {
+        let Some(row) = row_of(&node, queue, job, shows_arguments) else { continue };
         let has = |word: &&str| {
             row.iter().any(|cell| matches!(cell, Cell::Text(text) if text.contains(word)))
         };
@@ -162,9 +168,8 @@ pub(crate) async fn report(node: Node, mut rows: Rows) -> Result<Rows, ExitReaso
     Ok(rows)
 }
 
-fn row_of(node: &Node, queue: &str, job: StoredJob) -> Option<[Cell; COLUMNS.len()]> {
-    let due_in =
-        std::time::Duration::from_micros(job.status.due).checked_sub(node.platform().wall_clock());
+fn row_of(node: &Node, queue: &str, job: StoredJob, shows_arguments: bool) -> Option<Row> {
+    let due_in = Duration::from_micros(job.status.due).checked_sub(node.platform().wall_clock());
     let age = due_in.is_none().then(|| age(node, job.status.due));
     let ListedJob { info, arguments, cursor } = ListedJob::of(node, job)?;
     let state = match info.state {
@@ -182,7 +187,7 @@ fn row_of(node: &Node, queue: &str, job: StoredJob) -> Option<[Cell; COLUMNS.len
         age.into(),
         info.attempts.into(),
         info.failures.into(),
-        arguments.into(),
+        shows_arguments.then_some(arguments).into(),
         info.error.into(),
         cursor.into(),
     ])

@@ -16,6 +16,7 @@ use crate::attached::leaving;
 use crate::builder::{is_in_database, store_of};
 use crate::endpoint::{Endpoint, Source};
 use crate::proto::id::JobId;
+use crate::proto::micros;
 use crate::proto::wire::Outcome;
 use crate::proto::wish::Wish;
 use crate::reports::{age, served_functions};
@@ -122,6 +123,7 @@ async fn unserved_work(node: &Node, queue: &QueueSummary) -> Vec<(String, &'stat
     let mut selection = Selection {
         filter: JobFilter::Waiting,
         skipped_functions: served,
+        before: Some((micros(node.platform().wall_clock()), JobId::new(0, 0))),
         count: 1,
         allows_stale: true,
         ..Selection::default()
@@ -136,10 +138,6 @@ async fn unserved_work(node: &Node, queue: &QueueSummary) -> Vec<(String, &'stat
     }
     let why =
         "no worker of the queue has this function: pass it to `job` or to `discard` on a `Worker`";
-    selection
-        .skipped_functions
-        .iter()
-        .skip(served_len)
-        .map(|it| (format!("{name}/{it}"), why))
-        .collect()
+    let unserved = selection.skipped_functions.iter().skip(served_len);
+    unserved.map(|it| (format!("{name}/{it}"), why)).collect()
 }

@@ -98,7 +98,7 @@ impl Worker<Queue> {
             Arc::new(|node, job, args| {
                 Box::pin(async move {
                     let shared = Arc::clone(&job.shared);
-                    let args = match arguments::read::<F>(&node, &args, &shared.parameters) {
+                    let args = match arguments::read::<F>(&node, &args, shared.names().1) {
                         Ok(stored) => F::Args::join(job, stored),
                         Err(why) => return Outcome::Failed(Failure::BadArguments(truncated(&why))),
                     };

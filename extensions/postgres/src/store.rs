@@ -163,6 +163,9 @@ impl Store for Postgres {
             ).await?;
             let row = only(rows)?;
             schema::check_row(&row)?;
+            if renewal.is_new && get::<i32>(&row, "version")? == 4 {
+                tracing::warn!(node = %renewal.node, "the schema `starlings` has version 4, which matches the arguments of jobs by position: call `migrate`");
+            }
             Ok(Renewed { is_alive: get(&row, "is_alive")?, store_id: get(&row, "store_id")? })
         })
     }

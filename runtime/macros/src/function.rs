@@ -48,9 +48,11 @@ pub(crate) fn remote(options: TokenStream, item: TokenStream) -> Result<TokenStr
 /// Returns the trait that converts the output of a job, whose first argument is a `Job`.
 fn job_output(rt: &Path, params: &[Param], output: &Type) -> Option<TokenStream> {
     arguments(params).next().filter(|ty| is_named(ty, "Job"))?;
-    Some(
-        quote!(<#output as #rt::JobOutput<{ use #rt::NotSendable as _; #rt::Sendable::<#output>::IS }>>),
-    )
+    // `Sendable` cannot see lifetimes, so it would take `&'static str` for an owned type.
+    let is_owned = !quote!(#output).to_string().contains('&');
+    let probe = quote!({ use #rt::NotSendable as _; #rt::Sendable::<#output>::IS });
+    let is_sendable = if is_owned { probe } else { quote!(false) };
+    Some(quote!(<#output as #rt::JobOutput<#is_sendable>>))
 }
 
 impl Parse for Options {

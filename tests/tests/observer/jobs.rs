@@ -18,7 +18,7 @@ fn shop_with_dead_job() -> (Shop, String) {
     assert_eq!(dead["rows"][0]["error"], ERROR);
     let listed = shop.ok("report jobs filter state=dead");
     assert_eq!((&listed["total"], &listed["rows"][0]["id"]), (&json!(1), &dead["rows"][0]["id"]));
-    assert!(listed["rows"][0]["arguments"].as_str().unwrap().contains(ERROR), "{listed}");
+    assert_eq!(listed["rows"][0]["arguments"], json!(null));
     (shop, dead["rows"][0]["id"].as_str().unwrap().to_owned())
 }
 

@@ -26,8 +26,9 @@ use crate::store::StoredJob;
 /// to the parameter at its position if that one is new, and is otherwise ignored, which needs `named_values`. A parameter without
 /// an argument must be an `Option`, and is `None`. Leading underscores are not part of a name.
 ///
-/// So removing one parameter and adding another in its place counts as a renaming. Arguments are matched by position alone if the
-/// job was added or is dispatched by release 0.1.3, or if its store does not keep [their names](crate::store::Addition::parameters).
+/// So removing one parameter and adding another in its place counts as a renaming, and adding it elsewhere fails the attempt.
+/// Arguments are matched by position alone if release 0.1.3 adds, dispatches or runs the job, or if its store does not keep
+/// [their names](crate::store::Addition::parameters), as in schema 4 of Postgres.
 #[diagnostic::on_unimplemented(
     message = "a function with the parameters `{Self}` cannot be a job",
     note = "the first parameter must be `job: Job`, and at most four others may follow"
@@ -127,8 +128,12 @@ pub(crate) fn read<F: RemoteFunction<Args: JobArgs>>(
         let renamed = after.get(index).filter(|new| !before.contains(new)).map(|_| index);
         after.iter().position(|it| it == name).or(renamed)
     };
-    rearranged(before.iter().enumerate().map(target).collect())
-        .map_err(|why| format!("the parameters ({stored}) have become ({wanted}): {why}"))
+    let targets: Vec<_> = before.iter().enumerate().map(target).collect();
+    let failed = |why: &str| format!("the parameters ({stored}) have become ({wanted}): {why}");
+    if targets.contains(&None) && targets.iter().flatten().count() < after.len() {
+        return Err(failed("a parameter must not be renamed and moved at once"));
+    }
+    rearranged(targets).map_err(|why| failed(&why))
 }
 
 struct Rearranged<A> {

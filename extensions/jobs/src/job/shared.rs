@@ -12,19 +12,18 @@ use starlings_runtime::{Node, RemoteFunction};
 use tokio::sync::{RwLock, oneshot};
 
 use super::Threads;
-use crate::proto::wire::Outcome;
+use crate::proto::wire::{NAMES_SEPARATOR, Outcome};
 use crate::proto::wish::Wish;
 
 #[derive(Debug, Default)]
 pub(crate) struct Shared {
-    pub(crate) function: String,
-    /// The names under which the arguments were stored.
-    pub(crate) parameters: String,
+    /// As in the assignment, so the names under which the arguments were stored may follow.
+    function: String,
     /// `None` outside of a worker.
-    pub(crate) threads: Option<Arc<Threads>>,
+    threads: Option<Arc<Threads>>,
     pub(crate) state: Mutex<State>,
     /// Each piece of blocking work holds this for reading.
-    pub(crate) blocking: RwLock<()>,
+    blocking: RwLock<()>,
 }
 
 #[derive(Debug, Default)]
@@ -34,16 +33,23 @@ pub(crate) struct State {
     pub(super) is_over: bool,
     /// Whether the function has seen `is_over`, so that it may have left its work unfinished.
     pub(super) has_noticed_end: bool,
-    /// An outcome that overrides the way in which the attempt ends.
-    pub(super) decided: Option<Outcome>,
+    /// It overrides every outcome except a panic.
+    pub(crate) wish: Option<Wish>,
+    /// The outcome of a synchronous function, which counts even if it is late.
+    returned: Option<Outcome>,
 }
 
 /// Tells the blocking work to stop when it is dropped, even if the attempt panics or its worker is killed.
 struct EndGuard<'a>(&'a Shared);
 
 impl Shared {
-    pub(super) fn wish(&self) -> Option<Wish> {
-        Wish::of(self.state.lock().decided.as_ref()?)
+    pub(crate) fn new(function: String, threads: Arc<Threads>) -> Arc<Self> {
+        Arc::new(Self { function, threads: Some(threads), ..Self::default() })
+    }
+
+    /// The name of the function, and those of the stored arguments.
+    pub(crate) fn names(&self) -> (&str, &str) {
+        self.function.split_once(NAMES_SEPARATOR).unwrap_or((&self.function, ""))
     }
 
     /// Runs an attempt, and then waits for the blocking work that it has left behind.
@@ -52,7 +58,7 @@ impl Shared {
         let outcome = attempt.await;
         drop(guard);
         drop(self.blocking.write().await);
-        self.state.lock().decided.take().unwrap_or(outcome)
+        self.state.lock().returned.take().unwrap_or(outcome)
     }
 
     /// Calls a function, on a blocking thread if it is synchronous.
@@ -70,9 +76,7 @@ impl Shared {
         let work = move || {
             let outcome = call.now_or_never().unwrap_or(Outcome::Interrupted);
             let mut state = shared.state.lock();
-            if !state.has_noticed_end {
-                state.decided.get_or_insert(outcome);
-            }
+            state.returned = (!state.has_noticed_end).then_some(outcome);
         };
         self.run_blocking(work).map(|()| Outcome::Interrupted).await
     }

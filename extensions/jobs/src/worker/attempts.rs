@@ -16,7 +16,8 @@ use crate::endpoint::Source;
 use crate::job::{Job, Shared, Threads};
 use crate::problems;
 use crate::proto::roster::{MESSAGE_BYTES, SLOTS_MAX};
-use crate::proto::wire::{Assignment, AttemptId, Failure, NAMES_SEPARATOR, Outcome, truncated};
+use crate::proto::wire::{Assignment, AttemptId, Failure, Outcome, truncated};
+use crate::proto::wish::Wish;
 
 /// The most outcomes in one report.
 pub(crate) const REPORTED_MAX: usize = 1024;
@@ -114,24 +115,18 @@ impl Attempts {
     fn start<A: Actor>(
         &mut self,
         now: Instant,
-        assignment: Assignment,
+        mut assignment: Assignment,
         settings: &Settings,
         cx: &Cx<A>,
     ) {
         let (node, queue, attempt) = (cx.node(), settings.source.name(), assignment.attempt);
-        let function = assignment.function.as_str();
-        let (function, parameters) = function.split_once(NAMES_SEPARATOR).unwrap_or((function, ""));
+        let threads = self.threads.get_or_insert_with(|| Threads::new(node.platform().clone()));
+        let shared = Shared::new(std::mem::take(&mut assignment.function), Arc::clone(threads));
+        let (function, _) = shared.names();
         let Some(handler) = settings.handlers.get(function) else {
             return self.refuse(attempt);
         };
         let span = tracing::info_span!("job", node = %node.name(), queue, function, id = %attempt.job, attempt = attempt.number);
-        let threads = self.threads.get_or_insert_with(|| Threads::new(node.platform().clone()));
-        let shared = Arc::new(Shared {
-            function: function.to_owned(),
-            parameters: parameters.to_owned(),
-            threads: Some(Arc::clone(threads)),
-            ..Shared::default()
-        });
         let job = Job::new(queue, &assignment, Arc::clone(&shared));
         let (keep_running, stopped) = oneshot::channel();
         let running = Running {
@@ -207,6 +202,8 @@ impl Attempts {
             return;
         };
         self.last_run = Some(LastRun { duration: now - began_at, ended_at: now });
+        let wish = shared.state.lock().wish.take();
+        let result = result.map(|outcome| wish.map_or(outcome, Wish::into_outcome));
         let outcome = result.unwrap_or_else(|panic| {
             Outcome::Failed(Failure::Panic(truncated(&panic.message().unwrap_or_default())))
         });
@@ -214,9 +211,8 @@ impl Attempts {
         if let Source::Queue(queue) = &settings.source
             && let Some(error) = problems::error_of(&outcome)
         {
-            span.in_scope(|| {
-                problems::report_failure(node, queue, &shared.function, attempt.job, &error);
-            });
+            let _entered = span.enter();
+            problems::report_failure(node, queue, shared.names().0, attempt.job, &error);
         }
         self.outcomes.push_back((attempt, outcome));
     }

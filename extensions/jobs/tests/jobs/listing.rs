@@ -61,7 +61,8 @@ async fn the_report_selects_jobs_and_shows_their_arguments() -> Fallible {
         node.queue("mail").add(other, "\x1b[2J".repeat(9000)).await?;
         let ask =
             async |filter: &str| node.report(node.name(), Query::new("jobs").filter(filter)).await;
-        let all = ask("").await?;
+        assert_eq!(ask("").await?.cell(0, "arguments"), Some(&None::<String>.into()));
+        let all = ask("show=arguments").await?;
         assert_eq!(all.cell(0, "arguments"), Some(&r#"{"label":7,"task":"Succeed"}"#.into()));
         let Some(Cell::Text(large)) = all.cell(1, "arguments") else { panic!("{all:?}") };
         assert!(large.len() <= 4096 && large.contains("\\x1b[2J"), "{large}");

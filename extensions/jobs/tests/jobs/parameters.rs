@@ -87,6 +87,16 @@ async fn a_removed_parameter_needs_named_values() {
     assert!(error.contains("(cents,customer) have become (customer)"), "{error}");
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_parameter_that_is_renamed_and_moved_is_refused() {
+    versions! {
+        limited(order: u64, limit: Option<u32>);
+        moved(max: Option<u32>, order: u64);
+    }
+    let error = upgraded(true, limited, (7, Some(3)), moved).await;
+    assert!(error.contains("renamed and moved"), "{error}");
+}
+
 /// A function that is written by hand stores no names, like release 0.1.3.
 struct Unnamed;
 

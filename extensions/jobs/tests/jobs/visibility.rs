@@ -50,6 +50,9 @@ async fn first(_job: Job) {}
 #[remote(name = "test.second")]
 async fn second(_job: Job) {}
 
+#[remote(name = "test.not_due")]
+async fn not_due(_job: Job) {}
+
 #[test]
 fn a_queue_that_no_node_runs_and_functions_that_no_worker_has_are_named() {
     simulate(async |world| {
@@ -64,6 +67,7 @@ fn a_queue_that_no_node_runs_and_functions_that_no_worker_has_are_named() {
         cluster.add(2, Succeed).await?;
         cluster.queue().add(first, ()).await?;
         cluster.queue().add(second, ()).await?;
+        cluster.queue().add(not_due, ()).after(secs(3600)).await?;
         sleep(secs(190)).await;
         let problems = node.problems().into_iter();
         let mut named: Vec<_> =

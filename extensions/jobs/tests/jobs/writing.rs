@@ -69,6 +69,31 @@ fn a_job_that_gives_up_is_dead_and_a_cron_job_comes_again() {
     });
 }
 
+#[remote(name = "test.abandon")]
+async fn abandon(job: Job, node: &Node) -> Result<(), &'static str> {
+    Log::begin(node, 0, job.failures());
+    while !node.is_leaving() {
+        sleep(secs(1) / 10).await;
+    }
+    job.give_up("abandoned");
+    Err("ignored")
+}
+
+#[test]
+fn a_job_that_gives_up_during_a_shutdown_is_dead() {
+    simulate(async |world| {
+        let cluster = Cluster::start(&world).await?;
+        let worker = cluster.worker_of("w", Worker::of(QUEUE).job(abandon)).await?;
+        let id = cluster.queue().add(abandon, ()).await?;
+        cluster.log.until(1).await;
+        worker.shutdown().await;
+        sleep(secs(1)).await;
+        let status = cluster.status(id).await;
+        assert_eq!((status.state, status.error.as_deref()), (JobState::Dead, Some("abandoned")));
+        Ok(())
+    });
+}
+
 #[tokio::test]
 async fn a_unit_test_calls_the_function() -> Fallible {
     let node = Node::builder("shop@localhost").start().await?;

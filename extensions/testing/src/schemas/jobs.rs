@@ -4,11 +4,15 @@
 
 use starlings_runtime::service::Interface;
 
+use super::Verdict::{Breaks, Compatible, Misread, OldBuildsCannotRead};
 use super::difference::{Difference, Extent, differences};
 use super::messages::describe;
 use super::part::{Part, escaped};
 use super::samples::Sample;
-use super::{SchemaChange, SchemaError, Verdict};
+use super::{SchemaChange, SchemaError};
+
+const MOVED: &str = "has moved; arguments are matched by position in schema 4 of Postgres, in a store that keeps no names, and in \
+    a job that release 0.1.3 adds, dispatches or runs";
 
 /// Describes the parameters after the `Job`. `setting` is the encoding of stored values.
 pub(super) fn entry(
@@ -25,44 +29,49 @@ pub(super) fn entry(
 }
 
 pub(super) fn compare(old: Option<Part>, new: &Part) -> Vec<SchemaChange> {
+    let change =
+        |verdict, path: &str, text: &str| SchemaChange::new(verdict, &new.label, path, text);
+    let Some(old) = old else { return vec![change(Compatible, "", "was added")] };
     let mut changes = Vec::new();
-    let mut note = |verdict, path: &str, text: &str| {
-        changes.push(SchemaChange::new(verdict, &new.label, path, text));
-    };
-    let Some(old) = old else {
-        return vec![SchemaChange::new(Verdict::Compatible, &new.label, "", "was added")];
-    };
+    let mut note = |verdict, path: &str, text: &str| changes.push(change(verdict, path, text));
     let has_names = old.kind == "named";
+    let count_only_in = |one: &Part, other: &Part| {
+        one.parts.iter().filter(|it| other.part(&it.label).is_none()).count()
+    };
+    let (gone_count, new_count) = (count_only_in(&old, new), count_only_in(new, &old));
     let mut matched = Vec::new();
     for (index, before) in old.parts.iter().enumerate() {
-        let renamed = new.parts.get(index).filter(|it| old.part(&it.label).is_none());
+        let in_place = new.parts.get(index);
+        let renamed = in_place.filter(|it| old.part(&it.label).is_none());
         let Some(after) = new.part(&before.label).or(renamed) else {
-            match (has_names, before.class()) {
-                (false, _) => note(
-                    Verdict::Breaks,
-                    &before.label,
-                    "was removed; without `named_values`, waiting jobs fail",
-                ),
-                (true, "option") => note(Verdict::Compatible, &before.label, "was removed"),
-                (true, _) => note(Verdict::OldBuildsCannotRead, &before.label, "was removed"),
-            }
+            let (verdict, text) = match (has_names, before.class()) {
+                _ if new_count > 0 => {
+                    (Breaks, "was removed while another was added; waiting jobs fail")
+                }
+                (false, _) => (Breaks, "was removed; without `named_values`, waiting jobs fail"),
+                (true, "option") => (Compatible, "was removed"),
+                (true, _) => (OldBuildsCannotRead, "was removed"),
+            };
+            note(verdict, &before.label, text);
             continue;
         };
         if after.label != before.label {
-            note(
-                Verdict::Compatible,
-                &after.label,
-                &format!("was renamed, and gets the argument `{}` of waiting jobs", before.label),
-            );
+            // Among several names that change, the lock cannot tell which has become which.
+            let verdict = if (gone_count, new_count) == (1, 1) { Compatible } else { Misread };
+            let text =
+                format!("was renamed, and gets the argument `{}` of waiting jobs", before.label);
+            note(verdict, &after.label, &text);
+        } else if in_place.is_none_or(|it| it.label != after.label) {
+            note(Misread, &after.label, MOVED);
         }
         matched.push(&after.label);
         for Difference { path, text, extent } in differences(before, after, &after.label) {
             match extent {
-                Extent::Positional if has_names => note(Verdict::Compatible, &path, &text),
-                Extent::ContentShown => note(Verdict::Compatible, &path, &text),
-                Extent::VariantAdded => note(Verdict::OldBuildsCannotRead, &path, &text),
+                Extent::Positional if has_names => note(Compatible, &path, &text),
+                Extent::ContentShown => note(Compatible, &path, &text),
+                Extent::VariantAdded => note(OldBuildsCannotRead, &path, &text),
                 Extent::Positional | Extent::Changed => note(
-                    Verdict::Breaks,
+                    Breaks,
                     &path,
                     &format!("{text}; unless serde converts or fills it in, waiting jobs fail"),
                 ),
@@ -71,22 +80,15 @@ pub(super) fn compare(old: Option<Part>, new: &Part) -> Vec<SchemaChange> {
     }
     for added in new.parts.iter().filter(|it| !matched.contains(&&it.label)) {
         match (has_names, added.class()) {
-            (true, "option") => note(Verdict::Compatible, &added.label, "was added"),
-            (false, "option") => note(Verdict::OldBuildsCannotRead, &added.label, "was added"),
-            _ => note(
-                Verdict::Breaks,
-                &added.label,
-                "was added; waiting jobs fail unless it is an `Option`",
-            ),
+            (true, "option") => note(Compatible, &added.label, "was added"),
+            (false, "option") => note(OldBuildsCannotRead, &added.label, "was added"),
+            _ => {
+                note(Breaks, &added.label, "was added; waiting jobs fail unless it is an `Option`")
+            }
         }
     }
     if changes.is_empty() && old != *new {
-        changes.push(SchemaChange::new(
-            Verdict::Compatible,
-            &new.label,
-            "",
-            "the order or the encoding of its parameters changed",
-        ));
+        changes.push(change(Compatible, "", "the encoding of its parameters changed"));
     }
     changes
 }

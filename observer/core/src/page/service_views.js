@@ -70,7 +70,7 @@ const jobs = {
       pools.length > 0 && card('pools', 'Pools', null, table([NAME, counter('waiting', 'Waiting'), counter('running', 'Running'), ...TOTALS, { ...NODE, title: 'Dispatcher' }], pools)),
       card('workers', 'Workers', null, list([{ key: 'node', title: 'Node', show: row => [mark(row.is_connected ? 'good' : 'warn'), row.node] }, { ...NAME, title: 'Works for' },
         { key: 'is_connected', title: 'Connected' }, { key: 'is_remote', title: 'Through a gateway' }, counter('slots', 'Slots'), counter('running', 'Running')], workers, workers.rows, 'No worker is attached.')),
-      card('list', 'Jobs', ['the latest due time first; show only ', ['waiting', 'retrying', 'running', 'dead'].map(state => [narrowed('state', state), ' '])],
+      card('list', 'Jobs', ['the latest due time first; show only ', ['waiting', 'retrying', 'running', 'dead'].map(state => [narrowed('state', state), ' ']), !saved && ['or ', narrowed('show', 'arguments', 'add the arguments')]],
         list([linked('queue', 'Queue'), { key: 'id', title: 'Id', show: row => el('code', null, row.id) }, linked('function', 'Function'), linked('state', 'State'), { key: 'due_in', title: 'Due in', as: 'span' },
           { key: 'age', title: 'Due for', as: 'span' }, counter('failures', 'Failures', { warn: 1 }), { key: 'arguments', title: 'Arguments', long: true }, { key: 'error', title: 'Last error', long: true }], page, listed),
         listed.length === JOBS_PAGE && el('p', null, narrowed('after', listed.at(-1).cursor, 'Next page'))),
