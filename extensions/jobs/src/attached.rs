@@ -15,8 +15,9 @@ use crate::reports::{Listing, Summary};
 /// The interval at which leases are checked, and the reports are updated.
 const TICK: Duration = Duration::from_millis(500);
 
-/// How long a poll waits for orders.
-const POLL_TIME: Duration = Duration::from_secs(20);
+/// How long a poll waits for orders. It is shorter than a lease, so a worker that is not blocked polls between the timeout of
+/// an attempt and the time at which the roster gives that attempt up.
+const POLL_TIME: Duration = Duration::from_secs(10);
 
 #[derive(Debug)]
 pub(crate) struct Tick;
@@ -100,6 +101,7 @@ impl Workers {
                 return false;
             }
             Body::Poll => {
+                self.roster.note_poll(self.now(), &worker);
                 self.refuse_poll(&worker);
                 self.polls.insert(worker.clone(), Poll { reply, since: Instant::now() });
                 self.answer_poll(&worker);

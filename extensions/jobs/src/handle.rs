@@ -151,7 +151,8 @@ impl QueueHandle {
     }
 
     /// Makes a dead or waiting job due at once. A dead job begins again with no failures. If another job has its key by
-    /// now, both jobs run. Returns `false` if there is no such job, or if it is running.
+    /// now, both jobs run. Returns `false` if there is no such job, if it is running, or if another job has taken its
+    /// [`coalesce`](NewJob::coalesce) key.
     ///
     /// # Errors
     /// See [`QueueHandle`].
@@ -189,7 +190,9 @@ impl QueueHandle {
     pub(crate) fn checked_store(&self, node: &Node) -> Result<&Arc<dyn QueueStore>, JobError> {
         JobError::check_name(self.name())?;
         if !is_in_database(&self.node) && Tables::of(node).are_private_in_a_cluster() {
-            return Err(JobError::NotShared);
+            // A node that has shut down has dropped its tables, and gets private ones instead.
+            let is_closed = node.is_leaving() && node.find_extension::<Tables>().is_none();
+            return Err(if is_closed { TableError::Closed.into() } else { JobError::NotShared });
         }
         crate::problems::watch_for_unserved_work(node);
         Ok(&self.store)

@@ -245,16 +245,17 @@ impl NewJob {
         self
     }
 
-    /// Sets the number of failures after which the job is dead: 20 by default. With 1, no failure is retried.
+    /// Sets the number of failures after which the job is dead: 20 by default. With 1, it is not retried even if
+    /// its worker is lost.
     ///
     /// For a cron job, this limits the failures of each run, and there is no limit by default. A periodic reminder ignores it.
     ///
     /// The delay before a retry doubles from 1 s up to an hour, with up to 25% of jitter. A queue keeps its latest
     /// 10,000 dead jobs for seven days.
     ///
-    /// Arguments that cannot be decoded count as a failure. An error while the worker's node shuts down does not. A lost
-    /// worker counts only from the third time in a row, when the job may be the cause; a node runs one such job at a time. For
-    /// a reminder, it counts from the second time.
+    /// Arguments that cannot be decoded count as a failure. An error while the worker's node shuts down does not. With a
+    /// limit above 1, a lost worker counts only from the third time in a row, when the job may be the cause; a node runs one
+    /// such job at a time. For a reminder, it counts from the second time.
     #[doc(alias("max_attempts", "retries"))]
     pub const fn max_failures(mut self, count: u32) -> Self {
         self.failures_max = Some(count);

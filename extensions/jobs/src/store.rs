@@ -110,7 +110,7 @@ pub trait QueueStore: fmt::Debug + Send + Sync {
 
     /// Lets a waiting or dead job run again as the attempt that a dispatcher has given up, and returns the job's options.
     ///
-    /// The job gets the worker, loses its error, and takes its key back if that is free. Nothing changes, and the result is
+    /// The job gets the worker and loses its error. A dead job has succeeded, and needs no key. Nothing changes, and the result is
     /// `None`, unless the queue has this head, and the job has the attempt, token and due time of `lost`. The default always
     /// returns `None`, so a job whose worker was cut off for longer than its lease runs again, even if it has succeeded.
     fn resume<'a>(

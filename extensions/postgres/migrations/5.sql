@@ -69,4 +69,31 @@ begin
   where id = _old.id;
 end $$;
 
+-- As in schema 4, except that it refuses a job whose coalescing key another job has taken.
+create or replace function starlings.retry_job(_queue text, _id bytea) returns boolean language plpgsql as $$
+declare
+  _key bytea;
+begin
+  select key into _key from starlings.jobs where id = _id and queue = _queue and worker is null for update;
+  if not found then
+    return false;
+  end if;
+  begin
+    update starlings.jobs set has_key = true where id = _id and key is not null and not has_key;
+  exception when unique_violation then
+    -- The variant `Unique`, a length of one or two bytes, and the prefix of a coalescing key.
+    if get_byte(_key, 0) = 0 and position(decode('00636f616c6573636500', 'hex') in _key) = 3 + get_byte(_key, 1) / 128 then
+      return false;
+    end if;
+    -- Another job has the key by now, so this one continues without it.
+    update starlings.jobs set key = null, schedule = null, zone = null where id = _id;
+  end;
+  update starlings.jobs set
+    failures = case when state = 2 then 0 else failures end,
+    due = case when state = 2 then starlings.micros() else least(due, starlings.micros()) end,
+    state = 0, is_delayed = false, revision = revision + 1
+  where id = _id;
+  return true;
+end $$;
+
 update starlings.meta set version = 5;

@@ -51,10 +51,10 @@ const SUMMARIES: &str = "
     ) counts on queue = name
     order by 1 limit 256";
 
-/// Like a step, it locks the queue's row against a takeover, and waits for no job's row.
+/// Like a step, it locks the queue's row against a takeover, and waits for no job's row. It takes no key, because that
+/// could wait for a transaction of the program.
 const RESUME: &str = "
-    update starlings.jobs job set state = 1, worker = $3, error = null, revision = revision + 1,
-        has_key = has_key or key is not null and not exists (select from starlings.jobs where queue = $1 and key = job.key and has_key)
+    update starlings.jobs job set state = 1, worker = $3, error = null, revision = revision + 1
     where exists (select from starlings.queues where name = $1 and head = $2 for share) and id = (
         select id from starlings.jobs where id = $4 and queue = $1 and worker is null and array[attempt, coalesce(token, 0), due] = $5
         for update skip locked)";

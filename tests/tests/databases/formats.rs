@@ -21,11 +21,36 @@ async fn a_database_of_schema_1_opens() -> Fallible {
         .bytes()
         .fold(0_u32, |sum, byte| sum.wrapping_mul(31).wrapping_add(byte.into()));
     assert_eq!(checksum, 3_292_604_978, "a released migration must not change");
+    open_schema(1, "", true).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_database_of_schema_4_opens_with_and_without_a_migration() -> Fallible {
+    for migrates in [false, true] {
+        open_schema(4, "update starlings.jobs set token = 7", migrates).await?;
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_database_of_schema_5_opens() -> Fallible {
+    open_schema(
+        5,
+        "update starlings.jobs set token = 7, parameters = 'to' where queue = 'mail'",
+        true,
+    )
+    .await
+}
+
+/// `additions` fills the columns that the rows of `schema-1.sql` lack.
+async fn open_schema(version: usize, additions: &str, migrates: bool) -> Fallible {
     let Some(server) = PostgresServer::start_empty().await else { return Ok(()) };
     let client = server.client().await;
-    client.batch_execute(Postgres::MIGRATIONS[0]).await?;
-    client.batch_execute(include_str!("schema-1.sql")).await?;
-    server.store().migrate().await?;
+    client.batch_execute(&Postgres::MIGRATIONS[..version].concat()).await?;
+    client.batch_execute(&[include_str!("schema-1.sql"), additions].concat()).await?;
+    if migrates {
+        server.store().migrate().await?;
+    }
     let node = node_with_jobs("new@test", &server.store()).await;
     assert_eq!(stored(&node, "a\0b").await, Some(7));
     serve_reminders(&node).await;

@@ -176,9 +176,10 @@ pub(crate) fn is_suspect(error: Option<&str>) -> bool {
 
 impl Status {
     /// Whether a dispatcher has given this attempt up, and neither another attempt nor another run of a cron job has followed.
-    pub(crate) fn may_resume(&self, attempt: AttemptId) -> bool {
+    /// A dead job has freed its key, so it resumes only to record a success.
+    pub(crate) fn may_resume(&self, attempt: AttemptId, has_succeeded: bool) -> bool {
         (self.attempt, self.token) == (attempt.number, attempt.token)
-            && !matches!(self.phase, Phase::Running { .. })
+            && (self.phase == Phase::Waiting || (self.phase == Phase::Dead && has_succeeded))
             && loss_count(self.error.as_deref()) > 0
             && (!self.is_delayed || self.failures > 0)
     }
@@ -232,7 +233,8 @@ impl Status {
             (None, _, _) if wished.is_some() => wished,
             (None, Outcome::Failed(Failure::WorkerLost(why)), _) => {
                 let count = loss_count(self.error.as_deref()).saturating_add(1);
-                let status = if count > FREE_LOSSES {
+                // A limit of 1 says that the job must not be retried.
+                let status = if count > FREE_LOSSES || circumstances.failures_max == 1 {
                     self.failed(circumstances)
                 } else {
                     self.interrupted()

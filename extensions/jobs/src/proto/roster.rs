@@ -19,6 +19,7 @@ use super::wire::{
     Assignment, Attach, AttemptId, Failure, NAMES_SEPARATOR, Orders, Outcome, Payload, READS_NAMES,
     Refusal, Report, WorkerId,
 };
+use super::wish::Wish;
 
 /// How long a disconnected worker keeps its attempts.
 pub(crate) const LEASE: Duration = Duration::from_secs(15);
@@ -57,6 +58,7 @@ struct Worker {
     session: u64,
     /// Set while the worker is disconnected.
     lease_ends_at: Option<Duration>,
+    polled_at: Duration,
     functions: Arc<BTreeSet<String>>,
     slots: usize,
     /// How many jobs it takes beyond its slots.
@@ -75,6 +77,8 @@ struct Attempt {
     worker: WorkerId,
     overdue_at: Duration,
     is_cancelled: bool,
+    /// Whether it was lost for a while, during which it could not finish its job.
+    is_resumed: bool,
     progress: Option<f32>,
 }
 
@@ -83,7 +87,7 @@ struct Attempt {
 pub(crate) struct Returned {
     pub(crate) attempt: AttemptId,
     pub(crate) worker: WorkerId,
-    has_succeeded: bool,
+    pub(crate) has_succeeded: bool,
 }
 
 /// An attempt that has ended, with its outcome.
@@ -171,6 +175,7 @@ impl Roster {
         let worker = Worker {
             session,
             lease_ends_at: None,
+            polled_at: Duration::ZERO,
             reads_names: functions.iter().any(|it| it == READS_NAMES),
             functions: Arc::new(functions.into_iter().filter(|it| it != READS_NAMES).collect()),
             slots: slots as usize,
@@ -199,6 +204,12 @@ impl Roster {
         self.workers.get(id).is_some_and(|it| it.session == session && it.lease_ends_at.is_none())
     }
 
+    pub(crate) fn note_poll(&mut self, now: Duration, id: &WorkerId) {
+        if let Some(worker) = self.workers.get_mut(id) {
+            worker.polled_at = now;
+        }
+    }
+
     pub(crate) fn report(&mut self, id: &WorkerId, report: Report) {
         for (attempt, progress) in report.progress {
             match self.attempts.get_mut(&attempt).filter(|it| it.worker == *id) {
@@ -206,7 +217,15 @@ impl Roster {
                 Some(_) | None => self.totals.ignored += 1,
             }
         }
-        for (attempt, outcome) in report.outcomes {
+        for (attempt, mut outcome) in report.outcomes {
+            if self.attempts.get(&attempt).is_some_and(|it| it.is_resumed)
+                && Wish::of(&outcome).is_none()
+                && let Outcome::Failed(failure @ (Failure::Error(_) | Failure::Panic(_))) =
+                    &mut outcome
+            {
+                let why = format!("the worker on {} returned late: {}", id.node, failure.text());
+                *failure = Failure::WorkerLost(why);
+            }
             let was_held = self.release(id, attempt);
             let is_late = was_held && !self.is_unfenced && !self.attempts.contains_key(&attempt);
             if is_late && matches!(outcome, Outcome::Succeeded(_)) {
@@ -308,13 +327,19 @@ impl Roster {
             self.remove(&id, "was disconnected for longer than its lease");
         }
         let overdue = self.attempts.iter().filter(|(_, it)| it.overdue_at <= now);
-        let overdue: Vec<_> = overdue.map(|(id, it)| (*id, it.worker.clone())).collect();
-        for (attempt, worker) in overdue {
+        let overdue: Vec<_> =
+            overdue.map(|(id, it)| (*id, it.worker.clone(), it.overdue_at)).collect();
+        for (attempt, worker, overdue_at) in overdue {
             self.cancel(attempt);
-            // The worker enforces the timeout itself, so something blocks it, which may be another job.
+            // If the worker has not polled since the timeout, another job may be what blocks it.
+            let has_polled =
+                self.workers.get(&worker).is_some_and(|it| it.polled_at + LEASE > overdue_at);
             let why = format!("the worker on {} is blocked beyond the timeout", worker.node);
-            let failure =
-                if self.is_unfenced { Failure::Timeout } else { Failure::WorkerLost(why) };
+            let failure = if self.is_unfenced || has_polled {
+                Failure::Timeout
+            } else {
+                Failure::WorkerLost(why)
+            };
             self.end(&worker, attempt, Outcome::Failed(failure));
         }
         self.turns.retain(|_, holders| holders.iter().any(|it| self.attempts.contains_key(it)));
@@ -410,8 +435,10 @@ impl Roster {
     fn add_attempt(&mut self, now: Duration, id: &WorkerId, attempt: AttemptId, timeout_ms: u64) {
         let overdue_at = (now + LEASE).saturating_add(Duration::from_millis(timeout_ms));
         let worker = id.clone();
-        self.attempts
-            .insert(attempt, Attempt { worker, overdue_at, is_cancelled: false, progress: None });
+        self.attempts.insert(
+            attempt,
+            Attempt { worker, overdue_at, is_cancelled: false, is_resumed: false, progress: None },
+        );
     }
 
     /// Takes returned attempts, but only once the outcomes by which they may have been lost are taken.
@@ -426,9 +453,9 @@ impl Roster {
             self.release(&id, attempt);
             let outcome = Outcome::Succeeded(Payload::default());
             self.totals.ignored += u64::from(!self.end(&id, attempt, outcome));
-        } else if !self.attempts.contains_key(&attempt)
-            && let Some(worker) = self.workers.get_mut(&id)
-        {
+        } else if let Some(resumed) = self.attempts.get_mut(&attempt) {
+            resumed.is_resumed = true;
+        } else if let Some(worker) = self.workers.get_mut(&id) {
             worker.orders.kill.push(attempt);
             self.with_orders.insert(id);
         }

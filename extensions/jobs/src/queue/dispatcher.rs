@@ -4,6 +4,7 @@
 //! Invariant: a worker gets a job, or an acknowledgement, only after the step for it has committed. If a step fails in any way,
 //! the dispatcher exits, and its successor reloads the running jobs from the store.
 
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -13,7 +14,7 @@ use starlings_runtime::{
     AnyPid, Cx, Down, Escaped, ExitReason, Node, Reply, Result, TaskDone, TaskRef, Timeout, actor,
 };
 use starlings_tables::TableError;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
 
 use super::Queue;
 use crate::attached::{Leaving, Tick, Workers, leaving};
@@ -380,16 +381,13 @@ impl Dispatcher {
             self.confirmable = self.workers.take_confirmable();
         }
         Step {
-            head,
             must_confirm: !self.confirmable.is_empty(),
             lease,
-            is_leaving: node.is_leaving(),
-            peer_count: peer_count(node),
             ended,
             offers,
             room: room.min(STEP_JOBS_MAX),
             rate: self.settings.rate,
-            random: node.platform().random(),
+            ..renewal(head, node)
         }
     }
 
@@ -417,10 +415,42 @@ async fn take_over(
 ) -> Result<Option<Legacy>, TableError> {
     let Some(inheritance) = store.take_over(takeover).await? else { return Ok(None) };
     let time = micros(node.platform().wall_clock());
-    let ordering =
-        if is_ordered { Some(Ordering::load(store, &inheritance, time).await?) } else { None };
-    let keys = if let Some(keys) = store.running_keys() { keys.await? } else { Vec::new() };
-    Ok(Some((inheritance, ordering, keys)))
+    let mut head = inheritance.head.clone();
+    let (ordering, keys) = {
+        let mut load = pin!(async {
+            let ordering = if is_ordered {
+                Some(Ordering::load(store, &inheritance, time).await?)
+            } else {
+                None
+            };
+            let keys = if let Some(keys) = store.running_keys() { keys.await? } else { Vec::new() };
+            Ok::<_, TableError>((ordering, keys))
+        });
+        // With very many reminders, loading takes longer than a lease.
+        loop {
+            match timeout(CHECK_INTERVAL, &mut load).await {
+                Ok(loaded) => break loaded?,
+                Err(_) => head = store.step(&renewal(head, node)).await?.head,
+            }
+        }
+    };
+    Ok(Some((Inheritance { head, ..inheritance }, ordering, keys)))
+}
+
+/// A step that only renews the lease.
+fn renewal(head: Head, node: &Node) -> Step {
+    Step {
+        head,
+        must_confirm: false,
+        lease: Lease::Renew,
+        is_leaving: node.is_leaving(),
+        peer_count: peer_count(node),
+        ended: Vec::new(),
+        offers: Vec::new(),
+        room: 0,
+        rate: None,
+        random: node.platform().random(),
+    }
 }
 
 /// Commits a step, and then resumes those of the returned attempts that no other attempt has followed.
@@ -433,7 +463,11 @@ async fn commit(
     let head = &stepped.head;
     let resume = |it: Returned| async move {
         let job = it.attempt.job;
-        let options = match store.job(job).await?.filter(|status| status.may_resume(it.attempt)) {
+        let options = match store
+            .job(job)
+            .await?
+            .filter(|status| status.may_resume(it.attempt, it.has_succeeded))
+        {
             Some(lost) => store.resume(head, job, &lost, &it.worker).await?,
             None => None,
         };

@@ -167,7 +167,8 @@ impl QueueRows {
         self.statuses.set(tx, &id.to_bytes(), Some(encode(&status)))
     }
 
-    /// Makes a waiting or dead job due at once. Returns `false` if there is no such job, or if it is running.
+    /// Makes a waiting or dead job due at once. Returns `false` if there is no such job, if it is running, or if
+    /// another job has taken its coalescing key.
     fn retry(&self, tx: &mut Tx<'_>, id: JobId, now: Micros) -> Result<bool, TableError> {
         let Some(before) = self.status(tx, id)? else { return Ok(false) };
         let mut after = Status { phase: Phase::Waiting, is_delayed: false, ..before.clone() };
@@ -176,20 +177,26 @@ impl QueueRows {
             Phase::Waiting => after.due = before.due.min(now),
             Phase::Dead => after = Status { due: now, failures: 0, ..after },
         }
-        self.take_key_back(tx, id)?;
+        if !self.take_key_back(tx, id)? {
+            return Ok(false);
+        }
         self.set_status(tx, id, Some(&before), Some(&after)).map(|()| true)
     }
 
     /// If another job has the key by now, this job continues without one. Otherwise it would count as replaced.
-    pub(super) fn take_key_back(&self, tx: &mut Tx<'_>, id: JobId) -> Result<(), TableError> {
-        let Some(key) = self.options(tx, id)?.key else { return Ok(()) };
+    /// Returns `false` if it must not, because the two jobs must not overlap.
+    fn take_key_back(&self, tx: &mut Tx<'_>, id: JobId) -> Result<bool, TableError> {
+        let Some(key) = self.options(tx, id)?.key else { return Ok(true) };
         if self.holder(tx, &key)?.is_none_or(|holder| holder == id) {
-            return self.keys.set(tx, &encode(&key), Some(id.to_bytes().to_vec()));
+            return self.keys.set(tx, &encode(&key), Some(id.to_bytes().to_vec())).map(|()| true);
+        }
+        if key.coalescing().is_some() {
+            return Ok(false);
         }
         let super::SpecRow { mut spec, parameters } = self.spec(tx, id)?;
         spec.options.key = None;
         spec.options.schedule = None;
-        self.specs.set(tx, &id.to_bytes(), Some(encode(&(spec, parameters))))
+        self.specs.set(tx, &id.to_bytes(), Some(encode(&(spec, parameters)))).map(|()| true)
     }
 
     fn set_paused(&self, tx: &mut Tx<'_>, is_paused: bool) -> Result<(), TableError> {

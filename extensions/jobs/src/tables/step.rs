@@ -54,7 +54,6 @@ impl QueueRows {
         }
         let phase = Phase::Running { worker: worker.clone(), decision: None };
         self.set_status(tx, job, Some(lost), Some(&Status { phase, error: None, ..lost.clone() }))?;
-        self.take_key_back(tx, job)?;
         self.options(tx, job).map(Some)
     }
 

@@ -160,9 +160,9 @@ impl Attempts {
         self.outcomes.push_back((attempt, outcome));
     }
 
-    /// Whether an attempt is running, or waits for a slot.
+    /// Whether an attempt is running, or waits for a slot. One that was stopped does not count, since it may block for ever.
     pub(super) fn is_active(&self, attempt: AttemptId) -> bool {
-        self.running.contains_key(&attempt)
+        self.running.get(&attempt).is_some_and(|it| it.keep_running.is_some())
             || self.prefetched.iter().any(|it| it.assignment.attempt == attempt)
     }
 

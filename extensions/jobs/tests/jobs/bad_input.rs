@@ -131,3 +131,17 @@ async fn dead_jobs_make_room_for_new_ones() -> Fallible {
     assert_eq!(queue.dead_jobs(1000).await?.len(), 1000);
     Ok(())
 }
+
+#[test]
+fn a_node_that_has_shut_down_refuses_jobs_as_closed() {
+    simulate(async |world| {
+        let node = crate::common::Cluster::start(&world).await?.voters().remove(0);
+        let earlier = node.queue(QUEUE);
+        node.shutdown().await;
+        for queue in [earlier, node.queue(QUEUE)] {
+            let outcome = queue.add(work, (1, Succeed)).await;
+            assert!(matches!(outcome, Err(JobError::Table(TableError::Closed))), "{outcome:?}");
+        }
+        Ok(())
+    });
+}

@@ -2,7 +2,7 @@
 
 use tokio::time::sleep;
 
-use crate::common::Task::{Sleep, Succeed};
+use crate::common::Task::{Fail, Sleep, Succeed};
 use crate::common::{Cluster, DAY, most_at_once, secs, simulate};
 
 // promise: job.coalesce: Jobs with one `coalesce` key do not overlap unless a worker is lost, and the latest one runs last.
@@ -39,6 +39,21 @@ fn a_key_holds_up_only_its_own_jobs_and_only_until_the_running_one_is_cancelled(
         cluster.queue().cancel(first).await?;
         cluster.until_empty().await;
         assert_eq!(cluster.log.labels(), [1, 4, 3]);
+        Ok(())
+    });
+}
+
+#[test]
+fn a_dead_job_is_not_retried_while_another_has_its_key() {
+    simulate(async |world| {
+        let cluster = Cluster::start(&world).await?;
+        cluster.worker("w", 2).await?;
+        let dead = cluster.add(1, Fail(1)).coalesce("key").max_failures(1).await?;
+        cluster.until_empty().await;
+        cluster.add(2, Sleep(secs(60))).coalesce("key").await?;
+        assert!(!cluster.queue().retry(dead).await?);
+        cluster.until_empty().await;
+        assert!(cluster.queue().retry(dead).await?);
         Ok(())
     });
 }

@@ -99,13 +99,14 @@ async fn a_run_that_a_new_schedule_drops_does_not_leave_its_number_to_the_next()
 
 /// The test writes what a dispatcher leaves that has given the attempt up, and then has another one take over.
 #[tokio::test(flavor = "multi_thread")]
-async fn an_attempt_that_was_given_up_resumes_even_if_its_job_is_dead() -> Fallible {
+async fn an_attempt_that_was_given_up_resumes() -> Fallible {
     let Some(server) = PostgresServer::start().await else { return Ok(()) };
     let node = start("a@test", &server).await?;
     let mut attempts = serve(&node).await?;
     let id = node.queue(QUEUE).add(shown, ()).unique("key").await?;
     let running = attempts.next().await?;
-    let loss = "update starlings.jobs set state = 2, worker = null, has_key = false, error = 'lost its worker (3): ';
+    let loss =
+        "update starlings.jobs set state = 0, worker = null, error = 'lost its worker (1): ';
         update starlings.queues set head = null";
     server.client().await.batch_execute(loss).await?;
     let resumed = "select count(*) from starlings.jobs where state = 1 and has_key and attempt = 1";
@@ -133,5 +134,38 @@ async fn a_job_waits_for_the_running_one_with_its_key_even_after_a_takeover() ->
     let latest = add_waiting().await?;
     drop(running);
     assert_eq!(attempts.next().await?.job.id(), latest);
+    Ok(())
+}
+
+/// The test makes the job die just before it succeeds.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_late_success_does_not_wait_for_a_transaction_that_takes_its_key() -> Fallible {
+    let Some(server) = PostgresServer::start().await else { return Ok(()) };
+    let (node, client) = (start("a@test", &server).await?, server.client().await);
+    let mut attempts = serve(&node).await?;
+    let add = || node.queue(QUEUE).add(shown, ()).unique("key");
+    let id = add().await?;
+    let running = attempts.next().await?;
+    let death = "update starlings.jobs set state = 2, worker = null, has_key = false, error = 'lost its worker (3): '";
+    client.batch_execute(death).await?;
+    client.batch_execute("begin").await?;
+    execute(&client, &server.store().enqueue(add())?).await?;
+    server.client().await.batch_execute("update starlings.queues set head = null").await?;
+    drop(running);
+    until_gone(&node, id).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_dead_job_is_not_retried_while_another_has_its_coalescing_key() -> Fallible {
+    let Some(server) = PostgresServer::start().await else { return Ok(()) };
+    let (node, client) = (start("a@test", &server).await?, server.client().await);
+    let queue = node.queue(QUEUE);
+    for key in ["key".to_owned(), "k".repeat(200)] {
+        let dead = queue.add(shown, ()).coalesce(&key).await?;
+        client.batch_execute("update starlings.jobs set state = 2, has_key = false").await?;
+        let newer = queue.add(shown, ()).coalesce(&key).await?;
+        assert!(!queue.retry(dead).await?);
+        assert!(queue.cancel(newer).await? && queue.retry(dead).await?);
+    }
     Ok(())
 }

@@ -86,7 +86,10 @@ fn a_lost_attempt_of_a_cron_job_cannot_resume_once_its_run_is_over() {
     let suspect = Status { error: Some(format!("{LOST}2): ")), ..running(0) };
     let attempt = suspect.running_attempt(JobId::new(0, 1)).unwrap();
     let after = |next| suspect.after(&lost, at(NOW, Recurrence::Next(next))).unwrap();
-    assert_eq!([NOW + DAY, NOW + 1].map(|next| after(next).may_resume(attempt)), [true, false]);
+    assert_eq!(
+        [NOW + DAY, NOW + 1].map(|next| after(next).may_resume(attempt, true)),
+        [true, false]
+    );
 }
 
 #[test]
