@@ -6,14 +6,16 @@
 //!                └─ the child, on the inner node ◀┘
 //! ```
 //!
-//! Invariant: only the requests of workers cross, and only for the listed queues and pools. They contain no pids.
+//! Invariant: only the requests of workers cross, and only for the listed queues and pools. They contain no pids. The
+//! outer node admits nothing for built-in actors but calls to the relay, so a worker cannot make the child on the inner node exit.
 
 mod relay;
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use starlings_core::nodes::listens_as_member;
+use starlings_core::nodes::{listens_as_member, share_a_cookie};
+use starlings_runtime::service::{Lasting, Problem};
 use starlings_runtime::{
     ChildSpec, Cx, Down, ExitReason, Node, Pid, Result, Shutdown, TaskDone, actor, spec,
 };
@@ -22,7 +24,7 @@ use tokio::time::timeout;
 use crate::endpoint::Source;
 use crate::error::JobError;
 use crate::worker::{REPORT_TIME, SHUTDOWN_DEFAULT};
-use relay::{Close, Interrupt};
+use relay::Close;
 pub(crate) use relay::{Relay, RelayMethods};
 
 /// The local name of the relay on the outer node.
@@ -32,11 +34,14 @@ pub(crate) const NAME: &str = "starlings.gateway";
 ///
 /// The gateway uses a second node in the same process, the *outer* node, which is hidden and has its own cookie and transport.
 /// Remote workers connect to that node, and so never learn the cluster's cookie or hold a replica. They can read and complete the
-/// jobs of the listed queues, and can stop the gateway or take each other's jobs, so use one gateway for each group of workers
-/// that trust each other.
+/// jobs of the listed queues, and can take each other's jobs, so use one gateway for each group of workers that trust each other.
 ///
-/// Give a gateway its own supervisor, with a backoff and a generous restart limit. A hostile worker can also shut the
-/// outer node down, and the gateway then fails to start until its supervisor gives up.
+/// Once a gateway has started on the outer node, that node is restricted until it shuts down. Its peers cannot inspect it, or
+/// message, monitor or stop its supervisors and other built-in actors, and their attempts are reported there as the error
+/// `NotAdmitted`. They can still use, and stop, the program's own actors on that node, and use the types and functions that
+/// its builder lists. Start the gateway soon after the outer node, which is unrestricted until then.
+///
+/// If the outer node accepts a cookie of the cluster, the gateway starts, and reports the error `GatewayCookie`.
 ///
 /// Any transport works, and each worker's node needs a name of its own. The outer node must be hidden, so that a worker
 /// can neither make it dial other addresses nor share groups and caches with it. If the process has
@@ -71,8 +76,8 @@ impl Gateway {
         self
     }
 
-    /// Sets how long running jobs may continue once the gateway is stopped: 5 s by default. They are then interrupted, and a
-    /// durable job goes to another worker without counting a failure.
+    /// Sets how long the gateway waits for running jobs once it is stopped: 5 s by default. Longer jobs continue on their
+    /// workers, which report them through the gateway's next instance.
     pub const fn shutdown(mut self, time: Duration) -> Self {
         self.shutdown = time;
         self
@@ -118,6 +123,15 @@ impl Owner {
                 "the outer node of a gateway must be hidden, or workers could make it dial any address: call `hidden` on its builder",
             ));
         }
+        if share_a_cookie(&outer, cx.node()) {
+            starlings_runtime::report_error!(
+                cx.node(),
+                Problem::error("GatewayCookie", outer.name().as_str(), &"").lasting(Lasting::UntilRestart),
+                "a gateway's outer node accepts the cluster's cookie, so its workers can join the cluster: give that node and its workers another cookie",
+                outer = %outer.name()
+            );
+        }
+        outer.admit_only_calls_to(NAME);
         let relay = outer.spawn::<Relay>((cx.node().clone(), cx.pid().into(), allowed));
         let relay = relay.await.map_err(ExitReason::error)?;
         let owner = Self { outer, relay, shutdown };
@@ -138,8 +152,6 @@ impl Owner {
         self.outer.notify(self.relay.any(), Close);
         let _ =
             timeout(cx.node().grace_period(self.shutdown), self.outer.monitor(&self.relay)).await;
-        self.outer.notify(self.relay.any(), Interrupt);
-        let _ = timeout(REPORT_TIME, self.outer.monitor(&self.relay)).await;
         self.outer.kill(&self.relay);
         self.outer.monitor(&self.relay).await;
     }

@@ -2,10 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use futures_util::FutureExt as _;
+use futures_util::future::join_all;
 use starlings_runtime::service::DrainHold;
 use starlings_runtime::{
-    AnyPid, CallError, Cx, Down, ExitReason, Node, Origin, PendingCall, Reply, Result, TaskDone,
-    Timeout, actor,
+    AnyPid, CallError, Cx, Down, ExitReason, Node, Origin, Reply, Result, TaskDone, Timeout, actor,
 };
 
 use crate::endpoint::{Endpoint, Source};
@@ -30,7 +31,6 @@ pub(crate) struct Relay {
     sessions: BTreeMap<AnyPid, Session>,
     calls: usize,
     is_closing: bool,
-    is_interrupting: bool,
     /// The sessions that were disconnected with attempts, until their leases end.
     awaited: BTreeMap<AnyPid, Session>,
 }
@@ -44,17 +44,11 @@ struct Session {
     attempts: BTreeMap<AttemptId, Option<DrainHold>>,
     /// Runs from the moment at which the worker or the dispatcher was lost.
     lease: Option<Timeout>,
-    /// Whether the worker was told that its pool has moved. It then only finishes its calls, with the dispatcher that gave them.
-    has_moved: bool,
 }
 
 /// Tells the relay to pass on no more jobs, and to exit when its workers have reported theirs.
 #[derive(Debug)]
 pub(super) struct Close;
-
-/// Tells a closing relay to have the running jobs interrupted, so that they do not count as failed.
-#[derive(Debug)]
-pub(super) struct Interrupt;
 
 #[derive(Debug)]
 struct LeaseEnded(AnyPid);
@@ -63,6 +57,8 @@ struct LeaseEnded(AnyPid);
 struct Answered {
     worker: AnyPid,
     reported: Vec<AttemptId>,
+    /// The number of the session, if its dispatcher has exited.
+    orphaned: Option<u64>,
     /// `None` if the dispatcher could not be reached.
     response: Option<Response>,
     reply: Reply<Response>,
@@ -78,7 +74,6 @@ impl Relay {
             sessions: BTreeMap::new(),
             calls: 0,
             is_closing: false,
-            is_interrupting: false,
             awaited: BTreeMap::new(),
         }
     }
@@ -116,34 +111,34 @@ impl Relay {
             }
             Body::Attach(_) | Body::Poll | Body::Interrupt => {}
         }
+        let number = request.session;
         // Sent from the actor, so that the notice of a lost worker cannot overtake it.
-        let interrupts = self.is_interrupting && matches!(request.body, Body::Attach(_));
-        let interruption = interrupts.then(|| Request { body: Body::Interrupt, ..request.clone() });
-        let call = endpoint.send(self.owner.clone(), request);
-        if let Some(request) = interruption {
-            cx.task(answered(vec![endpoint.send(self.owner.clone(), request)]));
-        }
+        let call = endpoint.exchange(&self.inner, &source, self.owner.clone(), request);
         self.calls += 1;
         cx.task(async move {
-            let response = match call.await {
-                Err(CallError::NoProc | CallError::Down(_)) => Some(Err(Refusal::Detached)),
-                outcome => outcome.ok(),
+            let (response, orphaned) = match call.await {
+                Err(CallError::NoProc | CallError::Down(_)) => {
+                    (Some(Err(Refusal::Detached)), Some(number))
+                }
+                outcome => (outcome.ok(), None),
             };
-            Answered { worker: pid, reported, response, reply }
+            Answered { worker: pid, reported, orphaned, response, reply }
         });
     }
 
     #[info]
     fn answered(&mut self, done: TaskDone<Answered>, cx: &mut Cx<Self>) -> Result<()> {
-        let Answered { worker, reported, response, reply } = done.result?;
+        let Answered { worker, reported, orphaned, response, reply } = done.result?;
         self.calls -= 1;
+        if let Some(session) =
+            self.sessions.get_mut(&worker).filter(|it| Some(it.number) == orphaned)
+        {
+            session.forget_pool_calls();
+        }
         let Some(mut response) = response else {
             reply.fail(CallError::Timeout);
             return Ok(());
         };
-        if let (Some(session), Err(Refusal::Moved)) = (self.sessions.get_mut(&worker), &response) {
-            session.has_moved = true;
-        }
         if let (Some(session), Ok(orders)) = (self.sessions.get_mut(&worker), &response) {
             session.add_attempts(orders.start.iter().map(|it| it.attempt), &self.inner);
             for attempt in &reported {
@@ -177,8 +172,7 @@ impl Relay {
     fn lease_ended(&mut self, ended: LeaseEnded, cx: &mut Cx<Self>) {
         self.awaited.remove(&ended.0);
         if let Some(session) = self.sessions.get_mut(&ended.0) {
-            // Nobody waits for the calls of a pool that is gone.
-            session.attempts.retain(|_, hold| hold.is_none());
+            session.forget_pool_calls();
         }
         self.exit_if_closed(cx);
     }
@@ -187,13 +181,13 @@ impl Relay {
     fn asked_to_close(&mut self, _close: Close, cx: &mut Cx<Self>) {
         self.is_closing = true;
         let withdrawal = Body::Report(Report { slots: Some(0), ..Report::default() });
-        cx.task(answered(self.send_for_all(&withdrawal)));
-    }
-
-    #[info]
-    fn asked_to_interrupt(&mut self, _interrupt: Interrupt, cx: &mut Cx<Self>) {
-        self.is_interrupting = true;
-        cx.task(answered(self.send_for_all(&Body::Interrupt)));
+        let send = |Session { worker, number, endpoint, .. }: &Session| {
+            let request =
+                Request { worker: worker.clone(), session: *number, body: withdrawal.clone() };
+            endpoint.send(self.owner.clone(), request)
+        };
+        let calls = join_all(self.sessions.values().map(send));
+        cx.task(calls.map(|_| Close));
     }
 
     #[info]
@@ -203,17 +197,6 @@ impl Relay {
 }
 
 impl Relay {
-    /// Sends a request in the name of each worker.
-    fn send_for_all(&self, body: &Body) -> Vec<PendingCall<Response>> {
-        let send = |Session { worker, number, endpoint, .. }: &Session| {
-            endpoint.send(
-                self.owner.clone(),
-                Request { worker: worker.clone(), session: *number, body: body.clone() },
-            )
-        };
-        self.sessions.values().map(send).collect()
-    }
-
     fn exit_if_closed(&self, cx: &Cx<Self>) {
         if self.is_closing
             && self.awaited.is_empty()
@@ -239,11 +222,11 @@ impl Relay {
         let Body::Attach(attach) = &request.body else {
             return known.map(|session| session.endpoint.clone()).ok_or(Refusal::Detached);
         };
-        // A worker that still offers slots has missed the news of the move, and looks for the current dispatcher.
-        let has_moved = |it: &&Session| it.has_moved && attach.slots == 0;
-        let moved = known.or_else(|| self.awaited.get(pid)).filter(has_moved);
-        let former = moved.map(|it| it.endpoint.clone());
-        let has_moved = former.is_some();
+        // A pool's call is tied to the dispatcher that gave it. A worker that offers slots looks for the current dispatcher.
+        let has_calls =
+            |it: &&Session| matches!(it.endpoint, Endpoint::Pool(_)) && !it.attempts.is_empty();
+        let tied = known.or_else(|| self.awaited.get(pid)).filter(has_calls);
+        let former = tied.filter(|_| attach.slots == 0).map(|it| it.endpoint.clone());
         let Some(endpoint) = former.or_else(|| Endpoint::find(&self.inner, source)) else {
             if let Some(session) = self.sessions.get_mut(pid) {
                 session.lease.get_or_insert_with(|| cx.timeout(LEASE, LeaseEnded(pid.clone())));
@@ -269,7 +252,6 @@ impl Relay {
             endpoint: endpoint.clone(),
             attempts: BTreeMap::new(),
             lease: None,
-            has_moved,
         };
         session.add_attempts(attach.attempts.iter().copied(), &self.inner);
         // A drain that has begun to wait does not wait for new holds.
@@ -289,17 +271,15 @@ impl Relay {
 }
 
 impl Session {
+    /// Nobody waits for the calls of a pool that is gone.
+    fn forget_pool_calls(&mut self) {
+        self.attempts.retain(|_, hold| hold.is_none());
+    }
+
     fn add_attempts(&mut self, attempts: impl Iterator<Item = AttemptId>, inner: &Node) {
         let is_of_pool = matches!(self.endpoint, Endpoint::Pool(_));
         self.attempts.extend(attempts.map(|it| (it, is_of_pool.then(|| inner.hold_drain()))));
     }
-}
-
-async fn answered(calls: Vec<PendingCall<Response>>) -> Close {
-    for call in calls {
-        let _ = call.await;
-    }
-    Close
 }
 
 /// Refuses what no `Worker` sends.

@@ -4,6 +4,7 @@
 //! - Each attempt that is assigned or inherited ends exactly once.
 //! - An attempt ends only when its worker reports it, is known not to have it, has exited, or has been disconnected for
 //!   [`LEASE`], or when its timeout has been exceeded by as much. The dispatcher of the reminders ends leases early.
+//! - An attempt that a worker has, but the roster has not, is stopped only after the store has refused to resume it.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -13,9 +14,12 @@ use serde::{Deserialize, Serialize};
 
 use super::id::JobId;
 use super::picking::Offer;
+use super::postponement::Cause;
 use super::wire::{
-    Assignment, Attach, AttemptId, Failure, Orders, Outcome, Refusal, Report, WorkerId,
+    Assignment, Attach, AttemptId, Failure, NAMES_SEPARATOR, Orders, Outcome, Payload, READS_NAMES,
+    Refusal, Report, WorkerId,
 };
+use super::wish::Wish;
 
 /// How long a disconnected worker keeps its attempts.
 pub(crate) const LEASE: Duration = Duration::from_secs(15);
@@ -39,6 +43,11 @@ pub(crate) struct Roster {
     /// The attempts whose outcomes the dispatcher has yet to record, the oldest first.
     ended: VecDeque<Ended>,
     ended_count: u64,
+    /// The attempts that the store is to be asked about.
+    returned: VecDeque<Returned>,
+    /// The attempts that exclude each other, by a coalescing key or, for suspects, by their node. Those that have ended do not
+    /// count, and are removed lazily.
+    turns: BTreeMap<String, Vec<AttemptId>>,
     /// The workers that may have orders to fetch.
     with_orders: BTreeSet<WorkerId>,
     totals: Totals,
@@ -49,6 +58,7 @@ struct Worker {
     session: u64,
     /// Set while the worker is disconnected.
     lease_ends_at: Option<Duration>,
+    polled_at: Duration,
     functions: Arc<BTreeSet<String>>,
     slots: usize,
     /// How many jobs it takes beyond its slots.
@@ -57,6 +67,7 @@ struct Worker {
     is_leaving: bool,
     /// The attempts that occupy its slots, including stale ones that are being killed.
     held: BTreeSet<AttemptId>,
+    reads_names: bool,
     /// What it has not fetched yet.
     orders: Orders,
 }
@@ -66,7 +77,17 @@ struct Attempt {
     worker: WorkerId,
     overdue_at: Duration,
     is_cancelled: bool,
+    /// Whether it was lost for a while, during which it could not finish its job.
+    is_resumed: bool,
     progress: Option<f32>,
+}
+
+/// An attempt that a worker still has, or has completed, although this dispatcher or an earlier one has ended it.
+#[derive(Debug)]
+pub(crate) struct Returned {
+    pub(crate) attempt: AttemptId,
+    pub(crate) worker: WorkerId,
+    pub(crate) has_succeeded: bool,
 }
 
 /// An attempt that has ended, with its outcome.
@@ -101,6 +122,7 @@ pub(crate) struct WorkerSummary {
     pub(crate) is_connected: bool,
     pub(crate) slots: usize,
     pub(crate) running: usize,
+    pub(crate) functions: Arc<BTreeSet<String>>,
 }
 
 /// Requests of workers.
@@ -130,10 +152,15 @@ impl Roster {
             Some(_) | None => {}
         }
         let held: BTreeSet<_> = attempts.into_iter().collect();
-        let is_wanted = |attempt: &AttemptId| {
-            self.attempts.get(attempt).is_some_and(|it| it.worker == *id && !it.is_cancelled)
-        };
-        let kill = held.iter().copied().filter(|attempt| !is_wanted(attempt)).collect();
+        let mut kill = Vec::new();
+        self.returned.retain(|it| it.worker != *id || it.has_succeeded);
+        for &attempt in &held {
+            match self.attempts.get(&attempt) {
+                Some(known) if known.worker == *id && !known.is_cancelled => {}
+                None if !self.is_unfenced => self.note_returned(id, attempt, false),
+                Some(_) | None => kill.push(attempt),
+            }
+        }
         self.withdraw_offer(id);
         let earlier = self.workers.remove(id).unwrap_or_default();
         for missing in earlier.held.difference(&held) {
@@ -148,7 +175,9 @@ impl Roster {
         let worker = Worker {
             session,
             lease_ends_at: None,
-            functions: Arc::new(functions.into_iter().collect()),
+            polled_at: Duration::ZERO,
+            reads_names: functions.iter().any(|it| it == READS_NAMES),
+            functions: Arc::new(functions.into_iter().filter(|it| it != READS_NAMES).collect()),
             slots: slots as usize,
             prefetch: 0,
             is_leaving: false,
@@ -175,6 +204,12 @@ impl Roster {
         self.workers.get(id).is_some_and(|it| it.session == session && it.lease_ends_at.is_none())
     }
 
+    pub(crate) fn note_poll(&mut self, now: Duration, id: &WorkerId) {
+        if let Some(worker) = self.workers.get_mut(id) {
+            worker.polled_at = now;
+        }
+    }
+
     pub(crate) fn report(&mut self, id: &WorkerId, report: Report) {
         for (attempt, progress) in report.progress {
             match self.attempts.get_mut(&attempt).filter(|it| it.worker == *id) {
@@ -182,11 +217,22 @@ impl Roster {
                 Some(_) | None => self.totals.ignored += 1,
             }
         }
-        for (attempt, outcome) in report.outcomes {
-            if let Some(worker) = self.workers.get_mut(id) {
-                worker.held.remove(&attempt);
+        for (attempt, mut outcome) in report.outcomes {
+            if self.attempts.get(&attempt).is_some_and(|it| it.is_resumed)
+                && Wish::of(&outcome).is_none()
+                && let Outcome::Failed(failure @ (Failure::Error(_) | Failure::Panic(_))) =
+                    &mut outcome
+            {
+                let why = format!("the worker on {} returned late: {}", id.node, failure.text());
+                *failure = Failure::WorkerLost(why);
             }
-            self.totals.ignored += u64::from(!self.end(id, attempt, outcome));
+            let was_held = self.release(id, attempt);
+            let is_late = was_held && !self.is_unfenced && !self.attempts.contains_key(&attempt);
+            if is_late && matches!(outcome, Outcome::Succeeded(_)) {
+                self.note_returned(id, attempt, true);
+            } else {
+                self.totals.ignored += u64::from(!self.end(id, attempt, outcome));
+            }
         }
         let Some(worker) = self.workers.get_mut(id) else { return };
         worker.prefetch = report.prefetch as usize;
@@ -195,6 +241,15 @@ impl Roster {
             Some(slots) => worker.slots = slots as usize,
             None => {}
         }
+    }
+
+    /// Frees the slot of an attempt. Returns `false` if it had none.
+    fn release(&mut self, id: &WorkerId, attempt: AttemptId) -> bool {
+        self.workers.get_mut(id).is_some_and(|worker| worker.held.remove(&attempt))
+    }
+
+    fn note_returned(&mut self, id: &WorkerId, attempt: AttemptId, has_succeeded: bool) {
+        self.returned.push_back(Returned { attempt, worker: id.clone(), has_succeeded });
     }
 
     /// Takes the orders for a worker, if there are any.
@@ -207,6 +262,9 @@ impl Roster {
             before < MESSAGE_BYTES
         };
         let count = start.iter().take_while(fits).count();
+        let suspects = self.turns.get(&id.node).into_iter().flatten();
+        let suspects = suspects.filter(|id| start.iter().take(count).any(|it| it.attempt == **id));
+        kill.extend(suspects.map(|it| it.suspect_mark()));
         let orders = Orders { start: start.drain(..count).collect(), kill: std::mem::take(kill) };
         (count > 0 || !orders.kill.is_empty()).then_some(orders)
     }
@@ -229,7 +287,7 @@ impl Roster {
         }
     }
 
-    /// Removes a worker that runs nothing any more. Its attempts have failed.
+    /// Removes a worker that runs nothing any more. Its attempts are lost.
     pub(crate) fn remove(&mut self, id: &WorkerId, what_happened: &str) {
         self.withdraw_offer(id);
         let Some(worker) = self.workers.remove(id) else { return };
@@ -269,11 +327,22 @@ impl Roster {
             self.remove(&id, "was disconnected for longer than its lease");
         }
         let overdue = self.attempts.iter().filter(|(_, it)| it.overdue_at <= now);
-        let overdue: Vec<_> = overdue.map(|(id, it)| (*id, it.worker.clone())).collect();
-        for (attempt, worker) in overdue {
+        let overdue: Vec<_> =
+            overdue.map(|(id, it)| (*id, it.worker.clone(), it.overdue_at)).collect();
+        for (attempt, worker, overdue_at) in overdue {
             self.cancel(attempt);
-            self.end(&worker, attempt, Outcome::Failed(Failure::Timeout));
+            // If the worker has not polled since the timeout, another job may be what blocks it.
+            let has_polled =
+                self.workers.get(&worker).is_some_and(|it| it.polled_at + LEASE > overdue_at);
+            let why = format!("the worker on {} is blocked beyond the timeout", worker.node);
+            let failure = if self.is_unfenced || has_polled {
+                Failure::Timeout
+            } else {
+                Failure::WorkerLost(why)
+            };
+            self.end(&worker, attempt, Outcome::Failed(failure));
         }
+        self.turns.retain(|_, holders| holders.iter().any(|it| self.attempts.contains_key(it)));
     }
 }
 
@@ -314,7 +383,7 @@ impl Roster {
     }
 
     /// Gives an attempt to a worker. If the worker takes no more jobs, the attempt ends at once.
-    pub(crate) fn assign(&mut self, now: Duration, id: &WorkerId, assignment: Assignment) {
+    pub(crate) fn assign(&mut self, now: Duration, id: &WorkerId, mut assignment: Assignment) {
         let attempt = assignment.attempt;
         self.add_attempt(now, id, attempt, assignment.timeout_ms);
         let Some(worker) = self.workers.get_mut(id).filter(|worker| worker.slots > 0) else {
@@ -322,8 +391,26 @@ impl Roster {
             return;
         };
         worker.held.insert(attempt);
+        if !worker.reads_names
+            && let Some(end) = assignment.function.find(NAMES_SEPARATOR)
+        {
+            assignment.function.truncate(end);
+        }
         worker.orders.start.push(assignment);
         self.with_orders.insert(id.clone());
+    }
+
+    /// Gives an attempt a turn, or returns its postponement if another attempt has that turn.
+    pub(crate) fn take_turn(
+        &mut self,
+        turn: &str,
+        attempt: AttemptId,
+        cause: Cause,
+    ) -> Option<Outcome> {
+        let holders = self.turns.entry(turn.to_owned()).or_default();
+        holders.retain(|it| self.attempts.contains_key(it));
+        holders.push(attempt);
+        (holders.len() > 1).then(|| cause.outcome())
     }
 
     /// Ends an attempt that no worker gets.
@@ -348,15 +435,29 @@ impl Roster {
     fn add_attempt(&mut self, now: Duration, id: &WorkerId, attempt: AttemptId, timeout_ms: u64) {
         let overdue_at = (now + LEASE).saturating_add(Duration::from_millis(timeout_ms));
         let worker = id.clone();
-        self.attempts
-            .insert(attempt, Attempt { worker, overdue_at, is_cancelled: false, progress: None });
+        self.attempts.insert(
+            attempt,
+            Attempt { worker, overdue_at, is_cancelled: false, is_resumed: false, progress: None },
+        );
     }
 
-    /// Has a worker stop all its attempts.
-    pub(crate) fn interrupt(&mut self, id: &WorkerId) {
-        self.withdraw_offer(id);
-        for attempt in self.workers.get(id).map(|worker| worker.held.clone()).unwrap_or_default() {
-            self.cancel(attempt);
+    /// Takes returned attempts, but only once the outcomes by which they may have been lost are taken.
+    pub(crate) fn take_returned(&mut self, count_max: usize) -> Vec<Returned> {
+        let count = if self.ended.is_empty() { count_max.min(self.returned.len()) } else { 0 };
+        self.returned.drain(..count).collect()
+    }
+
+    /// Completes a returned attempt, which must have been inherited if the store has resumed it. Otherwise it is stale.
+    pub(crate) fn settle(&mut self, Returned { attempt, worker: id, has_succeeded }: Returned) {
+        if has_succeeded {
+            self.release(&id, attempt);
+            let outcome = Outcome::Succeeded(Payload::default());
+            self.totals.ignored += u64::from(!self.end(&id, attempt, outcome));
+        } else if let Some(resumed) = self.attempts.get_mut(&attempt) {
+            resumed.is_resumed = true;
+        } else if let Some(worker) = self.workers.get_mut(&id) {
+            worker.orders.kill.push(attempt);
+            self.with_orders.insert(id);
         }
     }
 
@@ -418,6 +519,10 @@ impl Roster {
         self.attempts.len() + self.ended.len()
     }
 
+    pub(crate) fn has_returned(&self) -> bool {
+        !self.returned.is_empty()
+    }
+
     /// Whether a connected worker has attempts, and takes no more jobs because it shuts down.
     pub(crate) fn has_draining_worker(&self) -> bool {
         self.workers
@@ -460,6 +565,7 @@ impl Roster {
             is_connected: worker.lease_ends_at.is_none(),
             slots: worker.slots,
             running: worker.held.len(),
+            functions: Arc::clone(&worker.functions),
         };
         self.workers.iter().map(summary).collect()
     }

@@ -15,6 +15,12 @@ const ERROR_BYTES_MAX: usize = 4 << 10;
 /// Begins the text of an outcome that names the next occurrence of a periodic reminder. The time, a colon and any error follow.
 const NEXT_DUE: &str = "starlings.next_due=";
 
+/// A worker lists this among its functions if it understands [`NAMES_SEPARATOR`]. No job has this function.
+pub(crate) const READS_NAMES: &str = "starlings.reads_names";
+
+/// In the function of an assignment, the names of the job's arguments follow this character, which no function's name contains.
+pub(crate) const NAMES_SEPARATOR: char = '\t';
+
 /// One run of one worker. It is also stored.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct WorkerId {
@@ -61,7 +67,7 @@ pub(crate) enum Body {
     Poll,
     /// Answered when the outcomes are recorded.
     Report(Report),
-    /// Sent by a gateway that shuts down: the worker's attempts are to be interrupted.
+    /// Sent by a gateway of 0.1.3 that shuts down. It has no effect, because the lease covers a gateway's restart.
     Interrupt,
 }
 
@@ -136,6 +142,14 @@ pub(crate) enum Failure {
     /// These two are answers of a pool, and not outcomes.
     NoWorker(String),
     Overloaded,
+}
+
+impl AttemptId {
+    /// In [`Orders::kill`], this id says that the attempt is of a [suspect](super::lifecycle::is_suspect). No attempt has the
+    /// number 0, so a worker of 0.1.3 ignores it.
+    pub(crate) const fn suspect_mark(self) -> Self {
+        Self { number: 0, ..self }
+    }
 }
 
 impl Outcome {

@@ -75,7 +75,7 @@ impl QueueRows {
         if let Some(key) = key {
             self.keys.set(tx, &encode(key), Some(id.to_bytes().to_vec()))?;
         }
-        self.specs.set(tx, &id.to_bytes(), Some(encode(spec)))?;
+        self.specs.set(tx, &id.to_bytes(), Some(encode(&(spec, &addition.parameters))))?;
         self.set_status(tx, id, None, Some(status)).map(|()| id)
     }
 
@@ -103,12 +103,16 @@ impl QueueRows {
         let is_too_late = addition.latest_kept_due().is_some_and(|latest| latest < before.due);
         if self.options(tx, id)?.schedule != spec.options.schedule || is_too_late {
             if before.phase == Phase::Waiting {
-                after = Status { due: status.due, is_delayed: true, failures: 0, ..after };
+                // A run that may have begun is dropped, and its number with it.
+                let runs = before
+                    .runs
+                    .wrapping_add(u32::from(before.error.is_some() || !before.is_delayed));
+                after = Status { due: status.due, is_delayed: true, failures: 0, runs, ..after };
             } else {
                 after.due = *created_at;
             }
         }
-        self.specs.set(tx, &id.to_bytes(), Some(encode(spec)))?;
+        self.specs.set(tx, &id.to_bytes(), Some(encode(&(spec, &addition.parameters))))?;
         self.set_status(tx, id, Some(before), Some(&after))
     }
 
@@ -163,7 +167,8 @@ impl QueueRows {
         self.statuses.set(tx, &id.to_bytes(), Some(encode(&status)))
     }
 
-    /// Makes a waiting or dead job due at once. Returns `false` if there is no such job, or if it is running.
+    /// Makes a waiting or dead job due at once. Returns `false` if there is no such job, if it is running, or if
+    /// another job has taken its coalescing key.
     fn retry(&self, tx: &mut Tx<'_>, id: JobId, now: Micros) -> Result<bool, TableError> {
         let Some(before) = self.status(tx, id)? else { return Ok(false) };
         let mut after = Status { phase: Phase::Waiting, is_delayed: false, ..before.clone() };
@@ -172,20 +177,26 @@ impl QueueRows {
             Phase::Waiting => after.due = before.due.min(now),
             Phase::Dead => after = Status { due: now, failures: 0, ..after },
         }
-        self.take_key_back(tx, id)?;
+        if !self.take_key_back(tx, id)? {
+            return Ok(false);
+        }
         self.set_status(tx, id, Some(&before), Some(&after)).map(|()| true)
     }
 
     /// If another job has the key by now, this job continues without one. Otherwise it would count as replaced.
-    fn take_key_back(&self, tx: &mut Tx<'_>, id: JobId) -> Result<(), TableError> {
-        let Some(key) = self.options(tx, id)?.key else { return Ok(()) };
+    /// Returns `false` if it must not, because the two jobs must not overlap.
+    fn take_key_back(&self, tx: &mut Tx<'_>, id: JobId) -> Result<bool, TableError> {
+        let Some(key) = self.options(tx, id)?.key else { return Ok(true) };
         if self.holder(tx, &key)?.is_none_or(|holder| holder == id) {
-            return self.keys.set(tx, &encode(&key), Some(id.to_bytes().to_vec()));
+            return self.keys.set(tx, &encode(&key), Some(id.to_bytes().to_vec())).map(|()| true);
         }
-        let mut spec = self.spec(tx, id)?;
+        if key.coalescing().is_some() {
+            return Ok(false);
+        }
+        let super::SpecRow { mut spec, parameters } = self.spec(tx, id)?;
         spec.options.key = None;
         spec.options.schedule = None;
-        self.specs.set(tx, &id.to_bytes(), Some(encode(&spec)))
+        self.specs.set(tx, &id.to_bytes(), Some(encode(&(spec, parameters)))).map(|()| true)
     }
 
     fn set_paused(&self, tx: &mut Tx<'_>, is_paused: bool) -> Result<(), TableError> {
@@ -194,7 +205,7 @@ impl QueueRows {
         self.meta.set(tx, CONTROLS, Some(encode(&controls)))
     }
 
-    /// Asks the dispatcher for a step, and returns the number with which it will answer.
+    /// Raises the number of requests, which the dispatcher copies into its head.
     pub(crate) fn probe_dispatcher(&self, tx: &mut Tx<'_>) -> Result<u64, TableError> {
         let mut controls = self.controls(tx)?;
         controls.requests += 1;

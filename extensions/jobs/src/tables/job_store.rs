@@ -10,8 +10,8 @@ use super::planning::queue_names;
 use crate::proto::id::JobId;
 use crate::proto::micros;
 use crate::store::{
-    Answer, Attempted, Change, Changed, Head, Inheritance, JobStore, QueueStore, QueueSummary,
-    Status, Step, Stepped, Takeover,
+    Answer, AttemptId, Attempted, Change, Changed, Head, Inheritance, JobStore, Key, Options,
+    QueueStore, QueueSummary, Selection, Status, Step, Stepped, StoredJob, Takeover, WorkerId,
 };
 
 /// The jobs in the tables of a node.
@@ -78,6 +78,19 @@ impl QueueStore for QueueInTables {
         self.transaction(move |tx| self.rows.dead_jobs(tx, count))
     }
 
+    fn jobs<'a>(&'a self, selection: &'a Selection) -> Answer<'a, Vec<StoredJob>> {
+        Box::pin(async move {
+            if !selection.allows_stale {
+                // This brings the replica up to date.
+                self.transaction(|_| Ok(())).await?;
+            }
+            let Ok(snapshot) = self.snapshot() else { return selection.among_dead(self).await };
+            let (rows, selection) = (QueueRows::new(&self.rows.name), selection.clone());
+            let scan = move || rows.list(&snapshot, &selection);
+            self.node.platform().here().spawn_blocking(scan).await.map_err(|_| TableError::Closed)
+        })
+    }
+
     /// Never returns on a node without a replica, which therefore never dispatches.
     fn head(&self) -> Answer<'_, Option<Head>> {
         Box::pin(async {
@@ -117,6 +130,26 @@ impl QueueStore for QueueInTables {
             let scan = move || Some(rows.attempted_jobs(&snapshot));
             self.node.platform().here().spawn_blocking(scan).await.map_err(|_| TableError::Closed)
         })
+    }
+
+    fn running_keys(&self) -> Option<Answer<'_, Vec<(AttemptId, Key)>>> {
+        Some(Box::pin(async {
+            let snapshot = self.snapshot()?;
+            let attempts = self.rows.running_attempts(&snapshot).into_iter().map(|it| it.attempt);
+            Ok(attempts
+                .filter_map(|it| Some((it, self.rows.peek_options(&snapshot, it.job)?.key?)))
+                .collect())
+        }))
+    }
+
+    fn resume<'a>(
+        &'a self,
+        head: &'a Head,
+        job: JobId,
+        lost: &'a Status,
+        worker: &'a WorkerId,
+    ) -> Answer<'a, Option<Options>> {
+        self.transaction(move |tx| self.rows.resume(tx, head, job, lost, worker))
     }
 
     fn step<'a>(&'a self, step: &'a Step) -> Answer<'a, Stepped> {

@@ -7,10 +7,11 @@ use std::time::Duration;
 
 use starlings_runtime::service::backoff_delay;
 use starlings_runtime::{
-    AnyPid, CallError, Cx, Down, Escaped, ExitReason, Node, NodeId, Origin, PendingCall, Pid,
-    Result, TaskDone, actor,
+    AnyPid, BoxFuture, CallError, Cx, Down, Escaped, ExitReason, Node, NodeId, Origin, Pid, Result,
+    TaskDone, actor,
 };
 use starlings_tables::Tables;
+use tokio::sync::{Mutex, OwnedMutexGuard};
 use tokio::time::{Instant, timeout};
 
 use super::Settings;
@@ -19,9 +20,10 @@ use super::keeper::{Finishing, SlotsTaken};
 use crate::attached::{Leaving, Stop, intercept_stop, leaving};
 use crate::endpoint::{CALL_TIMEOUT, Endpoint, Source};
 use crate::gateway::{self, Relay, RelayMethods as _};
+use crate::proto::postponement::Cause;
 use crate::proto::roster::LEASE;
 use crate::proto::wire::{
-    Attach, Body, Orders, Outcome, Refusal, Report, Request, Response, WorkerId,
+    Attach, AttemptId, Body, Failure, Orders, Outcome, Refusal, Report, Request, Response, WorkerId,
 };
 
 /// How long a worker that has interrupted its jobs tries to report them.
@@ -49,10 +51,15 @@ pub(super) struct WorkerActor {
     last_route: Option<Route>,
     /// Set when the node or the worker begins to shut down.
     is_draining: bool,
-    /// Whether its pool has moved, so that another actor of this worker takes the new calls.
-    has_moved: bool,
+    /// Whether it only finishes its calls with the dispatcher that gave them, while another actor takes the pool's new calls.
+    is_finishing: bool,
     stop_reason: Option<ExitReason>,
+    suspect: Option<(AttemptId, OwnedMutexGuard<SuspectTurn>)>,
 }
+
+/// A node runs one [suspect](crate::proto::lifecycle::is_suspect) at a time. A dispatcher sees to that only within its queue.
+#[derive(Debug, Default)]
+struct SuspectTurn;
 
 #[derive(Debug)]
 enum Connection {
@@ -91,7 +98,6 @@ enum Answer {
     Attached { route: Route, slots: u32 },
     Orders(Orders),
     Acknowledged(usize),
-    Moved,
 }
 
 /// Why a session has ended, or has not begun.
@@ -99,7 +105,7 @@ enum Answer {
 enum Lost {
     Unreachable(String),
     Denied(String),
-    /// The dispatcher does not know the session, or has exited.
+    /// The dispatcher does not know the session, has moved, or has exited.
     Ended(String),
 }
 
@@ -147,8 +153,9 @@ impl WorkerActor {
             connection: Connection::detached(),
             last_route: None,
             is_draining: false,
-            has_moved: false,
+            is_finishing: false,
             stop_reason: None,
+            suspect: None,
         };
         worker.attach(cx);
         Ok(worker)
@@ -183,15 +190,6 @@ impl WorkerActor {
                     session.is_reporting = false;
                 }
             }
-            Ok(Answer::Moved) => {
-                self.has_moved = true;
-                self.inform_keeper(cx);
-                self.drain();
-                self.stop_reason.get_or_insert(ExitReason::Normal);
-                // The report comes first, because the dispatcher refuses polls until it knows that the worker takes no more calls.
-                self.report(cx);
-                self.call(Body::Poll, Answer::Orders, cx);
-            }
             Err(lost) => self.detach(&lost, cx),
         }
         self.report(cx);
@@ -199,9 +197,16 @@ impl WorkerActor {
     }
 
     #[info]
-    fn attempt_ended(&mut self, done: TaskDone<Outcome>, cx: &mut Cx<Self>) {
+    fn attempt_ended(&mut self, mut done: TaskDone<Outcome>, cx: &mut Cx<Self>) {
         let now = Instant::now();
-        self.attempts.on_ended(now, done);
+        // The shutdown may have caused the error, and a kill would not have counted one.
+        if cx.node().is_leaving()
+            && matches!(self.settings.source, Source::Queue(_))
+            && matches!(done.result, Err(_) | Ok(Outcome::Failed(Failure::Error(_))))
+        {
+            done.result = Ok(Outcome::Interrupted);
+        }
+        self.attempts.on_ended(now, done, &self.settings, cx.node());
         self.attempts.fill_slots(now, &self.settings, cx);
         self.inform_keeper(cx);
         self.report(cx);
@@ -242,10 +247,14 @@ impl WorkerActor {
             }
             Timer::GiveUp => {
                 let (node, source) = (cx.node().name(), Escaped(self.settings.source.name()));
+                let result = match self.settings.source {
+                    Source::Queue(_) => "they will run again",
+                    Source::Pool(_) => "their callers get an error",
+                };
                 // The queue had no dispatcher. To avoid this, list the `Queue` before the `Worker`, and stop the nodes
                 // that have only workers first.
                 tracing::warn!(%node, %source, count = self.attempts.ids().len(),
-                    "a worker is stopping before it could report the outcomes of its last jobs; they will count as failed and run again");
+                    "a worker is stopping before it could report the outcomes of its last jobs; {result}");
                 cx.stop(self.stop_reason.clone().unwrap_or(ExitReason::Shutdown));
             }
         }
@@ -278,7 +287,7 @@ impl WorkerActor {
     }
 
     fn inform_keeper(&self, cx: &Cx<Self>) {
-        if let Some(keeper) = self.settings.keeper.as_ref().filter(|_| self.has_moved) {
+        if let Some(keeper) = self.settings.keeper.as_ref().filter(|_| self.is_finishing) {
             cx.node().notify(
                 keeper,
                 Finishing { actor: cx.pid().into(), running: self.attempts.running_len() },
@@ -304,14 +313,15 @@ impl WorkerActor {
     fn attach(&self, cx: &Cx<Self>) {
         let slots = self.slots();
         let request = self.request(Body::Attach(Attach {
-            functions: self.settings.handlers.keys().cloned().collect(),
+            functions: self.settings.functions(),
             slots,
             attempts: self.attempts.ids(),
         }));
         let session = self.session_number;
         let (node, me) = (cx.node().clone(), AnyPid::from(cx.pid()));
         let (source, gateway) = (self.settings.source.clone(), self.gateway.clone());
-        let fixed = self.last_route.clone().filter(|_| self.has_moved);
+        // A gateway may have restarted. It finds the dispatcher that gave the calls.
+        let fixed = self.last_route.clone().filter(|_| self.is_finishing && gateway.is_none());
         cx.task(async move {
             let attach = async {
                 let route = match fixed {
@@ -340,17 +350,30 @@ impl WorkerActor {
         self.session_number += 1;
         if matches!(self.connection, Connection::Attached(_)) {
             self.connection = Connection::detached();
+            // The pool has moved, or may move before the next session. Its next dispatcher would stop these calls.
+            if self.settings.keeper.is_some() && !self.attempts.is_empty() {
+                self.is_finishing = true;
+                self.inform_keeper(cx);
+                self.drain();
+                self.stop_reason.get_or_insert(ExitReason::Normal);
+            }
         }
         let Connection::Detached { since, failures, has_warned } = &mut self.connection else {
             return;
         };
-        // Only the dispatcher that has moved waits for the outcomes.
-        let is_turned_away = *failures > 0 && matches!(lost, Lost::Ended(_));
-        if self.has_moved && (is_turned_away || since.elapsed() >= LEASE) {
-            return cx.stop(ExitReason::Normal);
+        // Only the dispatcher that gave the calls waits for the outcomes. A gateway also refuses while it finds no dispatcher.
+        let is_turned_away =
+            *failures > 0 && self.gateway.is_none() && matches!(lost, Lost::Ended(_));
+        if self.is_finishing && (is_turned_away || since.elapsed() >= LEASE) {
+            // A call that blocks a thread cannot be stopped at once, and keeps its slot until it has ended.
+            self.attempts.stop_all();
+            if self.attempts.running_len() == 0 {
+                return cx.stop(ExitReason::Normal);
+            }
         }
         let (Lost::Unreachable(why) | Lost::Denied(why) | Lost::Ended(why)) = lost;
-        if !*has_warned && (matches!(lost, Lost::Denied(_)) || since.elapsed() >= WARNING_DELAY) {
+        let is_serious = matches!(lost, Lost::Denied(_)) || since.elapsed() >= WARNING_DELAY;
+        if is_serious && !*has_warned && !self.is_finishing {
             *has_warned = true;
             let (node, source) = (cx.node().name(), Escaped(self.settings.source.name()));
             tracing::warn!(%node, %source, why = %Escaped(why), "a worker cannot attach to its queue or pool, and keeps trying");
@@ -370,16 +393,19 @@ impl WorkerActor {
         let call =
             route.send(cx.node(), cx.pid().into(), &self.settings.source, self.request(body));
         let session = self.session_number;
-        cx.task(async move {
-            let result = match call.await {
-                Ok(Err(Refusal::Moved)) => Ok(Answer::Moved),
-                other => orders_of(other).map(answer),
-            };
-            Answered { session, result }
-        });
+        cx.task(async move { Answered { session, result: orders_of(call.await).map(answer) } });
     }
 
-    fn obey(&mut self, Orders { start, kill }: Orders, cx: &Cx<Self>) {
+    fn obey(&mut self, Orders { mut start, kill }: Orders, cx: &Cx<Self>) {
+        if let Some(index) = start.iter().position(|it| kill.contains(&it.attempt.suspect_mark())) {
+            match cx.node().extension(Mutex::default).try_lock_owned() {
+                Ok(turn) => self.suspect = start.get(index).map(|it| (it.attempt, turn)),
+                Err(_) => {
+                    self.attempts
+                        .refuse_with(start.remove(index).attempt, Cause::Suspect.outcome());
+                }
+            }
+        }
         if self.is_draining {
             for assignment in start {
                 self.attempts.refuse(assignment.attempt);
@@ -394,6 +420,7 @@ impl WorkerActor {
 
     /// Sends what the dispatcher does not know yet, unless a report is under way. Exits if a stop has nothing left to wait for.
     fn report(&mut self, cx: &Cx<Self>) {
+        self.suspect.take_if(|(attempt, _)| !self.attempts.is_active(*attempt));
         let slots = self.slots();
         let prefetch =
             if slots == 0 { 0 } else { self.attempts.prefetch_count(&self.settings) as u32 };
@@ -455,11 +482,12 @@ impl Route {
         me: AnyPid,
         source: &Source,
         request: Request,
-    ) -> PendingCall<Response> {
+    ) -> BoxFuture<'static, Result<Response, CallError>> {
         match self {
-            Self::Direct(endpoint) => endpoint.send(me, request),
+            Self::Direct(endpoint) => endpoint.exchange(node, source, me, request),
             Self::Gateway(relay) => {
-                relay.relay(Origin::of(node), source.clone(), request).timeout(CALL_TIMEOUT).send()
+                let call = relay.relay(Origin::of(node), source.clone(), request);
+                Box::pin(call.timeout(CALL_TIMEOUT).send())
             }
         }
     }

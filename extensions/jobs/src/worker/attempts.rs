@@ -3,16 +3,21 @@
 //! Invariant: an outcome exists only once the attempt's task has ended.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::sync::Arc;
 use std::time::Duration;
 
-use starlings_runtime::{Actor, Cx, TaskDone, TaskRef};
+use starlings_runtime::{Actor, Cx, Node, TaskDone, TaskRef};
 use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout};
+use tracing::{Instrument as _, Span};
 
 use super::Settings;
-use crate::job::{Job, Progress};
+use crate::endpoint::Source;
+use crate::job::{Job, Shared, Threads};
+use crate::problems;
 use crate::proto::roster::{MESSAGE_BYTES, SLOTS_MAX};
 use crate::proto::wire::{Assignment, AttemptId, Failure, Outcome, truncated};
+use crate::proto::wish::Wish;
 
 /// The most outcomes in one report.
 pub(crate) const REPORTED_MAX: usize = 1024;
@@ -35,6 +40,7 @@ pub(super) struct Attempts {
     /// The oldest first.
     outcomes: VecDeque<(AttemptId, Outcome)>,
     last_run: Option<LastRun>,
+    threads: Option<Arc<Threads>>,
 }
 
 /// The attempt that has ended last.
@@ -54,7 +60,8 @@ struct Prefetched {
 struct Running {
     /// Dropping it stops the attempt.
     keep_running: Option<oneshot::Sender<()>>,
-    progress: Progress,
+    shared: Arc<Shared>,
+    span: Span,
     began_at: Instant,
 }
 
@@ -108,23 +115,29 @@ impl Attempts {
     fn start<A: Actor>(
         &mut self,
         now: Instant,
-        assignment: Assignment,
+        mut assignment: Assignment,
         settings: &Settings,
         cx: &Cx<A>,
     ) {
-        let job = Job::new(settings.source.name(), &assignment);
-        let Assignment { attempt, function, args, timeout_ms, .. } = assignment;
-        let Some(handler) = settings.handlers.get(function.as_str()) else {
+        let (node, queue, attempt) = (cx.node(), settings.source.name(), assignment.attempt);
+        let threads = self.threads.get_or_insert_with(|| Threads::new(node.platform().clone()));
+        let shared = Shared::new(std::mem::take(&mut assignment.function), Arc::clone(threads));
+        let (function, _) = shared.names();
+        let Some(handler) = settings.handlers.get(function) else {
             return self.refuse(attempt);
         };
+        let span = tracing::info_span!("job", node = %node.name(), queue, function, id = %attempt.job, attempt = attempt.number);
+        let job = Job::new(queue, &assignment, Arc::clone(&shared));
         let (keep_running, stopped) = oneshot::channel();
         let running = Running {
             keep_running: Some(keep_running),
-            progress: job.progress.clone(),
+            shared: Arc::clone(&shared),
+            span: span.clone(),
             began_at: now,
         };
-        let work = handler(cx.node().clone(), job, args);
-        let task = cx.task(async move {
+        let Assignment { args, timeout_ms, .. } = assignment;
+        let work = handler(node.clone(), job, args);
+        let until_stopped = async move {
             tokio::select! {
                 biased;
                 _ = stopped => Outcome::Interrupted,
@@ -132,14 +145,25 @@ impl Attempts {
                     outcome.unwrap_or(Outcome::Failed(Failure::Timeout))
                 }
             }
-        });
+        };
+        let task = cx.task(async move { shared.drive(until_stopped).await }.instrument(span));
         self.running.insert(attempt, running);
         self.by_task.insert(task, attempt);
     }
 
     /// Gives an attempt back without starting it.
     pub(super) fn refuse(&mut self, attempt: AttemptId) {
-        self.outcomes.push_back((attempt, Outcome::NotStarted));
+        self.refuse_with(attempt, Outcome::NotStarted);
+    }
+
+    pub(super) fn refuse_with(&mut self, attempt: AttemptId, outcome: Outcome) {
+        self.outcomes.push_back((attempt, outcome));
+    }
+
+    /// Whether an attempt is running, or waits for a slot. One that was stopped does not count, since it may block for ever.
+    pub(super) fn is_active(&self, attempt: AttemptId) -> bool {
+        self.running.get(&attempt).is_some_and(|it| it.keep_running.is_some())
+            || self.prefetched.iter().any(|it| it.assignment.attempt == attempt)
     }
 
     pub(super) fn refuse_prefetched(&mut self) {
@@ -165,14 +189,31 @@ impl Attempts {
         }
     }
 
-    pub(super) fn on_ended(&mut self, now: Instant, TaskDone { task, result }: TaskDone<Outcome>) {
+    pub(super) fn on_ended(
+        &mut self,
+        now: Instant,
+        TaskDone { task, result }: TaskDone<Outcome>,
+        settings: &Settings,
+        node: &Node,
+    ) {
         let Some(attempt) = self.by_task.remove(&task) else { return };
         self.without_slot.remove(&attempt);
-        let last_run = |it: Running| LastRun { duration: now - it.began_at, ended_at: now };
-        self.last_run = self.running.remove(&attempt).map(last_run);
+        let Some(Running { shared, span, began_at, .. }) = self.running.remove(&attempt) else {
+            return;
+        };
+        self.last_run = Some(LastRun { duration: now - began_at, ended_at: now });
+        let wish = shared.state.lock().wish.take();
+        let result = result.map(|outcome| wish.map_or(outcome, Wish::into_outcome));
         let outcome = result.unwrap_or_else(|panic| {
             Outcome::Failed(Failure::Panic(truncated(&panic.message().unwrap_or_default())))
         });
+        // The caller of a pool gets the failure itself.
+        if let Source::Queue(queue) = &settings.source
+            && let Some(error) = problems::error_of(&outcome)
+        {
+            let _entered = span.enter();
+            problems::report_failure(node, queue, shared.names().0, attempt.job, &error);
+        }
         self.outcomes.push_back((attempt, outcome));
     }
 
@@ -206,8 +247,9 @@ impl Attempts {
     }
 
     pub(super) fn take_progress(&self) -> Vec<(AttemptId, f32)> {
-        let take =
-            |(id, running): (&AttemptId, &Running)| Some((*id, running.progress.lock().take()?));
+        let take = |(id, running): (&AttemptId, &Running)| {
+            Some((*id, running.shared.state.lock().progress.take()?))
+        };
         self.running.iter().filter_map(take).collect()
     }
 }

@@ -111,15 +111,20 @@ async fn a_gateway_that_stops_lets_running_jobs_finish() -> Fallible {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_job_that_outlasts_its_gateway_is_interrupted_without_a_failure() -> Fallible {
-    let Site { inner, remote, log, gateway, .. } = start().await?;
+async fn a_job_that_outlasts_its_gateway_continues_through_the_next_one() -> Fallible {
+    let Site { inner, remote, log, gateway, outer } = start().await?;
     Supervisor::one_for_one().child(worker(QUEUE)).start(&remote).await?;
-    let id = inner.queue(QUEUE).add(work, (1, Sleep(secs(600)))).await?;
+    inner.queue(QUEUE).add(work, (1, Sleep(secs(600)))).await?;
     log.until(1).await;
     inner.stop(&gateway, ExitReason::Shutdown);
     inner.monitor(&gateway).await;
-    let job = inner.queue(QUEUE).status(id).await?.unwrap();
-    assert_eq!((job.state, job.failures), (starlings_jobs::JobState::Waiting, 0));
+    Supervisor::one_for_one()
+        .child(Gateway::on(outer).queues([QUEUE]).into_child())
+        .start(&inner)
+        .await?;
+    inner.queue(QUEUE).add(work, (2, Succeed)).await?;
+    assert!(log.until(2).await[0].ended.is_none());
+    assert_eq!(log.labels(), [1, 2]);
     Ok(())
 }
 
@@ -130,5 +135,122 @@ async fn an_outer_node_that_workers_could_join_is_refused() -> Fallible {
     let gateway = Gateway::on(outer).queues([QUEUE]).into_child();
     let error = Supervisor::one_for_one().child(gateway).start(&inner).await.unwrap_err();
     assert!(error.to_string().contains("must be hidden"), "{error}");
+    Ok(())
+}
+
+struct Tally(u32);
+
+#[actor(name = "test.tally")]
+impl Tally {
+    fn init() -> Self {
+        Self(0)
+    }
+    #[cast]
+    fn add(&mut self) {
+        self.0 += 1;
+    }
+    #[call]
+    fn count(&self) -> u32 {
+        self.0
+    }
+}
+
+fn counted(node: &Node, kind: &str) -> u64 {
+    node.problems().iter().filter(|it| it.kind == kind).map(|it| it.count).sum()
+}
+
+// promise: job.gateway.admission: The outer node of a gateway admits only the requests of workers, and those for the program's own actors and functions.
+#[tokio::test(flavor = "multi_thread")]
+async fn the_outer_node_admits_only_calls_to_its_relay() -> Fallible {
+    let Site { inner, remote, outer, .. } = start().await?;
+    let of_pool = Worker::of_pool("hosts").function(host).through("gate@h1").into_child();
+    Supervisor::one_for_one().child(of_pool).start(&remote).await?;
+    assert_eq!(inner.pool("hosts").run(host, ()).await?, "far@h2");
+    assert_eq!(counted(&outer, "NotAdmitted"), 0);
+
+    let top = Supervisor::one_for_one().start(&outer).await?;
+    outer.register("top", &top)?;
+    let relay = outer.whereis("starlings.gateway").unwrap();
+    let (gate, seen) = (remote.on(outer.name()), remote.pid::<Tally>(top.any()));
+    assert_eq!(seen.count().await, Err(CallError::NoProc));
+    assert_eq!(gate.whereis("top").await, Err(CallError::NoProc));
+    assert!(matches!(gate.spawn::<Tally>(()).await, Err(SpawnError::NotAllowed(_))));
+    assert!(matches!(gate.run(host, ()).await, Err(starlings::spawning::RunError::NotAllowed(_))));
+    assert_eq!(remote.monitor(&seen).await.reason, ExitReason::NoProc);
+    seen.add()?;
+    gate.cast_named::<Tally>("top", TallyMessage::Add {})?;
+    for pid in [top.any(), &relay] {
+        remote.stop(pid, ExitReason::Shutdown);
+        remote.kill(pid);
+    }
+    until(secs(30), async || counted(&outer, "NotAdmitted") == 11).await?;
+    assert!(remote.report(outer.name(), "actors").await.is_err());
+    assert!(outer.is_alive(top.any()));
+    assert_eq!(inner.pool("hosts").run(host, ()).await?, "far@h2");
+    assert!(outer.is_alive(&relay));
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn what_the_program_has_put_on_the_outer_node_stays_reachable() -> Fallible {
+    let inner = Node::builder("shop@h1").start().await?;
+    let outer = outside("gate@h1").hidden().spawnable::<Tally>().function(host);
+    let outer = outer.listen("ws://127.0.0.1:0/jobs").start().await?;
+    let gateway = Gateway::on(outer.clone()).queues([QUEUE]).into_child();
+    Supervisor::one_for_one().child(gateway).start(&inner).await?;
+    let remote = outside("far@h2").hidden().keep_connected("gate@h1", outer.address().unwrap());
+    let remote = remote.start().await?;
+    until(secs(30), async || !remote.hidden_nodes().is_empty()).await?;
+    let gate = remote.on(outer.name());
+    assert_eq!(gate.run(host, ()).await?, "gate@h1");
+    assert_eq!(gate.whereis("tally").await, Ok(None));
+    outer.register("tally", &outer.spawn::<Tally>(()).await?)?;
+    for tally in [gate.named::<Tally>("tally").await?, gate.spawn::<Tally>(()).await?] {
+        tally.add()?;
+        assert_eq!(tally.count().await, Ok(1));
+        remote.stop(&tally, ExitReason::Shutdown);
+        remote.monitor(&tally).await;
+    }
+    assert_eq!(counted(&outer, "NotAdmitted"), 0);
+    Ok(())
+}
+
+struct Parent;
+
+#[actor]
+impl Parent {
+    async fn init(gate: NodeId, cx: &mut Cx<Self>) -> Self {
+        let child = cx.node().on(&gate).spawn::<Tally>(()).from(cx).linked().await;
+        assert!(matches!(child, Err(SpawnError::NotAllowed(_))));
+        Self
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_actor_whose_child_was_refused_by_the_outer_node_can_exit() -> Fallible {
+    let Site { remote, outer, inner: _inner, .. } = start().await?;
+    until(secs(30), async || !remote.hidden_nodes().is_empty()).await?;
+    let parent = remote.spawn::<Parent>(outer.name().clone()).await?;
+    remote.stop(&parent, ExitReason::Shutdown);
+    tokio::time::timeout(secs(30), remote.monitor(&parent)).await?;
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_cookie_that_both_nodes_of_a_gateway_accept_is_reported() -> Fallible {
+    let [cluster, workers, old] = ["cluster", "workers", "old"].map(|it| it.repeat(8));
+    for (accepted, count) in [(&workers, 0), (&cluster, 1), (&old, 1)] {
+        let start = |name, cookies: [&String; 2]| {
+            Node::builder(name)
+                .cookies(cookies.map(String::as_str))
+                .port_mapper(None)
+                .hidden()
+                .start()
+        };
+        let inner = start("shop@h1", [&cluster, &old]).await?;
+        let gateway = Gateway::on(start("gate@h1", [&workers, accepted]).await?).queues([QUEUE]);
+        Supervisor::one_for_one().child(gateway.into_child()).start(&inner).await?;
+        assert_eq!(counted(&inner, "GatewayCookie"), count);
+    }
     Ok(())
 }

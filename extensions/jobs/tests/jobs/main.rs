@@ -5,6 +5,8 @@
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test fails by panicking")]
 
 mod bad_input;
+mod charging;
+mod coalescing;
 mod common;
 mod cron;
 mod deadlines;
@@ -13,6 +15,8 @@ mod failover;
 mod formats;
 mod gateway;
 mod limits;
+mod listing;
+mod parameters;
 mod pools;
 mod prefetch;
 mod queues;
@@ -20,3 +24,5 @@ mod reminders;
 mod resources;
 mod retries;
 mod transactions;
+mod visibility;
+mod writing;

@@ -7,7 +7,9 @@ mod attempts;
 mod backlog;
 mod common;
 mod contention;
+mod election;
 mod health;
+mod listing;
 mod reminders;
 #[expect(dead_code, reason = "these tests need only a single PostgreSQL server")]
 #[path = "../../../../tests/tests/databases/servers.rs"]

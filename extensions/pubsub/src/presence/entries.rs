@@ -2,14 +2,13 @@
 
 use std::fmt;
 use std::marker::PhantomData;
-use std::sync::Arc;
 
 use serde::de::DeserializeOwned;
 use starlings_runtime::{Node, NodeId};
 
 use crate::TopicError;
 pub use crate::proto::presence::EntryId;
-use crate::proto::presence::{Record, Records};
+use crate::proto::presence::{Record, Records, sortable};
 
 /// An immutable list of presence entries, sorted by key. Clones share their memory.
 pub struct PresenceList<M> {
@@ -23,6 +22,9 @@ pub struct PresenceEntry<'a, M> {
     list: &'a PresenceList<M>,
     record: &'a Record,
 }
+
+/// An iterator that counts its remaining items only when it is asked for their number.
+struct Counted<I>(I);
 
 impl<M> PresenceList<M> {
     pub(super) fn new(node: Node, records: Records) -> Self {
@@ -43,17 +45,33 @@ impl<M> PresenceList<M> {
 
     /// Returns all entries.
     pub fn iter(&self) -> impl ExactSizeIterator<Item = PresenceEntry<'_, M>> {
-        self.records.iter().map(|record| PresenceEntry { list: self, record })
+        let mut records = self.records.iter_from(&[]);
+        let mut next = move || records.next().expect("the tree has as many records as it counts");
+        (0..self.len()).map(move |_| PresenceEntry { list: self, record: next() })
     }
 
     /// Returns the entries with one key.
     pub fn get(&self, key: &str) -> impl ExactSizeIterator<Item = PresenceEntry<'_, M>> {
-        let start = self.records.partition_point(|record| record.value.key.as_str() < key);
-        let end = self.records.partition_point(|record| record.value.key.as_str() <= key);
-        let records = self.records.get(start..end).unwrap_or_default();
-        records.iter().map(|record| PresenceEntry { list: self, record })
+        let records = self.records.iter_from(&sortable(key).collect::<Vec<_>>());
+        let records = records.take_while(move |it| it.value.key.as_str() == key);
+        Counted(records).map(|record| PresenceEntry { list: self, record })
     }
 }
+
+impl<I: Iterator + Clone> Iterator for Counted<I> {
+    type Item = I::Item;
+
+    fn next(&mut self) -> Option<I::Item> {
+        self.0.next()
+    }
+
+    fn size_hint(&self) -> (usize, Option<usize>) {
+        let len = self.0.clone().count();
+        (len, Some(len))
+    }
+}
+
+impl<I: Iterator + Clone> ExactSizeIterator for Counted<I> {}
 
 impl<'a, M> PresenceEntry<'a, M> {
     /// Returns the identity of the entry, which tells the entries of one key apart.
@@ -89,7 +107,7 @@ impl<'a, M> PresenceEntry<'a, M> {
 
 impl<M> Clone for PresenceList<M> {
     fn clone(&self) -> Self {
-        Self::new(self.node.clone(), Arc::clone(&self.records))
+        Self::new(self.node.clone(), self.records.clone())
     }
 }
 

@@ -79,3 +79,23 @@ fn only_the_first_attempt_of_a_run_covers_the_occurrences_that_were_missed() {
         assert_eq!(claimed.due > NOW + DAY, covers, "{outcome:?}");
     }
 }
+
+#[test]
+fn a_lost_attempt_of_a_cron_job_cannot_resume_once_its_run_is_over() {
+    let lost = Outcome::Failed(Failure::WorkerLost(String::new()));
+    let suspect = Status { error: Some(format!("{LOST}2): ")), ..running(0) };
+    let attempt = suspect.running_attempt(JobId::new(0, 1)).unwrap();
+    let after = |next| suspect.after(&lost, at(NOW, Recurrence::Next(next))).unwrap();
+    assert_eq!(
+        [NOW + DAY, NOW + 1].map(|next| after(next).may_resume(attempt, true)),
+        [true, false]
+    );
+}
+
+#[test]
+fn a_snoozed_run_of_a_cron_job_shows_that_it_has_begun() {
+    let snooze = Wish::Snooze(Duration::from_secs(1)).into_outcome();
+    let has_error =
+        |recurrence| running(0).after(&snooze, at(NOW, recurrence)).unwrap().error.is_some();
+    assert_eq!([Recurrence::Next(NOW + DAY), Recurrence::Once].map(has_error), [true, false]);
+}

@@ -1,13 +1,14 @@
 //! A sorted map whose clone is a snapshot: a copy-on-write B+ tree, which copies a shared node before it changes it.
 //!
 //! Each change gives the nodes that it touches new revisions. Clones that receive the same changes with the same revisions
-//! can therefore be compared quickly, even if they share no nodes. The double buffering in `spare.rs` relies on that.
+//! can therefore be compared quickly, even if they share no nodes. The double buffering of the tables relies on that.
 
 #![expect(clippy::indexing_slicing, reason = "indices come from a search in the same node")]
 
 mod changes;
 
 use std::hint::black_box;
+use std::slice::Iter;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -37,6 +38,20 @@ pub trait Item: Clone {
     }
 }
 
+impl<T: Item> Item for Arc<T> {
+    fn key(&self) -> &[u8] {
+        T::key(self)
+    }
+
+    fn is_same(&self, other: &Self) -> bool {
+        T::is_same(self, other)
+    }
+
+    fn is_shared(&self, other: &Self) -> bool {
+        Self::ptr_eq(self, other)
+    }
+}
+
 /// The map.
 #[derive(Debug, Clone)]
 pub struct Tree<T> {
@@ -48,9 +63,10 @@ pub struct Tree<T> {
 
 /// The revisions for the nodes that one change touches.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Revisions(u64);
+pub struct Revisions(u64);
 
 impl Revisions {
+    #[inline]
     const fn next(&mut self) -> u64 {
         self.0 += 1;
         self.0
@@ -88,7 +104,8 @@ type Separator = Arc<[u8]>;
 
 /// The first eight bytes of a key. Most comparisons need no more, and so follow no pointer.
 #[inline]
-pub(crate) fn key_prefix(key: &[u8]) -> u64 {
+#[must_use]
+pub fn key_prefix(key: &[u8]) -> u64 {
     match key.first_chunk() {
         Some(first) => u64::from_be_bytes(*first),
         None => key.iter().rev().fold(0, |prefix, byte| prefix >> 8 | u64::from(*byte) << 56),
@@ -181,11 +198,12 @@ impl<T: Item> Tree<T> {
     }
 
     /// Reserves the revisions for one change. They may be used again only for the same change to an equal tree.
-    pub(super) fn reserve_revisions(&self) -> Revisions {
+    pub fn reserve_revisions(&self) -> Revisions {
         Revisions(self.last_revision.fetch_add(REVISIONS_PER_CHANGE, Ordering::Relaxed))
     }
 
-    pub(super) fn insert_with(&mut self, item: T, mut revisions: Revisions) -> Option<T> {
+    /// Like [`Tree::insert`], with reserved revisions.
+    pub fn insert_with(&mut self, item: T, mut revisions: Revisions) -> Option<T> {
         let root = make_mut(&mut self.root, &mut revisions);
         let before = root.insert(item, &mut revisions);
         if let Some((separator, right)) = root.split(true, &mut revisions) {
@@ -201,7 +219,8 @@ impl<T: Item> Tree<T> {
         before
     }
 
-    pub(super) fn remove_with(&mut self, key: &[u8], mut revisions: Revisions) -> Option<T> {
+    /// Like [`Tree::remove`], with reserved revisions.
+    pub fn remove_with(&mut self, key: &[u8], mut revisions: Revisions) -> Option<T> {
         self.get(key)?;
         let removed = make_mut(&mut self.root, &mut revisions).remove(key, &mut revisions);
         if let Content::Branch(branch) = &self.root.content
@@ -214,7 +233,7 @@ impl<T: Item> Tree<T> {
     }
 
     /// Whether a clone or a cursor has the same root, so that a change would copy its whole path.
-    pub(super) fn is_shared(&self) -> bool {
+    pub fn is_shared(&self) -> bool {
         Arc::strong_count(&self.root) > 1
     }
 
@@ -239,6 +258,22 @@ impl<T: Item> Tree<T> {
         }
     }
 
+    /// Like [`Tree::from`], but borrows the items from the tree.
+    pub fn iter_from(&self, key: &[u8]) -> impl Iterator<Item = &T> + Clone + use<'_, T> {
+        // The siblings that follow on each level of the path to the current leaf.
+        let mut later = Vec::new();
+        let mut items = self.root.descend(key, &mut later);
+        std::iter::from_fn(move || {
+            while items.as_slice().is_empty() {
+                match later.last_mut()?.next() {
+                    Some(node) => items = node.descend(&[], &mut later),
+                    None => _ = later.pop(),
+                }
+            }
+            items.next().map(|(_, item)| item)
+        })
+    }
+
     /// The last item before `key`, or the last item if `key` is `None`.
     #[must_use]
     pub fn last_before(&self, key: Option<&[u8]>) -> Option<&T> {
@@ -258,6 +293,22 @@ impl<T: Item> Node<T> {
         match &self.content {
             Content::Leaf(items) => items.len(),
             Content::Branch(branch) => branch.children.len(),
+        }
+    }
+
+    /// Returns the items of one leaf from `key` on, and pushes the nodes to the right of the path to that leaf.
+    fn descend<'a>(
+        &'a self,
+        key: &[u8],
+        later: &mut Vec<Iter<'a, Arc<Self>>>,
+    ) -> Iter<'a, (u64, T)> {
+        match &self.content {
+            Content::Leaf(items) => items[find(items, key).unwrap_or_else(|at| at)..].iter(),
+            Content::Branch(branch) => {
+                let at = branch.find(key);
+                later.push(branch.children[at + 1..].iter());
+                branch.children[at].descend(key, later)
+            }
         }
     }
 
