@@ -253,9 +253,9 @@ impl NewJob {
     /// The delay before a retry doubles from 1 s up to an hour, with up to 25% of jitter. A queue keeps its latest
     /// 10,000 dead jobs for seven days.
     ///
-    /// Arguments that cannot be decoded count as a failure. An error while the worker's node shuts down does not. With a
-    /// limit above 1, a lost worker counts only from the third time in a row, when the job may be the cause; a node runs one
-    /// such job at a time. For a reminder, it counts from the second time.
+    /// Arguments that cannot be decoded count as a failure. With a limit above 1, a lost worker counts only from the third
+    /// time in a row, when the job may be the cause; a node runs one such job at a time. For a reminder, it counts from the
+    /// second time. An error while the worker's node shuts down is treated as a lost worker.
     #[doc(alias("max_attempts", "retries"))]
     pub const fn max_failures(mut self, count: u32) -> Self {
         self.failures_max = Some(count);

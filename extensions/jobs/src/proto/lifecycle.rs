@@ -155,6 +155,13 @@ pub(crate) struct Circumstances {
     pub(crate) random: u64,
 }
 
+impl Circumstances {
+    /// A limit of 1 says that the job must not be retried, whatever has ended its attempt.
+    const fn may_retry(self) -> bool {
+        self.failures_max > 1
+    }
+}
+
 impl Key {
     /// The whole text of the key, if at most one of its jobs may run at a time.
     pub(crate) fn coalescing(&self) -> Option<&str> {
@@ -180,7 +187,7 @@ impl Status {
     pub(crate) fn may_resume(&self, attempt: AttemptId, has_succeeded: bool) -> bool {
         (self.attempt, self.token) == (attempt.number, attempt.token)
             && (self.phase == Phase::Waiting || (self.phase == Phase::Dead && has_succeeded))
-            && loss_count(self.error.as_deref()) > 0
+            && (has_succeeded || loss_count(self.error.as_deref()) > 0)
             && (!self.is_delayed || self.failures > 0)
     }
 
@@ -233,8 +240,7 @@ impl Status {
             (None, _, _) if wished.is_some() => wished,
             (None, Outcome::Failed(Failure::WorkerLost(why)), _) => {
                 let count = loss_count(self.error.as_deref()).saturating_add(1);
-                // A limit of 1 says that the job must not be retried.
-                let status = if count > FREE_LOSSES || circumstances.failures_max == 1 {
+                let status = if count > FREE_LOSSES || !circumstances.may_retry() {
                     self.failed(circumstances)
                 } else {
                     self.interrupted()
@@ -250,7 +256,10 @@ impl Status {
             (None, Outcome::NotStarted, _) => Some(Self { phase: Phase::Waiting, ..self.clone() }),
             (None, Outcome::Interrupted, _) => Some(self.interrupted()),
             (None, Outcome::Postponed(why), _) => {
-                let Some(postponement) = Postponement::after(self.error.as_deref(), why) else {
+                let may_have_run = matches!(Cause::of(why), Cause::Interrupted | Cause::WorkerLost);
+                let postponement = Postponement::after(self.error.as_deref(), why)
+                    .filter(|_| !may_have_run || circumstances.may_retry());
+                let Some(postponement) = postponement else {
                     return Some(Self {
                         error: Some(truncated(why)),
                         ..self.failed(circumstances)

@@ -199,12 +199,13 @@ impl WorkerActor {
     #[info]
     fn attempt_ended(&mut self, mut done: TaskDone<Outcome>, cx: &mut Cx<Self>) {
         let now = Instant::now();
-        // The shutdown may have caused the error, and a kill would not have counted one.
+        // The shutdown may have caused the error, so the job is charged only what a kill would have cost it.
         if cx.node().is_leaving()
             && matches!(self.settings.source, Source::Queue(_))
             && matches!(done.result, Err(_) | Ok(Outcome::Failed(Failure::Error(_))))
         {
-            done.result = Ok(Outcome::Interrupted);
+            let why = format!("the attempt failed while {} shut down", cx.node().name());
+            done.result = Ok(Outcome::Failed(Failure::WorkerLost(why)));
         }
         self.attempts.on_ended(now, done, &self.settings, cx.node());
         self.attempts.fill_slots(now, &self.settings, cx);

@@ -155,7 +155,7 @@ fn an_error_during_a_shutdown_is_no_failure() {
     simulate(async |world| {
         let cluster = Cluster::start(&world).await?;
         let worker = cluster.worker_of("w", Worker::of(QUEUE).job(needs_its_node)).await?;
-        let id = cluster.queue().add(needs_its_node, ()).max_failures(1).await?;
+        let id = cluster.queue().add(needs_its_node, ()).await?;
         cluster.log.until(1).await;
         worker.shutdown().await;
         let job = cluster.status(id).await;

@@ -153,8 +153,9 @@ fn forms_have_golden_values() {
 fn a_named_value_is_never_read_as_postcard() {
     let bytes = named::encode(&7_u8).unwrap().bytes;
     assert_eq!(decode::<u8>(&bytes), Ok(7), "these bytes are valid postcard too");
-    let as_postcard =
-        variants::read_checked(0, "u8", |pass| super::read::<u8>(&bytes, NAMED_FORM, pass));
+    let as_postcard = variants::read_checked(0, "u8", |pass| {
+        super::read(PhantomData::<u8>, &bytes, NAMED_FORM, pass)
+    });
     assert!(as_postcard.is_err());
     assert_eq!(decode_kept::<u8>(&bytes, NAMED_FORM), Ok(7));
 }
