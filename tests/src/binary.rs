@@ -10,7 +10,8 @@ use std::process::Command;
 use std::sync::OnceLock;
 
 /// The examples that tests run.
-const EXAMPLES: &[&str] = &["bank", "carts", "farm", "farm_host", "service", "stored_carts"];
+const EXAMPLES: &[&str] =
+    &["bank", "carts", "counters", "farm", "farm_host", "service", "stored_carts"];
 
 /// Returns the path of the shell. Set `STARLINGS_BIN` to test another binary instead.
 pub fn starlings() -> &'static Path {

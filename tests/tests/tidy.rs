@@ -71,6 +71,16 @@ const LAYERS: &[(&str, &[&str])] = &[
     ),
     ("extensions/pubsub", &["starlings-core", "starlings-replication", "starlings-runtime-core"]),
     ("extensions/redis", &["starlings-discovery", "starlings-runtime-core", "starlings-tables"]),
+    (
+        "extensions/runner",
+        &[
+            "starlings-core",
+            "starlings-jobs",
+            "starlings-observer-core",
+            "starlings-postgres",
+            "starlings-redis",
+        ],
+    ),
     ("extensions/conformance", &["starlings", "starlings-jobs"]),
     ("extensions/testing", &["starlings", "starlings-runtime-core", "starlings-testing-core"]),
     ("extensions/testing/core", &["starlings-runtime-core"]),
@@ -93,6 +103,7 @@ const LIBRARIES: &[&str] = &[
     "extensions/postgres/src",
     "extensions/pubsub/src",
     "extensions/redis/src",
+    "extensions/runner/src",
     "extensions/conformance/src",
     "extensions/testing/src",
     "extensions/testing/core/src",
@@ -196,7 +207,9 @@ fn proto_is_pure() {
 fn errors_are_logged_only_through_report_error() {
     let mut complaints = Vec::new();
     for (path, text) in sources(&product()) {
-        let is_exempt = path.starts_with("shell/") || path == "runtime/core/src/node/problems.rs";
+        // The runner logs why a process exits, which may be before it has a node.
+        let exempt = ["runtime/core/src/node/problems.rs", "extensions/runner/src/process.rs"];
+        let is_exempt = path.starts_with("shell/") || exempt.contains(&&*path);
         for (number, line) in code_lines(&text).filter(|_| !is_exempt) {
             let logs = |(at, _)| !line.get(..at).is_some_and(|before| before.ends_with('_'));
             if line.match_indices("error!(").any(logs) || line.contains("Level::ERROR") {
@@ -380,7 +393,9 @@ fn product() -> Vec<&'static str> {
 
 /// The folders of the shipped code and of the tests.
 fn with_tests() -> Vec<&'static str> {
-    [LIBRARIES, &["shell", "tests", "extensions/jobs/tests", "extensions/pubsub/tests"]].concat()
+    let of_extensions =
+        ["extensions/jobs/tests", "extensions/pubsub/tests", "extensions/runner/tests"];
+    [LIBRARIES, &["shell", "tests"], &of_extensions].concat()
 }
 
 /// Returns all Rust and Markdown files below these folders of the workspace, by path.

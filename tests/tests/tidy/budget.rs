@@ -37,6 +37,7 @@ const PAGE_WORDS_MAX: &[(&str, usize)] = &[
     ("docs/reminders.md", 400),
     ("docs/remote-actors.md", 750),
     ("docs/reports.md", 200),
+    ("docs/running.md", 700),
     ("docs/schema-lock.md", 300),
     ("docs/security.md", 850),
     ("docs/shell.md", 500),

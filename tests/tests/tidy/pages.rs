@@ -13,6 +13,7 @@ const SAMPLE_LISTS: &[&str] = &[
     "extensions/jobs/src/manual.rs",
     "extensions/postgres/src/manual.rs",
     "extensions/pubsub/src/manual.rs",
+    "extensions/runner/src/manual.rs",
     "extensions/testing/src/manual.rs",
     "tests/tutorial/build.rs",
 ];

@@ -1,0 +1,126 @@
+//! The life of a service in its process, from its settings to its shutdown.
+//!
+//! Once the node has started, every way out passes through its shutdown. A signal and a failure begin the same
+//! shutdown, except that a service which has failed does not wait for load balancers. Its steps share the grace period:
+//!
+//! ```text
+//!   signal ─▶ withdrawal ─▶ requests ─▶ the node's shutdown ─────────────▶ killing actors, and exiting
+//!                1/6          1/6        the rest; its drain up to 1/2      1/10
+//! ```
+
+use std::{future::pending, panic::AssertUnwindSafe, time::Duration};
+
+use futures_util::future::{FutureExt as _, LocalBoxFuture};
+use starlings_core::prelude::*;
+use starlings_observer_core::{Observer, Observing};
+use tokio::{sync::watch, time::sleep};
+
+use crate::{Fallible, Runner, Settings, Stop, node_calls, process::Process, setup, waiting};
+
+/// The program's own future.
+pub(crate) type Program<'a> = Box<dyn FnOnce(Node, Stop) -> LocalBoxFuture<'a, Fallible> + 'a>;
+
+const ABORTS: &str = "with `panic = \"abort\"`, one actor's panic would end the process: remove that setting from the Cargo profile";
+
+const NO_TABLES: &str = "the program uses the tables, which would be private to this node and lost with it: \
+    in a cluster, set STARLINGS_VOTERS; beside a database, set STARLINGS_TABLES to a folder; \
+    to keep jobs in Postgres, enable the feature `jobs` of starlings-runner";
+
+/// A service whose node has started.
+struct Service<'a> {
+    process: &'a Process,
+    node: &'a Node,
+    settings: &'a Settings,
+    /// Whether the program has begun to await [`Stop`].
+    is_serving: watch::Sender<bool>,
+}
+
+/// Runs the service. Returns a failure that is not yet logged.
+pub(crate) async fn run(mut runner: Runner, process: &Process, program: Program<'_>) -> Fallible {
+    let settings = &Settings::parse(&runner.name, std::env::vars_os())?;
+    process.handle_signals(settings.grace).await?;
+    if cfg!(panic = "abort") {
+        return Err(ABORTS.into());
+    }
+    tracing::info!("starting with {settings}");
+    settings.warnings().iter().for_each(|warning| tracing::warn!("{warning}"));
+    let (node, migration) = tokio::select! {
+        () = process.stopping() => return Ok(()),
+        started = setup::start_node(&mut runner, settings) => started?,
+    };
+    let service = Service { process, node: &node, settings, is_serving: watch::Sender::default() };
+    // Until its tree has started, the node has no work to finish.
+    let mut time = settings.grace / 6;
+    let life = AssertUnwindSafe(async {
+        let lacks_tables = !node.tables().are_started();
+        let probes = service.start_probes().await?;
+        let top = tokio::select! {
+            () = process.stopping() => {
+                let waiting = waiting::obstacle(&node, true);
+                tracing::info!(waiting, "a signal has ended the start");
+                return Ok(());
+            }
+            top = async { migration.await?; runner.start_tree(&node).await } => top?,
+        };
+        time = settings.grace;
+        tokio::select! {
+            biased;
+            never = service.watch(top, lacks_tables) => never,
+            outcome = service.serve(program, probes) => outcome,
+        }
+    });
+    if let Err(error) = life.catch_unwind().await.unwrap_or_else(|_| Err("it panicked".into())) {
+        process.fail(&*error);
+    }
+    node.shutdown_within((time * 9 / 10).saturating_sub(process.elapsed())).await;
+    let Some(phase) = node_calls::late_phase(&node) else { return Ok(()) };
+    Err(format!("the shutdown was cut off in the phase `{phase}`: raise the grace period").into())
+}
+
+impl Service<'_> {
+    async fn start_probes(&self) -> Fallible<Option<Observing>> {
+        let Some(address) = self.settings.value("OBSERVER") else { return Ok(None) };
+        let is_serving = self.is_serving.subscribe();
+        let check = "the tree has started, and the program awaits `stop`";
+        let observer = Observer::new(address).startup(check, move || *is_serving.borrow());
+        let token = self.settings.value("OBSERVER_TOKEN");
+        Ok(Some(token.into_iter().fold(observer, Observer::token).start(self.node).await?))
+    }
+
+    /// Runs the program until it returns, or is cut off.
+    async fn serve(&self, program: Program<'_>, probes: Option<Observing>) -> Fallible {
+        tracing::info!(node = %self.node.name(), "the supervision tree has started");
+        let (stopper, stop) = Stop::new(self.is_serving.clone());
+        let time = self.settings.grace / 6;
+        let stopping = async {
+            self.process.stopping().await;
+            if let Some(probes) = probes {
+                let has_traffic = *self.is_serving.borrow() && !self.process.has_failed();
+                probes.withdraw(if has_traffic { time } else { Duration::ZERO }).await;
+            }
+            drop(stopper);
+            node_calls::end_requests(self.node);
+            sleep(time).await;
+            format!("the program was cut off: it must return within {time:.1?} of `stop`")
+        };
+        tokio::select! {
+            outcome = program(self.node.clone(), stop) => outcome,
+            late = stopping => Err(late.into()),
+        }
+    }
+
+    /// Fails the process when the top supervisor exits, or the program uses tables that have no place. Never returns.
+    async fn watch(&self, top: Pid<Supervisor>, lacks_tables: bool) -> Fallible {
+        let tables_started = async {
+            while !self.node.tables().are_started() {
+                sleep(waiting::POLL_INTERVAL).await;
+            }
+        };
+        let why = tokio::select! {
+            down = self.node.monitor(&top) => format!("the top supervisor has exited: {}", down.reason),
+            () = tables_started, if lacks_tables => NO_TABLES.to_owned(),
+        };
+        self.process.fail(&std::io::Error::other(why));
+        pending().await
+    }
+}

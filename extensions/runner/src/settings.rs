@@ -1,0 +1,194 @@
+//! The settings of a service, their defaults, and the combinations that are refused. Pure: the variables are an argument.
+
+mod variables;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::{ffi::OsStr, fmt, net::SocketAddr, path::Path, time::Duration};
+
+use starlings_core::nodes::NodeId;
+
+/// The grace period of Kubernetes.
+pub(crate) const GRACE_DEFAULT: Duration = Duration::from_secs(30);
+
+/// The settings that a [`Runner`](crate::Runner) reads from the environment.
+///
+/// Parse them yourself to test the variables of a deployment. `Display` and `Debug` show them without secrets.
+///
+/// Names of variables and keywords may have any letter case. Surrounding white space and quotes are ignored, and so is a
+/// trailing comma, except directly after a secret. An empty variable counts as unset, but an empty store is refused.
+/// A variable whose name is close to a known one is refused, and any other unknown `STARLINGS_` variable is a
+/// [warning](Self::warnings). Those that Kubernetes adds for a Service, and those of `starlings-testing`, are ignored.
+///
+/// A node without a list of voters is its own only voter, so its folder belongs to its name. If it has peers and no
+/// voters, it has no tables.
+#[derive(Clone, PartialEq, Eq)]
+pub struct Settings {
+    /// By name without the prefix, in their clean form and with their defaults. `TABLES` is set if the node has any.
+    values: BTreeMap<&'static str, String>,
+    pub(crate) grace: Duration,
+    warnings: Vec<String>,
+}
+
+/// A variable that is invalid, missing or misspelt, or that would lose data together with the others.
+///
+/// The message names the variable and the remedy, and contains no secret.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{0}")]
+pub struct SettingsError(String);
+
+impl Settings {
+    /// Parses the settings of the service with this name from variables, such as `std::env::vars_os()`.
+    ///
+    /// # Errors
+    /// The first variable that is refused. Files, database URLs, the forms of addresses and the features of the build
+    /// are checked only when the service starts.
+    pub fn parse(
+        service: &str,
+        variables: impl IntoIterator<Item = (impl AsRef<OsStr>, impl AsRef<OsStr>)>,
+    ) -> Result<Self, SettingsError> {
+        let mut settings = Self { values: BTreeMap::new(), grace: GRACE_DEFAULT, warnings: vec![] };
+        settings.read(variables)?;
+        let refusal = settings.refuse_network().or_else(|| settings.refuse_store());
+        refusal.map_or(Ok(()), |why| Err(SettingsError(format!("STARLINGS_{why}"))))?;
+        settings.add_defaults(service);
+        Ok(settings)
+    }
+
+    /// Returns a message for each unknown variable that was ignored.
+    #[must_use]
+    pub fn warnings(&self) -> &[String] {
+        &self.warnings
+    }
+
+    pub(crate) fn value(&self, name: &str) -> Option<&str> {
+        self.values.get(name).map(String::as_str)
+    }
+
+    pub(crate) fn list(&self, name: &str) -> impl Iterator<Item = &str> {
+        self.value(name).into_iter().flat_map(str::lines)
+    }
+
+    /// The feature of this crate that the store needs, if it is a database.
+    pub(crate) fn database(&self) -> Option<&'static str> {
+        match self.value("STORE")?.split_once("://")?.0 {
+            "postgres" | "postgresql" => Some("postgres"),
+            scheme => matches!(scheme, "redis" | "rediss").then_some("redis"),
+        }
+    }
+
+    pub(crate) fn meets_in_database(&self) -> bool {
+        self.database().is_some() && self.has_cookie() && !self.has("DISCOVER")
+    }
+
+    pub(crate) fn has_cookie(&self) -> bool {
+        self.has("COOKIE") || self.has("COOKIE_FILE")
+    }
+
+    fn has(&self, name: &str) -> bool {
+        self.values.contains_key(name)
+    }
+
+    fn has_peers(&self) -> bool {
+        self.has("DISCOVER") || self.meets_in_database()
+    }
+
+    fn refuse_network(&self) -> Option<&'static str> {
+        let address = self.value("LISTEN").and_then(|it| it.parse::<SocketAddr>().ok());
+        let is_wildcard = address.is_some_and(|it| it.ip().is_unspecified());
+        let tls_count = ["TLS_CERT", "TLS_KEY", "TLS_CA"].iter().filter(|it| self.has(it)).count();
+        let is_remote = self.has_peers() || self.has("ADVERTISE") || tls_count > 0;
+        let is_mapper = |it: &str| it == "off" || it.parse::<SocketAddr>().is_ok();
+        Some(if is_remote && !self.has("LISTEN") {
+            "LISTEN must be set for a node that has peers, or a database and a cookie, for example to 0.0.0.0:4040"
+        } else if self.has("LISTEN") && !self.has_cookie() {
+            "COOKIE or STARLINGS_COOKIE_FILE must be set for a node that listens"
+        } else if self.value("NODE").map_or_else(|| self.has("LISTEN"), is_bad_name) {
+            "NODE must give each node that listens a name of its own, such as shop@h1"
+        } else if self.meets_in_database() && is_wildcard && !self.has("ADVERTISE") {
+            "ADVERTISE must be set for a node that listens on all interfaces and is found through its database"
+        } else if matches!(tls_count, 1 | 2) {
+            "TLS_CERT, STARLINGS_TLS_KEY and STARLINGS_TLS_CA must be set together"
+        } else if !self.value("NAMES").is_none_or(is_mapper) {
+            "NAMES must be `off`, or an address such as 127.0.0.1:4368"
+        } else {
+            return None;
+        })
+    }
+
+    fn refuse_store(&self) -> Option<&'static str> {
+        // A folder must look like a path. Otherwise a mistyped URL or an unexpanded variable would become an empty
+        // folder, and its password would be logged.
+        let is_place = |it: &str| it == "memory" || it.starts_with('.') || Path::new(it).has_root();
+        let has_database = self.database().is_some();
+        let tables = self.value(if has_database { "TABLES" } else { "STORE" });
+        let (node, voters) = (self.value("NODE"), self.list("VOTERS").collect::<Vec<_>>());
+        let distinct: BTreeSet<_> = voters.iter().map(|it| it.to_ascii_lowercase()).collect();
+        let is_listed = |it: &str| distinct.contains(&it.to_ascii_lowercase());
+        Some(if !has_database && !tables.map_or_else(|| !self.has_peers(), is_place) {
+            "STORE must be a folder that begins with `/` or `./`, a postgres:// or redis:// URL, or `memory`"
+        } else if self.value("TABLES").is_some_and(|it| !has_database || !is_place(it)) {
+            "TABLES must be a folder that begins with `/` or `./`, or `memory`, and is only for use beside a database"
+        } else if voters.is_empty() && self.has_peers() && tables.is_some_and(|it| it != "memory") {
+            "VOTERS must list the voters, or each node would keep different data in its folder"
+        } else if !voters.is_empty() && has_database && tables.is_none() {
+            "VOTERS is set, but the store is a database: copy the voters' data with `copy_all_to` and unset it, \
+            or set STARLINGS_TABLES to their folder to use both"
+        } else if voters.iter().any(|it| is_bad_name(it)) || distinct.len() < voters.len() {
+            "VOTERS must list each node once, by a name such as shop@h1"
+        } else if ![0, 1, 3, 5, 7].contains(&voters.len()) {
+            "VOTERS must list 1, 3, 5 or 7 nodes, because a quorum is a majority of them"
+        } else if node.is_some_and(|node| is_listed(node) && !voters.contains(&node)) {
+            "VOTERS must have this node's name in the same letter case as STARLINGS_NODE"
+        } else if !self.has_peers() && voters.iter().any(|voter| Some(*voter) != node) {
+            "VOTERS lists other nodes than STARLINGS_NODE, so STARLINGS_DISCOVER must say where they are"
+        } else {
+            return None;
+        })
+    }
+
+    fn add_defaults(&mut self, service: &str) {
+        let node =
+            self.values.entry("NODE").or_insert_with(|| format!("{service}@localhost")).clone();
+        let store = self.values.entry("STORE").or_insert_with(|| default_folder(service)).clone();
+        if self.has_peers() && !self.has("VOTERS") {
+            self.values.remove("TABLES");
+        } else if self.database().is_none() || self.has("TABLES") {
+            self.values.entry("TABLES").or_insert(store);
+            self.values.entry("VOTERS").or_insert(node);
+        }
+    }
+}
+
+impl fmt::Display for Settings {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        for (name, value) in &self.values {
+            let value = match self.database().filter(|_| *name == "STORE") {
+                Some(kind) => format!("{kind}://{}", host_of(value).unwrap_or("(hidden)")),
+                None if variables::SECRETS.contains(name) => "(hidden)".to_owned(),
+                None => value.replace('\n', ","),
+            };
+            write!(f, "{name}={value} ")?;
+        }
+        write!(f, "GRACE_PERIOD={:?}", self.grace)
+    }
+}
+
+impl fmt::Debug for Settings {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "Settings({self})")
+    }
+}
+
+pub(crate) fn default_folder(service: &str) -> String {
+    format!("./{service}-data")
+}
+
+fn is_bad_name(name: &str) -> bool {
+    name.parse::<NodeId>().is_err()
+}
+
+/// Returns the host of a URL, unless a password among its parameters could be mistaken for it.
+fn host_of(url: &str) -> Option<&str> {
+    let location = url.split_once("://")?.1.rsplit('@').next()?;
+    location.split([':', '/', '?', '&', ';', '#']).next().filter(|_| !url.contains("password="))
+}

@@ -1,0 +1,151 @@
+//! Every way in which a process starts and ends.
+
+use std::fs::{self, Permissions};
+use std::net::TcpListener;
+use std::os::unix::fs::PermissionsExt as _;
+
+use starlings::until;
+use tokio::io::AsyncReadExt as _;
+
+use crate::common::{COOKIE, DEADLINE, Service, passes, request, send};
+use crate::servers::free_address;
+
+/// A sixth of this exceeds the deadline, so a test fails if the process waits for a step of its shutdown to time out.
+const LONG_GRACE: (&str, &str) = ("GRACE_PERIOD", "3600");
+const SHORT_GRACE: (&str, &str) = ("GRACE_PERIOD", "6");
+const NO_PROBES: (&str, &str) = ("OBSERVER", "");
+const SHUT_DOWN: &str = "node shutting down";
+
+#[tokio::test]
+async fn without_probes_an_interrupt_waits_for_no_load_balancer() {
+    let mut service = Service::new("serves");
+    service.start(&[LONG_GRACE, NO_PROBES]).logs("the supervision tree has started").await;
+    service.signal("INT").await;
+    service.exits(0, "starting with NAMES=off NODE=shop@localhost STORE=./shop-data").await;
+}
+
+#[tokio::test]
+async fn a_withdrawn_node_keeps_serving_until_a_second_signal() {
+    let mut service = Service::new("serves");
+    service.start(&[LONG_GRACE]).ready().await;
+    service.signal("TERM").await;
+    until(DEADLINE, async || !passes(service.probes, "ready").await).await.unwrap();
+    let mut events = send(service.http, "GET /events").await.unwrap();
+    events.read_u8().await.unwrap();
+    service.signal("TERM").await;
+    service.exits(1, "a second signal has arrived").await;
+}
+
+#[tokio::test]
+async fn a_signal_ends_a_start_that_waits_for_its_voters() {
+    let mut service = Service::new("serves");
+    let listen = free_address().to_string();
+    service.start(&[
+        LONG_GRACE,
+        ("NODE", "a@localhost"),
+        ("VOTERS", "a@localhost,b@localhost,c@localhost"),
+        ("STORE", "./data"),
+        ("COOKIE", COOKIE),
+        ("LISTEN", &listen),
+        ("DISCOVER", &format!("hosts:{listen}")),
+    ]);
+    service.logs("the service is waiting to start").await;
+    assert!(passes(service.probes, "live").await);
+    assert!(!passes(service.probes, "ready").await);
+    service.signal("TERM").await;
+    service.exits(0, "a signal has ended the start waiting=").await;
+}
+
+#[tokio::test]
+async fn a_taken_port_ends_the_process() {
+    let mut service = Service::new("serves");
+    let node = free_address();
+    for address in [node, service.probes, service.http] {
+        let _taken = TcpListener::bind(address).unwrap();
+        let listen = node.to_string();
+        service.start(&[
+            LONG_GRACE,
+            ("NODE", "a@localhost"),
+            ("COOKIE", COOKIE),
+            ("LISTEN", &listen),
+        ]);
+        service.exits(1, "Address already in use").await;
+    }
+}
+
+#[tokio::test]
+async fn a_read_only_folder_ends_the_process() {
+    let mut service = Service::new("unprivileged");
+    let folder = tempfile::tempdir().unwrap();
+    fs::set_permissions(folder.path(), Permissions::from_mode(0o555)).unwrap();
+    for store in [folder.path().to_owned(), folder.path().join("new")] {
+        service.start(&[LONG_GRACE, ("STORE", store.to_str().unwrap())]);
+        service
+            .exits(1, "Permission denied (os error 13); each node needs a writable folder")
+            .await;
+    }
+}
+
+#[tokio::test]
+async fn a_folder_is_refused_under_another_name_and_for_a_database_that_lacks_it() {
+    let mut service = Service::new("done");
+    service.start(&[]).exits(0, SHUT_DOWN).await;
+    service.start(&[("NODE", "shop@h2")]).exits(1, "belongs to the node shop@localhost").await;
+    let url = format!("postgres://shop:s3cret@{}/shop", free_address());
+    service.start(&[("STORE", &url)]).exits(1, "./shop-data has tables that the database").await;
+    service.start(&[("STOER", "memory")]).exits(1, "the nearest one is STARLINGS_STORE").await;
+}
+
+#[tokio::test]
+async fn the_process_fails_when_the_supervisor_gives_up() {
+    let mut service = Service::new("serves");
+    service.start(&[LONG_GRACE]).ready().await;
+    request(service.http, "GET /jam").await.unwrap();
+    service.exits(1, "the top supervisor has exited").await;
+    assert!(service.log().contains(SHUT_DOWN));
+}
+
+#[tokio::test]
+async fn a_panic_of_the_program_shuts_the_node_down() {
+    let mut service = Service::new("panics");
+    service.start(&[LONG_GRACE]).exits(1, "out of paper").await;
+    assert!(service.log().contains(SHUT_DOWN));
+}
+
+#[tokio::test]
+async fn a_program_that_ignores_stop_is_never_ready_and_is_cut_off() {
+    let mut service = Service::new("deaf");
+    service.start(&[SHORT_GRACE]).logs("the supervision tree has started").await;
+    let refusal = request(service.probes, "GET /health/ready").await.unwrap_err();
+    assert!(refusal.contains("the program awaits `stop`"), "{refusal}");
+    service.signal("TERM").await;
+    service.exits(1, "the program was cut off").await;
+    assert!(service.log().contains(SHUT_DOWN));
+}
+
+#[tokio::test]
+async fn a_stream_of_events_does_not_keep_the_node_from_shutting_down() {
+    let mut service = Service::new("serves");
+    service.start(&[SHORT_GRACE]).ready().await;
+    let mut events = send(service.http, "GET /events").await.unwrap();
+    events.read_u8().await.unwrap();
+    service.signal("TERM").await;
+    service.logs(SHUT_DOWN).await;
+}
+
+#[tokio::test]
+#[ignore = "second stage"]
+async fn a_shutdown_that_is_cut_off_fails() {
+    let mut service = Service::new("stubborn");
+    service.start(&[("GRACE_PERIOD", "20")]).ready().await;
+    service.signal("TERM").await;
+    service.exits(1, "the shutdown was cut off in the phase").await;
+}
+
+#[tokio::test]
+async fn a_program_that_blocks_its_thread_ends_with_the_grace_period() {
+    let mut service = Service::new("blocks");
+    service.start(&[("GRACE_PERIOD", "2")]).ready().await;
+    service.signal("TERM").await;
+    service.exits(1, "the grace period is over").await;
+}

@@ -1,0 +1,180 @@
+//! Settings as people type them, and the ones that are refused.
+
+use starlings_runner::{Settings, SettingsError};
+
+const VOTER: &[(&str, &str)] = &[
+    ("NODE", "shop@h1"),
+    ("COOKIE", "a S3cret of the cluster"),
+    ("LISTEN", "0.0.0.0:4040"),
+    ("ADVERTISE", "h1:4040"),
+    ("DISCOVER", "hosts:h2:4040,h3:4040 dns:shop:4040"),
+    ("VOTERS", "shop@h1,shop@h2,shop@h3"),
+    ("STORE", "/var/lib/My Shop"),
+    ("TLS_CERT", "/tls/Node.pem"),
+    ("TLS_KEY", "/tls/Node.key"),
+    ("TLS_CA", "/tls/CA.pem"),
+    ("OBSERVER", "0.0.0.0:9911"),
+    ("OBSERVER_TOKEN", "S3cret-token-of-the-page"),
+    ("NAMES", "off"),
+    ("GRACE_PERIOD", "45"),
+];
+
+const URL: &str = "postgres://shop:S3cret@db/shop";
+
+/// Parses `VOTER` with changes. The value `-` removes a variable.
+fn voter_with(changes: &[(&str, &str)]) -> Result<Settings, SettingsError> {
+    let kept = VOTER.iter().filter(|(name, _)| changes.iter().all(|(other, _)| other != name));
+    parse(&kept.chain(changes).filter(|(_, value)| *value != "-").copied().collect::<Vec<_>>())
+}
+
+fn parse(variables: &[(&str, &str)]) -> Result<Settings, SettingsError> {
+    Settings::parse("shop", variables.iter().map(|(name, it)| (format!("STARLINGS_{name}"), it)))
+}
+
+#[test]
+fn without_variables_a_node_is_the_only_voter_of_a_local_folder() {
+    assert_eq!(
+        Settings::parse("shop", [("PATH", "/bin")]).unwrap().to_string(),
+        "NODE=shop@localhost STORE=./shop-data TABLES=./shop-data VOTERS=shop@localhost GRACE_PERIOD=30s"
+    );
+}
+
+#[test]
+fn quotes_spaces_commas_and_line_ends_give_the_clean_settings() {
+    let clean = voter_with(&[]).unwrap();
+    for (name, value) in VOTER {
+        let forms =
+            ["\"{}\"", "'{}'", "  {} ", "{}\r\n", "\u{feff}{}", " \" {} \",\n", "{},", "'{},'"];
+        let is_secret = value.contains("S3cret");
+        for form in &forms[..if is_secret { 6 } else { 8 }] {
+            let value = form.replace("{}", value);
+            assert_eq!(voter_with(&[(name, &value)]).as_ref(), Ok(&clean), "{name}={value:?}");
+        }
+    }
+    for change in [
+        ("VOTERS", "shop@h1, shop@h2 ,\nshop@h3,"),
+        ("VOTERS", "\"shop@h1\", \"shop@h2\", \"shop@h3\""),
+        ("VOTERS", "shop@h1 shop@h2 shop@h3"),
+        ("DISCOVER", "HOSTS: h2:4040, h3:4040,\nDns:shop:4040"),
+        ("DISCOVER", "'hosts:h2:4040,h3:4040', 'dns:shop:4040'"),
+        ("NAMES", "OFF"),
+        ("NAMES", ""),
+        ("GRACE_PERIOD", "45 S"),
+        ("TABLES", " "),
+    ] {
+        assert_eq!(voter_with(&[change]).as_ref(), Ok(&clean), "{change:?}");
+    }
+}
+
+#[test]
+fn letter_case_matters_only_in_secrets_paths_and_node_names() {
+    let lower = VOTER.iter().map(|(name, it)| (format!("starlings_{}", name.to_lowercase()), it));
+    assert_eq!(Settings::parse("shop", lower), voter_with(&[]));
+    assert_eq!(parse(&[("STORE", "Memory")]), parse(&[("STORE", "memory")]));
+    assert_eq!(parse(&[("STORE", "POSTGRES://shop:S3cret@db/shop")]), parse(&[("STORE", URL)]));
+    for (name, one, other) in [
+        ("STORE", URL, "postgres://shop:s3cret@db/shop"),
+        ("STORE", "./Data", "./data"),
+        ("COOKIE", "Secret", "secret"),
+        ("COOKIE", "secret,", "secret"),
+    ] {
+        assert_ne!(parse(&[(name, one)]).unwrap(), parse(&[(name, other)]).unwrap());
+    }
+    let twice = [("STARLINGS_STORE", "/a"), ("starlings_store", "/b")];
+    assert!(Settings::parse("shop", twice).unwrap_err().to_string().contains("set twice"));
+}
+
+#[test]
+fn a_misspelt_variable_is_refused_with_the_nearest_one() {
+    for (name, nearest) in [
+        ("STARLINGS_STOER", "STORE"),
+        ("STARLING_STORE", "STORE"),
+        ("STARLINGS_STORE_URL", "STORE"),
+        ("STARLINGS_NAME", "NODE"),
+        ("STARLINGS_VOTER", "VOTERS"),
+        ("STARLINGS_DISCOVERY", "DISCOVER"),
+        ("STARLINGS_COOKIEFILE", "COOKIE_FILE"),
+        ("STARLINGS_GRACE", "GRACE_PERIOD"),
+    ] {
+        assert_eq!(
+            Settings::parse("shop", [(name, "x")]).unwrap_err().to_string(),
+            format!("{name} is not a setting; the nearest one is STARLINGS_{nearest}")
+        );
+    }
+    let settings = parse(&[("NO_SKIP", "1")]).unwrap();
+    assert!(settings.warnings()[0].starts_with("STARLINGS_NO_SKIP is not a setting; the nearest"));
+}
+
+#[test]
+fn the_variables_of_kubernetes_services_and_of_tests_are_ignored() {
+    let of_service =
+        "SERVICE_HOST SERVICE_PORT SERVICE_PORT_HTTP PORT PORT_80_TCP PORT_80_TCP_ADDR";
+    let names = of_service.split(' ').flat_map(|it| [it.to_owned(), format!("STORE_{it}")]);
+    let names: Vec<_> = names.chain(["SEED", "SEEDS", "SCHEMAS"].map(str::to_owned)).collect();
+    assert_eq!(parse(&names.iter().map(|it| (&**it, "1")).collect::<Vec<_>>()), parse(&[]));
+}
+
+#[test]
+fn settings_that_would_lose_data_or_calls_are_refused_with_the_remedy() {
+    let on_postgres = [("STORE", URL), ("VOTERS", "-"), ("DISCOVER", "-")];
+    let cases: &[(&[(&str, &str)], &str)] = &[
+        (&[("VOTERS", "-")], "VOTERS must list the voters"),
+        (&[("VOTERS", "shop@h1,shop@h2")], "VOTERS must list 1, 3, 5 or 7"),
+        (&[("VOTERS", "shop@h1,shop@h2,shop@H2")], "VOTERS must list each node once"),
+        (&[("VOTERS", "h1,h2,h3")], "VOTERS must list each node once, by a name such as"),
+        (&[("NODE", "Shop@h1")], "VOTERS must have this node's name in the same letter case"),
+        (&[("DISCOVER", "-")], "VOTERS lists other nodes"),
+        (&[("STORE", URL)], "VOTERS is set, but the store is a database: copy"),
+        (&[("STORE", URL), ("TABLES", "/data"), ("VOTERS", "-")], "VOTERS must list the voters"),
+        (&[("STORE", "-")], "STORE must be a folder"),
+        (&[("STORE", "")], "STORE must be a folder"),
+        (&[("STORE", "memroy")], "STORE must be a folder"),
+        (&[("STORE", "$(DATABASE_URL)")], "STORE must be a folder"),
+        (&[("STORE", "mysql://shop:S3cret@db/shop")], "STORE must be a folder"),
+        (&[("STORE", "host=db password=S3cret")], "STORE must be a folder"),
+        (&[("TABLES", "/data")], "TABLES must be"),
+        (&[("NODE", "-")], "NODE must"),
+        (&[("NODE", "shop@$(POD)")], "NODE must"),
+        (&[("COOKIE", "")], "COOKIE or STARLINGS_COOKIE_FILE must"),
+        (&[("LISTEN", "-")], "LISTEN must"),
+        (&[on_postgres[0], on_postgres[1], on_postgres[2], ("ADVERTISE", "-")], "ADVERTISE must"),
+        (&[("TLS_KEY", "-")], "TLS_CERT, STARLINGS_TLS_KEY and"),
+        (&[("NAMES", "no")], "NAMES must"),
+        (&[("GRACE_PERIOD", "0")], "GRACE_PERIOD must"),
+        (&[("GRACE_PERIOD", "30000")], "GRACE_PERIOD must"),
+        (&[("GRACE_PERIOD", "30ms")], "GRACE_PERIOD must"),
+    ];
+    for (changes, remedy) in cases {
+        let error = voter_with(changes).unwrap_err().to_string();
+        assert!(error.starts_with(&format!("STARLINGS_{remedy}")), "{changes:?}: {error}");
+        assert!(!error.contains("S3cret"), "{error}");
+    }
+    assert!(parse(&[("STORE", "")]).is_err());
+    assert!(parse(&[("STORE", URL), ("NODE", "shop@h1"), ("COOKIE", "x")]).is_err());
+    voter_with(&on_postgres).unwrap();
+    voter_with(&[("NODE", "shop@h4")]).unwrap();
+}
+
+#[test]
+fn a_node_has_tables_only_where_they_are_shared_or_it_is_alone() {
+    let has_tables = |it: Result<Settings, _>| it.unwrap().to_string().contains("TABLES=");
+    assert!(has_tables(parse(&[("STORE", "memory")])));
+    assert!(has_tables(voter_with(&[("STORE", URL), ("TABLES", "/data")])));
+    assert!(!has_tables(parse(&[("STORE", URL)])));
+    assert!(!has_tables(voter_with(&[("STORE", "memory"), ("VOTERS", "-")])));
+}
+
+#[test]
+fn settings_are_shown_without_secrets() {
+    for (url, shown) in [
+        (URL, "postgres://db "),
+        ("rediss://:S3cret@cache:6380/2", "redis://cache "),
+        ("postgres://shop:a@b/?S3cret@db/shop", "postgres://db "),
+        ("postgres://shop:S3cret/shop", "postgres://shop "),
+        ("postgres://db/shop&password=a@S3cret", "postgres://(hidden) "),
+    ] {
+        let settings = voter_with(&[("STORE", url), ("VOTERS", "-")]).unwrap();
+        let text = format!("{settings} {settings:#?}");
+        assert!(text.contains(shown) && !text.contains("S3cret"), "{text}");
+    }
+}

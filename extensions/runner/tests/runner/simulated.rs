@@ -1,0 +1,137 @@
+//! A service's definition in a simulated world.
+
+use std::error::Error;
+use std::time::Duration;
+
+use starlings::nodes::NodeBuilder;
+use starlings::prelude::*;
+use starlings::until;
+use starlings_runner::Runner;
+use starlings_testing::World;
+use tokio::time::sleep;
+
+const SECOND: Duration = Duration::from_secs(1);
+const MINUTE: Duration = Duration::from_secs(60);
+
+pub(crate) struct Printer;
+
+#[actor(name = "test.printer")]
+impl Printer {
+    fn init() -> Self {
+        Self
+    }
+
+    #[call]
+    async fn label(&self) {
+        sleep(SECOND / 5).await;
+    }
+
+    #[cast]
+    fn jam(&mut self) -> Result<(), String> {
+        Err("a bad label".into())
+    }
+}
+
+/// Its supervisor gives up at the first crash.
+pub(crate) fn shop() -> Runner {
+    let printer = spec::<Printer>(()).name("printer").group("printers");
+    let tree = Supervisor::one_for_one().intensity(0, SECOND).child(printer);
+    Runner::new("shop").configure(NodeBuilder::spawnable::<Printer>).tree(tree)
+}
+
+async fn on_voters(builder: NodeBuilder) -> Result<Node, Box<dyn Error>> {
+    shop().start_on(builder.tables(["a@test", "b@test", "c@test"])).await
+}
+
+#[test]
+fn a_shutdown_finishes_the_accepted_calls() {
+    World::seeds(1).run(async |world| {
+        let [a, b] = world.start(["a", "b"], async |it| shop().start_on(it).await).await?;
+        sleep(5 * SECOND).await;
+        let printer = a.pid::<Printer>(&b.whereis("printer").unwrap());
+        let calls: Vec<_> = (0..5).map(|_| printer.label().send()).collect();
+        sleep(SECOND / 10).await;
+        b.shutdown_within(8 * SECOND).await;
+        for call in calls {
+            call.await?;
+        }
+        Ok(())
+    });
+}
+
+#[test]
+fn the_node_shuts_down_when_its_supervisor_gives_up() {
+    World::seeds(1).run(async |world| {
+        let [a] = world.start(["a"], async |it| shop().start_on(it).await).await?;
+        a.named::<Printer>("printer").unwrap().jam()?;
+        Ok(until(MINUTE, async || a.is_released()).await?)
+    });
+}
+
+#[test]
+fn a_tree_that_fails_to_start_fails_the_start() {
+    World::seeds(1).run(async |world| {
+        let start =
+            async |it| shop().tree_with(async |_| Err("no paper".into())).start_on(it).await;
+        assert_eq!(world.start(["a"], start).await.unwrap_err().to_string(), "no paper");
+        Ok(())
+    });
+}
+
+#[test]
+fn the_tree_starts_only_with_a_quorum() {
+    World::seeds(1).run(async |world| {
+        let own = world.clone();
+        let first = world.spawn(async move { own.start(["a"], on_voters).await.unwrap() });
+        sleep(2 * MINUTE).await;
+        assert!(!first.is_finished());
+        world.start(["b", "c"], on_voters).await?;
+        let [a] = first.await?;
+        assert!(a.whereis("printer").is_some());
+        Ok(())
+    });
+}
+
+/// Goal: with 3 voters and 12 pods, a surge of three pods exceeds the 16 replicas, but every started pod can read.
+#[test]
+fn a_rollout_keeps_local_reads() {
+    World::seeds(1).allow_nondeterminism().run(async |world| {
+        let [a, ..] = world.start(["a", "b", "c"], on_voters).await?;
+        a.open_table::<u64, u64>("prices").await?.put(&0, &7).await?;
+        let old = world.start_all((0..12).map(|it| format!("old{it}")), on_voters).await?;
+        let pods = ["new0", "new1", "new2"].map(|name| {
+            let world = world.clone();
+            world.clone().spawn(async move {
+                let [pod] = world.start([name], on_voters).await.unwrap();
+                pod.open_table::<u64, u64>("prices").await.unwrap().get(&0).unwrap()
+            })
+        });
+        sleep(5 * SECOND).await;
+        assert_eq!(pods.iter().filter(|pod| pod.is_finished()).count(), 1);
+
+        let start = async |builder: NodeBuilder| {
+            shop().allow_no_replica().start_on(builder.tables(["a@test", "b@test", "c@test"])).await
+        };
+        let [guest] = world.start(["guest"], start).await?;
+        assert!(!guest.tables().has_replica());
+        guest.shutdown().await;
+
+        for pod in &old[..3] {
+            pod.shutdown().await;
+        }
+        for pod in pods {
+            assert_eq!(pod.await?, Some(7));
+        }
+        Ok(())
+    });
+}
+
+#[test]
+fn the_schema_lock_sees_the_types_and_named_values() {
+    let folder = tempfile::tempdir().unwrap();
+    let path = folder.path().join("schemas.lock");
+    let builder = shop().into_builder();
+    assert!(builder.has_named_values());
+    starlings_testing::Schemas::of(&builder).accept(&path).unwrap();
+    assert!(std::fs::read_to_string(path).unwrap().contains("test.printer"));
+}
