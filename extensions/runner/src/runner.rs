@@ -36,7 +36,6 @@ pub struct Runner {
     pub(crate) name: String,
     configure: Vec<Box<dyn FnOnce(NodeBuilder) -> NodeBuilder>>,
     tree: Box<dyn FnOnce(Node) -> LocalBoxFuture<'static, Fallible<SupervisorSpec>>>,
-    needs_replica: bool,
 }
 
 impl Runner {
@@ -47,7 +46,6 @@ impl Runner {
             name: name.to_owned(),
             configure: Vec::new(),
             tree: Box::new(|_| async { Ok(Supervisor::one_for_one()) }.boxed_local()),
-            needs_replica: true,
         }
     }
 
@@ -75,20 +73,13 @@ impl Runner {
         self
     }
 
-    /// Lets a node start without a replica of the tables, as the nodes beyond the first 16 must.
-    ///
-    /// By default, such a node waits until another one leaves, so that a ready node can always read its tables. Call
-    /// this if the program uses only what [works without a replica](starlings_core::tables::Tables::has_replica).
-    pub const fn allow_no_replica(mut self) -> Self {
-        self.needs_replica = false;
-        self
-    }
-
     /// Runs the service until a signal arrives, `program` returns, or something fails. Return the result from `main`.
     ///
+    /// The tree starts once the node has joined its peers and reached its store, however long that takes. With voters,
+    /// that needs a quorum and a replica, so start the voters together, and run at most 16 nodes.
+    ///
     /// `program` runs once the tree has started. It must await [`Stop`], which makes the node ready, and must return
-    /// within a sixth of the grace period after `Stop` has completed. A service that has only a tree passes
-    /// `async |_, stop| std::io::Result::Ok(stop.await)`.
+    /// within a sixth of the grace period after `Stop` has completed.
     ///
     /// The result is a failure, and its cause is logged, if:
     ///
@@ -114,6 +105,11 @@ impl Runner {
             process.fail(&*error);
         }
         if process.has_failed() { ExitCode::FAILURE } else { ExitCode::SUCCESS }
+    }
+
+    /// Like [`Runner::run`], for a service that has only its supervision tree, such as a worker for jobs.
+    pub async fn run_tree(self) -> ExitCode {
+        self.run(async |_, stop| stop.map(Fallible::Ok).await).await
     }
 
     /// Starts the node and the tree on this builder, for a test such as one in a simulated `World`.
@@ -146,7 +142,7 @@ impl Runner {
 
     /// Waits until the node works, and starts the tree.
     pub(crate) async fn start_tree(self, node: &Node) -> Fallible<Pid<Supervisor>> {
-        waiting::until_usable(node, self.needs_replica).await?;
+        waiting::until_working(node).await?;
         let top = (self.tree)(node.clone()).await?.start(node).await;
         Ok(top.map_err(|why| format!("the supervision tree did not start: {why}"))?)
     }

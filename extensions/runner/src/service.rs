@@ -56,7 +56,7 @@ pub(crate) async fn run(mut runner: Runner, process: &Process, program: Program<
         let probes = service.start_probes().await?;
         let top = tokio::select! {
             () = process.stopping() => {
-                let waiting = waiting::obstacle(&node, true);
+                let waiting = node_calls::check_working(&node).err().map(tracing::field::display);
                 tracing::info!(waiting, "a signal has ended the start");
                 return Ok(());
             }
@@ -69,7 +69,8 @@ pub(crate) async fn run(mut runner: Runner, process: &Process, program: Program<
             outcome = service.serve(program, probes) => outcome,
         }
     });
-    if let Err(error) = life.catch_unwind().await.unwrap_or_else(|_| Err("it panicked".into())) {
+    let outcome = life.catch_unwind().await;
+    if let Err(error) = outcome.unwrap_or_else(|_| Err("the program has panicked".into())) {
         process.fail(&*error);
     }
     node.shutdown_within((time * 9 / 10).saturating_sub(process.elapsed())).await;
@@ -83,6 +84,9 @@ impl Service<'_> {
         let is_serving = self.is_serving.subscribe();
         let check = "the tree has started, and the program awaits `stop`";
         let observer = Observer::new(address).startup(check, move || *is_serving.borrow());
+        let node = self.node.clone();
+        let works = move || node_calls::check_working(&node).is_ok();
+        let observer = observer.ready("the node works", works);
         let token = self.settings.value("OBSERVER_TOKEN");
         Ok(Some(token.into_iter().fold(observer, Observer::token).start(self.node).await?))
     }

@@ -141,6 +141,8 @@ impl Settings {
             "VOTERS must have this node's name in the same letter case as STARLINGS_NODE"
         } else if !self.has_peers() && voters.iter().any(|voter| Some(*voter) != node) {
             "VOTERS lists other nodes than STARLINGS_NODE, so STARLINGS_DISCOVER must say where they are"
+        } else if !matches!(self.value("BOOTSTRAP"), None | Some("true" | "false")) {
+            "BOOTSTRAP must be `true` or `false`"
         } else {
             return None;
         })

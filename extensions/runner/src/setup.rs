@@ -24,6 +24,7 @@ pub(crate) async fn start_node(
     let builder = runner.apply(NodeBuilder::new(settings.value("NODE").unwrap_or_default()));
     let builder = with_network(builder.drain_within(settings.grace / 2), settings)?;
     let voters = TablesConfig::voters(settings.list("VOTERS"));
+    let voters = voters.bootstrap(settings.value("BOOTSTRAP") != Some("false"));
     let earlier = default_folder(&runner.name);
     let builder = match settings.value("TABLES") {
         None if settings.database().is_some() && Path::new(&earlier).join(FILE).exists() => {
@@ -59,6 +60,10 @@ fn with_network(mut builder: NodeBuilder, settings: &Settings) -> Fallible<NodeB
         .cookies(files.iter().map(Vec::as_slice).chain(cookie.map(str::as_bytes)));
     builder = settings.value("ADVERTISE").into_iter().fold(builder, NodeBuilder::advertise);
     builder = settings.list("DISCOVER").fold(builder, NodeBuilder::discover);
+    // The builder would read the variable itself, and refuse a pair of empty quotes.
+    if settings.value("DISCOVER").is_none() && std::env::var_os("STARLINGS_DISCOVER").is_some() {
+        builder = builder.discover_by(starlings_core::discovery::Hosts::list(""));
+    }
     if let Some(address) = settings.value("NAMES") {
         builder = builder.port_mapper(address.parse().ok());
     }

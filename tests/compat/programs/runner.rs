@@ -17,7 +17,7 @@ async fn serve(_node: Node, stop: Stop) -> Result<(), Box<dyn std::error::Error>
 }
 
 async fn run() -> ExitCode {
-    let runner = shop().allow_no_replica().tree_with(async |node| {
+    let runner = shop().tree_with(async |node| {
         node.open_table::<u64, u64>("prices").await?;
         Ok(Supervisor::one_for_one())
     });
@@ -25,7 +25,7 @@ async fn run() -> ExitCode {
 }
 
 async fn run_only_the_tree() -> ExitCode {
-    shop().run(async |_, stop| std::io::Result::Ok(stop.await)).await
+    shop().run_tree().await
 }
 
 fn main() -> Result<(), SettingsError> {

@@ -8,7 +8,7 @@ const PREFIX: &str = "STARLINGS_";
 
 /// The variables, without their prefix.
 const KNOWN: &str = "NODE STORE TABLES VOTERS COOKIE COOKIE_FILE LISTEN ADVERTISE DISCOVER NAMES \
-    TLS_CERT TLS_KEY TLS_CA OBSERVER OBSERVER_TOKEN GRACE_PERIOD";
+    TLS_CERT TLS_KEY TLS_CA BOOTSTRAP OBSERVER OBSERVER_TOKEN GRACE_PERIOD";
 
 pub(super) const SECRETS: [&str; 2] = ["COOKIE", "OBSERVER_TOKEN"];
 
@@ -73,6 +73,7 @@ fn clean(name: &str, value: &str) -> String {
     let (scheme, rest) = text.split_at(text.find("://").unwrap_or(0));
     match name {
         _ if SECRETS.contains(&name) => whole.to_owned(),
+        "BOOTSTRAP" => text.to_ascii_lowercase(),
         "COOKIE_FILE" => items(&[',', '\n']).join("\n"),
         "VOTERS" => items(&[',', '\n', ' ', '\t']).join("\n"),
         "DISCOVER" => strategies(&items(&['\n', ' ', '\t'])),

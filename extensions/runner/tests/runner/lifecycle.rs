@@ -18,7 +18,7 @@ const SHUT_DOWN: &str = "node shutting down";
 
 #[tokio::test]
 async fn without_probes_an_interrupt_waits_for_no_load_balancer() {
-    let mut service = Service::new("serves");
+    let mut service = Service::new("tree");
     service.start(&[LONG_GRACE, NO_PROBES]).logs("the supervision tree has started").await;
     service.signal("INT").await;
     service.exits(0, "starting with NAMES=off NODE=shop@localhost STORE=./shop-data").await;
@@ -94,6 +94,15 @@ async fn a_folder_is_refused_under_another_name_and_for_a_database_that_lacks_it
     let url = format!("postgres://shop:s3cret@{}/shop", free_address());
     service.start(&[("STORE", &url)]).exits(1, "./shop-data has tables that the database").await;
     service.start(&[("STOER", "memory")]).exits(1, "the nearest one is STARLINGS_STORE").await;
+}
+
+#[tokio::test]
+async fn without_bootstrap_a_lost_folder_is_not_replaced_by_empty_tables() {
+    let mut service = Service::new("done");
+    service.start(&[("COOKIE", COOKIE), ("DISCOVER", "''")]).exits(0, SHUT_DOWN).await;
+    service.start(&[("BOOTSTRAP", "false")]).exits(0, "the supervision tree has started").await;
+    fs::remove_dir_all(service.path().join("shop-data")).unwrap();
+    service.start(&[("BOOTSTRAP", "false")]).logs("the service is waiting to start").await;
 }
 
 #[tokio::test]

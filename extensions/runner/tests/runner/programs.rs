@@ -51,7 +51,10 @@ async fn program() {
         ),
         _ => shop(),
     };
-    let code = runner.run(async |node, stop| serve(&program, node, stop).await).await;
+    let code = match &*program {
+        "tree" => runner.run_tree().await,
+        _ => runner.run(async |node, stop| serve(&program, node, stop).await).await,
+    };
     std::process::exit(i32::from(code != ExitCode::SUCCESS));
 }
 

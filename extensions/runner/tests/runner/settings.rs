@@ -16,6 +16,7 @@ const VOTER: &[(&str, &str)] = &[
     ("OBSERVER", "0.0.0.0:9911"),
     ("OBSERVER_TOKEN", "S3cret-token-of-the-page"),
     ("NAMES", "off"),
+    ("BOOTSTRAP", "false"),
     ("GRACE_PERIOD", "45"),
 ];
 
@@ -58,6 +59,7 @@ fn quotes_spaces_commas_and_line_ends_give_the_clean_settings() {
         ("DISCOVER", "HOSTS: h2:4040, h3:4040,\nDns:shop:4040"),
         ("DISCOVER", "'hosts:h2:4040,h3:4040', 'dns:shop:4040'"),
         ("NAMES", "OFF"),
+        ("BOOTSTRAP", "False"),
         ("NAMES", ""),
         ("GRACE_PERIOD", "45 S"),
         ("TABLES", " "),
@@ -139,6 +141,7 @@ fn settings_that_would_lose_data_or_calls_are_refused_with_the_remedy() {
         (&[("LISTEN", "-")], "LISTEN must"),
         (&[on_postgres[0], on_postgres[1], on_postgres[2], ("ADVERTISE", "-")], "ADVERTISE must"),
         (&[("TLS_KEY", "-")], "TLS_CERT, STARLINGS_TLS_KEY and"),
+        (&[("BOOTSTRAP", "never")], "BOOTSTRAP must"),
         (&[("NAMES", "no")], "NAMES must"),
         (&[("GRACE_PERIOD", "0")], "GRACE_PERIOD must"),
         (&[("GRACE_PERIOD", "30000")], "GRACE_PERIOD must"),

@@ -109,13 +109,6 @@ fn a_rollout_keeps_local_reads() {
         sleep(5 * SECOND).await;
         assert_eq!(pods.iter().filter(|pod| pod.is_finished()).count(), 1);
 
-        let start = async |builder: NodeBuilder| {
-            shop().allow_no_replica().start_on(builder.tables(["a@test", "b@test", "c@test"])).await
-        };
-        let [guest] = world.start(["guest"], start).await?;
-        assert!(!guest.tables().has_replica());
-        guest.shutdown().await;
-
         for pod in &old[..3] {
             pod.shutdown().await;
         }
