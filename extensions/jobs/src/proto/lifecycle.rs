@@ -155,13 +155,6 @@ pub(crate) struct Circumstances {
     pub(crate) random: u64,
 }
 
-impl Circumstances {
-    /// A limit of 1 says that the job must not be retried, whatever has ended its attempt.
-    const fn may_retry(self) -> bool {
-        self.failures_max > 1
-    }
-}
-
 impl Key {
     /// The whole text of the key, if at most one of its jobs may run at a time.
     pub(crate) fn coalescing(&self) -> Option<&str> {
@@ -240,7 +233,8 @@ impl Status {
             (None, _, _) if wished.is_some() => wished,
             (None, Outcome::Failed(Failure::WorkerLost(why)), _) => {
                 let count = loss_count(self.error.as_deref()).saturating_add(1);
-                let status = if count > FREE_LOSSES || !circumstances.may_retry() {
+                // A limit of 1 says that the job must not be retried.
+                let status = if count > FREE_LOSSES || circumstances.failures_max == 1 {
                     self.failed(circumstances)
                 } else {
                     self.interrupted()
@@ -256,10 +250,7 @@ impl Status {
             (None, Outcome::NotStarted, _) => Some(Self { phase: Phase::Waiting, ..self.clone() }),
             (None, Outcome::Interrupted, _) => Some(self.interrupted()),
             (None, Outcome::Postponed(why), _) => {
-                let may_have_run = matches!(Cause::of(why), Cause::Interrupted | Cause::WorkerLost);
-                let postponement = Postponement::after(self.error.as_deref(), why)
-                    .filter(|_| !may_have_run || circumstances.may_retry());
-                let Some(postponement) = postponement else {
+                let Some(postponement) = Postponement::after(self.error.as_deref(), why) else {
                     return Some(Self {
                         error: Some(truncated(why)),
                         ..self.failed(circumstances)

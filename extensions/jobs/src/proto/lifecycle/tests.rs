@@ -106,13 +106,3 @@ fn only_a_success_resumes_an_attempt_that_has_timed_out() {
     let after = running(0).after(&FAILED, at(NOW, Recurrence::Once)).unwrap();
     assert_eq!([true, false].map(|it| after.may_resume(attempt, it)), [true, false]);
 }
-
-#[test]
-fn a_reminder_with_a_limit_of_one_failure_is_postponed_only_if_it_has_not_run() {
-    let once = Circumstances { failures_max: 1, ..at(NOW, Recurrence::Once) };
-    let phase = |cause: Cause| running(0).after(&cause.outcome(), once).unwrap().phase;
-    assert_eq!(
-        [Cause::Unreachable, Cause::Interrupted, Cause::WorkerLost].map(phase),
-        [Phase::Waiting, Phase::Dead, Phase::Dead]
-    );
-}
