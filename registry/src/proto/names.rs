@@ -489,7 +489,7 @@ impl State {
             Source::Direct(home) => !home.is_gone(),
             Source::Seen(by) => !by.is_gone() && self.facts.home(owner.pid.instance()).is_none(),
         };
-        claims.sort(is_counted, |owner| (self.level(owner), owner.claim.order));
+        claims.sort(&is_counted, &|owner| (self.level(owner), owner.claim.order));
         let after = claims.owner().map(|owner| (owner.pid.clone(), Arc::clone(owner.home())));
         let is_same = match (&before, &after) {
             (Some((pid, by)), Some((other, by_other))) => pid == other && Arc::ptr_eq(by, by_other),

@@ -130,8 +130,8 @@ impl Claims {
     /// Sorts the claims: valid ones first, and the greatest first among those.
     pub(super) fn sort(
         &mut self,
-        is_counted: impl Fn(&Owner) -> bool,
-        rank: impl Fn(&Owner) -> (u8, u64),
+        is_counted: &dyn Fn(&Owner) -> bool,
+        rank: &dyn Fn(&Owner) -> (u8, u64),
     ) {
         self.all.retain(|owner| !owner.home().is_gone());
         if self.all.len() > 1 {
