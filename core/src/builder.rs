@@ -382,7 +382,7 @@ impl NodeBuilder {
     /// Choose twice the duration of the longest call, and less than the time given to [`Node::shutdown_within`]. By
     /// default, actors are stopped immediately, and pending calls fail with `Down(Shutdown)`.
     ///
-    /// The shutdown then has five steps, of which only the last runs without this option:
+    /// The shutdown then has six steps, of which only the last runs without this option:
     ///
     /// - **Announce.** Other nodes stop picking this node, but can still reach its named actors and group members.
     /// - **Finish.** The node handles the messages, calls and remote functions that it has already received.
@@ -390,8 +390,9 @@ impl NodeBuilder {
     ///   time, and each serves until its shard moves. The node still accepts all calls.
     /// - **Refuse.** New calls from other nodes fail with `NoProc`, even a call back from a node that an unfinished handler
     ///   has called. Singletons with a standby keep accepting calls, and are drained last.
-    /// - **Stop.** The remaining actors stop. Job workers first give their jobs time to finish, and children on other nodes
-    ///   are drained within their shutdown times. Casts by pid are lost, and tasks that answer no call are cancelled.
+    /// - **Wait for jobs.** Running jobs and pool calls may use the rest of `time`.
+    /// - **Stop.** The remaining actors stop. Children on other nodes are drained within their shutdown times. Casts by pid
+    ///   are lost, and tasks that answer no call are cancelled.
     ///
     /// A handler that never returns, or a `Reply` that is kept and never sent, makes the node wait for the whole `time`,
     /// which is logged. A call through a `Ref` fails if its actor's move takes longer than the call's timeout. Leave about

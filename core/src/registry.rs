@@ -122,11 +122,6 @@ impl RegistryPort for NodeRegistry {
         }
     }
 
-    #[cfg(feature = "keyed")]
-    fn is_handing_over_keys(&self, node: &Node) -> bool {
-        starlings_keyed::is_leaving_shards(node)
-    }
-
     fn hosts(&self, node: &Node, actor: Recipient<'_>) -> Vec<AnyPid> {
         #[cfg(feature = "keyed")]
         if let Some(kind) = actor.kind {
@@ -143,11 +138,6 @@ impl RegistryPort for NodeRegistry {
     #[cfg(feature = "tables")]
     fn can_grant(&self, node: &Node) -> bool {
         !Tables::lacks_database(node)
-    }
-
-    #[cfg(feature = "tables")]
-    fn is_voter(&self, node: &Node) -> bool {
-        Tables::is_voter(node)
     }
 
     fn stand(
@@ -191,10 +181,6 @@ impl RegistryPort for NodeRegistry {
 
     fn withdraw(&self, node: &Node, ends: &dyn Fn(&AnyPid) -> bool) {
         Groups::retire(node, ends);
-        #[cfg(feature = "keyed")]
-        if node.is_leaving() {
-            starlings_keyed::withdraw(node);
-        }
     }
 
     fn on_closing(&self, node: &Node, pid: &AnyPid) {

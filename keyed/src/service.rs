@@ -7,8 +7,7 @@ use parking_lot::Mutex;
 use starlings_registry::proto::names::BACKLOGS_SINCE;
 use starlings_registry::{Key, log_dropped};
 use starlings_replication::{Driver, Effects, Service};
-use starlings_runtime::service::Problem;
-use starlings_runtime::service::Recipient;
+use starlings_runtime::service::{Phase, Problem, Recipient};
 use starlings_runtime::{AnyPid, ChildSpec, Escaped, Node};
 
 use crate::host::Leave;
@@ -64,10 +63,11 @@ pub(crate) fn of(node: &Node) -> Keying {
     Arc::clone(&*node.extension::<Keying>(make))
 }
 
-/// Adds the report `keyed` to a node, and returns the child spec of the service's server.
+/// Adds the report `keyed` and a step of the drain to a node, and returns the child spec of the service's server.
 #[must_use]
 pub fn install(node: &Node) -> ChildSpec {
     crate::report::add(node);
+    node.on_phase(Phase::Move, "keyed", |node| Box::pin(hand_over_shards(node)));
     child()
 }
 
@@ -77,15 +77,20 @@ pub fn child() -> ChildSpec {
     starlings_replication::child("keyed", |node| of(node) as Arc<dyn Service>)
 }
 
-/// Makes a node that is about to shut down take no more shards, and hand over those that it has.
-pub fn withdraw(node: &Node) {
-    of(node).apply(|state, now, outbox| {
+/// Makes a draining node take no more shards, and waits until it has none that another node would take.
+async fn hand_over_shards(node: Node) {
+    let service = of(&node);
+    service.apply(|state, now, outbox| {
         let hosts = state.own_hosts().map(|(kind, host)| (kind.clone(), host.clone()));
         for (kind, host) in hosts.collect::<Vec<_>>() {
             state.retire(now, &kind, outbox);
             node.notify(&host, Leave);
         }
     });
+    let is_moving = |state: &State| {
+        state.own_hosts().any(|(kind, _)| state.is_leaving(kind) && state.has_takers(kind))
+    };
+    node.state_waiters().until(|| !service.read(is_moving)).await;
 }
 
 /// The hosts of a keyed actor type on a node and on the connected ones.
@@ -99,14 +104,6 @@ pub fn set_excluded(node: &Node, kind: &str, is_excluded: bool) {
     if let Ok(kind) = Key::new(kind) {
         of(node).apply(|state, now, outbox| state.set_excluded(now, &kind, is_excluded, outbox));
     }
-}
-
-/// Whether a node has withdrawn, and still has shards that another node would take.
-#[must_use]
-pub fn is_leaving_shards(node: &Node) -> bool {
-    of(node).read(|state| {
-        state.own_hosts().any(|(kind, _)| state.is_leaving(kind) && state.has_takers(kind))
-    })
 }
 
 /// How many values of shards that it has given up are on a node.

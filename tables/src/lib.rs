@@ -45,6 +45,7 @@ mod retries;
 mod rewrite;
 mod saved;
 mod service;
+mod staying;
 mod strong;
 mod suspension;
 mod table;

@@ -6,7 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 
 use starlings_replication::Driver;
-use starlings_runtime::service::KeptStore;
+use starlings_runtime::service::{KeptStore, Phase};
 use starlings_runtime::{ChildSpec, Node, NodeId};
 use tokio::sync::{OnceCell, oneshot};
 use tokio::task::coop::consume_budget;
@@ -80,6 +80,7 @@ pub(crate) enum Written {
 /// `BadList` or `Storage`; nothing is left open.
 pub async fn children(node: &Node, config: TablesConfig) -> Result<Vec<ChildSpec>, TableError> {
     let list = config.list()?;
+    node.on_phase(Phase::Peers, "tables", |node| Box::pin(crate::staying::stay_for_peers(node)));
     let configured = |storage| {
         let tables = Tables::new(node, list.clone(), storage);
         let _ = tables.0.is_started.set(());

@@ -16,6 +16,7 @@ use std::task::{Context, Poll};
 
 use futures_core::Stream;
 use parking_lot::Mutex;
+use starlings_runtime::service::RequestEnd;
 use starlings_runtime::{AnyPid, ExitReason, Node, actor};
 use tokio::sync::mpsc;
 
@@ -57,6 +58,7 @@ pub struct Changes {
     changes: mpsc::Receiver<CacheChange>,
     /// `None` once the stream has ended.
     last: Option<LastSnapshot>,
+    end: RequestEnd,
     node: Node,
     subscriber: AnyPid,
 }
@@ -136,6 +138,9 @@ impl Stream for Changes {
 
     fn poll_next(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<CacheChange>> {
         let this = self.get_mut();
+        if this.end.is_due(&this.node, cx) {
+            return Poll::Ready(None);
+        }
         if let Some(first) = this.first.take() {
             return Poll::Ready(Some(CacheChange::Snapshot(first)));
         }
@@ -204,7 +209,8 @@ impl Cache {
         node.at_end(&subscriber, move || {
             cache.driver.effects().streams.0.lock().remove(&serial);
         });
-        let mut stream = Changes { first: None, changes, last: Some(last), node, subscriber };
+        let end = RequestEnd::default();
+        let mut stream = Changes { first: None, changes, last: Some(last), end, node, subscriber };
         let (_, first) = self.watch_keys(keys, &stream.subscriber).map_err(not_started)?;
         stream.first = Some(first);
         Ok(stream)

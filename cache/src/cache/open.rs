@@ -18,6 +18,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use starlings_replication::{Cell, Reports, Service, Services, close_service, open_service};
+use starlings_runtime::service::Phase;
 use starlings_runtime::{ChildSpec, ExitReason, Node};
 
 use super::name_locks::NameLocks;
@@ -253,7 +254,7 @@ impl OpenCache {
 impl Caches {
     fn of(node: &Node) -> Arc<Self> {
         node.extension(|| {
-            node.after_services(|node| Box::pin(save_at_shutdown(node)));
+            node.on_phase(Phase::Save, "caches", |node| Box::pin(save_at_shutdown(node)));
             Self::default()
         })
     }

@@ -34,6 +34,7 @@
 mod attached;
 mod builder;
 mod cron;
+mod draining;
 mod endpoint;
 mod error;
 mod gateway;

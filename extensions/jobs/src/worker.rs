@@ -228,7 +228,10 @@ impl<Of> Worker<Of> {
     }
 
     /// Sets how long running jobs may continue once the worker is stopped: 5 s by default. They are then interrupted, and a
-    /// durable job goes to another worker without counting a failure. In a shutdown of the node, this time follows the drain.
+    /// durable job goes to another worker without counting a failure.
+    ///
+    /// On a node with `drain_within`, jobs may run until the drain time is over, or for this time if that is longer: both count
+    /// from the start of the drain. A pool's worker takes calls throughout the drain, so its time follows the drain.
     ///
     /// If the shutdown has a deadline, each worker waits for at most half of the time that is left.
     pub const fn shutdown(mut self, time: Duration) -> Self {

@@ -13,7 +13,7 @@ use std::task::Waker;
 
 use parking_lot::Mutex;
 use starlings_runtime::Node;
-use starlings_runtime::service::Problem;
+use starlings_runtime::service::{Phase, Problem};
 use tokio::sync::Notify;
 
 use crate::proto::gap::Gap;
@@ -129,7 +129,9 @@ impl Hub {
         });
         hub.started.call_once(|| {
             node.task(Arc::clone(&hub).drive());
-            node.after_services(|node| Box::pin(async move { Self::of(&node).close() }));
+            node.on_phase(Phase::Save, "topics", |node| {
+                Box::pin(async move { Self::of(&node).close() })
+            });
             // The step may have been added too late to run.
             if node.is_closing() {
                 hub.close();

@@ -43,9 +43,9 @@ impl Host {
     /// Stops taking shards, and begins to close those that the host has.
     pub(super) fn leave(&mut self, cx: &Cx<Self>) {
         self.service.apply(|state, now, outbox| state.retire(now, &self.kind, outbox));
-        let time = 2 * self.rules.shutdown;
+        let time = cx.node().time_to_kill().unwrap_or(2 * self.rules.shutdown);
         let limit = self.rules.concurrency;
-        let hurry_at = Instant::now() + cx.node().time_to_kill().map_or(time, |left| left / 2);
+        let hurry_at = Instant::now() + cx.node().grace_period(time);
         let new = || Leaving { window: Window::new(limit), closing: BTreeMap::new(), hurry_at };
         let leaving = self.leaving.get_or_insert_with(new);
         leaving.hurry_at = leaving.hurry_at.min(hurry_at);

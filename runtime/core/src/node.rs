@@ -15,8 +15,10 @@ mod orphaned;
 mod others;
 pub(crate) mod parts;
 pub(crate) mod per_thread;
+pub(crate) mod phases;
 pub(crate) mod problems;
 pub(crate) mod registry;
+pub(crate) mod requests;
 pub(crate) mod resources;
 pub(crate) mod shutdown;
 mod stopping;
@@ -46,12 +48,13 @@ use crate::life::spawn::Spawn;
 use crate::node::counters::Counters;
 use crate::node::followers::Follower;
 use crate::node::journal::Journal;
-use crate::node::leaving::Progress;
 use crate::node::membership::Membership;
 use crate::node::names::{NameTable, RegisterError};
 use crate::node::per_thread::{Handles, NodeHandle, Padded, PerThread};
+use crate::node::phases::Progress;
 use crate::node::problems::Problems;
 use crate::node::registry::RegistryPort;
+use crate::node::requests::Requests;
 use crate::node::resources::Resources;
 use crate::node::timings::Timings;
 use crate::node::types::{SpawnableType, TypeTable};
@@ -120,7 +123,8 @@ pub(crate) struct NodeInner {
     drain_time: Duration,
     /// Whether the program's values are stored with the names of their fields and variants.
     has_named_values: bool,
-    stage: Progress,
+    progress: Progress,
+    requests: Requests,
     /// Whether the routers of other nodes may be sending casts to this one.
     has_routed_actors: AtomicBool,
     /// The deadline at which a shutdown kills the remaining actors.

@@ -15,6 +15,7 @@
 //! |---|---|
 //! | lifecycle listeners | [`Follower`] |
 //! | extensions and waiters | [`Waiters`]; [`KeptStore`] (the durable record of the keys passed to `keep`), with [`KeptChange`], [`KeptMark`] and [`OnKeptChanged`] |
+//! | the shutdown | [`Phase`], [`work_time`], [`RequestEnd`] |
 //! | starting instances of keyed actors | [`Hosted`], [`OnStart`], [`QueuedStart`] |
 //! | electing cluster singletons | [`Turns`], [`Sight`], [`Standing`], and [`RegistryPort`](crate::RegistryPort) |
 //! | state handoff | [`Handoff`], [`Encoded`] |
@@ -69,17 +70,18 @@
 //! |---|---|
 //! | `Node::kill_for` | kills a local actor with a reason |
 //! | `Node::exit_within` | sends an exit signal, with time to stop gracefully |
-//! | `Node::hold_drain` | makes a drain wait for some work, until the [`DrainHold`] is dropped |
+//! | `Node::on_phase` | registers a step for a [`Phase`] of the shutdown |
+//! | `Node::late_phase` | the phase that the deadline has cut off |
+//! | `Node::end_requests` | ends the streams that request handlers read, before a shutdown |
+//! | `Node::is_draining` | whether the shutdown has begun with a drain |
 //! | `Cx::serve_until_stopped` | lets an actor accept calls during a drain, which does not wait for them |
 //! | `Spawn::stopped_by_owner` | leaves it to the spawner to stop an actor at a shutdown |
 //! | `Node::is_closing` | whether the shutdown has begun to stop actors |
 //! | `Node::is_released` | whether the shutdown is over, or has reached its deadline |
 //! | `Node::time_to_kill`, `Node::grace_period` | the time until the shutdown kills the remaining actors, and the part of it that work may take |
-//! | `Node::after_services` | adds a step that runs after services and sessions have stopped |
+//! | `Node::has_stopping_peers`, `Node::find_stopping_peers` | whether other nodes that shut down still have actors |
 //! | `AnyPid::is_on_leaving_node` | whether an actor's node is known to be draining |
-//! | `RegistryPort::is_handing_over_keys` | whether keyed actors are still moving to other nodes |
 //! | `RegistryPort::can_grant` | whether the node can get strong names at present |
-//! | `RegistryPort::is_voter` | whether the node is a voter of replicated tables |
 //!
 //! ## Hosting, state handoff, and input and output gates
 //!
@@ -185,9 +187,10 @@ pub use crate::node::followers::Follower;
 pub use crate::node::inspect::{AwaitedCall, Seen};
 pub use crate::node::journal::{Details, Entry, Journal, Topic};
 pub use crate::node::kept_store::{KeptChange, KeptMark, KeptRecords, KeptStore, OnKeptChanged};
-pub use crate::node::leaving::DrainHold;
+pub use crate::node::phases::{Phase, work_time};
 pub use crate::node::problems::{Lasting, OpenCall, Problem, ProblemSummary};
 pub use crate::node::registry::registry_of;
+pub use crate::node::requests::RequestEnd;
 pub use crate::node::timings::{BUCKET_BOUNDS, Sample, Timing, TimingSummary};
 pub use crate::node::waiters::Waiters;
 pub use crate::platform::{Platform, ScheduledTask, SimulatedFile, Simulator, TaskOrigin};

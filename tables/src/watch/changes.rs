@@ -15,6 +15,7 @@ use futures_core::{FusedStream, Stream};
 use parking_lot::Mutex;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use starlings_runtime::service::RequestEnd;
 use tokio::sync::mpsc::{self, error::TrySendError};
 use tokio::task::coop::poll_proceed;
 
@@ -68,6 +69,7 @@ pub struct TableChanges<K, V> {
     pending: VecDeque<Pending>,
     /// Has a message if the table may have changed. `None` once no further changes will be looked for.
     wakeups: Option<mpsc::Receiver<()>>,
+    end: RequestEnd,
 }
 
 struct Pending {
@@ -127,6 +129,7 @@ impl<K: TableKey, V: Serialize + DeserializeOwned> Table<K, V> {
             rows: rows_of(&view, self.name()),
             pending: VecDeque::new(),
             wakeups,
+            end: RequestEnd::default(),
         };
         Ok((self.at(view)?, changes))
     }
@@ -145,6 +148,9 @@ impl<K: TableKey, V: Serialize + DeserializeOwned> TableChanges<K, V> {
         &mut self,
         cx: &mut Context<'_>,
     ) -> Poll<Result<Option<TableChange<K, V>>, TableChangesError>> {
+        if self.end.is_due(self.table.raw.tables.node(), cx) {
+            return Poll::Ready(Ok(None));
+        }
         loop {
             // A reader of many changes must let other tasks run.
             let budget = ready!(poll_proceed(cx));

@@ -4,11 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use futures_util::FutureExt as _;
 use futures_util::future::join_all;
-use starlings_runtime::service::DrainHold;
 use starlings_runtime::{
     AnyPid, CallError, Cx, Down, ExitReason, Node, Origin, Reply, Result, TaskDone, Timeout, actor,
 };
 
+use crate::draining::{DrainHold, hold_drain};
 use crate::endpoint::{Endpoint, Source};
 use crate::error::JobError;
 use crate::pool::VALUE_BYTES_MAX;
@@ -278,7 +278,7 @@ impl Session {
 
     fn add_attempts(&mut self, attempts: impl Iterator<Item = AttemptId>, inner: &Node) {
         let is_of_pool = matches!(self.endpoint, Endpoint::Pool(_));
-        self.attempts.extend(attempts.map(|it| (it, is_of_pool.then(|| inner.hold_drain()))));
+        self.attempts.extend(attempts.map(|it| (it, is_of_pool.then(|| hold_drain(inner)))));
     }
 }
 

@@ -8,10 +8,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use starlings_registry::Registry as _;
-use starlings_runtime::service::DrainHold;
 use starlings_runtime::{AnyPid, CallError, Cx, Down, ExitReason, Reply, Result, Timeout, actor};
 
 use crate::attached::{Stop, Tick, Workers, intercept_stop};
+use crate::draining::{DrainHold, hold_drain};
 use crate::endpoint::Source;
 use crate::error::JobError;
 use crate::proto::id::JobId;
@@ -227,7 +227,7 @@ impl PoolDispatcher {
         }
         while let picks @ [_, ..] = &self.pick()[..] {
             for pick in picks {
-                self.assign(pick, cx.node().hold_drain());
+                self.assign(pick, hold_drain(cx.node()));
             }
         }
         self.workers.deliver();

@@ -19,6 +19,7 @@ use tokio::time::{Instant, timeout};
 use super::Queue;
 use crate::attached::{Leaving, Tick, Workers, leaving};
 use crate::builder::is_in_database;
+use crate::draining::{DrainHold, hold_drain};
 use crate::endpoint::{Endpoint, Source};
 use crate::problems::{allows_log, report_failure};
 use crate::proto::id::JobId;
@@ -71,6 +72,8 @@ pub(crate) struct Dispatcher {
     watch: Option<TaskRef>,
     alarm: Option<Timeout>,
     is_retiring: bool,
+    /// If no other node takes over, the drain waits for the outcomes of workers that shut down too.
+    hold: Option<DrainHold>,
 }
 
 #[derive(Debug)]
@@ -121,6 +124,7 @@ impl Dispatcher {
             watch: None,
             alarm: None,
             is_retiring: false,
+            hold: None,
         }
     }
 
@@ -326,6 +330,9 @@ impl Dispatcher {
 
     /// Begins a step, or has one follow the step in progress.
     fn advance(&mut self, cx: &Cx<Self>) {
+        let is_awaited = cx.node().is_leaving() && self.workers.roster.has_draining_worker();
+        let hold = self.hold.take();
+        self.hold = is_awaited.then(|| hold.unwrap_or_else(|| hold_drain(cx.node())));
         self.is_step_due = self.head.is_none();
         if let Some(head) = self.head.take() {
             let (store, mut step) = (Arc::clone(&self.store), self.next_step(head, cx.node()));

@@ -54,6 +54,8 @@ pub(super) struct WorkerActor {
     /// Whether it only finishes its calls with the dispatcher that gave them, while another actor takes the pool's new calls.
     is_finishing: bool,
     stop_reason: Option<ExitReason>,
+    /// When the jobs' time is up, counted from the start of the node's shutdown. It applies only after a drain.
+    interrupt_at: Option<Instant>,
     suspect: Option<(AttemptId, OwnedMutexGuard<SuspectTurn>)>,
 }
 
@@ -155,6 +157,7 @@ impl WorkerActor {
             is_draining: false,
             is_finishing: false,
             stop_reason: None,
+            interrupt_at: None,
             suspect: None,
         };
         worker.attach(cx);
@@ -263,6 +266,8 @@ impl WorkerActor {
 
     #[info]
     fn node_leaves(&mut self, _done: TaskDone<Leaving>, cx: &mut Cx<Self>) {
+        self.interrupt_at =
+            Instant::now().checked_add(cx.node().grace_period(self.settings.shutdown));
         self.drain();
         self.report(cx);
     }
@@ -271,7 +276,9 @@ impl WorkerActor {
     fn asked_to_stop(&mut self, stop: Stop, cx: &mut Cx<Self>) {
         self.drain();
         self.stop_reason = Some(stop.0);
-        cx.send_after(cx.node().grace_period(self.settings.shutdown), Timer::Interrupt);
+        let interrupt_at = self.interrupt_at.filter(|_| cx.node().is_draining());
+        let time = interrupt_at.map_or(self.settings.shutdown, |at| at - Instant::now());
+        cx.send_after(cx.node().grace_period(time), Timer::Interrupt);
         self.report(cx);
     }
 }

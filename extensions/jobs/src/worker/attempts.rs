@@ -12,6 +12,7 @@ use tokio::time::{Instant, timeout};
 use tracing::{Instrument as _, Span};
 
 use super::Settings;
+use crate::draining::hold_drain;
 use crate::endpoint::Source;
 use crate::job::{Job, Shared, Threads};
 use crate::problems;
@@ -137,7 +138,9 @@ impl Attempts {
         };
         let Assignment { args, timeout_ms, .. } = assignment;
         let work = handler(node.clone(), job, args);
+        let hold = hold_drain(node);
         let until_stopped = async move {
+            let _hold = hold;
             tokio::select! {
                 biased;
                 _ = stopped => Outcome::Interrupted,

@@ -4,12 +4,11 @@
 //! Invariant: an actor that holds calls attaches only to the dispatcher that gave them.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
 use starlings_runtime::{AnyPid, Cx, Down, ExitReason, Result, actor};
 
+use super::Settings;
 use super::actor::WorkerActor;
-use super::{Handler, Settings};
 use crate::attached::{Stop, intercept_stop};
 
 /// Sent by an actor whose session has ended while it held calls, and again whenever one of its calls has ended.
@@ -37,9 +36,6 @@ pub(super) struct Keeper {
 impl Keeper {
     async fn init(mut settings: Settings, cx: &mut Cx<Self>) -> Result<Self> {
         settings.check_on(cx.node())?;
-        for handler in settings.handlers.values_mut() {
-            *handler = holding_drain(Arc::clone(handler));
-        }
         settings.keeper = Some(cx.pid().into());
         intercept_stop(cx);
         let mut keeper =
@@ -89,16 +85,4 @@ impl Keeper {
         }
         Ok(())
     }
-}
-
-/// Makes the node's drain wait for each call, since a pool never repeats one.
-fn holding_drain(handler: Handler) -> Handler {
-    Arc::new(move |node, job, args| {
-        let hold = node.hold_drain();
-        let work = handler(node, job, args);
-        Box::pin(async move {
-            let _hold = hold;
-            work.await
-        })
-    })
 }

@@ -11,6 +11,7 @@ mod common;
 mod cron;
 mod deadlines;
 mod delivery;
+mod drains;
 mod failover;
 mod formats;
 mod gateway;

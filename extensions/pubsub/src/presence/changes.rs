@@ -6,6 +6,7 @@ use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 
 use futures_core::Stream;
+use starlings_runtime::service::RequestEnd;
 
 use super::Presence;
 use crate::hub::reader::Reader;
@@ -39,6 +40,7 @@ pub struct PresenceChanges<M> {
     presence: Presence<M>,
     reader: Reader,
     has_started: bool,
+    end: RequestEnd,
 }
 
 impl<M> PresenceChanges<M> {
@@ -47,7 +49,8 @@ impl<M> PresenceChanges<M> {
             state.watch(&presence.claim.topic);
             presence.hub().join(presence.key())
         });
-        Ok(Self { reader: reader.map_err(|_| TopicError::Closed)?, presence, has_started: false })
+        let reader = reader.map_err(|_| TopicError::Closed)?;
+        Ok(Self { reader, presence, has_started: false, end: RequestEnd::default() })
     }
 
     /// Waits for the next snapshot or diff. Returns `None` after the node has shut down.
@@ -74,6 +77,9 @@ impl<M> Stream for PresenceChanges<M> {
 
     fn poll_next(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Self::Item>> {
         let this = self.get_mut();
+        if this.end.is_due(this.presence.driver.node(), context) {
+            return Poll::Ready(None);
+        }
         if !std::mem::replace(&mut this.has_started, true) {
             return Poll::Ready(Some(this.snapshot()));
         }

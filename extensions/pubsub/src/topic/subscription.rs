@@ -11,6 +11,7 @@ use std::time::Duration;
 use futures_core::Stream;
 use serde::de::DeserializeOwned;
 use starlings_replication::Services;
+use starlings_runtime::service::RequestEnd;
 
 use super::Topic;
 use crate::TopicError;
@@ -44,6 +45,7 @@ pub struct Subscription<T> {
     position: u64,
     /// The number of items in the ring when `ready` first returned.
     ready_at: OnceLock<u64>,
+    end: RequestEnd,
 }
 
 impl<T: DeserializeOwned + Send + Sync + 'static> Subscription<T> {
@@ -51,7 +53,7 @@ impl<T: DeserializeOwned + Send + Sync + 'static> Subscription<T> {
         let (position, reader) = flatten(topic.driver.command(|state, _, _| {
             Ok((state.subscribe(&topic.claim.topic)?, topic.hub().join(topic.key())))
         }))?;
-        Ok(Self { topic, reader, position, ready_at: OnceLock::new() })
+        Ok(Self { topic, reader, position, ready_at: OnceLock::new(), end: RequestEnd::default() })
     }
 
     /// Waits until the subscription is in effect on all connected nodes, which normally takes one round trip. Every event
@@ -112,6 +114,9 @@ impl<T: DeserializeOwned + Send + Sync + 'static> Stream for Subscription<T> {
 
     fn poll_next(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Self::Item>> {
         let this = self.get_mut();
+        if this.end.is_due(this.topic.driver.node(), context) {
+            return Poll::Ready(None);
+        }
         let event = loop {
             match ready!(this.topic.hub().poll(&mut this.reader, context)) {
                 None => return Poll::Ready(None),

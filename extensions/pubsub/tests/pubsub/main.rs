@@ -8,4 +8,5 @@ mod common;
 mod faults;
 mod local;
 mod presence;
+mod requests;
 mod threads;

@@ -1,29 +1,23 @@
 //! Draining a node: before the shutdown stops any actor, the node stops accepting work and finishes the work in
 //! progress.
 //!
-//! ```text
-//!   running ─▶ leaving ─────────────▶ handing over ─────▶ refusing ────────────────▶ closing
-//!              not picked; no spawns,  out of its groups;  calls of other nodes get    only services
-//!              runs or standbys;       keyed actors move   `NoProc`; finishes what     start; all
-//!              finishes what came      to other nodes      came before; singletons     are stopped
-//!              before                                      move to their standbys
-//! ```
+//! The drain consists of the phases from [`Phase::Finish`] to [`Phase::Tasks`].
 //!
-//! Ordinary actors keep running through all stages, so dependencies between them do not matter. A singleton with a
+//! Ordinary actors keep running through all of them, so dependencies between them do not matter. A singleton with a
 //! standby accepts calls until it moves, because the work that the node waits for may depend on it. Children on other
 //! nodes leave their groups at once, and are drained when their supervisors stop them.
 
 use std::collections::BTreeSet;
 use std::future::pending;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU8, Ordering};
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use parking_lot::Mutex;
-use tokio::sync::{mpsc, watch};
+use tokio::sync::mpsc;
 use tokio::time::Instant;
 
 use super::Node;
+use super::phases::{Phase, work_time};
 use super::shutdown::{SHUTDOWN_GRACE, all_exited};
 use crate::actor::info::Info;
 use crate::life::cell::AnyCell;
@@ -34,8 +28,8 @@ use crate::remote::carrier::LaneKey;
 use crate::remote::peer::Peer;
 use crate::remote::wire::Header;
 
-/// The part of the drain time that is reserved for the refusing stage, up to half of the total. It is only 2 s because,
-/// if some work never finishes, names have no responsive owner for this long, and a call through `via` waits for 5 s.
+/// The part of the drain time that is reserved for the phases after [`Phase::Move`]. It is only 2 s because, if some work
+/// never finishes, names have no responsive owner for this long, and a call through `via` waits for 5 s.
 const REFUSING_MIN: Duration = Duration::from_secs(2);
 
 /// How long the node waits for new messages that its actors send each other, once they have handled those already
@@ -62,36 +56,6 @@ const SUCCESSOR_WAIT_MAX: Duration = Duration::from_secs(2);
 /// the handling of every message.
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
-/// The stages of a node's shutdown, in order.
-#[derive(Clone, Copy)]
-pub(super) enum Stage {
-    Leaving = 1,
-    Refusing,
-    Closing,
-    /// The program's actors have stopped.
-    Stopped,
-    /// The node has dropped its services and its transport.
-    Released,
-}
-
-/// The latest [`Stage`], if any.
-#[derive(Default)]
-pub(super) struct Progress(AtomicU8);
-
-impl Progress {
-    pub(super) fn has_reached(&self, stage: Stage) -> bool {
-        self.0.load(Ordering::Acquire) >= stage as u8
-    }
-}
-
-/// Work of an extension that a drain waits for, until this is dropped. `Node::hold_drain` returns it.
-#[derive(Debug)]
-pub struct DrainHold(#[expect(dead_code, reason = "its drop counts")] watch::Receiver<()>);
-
-/// The sender of the holds that the drain has not begun to wait for.
-#[derive(Default)]
-struct DrainHolds(Mutex<watch::Sender<()>>);
-
 impl AnyPid {
     /// Whether the actor's node is known to be draining.
     #[doc(hidden)]
@@ -106,33 +70,19 @@ impl Node {
     /// Whether the node has begun to shut down. Use it in a readiness probe, and to stop accepting work from outside.
     #[must_use]
     pub fn is_leaving(&self) -> bool {
-        self.0.stage.has_reached(Stage::Leaving)
+        self.0.progress.has_reached(Phase::Finish)
     }
 
     /// Whether the shutdown has begun to stop actors. From then on, only the node's own services can start.
     #[doc(hidden)]
     #[must_use]
     pub fn is_closing(&self) -> bool {
-        self.0.stage.has_reached(Stage::Closing)
-    }
-
-    /// Makes a drain wait for some work, after the singletons have moved. Holds that are taken later than that are not waited for.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn hold_drain(&self) -> DrainHold {
-        DrainHold(self.extension(DrainHolds::default).0.lock().subscribe())
-    }
-
-    /// Advances the shutdown to a stage. Returns `false` if the stage had already been reached.
-    pub(super) fn advance(&self, stage: Stage) -> bool {
-        let before = self.0.stage.0.fetch_max(stage as u8, Ordering::AcqRel);
-        self.state_waiters().wake();
-        before < stage as u8
+        self.0.progress.has_reached(Phase::Actors)
     }
 
     /// Whether an actor accepts calls from other nodes.
     pub(crate) fn accepts_calls(&self, cell: &Arc<dyn AnyCell>) -> bool {
-        !self.0.stage.has_reached(Stage::Refusing)
+        !self.0.progress.has_reached(Phase::Refuse)
             || !self.is_draining()
             || self.is_exempt_from_drain(cell)
             || self.has_standby(&**cell)
@@ -159,11 +109,13 @@ impl Node {
     #[doc(hidden)]
     #[must_use]
     pub fn is_released(&self) -> bool {
-        self.0.stage.has_reached(Stage::Released)
+        self.0.progress.has_reached(Phase::Released)
     }
 
     /// Whether the node is shutting down, and began its shutdown with a drain.
-    pub(crate) fn is_draining(&self) -> bool {
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_draining(&self) -> bool {
         self.own_peer().is_leaving.load(Ordering::Acquire)
     }
 
@@ -201,30 +153,42 @@ impl Node {
         for peer in peers.filter_map(|peer| self.connected_peer(&peer)) {
             self.send_leaving(&peer);
         }
-        let first = async {
+        let left = |of: Duration| of.saturating_sub(began.elapsed());
+        let accepting = work_time(time, REFUSING_MIN);
+        let finish = async {
             self.timeout(LINGER, pending::<()>()).await;
             let actors = self.program_actors();
             wait_for_queued_work(&actors).await;
             self.wait_for_postponed(actors).await;
         };
-        let before_refusing = time - REFUSING_MIN.min(time / 2);
-        self.timeout(before_refusing, first).await;
-        if let Some(registry) = self.registry() {
-            registry.withdraw(self, &AnyPid::is_on_leaving_node);
-        }
-        let have_keys_moved = || !self.registry().is_some_and(|it| it.is_handing_over_keys(self));
-        let time_left = before_refusing.saturating_sub(began.elapsed());
-        self.state_waiters().within(time_left, have_keys_moved).await;
-        self.timeout(time / 4, self.wait_for_peer_acks()).await;
-        self.advance(Stage::Refusing);
-        let last = async {
-            self.wait_until_idle().await;
-            self.hand_over_singletons(time.saturating_sub(began.elapsed())).await;
-            let holds = std::mem::take(&mut *self.extension(DrainHolds::default).0.lock());
-            holds.closed().await;
+        self.drain_phase(Phase::Finish, accepting, finish).await;
+        let withdraw = async {
+            if let Some(registry) = self.registry() {
+                registry.withdraw(self, &AnyPid::is_on_leaving_node);
+            }
         };
-        if self.timeout(time.saturating_sub(began.elapsed()), last).await.is_none() {
-            tracing::warn!(node = %self.name(), ?time, "stopping actors that have not finished their work, because the drain timeout has expired: raise `drain_within` to give them more time");
+        self.drain_phase(Phase::Move, left(accepting), withdraw).await;
+        let confirming = work_time(left(time), REFUSING_MIN);
+        self.drain_phase(Phase::Confirm, confirming, self.wait_for_peer_acks()).await;
+        let refuse = async {
+            self.wait_until_idle().await;
+            self.hand_over_singletons(left(time)).await;
+        };
+        self.drain_phase(Phase::Refuse, left(time), refuse).await;
+        self.drain_phase(Phase::Tasks, left(time), async {}).await;
+    }
+
+    /// Runs a phase for at most `time`. Even without any time, the phase is polled once.
+    async fn drain_phase(&self, phase: Phase, time: Duration, own: impl Future<Output = ()>) {
+        if self.timeout(time, self.run_phase(phase, own)).await.is_some() {
+            return;
+        }
+        let (node, name, step) =
+            (self.name(), self.0.progress.phase(), *self.0.progress.step.lock());
+        if phase < Phase::Refuse {
+            tracing::info!(%node, phase = name, step, "a phase of the drain is late; its work continues during the next phase");
+        } else {
+            tracing::warn!(%node, phase = name, step, "stopping actors that have not finished their work, because the drain timeout has expired: raise `drain_within` to give them more time");
         }
     }
 

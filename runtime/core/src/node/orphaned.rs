@@ -6,8 +6,8 @@
 use std::sync::{Arc, Weak};
 
 use super::Node;
-use super::leaving::Stage;
 use super::per_thread::NodeHandle;
+use super::phases::Phase;
 use crate::reason::ExitReason;
 
 impl Node {
@@ -28,7 +28,7 @@ struct RuntimeGuard(Weak<NodeHandle>);
 impl Drop for RuntimeGuard {
     fn drop(&mut self) {
         let Some(node) = self.0.upgrade().map(Node) else { return };
-        if !node.advance(Stage::Released) {
+        if !node.advance(Phase::Released) {
             return;
         }
         tracing::debug!(node = %node.name(), "the tokio runtime ended before the node had shut down");

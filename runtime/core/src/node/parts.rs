@@ -13,11 +13,12 @@ use crate::function::RemoteFunction;
 use crate::identity::{NodeId, NodeInstance};
 use crate::node::counters::Counters;
 use crate::node::journal::Journal;
-use crate::node::leaving::Progress;
 use crate::node::names::NameTable;
 use crate::node::others::PEERS_PRUNE_MIN;
 use crate::node::per_thread::{NodeHandle, Padded, PerThread};
+use crate::node::phases::Progress;
 use crate::node::problems::Problems;
+use crate::node::requests::Requests;
 use crate::node::resources::Resources;
 use crate::node::timers::Timers;
 use crate::node::timings::Timings;
@@ -147,7 +148,8 @@ impl NodeParts {
                 only_callee: OnceLock::new(),
                 drain_time: self.drain_time,
                 has_named_values: self.has_named_values,
-                stage: Progress::default(),
+                progress: Progress::default(),
+                requests: Requests::default(),
                 has_routed_actors: false.into(),
                 kill_deadline: Mutex::default(),
                 is_shut_down: watch::Sender::new(false),

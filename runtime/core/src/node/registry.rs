@@ -84,7 +84,7 @@ pub trait RegistryPort: Send + Sync + fmt::Debug + 'static {
         None
     }
 
-    /// Whether keyed actors on this node are still being handed over to other nodes.
+    /// Not called; it remains for implementations that override it.
     #[doc(hidden)]
     fn is_handing_over_keys(&self, node: &Node) -> bool {
         let _ = node;
@@ -111,7 +111,7 @@ pub trait RegistryPort: Send + Sync + fmt::Debug + 'static {
         true
     }
 
-    /// Whether this node is a voter of replicated tables.
+    /// Not called; it remains for implementations that override it.
     #[doc(hidden)]
     fn is_voter(&self, node: &Node) -> bool {
         let _ = node;

@@ -4,15 +4,13 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::Node;
-use super::leaving::Stage;
+use super::phases::{Phase, work_time};
 use crate::life::cell::AnyCell;
 use crate::node::timers::saturating_add;
 use crate::reason::ExitReason;
-use crate::remote::carrier::BoxFuture;
 use crate::supervisor::is_supervisor;
 
 /// How long actors without a supervisor may take to stop, when the node shuts down or their parent exits.
@@ -20,13 +18,6 @@ pub(crate) const SHUTDOWN_GRACE: Duration = Duration::from_secs(5);
 
 /// How long to wait for killed actors to exit. An actor that never awaits cannot be killed.
 const KILL_GRACE: Duration = Duration::from_secs(1);
-
-/// A step of the shutdown. It is a plain function, so it cannot keep its node in memory.
-type Step = fn(Node) -> BoxFuture<'static, ()>;
-
-/// The steps that were given to [`Node::after_services`].
-#[derive(Default)]
-struct LastSteps(Mutex<Vec<Step>>);
 
 /// Shutting down.
 impl Node {
@@ -57,19 +48,11 @@ impl Node {
         self.wait_for_shutdown().await;
     }
 
-    /// Adds a step that the shutdown awaits after the node's services and sessions have stopped. The step depends on no
-    /// actor, so it runs even if the services have failed. [`Node::shutdown_within`] does not wait for it beyond the
-    /// deadline.
-    #[doc(hidden)]
-    pub fn after_services(&self, step: Step) {
-        self.extension(LastSteps::default).0.lock().push(step);
-    }
-
     /// Runs the shutdown in a separate task, so that it continues when the caller is stopped.
     fn begin_shutdown(&self, drain_time: Duration) {
-        let is_first = self.advance(Stage::Leaving);
+        let is_first = self.advance(Phase::Finish);
         if drain_time.is_zero() {
-            self.advance(Stage::Closing);
+            self.advance(Phase::Actors);
         }
         if is_first {
             tracing::info!(node = %self.name(), "node shutting down");
@@ -86,7 +69,7 @@ impl Node {
     /// Like [`Node::shutdown`], but kills the actors that remain after `time`, regardless of their shutdown times.
     ///
     /// If a shutdown is already in progress, this sets a deadline for it. If this call begins the drain, the drain gets at
-    /// most two thirds of `time`.
+    /// most two thirds of `time`. If the deadline passes, the log names the phase of the shutdown that was late.
     ///
     /// # Cancel safety
     /// Once polled, the shutdown continues even if the future is dropped.
@@ -112,18 +95,24 @@ impl Node {
         self.0.kill_deadline.lock().map(|at| at.saturating_duration_since(Instant::now()))
     }
 
-    /// Caps `wanted` at half the time until the shutdown kills the remaining actors, leaving the rest for recording results.
+    /// Returns how much of the `wanted` time some work may take before the deadline, if as much again is reserved for recording
+    /// its results: at most half of the time that is left.
     #[doc(hidden)]
     #[must_use]
     pub fn grace_period(&self, wanted: Duration) -> Duration {
-        self.time_to_kill().map_or(wanted, |left| wanted.min(left / 2))
+        self.time_to_kill().map_or(wanted, |left| wanted.min(work_time(left, wanted)))
     }
 
     async fn enforce_deadline(&self, time: Duration) {
         if self.timeout(time, self.wait_for_shutdown()).await.is_some() {
             return;
         }
-        self.advance(Stage::Closing);
+        if let Some(phase) = self.0.progress.phase() {
+            let _ = self.0.progress.late.set(phase);
+            let step = *self.0.progress.step.lock();
+            tracing::warn!(node = %self.name(), phase, step, "the shutdown has reached its deadline, so its remaining work is lost: allow more time");
+        }
+        self.advance(Phase::Actors);
         let (services, left) = self.actors().into_iter().partition(|cell| self.is_service(cell));
         self.kill_all(left).await;
         // The graceful shutdown may be stuck on an actor that cannot be killed. Close the sessions before killing the
@@ -164,32 +153,35 @@ impl Node {
         self.announce_stopping();
         if !drain_time.is_zero() {
             self.finish_work(drain_time).await;
-            self.advance(Stage::Closing);
         }
         let is_system = |cell: &Arc<dyn AnyCell>| self.0.system.get() == Some(cell.core().pid());
-        self.stop_all(|cell| !cell.core().is_supervised() && !is_system(cell)).await;
-        self.advance(Stage::Stopped);
-        self.announce_stopping();
-        self.flush_deliverable().await;
-        if self.is_draining() {
-            // A call that is cut off when its session closes is not safe to retry, so wait until peers have stopped
-            // calling.
-            self.wait_for_peer_acks().await;
-        }
-        self.wait_for_handoffs(sessions_ended_before).await;
-        // The answers also show a voter which of its peers have begun to shut down at the same moment.
-        if self.0.has_routed_actors.load(Ordering::Relaxed) || self.is_voter() {
-            self.say_farewell_to_routers().await;
-        }
+        let actors = self.stop_all(|cell| !cell.core().is_supervised() && !is_system(cell));
+        self.run_phase(Phase::Actors, actors).await;
+        let deliver = async {
+            self.announce_stopping();
+            self.flush_deliverable().await;
+            if self.is_draining() {
+                // A call that is cut off when its session closes is not safe to retry, so wait until peers have stopped
+                // calling.
+                self.wait_for_peer_acks().await;
+            }
+        };
+        self.run_phase(Phase::Deliver, deliver).await;
+        self.run_phase(Phase::Handoff, self.wait_for_handoffs(sessions_ended_before)).await;
+        let farewell = async {
+            if self.0.has_routed_actors.load(Ordering::Relaxed) {
+                self.say_farewell_to_routers().await;
+            }
+        };
+        self.run_phase(Phase::Peers, farewell).await;
         self.close_routers();
-        self.wait_for_stopping_peers().await;
-        self.stop_all(is_system).await;
-        self.close_sessions().await;
-        let steps = self.find_extension::<LastSteps>().map(|steps| steps.0.lock().clone());
-        for step in steps.unwrap_or_default() {
-            step(self.clone()).await;
-        }
-        self.stop_all(|_| true).await;
+        let services = async {
+            self.stop_all(is_system).await;
+            self.close_sessions().await;
+        };
+        self.run_phase(Phase::Services, services).await;
+        self.run_phase(Phase::Save, async {}).await;
+        self.run_phase(Phase::Cleanup, self.stop_all(|_| true)).await;
         self.release_resources();
     }
 
@@ -201,7 +193,7 @@ impl Node {
 
     /// Drops everything that refers back to the node, and would otherwise keep it in memory forever.
     pub(super) fn release_resources(&self) {
-        self.advance(Stage::Released);
+        self.advance(Phase::Released);
         self.close_routers();
         if let Some(registry) = self.registry()
             && registry.count_values(self) > 0

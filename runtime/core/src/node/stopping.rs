@@ -1,24 +1,14 @@
-//! Coordinates nodes that shut down at the same time. Their actors save state while they stop, which needs a quorum, so
-//! a voter keeps its services running until the actors of those nodes have stopped.
-//!
-//! A node reports that its own actors have stopped before it waits, so two voters cannot wait for each other.
+//! Tells nodes that shut down at the same time which of them still have actors, so that a service on which those actors
+//! depend can keep running.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::time::Duration;
 
 use super::Node;
-use super::leaving::Stage;
+use super::phases::Phase;
 use crate::remote::carrier::LaneKey;
 use crate::remote::peer::Peer;
 use crate::remote::wire::Header;
-
-/// The longest time that a voter waits for other nodes. Kubernetes kills a process 30 s after asking it to stop.
-/// After it, the voter leaves with a warning, and the saves of those nodes may find no quorum.
-const STAY_MAX: Duration = Duration::from_secs(20);
-
-/// If the shutdown has a deadline, a voter reserves the remaining time divided by this number for its own services.
-const OWN_TIME_DIVISOR: u32 = 8;
 
 impl Node {
     /// Tells all visible peers how far the shutdown has progressed.
@@ -30,7 +20,7 @@ impl Node {
 
     pub(super) fn send_stopping(&self, peer: &Arc<Peer>) {
         if self.is_leaving() {
-            let has_actors = !self.0.stage.has_reached(Stage::Stopped);
+            let has_actors = !self.0.progress.has_reached(Phase::Deliver);
             peer.send_notice(LaneKey::RETURNS, &Header::Stopping { has_actors });
         }
     }
@@ -41,21 +31,23 @@ impl Node {
         self.state_waiters().wake();
     }
 
-    pub(super) async fn wait_for_stopping_peers(&self) {
-        let has_stopped = |peer: Arc<Peer>| !peer.is_stopping_actors.load(Ordering::Acquire);
-        let have_stopped = || self.visible_peers().all(has_stopped);
-        if !have_stopped() && self.is_voter() {
-            tracing::info!(node = %self.name(), "this voter is delaying its shutdown until the other nodes that are shutting down have stopped their actors");
-            let time_left = self.time_to_kill().map(|left| left - left / OWN_TIME_DIVISOR);
-            let time = time_left.map_or(STAY_MAX, |it| it.min(STAY_MAX));
-            if !self.state_waiters().within(time, have_stopped).await {
-                tracing::warn!(node = %self.name(), "this voter is stopping before the actors of other nodes have stopped, which may keep them from saving their state: allow more time for the shutdown");
-            }
+    /// Like [`Node::has_stopping_peers`], but also finds the peers that have begun to shut down at the same moment. It is for a
+    /// step of [`Phase::Peers`] that waits for them, and ends the routing of casts before that wait.
+    #[doc(hidden)]
+    pub async fn find_stopping_peers(&self) -> bool {
+        // The answer to a farewell follows the peer's notice. A node with routed actors has said farewell already.
+        if !self.0.has_routed_actors.load(Ordering::Relaxed) {
+            self.say_farewell_to_routers().await;
         }
+        self.close_routers();
+        self.has_stopping_peers()
     }
 
-    pub(super) fn is_voter(&self) -> bool {
-        self.registry().is_some_and(|registry| registry.is_voter(self))
+    /// Whether a connected node is known to shut down, and has not stopped its actors yet.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn has_stopping_peers(&self) -> bool {
+        self.visible_peers().any(|peer| peer.is_stopping_actors.load(Ordering::Acquire))
     }
 
     fn visible_peers(&self) -> impl Iterator<Item = Arc<Peer>> {

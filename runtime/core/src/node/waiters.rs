@@ -9,7 +9,7 @@
 //! | the set of open services | `Services` |
 //! | the connected and the lost nodes | `Node::session_up`, `Node::session_down` |
 //! | whether a peer is stopping its actors | `Node::on_stopping` |
-//! | the stage and the deadline of the shutdown | `Node::advance`, `Node::note_deadline` |
+//! | the phase and the deadline of the shutdown | `Node::advance`, `Node::note_deadline` |
 //! | the removal of the node's extensions | `Node::release_resources` |
 //! | the queue of a router | the router's task, whenever it yields or exits |
 //! | the address book | the transport's `Hub` |

@@ -44,6 +44,7 @@ mod order;
 mod overflow;
 mod panics;
 mod peer_limits;
+mod phases;
 mod pids;
 mod planned_child;
 mod puppet;

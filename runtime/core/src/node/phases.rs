@@ -1,0 +1,127 @@
+//! The phases of a shutdown, and the steps that other crates register for them.
+//!
+//! A phase runs the runtime's own step, and then the registered ones in the order of their names. A shutdown has at most one
+//! deadline, and [`work_time`] is the one rule by which a step shares the time that is left with the steps after it.
+
+use std::collections::BTreeMap;
+use std::sync::OnceLock;
+use std::sync::atomic::{AtomicU8, Ordering};
+use std::time::Duration;
+
+use parking_lot::Mutex;
+
+use super::Node;
+use crate::remote::carrier::BoxFuture;
+
+/// The phases of a shutdown, in order. Those before [`Phase::Actors`] are the drain, which runs only if the node has a drain
+/// time. `Node::end_requests` may precede them all.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Phase {
+    /// Other nodes stop picking this one, and its actors handle the messages that they have received.
+    Finish = 1,
+    /// Actors leave their groups, and work moves to other nodes. The node still accepts all calls.
+    Move,
+    /// The peers learn which names and groups the node has given up.
+    Confirm,
+    /// New calls from other nodes fail. The actors become idle, and singletons move to their standbys.
+    Refuse,
+    /// Background work finishes. This comes last in the drain, so that it cannot delay a handover.
+    Tasks,
+    /// The program's actors stop. From now on, only the node's own services can start.
+    Actors,
+    /// Queued casts reach their receivers.
+    Deliver,
+    /// Successors receive the handoff state.
+    Handoff,
+    /// The peers stop sending casts. This is the last phase in which the node's services work for other nodes.
+    Peers,
+    /// The services send their last changes and stop, and the sessions close.
+    Services,
+    /// Data is saved. A step of this phase must need no actor, so that it works even if the services have failed.
+    Save,
+    /// All actors that are left stop.
+    Cleanup,
+    /// The shutdown is over, and the node has dropped its services and its transport. No step runs in this phase.
+    Released,
+}
+
+/// The names of the phases that have steps, in order.
+const NAMES: [&str; Phase::Cleanup as usize] = [
+    "finish", "move", "confirm", "refuse", "tasks", "actors", "deliver", "handoff", "peers",
+    "services", "save", "cleanup",
+];
+
+/// A step of a phase. It is a plain function, so it cannot keep its node in memory.
+type Step = fn(Node) -> BoxFuture<'static, ()>;
+
+/// The registered steps. They are an extension, so none begins after the node has released its resources.
+#[derive(Default)]
+struct Steps(Mutex<BTreeMap<(Phase, &'static str), Step>>);
+
+/// How far the shutdown has progressed.
+#[derive(Default)]
+pub(super) struct Progress {
+    /// The latest [`Phase`], or 0.
+    reached: AtomicU8,
+    /// The name of the latest step.
+    pub(super) step: Mutex<&'static str>,
+    /// The phase that the deadline has cut off.
+    pub(super) late: OnceLock<&'static str>,
+}
+
+impl Progress {
+    pub(super) fn has_reached(&self, phase: Phase) -> bool {
+        self.reached.load(Ordering::Acquire) >= phase as u8
+    }
+
+    /// The name of the phase in progress.
+    pub(super) fn phase(&self) -> Option<&'static str> {
+        NAMES.get(usize::from(self.reached.load(Ordering::Acquire).checked_sub(1)?)).copied()
+    }
+}
+
+/// Returns how much of the time that is `left` a step may take: it leaves a `reserve` for the steps after it, but never more
+/// than half.
+#[must_use]
+pub fn work_time(left: Duration, reserve: Duration) -> Duration {
+    left - reserve.min(left / 2)
+}
+
+impl Node {
+    /// Registers a step for a phase of the shutdown, in place of any step of that phase with the same name. The log shows the
+    /// name if the step is late.
+    ///
+    /// The phase ends when its steps have, or, in the drain, when its time is up. A step is skipped if it is registered too
+    /// late, or if an earlier step of its phase uses up that time.
+    #[doc(hidden)]
+    pub fn on_phase(&self, phase: Phase, name: &'static str, step: Step) {
+        self.extension(Steps::default).0.lock().insert((phase, name), step);
+    }
+
+    /// Returns the name of the phase that the deadline of [`Node::shutdown_within`] has cut off, if any. The end of the drain
+    /// time does not count, because the remaining phases still run.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn late_phase(&self) -> Option<&'static str> {
+        self.0.progress.late.get().copied()
+    }
+
+    /// Advances the shutdown to a phase. Returns `false` if the phase had already been reached.
+    pub(super) fn advance(&self, phase: Phase) -> bool {
+        let before = self.0.progress.reached.fetch_max(phase as u8, Ordering::AcqRel);
+        self.state_waiters().wake();
+        before < phase as u8
+    }
+
+    /// Begins a phase, and runs the runtime's own step and then the registered ones.
+    pub(super) async fn run_phase(&self, phase: Phase, own: impl Future<Output = ()>) {
+        self.advance(phase);
+        *self.0.progress.step.lock() = "runtime";
+        own.await;
+        let steps = self.find_extension::<Steps>().map(|steps| steps.0.lock().clone());
+        for ((_, name), step) in steps.into_iter().flatten().filter(|((of, _), _)| *of == phase) {
+            *self.0.progress.step.lock() = name;
+            step(self.clone()).await;
+        }
+    }
+}

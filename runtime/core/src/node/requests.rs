@@ -1,0 +1,59 @@
+//! Ends the streams that the program's request handlers read, so that its server can stop before the node drains.
+//!
+//! A stream ends if its reader is neither an actor nor the task of one. Where it was opened does not matter, because actors
+//! and handlers pass streams to each other.
+
+use std::pin::Pin;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::task::{Context, Waker};
+
+use tokio::sync::Notify;
+use tokio::sync::futures::OwnedNotified;
+
+use super::Node;
+use crate::remote::sender::current_actor;
+
+tokio::task_local! {
+    /// Set in the tasks of actors.
+    pub(crate) static ACTOR_TASK: ();
+}
+
+#[derive(Default)]
+pub(super) struct Requests {
+    have_ended: AtomicBool,
+    on_end: Arc<Notify>,
+}
+
+/// The part of an endless stream that notices `Node::end_requests`.
+#[derive(Debug, Default)]
+pub struct RequestEnd(Option<(Waker, Pin<Box<OwnedNotified>>)>);
+
+impl RequestEnd {
+    /// Whether the stream must end for the reader that is polling it. If not, that reader is woken when it must.
+    pub fn is_due(&mut self, node: &Node, context: &mut Context<'_>) -> bool {
+        if current_actor().is_some() || ACTOR_TASK.try_with(|()| ()).is_ok() {
+            return false;
+        }
+        // All streams of the node share the lock of `on_end`, so only a new reader takes it.
+        if !self.0.as_ref().is_some_and(|(waker, _)| waker.will_wake(context.waker())) {
+            let mut notified = Box::pin(Arc::clone(&node.0.requests.on_end).notified_owned());
+            let _ = notified.as_mut().poll(context);
+            self.0 = Some((context.waker().clone(), notified));
+        }
+        node.0.requests.have_ended.load(Ordering::SeqCst)
+    }
+}
+
+impl Node {
+    /// Ends the subscriptions of topics, and the streams of changes to presence, tables and caches, unless an actor or the task
+    /// of an actor reads them. Those that are opened later end at once.
+    ///
+    /// Call it when the program's server is to stop, which would otherwise wait for its streaming responses forever. It is the
+    /// first phase of a shutdown, but does not begin one, and [`Node::shutdown`] does not run it. Further calls do nothing.
+    #[doc(hidden)]
+    pub fn end_requests(&self) {
+        self.0.requests.have_ended.store(true, Ordering::SeqCst);
+        self.0.requests.on_end.notify_waiters();
+    }
+}
