@@ -210,7 +210,9 @@ pub mod nodes {
     pub use crate::builder::{is_hidden, listens_as_member, share_a_cookie};
     #[cfg(feature = "reports")]
     #[doc(hidden)]
-    pub use crate::system::{check_tables_ready, has_peer_data};
+    pub use crate::{
+        system::check_tables_ready, system::has_peer_data, working::latch::check_peers,
+    };
     pub use starlings_runtime::{
         ConnectError, DownReason, DuplicateType, Hold, Incarnation, NodeEvent, NodeId, NodeIdError,
         NodeInstance, NotProvided, PeerLimits,
@@ -235,6 +237,7 @@ pub mod nodes {
     #[doc(hidden)]
     pub use crate::net::options::NodeSimulation;
     pub use crate::node_ext::NodeExt;
+    pub use crate::working::{CheckWorking, NotWorking};
 }
 
 /// Finding the other nodes of a cluster through DNS, Kubernetes, a list of hosts or multicast.

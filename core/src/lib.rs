@@ -68,6 +68,7 @@ mod root_exports;
 #[cfg(feature = "reports")]
 mod system;
 mod until;
+mod working;
 
 pub use api::*;
 #[doc(hidden)]
@@ -96,7 +97,7 @@ pub mod prelude {
     pub use crate::keyed::{Evacuate, Keyed, KeyedActors};
     #[cfg(feature = "registry")]
     pub use crate::names::Registry;
-    pub use crate::nodes::{NodeEvent, NodeExt, NodeId, StartNode};
+    pub use crate::nodes::{CheckWorking as _, NodeEvent, NodeExt, NodeId, StartNode};
     pub use crate::spawning::SpawnError;
     pub use crate::supervision::{
         ChildSpec, Placement, Supervisor, SupervisorMethods, spec, spec_on, spec_once,

@@ -3,6 +3,7 @@
 mod actors;
 pub(crate) mod connect;
 pub(crate) mod discovery;
+pub(crate) mod joining;
 pub(crate) mod options;
 pub(crate) mod reports;
 
@@ -78,6 +79,8 @@ impl Network {
     /// Dials the peers that are kept connected. Sessions run under `system`, so it must have started.
     pub(crate) fn join(self, node: &Node, system: &Pid<Supervisor>) -> Result<(), StartNodeError> {
         leave_before_stop(node, system);
+        let kept = self.kept.iter().map(|peer| (peer.address.clone(), Some(peer.node.clone())));
+        node.extension(|| joining::KeptPeers(kept.collect()));
         for peer in self.kept {
             self.transport.keep(peer.node, peer.address, reconnect())?;
         }

@@ -8,6 +8,7 @@
 //! | `health` | the failures of operations, and readiness |
 //! | `peers` | the comparison with the stores of other nodes |
 //! | `missing` | the same comparison on a node without a store |
+//! | `sharing` | the stricter comparison before a node counts as working |
 //! | `reports` | the reports |
 //! | `copying` | the move from the tables |
 //! | `kept` | the record of the kept keys |
@@ -23,8 +24,10 @@ mod peers;
 mod records;
 mod reports;
 mod session;
+mod sharing;
 
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 
 use parking_lot::Mutex;
 use starlings_runtime::service::KeptStore;
@@ -39,9 +42,9 @@ use kept::KeptInDatabase;
 pub(crate) use missing::look_for_stores;
 pub(crate) use operation::Operation;
 use owners::Checks;
-use peers::Peers;
 pub(crate) use records::{PAGE_MAX, first_write};
 use session::Session;
+pub(crate) use sharing::check_shared;
 
 #[derive(Debug)]
 pub(crate) struct Database {
@@ -50,7 +53,10 @@ pub(crate) struct Database {
     session: Mutex<Session>,
     checks: Mutex<Checks>,
     health: Mutex<Health>,
-    peers: Mutex<Peers>,
+    /// Why this node should not be in service.
+    finding: Mutex<Option<DatabaseError>>,
+    /// Whether an actor has asked for its saved state. Otherwise the database may be meant only for locks.
+    pub(crate) is_used_for_states: AtomicBool,
 }
 
 /// Makes a starting node keep its saved state, locks and strong names in a store. Add the child to the supervisor of the node's
@@ -64,7 +70,8 @@ pub fn install_store(node: &Node, store: Arc<dyn Store>) -> ChildSpec {
         session: Mutex::default(),
         checks: Mutex::default(),
         health: Mutex::default(),
-        peers: Mutex::default(),
+        finding: Mutex::default(),
+        is_used_for_states: AtomicBool::new(false),
     });
     // This takes the place of the tables' record, which is installed later.
     node.extension::<Arc<dyn KeptStore>>(|| {
@@ -75,6 +82,11 @@ pub fn install_store(node: &Node, store: Arc<dyn Store>) -> ChildSpec {
 }
 
 impl Database {
+    /// Reads one state, to learn whether the database's settings and permissions allow saved state. This is not counted.
+    pub(crate) async fn try_states(&self) -> Result<(), DatabaseError> {
+        self.store.states(&records::page_of(&records::kept_kind(""), 1)).await.map(drop)
+    }
+
     /// Runs an operation once, and counts it.
     pub(crate) async fn once<T>(
         &self,

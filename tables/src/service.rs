@@ -23,7 +23,7 @@ use crate::proto::{Answer, Content, Setup, Sizes, StandaloneWrite, State, View, 
 use crate::write_window::WriteKind;
 
 /// The local name of the server, the same on all nodes.
-const TABLES: &str = "starlings.tables";
+pub(crate) const TABLES: &str = "starlings.tables";
 
 /// How long a caller waits for the machine, which answers after 5 s unless its server is gone.
 const PATIENCE: Duration = WAIT_MAX.saturating_add(Duration::from_secs(1));

@@ -9,6 +9,7 @@ use crate::proto::keys::Span;
 use crate::proto::tree::Item as _;
 use crate::proto::{NoQuorumCause, State, is_of};
 use crate::service::Tables;
+use crate::store::DatabaseError;
 
 pub(crate) const LOCKS_COLUMNS: &[&str] = &["key", "is_name", "node", "version"];
 
@@ -127,9 +128,10 @@ impl Tables {
     ///
     /// # Errors
     /// `Storage` or `NoQuorum(Stuck)` while the node cannot save its file; `Halted`; `NoQuorum(CatchingUp)` while a leader is
-    /// connected that has not given this restarted voter its vote back yet; `Database` if the node's [store](crate::store) is
-    /// misconfigured or missing, or is not the one that most connected nodes use; `NoQuorum(Database)` if other nodes reach it,
-    /// and this one does not.
+    /// connected that has not given this restarted voter its vote back yet; `Database` or `NoQuorum(Database)` until the node
+    /// has reached its [store](crate::store) once. After that: `Database` if the store is missing, is not the one that most
+    /// connected nodes use, or has never allowed the saved state that an actor has asked for; `NoQuorum(Database)` if other
+    /// nodes reach it, and this one does not.
     pub fn check_ready(&self) -> Result<(), TableError> {
         crate::database::check_ready(self.node())?;
         let trouble = self.trouble();
@@ -139,6 +141,34 @@ impl Tables {
         }
         if self.driver().read(State::lacks_vote) {
             return Err(TableError::NoQuorum(NoQuorumCause::CatchingUp));
+        }
+        Ok(())
+    }
+
+    /// Tries the node's store once, for `check_working` on the node.
+    ///
+    /// # Errors
+    /// The store does not answer, refuses saved state, or is not that of the peers; or this voter does not vote yet.
+    #[doc(hidden)]
+    pub async fn try_store(&self) -> Result<(), TableError> {
+        crate::database::check_shared(self).await?;
+        if let Some(database) = self.database() {
+            database.try_states().await.map_err(DatabaseError::into_read_error)?;
+        }
+        if !self.are_started() {
+            return Ok(());
+        }
+        // Without a leader, the read would only fail later.
+        self.voters().leader.ok_or_else(|| self.trouble())?;
+        self.fresh_view().await?;
+        let absent = self.voters().members.into_iter().filter(|it| it.is_listed && !it.is_up);
+        for (node, votes) in absent.filter_map(|it| Some((it.node?, it.votes))) {
+            if node == *self.node().name() {
+                return Err(TableError::NoQuorum(NoQuorumCause::CatchingUp));
+            } else if !votes {
+                let why = format!("{node} has never joined: start that node, or correct the list");
+                return Err(TableError::BadList(why));
+            }
         }
         Ok(())
     }

@@ -54,6 +54,12 @@ pub(crate) async fn receive(connection: &mut Connection, expect: Expect) -> io::
     Ok(bytes)
 }
 
+/// Whether the other end has answered with a TLS alert or another protocol. A connection that merely closes proves
+/// nothing, since a proxy does that while the node behind it is down.
+pub(crate) fn is_foreign(error: &io::Error) -> bool {
+    error.kind() == io::ErrorKind::InvalidData
+}
+
 /// Writes one message.
 pub(crate) async fn send(connection: &mut Connection, message: &impl Serialize) -> io::Result<()> {
     let invalid = |why: String| io::Error::new(io::ErrorKind::InvalidInput, why);

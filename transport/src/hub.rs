@@ -239,6 +239,7 @@ impl<R: Receiver> Hub<R> {
 
     /// Fails the waiting callers, because the runtime has refused the session.
     pub(crate) fn refuse(&self, node: &NodeId, why: &str) {
+        self.book(|book| book.addresses(node)).iter().for_each(|it| self.refused(it, &why));
         let error = handshake_failed(node, why);
         self.state.lock().resolve(node, &Err(error));
     }

@@ -323,6 +323,13 @@ impl Transport {
         self.hub.has_tried_all()
     }
 
+    /// Why the node at an address has refused this one, if it ever has because their cookies, protocol versions or TLS
+    /// settings differ, or because of its `allow_peers`.
+    #[must_use]
+    pub fn refusal(&self, address: &str) -> Option<String> {
+        self.hub.book(|book| book.refusals.get(address).cloned())
+    }
+
     /// Undoes [`Transport::follow`]. A node that was passed to [`Transport::keep`] is still kept connected.
     pub fn unfollow(&self, node: &NodeId) {
         self.hub.book(|book| book.unfollow(node));

@@ -1,8 +1,7 @@
 //! The three health probes, and the heartbeat that checks whether the program's threads accept work.
 //!
-//! No probe requires a peer to be reachable, so a partition neither restarts a pod nor takes one out of service.
-//! `ready` waits for connected peers in two cases: for their data during the first 30 s, and while a restarted voter
-//! waits to regain its vote.
+//! Readiness is a latch: `ready` waits until the node has joined a peer and reached its database, and from then on fails only
+//! for the node's own faults. So a partition neither restarts a pod nor takes one out of service.
 
 use std::fmt;
 use std::sync::Arc;
@@ -13,6 +12,7 @@ use parking_lot::Mutex;
 use prometheus_client::metrics::histogram::Histogram;
 use starlings_core::Node;
 use starlings_core::inspection::Escaped;
+use starlings_core::nodes::NotWorking;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout_at};
 
@@ -20,8 +20,8 @@ use tokio::time::{Instant, timeout_at};
 /// its state.
 pub(crate) const LIVE_WITHIN_DEFAULT: Duration = Duration::from_secs(30);
 
-/// How long `ready` waits for the data that peers share. A connected but silent peer must not keep a node out of
-/// service.
+/// How long `ready` waits for silent peers to connect and send their data. They may not have been created yet, because
+/// they wait for this node to be ready.
 const SHARED_WAIT_MAX: Duration = Duration::from_secs(30);
 
 /// The timeout of the checks of one probe. Kubernetes waits for 1 s by default.
@@ -56,7 +56,7 @@ pub(crate) struct Health {
     lags: Histogram,
     /// When the startup checks first passed.
     started: Mutex<Option<Instant>>,
-    has_peer_data: AtomicBool,
+    has_joined: AtomicBool,
     is_withdrawn: AtomicBool,
 }
 
@@ -101,7 +101,7 @@ impl fmt::Debug for Check {
 
 impl Health {
     pub(crate) fn new(node: &Node, probes: Probes) -> Self {
-        let (heartbeat_since, started, has_peer_data, is_withdrawn) = Default::default();
+        let (heartbeat_since, started, has_joined, is_withdrawn) = Default::default();
         let lags = Histogram::new([0.001, 0.01, 0.1, 1.0, 10.0]);
         Self {
             node: node.clone(),
@@ -109,7 +109,7 @@ impl Health {
             heartbeat_since,
             lags,
             started,
-            has_peer_data,
+            has_joined,
             is_withdrawn,
         }
     }
@@ -163,15 +163,14 @@ impl Health {
         self.startup().await?;
         starlings_core::nodes::check_tables_ready(&self.node)
             .map_err(|why| format!("the tables are not ready: {why}"))?;
-        if !self.has_peer_data.load(Ordering::Relaxed) {
-            let has_timed_out =
-                self.started.lock().is_some_and(|at| at.elapsed() >= SHARED_WAIT_MAX);
-            if !has_timed_out && !starlings_core::nodes::has_peer_data(&self.node) {
-                return Err(
-                    "this node has not yet received the names, groups or cache entries of its peers".to_owned()
-                );
+        if !self.has_joined.load(Ordering::Relaxed) {
+            let may_wait = self.started.lock().is_some_and(|at| at.elapsed() < SHARED_WAIT_MAX);
+            match starlings_core::nodes::check_peers(&self.node, false) {
+                Err(why) if may_wait || matches!(why, NotWorking::Refused { .. }) => {
+                    return Err(why.to_string());
+                }
+                Ok(()) | Err(_) => self.has_joined.store(true, Ordering::Relaxed),
             }
-            self.has_peer_data.store(true, Ordering::Relaxed);
         }
         run_checks(&self.probes.ready).await
     }

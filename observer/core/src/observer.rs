@@ -110,9 +110,12 @@ impl Observer {
     ///
     /// The check should not depend on other nodes, or a partition would take all of them out of service.
     ///
-    /// Even without checks, the probe fails until the node has the names, groups and open caches of its connected peers,
-    /// for at most 30 s. It does not wait for caches that are opened later, so open them before the startup checks pass. It
-    /// also fails while `Tables::check_ready` does. Probes that overlap share one call of a check.
+    /// Even without checks, the probe fails until the node has joined a peer, if it knows of any, and has the names, groups
+    /// and open caches of its connected peers. It waits at most 30 s for that, unless a peer has refused the node and none has
+    /// accepted it. A failed TLS or WebSocket handshake counts as a refusal. With gossip, a wrong cookie looks like silence.
+    ///
+    /// The probe does not wait for caches that are opened later, so open them before the startup checks pass. It also fails
+    /// while `Tables::check_ready` does. Probes that overlap share one call of a check.
     pub fn ready(mut self, name: &str, holds: impl Fn() -> bool + Send + Sync + 'static) -> Self {
         self.probes.ready.push(Check::new(name, holds));
         self

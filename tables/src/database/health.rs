@@ -11,7 +11,7 @@ use crate::error::TableError;
 use crate::proto::WAIT_MAX;
 use crate::store::{DatabaseError, Renewed};
 
-/// How long the failure of an operation counts. A node that is not ready may get no traffic with which to succeed again.
+/// How long the failure of an operation is reported, since a node may get no traffic with which to succeed again.
 const FAILURE_TIME: Duration = Duration::from_secs(15);
 
 /// Operations of one purpose can fail while the others work, for example because of a missing permission.
@@ -29,6 +29,8 @@ pub(crate) enum Purpose {
 pub(super) struct Health {
     /// The latest renewal, if it has succeeded.
     pub(super) renewal: Option<LastRenewal>,
+    /// Whether any renewal has succeeded.
+    was_reached: bool,
     /// The purposes whose latest operation has failed.
     failing: BTreeMap<Purpose, Failing>,
     /// Whether the log's latest word is that the database fails.
@@ -114,6 +116,7 @@ impl Database {
     ) {
         let mut health = self.health.lock();
         health.note_outcome(Purpose::Renewal, began, answer.as_ref().err());
+        health.was_reached |= answer.is_ok();
         health.renewal = answer
             .as_ref()
             .ok()
@@ -173,19 +176,14 @@ impl Database {
     }
 }
 
-/// Fails if a setting is wrong, or if only this node lacks the database. An outage of all nodes does not count, since it would take
-/// them all out of service.
+/// Fails until the database has answered once, and then only for a finding about this node. Later errors of the database do not
+/// count, whatever they say, since they would take all nodes out of service.
 pub(crate) fn check_ready(node: &Node) -> Result<(), TableError> {
     let Some(database) = node.find_extension::<Database>() else {
         return missing::check_no_store_is_missing(node);
     };
-    let of_settings = database
-        .health
-        .lock()
-        .recent_failures()
-        .find(|(_, it)| it.is_of_settings())
-        .map(|(_, it)| it.error.clone());
-    of_settings
-        .or_else(|| database.peers.lock().finding.clone())
-        .map_or(Ok(()), |error| Err(error.into()))
+    if !database.health.lock().was_reached {
+        return Err(database.trouble());
+    }
+    database.finding.lock().clone().map_or(Ok(()), |error| Err(error.into()))
 }

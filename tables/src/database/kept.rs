@@ -38,9 +38,9 @@ impl KeptInDatabase {
     async fn probe(&self) -> Option<bool> {
         let ask = || async {
             self.database.ready(&self.node).await?;
-            match self.database.store.states(&records::page_of(&kept_kind(""), 1)).await {
+            match self.database.try_states().await {
                 Err(DatabaseError::Misconfigured(_)) => Ok(false),
-                page => page.map(|_| true).map_err(DatabaseError::into_read_error),
+                outcome => outcome.map(|()| true).map_err(DatabaseError::into_read_error),
             }
         };
         self.takes_states.get_or_try_init(ask).await.ok().copied()

@@ -3,6 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
+use std::sync::atomic::Ordering;
 
 use starlings_replication::{Cell, Query, ReportError, Reports};
 use starlings_runtime::service::Problem;
@@ -15,12 +16,6 @@ use crate::store::DatabaseError;
 
 /// In how many rounds in a row a difference must be seen. After a restart of the server, the nodes learn its new id one by one.
 const ROUNDS_MIN: u32 = 3;
-
-#[derive(Debug, Default)]
-pub(super) struct Peers {
-    /// Why this node should not be in service.
-    pub(super) finding: Option<DatabaseError>,
-}
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum PeerStore {
@@ -36,9 +31,11 @@ pub(super) enum PeerStore {
 
 impl Database {
     /// In each round, asks the peers that are new or do not agree with this node, and one of the others.
+    ///
+    /// A database that answers, but has never allowed the saved state that actors ask for, is a finding too.
     pub(super) async fn drive_comparison(&self, node: &Node) {
         let mut stores = BTreeMap::new();
-        let mut rounds = 0;
+        let (mut rounds, mut takes_states) = (0, false);
         for turn in (0..usize::MAX).cycle() {
             sleep(HEARTBEAT).await;
             let own = self.health.lock().renewal.clone().map(|it| it.store_id);
@@ -56,24 +53,30 @@ impl Database {
                     entry.insert(store);
                 }
             }
-            let finding = match &own {
+            let mut finding = match &own {
                 Some(own) => mismatch(node.instance(), own, &stores),
                 None if self.has_session() => None,
                 None => isolation(&stores),
             };
+            if !takes_states && own.is_some() && self.is_used_for_states.load(Ordering::Relaxed) {
+                match self.try_states().await {
+                    Err(error @ DatabaseError::Misconfigured(_)) => finding = Some(error),
+                    outcome => takes_states = outcome.is_ok(),
+                }
+            }
             rounds = if finding.is_some() { rounds + 1 } else { 0 };
             if let Some(error) = finding.as_ref().filter(|_| rounds >= ROUNDS_MIN) {
                 let problem = Problem::error("StoreUnusable", "store", error);
                 starlings_runtime::report_error!(node, problem, is_logged: rounds == ROUNDS_MIN,
                     "this node cannot use the cluster's saved states and locks", node = %node.name(), %error);
             }
-            self.peers.lock().finding = finding.filter(|_| rounds >= ROUNDS_MIN);
+            *self.finding.lock() = finding.filter(|_| rounds >= ROUNDS_MIN);
         }
     }
 }
 
 /// The error if most nodes use another database. In a tie, the node that has run longest is taken to be right.
-fn mismatch(
+pub(super) fn mismatch(
     me: &NodeInstance,
     own: &String,
     stores: &BTreeMap<NodeInstance, PeerStore>,
@@ -89,7 +92,7 @@ fn mismatch(
         users.into_iter().max_by_key(|(_, nodes)| (nodes.len(), Reverse(oldest(nodes))))?;
     let other = &nodes.first().filter(|_| id != own)?.node;
     Some(DatabaseError::Misconfigured(format!(
-        "{other} keeps its state in another database than this node: give all nodes the same one"
+        "{other} keeps its state in another database or other tables than this node: give all nodes the same database or the same list of voters"
     )))
 }
 

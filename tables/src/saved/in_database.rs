@@ -38,6 +38,7 @@ struct Vacancy {
 
 impl InDatabase {
     pub(super) fn new(tables: &Tables, database: &Arc<Database>, key: StateKey) -> Self {
+        database.is_used_for_states.store(true, Ordering::Relaxed);
         Self {
             tables: tables.clone(),
             database: Arc::clone(database),

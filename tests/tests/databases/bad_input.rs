@@ -10,7 +10,7 @@ use starlings_postgres::Postgres;
 use starlings_redis::Redis;
 
 use crate::common::{
-    DEADLINE, Fallible, Tally, TallyMethods as _, node_with, serve_tallies, stored, tally,
+    DEADLINE, Fallible, Tally, TallyMethods as _, cell, node_with, serve_tallies, stored, tally,
 };
 use crate::servers::{PASSWORD, PostgresServer, Process, free_address, url};
 
@@ -63,7 +63,9 @@ async fn a_wrong_password_database_or_schema_is_reported_at_once() -> Fallible {
     client.batch_execute("update starlings.meta set oldest_client = 99").await?;
     assert_names(server.store().migrate().await.unwrap_err(), "too new for this build");
     assert_refused(server.store(), "too new for this build").await;
-    Ok(until(DEADLINE, async || running.tables().check_ready().is_err()).await?)
+    // The fault is shared, so a node that has worked stays in service.
+    until(DEADLINE, async || cell(&running, "store", "is_up").await == Some(false.into())).await?;
+    Ok(running.tables().check_ready()?)
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -76,7 +78,8 @@ async fn a_standby_or_a_missing_server_is_an_outage_that_is_safe_to_retry() -> F
         assert_names(pg.migrate().await.unwrap_err(), cause);
         let node = node_with("a@test", pg).await;
         let error = node.tables().singleton_states::<u64>().get("tally").await.unwrap_err();
-        assert!(matches!(error, TableError::NoQuorum(_)) && node.tables().check_ready().is_ok());
+        assert!(matches!(error, TableError::NoQuorum(_)));
+        assert_names(node.tables().check_ready().unwrap_err(), cause);
         assert_names(error, cause);
         assert_names(
             node.lock(["key"]).timeout(Duration::from_millis(500)).await.unwrap_err(),
@@ -162,11 +165,18 @@ async fn redis_is_refused_for_what_its_settings_cannot_keep() -> Fallible {
         .exec_async(&mut admin)
         .await?;
     let strict = node_with("a@test", Redis::new(&url)?).await;
+    let names_setting = |why: String| why.contains("appendfsync always");
+    let is_held_back =
+        async || strict.check_working().is_err_and(|it| names_setting(it.to_string()));
+    until(DEADLINE, is_held_back).await?;
+    strict.tables().check_ready()?;
     assert_names(
         strict.spawn::<Tally>(()).cluster_name("tally").await.map(drop).unwrap_err(),
         "appendfsync always",
     );
+    until(DEADLINE, async || strict.tables().check_ready().is_err()).await?;
     let lenient = node_with("b@test", Redis::new(&url)?.accept_lost_writes()).await;
+    until(DEADLINE, async || lenient.check_working().is_ok()).await?;
     let tally = lenient.spawn::<Tally>(()).cluster_name("tally").await?;
     assert_eq!(tally.add(1).await??, 1);
 
@@ -179,6 +189,7 @@ async fn redis_is_refused_for_what_its_settings_cannot_keep() -> Fallible {
     };
     until(DEADLINE, is_refused).await?;
     assert_eq!(tally.add(1).await??, 2);
+    lenient.check_working()?;
     let replica = Redis::new(&format!("redis://{}", replica.address))?;
     assert_names(replica.held_keys(1).await.unwrap_err(), "read-only replica");
 

@@ -125,10 +125,11 @@ impl Pods {
         let mut pods = Self { cables, cookie, running: Vec::new(), statuses: Arc::default() };
         (0..3).for_each(|pod| pods.start(pod));
         pods.until_peers([2, 2, 2]);
+        until(|| pods.status(0).is_ready.load(SeqCst), |is_ready| *is_ready);
         pods
     }
 
-    /// Starts a pod, and waits until it is ready.
+    /// Starts a pod, and waits until it is ready, unless it is the first.
     fn start(&mut self, pod: usize) {
         let others = (0..3).filter(|other| *other != pod);
         let places: Vec<_> =
@@ -168,7 +169,8 @@ impl Pods {
                 .fetch_or(was_ready && !holds && !status.is_ending.load(SeqCst), SeqCst);
             true
         });
-        until(|| status.is_ready.load(SeqCst), |is_ready| *is_ready);
+        // The first pod would wait 30 s for its peers.
+        until(|| status.is_ready.load(SeqCst), |is_ready| *is_ready || self.running.is_empty());
         self.running.splice(pod..self.running.len().min(pod + 1), [process]);
         self.statuses.lock().unwrap().push(status);
     }

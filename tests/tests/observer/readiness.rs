@@ -1,12 +1,17 @@
-//! Readiness of a node with tables.
+//! Readiness of a node with tables or peers.
 
 use std::fs;
 
+use starlings::nodes::{NodeBuilder, NotWorking};
+use starlings::pipe::{Credentials, TlsPipe};
 use starlings::prelude::*;
 use starlings_observer::Observer;
 
 use crate::http::get;
 use crate::until;
+
+const OLD: &str = "the cookie of the old secret";
+const NEW: &str = "the cookie of the new secret";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_is_not_ready_while_it_cannot_save_its_tables() {
@@ -34,4 +39,82 @@ async fn a_voter_without_a_quorum_is_ready() {
     let node = builder.tables(["a@h", "b@h", "c@h"]).start().await.unwrap();
     let observing = Observer::new("127.0.0.1:0").start(&node).await.unwrap();
     until(|| get(&observing.address().to_string(), "/health/ready").0, |status| *status == 200);
+}
+
+fn pod(name: &str, cookie: &str) -> NodeBuilder {
+    Node::builder(name).cookie(cookie).listen("127.0.0.1:0").port_mapper(None)
+}
+
+fn hosts(nodes: &[&Node]) -> String {
+    let addresses: Vec<_> = nodes.iter().filter_map(|node| node.address()).collect();
+    format!("hosts:{}", addresses.join(","))
+}
+
+/// A pipe with a certificate of a new authority.
+fn tls() -> TlsPipe {
+    let folder = tempfile::tempdir().unwrap();
+    let made = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).unwrap();
+    let (certificate, key) = (folder.path().join("pem"), folder.path().join("key"));
+    fs::write(&certificate, made.cert.pem()).unwrap();
+    fs::write(&key, made.signing_key.serialize_pem()).unwrap();
+    TlsPipe::new(Credentials::load(&certificate, &key, &certificate).unwrap())
+}
+
+fn until_refused(node: &Node) {
+    until(|| node.check_working().err(), |it| matches!(it, Some(NotWorking::Refused { .. })));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_node_with_another_cookie_or_tls_setting_than_its_peer_is_refused() {
+    let (plain, secure) = (|name| pod(name, OLD), |name| pod(name, OLD).pipe(tls()));
+    for is_discovered in [true, false] {
+        for (old, new) in [
+            (plain("a@h"), pod("b@h", NEW)),
+            (plain("a@h"), secure("b@h")),
+            (secure("a@h"), plain("b@h")),
+            (secure("a@h"), secure("b@h")),
+        ] {
+            let old = old.start().await.unwrap();
+            let new = match is_discovered {
+                true => new.discover(&hosts(&[&old])),
+                false => new.keep_connected("a@h", &old.address().unwrap()),
+            };
+            let new = new.start().await.unwrap();
+            until_refused(&new);
+            let observing = Observer::new("127.0.0.1:0").start(&new).await.unwrap();
+            let (status, body) = get(&observing.address().to_string(), "/health/ready");
+            assert!(status == 503 && body.contains("refuses this node"), "{body}");
+            tokio::join!(old.shutdown(), new.shutdown());
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn nodes_that_share_a_wrong_cookie_do_not_work_but_one_of_them_holds_no_other_back() {
+    let a = pod("a@h", OLD).start().await.unwrap();
+    let x = pod("x@h", NEW).start().await.unwrap();
+    let b = pod("b@h", OLD).discover(&hosts(&[&a, &x])).start().await.unwrap();
+    until(|| b.check_working().err(), Option::is_none);
+    let y = pod("y@h", NEW).discover(&hosts(&[&a, &b, &x])).start().await.unwrap();
+    y.ready().await;
+    assert_eq!(y.nodes(), [x.name().clone()]);
+    until_refused(&y);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_node_waits_for_a_silent_peer_and_stays_ready_when_it_has_gone() {
+    let old = pod("a@h", OLD).start().await.unwrap();
+    let (url, address) = (hosts(&[&old]), old.address().unwrap());
+    old.shutdown().await;
+    let node = pod("b@h", OLD).discover(&url).start().await.unwrap();
+    let observing = Observer::new("127.0.0.1:0").start(&node).await.unwrap();
+    let ready = || get(&observing.address().to_string(), "/health/ready");
+    node.ready().await;
+    assert!(ready().1.contains(&address));
+
+    let peer = pod("c@h", OLD).discover(&hosts(&[&node])).start().await.unwrap();
+    until(|| (ready().0, node.check_working().err()), |it| *it == (200, None));
+    peer.shutdown().await;
+    until(|| node.nodes(), Vec::is_empty);
+    assert_eq!((ready().0, node.check_working()), (200, Ok(())));
 }

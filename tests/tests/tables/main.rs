@@ -46,6 +46,7 @@ mod takeover;
 mod three;
 mod values;
 mod watches;
+mod working;
 mod writer;
 
 use starlings_tests::binary;

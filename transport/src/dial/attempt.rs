@@ -75,7 +75,7 @@ impl<'a, R: Receiver> Attempt<'a, R> {
             claim.lane = lane;
             let connection = self.hub.settings.pipe.dial_beside(address, Some(&remote)).await;
             let mut connection = connection.map_err(|error| self.unreachable(address, error))?;
-            let agreement = self.greet(&claim, &mut connection).await?;
+            let agreement = self.greet(&claim, address, &mut connection).await?;
             self.hub.join(self.key, lane, connection, agreement);
         }
         Ok(())
@@ -93,7 +93,7 @@ impl<'a, R: Receiver> Attempt<'a, R> {
         let mut connection = dialled.map_err(|error| self.unreachable(address, error))?;
         let mut wrong_endpoints = Vec::new();
         loop {
-            let error = match self.greet(claim, &mut connection).await {
+            let error = match self.greet(claim, address, &mut connection).await {
                 Ok(agreement) => return Ok((connection, agreement)),
                 Err(AttemptError::OtherNode(error)) => error,
                 Err(error) => return Err(error),
@@ -109,12 +109,19 @@ impl<'a, R: Receiver> Attempt<'a, R> {
     async fn greet(
         &self,
         claim: &Claim,
+        address: &str,
         connection: &mut Connection,
     ) -> Result<Agreement, AttemptError> {
         if let Some(why) = connection.mismatch(self.node) {
             return Err(AttemptError::OtherNode(self.handshake_failed(why)));
         }
-        match self.handshake(claim, connection).await {
+        let outcome = self.handshake(claim, connection).await;
+        match &outcome {
+            Ok(Err(failure)) if failure.is_of_settings() => self.hub.refused(address, failure),
+            Err(error) if greet::is_foreign(error) => self.hub.refused(address, error),
+            Ok(_) | Err(_) => {}
+        }
+        match outcome {
             Ok(Ok(agreement)) => Ok(agreement),
             Ok(Err(Failure::Refused(refusal))) if refusal.is_passing() => {
                 Err(AttemptError::Transient(self.handshake_failed(refusal.to_string())))
@@ -166,7 +173,9 @@ impl<'a, R: Receiver> Attempt<'a, R> {
         .by(connection.channel);
         greet::send(connection, dialler.hello()).await?;
         loop {
-            let bytes = greet::receive(connection, Expect::Greeting).await?;
+            // A challenge has no greeting. Under the larger limit, a TLS alert would pass for the start of a message.
+            let expect = dialler.version().map_or(Expect::Plain, |_| Expect::Greeting);
+            let bytes = greet::receive(connection, expect).await?;
             let mut outbox = Vec::new();
             dialler.handle(wire::decode(&bytes), &mut outbox);
             for output in outbox {
@@ -199,6 +208,7 @@ impl<'a, R: Receiver> Attempt<'a, R> {
                 why: error.to_string(),
             },
             DialError::Handshake(why) => {
+                self.hub.refused(&address, &why);
                 ConnectError::HandshakeFailed { node: self.node.clone(), why }
             }
         })

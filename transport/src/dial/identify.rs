@@ -18,10 +18,15 @@ pub(crate) async fn identify<R: Receiver>(
     address: String,
 ) -> Result<NodeId, String> {
     let settings = &hub.settings;
-    let text = |error: std::io::Error| error.to_string();
+    let refused = |why: String| {
+        hub.refused(&address, &why);
+        why
+    };
+    let text = |it| if greet::is_foreign(&it) { refused(it.to_string()) } else { it.to_string() };
     let mut connection = settings.pipe.dial(&address).await.map_err(|error| match error {
         DialError::Unreachable(error) => error.to_string(),
-        DialError::BadAddress(why) | DialError::Handshake(why) => why,
+        DialError::BadAddress(why) => why,
+        DialError::Handshake(why) => refused(why),
     })?;
     let session = settings.random();
     let nobody: NodeId = format!("{session:016x}@nowhere")
@@ -46,6 +51,7 @@ pub(crate) async fn identify<R: Receiver>(
         Some(Output::Failed(
             Failure::Refused(Refusal::NotThisNode(node)) | Failure::OtherNode(node),
         )) => Ok(node),
+        Some(Output::Failed(it)) if it.is_of_settings() => Err(refused(it.to_string())),
         Some(Output::Failed(failure)) => Err(failure.to_string()),
         _ => Err(Failure::Malformed.to_string()),
     }

@@ -35,6 +35,14 @@ impl<R: Receiver> Hub<R> {
         }
     }
 
+    /// Records that the node at this address has another cookie, protocol version or TLS setting, or does not allow this one.
+    pub(crate) fn refused(&self, address: &str, why: &dyn ToString) {
+        let refusals = &mut self.state.lock().book.refusals;
+        if refusals.len() < ADDRESSES_MAX {
+            refusals.insert(address.to_owned(), why.to_string());
+        }
+    }
+
     /// Stores an address of `node` that was learned from another node.
     pub(crate) fn learn_address(&self, node: &NodeId, address: String) {
         if !self.state.lock().book.hear(node, address) {

@@ -127,6 +127,14 @@ pub enum Failure {
     Malformed,
 }
 
+impl Failure {
+    /// Whether the two nodes cannot connect until one of them gets other settings or another release.
+    pub(crate) const fn is_of_settings(&self) -> bool {
+        use Refusal::{NotAllowed, Version, WrongCookie};
+        matches!(self, Self::WrongCookie | Self::Refused(WrongCookie | Version { .. } | NotAllowed))
+    }
+}
+
 /// Combines the parameters of both ends, for the chosen version.
 fn agreement(version: u16, [me, peer]: [&Party; 2], greeting: Vec<u8>) -> Agreement {
     Agreement {

@@ -88,6 +88,11 @@ impl State {
         *node == self.me || self.membership.is_related_to(node)
     }
 
+    /// Whether a connected peer is in this node's group, or may join it.
+    pub(crate) fn is_in_group_with(&self, peer: &NodeInstance) -> bool {
+        self.membership.present().any(|(_, node)| *node == peer.node)
+    }
+
     /// The connected node that has this id.
     #[must_use]
     pub fn node_of(&self, id: MemberId) -> Option<&NodeId> {

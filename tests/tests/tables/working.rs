@@ -1,0 +1,186 @@
+//! Strict readiness (`check_working`) in rollouts, with right and wrong stores.
+
+use std::time::Duration;
+
+use starlings::nodes::NotWorking;
+use starlings::prelude::*;
+use starlings::until;
+use starlings_testing::{DatabaseFault, SimulatedDatabase, World};
+use tokio::time::sleep;
+
+use crate::common::{DEADLINE, LIST, committed_rows, numbers, put};
+use crate::simulated::{cut_off, heal, simulate, start, three_voters, three_voters_with};
+
+async fn until_working(node: &Node) {
+    let waited = until(DEADLINE, async || node.check_working().is_ok()).await;
+    waited.unwrap_or_else(|_| panic!("{}: {:?}", node.name(), node.check_working()));
+}
+
+/// Checks that a node does not work at any time within the deadline, and that it then names this cause.
+async fn assert_held_back(node: &Node, cause: &str) {
+    assert!(until(DEADLINE, async || node.check_working().is_ok()).await.is_err(), "{cause}");
+    let why = node.check_working().unwrap_err().to_string();
+    assert!(why.contains(cause), "{why}");
+}
+
+async fn start_on(world: &World, name: &str, store: SimulatedDatabase) -> Node {
+    let started = world.start([name], async move |it| it.store(store.clone()).start().await);
+    let [node] = started.await.unwrap();
+    node
+}
+
+fn on_disk(list: &[&str]) -> TablesConfig {
+    TablesConfig::voters(list).stored_in("tables")
+}
+
+// promise: node.working: A rolling restart that waits for `check_working` keeps the quorum and every row.
+#[test]
+fn voters_that_are_killed_as_soon_as_the_previous_one_works_keep_their_rows() {
+    for config in [LIST.into(), on_disk(&LIST)] {
+        simulate(async |world| {
+            let mut nodes = three_voters_with(&world, config.clone()).await;
+            put(&nodes[0], 1, 1).await;
+            for index in (0..3).cycle().take(9) {
+                world.kill(&nodes[index]);
+                nodes[index] = world.restart(&nodes[index]).await.unwrap();
+                until_working(&nodes[index]).await;
+                assert_eq!(numbers(&nodes[index]).await.get(&1).unwrap(), Some(1));
+            }
+        });
+    }
+}
+
+#[test]
+fn a_voter_works_only_after_it_has_had_a_quorum_and_then_without_one() {
+    simulate(async |world| {
+        let a = start(&world, "a", LIST).await;
+        assert_held_back(&a, "b@h, c@h").await;
+        start(&world, "b", LIST).await;
+        start(&world, "c", LIST).await;
+        until_working(&a).await;
+        cut_off(&world, &a).await;
+        assert!(until(DEADLINE, async || a.check_working().is_err()).await.is_err());
+    });
+}
+
+#[test]
+fn a_restarted_voter_that_reaches_no_peer_does_not_work() {
+    simulate(async |world| {
+        let [node, others @ ..] = three_voters(&world).await;
+        node.shutdown().await;
+        others.iter().for_each(|other| world.pause(other));
+        let node = world.restart(&node).await.unwrap();
+        assert_held_back(&node, "has joined no peer").await;
+        others.iter().for_each(|other| world.resume(other));
+        heal(&world).await;
+        until_working(&node).await;
+    });
+}
+
+#[test]
+fn the_first_voter_with_a_wrong_list_or_store_does_not_work() {
+    simulate(async |world| {
+        let [a, ..] = three_voters_with(&world, on_disk(&LIST)).await;
+        put(&a, 1, 1).await;
+        let mut c = world.nodes().into_iter().find(|it| it.name().as_str() == "c@h").unwrap();
+        for (config, cause) in [
+            (on_disk(&["a@h", "b@h", "x@h"]), "x@h has never joined"),
+            (on_disk(&["x@h", "y@h", "z@h"]), "other tables"),
+            (TablesConfig::alone(), "other tables"),
+        ] {
+            c.shutdown().await;
+            c = start(&world, "c", config).await;
+            assert_held_back(&c, cause).await;
+        }
+        c.shutdown().await;
+        c = start_on(&world, "c@h", world.database()).await;
+        assert_held_back(&c, "other tables").await;
+        c.shutdown().await;
+        c = start(&world, "c", on_disk(&LIST)).await;
+        until_working(&c).await;
+        assert_eq!(committed_rows(&c).await, [(1, 1)]);
+    });
+}
+
+#[test]
+fn a_rollout_of_a_longer_list_of_voters_is_not_held_back() {
+    simulate(async |world| {
+        let old = three_voters_with(&world, on_disk(&LIST)).await;
+        put(&old[0], 1, 1).await;
+        let config = || on_disk(&["a@h", "b@h", "c@h", "d@h", "e@h"]);
+        let d = start(&world, "d", config()).await;
+        until_working(&start(&world, "e", config()).await).await;
+        until_working(&d).await;
+        for node in old {
+            node.shutdown().await;
+            let name = node.name().as_str().trim_end_matches("@h");
+            until_working(&start(&world, name, config()).await).await;
+        }
+        d.tables().all_voters_ready().await.unwrap();
+    });
+}
+
+#[test]
+fn a_node_works_only_on_the_database_of_its_peers_and_then_throughout_an_outage() {
+    simulate(async |world| {
+        let a = start_on(&world, "a@h", world.database()).await;
+        until_working(&a).await;
+        let b = start_on(&world, "b@h", world.new_database()).await;
+        assert_held_back(&b, "another database").await;
+        b.shutdown().await;
+        let b = start(&world, "b", on_disk(&["b@h"])).await;
+        assert_held_back(&b, "another database").await;
+        b.shutdown().await;
+        let b = start_on(&world, "b@h", world.database()).await;
+        until_working(&b).await;
+
+        world.break_database(&[&a, &b], DatabaseFault::Unreachable);
+        let has_failed = async || a.check_working().and(b.check_working()).is_err();
+        assert!(until(DEADLINE, has_failed).await.is_err());
+        b.shutdown().await;
+        let b = world.restart(&b).await.unwrap();
+        assert_held_back(&b, "the database is not available").await;
+        assert!(b.tables().check_ready().is_err());
+        world.heal();
+        until_working(&b).await;
+    });
+}
+
+// promise: node.working
+#[test]
+fn voters_that_have_lost_their_volumes_never_work_with_empty_tables_beside_one_that_has_not() {
+    simulate(async |world| {
+        let nodes = three_voters_with(&world, on_disk(&LIST)).await;
+        put(&nodes[0], 1, 1).await;
+        sleep(Duration::from_secs(1)).await;
+        nodes.iter().for_each(|node| world.kill(node));
+        let [first, second, survivor] = nodes;
+        world.wipe_disk(&first);
+        world.wipe_disk(&second);
+        let first = world.restart(&first).await.unwrap();
+        world.restart(&second).await.unwrap();
+        assert_held_back(&first, survivor.name().as_str()).await;
+        let survivor = world.restart(&survivor).await.unwrap();
+        assert_held_back(&first, "reform").await;
+        survivor.tables().reform().await.unwrap();
+        until_working(&first).await;
+        assert_eq!(numbers(&first).await.get(&1).unwrap(), Some(1));
+    });
+}
+
+#[test]
+fn a_node_works_only_once_it_has_a_replica() {
+    simulate(async |world| {
+        let config = TablesConfig::voters(LIST).replicas_max(4);
+        let [leader, ..] = three_voters_with(&world, config.clone()).await;
+        put(&leader, 1, 1).await;
+        let old = start(&world, "old", config.clone()).await;
+        until_working(&old).await;
+        let new = start(&world, "new", config).await;
+        assert_held_back(&new, "no room").await;
+        assert_eq!(new.check_working(), Err(NotWorking::NoReplica));
+        old.shutdown().await;
+        until_working(&new).await;
+        assert_eq!(numbers(&new).await.get(&1).unwrap(), Some(1));
+    });
+}
