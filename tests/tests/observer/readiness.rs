@@ -76,8 +76,8 @@ async fn a_node_with_another_cookie_or_tls_setting_than_its_peer_is_refused() {
         ] {
             let old = old.start().await.unwrap();
             let new = match is_discovered {
-                true => new.discover(&hosts(&[&old])),
-                false => new.keep_connected("a@h", &old.address().unwrap()),
+                true => new.discover(hosts(&[&old])),
+                false => new.keep_connected("a@h", old.address().unwrap()),
             };
             let new = new.start().await.unwrap();
             until_refused(&new);
@@ -93,9 +93,9 @@ async fn a_node_with_another_cookie_or_tls_setting_than_its_peer_is_refused() {
 async fn nodes_that_share_a_wrong_cookie_do_not_work_but_one_of_them_holds_no_other_back() {
     let a = pod("a@h", OLD).start().await.unwrap();
     let x = pod("x@h", NEW).start().await.unwrap();
-    let b = pod("b@h", OLD).discover(&hosts(&[&a, &x])).start().await.unwrap();
+    let b = pod("b@h", OLD).discover(hosts(&[&a, &x])).start().await.unwrap();
     until(|| b.check_working().err(), Option::is_none);
-    let y = pod("y@h", NEW).discover(&hosts(&[&a, &b, &x])).start().await.unwrap();
+    let y = pod("y@h", NEW).discover(hosts(&[&a, &b, &x])).start().await.unwrap();
     y.ready().await;
     assert_eq!(y.nodes(), [x.name().clone()]);
     until_refused(&y);
@@ -112,7 +112,7 @@ async fn a_node_waits_for_a_silent_peer_and_stays_ready_when_it_has_gone() {
     node.ready().await;
     assert!(ready().1.contains(&address));
 
-    let peer = pod("c@h", OLD).discover(&hosts(&[&node])).start().await.unwrap();
+    let peer = pod("c@h", OLD).discover(hosts(&[&node])).start().await.unwrap();
     until(|| (ready().0, node.check_working().err()), |it| *it == (200, None));
     peer.shutdown().await;
     until(|| node.nodes(), Vec::is_empty);

@@ -135,7 +135,7 @@ fn a_node_works_only_on_the_database_of_its_peers_and_then_throughout_an_outage(
         until_working(&b).await;
 
         world.break_database(&[&a, &b], DatabaseFault::Unreachable);
-        let has_failed = async || a.check_working().and(b.check_working()).is_err();
+        let has_failed = async || a.check_working().is_err() || b.check_working().is_err();
         assert!(until(DEADLINE, has_failed).await.is_err());
         b.shutdown().await;
         let b = world.restart(&b).await.unwrap();
