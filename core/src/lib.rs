@@ -33,6 +33,7 @@
 //! | `dns`, `kubernetes` | more discovery strategies | `net` |
 //! | `commands` | the program's actors and commands in the shell | `net` |
 //! | `durable` | files for caches and tables, if those are enabled | |
+//! | `opentelemetry` | spans of handlers and jobs nest under their callers in OpenTelemetry | |
 //! | `async-trait` | ractor's feature of the same name | `ractor` |
 
 #![cfg_attr(

@@ -31,7 +31,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use starlings_cache::{CacheChanged, CacheLagged, OpenCaches};
 use starlings_registry::Key;
-use starlings_runtime::service::{Need, Notice, RelayedCall};
+use starlings_runtime::service::{CapturedTrace, Need, Notice, RelayedCall};
 use starlings_runtime::{
     AnyPid, Cx, Escaped, ExitReason, Node, NodeEvent, NodeInstance, Reply, Result, Timeout, actor,
 };
@@ -207,7 +207,7 @@ impl Host {
     /// Passes a call to the instance of a key, which answers it in the host's place.
     #[call]
     fn relay(&mut self, key: String, call: RelayedCall, reply: Reply<()>, cx: &mut Cx<Self>) {
-        let caller = Caller::Relay(call, reply);
+        let caller = Caller::Relay(call, reply, CapturedTrace::current());
         self.request(&key, Request { caller, need: Need::Mailbox, accepts_settling: true }, cx);
     }
 

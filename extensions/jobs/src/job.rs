@@ -5,10 +5,12 @@
 //! | `arguments` | how stored arguments are matched with a function's parameters, and how they are shown |
 //! | `shared` | the state that a job's function shares with its worker, and the end of an attempt |
 //! | `threads` | the threads that run blocking work |
+//! | `trace` | how a trace context reaches the worker |
 
 pub(crate) mod arguments;
 mod shared;
 mod threads;
+pub(crate) mod trace;
 
 use std::fmt::{self, Display};
 use std::sync::Arc;

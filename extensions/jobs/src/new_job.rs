@@ -3,13 +3,14 @@
 use std::future::IntoFuture;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use starlings_runtime::BoxFuture;
 use starlings_runtime::service::StoreError;
+use starlings_runtime::{BoxFuture, TraceContext};
 use starlings_tables::{TableError, Tx};
 
 use crate::builder::is_in_database;
 use crate::error::JobError;
 use crate::handle::QueueHandle;
+use crate::job::trace;
 use crate::proto::id::JobId;
 use crate::proto::lifecycle::{COALESCING, Key, Options, Phase, Priority, Schedule, Status};
 use crate::proto::wire::Payload;
@@ -66,6 +67,9 @@ impl Due {
 /// Awaiting it returns the job's id once the job is as durable as its store is. Clones have the same id, and adding a job
 /// that is still in the queue changes nothing. A job that is added again after it has succeeded is a new job, and runs again.
 /// It keeps its id and counts its attempts from 1, so a service that uses them as an idempotency key may see a duplicate.
+///
+/// Its attempts belong to the [trace](TraceContext) in which it is added, unless it is a cron job or a periodic reminder.
+/// The trace is lost with a dispatcher or a worker of 0.1.3, and in schema 4 of Postgres.
 ///
 /// After an error that is not safe to retry, the job may have been added. A `unique` key does not make the retry
 /// idempotent, because a job that has succeeded leaves no trace. With tables, settle the outcome first. With any store,
@@ -327,11 +331,13 @@ impl NewJob {
             failures_max,
         };
         let spec = Spec { options, args };
+        // The trace of a recurring job would never end.
+        let trace = TraceContext::current().filter(|_| schedule.is_none() && self.period.is_none());
         Ok(Addition {
             id: self.id,
             created_at: self.created_at,
             spec,
-            parameters: self.parameters.to_owned(),
+            parameters: trace::join(self.parameters, trace),
             status,
             on_key_taken: self.on_key_taken,
         })

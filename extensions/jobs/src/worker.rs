@@ -265,8 +265,7 @@ impl<Of> Worker<Of> {
 impl Settings {
     /// The functions that the worker announces to its dispatcher.
     fn functions(&self) -> Vec<String> {
-        let reads_names =
-            matches!(self.source, Source::Queue(_)) && self.handlers.len() < FUNCTIONS_MAX;
+        let reads_names = self.handlers.len() < FUNCTIONS_MAX;
         self.handlers.keys().cloned().chain(reads_names.then(|| READS_NAMES.to_owned())).collect()
     }
 

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use starlings_runtime::service::{Handoff, Need, Recipient, RelayedCall};
+use starlings_runtime::service::{CapturedTrace, Handoff, Need, Recipient, RelayedCall};
 use starlings_runtime::{Cx, DeadLetterReason, NodeInstance, Reply};
 
 use super::starting::Gate;
@@ -28,7 +28,7 @@ const SETTLING_LEASE: Duration = Duration::from_millis(250);
 pub(super) enum Caller {
     Find(Reply<Result<Found, Refusal>>),
     Open(Reply<Result<Opened, Refusal>>),
-    Relay(RelayedCall, Reply<()>),
+    Relay(RelayedCall, Reply<()>, CapturedTrace),
 }
 
 /// The timer for the earliest deadline has expired.
@@ -40,7 +40,7 @@ impl Caller {
         match self {
             Self::Find(reply) => reply.is_given_up(),
             Self::Open(reply) => reply.is_given_up(),
-            Self::Relay(_, reply) => reply.is_given_up(),
+            Self::Relay(_, reply, _) => reply.is_given_up(),
         }
     }
 }
@@ -142,7 +142,7 @@ impl Host {
         match action {
             Action::Answer(caller, answer) => self.answer(caller, answer),
             // The caller asks again with `open`, which is counted.
-            Action::RefuseAsFull(Some(Caller::Relay(_, reply))) => RelayedCall::refuse(reply),
+            Action::RefuseAsFull(Some(Caller::Relay(_, reply, _))) => RelayedCall::refuse(reply),
             Action::RefuseAsFull(caller) => {
                 let why = "this keyed actor type has reached `max_actors` on this node: add nodes, shorten `idle`, or raise the limit";
                 note(Trouble::NoRoom, why);
@@ -205,10 +205,10 @@ impl Host {
         match (caller, answer) {
             (Caller::Find(reply), answer) => reply.send(answer.map(|it| opened(it).found)),
             (Caller::Open(reply), answer) => reply.send(answer.map(opened)),
-            (Caller::Relay(call, reply), Ok(Target::Current(pid))) => {
-                call.deliver(self.service.node(), &pid, reply);
+            (Caller::Relay(call, reply, trace), Ok(Target::Current(pid))) => {
+                trace.in_scope(|| call.deliver(self.service.node(), &pid, reply));
             }
-            (Caller::Relay(_, reply), _) => RelayedCall::refuse(reply),
+            (Caller::Relay(_, reply, _), _) => RelayedCall::refuse(reply),
         }
     }
 }

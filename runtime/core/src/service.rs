@@ -25,6 +25,7 @@
 //! | the platform | [`Platform`], [`spawn_boxed`]; for simulation, [`Simulator`], [`ScheduledTask`], [`TaskOrigin`], [`SimulatedFile`], [`NumberedSenders`] |
 //! | the journal and inspection | [`Journal`], [`Entry`], [`Details`], [`Topic`], [`Seen`], [`AwaitedCall`] |
 //! | lost messages, failed calls and errors | [`Problem`], [`Lasting`], [`ProblemSummary`], and the macro `report_error!` |
+//! | traces | [`CapturedTrace`] |
 //! | durations | [`Timing`], [`Sample`], [`TimingSummary`], [`BUCKET_BOUNDS`] |
 //! | schemas | [`Interface`], [`Operation`], [`OperationKind`], [`Signature`], [`Shape`], [`Outline`], [`make_up_values`], [`Check`], [`check_of`], [`Invoker`] |
 //! | retries and random numbers | [`backoff_delay`], [`splitmix64`] |
@@ -181,6 +182,7 @@ pub use crate::life::gate::{Admission, AskGate, Gate, HeldReply};
 pub use crate::life::handoff::{Encoded, Handoff};
 pub use crate::life::hosted::{Hosted, Notice, OnStart};
 pub use crate::life::hosting::spawn_boxed;
+pub use crate::message::trace::CapturedTrace;
 pub use crate::node::followers::Follower;
 pub use crate::node::inspect::{AwaitedCall, Seen};
 pub use crate::node::journal::{Details, Entry, Journal, Topic};

@@ -16,7 +16,7 @@ use serde_json::Value;
 use starlings_runtime::service::{NAMED_FORM, decode_kept};
 use starlings_runtime::{Node, RemoteFunction};
 
-use super::Job;
+use super::{Job, trace};
 use crate::proto::wire::{Payload, truncated};
 use crate::store::StoredJob;
 
@@ -169,7 +169,7 @@ type Describer = fn(&Node, &StoredJob) -> Option<String>;
 
 pub(crate) fn add_describer<F: RemoteFunction<Args: JobArgs>>(node: &Node) {
     node.extension(Describers::default).0.write().insert(F::NAME, |node, job| {
-        let args = read::<F>(node, &job.args, &job.parameters).ok()?;
+        let args = read::<F>(node, &job.args, trace::split(&job.parameters).0).ok()?;
         Some(with_names(serde_json::to_value(args).ok()?, parameters_of::<F>()))
     });
 }
@@ -179,7 +179,8 @@ pub(crate) fn describe(node: &Node, job: &StoredJob) -> String {
     let Payload { bytes, form } = &job.args;
     let describer =
         node.extension(Describers::default).0.read().get(&*job.status.function).copied();
-    let text = decode_kept(bytes, *form).ok().map(|args| with_names(args, &job.parameters));
+    let (names, _) = trace::split(&job.parameters);
+    let text = decode_kept(bytes, *form).ok().map(|args| with_names(args, names));
     truncated(
         &text.or_else(|| describer?(node, job)).unwrap_or_else(|| bytes.escape_ascii().to_string()),
     )

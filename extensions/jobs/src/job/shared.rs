@@ -7,11 +7,11 @@ use std::sync::Arc;
 
 use futures_util::FutureExt as _;
 use parking_lot::Mutex;
-use starlings_runtime::service::Platform;
-use starlings_runtime::{Node, RemoteFunction};
+use starlings_runtime::service::{CapturedTrace, Platform};
+use starlings_runtime::{Node, RemoteFunction, TraceContext};
 use tokio::sync::{RwLock, oneshot};
 
-use super::Threads;
+use super::{Threads, trace};
 use crate::proto::wire::{NAMES_SEPARATOR, Outcome};
 use crate::proto::wish::Wish;
 
@@ -19,6 +19,8 @@ use crate::proto::wish::Wish;
 pub(crate) struct Shared {
     /// As in the assignment, so the names under which the arguments were stored may follow.
     function: String,
+    /// The trace in which the job was added, or the pool was called.
+    pub(crate) trace: Option<TraceContext>,
     /// `None` outside of a worker.
     threads: Option<Arc<Threads>>,
     pub(crate) state: Mutex<State>,
@@ -43,8 +45,11 @@ pub(crate) struct State {
 struct EndGuard<'a>(&'a Shared);
 
 impl Shared {
-    pub(crate) fn new(function: String, threads: Arc<Threads>) -> Arc<Self> {
-        Arc::new(Self { function, threads: Some(threads), ..Self::default() })
+    pub(crate) fn new(mut function: String, threads: Arc<Threads>) -> Arc<Self> {
+        let parameters = function.split_once(NAMES_SEPARATOR).map_or("", |(_, rest)| rest);
+        let (names, trace) = trace::split(parameters);
+        function.truncate(function.len() - parameters.len() + names.len());
+        Arc::new(Self { function, trace, threads: Some(threads), ..Self::default() })
     }
 
     /// The name of the function, and those of the stored arguments.
@@ -86,13 +91,15 @@ impl Shared {
         work: impl FnOnce() -> T + Send + 'static,
     ) -> T {
         let (shared, span) = (Arc::clone(self), tracing::Span::current());
+        let trace = CapturedTrace::current();
         let (sender, result) = oneshot::channel();
         let threads = self.threads.clone().unwrap_or_else(|| Threads::new(Platform::current()));
         threads.run(Box::new(move || {
             // `drive` drops the receiver before it takes the lock. So it either waits for this work, or the work is skipped.
             let held = shared.blocking.try_read();
             if !sender.is_closed() {
-                let result = catch_unwind(AssertUnwindSafe(|| span.in_scope(work)));
+                let result =
+                    catch_unwind(AssertUnwindSafe(|| trace.in_scope(|| span.in_scope(work))));
                 drop(held);
                 drop(sender.send(result));
             }

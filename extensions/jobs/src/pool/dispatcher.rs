@@ -9,18 +9,21 @@ use std::time::Duration;
 
 use starlings_registry::Registry as _;
 use starlings_runtime::service::DrainHold;
-use starlings_runtime::{AnyPid, CallError, Cx, Down, ExitReason, Reply, Result, Timeout, actor};
+use starlings_runtime::{
+    AnyPid, CallError, Cx, Down, ExitReason, Reply, Result, Timeout, TraceContext, actor,
+};
 
 use crate::attached::{Stop, Tick, Workers, intercept_stop};
 use crate::endpoint::Source;
 use crate::error::JobError;
+use crate::job::trace;
 use crate::proto::id::JobId;
 use crate::proto::lifecycle::Priority;
 use crate::proto::picking::{Lane, Pick, Ready, pick};
 use crate::proto::roster::Ended;
 use crate::proto::wire::{
-    Assignment, Attach, AttemptId, Body, Failure, Orders, Outcome, Payload, Refusal, Request,
-    Response, WorkerId,
+    Assignment, Attach, AttemptId, Body, Failure, NAMES_SEPARATOR, Orders, Outcome, Payload,
+    Refusal, Request, Response, WorkerId,
 };
 
 /// The most calls that a pool holds, waiting or running, and the most bytes of their arguments.
@@ -49,6 +52,7 @@ pub(crate) struct PoolDispatcher {
 struct Call {
     /// The latest attempt, or the template for the first one.
     assignment: Assignment,
+    trace: Option<TraceContext>,
     reply: Reply<Answer>,
     _expiry: Timeout,
     /// Set while a worker has the call.
@@ -117,7 +121,8 @@ impl PoolDispatcher {
         let attempt = AttemptId { job, number: 0, token: 0 };
         let assignment = Assignment { attempt, function, args, run: 1, failures: 0, timeout_ms };
         let _expiry = cx.timeout(Duration::from_millis(timeout_ms), Expired(job));
-        self.calls.insert(job, Call { assignment, reply, _expiry, hold: None });
+        let trace = TraceContext::current();
+        self.calls.insert(job, Call { assignment, trace, reply, _expiry, hold: None });
         self.advance(cx);
     }
 
@@ -265,12 +270,16 @@ impl PoolDispatcher {
         let Some(call) = self.calls.get_mut(job) else { return };
         call.hold = Some(hold);
         call.assignment.attempt.number += 1;
-        let assignment = call.assignment.clone();
+        let (mut assignment, trace) = (call.assignment.clone(), call.trace);
         let is_given_up = call.reply.is_given_up();
         self.stop_waiting(&assignment.function, *job);
         if is_given_up {
             self.remove(*job);
         } else {
+            if trace.is_some() {
+                assignment.function.push(NAMES_SEPARATOR);
+                assignment.function.push_str(&trace::join("", trace));
+            }
             self.workers.roster.assign(self.workers.now(), worker, assignment);
         }
     }

@@ -19,6 +19,7 @@ const NEXT_DUE: &str = "starlings.next_due=";
 pub(crate) const READS_NAMES: &str = "starlings.reads_names";
 
 /// In the function of an assignment, the names of the job's arguments follow this character, which no function's name contains.
+/// After another one, a [trace context](crate::job::trace) may follow.
 pub(crate) const NAMES_SEPARATOR: char = '\t';
 
 /// One run of one worker. It is also stored.

@@ -56,8 +56,9 @@ pub struct Addition {
     pub created_at: Micros,
     /// Its options and arguments.
     pub spec: Spec,
-    /// The names of its arguments, which may be empty. A store keeps them with the arguments, and passes them to
-    /// [`Claim::with_parameters`](super::Claim::with_parameters). Otherwise arguments are matched by position.
+    /// The names of its arguments and its trace context, as opaque text that may be empty. A store keeps the text with the
+    /// arguments, and passes it to [`Claim::with_parameters`](super::Claim::with_parameters). Otherwise arguments are matched by
+    /// position, and the job leaves its trace.
     pub parameters: String,
     /// Its first status.
     pub status: Status,

@@ -6,9 +6,11 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
+use starlings_runtime::service::CapturedTrace;
 use starlings_runtime::{Actor, Cx, Node, TaskDone, TaskRef};
 use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout};
+use tracing::field::display;
 use tracing::{Instrument as _, Span};
 
 use super::Settings;
@@ -126,7 +128,12 @@ impl Attempts {
         let Some(handler) = settings.handlers.get(function) else {
             return self.refuse(attempt);
         };
-        let span = tracing::info_span!("job", node = %node.name(), queue, function, id = %attempt.job, attempt = attempt.number);
+        // Even a job without a trace must leave that of the worker, which never ends.
+        let trace = CapturedTrace::of(shared.trace);
+        let trace_id = shared.trace.map(|it| display(format!("{:032x}", it.trace_id())));
+        let span = trace.in_scope(|| {
+            tracing::info_span!("job", node = %node.name(), queue, function, id = %attempt.job, attempt = attempt.number, trace_id)
+        });
         let job = Job::new(queue, &assignment, Arc::clone(&shared));
         let (keep_running, stopped) = oneshot::channel();
         let running = Running {
@@ -146,7 +153,8 @@ impl Attempts {
                 }
             }
         };
-        let task = cx.task(async move { shared.drive(until_stopped).await }.instrument(span));
+        let task =
+            cx.task(trace.run(async move { shared.drive(until_stopped).await }.instrument(span)));
         self.running.insert(attempt, running);
         self.by_task.insert(task, attempt);
     }

@@ -23,6 +23,7 @@ mod queues;
 mod reminders;
 mod resources;
 mod retries;
+mod traces;
 mod transactions;
 mod visibility;
 mod writing;

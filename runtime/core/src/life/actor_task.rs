@@ -73,8 +73,8 @@ impl<A: Actor> ActorTask<A> {
             InitResult(outcome, cx)
         };
         let init: InitFuture<A> = if trace::is_wanted() {
-            let trace = trace::outgoing(&ending.node);
-            Box::pin(trace::within(trace, ending.cell.core(), init))
+            let trace = trace::of_init::<A>(&ending.node);
+            Box::pin(trace::within::<A, _>(trace, ending.cell.core(), init))
         } else {
             Box::pin(init)
         };
@@ -248,17 +248,17 @@ fn serve<'a, A: Actor>(
                 match next(actor, taken.cx, &counter.cell, &mut taken.batch, &mut taken.postponed) {
                     Next::Item(Item::Message(message)) => actor.handle(message, taken.cx).await?,
                     Next::Item(Item::Traced(traced)) => {
-                        trace::within(
-                            traced.0,
+                        let handler = actor.handle(traced.1, taken.cx);
+                        trace::within::<A, _>(traced.0, counter.cell.core(), handler).await?;
+                    }
+                    Next::Item(Item::Info(info)) if trace::is_wanted_for::<A>(&info) => {
+                        let trace = trace::of_event(counter.node, info.follows());
+                        trace::within::<A, _>(
+                            trace,
                             counter.cell.core(),
-                            actor.handle(traced.1, taken.cx),
+                            actor.info(info, taken.cx),
                         )
                         .await?;
-                    }
-                    Next::Item(Item::Info(info)) if trace::is_wanted() => {
-                        let trace = trace::of_event(counter.node, info.follows());
-                        trace::within(trace, counter.cell.core(), actor.info(info, taken.cx))
-                            .await?;
                     }
                     Next::Item(Item::Info(info)) => actor.info(info, taken.cx).await?,
                     Next::Nothing => {}

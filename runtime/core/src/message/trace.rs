@@ -5,6 +5,10 @@
 //! Everything that the handler causes belongs to the same trace, even on other nodes: messages, actors and their
 //! `init`, remote functions, tasks, and the actor's own events. Without such a subscriber, the only cost is the check
 //! for one.
+//!
+//! With the feature `opentelemetry`, a message that is sent within a trace carries its context at any level. Only the
+//! level `TRACE` begins traces, gives the library's own actors spans, and follows their starts and events. Otherwise
+//! a request would pass its trace on to their loops, such as the reader of a session, which never end.
 
 use std::cell::Cell;
 use std::fmt;
@@ -14,20 +18,27 @@ use std::task::{Context, Poll};
 
 use pin_project_lite::pin_project;
 use serde::{Deserialize, Serialize};
-use tracing::Span;
 use tracing::instrument::{Instrument as _, Instrumented};
+use tracing::{Level, Span};
 
+use crate::actor::Actor;
+use crate::actor::info::Info;
 use crate::life::core::Core;
 use crate::node::Node;
 use crate::pid::AnyPid;
 use crate::remote::carrier::BoxFuture;
 
+#[cfg_attr(not(feature = "opentelemetry"), path = "trace/bridge/absent.rs")]
+mod bridge;
 mod context;
 
 pub use context::{TraceContext, TraceContextError};
 
 /// The `tracing` target of the spans that are created for handlers.
 pub const TRACE_TARGET: &str = "starlings::trace";
+
+/// The level of those spans. Exporters usually filter out everything below `INFO`.
+const LEVEL: Level = if bridge::IS_PRESENT { Level::INFO } else { Level::TRACE };
 
 /// The position of one message in a trace, which is a chain of messages that caused each other. It is displayed as
 /// `trace/span` in hexadecimal.
@@ -46,12 +57,18 @@ thread_local! {
 }
 
 /// The traced message that this thread is working on.
-#[derive(Clone, Copy)]
+#[derive(Debug, Clone, Copy)]
 enum Current {
     /// The thread is polling this message's handler. Messages that are sent in the meantime become its children.
     Handles(TraceContext),
     /// The thread is delivering this message, which came from another node.
     Delivers(TraceContext),
+}
+
+impl Current {
+    fn handled(self) -> Option<TraceContext> {
+        if let Self::Handles(context) = self { Some(context) } else { None }
+    }
 }
 
 impl Trace {
@@ -69,18 +86,41 @@ impl fmt::Display for Trace {
     }
 }
 
-/// Whether a subscriber has enabled traces.
+fn current() -> Option<Current> {
+    match CURRENT.get() {
+        delivers @ Some(Current::Delivers(_)) => delivers,
+        Some(Current::Handles(context)) => bridge::current(Some(context)).map(Current::Handles),
+        None => bridge::current(None).map(Current::Handles),
+    }
+}
+
+/// Whether a subscriber has enabled traces for all messages.
+fn is_enabled() -> bool {
+    tracing::enabled!(target: TRACE_TARGET, Level::TRACE)
+}
+
+/// Whether a trace that has begun elsewhere is continued.
+pub(crate) fn is_continued() -> bool {
+    bridge::IS_PRESENT || is_enabled()
+}
+
+/// Whether a message that this thread sends must carry a trace context.
 pub(crate) fn is_wanted() -> bool {
-    tracing::enabled!(target: TRACE_TARGET, tracing::Level::TRACE)
+    is_enabled() || (bridge::IS_PRESENT && current().is_some())
+}
+
+/// Whether the handler of an event must run in a trace.
+pub(crate) fn is_wanted_for<A: Actor>(event: &Info) -> bool {
+    is_enabled() || (bridge::IS_PRESENT && !A::IS_BUILT_IN && event.follows().is_some())
 }
 
 /// Returns the trace context for a message that is being sent: a child of the message that is being handled, or the
 /// root of a new trace.
 pub(crate) fn outgoing(node: &Node) -> TraceContext {
-    match CURRENT.get() {
+    match current() {
         Some(Current::Delivers(context)) => context,
-        Some(Current::Handles(context)) => context.next(node.unique()),
-        None => TraceContext::first(node.unique()),
+        Some(Current::Handles(context)) => of_event(node, Some(context)),
+        None => of_event(node, None),
     }
 }
 
@@ -90,29 +130,53 @@ pub(crate) fn outgoing_to(pid: &AnyPid) -> Option<TraceContext> {
 }
 
 /// Restores this thread's previous trace context when it is dropped.
-pub(crate) struct Entered(Option<Current>);
+pub(crate) struct Entered {
+    previous: Option<Current>,
+    _attached: Option<bridge::Attached>,
+}
 
 /// Records that this thread is delivering a message from another node, until the result is dropped.
 pub(crate) fn deliver(context: TraceContext) -> Entered {
-    Entered(CURRENT.replace(Some(Current::Delivers(context))))
+    Entered { previous: CURRENT.replace(Some(Current::Delivers(context))), _attached: None }
 }
 
 impl Drop for Entered {
     fn drop(&mut self) {
-        CURRENT.set(self.0);
+        CURRENT.set(self.previous);
     }
 }
 
-/// A captured trace context, for work that runs elsewhere on behalf of the current thread.
-pub(crate) struct CapturedTrace(Option<Current>);
+/// A trace context, or the absence of one, for work that runs later or elsewhere.
+#[derive(Debug)]
+pub struct CapturedTrace(Option<Current>);
 
 impl CapturedTrace {
-    pub(crate) fn current() -> Self {
-        Self(CURRENT.get())
+    /// Captures the trace context of this thread.
+    #[must_use]
+    pub fn current() -> Self {
+        Self(current())
+    }
+
+    /// Continues a trace, if traces are enabled. With `None`, the work belongs to no trace.
+    #[must_use]
+    pub fn of(context: Option<TraceContext>) -> Self {
+        Self(context.filter(|_| is_continued()).map(Current::Handles))
+    }
+
+    /// Runs a closure in this context instead of the thread's own.
+    pub fn in_scope<T>(&self, work: impl FnOnce() -> T) -> T {
+        let _entered = self.enter();
+        work()
+    }
+
+    /// Runs a future in this context instead of its task's own.
+    pub fn run<F: Future>(self, future: F) -> impl Future<Output = F::Output> {
+        Carried { chain: self, future }
     }
 
     pub(crate) fn enter(&self) -> Entered {
-        Entered(CURRENT.replace(self.0))
+        let _attached = bridge::attach(self.0.and_then(Current::handled));
+        Entered { previous: CURRENT.replace(self.0), _attached }
     }
 
     /// Wraps a future so that it runs in this thread's current trace context.
@@ -141,25 +205,41 @@ impl<F: Future> Future for Carried<F> {
 
 /// Returns the trace context for an event. It is a child of `follows`, if that is set.
 pub(crate) fn of_event(node: &Node, follows: Option<TraceContext>) -> TraceContext {
-    let _entered = CapturedTrace(follows.map(Current::Handles)).enter();
-    outgoing(node)
+    let span = node.unique();
+    follows.map_or_else(|| TraceContext::first(span), |context| context.next(span))
 }
 
-/// Runs a handler within the span of its message.
-pub(crate) fn within<'a, F: Future + Send + 'a>(
+/// Returns the trace context for the `init` of an actor.
+pub(crate) fn of_init<A: Actor>(node: &Node) -> TraceContext {
+    if A::IS_BUILT_IN && !is_enabled() { of_event(node, None) } else { outgoing(node) }
+}
+
+/// A handler in the span of its message. It is boxed because few messages have one.
+pub(crate) type Within<'a, T> = Pin<Box<Carried<Instrumented<BoxFuture<'a, T>>>>>;
+
+/// Runs a handler of `A` within the span of its message.
+pub(crate) fn within<'a, A: Actor, F: Future + Send + 'a>(
     context: TraceContext,
     core: &Core,
     handler: F,
 ) -> Within<'a, F::Output> {
-    boxed_within(context, core, Box::pin(handler))
+    boxed_within(context, core, A::IS_BUILT_IN, Box::pin(handler))
 }
 
 fn boxed_within<'a, T>(
     context: TraceContext,
     core: &Core,
+    is_built_in: bool,
     handler: BoxFuture<'a, T>,
 ) -> Within<'a, T> {
-    Within { context, handler: Box::pin(handler.instrument(span_of(context, core))) }
+    let is_detailed = !bridge::IS_PRESENT || is_enabled();
+    let sender = CapturedTrace(context.parent().map(Current::Handles));
+    let has_span = is_detailed || !is_built_in;
+    let span = if has_span { sender.in_scope(|| span_of(context, core)) } else { Span::none() };
+    // OpenTelemetry gives the span an id of its own, and never learns that of the message. So if the span is filtered
+    // out, the handler's messages must be children of the sender's span.
+    let chain = if is_detailed { CapturedTrace(Some(Current::Handles(context))) } else { sender };
+    Box::pin(Carried { chain, future: handler.instrument(span) })
 }
 
 fn span_of(context: TraceContext, core: &Core) -> Span {
@@ -167,25 +247,12 @@ fn span_of(context: TraceContext, core: &Core) -> Span {
     let kind = core.type_name();
     let Trace { trace, span, parent } = context.place;
     let node = pid.node();
-    tracing::trace_span!(
-        target: TRACE_TARGET, "handle", %node, %pid, kind,
+    tracing::span!(
+        target: TRACE_TARGET, LEVEL, "handle", %node, %pid, kind,
         trace = format_args!("{trace:016x}"),
         span = format_args!("{span:016x}"),
         parent = format_args!("{parent:016x}"),
         trace_id = format_args!("{:032x}", context.trace_id()),
+        otel.name = bridge::IS_PRESENT.then_some(kind),
     )
-}
-
-pub(crate) struct Within<'a, T> {
-    context: TraceContext,
-    handler: Pin<Box<Instrumented<BoxFuture<'a, T>>>>,
-}
-
-impl<T> Future for Within<'_, T> {
-    type Output = T;
-
-    fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<T> {
-        let _entered = Entered(CURRENT.replace(Some(Current::Handles(self.context))));
-        self.handler.as_mut().poll(cx)
-    }
 }

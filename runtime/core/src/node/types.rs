@@ -1,5 +1,6 @@
 //! The actor types and functions that a node offers to other nodes, by name, and those that its peers have announced.
 
+use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::fmt;
 use std::marker::PhantomData;
@@ -182,7 +183,8 @@ const RELEASE_0_1_3: [&str; 4] = [".notices", ".returns", ".traced-requests", ".
 ///
 /// - accepts the cancellation of a call, and tells a handler's error from a refusal;
 /// - enforces the shutdown time of a supervised child, and reports when children have exited;
-/// - accepts a spawn or a child spec with two names, or with more than one group.
+/// - accepts a spawn or a child spec with two names, or with more than one group;
+/// - accepts the flags of a trace.
 const RELEASE_0_1_4: &str = ".release-0.1.4";
 
 /// A capability flag: this node reads the marked values of `remote::wire::by_name`.
@@ -271,8 +273,9 @@ impl PeerSchemas {
     }
 
     /// Adapts an envelope that was encoded before the peer's greeting was known.
-    pub(crate) fn adapt<'a>(&self, envelope: &'a [u8]) -> &'a [u8] {
-        if self.accepts_checks { envelope } else { Check::split(envelope).1 }
+    pub(crate) fn adapt<'a>(&self, envelope: &'a [u8]) -> Cow<'a, [u8]> {
+        let envelope = if self.accepts_checks { envelope } else { Check::split(envelope).1 };
+        if self.knows_0_1_4 { envelope.into() } else { wire::without_trace_flags(envelope) }
     }
 }
 

@@ -120,7 +120,7 @@ impl Batch<'_> {
             }
             return self.session.on_header(header, check, tail, &mut self.wakes);
         };
-        let _delivers = trace::is_wanted().then(|| trace::deliver(context));
+        let _delivers = trace::is_continued().then(|| trace::deliver(context));
         let (header, tail) = split(tail)?;
         if !header.has_trace() {
             return Err(ProtocolViolation(

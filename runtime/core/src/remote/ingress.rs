@@ -268,7 +268,7 @@ impl SessionIngress {
             | Header::Demonitor { .. }
             | Header::Down { .. } => self.on_signal(header),
             // `Batch` has already unwrapped these.
-            Header::Traced(_) | Header::TracedWide(_) => {}
+            Header::Traced(_) | Header::TracedWide(_) | Header::TracedFlagged { .. } => {}
             Header::Checked => {
                 return Err(ProtocolViolation(
                     "received a message whose header announces a schema fingerprint that is missing".to_owned(),
@@ -400,6 +400,7 @@ impl SessionIngress {
             | Header::Pull { .. }
             | Header::HandlerError { .. }
             | Header::Traced(_)
+            | Header::TracedFlagged { .. }
             | Header::TracedWide(_) => return,
         };
         self.node.signal(&self.node.own_pid(to), signal);

@@ -255,7 +255,8 @@ impl Peer {
         let Some(node) = traced else {
             return self.send_by(open, options, check, header, payload).map(drop);
         };
-        let traced = trace::outgoing(&node).into_header();
+        let accepts_flags = open.is_none_or(|session| session.schemas.knows_0_1_4);
+        let traced = trace::outgoing(&node).into_header(accepts_flags);
         let mut inner = |out: &mut Envelope| put_envelope(header, payload, out);
         self.send_by(open, options, check, &traced, &mut inner).map(drop)
     }
@@ -434,7 +435,7 @@ impl Peer {
                     match session.outlet.send(
                         options.lane,
                         options.urgency,
-                        &mut options.copied(adapted),
+                        &mut options.copied(&adapted),
                     ) {
                         Ok(()) => return Ok(session.epoch),
                         Err(OutletError::Closed) if options.makes_bond() => {

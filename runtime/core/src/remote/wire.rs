@@ -4,6 +4,7 @@
 //! because a header names only actors of the sending or the receiving node, and the session identifies those nodes and
 //! their incarnations.
 
+use std::borrow::Cow;
 use std::time::Duration;
 
 use postcard::ser_flavors::Flavor;
@@ -218,6 +219,11 @@ pub(crate) enum Header {
         stream: CallRef,
         call: CallRef,
     },
+    /// Like `TracedWide`, for a trace whose flags are not just `sampled`. Only for peers that announce support.
+    TracedFlagged {
+        flags: u8,
+        context: TraceContext,
+    },
 }
 
 impl Header {
@@ -225,6 +231,9 @@ impl Header {
     pub(crate) fn context(&self) -> Option<TraceContext> {
         if let Self::Traced(trace) = self {
             return Some((*trace).into());
+        }
+        if let Self::TracedFlagged { flags, context } = self {
+            return Some(context.with_flags(*flags));
         }
         if let Self::TracedWide(context) = self { Some(*context) } else { None }
     }
@@ -340,6 +349,7 @@ pub(crate) fn split(envelope: &[u8]) -> Result<(Header, &[u8]), postcard::Error>
             | Header::SpawnChild(..)
             | Header::Traced(_)
             | Header::TracedWide(_)
+            | Header::TracedFlagged { .. }
             | Header::Run(_)
     );
     if has_payload || tail.is_empty() {
@@ -347,6 +357,16 @@ pub(crate) fn split(envelope: &[u8]) -> Result<(Header, &[u8]), postcard::Error>
     } else {
         Err(postcard::Error::DeserializeBadEncoding)
     }
+}
+
+/// Turns `TracedFlagged` into `TracedWide`, which a peer of 0.1.3 accepts.
+pub(crate) fn without_trace_flags(envelope: &[u8]) -> Cow<'_, [u8]> {
+    const TRACED_WIDE: u8 = 24;
+    const TRACED_FLAGGED: u8 = 39;
+    let (_, unchecked) = Check::split(envelope);
+    let [TRACED_FLAGGED, _flags, rest @ ..] = unchecked else { return envelope.into() };
+    let (check, _) = envelope.split_at(envelope.len() - unchecked.len());
+    [check, &[TRACED_WIDE], rest].concat().into()
 }
 
 /// If the envelope is a call, subtracts the time that it was buffered from its deadline.

@@ -231,6 +231,23 @@ async fn a_long_trace_id_is_sent_whole() {
     assert!(kept.0.lock()[0].starts_with(&[24, 7, 172, 2]), "{:?}", kept.0.lock());
 }
 
+/// Goal: an older node would close the session at the flags, but must get the trace id.
+#[tokio::test]
+async fn only_peers_that_support_them_are_sent_the_flags_of_a_trace() {
+    let (a, b) = (node("a@h"), node("b@h"));
+    let _listening = Log::default().listen_at(Level::TRACE);
+    let header = "00-0000000000000007000000000000012c-0000000000000009-00";
+    let context: TraceContext = header.parse().unwrap();
+    let counter = b.spawn::<Counter>(0).await.unwrap();
+    let older = greeting_of(&FLAGS_0_1_3);
+    for (greeting, start) in [(older, &[24, 7][..]), (b.ingress().greeting(), &[39, 0, 7])] {
+        let (session, kept) = session_with(&a, &b, greeting);
+        context.run(async { a.pid::<Counter>(counter.any()).add(1) }).await.unwrap();
+        assert!(kept.0.lock()[0].starts_with(&[start, &[172, 2]].concat()), "{kept:?}");
+        session.down(DownReason::Closed);
+    }
+}
+
 /// As in `docs/contributing/protocol/envelopes.md`.
 #[derive(Debug)]
 struct Golden(i64);

@@ -4,12 +4,17 @@
 
 use std::fmt;
 use std::future::Future;
+use std::hash::{Hash, Hasher};
 use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
-use super::{CURRENT, CapturedTrace, Carried, Current, Trace, is_wanted};
+use super::{CapturedTrace, Current, Trace};
 use crate::remote::wire::Header;
+
+/// The flags that the standard defines. It requires that others are not passed on.
+const SAMPLED: u8 = 1;
+const RANDOM: u8 = 2;
 
 /// A [`Trace`] with a 128-bit trace id. It is displayed as, and parsed from, the value of the HTTP header
 /// `traceparent`.
@@ -17,21 +22,46 @@ use crate::remote::wire::Header;
 /// An id that a node generates has 64 bits, and is padded with leading zeros. An id from outside the cluster keeps all
 /// 128 bits, even on other nodes.
 ///
+/// The flags `sampled` and `random` travel with messages and jobs, except through a node of 0.1.3. They take no part in
+/// comparisons or in the serde form, which decodes as sampled. To send or store a context yourself, use its text.
+/// `tracestate` and baggage do not travel.
+///
+/// A request with an invalid header must still be served:
+///
 /// ```
 /// # use starlings_runtime as starlings;
-/// # use starlings::{TraceContext, TraceContextError};
-/// # async fn doc(sell: impl Future<Output = ()>) -> Result<(), TraceContextError> {
-/// let header = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01";
-/// let context: TraceContext = header.parse()?;
-/// context.run(sell).await;
-/// # Ok(()) }
+/// # use starlings::TraceContext;
+/// async fn traced<F: Future>(traceparent: &str, request: F) -> F::Output {
+///     match traceparent.parse::<TraceContext>() {
+///         Ok(context) => context.run(request).await,
+///         Err(_) => request.await,
+///     }
+/// }
 /// ```
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
+///
+/// # OpenTelemetry
+///
+/// With the feature `opentelemetry`, the current context is that of OpenTelemetry's current span, and the span of a
+/// handler has the level `INFO`. Messages outside of any span begin no trace, and the library's own actors have no spans,
+/// unless [`TRACE_TARGET`](crate::TRACE_TARGET) is enabled at the level `TRACE`.
+///
+/// The program must use version 0.33 of `opentelemetry`, as `tracing-opentelemetry` 0.34 does, and must not switch off
+/// that layer's context activation.
+///
+/// A timer, job or reminder that is set within a trace belongs to it, even if its handler sets the next one. Only cron
+/// jobs and periodic reminders begin a trace for each attempt.
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
 pub struct TraceContext {
     /// The upper half of the trace id.
     upper: u64,
     /// The lower half of the trace id, and the position in the trace.
     pub(super) place: Trace,
+    // Programs have the serde form in their messages and stored values, so it must not change. Unlike a byte of flags,
+    // a `bool` leaves room for the tag of the `Option` that every send passes along.
+    #[serde(skip)]
+    is_unsampled: bool,
+    #[serde(skip)]
+    is_random: bool,
 }
 
 /// The error for a string that is not a valid `traceparent` header.
@@ -45,10 +75,7 @@ impl TraceContext {
     /// Returns [`Trace::current`] as a `TraceContext`.
     #[must_use]
     pub fn current() -> Option<Self> {
-        match CURRENT.get() {
-            Some(Current::Handles(context)) => Some(context),
-            Some(Current::Delivers(_)) | None => None,
-        }
+        super::current().and_then(Current::handled)
     }
 
     /// The trace id.
@@ -63,10 +90,32 @@ impl TraceContext {
         self.place.span
     }
 
-    /// Runs a future as part of this trace, so that the messages it sends are children of this span. If no `tracing`
-    /// subscriber has enabled traces, this only runs the future.
+    /// Whether the trace is recorded, as its `traceparent` or OpenTelemetry's sampler has decided. A trace that a node
+    /// begins is always sampled.
+    #[must_use]
+    pub fn is_sampled(&self) -> bool {
+        !self.is_unsampled
+    }
+
+    /// Runs a future as part of this trace, so that the messages it sends are children of this span. Without the feature
+    /// `opentelemetry` or a `tracing` subscriber that has enabled traces, this only runs the future.
     pub fn run<F: Future>(self, future: F) -> impl Future<Output = F::Output> {
-        Carried { chain: CapturedTrace(is_wanted().then_some(Current::Handles(self))), future }
+        CapturedTrace::of(Some(self)).run(future)
+    }
+
+    /// Returns the context of another tool's span, or `None` if an id is zero.
+    pub(super) fn of_span(trace_id: u128, span: u64, flags: u8) -> Option<Self> {
+        let place = Trace { trace: trace_id as u64, span, parent: 0 };
+        let context = Self { upper: (trace_id >> 64) as u64, ..place.into() };
+        (trace_id != 0 && span != 0).then_some(context.with_flags(flags))
+    }
+
+    pub(super) fn flags(self) -> u8 {
+        (u8::from(self.is_sampled()) * SAMPLED) | (u8::from(self.is_random) * RANDOM)
+    }
+
+    pub(crate) fn with_flags(self, flags: u8) -> Self {
+        Self { is_unsampled: flags & SAMPLED == 0, is_random: flags & RANDOM != 0, ..self }
     }
 
     /// The first span of a new trace.
@@ -79,22 +128,43 @@ impl TraceContext {
         Self { place: Trace { span, parent: self.place.span, ..self.place }, ..self }
     }
 
+    /// Returns the span of the sender, unless this is the first span of its trace.
+    pub(super) fn parent(self) -> Option<Self> {
+        Self::of_span(self.trace_id(), self.place.parent, self.flags())
+    }
+
     /// Returns the shortest header that carries this context.
-    pub(crate) fn into_header(self) -> Header {
+    pub(crate) fn into_header(self, accepts_flags: bool) -> Header {
+        if accepts_flags && self.flags() != SAMPLED {
+            return Header::TracedFlagged { flags: self.flags(), context: self };
+        }
         if self.upper != 0 { Header::TracedWide(self) } else { Header::Traced(self.place) }
     }
 }
 
 impl From<Trace> for TraceContext {
     fn from(place: Trace) -> Self {
-        Self { upper: 0, place }
+        Self { upper: 0, place, is_unsampled: false, is_random: false }
+    }
+}
+
+impl PartialEq for TraceContext {
+    fn eq(&self, other: &Self) -> bool {
+        (self.upper, self.place) == (other.upper, other.place)
+    }
+}
+
+impl Eq for TraceContext {}
+
+impl Hash for TraceContext {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        (self.upper, self.place).hash(state);
     }
 }
 
 impl fmt::Display for TraceContext {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        // The sampled flag is always set, because a context implies that there is a subscriber.
-        write!(f, "00-{:032x}-{:016x}-01", self.trace_id(), self.span_id())
+        write!(f, "00-{:032x}-{:016x}-{:02x}", self.trace_id(), self.span_id(), self.flags())
     }
 }
 
@@ -113,18 +183,12 @@ fn parse(text: &str) -> Option<TraceContext> {
         fields.next().filter(|field| field.len() == digits && field.bytes().all(is_hex))
     };
     let version = field(2)?;
-    let (upper, lower) = field(32)?.split_at_checked(16)?;
-    let span = field(16)?;
-    let _flags = field(2)?;
-    let number = |digits: &str| u64::from_str_radix(digits, 16).ok();
-    let upper = number(upper)?;
-    let trace = number(lower)?;
-    let span = number(span)?;
+    let trace_id = u128::from_str_radix(field(32)?, 16).ok()?;
+    let span = u64::from_str_radix(field(16)?, 16).ok()?;
+    let flags = u8::from_str_radix(field(2)?, 16).ok()?;
     // Later versions may have more fields at their end.
     let is_version = version != "ff" && (version != "00" || fields.next().is_none());
-    let is_place = (upper, trace) != (0, 0) && span != 0;
-    let place = Trace { trace, span, parent: 0 };
-    (is_version && is_place).then_some(TraceContext { upper, place })
+    TraceContext::of_span(trace_id, span, flags).filter(|_| is_version)
 }
 
 #[cfg(test)]

@@ -1,0 +1,48 @@
+//! Keeps a thread's trace context in step with its OpenTelemetry context, with the feature `opentelemetry`.
+//!
+//! `tracing-opentelemetry` makes a span's context current while the span is entered, and takes the parent of a new span
+//! from the current context. So the bridge needs neither that crate nor an SDK.
+//!
+//! Invariant: every context that Starlings enters for a handler or a task is attached too, so OpenTelemetry's is the
+//! innermost one.
+
+use opentelemetry::trace::{SpanContext, TraceContextExt as _, TraceState};
+use opentelemetry::{Context, ContextGuard, TraceFlags};
+
+use super::TraceContext;
+
+pub(super) const IS_PRESENT: bool = true;
+
+/// Restores the previous OpenTelemetry context when it is dropped.
+pub(super) type Attached = ContextGuard;
+
+/// Returns the context of OpenTelemetry's current span, or `own` if no other span has been entered within it.
+pub(super) fn current(own: Option<TraceContext>) -> Option<TraceContext> {
+    active().filter(|active| Some(identity(*active)) != own.map(identity)).or(own)
+}
+
+/// Makes a context the current one of OpenTelemetry, unless it is that already.
+pub(super) fn attach(context: Option<TraceContext>) -> Option<Attached> {
+    let wanted = context.map(identity);
+    let as_parent = |(trace, span, flags): (u128, u64, u8)| {
+        let flags = TraceFlags::new(flags);
+        let parent = SpanContext::new(trace.into(), span.into(), flags, true, TraceState::NONE);
+        Context::current().with_remote_span_context(parent)
+    };
+    (active().map(identity) != wanted).then(|| wanted.map_or_else(Context::new, as_parent).attach())
+}
+
+fn active() -> Option<TraceContext> {
+    Context::map_current(|context| {
+        let span = context.span();
+        let ids = span.span_context();
+        let trace = u128::from_be_bytes(ids.trace_id().to_bytes());
+        let span_id = u64::from_be_bytes(ids.span_id().to_bytes());
+        TraceContext::of_span(trace, span_id, ids.trace_flags().to_u8())
+    })
+}
+
+/// The parts of a context that OpenTelemetry has too.
+fn identity(context: TraceContext) -> (u128, u64, u8) {
+    (context.trace_id(), context.span_id(), context.flags())
+}
