@@ -83,7 +83,7 @@ pub(super) fn compare(old: Option<Part>, new: &Part) -> Vec<SchemaChange> {
             (true, "option") => note(Compatible, &added.label, "was added"),
             (false, "option") => note(OldBuildsCannotRead, &added.label, "was added"),
             _ => {
-                note(Breaks, &added.label, "was added; waiting jobs fail unless it is an `Option`")
+                note(Breaks, &added.label, "was added; waiting jobs fail unless it is an `Option`");
             }
         }
     }
