@@ -249,7 +249,7 @@ async fn a_suspect_that_blocks_its_thread_is_charged_and_gives_up_its_turn() -> 
             node.queue(QUEUE).retry(id).await.unwrap();
         }
         let runs = log.runs();
-        runs.iter().any(|it| it.failures > 0) && third_run(1).and(third_run(2)).is_some()
+        runs.iter().any(|it| it.failures > 0) && third_run(1).is_some() && third_run(2).is_some()
     };
     advance_until(secs(1) / 5, have_both_run).await;
     Ok(())
