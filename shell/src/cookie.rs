@@ -90,6 +90,14 @@ pub(crate) fn find(
     read(&file)
 }
 
+/// The text within a cookie's quotes, if it has any. The runner authenticates itself with that text, and a program that
+/// passes the same variable to its builder keeps the quotes, so the shell accepts both.
+pub(crate) fn without_quotes(cookie: &[u8]) -> Option<&[u8]> {
+    let text = str::from_utf8(cookie).ok()?.trim().trim_end_matches(',').trim();
+    let inner = ['"', '\''].iter().find_map(|it| text.strip_prefix(*it)?.strip_suffix(*it));
+    inner.filter(|it| !it.trim().is_empty()).map(str::as_bytes)
+}
+
 fn read(path: &Path) -> Result<Vec<u8>, CookieError> {
     let unreadable = |why| CookieError::Unreadable { path: path.to_owned(), why };
     let file = File::open(path).map_err(unreadable)?;

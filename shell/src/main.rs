@@ -248,7 +248,8 @@ async fn start(args: &Args) -> Result<Node, Box<dyn Error>> {
     let cookie =
         cookie::find(args.cookie_file.as_deref(), variable, std::env::home_dir(), if_missing)?;
     let listen = args.listen.as_deref().unwrap_or(LISTEN);
-    let mut builder = Node::builder(&args.name).listen(listen).cookie(cookie);
+    let cookies = std::iter::once(&*cookie).chain(cookie::without_quotes(&cookie));
+    let mut builder = Node::builder(&args.name).listen(listen).cookies(cookies);
     if args.hidden {
         builder = builder.hidden();
     }

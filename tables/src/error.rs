@@ -198,6 +198,9 @@ pub enum TableError {
     /// says why, and what to do.
     #[error("this node's store does not hold the saved state: {}", Escaped(.0))]
     WrongStore(String),
+    /// The settings of `starlings-runner` give this node's tables no place. The text says what to set.
+    #[error("this node has no tables: {}", Escaped(.0))]
+    NoTables(String),
 }
 
 /// Aborts a transaction without writing anything, as in `.ok_or(Abort("no payer"))?`. It wraps a message or an
@@ -253,6 +256,7 @@ impl TableError {
             Self::OtherStore => "OtherStore",
             Self::Unrecognized(_) => "Unrecognized",
             Self::WrongStore(_) => "WrongStore",
+            Self::NoTables(_) => "NoTables",
         }
     }
 

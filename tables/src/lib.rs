@@ -76,6 +76,8 @@ pub use reserved::{ReservedSnapshot, ReservedTable};
 #[doc(hidden)]
 pub use saved::custody_child;
 pub use saved::{ActorTx, OwnerFence, SaveState, SavedRows, SavedStates, StateHosts};
+#[doc(hidden)]
+pub use service::NoTables;
 pub use service::{Tables, children};
 pub use table::{Table, TableRows, TableSnapshot, TableStats, Versioned};
 pub use transaction::{KEY_BYTES_MAX, TRANSACTION_BYTES_MAX, Tx, VALUE_BYTES_MAX, WRITES_MAX};

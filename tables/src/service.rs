@@ -55,6 +55,10 @@ struct Inner {
     database: Option<Arc<Database>>,
 }
 
+/// The extension of a node whose tables must not start at their first use. It holds the text of [`TableError::NoTables`].
+#[derive(Debug)]
+pub struct NoTables(pub &'static str);
+
 /// Where a node keeps its replica.
 enum Storage {
     Memory,
@@ -201,9 +205,17 @@ impl Tables {
         self.driver().effects()
     }
 
+    /// Fails with `NoTables` if the node has that extension.
+    #[doc(hidden)]
+    pub fn check_allowed(&self) -> Result<(), TableError> {
+        let refusal = self.node().find_extension::<NoTables>();
+        refusal.map_or(Ok(()), |it| Err(TableError::NoTables(it.0.to_owned())))
+    }
+
     /// Starts the server if it is the first use.
     pub(crate) async fn check_open(&self) -> Result<(), TableError> {
         if !self.0.is_started.initialized() {
+            self.check_allowed()?;
             let start = || Box::pin(starlings_replication::start(self.node(), self.child()));
             self.0.is_started.get_or_try_init(start).await.map_err(|_| TableError::Closed)?;
         }

@@ -79,6 +79,8 @@ const LAYERS: &[(&str, &[&str])] = &[
             "starlings-observer-core",
             "starlings-postgres",
             "starlings-redis",
+            "starlings-runtime-core",
+            "starlings-tables",
         ],
     ),
     ("extensions/conformance", &["starlings", "starlings-jobs"]),

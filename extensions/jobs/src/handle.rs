@@ -190,6 +190,7 @@ impl QueueHandle {
     pub(crate) fn checked_store(&self, node: &Node) -> Result<&Arc<dyn QueueStore>, JobError> {
         JobError::check_name(self.name())?;
         if !is_in_database(&self.node) && Tables::of(node).are_private_in_a_cluster() {
+            Tables::of(node).check_allowed()?;
             // A node that has shut down has dropped its tables, and gets private ones instead.
             let is_closed = node.is_leaving() && node.find_extension::<Tables>().is_none();
             return Err(if is_closed { TableError::Closed.into() } else { JobError::NotShared });

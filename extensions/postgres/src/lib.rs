@@ -148,6 +148,13 @@ impl Postgres {
         schema::migrate(&self.0.settings).await
     }
 
+    /// Whether the database lacks the schema `starlings`.
+    #[doc(hidden)]
+    pub async fn is_new(&self) -> Result<bool, DatabaseError> {
+        let mut connection = connection::Connection::open(&self.0.settings).await?;
+        Ok(connection.query(schema::FIND_META, &[]).await?.is_empty())
+    }
+
     /// Returns a discovery strategy for `discover_by`, through which the nodes that give the same `cluster` name find each other.
     #[must_use]
     pub fn discovery(&self, cluster: &str) -> PostgresDiscovery {

@@ -40,7 +40,7 @@ const RETRY_PAUSE: Duration = Duration::from_millis(800);
 /// How long after it was called `migrate` still begins another attempt.
 const RETRY_TIME: Duration = Duration::from_secs(20);
 
-const FIND_META: &str =
+pub(crate) const FIND_META: &str =
     "select from pg_catalog.pg_tables where schemaname = 'starlings' and tablename = 'meta'";
 
 pub(crate) async fn migrate(settings: &Settings) -> Result<(), DatabaseError> {

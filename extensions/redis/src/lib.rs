@@ -109,6 +109,13 @@ impl Redis {
         self
     }
 
+    /// Whether no node has used the database yet.
+    #[doc(hidden)]
+    pub async fn is_new(&self) -> Result<bool, DatabaseError> {
+        let script = redis::Script::new("return 1 - redis.call('EXISTS', 'starlings:meta')");
+        self.inner.link.run(server::Need::Nothing, |_| script.prepare_invoke()).await
+    }
+
     /// Returns a discovery strategy for `discover_by`, through which the nodes that give the same `cluster` name find each other.
     #[must_use]
     pub fn discovery(&self, cluster: &str) -> RedisDiscovery {

@@ -5,19 +5,19 @@
 //! | Feature | Adds |
 //! |---|---|
 //! | `postgres`, `redis` | that database as the store |
-//! | `jobs` | with `postgres`, keeps jobs and reminders in the database too |
+//! | `jobs` | `Runner::jobs_in_postgres` |
 //! | `tls` | TLS between nodes, and `rediss://` |
 //!
 //! ```text
 //!   runner ──▶ process                the logger, signals and the exit status
-//!     ├──────▶ settings ──▶ setup     from variables to a node builder, with `database`
+//!     ├──────▶ settings ──▶ setup     from variables to a node builder, with `database` and `creation`
 //!     └──────▶ service ──▶ waiting    from a started node to its shutdown
 //! ```
 
+mod creation;
 mod database;
 #[cfg(doctest)]
 mod manual;
-mod node_calls;
 mod process;
 mod runner;
 mod service;
@@ -26,9 +26,9 @@ mod setup;
 mod stop;
 mod waiting;
 
-pub use runner::Runner;
+pub use runner::{Runner, StartError};
 pub use settings::{Settings, SettingsError};
 pub use stop::Stop;
 
 /// The outcome of a step whose error is only shown.
-type Fallible<T = ()> = Result<T, Box<dyn std::error::Error>>;
+type Fallible<T = ()> = Result<T, Box<dyn std::error::Error + Send + Sync>>;

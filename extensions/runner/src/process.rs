@@ -3,11 +3,10 @@
 //! Signals are handled on a thread of their own, so a second signal or the end of the grace period ends the process
 //! even if the program has blocked all its threads.
 
-use std::{error::Error, io, time::Duration};
+use std::{fmt::Display, io, io::Write as _, time::Duration};
 
 use tokio::sync::{oneshot, watch};
 use tokio::time::{Instant, sleep};
-use tracing_subscriber::filter::{EnvFilter, LevelFilter};
 
 use crate::Fallible;
 
@@ -24,10 +23,21 @@ struct Status {
 
 /// Installs a logger, unless the program has one.
 pub(crate) fn install_logger() {
-    let levels = EnvFilter::builder().with_default_directive(LevelFilter::INFO.into());
-    let logger = tracing_subscriber::fmt().with_env_filter(levels.from_env_lossy());
+    let levels = std::env::var("RUST_LOG").ok().filter(|it| !it.trim().is_empty());
+    // A filter that names only the program's modules must not hide why the service is waiting.
+    let levels = format!("warn,{}", levels.as_deref().unwrap_or("info"));
+    let logger = tracing_subscriber::fmt().with_env_filter(levels);
     // With internal errors, an actor that logs would panic once the reader of the output has exited.
     let _ = logger.with_writer(io::stderr).log_internal_errors(false).try_init();
+}
+
+/// Logs why the process exits, or writes it to standard error if the logger would drop it.
+fn show_fatal(cause: impl Display) {
+    if tracing::event_enabled!(tracing::Level::ERROR) {
+        tracing::error!("{cause}");
+    } else {
+        let _ = writeln!(io::stderr(), "{cause}");
+    }
 }
 
 impl Process {
@@ -49,9 +59,9 @@ impl Process {
         Ok(is_installed.await?.map_err(|why| format!("cannot handle signals: {why}"))?)
     }
 
-    /// Logs a failure with its causes, and begins the shutdown.
-    pub(crate) fn fail(&self, failure: &(dyn Error + 'static)) {
-        tracing::error!(error = failure, "the service has failed");
+    /// Logs a failure, and begins the shutdown. The alternate form of an `anyhow::Error` includes its causes.
+    pub(crate) fn fail(&self, failure: impl Display) {
+        show_fatal(format_args!("the service has failed: {failure:#}"));
         self.begin_stopping(true);
     }
 
@@ -91,7 +101,7 @@ impl Process {
             () = second_signal => "a second signal has arrived",
             () = deadline => "the grace period is over",
         };
-        tracing::error!(reason, "exiting before the shutdown is complete");
+        show_fatal(format_args!("exiting before the shutdown is complete: {reason}"));
         std::process::exit(1);
     }
 }

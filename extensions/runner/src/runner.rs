@@ -2,7 +2,7 @@
 
 use std::{error::Error, fmt, process::ExitCode};
 
-use futures_util::future::{FutureExt as _, LocalBoxFuture, TryFutureExt as _};
+use futures_util::future::{BoxFuture, FutureExt as _};
 use starlings_core::{nodes::NodeBuilder, prelude::*, supervision::SupervisorSpec};
 
 use crate::process::{self, Process};
@@ -34,9 +34,15 @@ use crate::{Fallible, Stop, service, settings::GRACE_DEFAULT, waiting};
 #[must_use = "a service does nothing until it is run"]
 pub struct Runner {
     pub(crate) name: String,
-    configure: Vec<Box<dyn FnOnce(NodeBuilder) -> NodeBuilder>>,
-    tree: Box<dyn FnOnce(Node) -> LocalBoxFuture<'static, Fallible<SupervisorSpec>>>,
+    pub(crate) has_jobs_in_postgres: bool,
+    configure: Vec<Box<dyn FnOnce(NodeBuilder) -> NodeBuilder + Send>>,
+    tree: Box<dyn FnOnce(Node) -> BoxFuture<'static, Fallible<SupervisorSpec>> + Send>,
 }
+
+/// Why [`Runner::start_on`] has not started a node or its tree.
+#[derive(Debug, thiserror::Error)]
+#[error(transparent)]
+pub struct StartError(Box<dyn Error + Send + Sync>);
 
 impl Runner {
     /// Defines a service. Its name gives the defaults `NAME@localhost` for the node and `./NAME-data` for the folder, and
@@ -44,32 +50,46 @@ impl Runner {
     pub fn new(name: &str) -> Self {
         Self {
             name: name.to_owned(),
+            has_jobs_in_postgres: false,
             configure: Vec::new(),
-            tree: Box::new(|_| async { Ok(Supervisor::one_for_one()) }.boxed_local()),
+            tree: Box::new(|_| async { Ok(Supervisor::one_for_one()) }.boxed()),
         }
     }
 
     /// Sets options of the node, such as `provide` or `spawnable`. Repeated calls apply in order.
     ///
     /// The runner's own options are set afterwards, so leave the store, the tables and the drain time to it.
-    pub fn configure(mut self, apply: impl FnOnce(NodeBuilder) -> NodeBuilder + 'static) -> Self {
+    pub fn configure(
+        mut self,
+        apply: impl FnOnce(NodeBuilder) -> NodeBuilder + Send + 'static,
+    ) -> Self {
         self.configure.push(Box::new(apply));
+        self
+    }
+
+    /// Keeps jobs and reminders in the database whenever the store is Postgres. Needs the feature `jobs`.
+    ///
+    /// Otherwise they are in the tables. If a service already has jobs in tables beside its database, copy them first, with
+    /// `copy_jobs_to` of `starlings_jobs::CopyJobs`, or they will not run.
+    #[cfg(feature = "jobs")]
+    pub const fn jobs_in_postgres(mut self) -> Self {
+        self.has_jobs_in_postgres = true;
         self
     }
 
     /// Sets the top supervisor. If it exits, for example because it gives up, the service fails.
     pub fn tree(self, tree: SupervisorSpec) -> Self {
-        self.tree_with(async |_| Ok(tree))
+        self.tree_with(|_| async { Ok(tree) })
     }
 
     /// Like [`Runner::tree`], for children that need the node, or a cache or table that is opened first.
     ///
     /// The function runs once the node has joined its peers and reached its store.
-    pub fn tree_with(
-        mut self,
-        tree: impl AsyncFnOnce(Node) -> Result<SupervisorSpec, Box<dyn Error>> + 'static,
-    ) -> Self {
-        self.tree = Box::new(|node| Box::pin(async { tree(node).await }));
+    pub fn tree_with<F>(mut self, tree: impl FnOnce(Node) -> F + Send + 'static) -> Self
+    where
+        F: Future<Output = Result<SupervisorSpec, Box<dyn Error + Send + Sync>>> + Send + 'static,
+    {
+        self.tree = Box::new(|node| tree(node).boxed());
         self
     }
 
@@ -86,23 +106,29 @@ impl Runner {
     /// - a setting is refused, the build has `panic = "abort"`, or the node, the probes or the tree do not start;
     /// - the top supervisor exits, or the node is shut down by anything but the runner;
     /// - `program` fails or panics;
-    /// - the program uses tables that the settings give no place; writes of the last 100 ms may have been acknowledged;
     /// - `program` or the node is cut off during the shutdown.
     ///
+    /// If the logger drops errors, the cause is written to standard error. The future is `Send` if `program` and its future are.
+    ///
+    /// When `Stop` completes, the subscriptions of topics and the streams of changes end, so that a server does not wait for its
+    /// streaming responses. Streams that an actor or one of its tasks reads stay open.
+    ///
     /// Call this once in a process. It installs a logger for standard error unless one is installed, with the levels of
-    /// `RUST_LOG` or else `info`. It handles SIGTERM and SIGINT, or their counterparts on Windows, from then on. A second
+    /// `RUST_LOG` or else `info`; modules that `RUST_LOG` does not cover log their warnings.
+    /// It handles SIGTERM and SIGINT, or their counterparts on Windows, from then on. A second
     /// signal, or the end of the grace period after a signal or failure, exits the process with status 1, even if this
     /// method has returned.
-    pub async fn run<E: Into<Box<dyn Error>>>(
+    pub async fn run<E: fmt::Display>(
         self,
         program: impl AsyncFnOnce(Node, Stop) -> Result<(), E>,
     ) -> ExitCode {
         process::install_logger();
         let process = Process::default();
-        let program =
-            |node, stop| async { program(node, stop).await }.map_err(Into::into).boxed_local();
-        if let Err(error) = service::run(self, &process, Box::new(program)).await {
-            process.fail(&*error);
+        let program = |node, stop| async {
+            let _ = program(node, stop).await.map_err(|error| process.fail(error));
+        };
+        if let Err(error) = service::run(self, &process, program).await {
+            process.fail(error);
         }
         if process.has_failed() { ExitCode::FAILURE } else { ExitCode::SUCCESS }
     }
@@ -119,9 +145,10 @@ impl Runner {
     ///
     /// # Errors
     /// The node or the tree did not start. No part of the node is left running.
-    pub async fn start_on(mut self, builder: NodeBuilder) -> Result<Node, Box<dyn Error>> {
-        let node = self.apply(builder).drain_within(GRACE_DEFAULT / 2).start().await?;
-        let top = self.start_tree(&node).await;
+    pub async fn start_on(mut self, builder: NodeBuilder) -> Result<Node, StartError> {
+        let builder = self.apply(builder).drain_within(GRACE_DEFAULT / 2);
+        let node = builder.start().await.map_err(|why| StartError(why.into()))?;
+        let top = self.start_tree(&node, true).await.map_err(StartError);
         if top.is_err() {
             node.shutdown().await;
         }
@@ -141,9 +168,14 @@ impl Runner {
     }
 
     /// Waits until the node works, and starts the tree.
-    pub(crate) async fn start_tree(self, node: &Node) -> Fallible<Pid<Supervisor>> {
-        waiting::until_working(node).await?;
-        let top = (self.tree)(node.clone()).await?.start(node).await;
+    pub(crate) async fn start_tree(
+        self,
+        node: &Node,
+        may_create: bool,
+    ) -> Fallible<Pid<Supervisor>> {
+        waiting::until_working(node, may_create).await?;
+        let tree = (self.tree)(node.clone()).await?;
+        let top = tree.start(node).await;
         Ok(top.map_err(|why| format!("the supervision tree did not start: {why}"))?)
     }
 }

@@ -10,21 +10,14 @@
 
 use std::{future::pending, panic::AssertUnwindSafe, time::Duration};
 
-use futures_util::future::{FutureExt as _, LocalBoxFuture};
+use futures_util::FutureExt as _;
 use starlings_core::prelude::*;
 use starlings_observer_core::{Observer, Observing};
 use tokio::{sync::watch, time::sleep};
 
-use crate::{Fallible, Runner, Settings, Stop, node_calls, process::Process, setup, waiting};
-
-/// The program's own future.
-pub(crate) type Program<'a> = Box<dyn FnOnce(Node, Stop) -> LocalBoxFuture<'a, Fallible> + 'a>;
+use crate::{Fallible, Runner, Settings, Stop, creation, process::Process, setup};
 
 const ABORTS: &str = "with `panic = \"abort\"`, one actor's panic would end the process: remove that setting from the Cargo profile";
-
-const NO_TABLES: &str = "the program uses the tables, which would be private to this node and lost with it: \
-    in a cluster, set STARLINGS_VOTERS; beside a database, set STARLINGS_TABLES to a folder; \
-    to keep jobs in Postgres, enable the feature `jobs` of starlings-runner";
 
 /// A service whose node has started.
 struct Service<'a> {
@@ -36,7 +29,11 @@ struct Service<'a> {
 }
 
 /// Runs the service. Returns a failure that is not yet logged.
-pub(crate) async fn run(mut runner: Runner, process: &Process, program: Program<'_>) -> Fallible {
+pub(crate) async fn run<F: Future<Output = ()>>(
+    mut runner: Runner,
+    process: &Process,
+    program: impl FnOnce(Node, Stop) -> F,
+) -> Fallible {
     let settings = &Settings::parse(&runner.name, std::env::vars_os())?;
     process.handle_signals(settings.grace).await?;
     if cfg!(panic = "abort") {
@@ -44,37 +41,38 @@ pub(crate) async fn run(mut runner: Runner, process: &Process, program: Program<
     }
     tracing::info!("starting with {settings}");
     settings.warnings().iter().for_each(|warning| tracing::warn!("{warning}"));
+    let may_create = settings.is_default_folder || creation::is_allowed(settings)?;
     let (node, migration) = tokio::select! {
         () = process.stopping() => return Ok(()),
-        started = setup::start_node(&mut runner, settings) => started?,
+        started = setup::start_node(&mut runner, settings, may_create) => started?,
     };
     let service = Service { process, node: &node, settings, is_serving: watch::Sender::default() };
-    // Until its tree has started, the node has no work to finish.
-    let mut time = settings.grace / 6;
+    // Until its tree has started, the node has no work to finish, so its shutdown is short, and may be cut off.
+    let mut has_work = false;
     let life = AssertUnwindSafe(async {
-        let lacks_tables = !node.tables().are_started();
         let probes = service.start_probes().await?;
         let top = tokio::select! {
             () = process.stopping() => {
-                let waiting = node_calls::check_working(&node).err().map(tracing::field::display);
+                let waiting = node.check_working().err().map(tracing::field::display);
                 tracing::info!(waiting, "a signal has ended the start");
                 return Ok(());
             }
-            top = async { migration.await?; runner.start_tree(&node).await } => top?,
+            top = async { migration.await?; runner.start_tree(&node, may_create).await } => top?,
         };
-        time = settings.grace;
+        has_work = true;
         tokio::select! {
             biased;
-            never = service.watch(top, lacks_tables) => never,
+            never = service.watch(top) => never,
             outcome = service.serve(program, probes) => outcome,
         }
     });
     let outcome = life.catch_unwind().await;
     if let Err(error) = outcome.unwrap_or_else(|_| Err("the program has panicked".into())) {
-        process.fail(&*error);
+        process.fail(error);
     }
+    let time = if has_work { settings.grace } else { settings.grace / 6 };
     node.shutdown_within((time * 9 / 10).saturating_sub(process.elapsed())).await;
-    let Some(phase) = node_calls::late_phase(&node) else { return Ok(()) };
+    let Some(phase) = node.late_phase().filter(|_| has_work) else { return Ok(()) };
     Err(format!("the shutdown was cut off in the phase `{phase}`: raise the grace period").into())
 }
 
@@ -85,14 +83,17 @@ impl Service<'_> {
         let check = "the tree has started, and the program awaits `stop`";
         let observer = Observer::new(address).startup(check, move || *is_serving.borrow());
         let node = self.node.clone();
-        let works = move || node_calls::check_working(&node).is_ok();
-        let observer = observer.ready("the node works", works);
+        let observer = observer.ready("the node works", move || node.check_working().is_ok());
         let token = self.settings.value("OBSERVER_TOKEN");
-        Ok(Some(token.into_iter().fold(observer, Observer::token).start(self.node).await?))
+        Ok(Some(observer.token_or_random(token).start(self.node).await?))
     }
 
     /// Runs the program until it returns, or is cut off.
-    async fn serve(&self, program: Program<'_>, probes: Option<Observing>) -> Fallible {
+    async fn serve<F: Future<Output = ()>>(
+        &self,
+        program: impl FnOnce(Node, Stop) -> F,
+        probes: Option<Observing>,
+    ) -> Fallible {
         tracing::info!(node = %self.node.name(), "the supervision tree has started");
         let (stopper, stop) = Stop::new(self.is_serving.clone());
         let time = self.settings.grace / 6;
@@ -103,28 +104,21 @@ impl Service<'_> {
                 probes.withdraw(if has_traffic { time } else { Duration::ZERO }).await;
             }
             drop(stopper);
-            node_calls::end_requests(self.node);
+            self.node.end_requests();
             sleep(time).await;
             format!("the program was cut off: it must return within {time:.1?} of `stop`")
         };
         tokio::select! {
-            outcome = program(self.node.clone(), stop) => outcome,
+            () = program(self.node.clone(), stop) => Ok(()),
             late = stopping => Err(late.into()),
         }
     }
 
-    /// Fails the process when the top supervisor exits, or the program uses tables that have no place. Never returns.
-    async fn watch(&self, top: Pid<Supervisor>, lacks_tables: bool) -> Fallible {
-        let tables_started = async {
-            while !self.node.tables().are_started() {
-                sleep(waiting::POLL_INTERVAL).await;
-            }
-        };
-        let why = tokio::select! {
-            down = self.node.monitor(&top) => format!("the top supervisor has exited: {}", down.reason),
-            () = tables_started, if lacks_tables => NO_TABLES.to_owned(),
-        };
-        self.process.fail(&std::io::Error::other(why));
+    /// Fails the process when the top supervisor exits. Never returns.
+    async fn watch(&self, top: Pid<Supervisor>) -> Fallible {
+        let why =
+            format!("the top supervisor has exited: {}", self.node.monitor(&top).await.reason);
+        self.process.fail(why);
         pending().await
     }
 }

@@ -5,10 +5,13 @@ mod variables;
 use std::collections::{BTreeMap, BTreeSet};
 use std::{ffi::OsStr, fmt, net::SocketAddr, path::Path, time::Duration};
 
+use jiff::civil::Date;
 use starlings_core::nodes::NodeId;
 
 /// The grace period of Kubernetes.
 pub(crate) const GRACE_DEFAULT: Duration = Duration::from_secs(30);
+
+pub(crate) const TLS_FILES: [&str; 3] = ["TLS_CERT_FILE", "TLS_KEY_FILE", "TLS_CA_FILE"];
 
 /// The settings that a [`Runner`](crate::Runner) reads from the environment.
 ///
@@ -20,12 +23,18 @@ pub(crate) const GRACE_DEFAULT: Duration = Duration::from_secs(30);
 /// [warning](Self::warnings). Those that Kubernetes adds for a Service, and those of `starlings-testing`, are ignored.
 ///
 /// A node without a list of voters is its own only voter, so its folder belongs to its name. If it has peers and no
-/// voters, it has no tables.
+/// voters, or a database and no `TABLES`, it has no tables, and using them fails with `TableError::NoTables`.
+///
+/// `CREATE_UNTIL` is a date in UTC, at most a week ahead, and applies to processes that start on or before that day. A voter
+/// whose folder is empty needs it only if no other voter has the tables. The runner reloads the TLS files every 10 s, and
+/// refuses a folder that has another file whose name ends in `.tables`.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Settings {
     /// By name without the prefix, in their clean form and with their defaults. `TABLES` is set if the node has any.
     values: BTreeMap<&'static str, String>,
     pub(crate) grace: Duration,
+    /// Whether no store is set. Only then is the store created without `CREATE_UNTIL`.
+    pub(crate) is_default_folder: bool,
     warnings: Vec<String>,
 }
 
@@ -46,7 +55,9 @@ impl Settings {
         service: &str,
         variables: impl IntoIterator<Item = (impl AsRef<OsStr>, impl AsRef<OsStr>)>,
     ) -> Result<Self, SettingsError> {
-        let mut settings = Self { values: BTreeMap::new(), grace: GRACE_DEFAULT, warnings: vec![] };
+        let (values, warnings) = Default::default();
+        let mut settings =
+            Self { values, grace: GRACE_DEFAULT, is_default_folder: false, warnings };
         settings.read(variables)?;
         let refusal = settings.refuse_network().or_else(|| settings.refuse_store());
         refusal.map_or(Ok(()), |why| Err(SettingsError(format!("STARLINGS_{why}"))))?;
@@ -77,7 +88,7 @@ impl Settings {
     }
 
     pub(crate) fn meets_in_database(&self) -> bool {
-        self.database().is_some() && self.has_cookie() && !self.has("DISCOVER")
+        self.database().is_some() && !self.has("DISCOVER")
     }
 
     pub(crate) fn has_cookie(&self) -> bool {
@@ -95,11 +106,11 @@ impl Settings {
     fn refuse_network(&self) -> Option<&'static str> {
         let address = self.value("LISTEN").and_then(|it| it.parse::<SocketAddr>().ok());
         let is_wildcard = address.is_some_and(|it| it.ip().is_unspecified());
-        let tls_count = ["TLS_CERT", "TLS_KEY", "TLS_CA"].iter().filter(|it| self.has(it)).count();
+        let tls_count = TLS_FILES.iter().filter(|it| self.has(it)).count();
         let is_remote = self.has_peers() || self.has("ADVERTISE") || tls_count > 0;
         let is_mapper = |it: &str| it == "off" || it.parse::<SocketAddr>().is_ok();
         Some(if is_remote && !self.has("LISTEN") {
-            "LISTEN must be set for a node that has peers, or a database and a cookie, for example to 0.0.0.0:4040"
+            "LISTEN must be set for a node that has peers, or a database, for example to 0.0.0.0:4040"
         } else if self.has("LISTEN") && !self.has_cookie() {
             "COOKIE or STARLINGS_COOKIE_FILE must be set for a node that listens"
         } else if self.value("NODE").map_or_else(|| self.has("LISTEN"), is_bad_name) {
@@ -107,7 +118,7 @@ impl Settings {
         } else if self.meets_in_database() && is_wildcard && !self.has("ADVERTISE") {
             "ADVERTISE must be set for a node that listens on all interfaces and is found through its database"
         } else if matches!(tls_count, 1 | 2) {
-            "TLS_CERT, STARLINGS_TLS_KEY and STARLINGS_TLS_CA must be set together"
+            "TLS_CERT_FILE, STARLINGS_TLS_KEY_FILE and STARLINGS_TLS_CA_FILE must be set together"
         } else if !self.value("NAMES").is_none_or(is_mapper) {
             "NAMES must be `off`, or an address such as 127.0.0.1:4368"
         } else {
@@ -124,7 +135,7 @@ impl Settings {
         let (node, voters) = (self.value("NODE"), self.list("VOTERS").collect::<Vec<_>>());
         let distinct: BTreeSet<_> = voters.iter().map(|it| it.to_ascii_lowercase()).collect();
         let is_listed = |it: &str| distinct.contains(&it.to_ascii_lowercase());
-        Some(if !has_database && !tables.map_or_else(|| !self.has_peers(), is_place) {
+        Some(if !has_database && !tables.map_or_else(|| !self.has_cookie(), is_place) {
             "STORE must be a folder that begins with `/` or `./`, a postgres:// or redis:// URL, or `memory`"
         } else if self.value("TABLES").is_some_and(|it| !has_database || !is_place(it)) {
             "TABLES must be a folder that begins with `/` or `./`, or `memory`, and is only for use beside a database"
@@ -141,8 +152,8 @@ impl Settings {
             "VOTERS must have this node's name in the same letter case as STARLINGS_NODE"
         } else if !self.has_peers() && voters.iter().any(|voter| Some(*voter) != node) {
             "VOTERS lists other nodes than STARLINGS_NODE, so STARLINGS_DISCOVER must say where they are"
-        } else if !matches!(self.value("BOOTSTRAP"), None | Some("true" | "false")) {
-            "BOOTSTRAP must be `true` or `false`"
+        } else if self.value("CREATE_UNTIL").is_some_and(|it| it.parse::<Date>().is_err()) {
+            "CREATE_UNTIL must be a date in the form YYYY-MM-DD"
         } else {
             return None;
         })
@@ -151,7 +162,9 @@ impl Settings {
     fn add_defaults(&mut self, service: &str) {
         let node =
             self.values.entry("NODE").or_insert_with(|| format!("{service}@localhost")).clone();
-        let store = self.values.entry("STORE").or_insert_with(|| default_folder(service)).clone();
+        self.is_default_folder = !self.has("STORE");
+        let store =
+            self.values.entry("STORE").or_insert_with(|| format!("./{service}-data")).clone();
         if self.has_peers() && !self.has("VOTERS") {
             self.values.remove("TABLES");
         } else if self.database().is_none() || self.has("TABLES") {
@@ -179,10 +192,6 @@ impl fmt::Debug for Settings {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "Settings({self})")
     }
-}
-
-pub(crate) fn default_folder(service: &str) -> String {
-    format!("./{service}-data")
 }
 
 fn is_bad_name(name: &str) -> bool {

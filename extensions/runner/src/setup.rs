@@ -1,47 +1,57 @@
 //! Starts a node with its settings: reads the files that they name, and checks its folder.
 
-use std::{fs, path::Path};
+use std::{env, fs, path::Path, path::PathBuf};
 
 use starlings_core::nodes::{NodeBuilder, StartNodeError};
 use starlings_core::prelude::*;
+use starlings_tables::NoTables;
 
 use crate::database::{self, Migration};
-use crate::{Fallible, Runner, Settings, settings::default_folder};
+use crate::{Fallible, Runner, Settings, settings::TLS_FILES};
 
 /// The name of the tables file within its folder. It is the same for all nodes, so that a node finds and refuses the
 /// file of another, instead of starting empty beside it.
 const FILE: &str = "starlings.tables";
 
-const UNCOPIED: &str = "has tables that the database may lack: run without the database, copy them with `copy_all_to`, \
-    and then move the folder away; to use both, set STARLINGS_TABLES to that folder";
-
 const OWN_FOLDER: &str = "each node needs a writable folder of its own, and must keep its name";
+
+const NO_PLACE: &str = "in a cluster, set STARLINGS_VOTERS; beside a database, set STARLINGS_TABLES to a folder; \
+    to keep jobs in Postgres, call `jobs_in_postgres` on the runner";
 
 pub(crate) async fn start_node(
     runner: &mut Runner,
     settings: &Settings,
+    may_create: bool,
 ) -> Fallible<(Node, Migration)> {
     let builder = runner.apply(NodeBuilder::new(settings.value("NODE").unwrap_or_default()));
     let builder = with_network(builder.drain_within(settings.grace / 2), settings)?;
     let voters = TablesConfig::voters(settings.list("VOTERS"));
-    let voters = voters.bootstrap(settings.value("BOOTSTRAP") != Some("false"));
-    let earlier = default_folder(&runner.name);
     let builder = match settings.value("TABLES") {
-        None if settings.database().is_some() && Path::new(&earlier).join(FILE).exists() => {
-            return Err(format!("{earlier} {UNCOPIED}").into());
-        }
-        None => builder,
+        None => builder.extension(NoTables(NO_PLACE)),
         Some("memory") => builder.tables(voters),
         Some(folder) => {
-            let failure = |why| format!("cannot create {folder}: {why}; {OWN_FOLDER}");
-            fs::create_dir_all(folder).map_err(failure)?;
-            builder.tables(voters.stored_in(Path::new(folder).join(FILE)))
+            let file = file_in(folder, settings.is_default_folder)?;
+            builder.tables(voters.stored_in(file).bootstrap(may_create))
         }
     };
-    let (builder, migration) = database::apply(builder, settings, &runner.name).await?;
+    let (builder, migration) =
+        database::apply(builder, settings, &runner.name, runner.has_jobs_in_postgres, may_create)
+            .await?;
     match builder.start().await {
         Err(StartNodeError::Tables(why)) => Err(format!("{why}; {OWN_FOLDER}").into()),
         started => Ok((started?, migration)),
+    }
+}
+
+/// Returns the path of the tables file. Only the default folder is created, because any other may be mistyped.
+fn file_in(folder: &str, is_default: bool) -> Fallible<PathBuf> {
+    let created = if is_default { fs::create_dir_all(folder) } else { Ok(()) };
+    let failure = |why| format!("cannot use the folder {folder}, which must exist: {why}");
+    let entries = created.and_then(|()| fs::read_dir(folder)).map_err(failure)?;
+    let mut names = entries.flatten().map(|it| it.file_name().to_string_lossy().into_owned());
+    match names.find(|name| name.ends_with(".tables") && name != FILE) {
+        Some(it) => Err(format!("{folder} has {it}: rename it to {FILE}, or move it away").into()),
+        None => Ok(Path::new(folder).join(FILE)),
     }
 }
 
@@ -55,27 +65,41 @@ fn with_network(mut builder: NodeBuilder, settings: &Settings) -> Fallible<NodeB
     let files = settings.list("COOKIE_FILE").map(read).collect::<Result<Vec<_>, _>>()?;
     // As in the shell, a file takes precedence.
     let cookie = settings.value("COOKIE").filter(|_| files.is_empty());
-    builder = builder
-        .listen(address)
-        .cookies(files.iter().map(Vec::as_slice).chain(cookie.map(str::as_bytes)));
+    // The shell authenticates itself with the variable as it is, with any quotes.
+    let literal = cookie.and_then(|it| env::var("STARLINGS_COOKIE").ok().filter(|all| all != it));
+    let texts = cookie.into_iter().chain(literal.as_deref()).map(str::as_bytes);
+    builder = builder.listen(address).cookies(files.iter().map(Vec::as_slice).chain(texts));
     builder = settings.value("ADVERTISE").into_iter().fold(builder, NodeBuilder::advertise);
     builder = settings.list("DISCOVER").fold(builder, NodeBuilder::discover);
     // The builder would read the variable itself, and refuse a pair of empty quotes.
-    if settings.value("DISCOVER").is_none() && std::env::var_os("STARLINGS_DISCOVER").is_some() {
+    if settings.value("DISCOVER").is_none() && env::var_os("STARLINGS_DISCOVER").is_some() {
         builder = builder.discover_by(starlings_core::discovery::Hosts::list(""));
     }
     if let Some(address) = settings.value("NAMES") {
         builder = builder.port_mapper(address.parse().ok());
     }
-    match ["TLS_CERT", "TLS_KEY", "TLS_CA"].map(|name| settings.value(name)) {
+    match TLS_FILES.map(|name| settings.value(name)) {
         [None, None, None] => Ok(builder),
         #[cfg(feature = "tls")]
         [Some(certificate), Some(key), Some(authorities)] => {
             use starlings_core::pipe::{Binding, Credentials, TlsPipe};
             // Discovery returns IP addresses, which certificates rarely contain.
             let credentials = Credentials::load(certificate, key, authorities)?.bind(Binding::Host);
+            tokio::spawn(drive_reloads(credentials.clone()));
             Ok(builder.pipe(TlsPipe::new(credentials)))
         }
         _ => Err("TLS needs the feature `tls` of starlings-runner".into()),
+    }
+}
+
+/// Reads the certificates again and again, because they are renewed while the process runs.
+#[cfg(feature = "tls")]
+async fn drive_reloads(credentials: starlings_core::pipe::Credentials) {
+    loop {
+        // The files are small, and a node with an expired certificate should recover soon after its renewal.
+        tokio::time::sleep(std::time::Duration::from_secs(10)).await;
+        if let Err(error) = credentials.reload() {
+            tracing::warn!(%error, "cannot reload the certificates, so the earlier ones stay in use");
+        }
     }
 }

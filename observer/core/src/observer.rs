@@ -74,7 +74,8 @@ impl Observer {
     pub fn new(address: impl Into<String>) -> Self {
         let probes =
             Probes { startup: Vec::new(), ready: Vec::new(), live_within: LIVE_WITHIN_DEFAULT };
-        Self { address: address.into(), token: None, hosts: Vec::new(), probes, is_outside: false }
+        let token = std::env::var_os(TOKEN_VARIABLE).map(|it| Token::of(&it.to_string_lossy()));
+        Self { address: address.into(), token, hosts: Vec::new(), probes, is_outside: false }
     }
 
     /// Sets the secret token that the dashboard requires, and allows clients on other machines to open the dashboard.
@@ -86,6 +87,12 @@ impl Observer {
     pub fn token(mut self, token: impl AsRef<str>) -> Self {
         self.token = Some(Token::of(token.as_ref()));
         self
+    }
+
+    /// Replaces the token of the environment, for a caller that has read the variable itself. `None` selects a random one.
+    #[doc(hidden)]
+    pub fn token_or_random(self, token: Option<&str>) -> Self {
+        Self { token: token.map(Token::of), ..self }
     }
 
     /// Allows clients on this machine, such as a proxy or a scraper, to send this name in the `Host` header.
@@ -144,9 +151,7 @@ impl Observer {
     /// Any [`ObserverError`].
     pub async fn start(self, node: &Node) -> Result<Observing, ObserverError> {
         let Self { address, token, hosts, probes, is_outside } = self;
-        let variable =
-            || std::env::var_os(TOKEN_VARIABLE).map(|it| Token::of(&it.to_string_lossy()));
-        let access = Access::new(token.or_else(variable), hosts)?;
+        let access = Access::new(token, hosts)?;
         let site = Arc::new(Site {
             access,
             answers: Answers::new(node, is_outside),

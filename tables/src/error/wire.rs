@@ -52,6 +52,7 @@ fn details_of(error: &TableError) -> Vec<String> {
         | TableError::Overflow(text)
         | TableError::Database(text)
         | TableError::WrongStore(text)
+        | TableError::NoTables(text)
         | TableError::Unrecognized(text) => vec![text.clone()],
         TableError::WrongKey { stored, wanted } => vec![stored.clone(), wanted.clone()],
         TableError::Busy { key, node } => vec![key.clone(), node.as_str().to_owned()],
@@ -129,6 +130,7 @@ fn error_from(kind: &str, details: &[&str]) -> Option<TableError> {
         ("Database", &[why, ..]) => TableError::Database(why.into()),
         ("OtherStore", _) => TableError::OtherStore,
         ("WrongStore", &[why, ..]) => TableError::WrongStore(why.into()),
+        ("NoTables", &[why, ..]) => TableError::NoTables(why.into()),
         ("Closed", _) => TableError::Closed,
         ("Unrecognized", &[message, ..]) => TableError::Unrecognized(message.into()),
         _ => return None,

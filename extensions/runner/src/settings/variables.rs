@@ -8,9 +8,12 @@ const PREFIX: &str = "STARLINGS_";
 
 /// The variables, without their prefix.
 const KNOWN: &str = "NODE STORE TABLES VOTERS COOKIE COOKIE_FILE LISTEN ADVERTISE DISCOVER NAMES \
-    TLS_CERT TLS_KEY TLS_CA BOOTSTRAP OBSERVER OBSERVER_TOKEN GRACE_PERIOD";
+    TLS_CERT_FILE TLS_KEY_FILE TLS_CA_FILE CREATE_UNTIL OBSERVER OBSERVER_TOKEN GRACE_PERIOD";
 
 pub(super) const SECRETS: [&str; 2] = ["COOKIE", "OBSERVER_TOKEN"];
+
+/// How PEM text begins, also in Base64. It may be a private key, which must not reach the log.
+const PEM_STARTS: [&str; 2] = ["-----BEGIN", "LS0tLS1CRUdJT"];
 
 /// The variables of `starlings-testing`, which a service inherits from a test that starts it.
 const OF_TESTS: [&str; 3] = ["SEED", "SEEDS", "SCHEMAS"];
@@ -48,6 +51,10 @@ impl Settings {
     fn set(&mut self, name: &'static str, value: String) -> Result<(), &'static str> {
         if value.is_empty() && name != "STORE" {
             return Ok(());
+        } else if !SECRETS.contains(&name) && PEM_STARTS.iter().any(|it| value.contains(it)) {
+            return Err(
+                "must not contain PEM text: write that to a file, and give the file's path",
+            );
         } else if name == "GRACE_PERIOD" {
             let seconds = value.trim_end_matches(['s', 'S', ' ']).parse().ok();
             let time = seconds.filter(|it| (1..=3600).contains(it)).map(Duration::from_secs);
@@ -73,7 +80,6 @@ fn clean(name: &str, value: &str) -> String {
     let (scheme, rest) = text.split_at(text.find("://").unwrap_or(0));
     match name {
         _ if SECRETS.contains(&name) => whole.to_owned(),
-        "BOOTSTRAP" => text.to_ascii_lowercase(),
         "COOKIE_FILE" => items(&[',', '\n']).join("\n"),
         "VOTERS" => items(&[',', '\n', ' ', '\t']).join("\n"),
         "DISCOVER" => strategies(&items(&['\n', ' ', '\t'])),

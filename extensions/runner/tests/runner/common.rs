@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 use std::path::Path;
 use std::time::Duration;
 
+use jiff::{Timestamp, ToSpan as _};
 use starlings::until;
 use tempfile::TempDir;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -17,11 +18,18 @@ use crate::servers::free_address;
 pub(crate) const DEADLINE: Duration = Duration::from_secs(60);
 pub(crate) const COOKIE: &str = "the s3cret of these tests";
 
+/// The date in UTC after this many days.
+pub(crate) fn date_in(days: i64) -> String {
+    (Timestamp::now() + (24 * days).hours()).strftime("%F").to_string()
+}
+
 pub(crate) struct Service {
     pub(crate) http: SocketAddr,
     pub(crate) probes: SocketAddr,
-    /// The working directory.
+    /// The working directory, which has the empty folder `data`.
     pub(crate) folder: TempDir,
+    /// The value of `RUST_LOG`.
+    pub(crate) levels: &'static str,
     program: &'static str,
     child: Option<Child>,
 }
@@ -30,7 +38,9 @@ impl Service {
     /// `program` is `counters` for the example, or one of those in `programs.rs`.
     pub(crate) fn new(program: &'static str) -> Self {
         let folder = tempfile::tempdir().unwrap();
-        Self { http: free_address(), probes: free_address(), folder, program, child: None }
+        fs::create_dir(folder.path().join("data")).unwrap();
+        let (http, probes) = (free_address(), free_address());
+        Self { http, probes, folder, levels: "", program, child: None }
     }
 
     pub(crate) fn path(&self) -> &Path {
@@ -48,6 +58,7 @@ impl Service {
         };
         command.env_clear().env("PROGRAM", self.program).env("HTTP", self.http.to_string());
         command.env("STARLINGS_OBSERVER", self.probes.to_string()).env("STARLINGS_NAMES", "off");
+        command.env("RUST_LOG", self.levels);
         command.envs(variables.iter().map(|(name, value)| (format!("STARLINGS_{name}"), value)));
         let log = File::create(self.path().join("log")).unwrap();
         command.stdout(log.try_clone().unwrap()).stderr(log).current_dir(self.path());

@@ -10,11 +10,15 @@ use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair};
 use starlings::until;
 use tokio::time::sleep;
 
-use crate::common::{COOKIE, DEADLINE, Service, passes, request};
+use crate::common::{COOKIE, DEADLINE, Service, date_in, passes, request};
 use crate::servers::{self, PostgresServer, Process, free_address};
 
 const NAMES: [&str; 3] = ["a@localhost", "b@localhost", "c@localhost"];
 const SHORT_GRACE: (&str, &str) = ("GRACE_PERIOD", "12");
+const OTHER_COOKIE: Variable<'_> = ("COOKIE", "another s3cret, unknown");
+const EMPTY: &str = "the database has no data of Starlings";
+
+type Variable<'a> = (&'a str, &'a str);
 
 /// How often the load balancer probes, and each client sends a request.
 const INTERVAL: Duration = Duration::from_millis(20);
@@ -26,7 +30,11 @@ struct Cluster {
 
 impl Cluster {
     fn new() -> Self {
-        let services = NAMES.map(|_| Service::new("counters"));
+        Self::of("counters")
+    }
+
+    fn of(program: &'static str) -> Self {
+        let services = NAMES.map(|_| Service::new(program));
         Self { services, addresses: NAMES.map(|_| free_address()) }
     }
 
@@ -36,13 +44,40 @@ impl Cluster {
         self.services[index].start(&[&own, variables].concat())
     }
 
+    /// Starts all nodes for the first time.
     async fn start_all(&mut self, variables: &[(&str, &str)]) {
-        (0..3).for_each(|index| _ = self.start(index, variables));
+        let tomorrow = date_in(1);
+        let variables = [variables, &[("CREATE_UNTIL", &tomorrow)]].concat();
+        (0..3).for_each(|index| _ = self.start(index, &variables));
         join_all(self.services.iter().map(Service::ready)).await;
     }
 
     fn hosts(&self) -> String {
         format!("hosts:{}", self.addresses.map(|it| it.to_string()).join(","))
+    }
+
+    /// Restarts the first node with each wrong setting. It must exit with the given text, or else wait without becoming
+    /// ready. The other nodes keep counting meanwhile.
+    async fn roll_out_wrong_settings(
+        &mut self,
+        right: &[Variable<'_>],
+        exiting: &[(Variable<'_>, &str)],
+        waiting: &[Variable<'_>],
+    ) {
+        self.start_all(right).await;
+        assert_eq!(add(&self.services[0]).await, "1");
+        self.services[0].stop().await;
+        for (wrong, text) in exiting {
+            self.start(0, &[right, &[*wrong]].concat()).exits(1, text).await;
+        }
+        for (wrong, count) in waiting.iter().zip(2..) {
+            self.start(0, &[right, &[*wrong]].concat()).logs("is waiting to start").await;
+            assert_eq!(add(&self.services[1]).await, count.to_string());
+            assert!(!passes(self.services[0].probes, "ready").await, "{wrong:?}");
+            self.services[0].stop().await;
+        }
+        self.start(0, right).ready().await;
+        assert_eq!(add(&self.services[0]).await, (waiting.len() + 2).to_string());
     }
 
     /// Restarts each node while clients count through the nodes that are ready. Every request must add exactly one.
@@ -87,10 +122,12 @@ async fn add(service: &Service) -> String {
     request(service.http, "POST /visits").await.unwrap()
 }
 
-async fn keeps_its_count(variables: &[(&str, &str)]) {
+#[tokio::test]
+#[ignore = "second stage"]
+async fn alone_it_keeps_its_state_in_a_local_folder() {
     let mut service = Service::new("counters");
     for count in ["1", "2"] {
-        service.start(&[&[SHORT_GRACE], variables].concat()).ready().await;
+        service.start(&[SHORT_GRACE]).ready().await;
         assert_eq!(add(&service).await, count);
         service.stop().await;
     }
@@ -98,15 +135,18 @@ async fn keeps_its_count(variables: &[(&str, &str)]) {
 
 #[tokio::test]
 #[ignore = "second stage"]
-async fn alone_it_keeps_its_state_in_a_local_folder() {
-    keeps_its_count(&[]).await;
-}
-
-#[tokio::test]
-#[ignore = "second stage"]
-async fn it_keeps_its_state_in_redis() {
+async fn it_keeps_its_state_in_redis_and_refuses_another_database() {
     let Some(server) = Process::durable_redis().await else { return };
-    keeps_its_count(&[("STORE", &format!("redis://{}", server.address))]).await;
+    let (mut cluster, url) = (Cluster::new(), format!("redis://{}", server.address));
+    let service = cluster.start(0, &[("STORE", &url), ("CREATE_UNTIL", &date_in(1)), SHORT_GRACE]);
+    service.ready().await;
+    assert_eq!(add(service).await, "1");
+    service.stop().await;
+    for _ in 0..2 {
+        cluster.start(0, &[("STORE", &format!("{url}/1"))]).exits(1, EMPTY).await;
+    }
+    cluster.start(0, &[("STORE", &url)]).ready().await;
+    assert_eq!(add(&cluster.services[0]).await, "2");
 }
 
 #[tokio::test]
@@ -128,8 +168,18 @@ async fn a_rolling_restart_of_three_voters_with_tls_fails_no_request() {
     }
     let (hosts, voters) = (cluster.hosts(), NAMES.join(","));
     let mut variables = vec![("DISCOVER", &*hosts), ("VOTERS", &voters), ("STORE", "./data")];
-    variables.extend([("TLS_CERT", "node.pem"), ("TLS_KEY", "node.pem"), ("TLS_CA", "ca.pem")]);
-    cluster.start_all(&variables).await;
+    variables.extend([("TLS_CERT_FILE", "node.pem"), ("TLS_KEY_FILE", "node.pem")]);
+    variables.push(("TLS_CA_FILE", "ca.pem"));
+    // The last node starts with the wrong authority, and joins once it has reloaded the right one.
+    let [authorities, log] = ["ca.pem", "log"].map(|name| cluster.services[2].path().join(name));
+    let stranger = rcgen::generate_simple_self_signed(["other".to_owned()]).unwrap();
+    fs::write(&authorities, stranger.cert.pem()).unwrap();
+    tokio::join!(cluster.start_all(&variables), async {
+        let is_waiting =
+            async || fs::read_to_string(&log).is_ok_and(|it| it.contains("waiting to"));
+        until(DEADLINE, is_waiting).await.unwrap();
+        fs::write(&authorities, &root).unwrap();
+    });
     // The restart is also the first round of rotating the cookie.
     variables.push(("COOKIE_FILE", "old, new"));
     cluster.roll_under_load(&variables).await;
@@ -146,36 +196,57 @@ async fn a_rolling_restart_on_postgres_fails_no_request() {
 
 #[tokio::test]
 #[ignore = "second stage"]
-async fn a_rollout_with_a_wrong_setting_stops_at_its_first_node() {
+async fn a_rollout_of_voters_with_a_wrong_setting_stops_at_its_first_node() {
     let mut cluster = Cluster::new();
     let (hosts, voters) = (cluster.hosts(), NAMES.join(","));
     let right = [("DISCOVER", &*hosts), ("VOTERS", &voters), ("STORE", "./data"), SHORT_GRACE];
-    cluster.start_all(&right).await;
-    assert_eq!(add(&cluster.services[0]).await, "1");
-    cluster.services[0].stop().await;
-    for wrong in [("VOTERS", ""), ("STORE", ""), ("NODE", "d@localhost"), ("DISCOVER", "")] {
-        cluster.start(0, &[&right[..], &[wrong]].concat()).exits(1, "has failed").await;
-    }
-    let service =
-        cluster.start(0, &[&right[..], &[("COOKIE", "another s3cret, unknown")]].concat());
-    service.logs("the service is waiting to start").await;
-    assert!(!passes(service.probes, "ready").await);
-    service.stop().await;
-    cluster.start(0, &right).ready().await;
-    assert_eq!(add(&cluster.services[0]).await, "2");
+    let exiting = [
+        (("VOTERS", ""), "VOTERS must"),
+        (("STORE", ""), "STORE must"),
+        (("STORE", "./dtaa"), "which must exist"),
+        (("NODE", "d@localhost"), "belongs to the node"),
+        (("DISCOVER", ""), "DISCOVER must"),
+    ];
+    let waiting = [OTHER_COOKIE, ("VOTERS", "a@localhost,b@localhost,d@localhost")];
+    cluster.roll_out_wrong_settings(&right, &exiting, &waiting).await;
+}
+
+#[tokio::test]
+#[ignore = "second stage"]
+async fn a_rollout_on_postgres_with_a_wrong_setting_stops_at_its_first_node() {
+    let Some(server) = PostgresServer::start_empty().await else { return };
+    server.client().await.execute("create database other", &[]).await.unwrap();
+    let url = servers::url(server.address);
+    let other = format!("{}other", url.strip_suffix("postgres").unwrap());
+    let wrong_password = url.replace(servers::PASSWORD, "wrong");
+    let exiting = [
+        (("STORE", &*other), EMPTY),
+        (("STORE", &wrong_password), "password"),
+        (("STORE", ""), "STORE must"),
+    ];
+    let waiting = [OTHER_COOKIE, ("STORE", "./data")];
+    Cluster::new()
+        .roll_out_wrong_settings(&[("STORE", &url), SHORT_GRACE], &exiting, &waiting)
+        .await;
+}
+
+#[tokio::test]
+#[ignore = "second stage"]
+async fn a_switch_from_a_folder_to_an_empty_database_is_refused() {
+    let Some(server) = PostgresServer::start_empty().await else { return };
+    let (mut cluster, url) = (Cluster::new(), servers::url(server.address));
+    cluster.start(0, &[("STORE", &url)]).exits(1, "with `copy_all_to`; only if this is").await;
+    assert!(server.store().is_new().await.unwrap());
 }
 
 #[tokio::test]
 #[ignore = "second stage"]
 async fn a_start_waits_out_an_outage_of_postgres_and_keeps_jobs_there() {
-    let Some(server) = PostgresServer::start_empty().await else { return };
-    let (mut service, url) = (Service::new("jobs"), servers::url(server.address));
-    service
-        .start(&[("STORE", &url.replace(servers::PASSWORD, "wrong"))])
-        .exits(1, "password")
-        .await;
+    let Some(server) = PostgresServer::start().await else { return };
+    let (mut cluster, url) = (Cluster::of("jobs"), servers::url(server.address));
     server.kill().await;
-    service.start(&[("STORE", &url), SHORT_GRACE]).logs("observer started").await;
+    let service = cluster.start(0, &[("STORE", &url), SHORT_GRACE]);
+    service.logs("observer started").await;
     assert!(passes(service.probes, "live").await);
     assert!(!passes(service.probes, "ready").await);
     server.boot().await;
@@ -184,11 +255,14 @@ async fn a_start_waits_out_an_outage_of_postgres_and_keeps_jobs_there() {
     service.stop().await;
 }
 
+/// The tests enable the feature `jobs`, which alone must not move the jobs.
 #[tokio::test]
 #[ignore = "second stage"]
-async fn jobs_beside_redis_need_a_folder_for_the_tables() {
-    let Some(server) = Process::durable_redis().await else { return };
-    let (mut service, url) = (Service::new("jobs"), format!("redis://{}", server.address));
-    service.start(&[("STORE", &url)]).exits(1, "set STARLINGS_TABLES to a folder").await;
-    service.start(&[("STORE", &url), ("TABLES", "./data")]).logs("the job has run").await;
+async fn jobs_stay_in_the_tables_beside_postgres_unless_the_program_moves_them() {
+    let Some(server) = PostgresServer::start().await else { return };
+    let (mut cluster, url) = (Cluster::of("jobs_in_tables"), servers::url(server.address));
+    cluster.start(0, &[("STORE", &url)]).exits(1, "set STARLINGS_TABLES to a folder").await;
+    let tables = [("TABLES", "./data"), ("VOTERS", NAMES[0]), ("CREATE_UNTIL", &date_in(1))];
+    cluster.start(0, &[&[("STORE", &*url)], &tables[..]].concat()).ready().await;
+    assert_eq!(server.number("select count(*) from starlings.jobs").await, 0);
 }

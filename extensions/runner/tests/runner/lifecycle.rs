@@ -7,13 +7,14 @@ use std::os::unix::fs::PermissionsExt as _;
 use starlings::until;
 use tokio::io::AsyncReadExt as _;
 
-use crate::common::{COOKIE, DEADLINE, Service, passes, request, send};
+use crate::common::{COOKIE, DEADLINE, Service, date_in, passes, request, send};
 use crate::servers::free_address;
 
 /// A sixth of this exceeds the deadline, so a test fails if the process waits for a step of its shutdown to time out.
 const LONG_GRACE: (&str, &str) = ("GRACE_PERIOD", "3600");
 const SHORT_GRACE: (&str, &str) = ("GRACE_PERIOD", "6");
 const NO_PROBES: (&str, &str) = ("OBSERVER", "");
+const MEMORY: (&str, &str) = ("STORE", "memory");
 const SHUT_DOWN: &str = "node shutting down";
 
 #[tokio::test]
@@ -65,6 +66,7 @@ async fn a_taken_port_ends_the_process() {
         let listen = node.to_string();
         service.start(&[
             LONG_GRACE,
+            MEMORY,
             ("NODE", "a@localhost"),
             ("COOKIE", COOKIE),
             ("LISTEN", &listen),
@@ -78,31 +80,89 @@ async fn a_read_only_folder_ends_the_process() {
     let mut service = Service::new("unprivileged");
     let folder = tempfile::tempdir().unwrap();
     fs::set_permissions(folder.path(), Permissions::from_mode(0o555)).unwrap();
-    for store in [folder.path().to_owned(), folder.path().join("new")] {
-        service.start(&[LONG_GRACE, ("STORE", store.to_str().unwrap())]);
-        service
-            .exits(1, "Permission denied (os error 13); each node needs a writable folder")
-            .await;
+    service.start(&[LONG_GRACE, ("STORE", folder.path().to_str().unwrap())]);
+    service.exits(1, "Permission denied (os error 13); each node needs a writable folder").await;
+}
+
+#[tokio::test]
+async fn a_folder_is_refused_under_another_name() {
+    let mut service = Service::new("done");
+    service.start(&[]).exits(0, SHUT_DOWN).await;
+    service.start(&[("NODE", "shop@h2")]).exits(1, "belongs to the node shop@localhost").await;
+}
+
+#[tokio::test]
+async fn a_named_folder_must_exist_and_hold_no_other_tables_file() {
+    let (mut service, tomorrow) = (Service::new("done"), date_in(1));
+    let create = ("CREATE_UNTIL", &*tomorrow);
+    service.start(&[("STORE", "./dtaa"), create]).exits(1, "./dtaa, which must exist").await;
+    assert!(!service.path().join("dtaa").exists());
+    fs::write(service.path().join("data/shop.tables"), "").unwrap();
+    service.start(&[("STORE", "./data"), create]).exits(1, "rename it to starlings.tables").await;
+}
+
+#[tokio::test]
+async fn tables_are_created_in_a_named_folder_only_until_the_date() {
+    let (mut service, store) = (Service::new("done"), ("STORE", "./data"));
+    service.start(&[store, ("CREATE_UNTIL", "2999-01-01")]).exits(1, "or earlier").await;
+    service.levels = "shop=debug";
+    service
+        .start(&[store, ("CREATE_UNTIL", &date_in(-1))])
+        .logs("set STARLINGS_CREATE_UNTIL=")
+        .await;
+    service.signal("TERM").await;
+    service.exits(0, "the service is waiting to start").await;
+    let log = service.log();
+    let date = &log.split_once("set STARLINGS_CREATE_UNTIL=").unwrap().1[..10];
+    service.levels = "";
+    service.start(&[store, ("CREATE_UNTIL", date)]).exits(0, "tree has started").await;
+    service.start(&[store]).exits(0, "tree has started").await;
+    fs::remove_file(service.path().join("data/starlings.tables")).unwrap();
+    service.start(&[store]).logs("set STARLINGS_CREATE_UNTIL=").await;
+}
+
+#[tokio::test]
+async fn the_cause_of_a_failure_is_shown_whatever_the_log_levels() {
+    let mut service = Service::new("done");
+    for levels in ["shop=debug", "off"] {
+        service.levels = levels;
+        service.start(&[("STOER", "memory")]).exits(1, "the nearest one is STARLINGS_STORE").await;
     }
 }
 
 #[tokio::test]
-async fn a_folder_is_refused_under_another_name_and_for_a_database_that_lacks_it() {
-    let mut service = Service::new("done");
-    service.start(&[]).exits(0, SHUT_DOWN).await;
-    service.start(&[("NODE", "shop@h2")]).exits(1, "belongs to the node shop@localhost").await;
-    let url = format!("postgres://shop:s3cret@{}/shop", free_address());
-    service.start(&[("STORE", &url)]).exits(1, "./shop-data has tables that the database").await;
-    service.start(&[("STOER", "memory")]).exits(1, "the nearest one is STARLINGS_STORE").await;
+async fn empty_variables_count_as_unset() {
+    for empty in ["", "''"] {
+        let variables =
+            [MEMORY, ("COOKIE", COOKIE), ("DISCOVER", empty), ("OBSERVER_TOKEN", empty)];
+        Service::new("done").start(&variables).exits(0, SHUT_DOWN).await;
+    }
 }
 
 #[tokio::test]
-async fn without_bootstrap_a_lost_folder_is_not_replaced_by_empty_tables() {
-    let mut service = Service::new("done");
-    service.start(&[("COOKIE", COOKIE), ("DISCOVER", "''")]).exits(0, SHUT_DOWN).await;
-    service.start(&[("BOOTSTRAP", "false")]).exits(0, "the supervision tree has started").await;
-    fs::remove_dir_all(service.path().join("shop-data")).unwrap();
-    service.start(&[("BOOTSTRAP", "false")]).logs("the service is waiting to start").await;
+async fn the_shell_attaches_with_the_same_quoted_cookie() {
+    let (mut service, listen) = (Service::new("serves"), free_address().to_string());
+    let cookie = format!("\"{COOKIE}\"");
+    let variables = [MEMORY, ("NODE", "a@localhost"), ("LISTEN", &listen), ("COOKIE", &cookie)];
+    service.start(&variables).ready().await;
+    for cookie in [&cookie, COOKIE] {
+        let mut shell = tokio::process::Command::new(starlings_tests::binary::starlings());
+        shell.env_clear().env("STARLINGS_COOKIE", cookie).env("STARLINGS_NAMES", "off");
+        let output = shell.args(["attach", &listen, "nodes"]).output().await.unwrap();
+        assert!(output.status.success(), "{output:?}");
+    }
+}
+
+#[tokio::test]
+async fn tables_without_a_place_refuse_their_first_use() {
+    for program in ["table", "jobs", "jobs_in_tables"] {
+        let listen = free_address().to_string();
+        let own = [("NODE", "a@localhost"), ("LISTEN", &listen), ("COOKIE", COOKIE)];
+        let hosts = format!("hosts:{listen}");
+        let mut service = Service::new(program);
+        service.start(&[&own[..], &[MEMORY, ("DISCOVER", &hosts)]].concat());
+        service.exits(1, "this node has no tables: in a cluster, set STARLINGS_VOTERS").await;
+    }
 }
 
 #[tokio::test]
@@ -138,8 +198,7 @@ async fn a_stream_of_events_does_not_keep_the_node_from_shutting_down() {
     service.start(&[SHORT_GRACE]).ready().await;
     let mut events = send(service.http, "GET /events").await.unwrap();
     events.read_u8().await.unwrap();
-    service.signal("TERM").await;
-    service.logs(SHUT_DOWN).await;
+    service.stop().await;
 }
 
 #[tokio::test]

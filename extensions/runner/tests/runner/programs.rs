@@ -45,7 +45,7 @@ async fn program() {
         "stubborn" => {
             shop().tree(tree.child(spec::<Stubborn>(()).shutdown(starlings::Shutdown::Infinity)))
         }
-        "jobs" => shop().tree(
+        "jobs" => shop().jobs_in_postgres().tree(
             tree.child(Queue::new("mail").into_child())
                 .child(Worker::of("mail").job(mail).into_child()),
         ),
@@ -68,7 +68,9 @@ async fn serve(program: &str, node: Node, stop: Stop) -> Result<(), Box<dyn std:
             let (_sender, never) = std::sync::mpsc::channel::<()>();
             never.recv_timeout(2 * DEADLINE)?;
         }
-        "jobs" => drop(node.queue("mail").add(mail, ()).await),
+        "jobs" => drop(node.queue("mail").add(mail, ()).await?),
+        "jobs_in_tables" => drop(node.queue("mail").add(mail, ()).await?),
+        "table" => drop(node.open_table::<u8, u8>("prices").await?.put(&1, &1).await?),
         _ => {}
     }
     let topic = node.topic::<u32>("events")?;

@@ -10,13 +10,13 @@ const VOTER: &[(&str, &str)] = &[
     ("DISCOVER", "hosts:h2:4040,h3:4040 dns:shop:4040"),
     ("VOTERS", "shop@h1,shop@h2,shop@h3"),
     ("STORE", "/var/lib/My Shop"),
-    ("TLS_CERT", "/tls/Node.pem"),
-    ("TLS_KEY", "/tls/Node.key"),
-    ("TLS_CA", "/tls/CA.pem"),
+    ("TLS_CERT_FILE", "/tls/Node.pem"),
+    ("TLS_KEY_FILE", "/tls/Node.key"),
+    ("TLS_CA_FILE", "/tls/CA.pem"),
     ("OBSERVER", "0.0.0.0:9911"),
     ("OBSERVER_TOKEN", "S3cret-token-of-the-page"),
     ("NAMES", "off"),
-    ("BOOTSTRAP", "false"),
+    ("CREATE_UNTIL", "2020-01-05"),
     ("GRACE_PERIOD", "45"),
 ];
 
@@ -59,7 +59,6 @@ fn quotes_spaces_commas_and_line_ends_give_the_clean_settings() {
         ("DISCOVER", "HOSTS: h2:4040, h3:4040,\nDns:shop:4040"),
         ("DISCOVER", "'hosts:h2:4040,h3:4040', 'dns:shop:4040'"),
         ("NAMES", "OFF"),
-        ("BOOTSTRAP", "False"),
         ("NAMES", ""),
         ("GRACE_PERIOD", "45 S"),
         ("TABLES", " "),
@@ -73,14 +72,15 @@ fn letter_case_matters_only_in_secrets_paths_and_node_names() {
     let lower = VOTER.iter().map(|(name, it)| (format!("starlings_{}", name.to_lowercase()), it));
     assert_eq!(Settings::parse("shop", lower), voter_with(&[]));
     assert_eq!(parse(&[("STORE", "Memory")]), parse(&[("STORE", "memory")]));
-    assert_eq!(parse(&[("STORE", "POSTGRES://shop:S3cret@db/shop")]), parse(&[("STORE", URL)]));
+    let on = |url| voter_with(&[("STORE", url), ("VOTERS", "-")]).unwrap();
+    assert_eq!(on("POSTGRES://shop:S3cret@db/shop"), on(URL));
+    assert_ne!(on("postgres://shop:s3cret@db/shop"), on(URL));
     for (name, one, other) in [
-        ("STORE", URL, "postgres://shop:s3cret@db/shop"),
         ("STORE", "./Data", "./data"),
         ("COOKIE", "Secret", "secret"),
         ("COOKIE", "secret,", "secret"),
     ] {
-        assert_ne!(parse(&[(name, one)]).unwrap(), parse(&[(name, other)]).unwrap());
+        assert_ne!(voter_with(&[(name, one)]).unwrap(), voter_with(&[(name, other)]).unwrap());
     }
     let twice = [("STARLINGS_STORE", "/a"), ("starlings_store", "/b")];
     assert!(Settings::parse("shop", twice).unwrap_err().to_string().contains("set twice"));
@@ -140,8 +140,12 @@ fn settings_that_would_lose_data_or_calls_are_refused_with_the_remedy() {
         (&[("COOKIE", "")], "COOKIE or STARLINGS_COOKIE_FILE must"),
         (&[("LISTEN", "-")], "LISTEN must"),
         (&[on_postgres[0], on_postgres[1], on_postgres[2], ("ADVERTISE", "-")], "ADVERTISE must"),
-        (&[("TLS_KEY", "-")], "TLS_CERT, STARLINGS_TLS_KEY and"),
-        (&[("BOOTSTRAP", "never")], "BOOTSTRAP must"),
+        (&[("TLS_KEY_FILE", "-")], "TLS_CERT_FILE, STARLINGS_TLS_KEY_FILE and"),
+        (&[("TLS_KEY_FILE", "-----BEGIN PRIVATE KEY-----\nS3cret")], "TLS_KEY_FILE must not"),
+        (&[("TLS_KEY_FILE", "LS0tLS1CRUdJTiBQS3cret")], "TLS_KEY_FILE must not contain PEM"),
+        (&[("TLS_KEY", "-----BEGIN PRIVATE KEY-----\nS3cret")], "TLS_KEY is not a setting"),
+        (&[("CREATE_UNTIL", "true")], "CREATE_UNTIL must"),
+        (&[("STORE", "-"), ("VOTERS", "-"), ("DISCOVER", "-")], "STORE must be a folder"),
         (&[("NAMES", "no")], "NAMES must"),
         (&[("GRACE_PERIOD", "0")], "GRACE_PERIOD must"),
         (&[("GRACE_PERIOD", "30000")], "GRACE_PERIOD must"),
@@ -153,6 +157,9 @@ fn settings_that_would_lose_data_or_calls_are_refused_with_the_remedy() {
         assert!(!error.contains("S3cret"), "{error}");
     }
     assert!(parse(&[("STORE", "")]).is_err());
+    assert!(parse(&[("COOKIE", "x")]).is_err());
+    assert!(parse(&[("STORE", URL)]).is_err());
+    assert!(parse(&[("STORE", URL), ("NODE", "shop@h1"), ("LISTEN", "h1:4040")]).is_err());
     assert!(parse(&[("STORE", URL), ("NODE", "shop@h1"), ("COOKIE", "x")]).is_err());
     voter_with(&on_postgres).unwrap();
     voter_with(&[("NODE", "shop@h4")]).unwrap();
@@ -163,7 +170,7 @@ fn a_node_has_tables_only_where_they_are_shared_or_it_is_alone() {
     let has_tables = |it: Result<Settings, _>| it.unwrap().to_string().contains("TABLES=");
     assert!(has_tables(parse(&[("STORE", "memory")])));
     assert!(has_tables(voter_with(&[("STORE", URL), ("TABLES", "/data")])));
-    assert!(!has_tables(parse(&[("STORE", URL)])));
+    assert!(!has_tables(voter_with(&[("STORE", URL), ("VOTERS", "-")])));
     assert!(!has_tables(voter_with(&[("STORE", "memory"), ("VOTERS", "-")])));
 }
 

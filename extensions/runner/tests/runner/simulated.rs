@@ -1,12 +1,11 @@
 //! A service's definition in a simulated world.
 
-use std::error::Error;
 use std::time::Duration;
 
 use starlings::nodes::NodeBuilder;
 use starlings::prelude::*;
 use starlings::until;
-use starlings_runner::Runner;
+use starlings_runner::{Runner, StartError};
 use starlings_testing::World;
 use tokio::time::sleep;
 
@@ -39,7 +38,7 @@ pub(crate) fn shop() -> Runner {
     Runner::new("shop").configure(NodeBuilder::spawnable::<Printer>).tree(tree)
 }
 
-async fn on_voters(builder: NodeBuilder) -> Result<Node, Box<dyn Error>> {
+async fn on_voters(builder: NodeBuilder) -> Result<Node, StartError> {
     shop().start_on(builder.tables(["a@test", "b@test", "c@test"])).await
 }
 
@@ -127,4 +126,16 @@ fn the_schema_lock_sees_the_types_and_named_values() {
     assert!(builder.has_named_values());
     starlings_testing::Schemas::of(&builder).accept(&path).unwrap();
     assert!(std::fs::read_to_string(path).unwrap().contains("test.printer"));
+}
+
+#[test]
+fn a_runner_and_its_futures_can_move_between_threads() {
+    fn assert_send(_: impl Send) {}
+    assert_send(shop());
+    assert_send(shop().run_tree());
+    assert_send(shop().run(async |node, stop| {
+        stop.await;
+        node.tables().ready().await
+    }));
+    assert_send(async { anyhow::Ok(shop().start_on(Node::builder("a@test")).await?) });
 }

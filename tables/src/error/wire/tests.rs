@@ -59,6 +59,7 @@ fn examples() -> Vec<TableError> {
         TableError::NotUpgraded(text()),
         TableError::Overflow(text()),
         TableError::WrongStore(text()),
+        TableError::NoTables(text()),
         TableError::Backup { path: "/backup".into(), why: text() },
         TableError::Unrecognized(text()),
     ];
