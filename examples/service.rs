@@ -1,11 +1,12 @@
 //! A cluster singleton on two nodes: one till sells all tickets, and the other node takes over when it stops.
+//!
+//! It needs the crate `starlings-runner`. `README.md` has the variables with which to run it.
 
-use std::error::Error;
+use std::process::ExitCode;
 use std::time::Duration;
 
 use starlings::prelude::*;
-#[cfg(unix)]
-use tokio::signal::unix::{SignalKind, signal};
+use starlings_runner::Runner;
 
 struct Till {
     sold: u64,
@@ -29,44 +30,21 @@ impl Till {
 }
 
 #[tokio::main]
-async fn main() -> Result<(), Box<dyn Error>> {
-    // Install the signal handlers first: in a container, a signal that arrives before its handler exists is lost.
-    #[cfg(unix)]
-    let mut stop = signal(SignalKind::terminate())?;
-    #[cfg(unix)]
-    let mut interrupt = signal(SignalKind::interrupt())?;
-    #[cfg(windows)]
-    let mut stop = tokio::signal::windows::ctrl_close()?;
-    #[cfg(windows)]
-    let mut interrupt = tokio::signal::windows::ctrl_c()?;
-
-    let args: Vec<String> = std::env::args().skip(1).collect();
-    let [name, address, other, other_address] = &args[..] else {
-        return Err("usage: NAME ADDRESS OTHER_NAME OTHER_ADDRESS".into());
-    };
-    let builder = Node::builder(name).listen(address).cookie(std::env::var("COOKIE")?);
-    let builder = builder.named_values().keep_connected(other, other_address);
-    let node = builder.drain_within(Duration::from_secs(5)).start().await?;
-
-    // Wait until the other node's cluster names are known, if that node is running.
-    node.ready().await;
-    let child = spec::<Till>(()).cluster_name("till");
-    let shop = Supervisor::one_for_one().child(child).start(&node).await?;
-
-    let till = node.names().get::<Till>("till");
-    let mut customers = tokio::time::interval(Duration::from_secs(1));
-    let mut shop_ended = node.monitor(&shop);
-    loop {
-        tokio::select! {
-            _ = customers.tick() => match till.sell().await {
-                Ok(ticket) => println!("{ticket}"),
-                Err(error) => println!("no ticket: {error}"),
-            },
-            _ = stop.recv() => break,
-            _ = interrupt.recv() => break,
-            down = &mut shop_ended => return Err(format!("the shop closed: {}", down.reason).into()),
+async fn main() -> ExitCode {
+    let till = spec::<Till>(()).cluster_name("till");
+    let runner = Runner::new("shop").tree(Supervisor::one_for_one().child(till));
+    let service = runner.run(async |node, mut stop| {
+        let till = node.names().get::<Till>("till");
+        let mut customers = tokio::time::interval(Duration::from_secs(1));
+        loop {
+            tokio::select! {
+                _ = customers.tick() => match till.sell().await {
+                    Ok(ticket) => println!("{ticket}"),
+                    Err(error) => println!("no ticket: {error}"),
+                },
+                () = &mut stop => return std::io::Result::Ok(()),
+            }
         }
-    }
-    node.shutdown_within(Duration::from_secs(8)).await;
-    Ok(())
+    });
+    service.await
 }

@@ -1,5 +1,7 @@
-# Three pods of the program shop.rs, which find each other by the name of their service: `dns:shop:4040`.
-# Create the cookie: kubectl create secret generic shop --from-literal=cookie="$(openssl rand -hex 32)"
+# Three voters of the program shop.rs, each with a volume for its tables. For a database instead, see postgres.yaml.
+# Before the first start, create the cookie, and allow empty tables until tomorrow:
+#   kubectl create secret generic shop --from-literal=cookie="$(openssl rand -hex 32)" \
+#       --from-literal=create-until="$(date -u -d tomorrow +%F)"
 # To see the observer page, run `kubectl port-forward shop-0 9911` and open http://localhost:9911/#token=TOKEN, where
 # TOKEN is the key `token` of that secret.
 apiVersion: v1
@@ -26,14 +28,20 @@ metadata: {name: shop}
 spec:
   serviceName: shop
   replicas: 3
+  # A voter is ready only with a quorum, so the pods must start together. Updates still replace one pod at a time.
+  podManagementPolicy: Parallel
   selector: {matchLabels: {app: shop}}
   template:
     metadata:
       labels: {app: shop}
       annotations: {prometheus.io/scrape: "true", prometheus.io/port: "9911"}
     spec:
-      # Must exceed the withdraw and drain times below, plus the 7 s that the program adds.
+      # The runner must be given the same time below.
       terminationGracePeriodSeconds: 30
+      # Lets a program that does not run as root write to its volume.
+      securityContext: {fsGroup: 1000}
+      topologySpreadConstraints:
+        - {maxSkew: 1, topologyKey: kubernetes.io/hostname, whenUnsatisfiable: ScheduleAnyway, labelSelector: {matchLabels: {app: shop}}}
       containers:
         - name: shop
           image: shop:1
@@ -43,20 +51,31 @@ spec:
             - {name: http, containerPort: 8080}
           env:
             - {name: POD, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
-            - {name: NODE, value: "shop@$(POD).shop"}
-            - {name: LISTEN, value: "0.0.0.0:4040"}
-            - {name: ADVERTISE, value: "$(POD).shop:4040"}
+            - {name: STARLINGS_NODE, value: "shop@$(POD).shop"}
+            - {name: STARLINGS_ADVERTISE, value: "$(POD).shop:4040"}
             - {name: STARLINGS_DISCOVER, value: "dns:shop:4040"}
-            - {name: COOKIE_FILE, value: /run/secrets/shop/cookie}
-            - {name: OBSERVER, value: "0.0.0.0:9911"}
+            # Further pods hold replicas, but do not vote.
+            - {name: STARLINGS_VOTERS, value: "shop@shop-0.shop shop@shop-1.shop shop@shop-2.shop"}
+            - {name: STARLINGS_STORE, value: /var/lib/shop}
+            - {name: STARLINGS_LISTEN, value: "0.0.0.0:4040"}
+            - {name: STARLINGS_COOKIE_FILE, value: /run/secrets/shop/cookie}
+            - {name: STARLINGS_CREATE_UNTIL, valueFrom: {secretKeyRef: {name: shop, key: create-until, optional: true}}}
+            - {name: STARLINGS_OBSERVER, value: "0.0.0.0:9911"}
             - {name: STARLINGS_OBSERVER_TOKEN, valueFrom: {secretKeyRef: {name: shop, key: token, optional: true}}}
-            - {name: HTTP, value: "0.0.0.0:8080"}
-            # For `withdraw`: the pod keeps accepting requests until all senders have learned that it is stopping.
-            - {name: WITHDRAW_SECONDS, value: "5"}
-            # For `drain_within`: a node finishes its calls before it stops its actors.
-            - {name: DRAIN_SECONDS, value: "15"}
-          startupProbe: {httpGet: {path: /health/startup, port: observer}, periodSeconds: 1, failureThreshold: 120}
+            - {name: STARLINGS_GRACE_PERIOD, value: "30"}
+          startupProbe: {httpGet: {path: /health/startup, port: observer}, periodSeconds: 1, failureThreshold: 300}
           livenessProbe: {httpGet: {path: /health/live, port: observer}, periodSeconds: 5, failureThreshold: 3}
           readinessProbe: {httpGet: {path: /health/ready, port: observer}, periodSeconds: 1, failureThreshold: 2}
-          volumeMounts: [{name: cookie, mountPath: /run/secrets/shop}]
+          volumeMounts: [{name: cookie, mountPath: /run/secrets/shop}, {name: data, mountPath: /var/lib/shop}]
       volumes: [{name: cookie, secret: {secretName: shop}}]
+  volumeClaimTemplates:
+    - metadata: {name: data}
+      spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Gi}}}
+---
+# A quorum needs two of the three voters.
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata: {name: shop}
+spec:
+  maxUnavailable: 1
+  selector: {matchLabels: {app: shop}}

@@ -63,7 +63,7 @@ impl Feed {
         Ok((feed.latest.clone(), feed))
     }
 
-    /// Returns `None` when the auction has been removed, or the node has shut down.
+    /// Returns `None` when the auction has been removed, or the node is stopping.
     pub async fn next(&mut self) -> Option<Update> {
         loop {
             let published = tokio::select! {

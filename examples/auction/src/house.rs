@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
-use starlings::prelude::*;
+use starlings::{prelude::*, supervision::SupervisorSpec};
 use starlings_jobs::prelude::*;
+use starlings_runner::Runner;
 
 use crate::accounts::Accounts;
 use crate::auction::{self, Auction};
@@ -28,25 +29,28 @@ pub struct House {
 }
 
 impl House {
-    /// Waits for the cluster and its store, and starts this node's actors and workers.
-    pub async fn start_actors(node: &Node) -> anyhow::Result<Pid<Supervisor>> {
-        node.ready().await;
-        node.tables().ready().await?;
-        crate::pairing::check(node).await?;
+    /// Defines the service, for its processes and for simulated tests.
+    pub fn runner() -> Runner {
+        Runner::new("auction").jobs_in_postgres().tree_with(async |node| {
+            crate::pairing::check(&node).await?;
+            Ok(Self::tree())
+        })
+    }
+
+    fn tree() -> SupervisorSpec {
         let reminders = Reminders::new().deliver(|auction: Ref<Auction>, reminder| async move {
             if reminder.name() == "close" { auction.close().await } else { auction.remove().await }
         });
-        let supervisor = Supervisor::one_for_one()
+        Supervisor::one_for_one()
             .name("house")
             .child(reminders.into_child())
             .child(Queue::new(mail::QUEUE).into_child())
             .child(Keyed::<MailLog>::by(|_name| ()).shards(SHARDS).into_child(mail::MAIL_LOGS))
             .child(Keyed::<Auction>::by(|id| id).shards(SHARDS).into_child(auction::KIND))
-            .child(Worker::of(mail::QUEUE).job(mail_winner).into_child());
-        Ok(supervisor.start(node).await?)
+            .child(Worker::of(mail::QUEUE).job(mail_winner).into_child())
     }
 
-    /// Returns the handles for requests. Call `start_actors` first.
+    /// Returns the handles for requests. The tree must have started.
     pub async fn new(node: &Node) -> anyhow::Result<Self> {
         Ok(Self {
             node: node.clone(),

@@ -5,6 +5,7 @@ pub mod auction;
 pub mod error;
 pub mod feed;
 pub mod house;
+pub mod local;
 pub mod lot;
 pub mod mail;
 pub mod pairing;

@@ -10,9 +10,8 @@ use axum::http::header::{CONTENT_SECURITY_POLICY, CONTENT_TYPE};
 use axum::response::sse::{Event, Sse};
 use axum::response::{Html, IntoResponse};
 use axum::routing::{get, post};
-use axum::{Extension, Json, Router};
+use axum::{Json, Router};
 use futures_util::{StreamExt as _, stream};
-use tokio::sync::watch;
 
 use crate::error::{Error, check_text};
 use crate::feed::{Feed, Update};
@@ -26,8 +25,7 @@ const BODY_BYTES_MAX: usize = 4 << 10;
 
 type Reply<T> = Result<Json<T>, Error>;
 
-/// The feeds end when the sender of `stopping` is dropped, since they would otherwise hold up a graceful shutdown.
-pub fn routes(house: House, stopping: watch::Receiver<()>) -> Router {
+pub fn routes(house: House) -> Router {
     let policy = [(CONTENT_SECURITY_POLICY, "default-src 'self'; img-src data:")];
     let file = |kind, text: &'static str| get(([(CONTENT_TYPE, kind)], text));
     Router::new()
@@ -42,7 +40,6 @@ pub fn routes(house: House, stopping: watch::Receiver<()>) -> Router {
         .route("/auctions/{id}/bids", get(bids).post(bid))
         .route("/auctions/{id}/feed", get(feed))
         .layer(DefaultBodyLimit::max(BODY_BYTES_MAX))
-        .layer(Extension(stopping))
         .with_state(house)
 }
 
@@ -96,16 +93,15 @@ async fn bid(
     Ok(Json(house.auction(&id)?.bid(Bid { bidder, amount: new.amount }).await??))
 }
 
-/// Serves a feed as server-sent events.
+/// Serves a feed as server-sent events. The runner ends its subscriptions when the server must stop.
 async fn feed(
     house: State<House>,
     id: Path<String>,
     User(name): User,
-    Extension(mut stopping): Extension<watch::Receiver<()>>,
 ) -> Result<impl IntoResponse, Error> {
     let (view, feed) = Feed::open(&house, &id, &name).await?;
     let later = stream::unfold(feed, |mut feed| async { Some((feed.next().await?, feed)) });
     let updates = stream::iter([Update::View(view)]).chain(later);
     let events = updates.map(|update| Event::default().json_data(update));
-    Ok(Sse::new(events.take_until(async move { stopping.changed().await })))
+    Ok(Sse::new(events))
 }

@@ -2,7 +2,6 @@
 
 use std::io::{BufRead as _, BufReader};
 use std::net::TcpListener;
-use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::sync::mpsc::{Receiver, channel};
 
@@ -17,19 +16,17 @@ struct Shop {
 }
 
 impl Shop {
-    fn start(name: &str, port: u16, other: &str, other_port: u16) -> Self {
-        Self::start_as(&example("service"), name, port, other, other_port)
+    fn start(name: &str, names_port: u16, port: u16) -> Self {
+        Self::start_as(Command::new(example("service")), name, names_port, port)
     }
 
-    fn start_as(program: &Path, name: &str, port: u16, other: &str, other_port: u16) -> Self {
-        let mut program = Command::new(program);
-        program.args([
-            name,
-            &format!("127.0.0.1:{port}"),
-            other,
-            &format!("127.0.0.1:{other_port}"),
-        ]);
-        let mut process = program.env("COOKIE", "tests").stdout(Stdio::piped()).spawn().unwrap();
+    /// The nodes find each other through the port mapper at `names_port`.
+    fn start_as(mut program: Command, name: &str, names_port: u16, port: u16) -> Self {
+        program.env("STARLINGS_NODE", name).env("STARLINGS_COOKIE", "tests");
+        program.env("STARLINGS_STORE", "memory").env("STARLINGS_DISCOVER", "machine:");
+        program.env("STARLINGS_LISTEN", format!("127.0.0.1:{port}"));
+        program.env("STARLINGS_NAMES", format!("127.0.0.1:{names_port}"));
+        let mut process = program.stdout(Stdio::piped()).spawn().unwrap();
         let (sender, lines) = channel();
         let stdout = BufReader::new(process.stdout.take().unwrap());
         std::thread::spawn(move || {
@@ -73,10 +70,10 @@ fn free_port() -> u16 {
 /// Goal: the example behaves as documented.
 #[test]
 fn a_till_takes_over_from_one_that_is_killed() {
-    let (port_a, port_b) = (free_port(), free_port());
-    let a = Shop::start("a@localhost", port_a, "b@localhost", port_b);
+    let (names, port_a, port_b) = (free_port(), free_port(), free_port());
+    let a = Shop::start("a@localhost", names, port_a);
     a.says("ticket 1 from a@localhost");
-    let b = Shop::start("b@localhost", port_b, "a@localhost", port_a);
+    let b = Shop::start("b@localhost", names, port_b);
     b.says_like("ticket", |line| line.starts_with("ticket "));
     drop(a);
     b.says("ticket 1 from b@localhost");
@@ -85,10 +82,10 @@ fn a_till_takes_over_from_one_that_is_killed() {
 
 #[test]
 fn a_till_keeps_its_number_when_its_node_is_stopped() {
-    let (port_a, port_b) = (free_port(), free_port());
-    let a = Shop::start("a@localhost", port_a, "b@localhost", port_b);
+    let (names, port_a, port_b) = (free_port(), free_port(), free_port());
+    let a = Shop::start("a@localhost", names, port_a);
     a.says("ticket 1 from a@localhost");
-    let b = Shop::start("b@localhost", port_b, "a@localhost", port_a);
+    let b = Shop::start("b@localhost", names, port_b);
     b.says_like("ticket", |line| line.starts_with("ticket "));
     a.stop();
     b.says_like("ticket from b", |line| {
@@ -100,14 +97,17 @@ fn a_till_keeps_its_number_when_its_node_is_stopped() {
 /// Method: `b` is the program of an earlier release, named by `STARLINGS_SERVICE_PEER`, or else the current one.
 #[test]
 fn a_till_goes_to_a_node_of_another_build_and_back() {
-    let own = example("service");
-    let peer = std::env::var_os("STARLINGS_SERVICE_PEER").map_or(own, PathBuf::from);
-    let (port_a, port_b) = (free_port(), free_port());
-    let start_a = || Shop::start("a@localhost", port_a, "b@localhost", port_b);
+    let peer = std::env::var_os("STARLINGS_SERVICE_PEER");
+    let mut peer = Command::new(peer.unwrap_or_else(|| example("service").into()));
+    let (names, port_a, port_b) = (free_port(), free_port(), free_port());
+    // The earlier program takes these settings, and the current one ignores them.
+    peer.env("COOKIE", "tests").arg("b@localhost").arg(format!("127.0.0.1:{port_b}"));
+    peer.arg("a@localhost").arg(format!("127.0.0.1:{port_a}"));
+    let start_a = || Shop::start("a@localhost", names, port_a);
     let from = |node: &'static str| move |line: &str| line.ends_with(node);
     let a = start_a();
     a.says("ticket 1 from a@localhost");
-    let b = Shop::start_as(&peer, "b@localhost", port_b, "a@localhost", port_a);
+    let b = Shop::start_as(peer, "b@localhost", names, port_b);
     b.says_like("ticket from a", from("from a@localhost"));
     a.stop();
     b.says_like("ticket from b", from("from b@localhost"));

@@ -110,47 +110,57 @@ fn probe(
 struct Pods {
     /// A cable from each pod to each pod. A pod advertises the address of its cable to itself, which leads nowhere.
     cables: [[Cable; 3]; 3],
-    cookie: tempfile::NamedTempFile,
+    /// Has the cookie, and a volume for each pod.
+    folder: tempfile::TempDir,
     running: Vec<Process>,
     statuses: Arc<Mutex<Vec<Arc<Status>>>>,
 }
 
 impl Pods {
     fn new() -> Self {
-        let (cables, cookie) = (
-            [(); 3].map(|()| [(); 3].map(|()| Cable::new())),
-            tempfile::NamedTempFile::new().unwrap(),
-        );
-        std::fs::write(&cookie, "the cookie of the pods").unwrap();
-        let mut pods = Self { cables, cookie, running: Vec::new(), statuses: Arc::default() };
-        (0..3).for_each(|pod| pods.start(pod));
+        let cables = [(); 3].map(|()| [(); 3].map(|()| Cable::new()));
+        let folder = tempfile::tempdir().unwrap();
+        std::fs::write(folder.path().join("cookie"), "the cookie of the pods").unwrap();
+        let mut pods = Self { cables, folder, running: Vec::new(), statuses: Arc::default() };
+        assert_eq!(spec("podManagementPolicy", "podManagementPolicy"), "Parallel");
+        let tomorrow = jiff::Timestamp::now() + Duration::from_secs(24 * 60 * 60);
+        let statuses = [0, 1, 2].map(|pod| pods.start(pod, &tomorrow.strftime("%F").to_string()));
+        statuses.into_iter().for_each(|status| pods.until_ready(status));
         pods.until_peers([2, 2, 2]);
-        until(|| pods.status(0).is_ready.load(SeqCst), |is_ready| *is_ready);
         pods
     }
 
-    /// Starts a pod, and waits until it is ready, unless it is the first.
-    fn start(&mut self, pod: usize) {
+    fn start(&mut self, pod: usize, create_until: &str) -> Arc<Status> {
         let others = (0..3).filter(|other| *other != pod);
         let places: Vec<_> =
             others.clone().map(|other| &*self.cables[pod][other].address).collect();
+        let listeners = [(); 3].map(|()| TcpListener::bind("127.0.0.1:0").unwrap());
+        let [listen, observer, http] = listeners.map(|it| it.local_addr().unwrap().to_string());
+        std::fs::create_dir_all(self.folder.path().join(pod.to_string())).unwrap();
+        let variables = [
+            ("NODE", &*spec("STARLINGS_NODE", "value").replace("$(POD)", &format!("shop-{pod}"))),
+            ("VOTERS", spec("STARLINGS_VOTERS", "value")),
+            ("GRACE_PERIOD", spec("STARLINGS_GRACE_PERIOD", "value")),
+            ("STORE", &format!("./{pod}")),
+            ("CREATE_UNTIL", create_until),
+            ("COOKIE_FILE", "cookie"),
+            ("LISTEN", &listen),
+            ("OBSERVER", &observer),
+            ("NAMES", "off"),
+            ("ADVERTISE", &self.cables[pod][pod].address),
+            ("DISCOVER", &format!("hosts:{}", places.join(","))),
+        ]
+        .map(|(name, value)| (format!("STARLINGS_{name}"), value.to_owned()));
         let mut command = Command::new(env!("CARGO_BIN_EXE_pod"));
-        command.env("NODE", format!("shop@shop-{pod}.shop")).env("COOKIE_FILE", self.cookie.path());
-        command
-            .envs(["LISTEN", "OBSERVER", "HTTP"].map(|name| (name, "127.0.0.1:0")))
-            .env("STARLINGS_NAMES", "off");
-        command.envs(["WITHDRAW_SECONDS", "DRAIN_SECONDS"].map(|name| (name, spec(name, "value"))));
-        command
-            .env("ADVERTISE", &self.cables[pod][pod].address)
-            .env("STARLINGS_DISCOVER", format!("hosts:{}", places.join(",")));
-        let (process, words) = Process::start(command.stderr(Stdio::null()));
-        others
-            .for_each(|other| self.cables[other][pod].target.lock().unwrap().clone_from(&words[0]));
-        let status = Arc::new(Status {
-            observer: words[1].clone(),
-            http: words[2].clone(),
-            ..Status::default()
-        });
+        command.env_clear().envs(variables).env("HTTP", &http).current_dir(&self.folder);
+        others.for_each(|other| self.cables[other][pod].target.lock().unwrap().clone_from(&listen));
+        let process = Process(command.stderr(Stdio::null()).spawn().unwrap());
+        self.running.splice(pod..self.running.len().min(pod + 1), [process]);
+        Arc::new(Status { observer, http, ..Status::default() })
+    }
+
+    /// Probes a pod, and adds it to the Service once it is ready.
+    fn until_ready(&self, status: Arc<Status>) {
         probe("startupProbe", &status, |status, holds| {
             status.has_failed.store(!holds, SeqCst);
             false
@@ -169,9 +179,7 @@ impl Pods {
                 .fetch_or(was_ready && !holds && !status.is_ending.load(SeqCst), SeqCst);
             true
         });
-        // The first pod would wait 30 s for its peers.
-        until(|| status.is_ready.load(SeqCst), |is_ready| *is_ready || self.running.is_empty());
-        self.running.splice(pod..self.running.len().min(pod + 1), [process]);
+        until(|| status.is_ready.load(SeqCst), |is_ready| *is_ready);
         self.statuses.lock().unwrap().push(status);
     }
 
@@ -219,7 +227,8 @@ fn no_request_fails_while_the_pods_are_rolled() {
         assert!(
             until(|| pods.running[pod].0.try_wait().unwrap(), Option::is_some).unwrap().success()
         );
-        pods.start(pod);
+        let status = pods.start(pod, "");
+        pods.until_ready(status);
     }
     is_over.store(true, SeqCst);
     let answers = customers.map(|customer| customer.join().unwrap()).concat();

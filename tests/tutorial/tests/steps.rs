@@ -11,6 +11,8 @@ use std::time::Duration;
 use starlings::until;
 use tempfile::TempDir;
 
+const PAGE: &str = include_str!("../../../docs/tutorial.md");
+
 /// Only a failing test waits this long.
 const DEADLINE: Duration = Duration::from_secs(90);
 
@@ -19,6 +21,8 @@ struct Project {
     program: &'static str,
     folder: TempDir,
     names_port: u16,
+    /// Whether the nodes have the settings of step 6.
+    has_voters: bool,
 }
 
 /// A running node. Dropping it kills the process.
@@ -30,16 +34,37 @@ struct Shop {
 
 impl Project {
     fn new(program: &'static str) -> Self {
-        Self { program, folder: TempDir::new().unwrap(), names_port: free_port() }
+        Self {
+            program,
+            folder: TempDir::new().unwrap(),
+            names_port: free_port(),
+            has_voters: false,
+        }
+    }
+
+    fn with_voters(program: &'static str) -> Self {
+        Self { has_voters: true, ..Self::new(program) }
     }
 
     async fn start(&self, name: &'static str) -> Shop {
         let port = free_port();
-        let process = Command::new(self.program)
-            .args([name, &port.to_string()])
+        let mut command = Command::new(self.program);
+        if self.has_voters {
+            std::fs::create_dir_all(self.folder.path().join(name)).unwrap();
+            let tomorrow = jiff::Timestamp::now() + Duration::from_secs(24 * 60 * 60);
+            command.env("STARLINGS_CREATE_UNTIL", tomorrow.strftime("%F").to_string());
+            command.envs(exported(1)).env("STARLINGS_STORE", format!("./{name}"));
+        } else {
+            command.env("STARLINGS_STORE", "memory");
+        }
+        let process = command
+            .arg(port.to_string())
+            .envs(exported(0))
+            .env("STARLINGS_NODE", format!("{name}@localhost"))
             .env("STARLINGS_NAMES", format!("127.0.0.1:{}", self.names_port))
             .current_dir(&self.folder)
             .stdout(Stdio::null())
+            .stderr(Stdio::null())
             .spawn()
             .unwrap();
         let shop = Shop { name, port, process };
@@ -87,6 +112,12 @@ impl Drop for Shop {
     }
 }
 
+/// The variables on one of the page's lines that begin with `export`.
+fn exported(index: usize) -> impl Iterator<Item = (&'static str, &'static str)> {
+    let mut lines = PAGE.lines().filter_map(|line| line.strip_prefix("export "));
+    lines.nth(index).unwrap().split(' ').map(|word| word.split_once('=').unwrap())
+}
+
 fn free_port() -> u16 {
     TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port()
 }
@@ -98,7 +129,7 @@ fn prints(program: &str, expected: &str) {
     let stdout = String::from_utf8(output.stdout).unwrap();
     for line in expected.lines() {
         assert!(stdout.lines().any(|printed| printed == line), "{line:?} is missing from {stdout}");
-        assert!(include_str!("../../../docs/tutorial.md").lines().any(|shown| shown == line));
+        assert!(PAGE.lines().any(|shown| shown == line));
     }
 }
 
@@ -142,7 +173,7 @@ async fn both_nodes_reach_the_same_cart() {
 
 #[tokio::test]
 async fn a_saved_cart_survives_the_loss_of_its_node_and_of_all_nodes() {
-    let project = Project::new(env!("CARGO_BIN_EXE_step6"));
+    let project = Project::with_voters(env!("CARGO_BIN_EXE_step6"));
     let mut shops = project.start_voters().await;
     let reply = shops[0].answers("/cart/alice/tea", r#"["tea"] on "#);
     shops.retain(|shop| !reply.contains(&format!(" on {}@", shop.name)));
@@ -157,7 +188,7 @@ async fn a_saved_cart_survives_the_loss_of_its_node_and_of_all_nodes() {
 #[cfg(unix)]
 #[tokio::test]
 async fn no_request_fails_during_a_rolling_restart() {
-    let project = Project::new(env!("CARGO_BIN_EXE_step7"));
+    let project = Project::with_voters(env!("CARGO_BIN_EXE_step7"));
     let mut shops = project.start_voters().await;
     let items = Cell::new(0);
     let add_item = |shop: &Shop| {

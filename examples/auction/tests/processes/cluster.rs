@@ -4,12 +4,11 @@ use std::fs::{self, File};
 use std::net::TcpListener;
 use std::process::{Command, Stdio};
 
+use auction::local::LocalCluster;
 use tempfile::TempDir;
 
 use crate::programs::Process;
 use crate::{http, until};
-
-pub const NODES: [&str; 3] = ["a", "b", "c"];
 
 pub struct Cluster {
     pub processes: [Option<Process>; 3],
@@ -37,10 +36,13 @@ impl Cluster {
 
     /// Starts the nodes that are not running, and waits until all are ready.
     pub fn start(&mut self) {
-        for (node, name) in NODES.iter().enumerate() {
+        let (data, postgres) = (self.folder.path().join("auction-data"), self.postgres.clone());
+        let local = LocalCluster { host: [127, 0, 0, 1].into(), port: self.port, data, postgres };
+        for node in 0..3 {
             if self.processes[node].is_none() {
-                let child = self.command().args(["--node", name]).spawn().unwrap();
-                self.processes[node] = Some(Process(child));
+                let mut command = self.command();
+                local.configure(command.arg("--node"), node).unwrap();
+                self.processes[node] = Some(Process(command.spawn().unwrap()));
             }
         }
         self.wait_until_ready();

@@ -1,11 +1,12 @@
 //! The page in a real browser.
 
+use auction::local::NODES;
 use auction::lot::View;
 use serde_json::{Value, json};
 
 use crate::browser::Browser;
 use crate::client::Client;
-use crate::cluster::{Cluster, NODES};
+use crate::cluster::Cluster;
 use crate::tab::{Tab, all_show, side_by_side};
 
 const MARKUP: &str = "<img src=x onerror=alert(1)>";

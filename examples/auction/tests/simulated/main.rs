@@ -22,9 +22,7 @@ const MINUTE: Duration = Duration::from_secs(60);
 
 async fn start_node(builder: NodeBuilder) -> Outcome<Node> {
     let voters = TablesConfig::voters(["a@test", "b@test", "c@test"]).stored_in("tables");
-    let node = builder.tables(voters).named_values().start().await?;
-    House::start_actors(&node).await?;
-    Ok(node)
+    Ok(House::runner().start_on(builder.tables(voters)).await?)
 }
 
 /// Starts the three nodes, or restarts them with their disks.

@@ -2,16 +2,16 @@
 
 use auction::accounts::{ACCOUNTS, Account, TOKENS};
 use auction::auction::{Auction, KIND};
+use auction::house::House;
 use auction::lot::{Lot, View};
 use auction::mail::{MAIL_LOGS, Mail, MailLog, QUEUE, Win};
 use auction::pairing::{PAIRING, Pairing};
-use starlings::prelude::*;
 use starlings_testing::Schemas;
 
 /// To accept a change, run this test with `STARLINGS_SCHEMAS=accept`, and commit the file.
 #[test]
 fn upgrades_are_safe() {
-    Schemas::of(&Node::builder("a@localhost").named_values())
+    Schemas::of(&House::runner().into_builder())
         .actor::<Auction>()
         .actor::<MailLog>()
         .actor::<Pairing>()

@@ -8,6 +8,7 @@ mod common;
 mod deployments;
 #[cfg(unix)]
 mod lifecycle;
+mod manifests;
 #[cfg(unix)]
 mod programs;
 #[cfg(unix)]

@@ -3,20 +3,16 @@
 use std::net::IpAddr;
 use std::path::PathBuf;
 
+use auction::local::LocalCluster;
 use clap::{Arg, ArgAction, Command, value_parser};
 
-pub const NODES: [&str; 3] = ["a", "b", "c"];
 /// Holds the URL of Postgres, because every user of a machine can read a command line.
-pub const POSTGRES_VARIABLE: &str = "AUCTION_POSTGRES";
+const POSTGRES_VARIABLE: &str = "AUCTION_POSTGRES";
 
 pub struct Options {
-    /// An index into `NODES`.
-    pub node: Option<usize>,
+    pub is_node: bool,
     pub is_child: bool,
-    pub host: IpAddr,
-    pub port: u16,
-    pub data: PathBuf,
-    pub postgres: Option<String>,
+    pub cluster: LocalCluster,
 }
 
 impl Options {
@@ -35,19 +31,19 @@ impl Options {
                 option("port", "PORT", "The first of nine ports: pages, observers and nodes")
                     .value_parser(value_parser!(u16).range(1..=65527))
                     .default_value("3000"),
-                option("node", "NAME", "Run only this node; the first start needs all three nodes, and later starts need two")
-                    .value_parser(NODES),
+                Arg::new("node")
+                    .long("node")
+                    .action(ArgAction::SetTrue)
+                    .help("Run one node, with the settings of HTTP and the STARLINGS_ variables"),
                 Arg::new("child").long("child").action(ArgAction::SetTrue).hide(true),
             ])
             .get_matches();
-        let node: Option<String> = given.remove_one("node");
-        Self {
-            node: NODES.iter().position(|name| Some(*name) == node.as_deref()),
-            is_child: given.get_flag("child"),
+        let cluster = LocalCluster {
             host: given.remove_one("host").expect("it has a default"),
             port: given.remove_one("port").expect("it has a default"),
             data: given.remove_one("data").expect("it has a default"),
             postgres: given.remove_one("postgres").or(std::env::var(POSTGRES_VARIABLE).ok()),
-        }
+        };
+        Self { is_node: given.get_flag("node"), is_child: given.get_flag("child"), cluster }
     }
 }
