@@ -98,15 +98,15 @@ impl Runner {
     /// The tree starts once the node has joined its peers and reached its store, however long that takes. With voters,
     /// that needs a quorum and a replica, so start the voters together, and run at most 16 nodes.
     ///
-    /// `program` runs once the tree has started. It must await [`Stop`], which makes the node ready, and must return
-    /// within a sixth of the grace period after `Stop` has completed.
+    /// `program` runs once the tree has started. It must await [`Stop`], which makes the node ready, and is dropped,
+    /// with a warning, if it has not returned within a sixth of the grace period after `Stop` has completed.
     ///
     /// The result is a failure, and its cause is logged, if:
     ///
     /// - a setting is refused, the build has `panic = "abort"`, or the node, the probes or the tree do not start;
     /// - the top supervisor exits, or the node is shut down by anything but the runner;
     /// - `program` fails or panics;
-    /// - `program` or the node is cut off during the shutdown.
+    /// - `program` has not awaited `Stop` when its time is over, or the node's shutdown is cut off.
     ///
     /// If the logger drops errors, the cause is written to standard error. The future is `Send` if `program` and its future are.
     ///

@@ -106,11 +106,19 @@ impl Service<'_> {
             drop(stopper);
             self.node.end_requests();
             sleep(time).await;
-            format!("the program was cut off: it must return within {time:.1?} of `stop`")
+            if !*self.is_serving.borrow() {
+                return Err("the program was cut off: it must await `stop`, and then return".into());
+            }
+            // Any client can cause this, by not reading its response, so it is no failure of the service.
+            tracing::warn!(
+                ?time,
+                "cutting off the program, whose requests have not finished in time"
+            );
+            Ok(())
         };
         tokio::select! {
             () = program(self.node.clone(), stop) => Ok(()),
-            late = stopping => Err(late.into()),
+            outcome = stopping => outcome,
         }
     }
 

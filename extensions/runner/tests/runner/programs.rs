@@ -68,8 +68,7 @@ async fn serve(program: &str, node: Node, stop: Stop) -> Result<(), Box<dyn std:
             let (_sender, never) = std::sync::mpsc::channel::<()>();
             never.recv_timeout(2 * DEADLINE)?;
         }
-        "jobs" => drop(node.queue("mail").add(mail, ()).await?),
-        "jobs_in_tables" => drop(node.queue("mail").add(mail, ()).await?),
+        "jobs" | "jobs_in_tables" => drop(node.queue("mail").add(mail, ()).await?),
         "table" => drop(node.open_table::<u8, u8>("prices").await?.put(&1, &1).await?),
         _ => {}
     }
