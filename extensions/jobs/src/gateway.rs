@@ -21,6 +21,7 @@ use starlings_runtime::{
 };
 use tokio::time::timeout;
 
+use crate::draining::within_drain;
 use crate::endpoint::Source;
 use crate::error::JobError;
 use crate::worker::{REPORT_TIME, SHUTDOWN_DEFAULT};
@@ -150,8 +151,8 @@ impl Owner {
 
     async fn terminate(&mut self, _reason: &ExitReason, cx: &mut Cx<Self>) {
         self.outer.notify(self.relay.any(), Close);
-        let _ =
-            timeout(cx.node().grace_period(self.shutdown), self.outer.monitor(&self.relay)).await;
+        let time = within_drain(cx.node(), cx.node().grace_period(self.shutdown));
+        let _ = timeout(time, self.outer.monitor(&self.relay)).await;
         self.outer.kill(&self.relay);
         self.outer.monitor(&self.relay).await;
     }

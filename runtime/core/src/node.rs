@@ -187,7 +187,7 @@ impl Node {
     where
         F: Future<Output: Send> + Send + 'static,
     {
-        self.platform().spawn(Box::pin(future))
+        self.platform().spawn(Box::pin(requests::NODE_TASK.scope((), future)))
     }
 
     /// Selects a node by name, to spawn or find actors on it. It may be this node.

@@ -151,6 +151,7 @@ impl Platform {
         &self,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> JoinHandle<T> {
+        let work = || crate::node::requests::NODE_TASK.sync_scope((), work);
         if self.simulator.is_none() {
             return self.spawn_blocking(work);
         }

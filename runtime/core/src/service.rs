@@ -80,6 +80,7 @@
 //! | `Node::is_closing` | whether the shutdown has begun to stop actors |
 //! | `Node::is_released` | whether the shutdown is over, or has reached its deadline |
 //! | `Node::time_to_kill`, `Node::grace_period` | the time until the shutdown kills the remaining actors, and the part of it that work may take |
+//! | `Node::drain_time`, `Node::work_time_left` | the configured time of the drain, and the time until work that outlasts the drain must end |
 //! | `Node::has_stopping_peers`, `Node::find_stopping_peers` | whether other nodes that shut down still have actors |
 //! | `AnyPid::is_on_leaving_node` | whether an actor's node is known to be draining |
 //! | `RegistryPort::can_grant` | whether the node can get strong names at present |

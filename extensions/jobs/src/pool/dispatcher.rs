@@ -73,6 +73,7 @@ pub(super) struct Elector;
 impl Elector {
     fn init(dispatcher: String, cx: &mut Cx<Self>) -> Result<Self> {
         let dispatcher = cx.node().whereis(&dispatcher).ok_or(ExitReason::NoProc)?;
+        cx.serve_until_stopped();
         cx.node().notify(&dispatcher, Elected(cx.pid().into()));
         Ok(Self)
     }
@@ -227,7 +228,9 @@ impl PoolDispatcher {
             self.refuse_waiting_calls();
             self.workers.release();
         }
-        if let Some(reason) = self.stop_reason.as_ref().filter(|_| self.calls.is_empty()) {
+        if let Some(reason) = &self.stop_reason
+            && (self.calls.is_empty() || cx.node().work_time_left().is_zero())
+        {
             cx.stop(reason.clone());
         }
         while let picks @ [_, ..] = &self.pick()[..] {

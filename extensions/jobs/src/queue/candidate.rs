@@ -25,6 +25,7 @@ use super::dispatcher::{
     peer_count,
 };
 use crate::builder::is_in_database;
+use crate::draining::within_drain;
 use crate::endpoint::{Endpoint, Source};
 use crate::error::JobError;
 use crate::handle::QueueHandle;
@@ -38,8 +39,8 @@ const HEAD_LEASE: Duration = CHECK_INTERVAL.saturating_mul(3);
 /// How long a candidate waits after its own dispatcher has exited, which gives the other nodes the first turn.
 const RETRY_PAUSE: Duration = Duration::from_millis(250);
 
-/// How long a dispatcher whose node shuts down waits for the outcomes of running jobs, if no other node takes over. It exceeds
-/// the default shutdown time of workers, which may be shutting down too.
+/// How long a dispatcher whose node shuts down waits for the outcomes of running jobs, if no other node takes over. Their workers
+/// may be shutting down too, so it exceeds their default shutdown time. Longer jobs hold the drain, which comes before this wait.
 pub(super) const RETIREMENT_TIME: Duration = Duration::from_secs(6);
 
 /// How long a start waits to learn whether reminders were left in the tables. After that, the election checks it.
@@ -320,7 +321,8 @@ impl Election {
                 let _ = timeout_at(began + RETRY_PAUSE, self.node.monitor(&dispatcher)).await;
             }
             self.node.notify(dispatcher.any(), Retire);
-            let _ = timeout_at(began + RETIREMENT_TIME, self.node.monitor(&dispatcher)).await;
+            let time = within_drain(&self.node, RETIREMENT_TIME.saturating_sub(began.elapsed()));
+            let _ = timeout(time, self.node.monitor(&dispatcher)).await;
         }
     }
 }

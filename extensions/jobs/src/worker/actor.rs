@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use starlings_runtime::service::backoff_delay;
+use starlings_runtime::service::{backoff_delay, work_time};
 use starlings_runtime::{
     AnyPid, BoxFuture, CallError, Cx, Down, Escaped, ExitReason, Node, NodeId, Origin, Pid, Result,
     TaskDone, actor,
@@ -18,6 +18,7 @@ use super::Settings;
 use super::attempts::Attempts;
 use super::keeper::{Finishing, SlotsTaken};
 use crate::attached::{Leaving, Stop, intercept_stop, leaving};
+use crate::draining::within_drain;
 use crate::endpoint::{CALL_TIMEOUT, Endpoint, Source};
 use crate::gateway::{self, Relay, RelayMethods as _};
 use crate::proto::postponement::Cause;
@@ -247,7 +248,7 @@ impl WorkerActor {
             }
             Timer::Interrupt => {
                 self.attempts.stop_all();
-                cx.send_after(REPORT_TIME, Timer::GiveUp);
+                cx.send_after(within_drain(cx.node(), REPORT_TIME), Timer::GiveUp);
             }
             Timer::GiveUp => {
                 let (node, source) = (cx.node().name(), Escaped(self.settings.source.name()));
@@ -278,6 +279,7 @@ impl WorkerActor {
         self.stop_reason = Some(stop.0);
         let interrupt_at = self.interrupt_at.filter(|_| cx.node().is_draining());
         let time = interrupt_at.map_or(self.settings.shutdown, |at| at - Instant::now());
+        let time = time.min(work_time(cx.node().work_time_left(), REPORT_TIME));
         cx.send_after(cx.node().grace_period(time), Timer::Interrupt);
         self.report(cx);
     }

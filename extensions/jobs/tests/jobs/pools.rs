@@ -158,6 +158,23 @@ fn a_drain_waits_for_a_long_call_on_the_node_of_its_pool_or_its_worker() {
 }
 
 #[test]
+fn a_long_call_leaves_the_last_third_of_a_shutdown_free() {
+    for victims in [[0, 1], [2, 3]] {
+        simulate(async |world| {
+            let nodes = start(&world, &Log::default()).await?;
+            let call = world.spawn(nodes[4].pool(POOL).run(double, (1, secs(30))).into_future());
+            sleep(secs(1) / 10).await;
+            let began = Instant::now();
+            let [one, other] = victims.map(|index| nodes[index].shutdown_within(secs(8)));
+            tokio::join!(one, other);
+            assert!(began.elapsed() < secs(7), "{:?}", began.elapsed());
+            assert!(matches!(call.await?, Err(PoolError::Lost(_))));
+            Ok(())
+        });
+    }
+}
+
+#[test]
 fn a_worker_serves_a_pool_that_has_moved_while_it_finishes_its_long_calls() {
     simulate(async |world| {
         let log = Log::default();
@@ -315,12 +332,12 @@ fn a_call_survives_a_reset_while_its_worker_stops() {
     simulate(async |world| {
         let log = Log::default();
         let [first, _, one, other, client] = start(&world, &log).await?;
-        let call = world.spawn(client.pool(POOL).run(double, (1, secs(13))).into_future());
+        let call = world.spawn(client.pool(POOL).run(double, (1, secs(11))).into_future());
         let is_on_one = log.until(1).await[0].node == one.name().as_str();
         let worker = if is_on_one { one } else { other };
         let leaving = worker.clone();
         let _shutdown = world.spawn(async move { leaving.shutdown().await });
-        sleep(secs(11)).await;
+        sleep(secs(9)).await;
         world.reset(&worker, &first);
         assert_eq!(call.await?, Ok(2));
         Ok(())

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use futures_util::FutureExt as _;
 use futures_util::stream::{BoxStream, StreamExt as _};
 use starlings::prelude::*;
 use starlings::{TaskDone, until};
@@ -98,6 +99,17 @@ async fn streams_that_an_actor_or_its_task_reads_continue() {
     until(DEADLINE, async || holder.seen().await.unwrap().0 == 3).await.unwrap();
     sleep(DEADLINE).await;
     assert_eq!(holder.seen().await, Ok((3, 0)));
+}
+
+#[tokio::test(start_paused = true)]
+async fn streams_that_a_task_or_blocking_work_of_the_node_reads_continue() {
+    let node = alone().await;
+    let subscribe = || node.topic::<u32>("topic").unwrap().subscribe().unwrap();
+    let (in_task, mut in_thread) = (subscribe(), subscribe());
+    node.end_requests();
+    assert!(timeout(DEADLINE, node.task(in_task.count())).await.is_err());
+    let polled = node.platform().spawn_program_blocking(move || in_thread.next().now_or_never());
+    assert!(polled.await.unwrap().is_none());
 }
 
 #[tokio::test(start_paused = true)]

@@ -446,7 +446,7 @@ impl<A: Actor> Cx<A> {
     }
 
     /// Makes a drain of the node treat this actor like a built-in service: the drain neither waits for its calls, nor refuses
-    /// new ones.
+    /// new ones. If it is a singleton, it moves before the drain waits for background work.
     #[doc(hidden)]
     pub fn serve_until_stopped(&self) {
         self.cell.core().is_exempt_from_drain.store(true, Ordering::Relaxed);

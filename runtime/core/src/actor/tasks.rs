@@ -27,7 +27,7 @@ use crate::life::handoff::Busy;
 use crate::life::spawn::Spawning;
 use crate::message::trace::CapturedTrace;
 use crate::node::Node;
-use crate::node::requests::ACTOR_TASK;
+use crate::node::requests::NODE_TASK;
 use crate::panics::{catch_panic, caught};
 use crate::reason::ExitReason;
 
@@ -102,7 +102,7 @@ impl Tasks {
         let mut running = set.running.lock();
         let work = node.run(CapturedTrace::carry(async move {
             let (work, _alive) = work;
-            send_result(&*cell, task, caught(ACTOR_TASK.scope((), work)).await);
+            send_result(&*cell, task, caught(NODE_TASK.scope((), work)).await);
         }));
         running.insert(task, Running { task: work.abort_handle(), request: None, _busy });
         task
@@ -145,7 +145,7 @@ impl Tasks {
         let chain = CapturedTrace::current();
         let work = node.platform().spawn_program_blocking(move || {
             let _entered = chain.enter();
-            send_result(&*cell, task, ACTOR_TASK.sync_scope((), || catch_panic(work)));
+            send_result(&*cell, task, catch_panic(work));
         });
         running.insert(task, Running { task: work.abort_handle(), request: None, _busy });
         task

@@ -1,7 +1,7 @@
 //! Draining a node: before the shutdown stops any actor, the node stops accepting work and finishes the work in
 //! progress.
 //!
-//! The drain consists of the phases from [`Phase::Finish`] to [`Phase::Tasks`].
+//! The drain consists of the phases from [`Phase::Finish`] to [`Phase::Refuse`].
 //!
 //! Ordinary actors keep running through all of them, so dependencies between them do not matter. A singleton with a
 //! standby accepts calls until it moves, because the work that the node waits for may depend on it. Children on other
@@ -28,7 +28,7 @@ use crate::remote::carrier::LaneKey;
 use crate::remote::peer::Peer;
 use crate::remote::wire::Header;
 
-/// The part of the drain time that is reserved for the phases after [`Phase::Move`]. It is only 2 s because, if some work
+/// The part of the drain time that is reserved for [`Phase::Refuse`]. It is only 2 s because, if some work
 /// never finishes, names have no responsive owner for this long, and a call through `via` waits for 5 s.
 const REFUSING_MIN: Duration = Duration::from_secs(2);
 
@@ -170,12 +170,15 @@ impl Node {
         self.drain_phase(Phase::Move, left(accepting), withdraw).await;
         let confirming = work_time(left(time), REFUSING_MIN);
         self.drain_phase(Phase::Confirm, confirming, self.wait_for_peer_acks()).await;
+        // A singleton that the drain does not wait for only hands out work, which would otherwise keep coming.
+        let dispatchers =
+            self.hand_over_singletons(left(time), |cell| self.is_exempt_from_drain(cell));
+        self.drain_phase(Phase::Tasks, left(accepting), dispatchers).await;
         let refuse = async {
             self.wait_until_idle().await;
-            self.hand_over_singletons(left(time)).await;
+            self.hand_over_singletons(left(time), |_| true).await;
         };
         self.drain_phase(Phase::Refuse, left(time), refuse).await;
-        self.drain_phase(Phase::Tasks, left(time), async {}).await;
     }
 
     /// Runs a phase for at most `time`. Even without any time, the phase is polled once.
@@ -185,20 +188,24 @@ impl Node {
         }
         let (node, name, step) =
             (self.name(), self.0.progress.phase(), *self.0.progress.step.lock());
-        if phase < Phase::Refuse {
+        if phase < Phase::Tasks {
             tracing::info!(%node, phase = name, step, "a phase of the drain is late; its work continues during the next phase");
         } else {
             tracing::warn!(%node, phase = name, step, "stopping actors that have not finished their work, because the drain timeout has expired: raise `drain_within` to give them more time");
         }
     }
 
-    /// Lets the singletons that have a standby answer the calls that they have accepted, and exit.
-    async fn hand_over_singletons(&self, time_left: Duration) {
-        let mut singletons = self.program_actors();
-        singletons.retain(|cell| self.has_standby(&**cell));
+    /// Lets the selected singletons that have a standby answer the calls that they have accepted, and exit.
+    async fn hand_over_singletons(
+        &self,
+        time: Duration,
+        which: impl Fn(&Arc<dyn AnyCell>) -> bool,
+    ) {
+        let mut singletons = self.actors();
+        singletons.retain(|cell| self.has_standby(&**cell) && which(cell));
         let ended = all_exited(&singletons);
         for cell in &singletons {
-            cell.hand_over(time_left.max(SHUTDOWN_GRACE));
+            cell.hand_over(time.max(SHUTDOWN_GRACE));
         }
         ended.await;
     }

@@ -9,6 +9,7 @@ use std::sync::atomic::{AtomicU8, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use tokio::time::Instant;
 
 use super::Node;
 use crate::remote::carrier::BoxFuture;
@@ -23,10 +24,10 @@ pub enum Phase {
     Move,
     /// The peers learn which names and groups the node has given up.
     Confirm,
+    /// Background work finishes. It can take long, so the node still accepts all calls.
+    Tasks,
     /// New calls from other nodes fail. The actors become idle, and singletons move to their standbys.
     Refuse,
-    /// Background work finishes. This comes last in the drain, so that it cannot delay a handover.
-    Tasks,
     /// The program's actors stop. From now on, only the node's own services can start.
     Actors,
     /// Queued casts reach their receivers.
@@ -47,7 +48,7 @@ pub enum Phase {
 
 /// The names of the phases that have steps, in order.
 const NAMES: [&str; Phase::Cleanup as usize] = [
-    "finish", "move", "confirm", "refuse", "tasks", "actors", "deliver", "handoff", "peers",
+    "finish", "move", "confirm", "tasks", "refuse", "actors", "deliver", "handoff", "peers",
     "services", "save", "cleanup",
 ];
 
@@ -67,6 +68,8 @@ pub(super) struct Progress {
     pub(super) step: Mutex<&'static str>,
     /// The phase that the deadline has cut off.
     pub(super) late: OnceLock<&'static str>,
+    /// The end of the longest drain that the deadline allows.
+    pub(super) work_ends_at: OnceLock<Instant>,
 }
 
 impl Progress {

@@ -1,7 +1,7 @@
 //! Ends the streams that the program's request handlers read, so that its server can stop before the node drains.
 //!
-//! A stream ends if its reader is neither an actor nor the task of one. Where it was opened does not matter, because actors
-//! and handlers pass streams to each other.
+//! A stream ends unless its reader belongs to the node: an actor, its task, a job, or a `Node::task`. Where it was opened does
+//! not matter, because actors and handlers pass streams to each other.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -15,8 +15,8 @@ use super::Node;
 use crate::remote::sender::current_actor;
 
 tokio::task_local! {
-    /// Set in the tasks of actors.
-    pub(crate) static ACTOR_TASK: ();
+    /// Set in the tasks of actors, in those of `Node::task`, and in the program's blocking work.
+    pub(crate) static NODE_TASK: ();
 }
 
 #[derive(Default)]
@@ -32,7 +32,7 @@ pub struct RequestEnd(Option<(Waker, Pin<Box<OwnedNotified>>)>);
 impl RequestEnd {
     /// Whether the stream must end for the reader that is polling it. If not, that reader is woken when it must.
     pub fn is_due(&mut self, node: &Node, context: &mut Context<'_>) -> bool {
-        if current_actor().is_some() || ACTOR_TASK.try_with(|()| ()).is_ok() {
+        if current_actor().is_some() || NODE_TASK.try_with(|()| ()).is_ok() {
             return false;
         }
         // All streams of the node share the lock of `on_end`, so only a new reader takes it.
@@ -46,8 +46,8 @@ impl RequestEnd {
 }
 
 impl Node {
-    /// Ends the subscriptions of topics, and the streams of changes to presence, tables and caches, unless an actor or the task
-    /// of an actor reads them. Those that are opened later end at once.
+    /// Ends the subscriptions of topics, and the streams of changes to presence, tables and caches, unless an actor, its task, a
+    /// job or a [`Node::task`] reads them. Those that are opened later end at once.
     ///
     /// Call it when the program's server is to stop, which would otherwise wait for its streaming responses forever. It is the
     /// first phase of a shutdown, but does not begin one, and [`Node::shutdown`] does not run it. Further calls do nothing.

@@ -35,8 +35,9 @@ impl Node {
     ///
     /// Before the sessions close, the node sends other nodes its queued casts, handoff state, cache writes and published
     /// events. It waits up to 20 s for a silent peer that lacks cache writes, but only until 2 s of
-    /// [`Node::shutdown_within`] are left. If several nodes shut down at once, a voter of the tables waits up to 20 s for
-    /// the others to stop their actors, so that those can still save their state.
+    /// [`Node::shutdown_within`] are left. If several nodes shut down at once, a voter of the tables waits for the others
+    /// to stop their actors, so that those can still save their state. It waits until shortly before its deadline, or without
+    /// one, for its drain time and 20 s.
     ///
     /// If the tokio runtime is dropped without a shutdown, actors are killed without `terminate`, and caches do not save
     /// their last changes. Acknowledged table writes are safe, and files, ports and threads are released.
@@ -75,6 +76,7 @@ impl Node {
     /// Once polled, the shutdown continues even if the future is dropped.
     pub async fn shutdown_within(&self, time: Duration) {
         self.note_deadline(saturating_add(Instant::now(), time));
+        let _ = self.0.progress.work_ends_at.set(saturating_add(Instant::now(), time - time / 3));
         self.begin_shutdown(self.0.drain_time.min(time - time / 3));
         let node = self.clone();
         // This needs a separate task too, because the caller may be an actor, which the shutdown stops first.
@@ -101,6 +103,22 @@ impl Node {
     #[must_use]
     pub fn grace_period(&self, wanted: Duration) -> Duration {
         self.time_to_kill().map_or(wanted, |left| wanted.min(work_time(left, wanted)))
+    }
+
+    /// Returns the time that was given to `drain_within`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn drain_time(&self) -> Duration {
+        self.0.drain_time
+    }
+
+    /// Returns what is left of the longest drain that the deadline allows. Work that outlasts the drain must end by then too, so
+    /// that the last third of the shutdown stays free. Without a drain or a deadline, this is `Duration::MAX`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn work_time_left(&self) -> Duration {
+        let end = self.0.progress.work_ends_at.get().filter(|_| self.is_draining());
+        end.map_or(Duration::MAX, |at| at.saturating_duration_since(Instant::now()))
     }
 
     async fn enforce_deadline(&self, time: Duration) {
