@@ -48,7 +48,14 @@ impl Network {
     pub(crate) async fn open(node: &Node, config: NetConfig) -> Result<Self, StartNodeError> {
         let NetConfig { transport, pipe, peers, full_mesh, advertise, discovery } = config;
         Services::of(node).set_waking_search(has_searched);
+        let gossip = transport.membership.clone();
         let transport = open_transport(node, transport, pipe).await?;
+        let own = gossip
+            .as_ref()
+            .and_then(|it| it.advertise.clone())
+            .or_else(|| transport.told_address());
+        let seeds =
+            gossip.into_iter().flat_map(|it| it.seeds).filter(|it| Some(it) != own.as_ref());
         let mut kept = Vec::new();
         for peer in peers {
             if peer.is_kept {
@@ -57,6 +64,8 @@ impl Network {
                 transport.learn(peer.node, peer.address)?;
             }
         }
+        let named = kept.iter().map(|peer| (peer.address.clone(), Some(peer.node.clone())));
+        node.extension(|| joining::KnownPeers(seeds.map(|it| (it, None)).chain(named).collect()));
         let discovery = discovery.into_children(node, &transport, advertise.as_ref())?;
         let mut children = Vec::new();
         if full_mesh {
@@ -79,8 +88,6 @@ impl Network {
     /// Dials the peers that are kept connected. Sessions run under `system`, so it must have started.
     pub(crate) fn join(self, node: &Node, system: &Pid<Supervisor>) -> Result<(), StartNodeError> {
         leave_before_stop(node, system);
-        let kept = self.kept.iter().map(|peer| (peer.address.clone(), Some(peer.node.clone())));
-        node.extension(|| joining::KeptPeers(kept.collect()));
         for peer in self.kept {
             self.transport.keep(peer.node, peer.address, reconnect())?;
         }
@@ -157,7 +164,7 @@ fn has_searched(node: &Node) -> bool {
 pub(crate) async fn meet_gossip_members(node: &Node) {
     if let Some(transport) = transport(node).filter(|transport| transport.has_gossip()) {
         // Discovery strategies add seeds.
-        node.state_waiters().until(|| discovery::is_settled(node)).await;
+        node.state_waiters().until(|| discovery::is_settled(node) || node.is_leaving()).await;
         starlings_discovery::meet_members(node, &transport).await;
     }
 }

@@ -3,7 +3,7 @@
 #[cfg(feature = "reports")]
 pub(crate) mod latch;
 
-use starlings_runtime::{Escaped, Node};
+use starlings_runtime::Node;
 
 /// Adds [`check_working`](Self::check_working) to a [`Node`]. The prelude imports this trait.
 pub trait CheckWorking {
@@ -12,20 +12,23 @@ pub trait CheckWorking {
     ///
     /// The node must have:
     ///
-    /// - joined a peer and received the data of its peers, if it has a `keep_connected` peer, or discovery has found an
-    ///   address or has failed;
-    /// - joined at least as many peers as refuse it;
-    /// - the store that most of its peers have, where the node that has run longest decides a tie;
+    /// - joined a peer and received the data of its peers, if it has a `keep_connected` peer or a gossip seed, or discovery has
+    ///   found an address or has failed;
+    /// - joined at least as many peers as have refused it;
+    /// - the database and the Raft group of at least half of its peers, not counting those that this check holds back;
     /// - with a database, reached it, and found that its settings allow saved state;
     /// - with voters, reached a quorum, and an up-to-date replica. A restarted voter must vote again, and a listed node that
-    ///   is not a voter yet must be connected.
+    ///   is not a voter yet must be connected, unless all connected replicas list it too.
+    ///
+    /// A refusal or a difference in stores still counts after the peer has left, until another peer agrees with this node or this
+    /// node restarts. Each new cause is logged. With gossip, the check connects to every member.
     ///
     /// From then on, it fails only for the node's own faults: those of `Tables::check_ready`, and the loss of its replica. A
     /// partition, a lost quorum or an outage of the database does not fail it.
     ///
     /// Unlike the observer's built-in readiness check, this needs a quorum, so the voters of a new cluster must start
-    /// together: in a StatefulSet, set `podManagementPolicy: Parallel`. A node that finds its peers only through its database
-    /// cannot tell a wrong database from a new deployment. Gossip seeds do not count as known peers.
+    /// together: create a StatefulSet with `podManagementPolicy: Parallel`. A node that finds its peers only through its database
+    /// cannot tell a wrong database from a new deployment.
     ///
     /// # Errors
     /// Any [`NotWorking`], which displays the cause and the remedy.
@@ -35,29 +38,35 @@ pub trait CheckWorking {
 
 /// Why a node must not serve yet: see [`CheckWorking::check_working`].
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{message}")]
+pub struct NotWorking {
+    kind: NotWorkingKind,
+    message: String,
+}
+
+/// The kinds of [`NotWorking`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
-pub enum NotWorking {
+pub enum NotWorkingKind {
     /// The node has not finished its first checks.
-    #[error("this node has not yet received the names, groups or cache entries of its peers")]
     Starting,
     /// A peer has refused this node. Correct the setting that differs, and restart the node.
-    #[error("the peer at {} refuses this node ({}): give both the same cookie and TLS settings, and compatible releases", Escaped(.address), Escaped(.why))]
-    Refused {
-        /// The peer's address.
-        address: String,
-        /// Why the handshake failed.
-        why: String,
-    },
+    Refused,
     /// No known peer has answered, or discovery has failed.
-    #[error("this node has joined no peer ({}): start its peers, or correct its discovery settings", Escaped(.0))]
-    Alone(String),
+    Alone,
     /// The tables or the database cannot be used, or are not those of the peers.
-    #[error("the store is not ready: {0}")]
-    Store(String),
+    Store,
     /// The Raft group has no room for this node's replica, so local reads would fail. The node gets the place of the next one
     /// that shuts down.
-    #[error("the tables have no room for another replica: run at most 16 nodes, or use a database")]
     NoReplica,
+}
+
+impl NotWorking {
+    /// Returns the kind of the cause.
+    #[must_use]
+    pub const fn kind(&self) -> NotWorkingKind {
+        self.kind
+    }
 }
 
 impl CheckWorking for Node {

@@ -34,7 +34,7 @@ const DIALS_AT_ONCE: usize = 16;
 ///
 /// Gossip does not say which members have names or groups, so a node that needs to know them all has to ask every member.
 pub async fn meet_members(node: &Node, transport: &Transport) {
-    node.state_waiters().until(|| !transport.is_joining()).await;
+    node.state_waiters().until(|| !transport.is_joining() || node.is_leaving()).await;
     let members = transport.members().into_iter();
     let mut queued = members.map(|(member, address)| transport.reach_member(member.node, address));
     let mut dials = Vec::new();

@@ -150,7 +150,7 @@ impl Tables {
     /// # Errors
     /// The store does not answer, refuses saved state, or is not that of the peers; or this voter does not vote yet.
     #[doc(hidden)]
-    pub async fn try_store(&self) -> Result<(), TableError> {
+    pub async fn try_store(&self) -> Result<(), Box<dyn std::error::Error + Send + Sync>> {
         crate::database::check_shared(self).await?;
         if let Some(database) = self.database() {
             database.try_states().await.map_err(DatabaseError::into_read_error)?;
@@ -164,10 +164,11 @@ impl Tables {
         let absent = self.voters().members.into_iter().filter(|it| it.is_listed && !it.is_up);
         for (node, votes) in absent.filter_map(|it| Some((it.node?, it.votes))) {
             if node == *self.node().name() {
-                return Err(TableError::NoQuorum(NoQuorumCause::CatchingUp));
-            } else if !votes {
-                let why = format!("{node} has never joined: start that node, or correct the list");
-                return Err(TableError::BadList(why));
+                return Err(TableError::NoQuorum(NoQuorumCause::CatchingUp).into());
+            } else if !votes && !self.driver().read(|state| state.is_listed_by_peers(&node)) {
+                return Err(
+                    format!("{node} has never joined: start it, or correct the list").into()
+                );
             }
         }
         Ok(())

@@ -165,6 +165,10 @@ impl<R: Receiver> DialLoop<R> {
 
     /// Retries until there is a session (`None`), a permanent error occurs, or the deadline passes.
     async fn dial_at(&self, address: Option<&str>, deadline: Instant) -> Option<ConnectError> {
+        let failed = |error: ConnectError, is_refusal| {
+            address.iter().for_each(|it| self.hub.note_failure(it, &error.to_string(), is_refusal));
+            Some(error)
+        };
         let mut pause = PAUSE_MIN;
         let mut last = ConnectError::Timeout(self.node.clone());
         while Instant::now() < deadline {
@@ -177,14 +181,12 @@ impl<R: Receiver> DialLoop<R> {
                     let tried = Attempt::new(&self.hub, &self.node, key).drive(address, abandoned);
                     match timeout_at(deadline, tried).await {
                         Ok(Ok(())) => continue,
-                        Ok(Err(
-                            AttemptError::Permanent(error) | AttemptError::OtherNode(error),
-                        )) => {
-                            return Some(error);
-                        }
+                        Ok(Err(AttemptError::Refused(error))) => return failed(error, true),
+                        Ok(Err(AttemptError::Permanent(error))) => return failed(error, false),
+                        Ok(Err(AttemptError::OtherNode(error))) => return Some(error),
                         Ok(Err(AttemptError::Transient(error))) => last = error,
                         Ok(Err(AttemptError::Abandoned)) => {}
-                        Err(_) => return Some(ConnectError::Timeout(self.node.clone())),
+                        Err(_) => return failed(ConnectError::Timeout(self.node.clone()), false),
                     }
                 }
             }

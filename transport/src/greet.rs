@@ -44,20 +44,17 @@ pub(crate) async fn receive(connection: &mut Connection, expect: Expect) -> io::
     let length = connection.read.read_u32_le().await?;
     let length = usize::try_from(length).unwrap_or(usize::MAX);
     if length > expect.bytes_max() {
+        // A TLS alert begins with its record type, 0x15, and the major version 3.
+        let hint =
+            if length & 0xffff == 0x0315 { ", or has sent a fatal alert of TLS" } else { "" };
         let why = format!(
-            "a handshake message of {length} bytes is too large: the other end may not be a Starlings node"
+            "a handshake message of {length} bytes is too large: the other end may not be a Starlings node{hint}"
         );
         return Err(io::Error::new(io::ErrorKind::InvalidData, why));
     }
     let mut bytes = vec![0; length];
     connection.read.read_exact(&mut bytes).await?;
     Ok(bytes)
-}
-
-/// Whether the other end has answered with a TLS alert or another protocol. A connection that merely closes proves
-/// nothing, since a proxy does that while the node behind it is down.
-pub(crate) fn is_foreign(error: &io::Error) -> bool {
-    error.kind() == io::ErrorKind::InvalidData
 }
 
 /// Writes one message.

@@ -234,12 +234,15 @@ impl<R: Receiver> Hub<R> {
         if let Some(live) = state.live.get_mut(node).filter(|live| live.key == key) {
             live.is_announced = true;
         }
+        state.book.addresses(node).iter().for_each(|it| drop(state.book.refusals.remove(it)));
         state.resolve(node, &Ok(()));
     }
 
     /// Fails the waiting callers, because the runtime has refused the session.
     pub(crate) fn refuse(&self, node: &NodeId, why: &str) {
-        self.book(|book| book.addresses(node)).iter().for_each(|it| self.refused(it, &why));
+        self.book(|book| book.addresses(node))
+            .iter()
+            .for_each(|it| self.note_failure(it, why, true));
         let error = handshake_failed(node, why);
         self.state.lock().resolve(node, &Err(error));
     }

@@ -232,17 +232,9 @@ impl Transport {
     /// # Errors
     /// Returns the reason why no answer was received.
     pub fn identify(&self, address: String) -> BoxFuture<'static, Result<NodeId, String>> {
-        let hub = self.hub.clone();
-        let limit = self.hub.settings.connect_timeout;
-        let query = timeout(limit, dial::identify(hub, address));
-        let query = self.hub.settings.threads.run(query);
-        Box::pin(async move {
-            match query.await {
-                Some(Ok(answer)) => answer,
-                Some(Err(_)) => Err(format!("no answer within {limit:?}")),
-                None => Err("the transport's `Pipe` implementation panicked".to_owned()),
-            }
-        })
+        let query = self.hub.settings.threads.run(dial::identify(self.hub.clone(), address));
+        let panicked = || Err("the transport's `Pipe` implementation panicked".to_owned());
+        Box::pin(async move { query.await.unwrap_or_else(panicked) })
     }
 
     /// Adds these addresses as gossip seeds. Does nothing if the node does not use gossip.
@@ -323,7 +315,7 @@ impl Transport {
         self.hub.has_tried_all()
     }
 
-    /// Why the node at an address has refused this one, if it ever has because their cookies, protocol versions or TLS
+    /// Why the node at an address has refused this one, if it did so in the latest attempt because their cookies, protocol versions or TLS
     /// settings differ, or because of its `allow_peers`.
     #[must_use]
     pub fn refusal(&self, address: &str) -> Option<String> {

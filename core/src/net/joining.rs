@@ -2,32 +2,51 @@
 
 use std::collections::BTreeMap;
 
-use starlings_runtime::{Node, NodeId};
+use starlings_runtime::{Escaped, Node, NodeId};
 
-use crate::working::NotWorking;
+use crate::working::{NotWorking, NotWorkingKind};
 
-/// The addresses and names that were passed to `keep_connected`, in the form in which discovery reports its own.
-pub(super) struct KeptPeers(pub(super) Vec<(String, Option<NodeId>)>);
+/// The gossip seeds and the peers that were passed to `keep_connected`, in the form in which discovery reports its own.
+pub(super) struct KnownPeers(pub(super) Vec<(String, Option<NodeId>)>);
 
-/// Fails if the node has joined no peer, although it knows of one or cannot tell. If `is_strict`, it also fails if more peers
-/// refuse the node than it has joined, since several new nodes with the same wrong cookie join each other.
-pub(crate) fn check(node: &Node, is_strict: bool) -> Result<(), NotWorking> {
+/// Fails if the node has joined no peer, although it knows of one or cannot tell.
+///
+/// The strict check passes `most_refusals`, and also fails until the node has joined as many peers as have ever refused it at one
+/// time. Several new nodes with the same wrong cookie join each other, and a peer's departure proves nothing.
+pub(crate) fn check(
+    node: &Node,
+    most_refusals: Option<&mut Vec<NotWorking>>,
+) -> Result<(), NotWorking> {
     let Some(transport) = super::transport(node) else { return Ok(()) };
-    let (kept, strategies) = (node.find_extension::<KeptPeers>(), super::discovery::report(node));
+    let (kept, strategies) = (node.find_extension::<KnownPeers>(), super::discovery::report(node));
     let found = strategies.iter().map(|it| &it.places).chain(kept.as_deref().map(|it| &it.0));
     let others = found.flatten().filter(|(_, name)| name.as_ref() != Some(node.name())).cloned();
     let (connected, missing): (BTreeMap<_, _>, _) = others
         .partition(|(_, name)| name.as_ref().and_then(|it| node.connected_instance(it)).is_some());
-    // `nodes` omits hidden sessions, and gossip needs no session.
-    let joined = connected.len().max(node.nodes().len()).max(transport.members().len());
-    let refusal = |it: &String| {
-        Some(NotWorking::Refused { address: it.clone(), why: transport.refusal(it)? })
+    // `nodes` omits hidden sessions.
+    let joined = connected.len().max(node.nodes().len());
+    let refusal = |address: &String| {
+        let (why, address) = (transport.refusal(address)?, Escaped(address));
+        Some(NotWorkingKind::Refused.because(format_args!("the peer at {address} has refused this node ({}): give both the same cookie and TLS settings, and compatible releases", Escaped(&why))))
     };
-    let mut refusals = missing.keys().filter_map(refusal);
-    if joined > 0 {
-        return refusals.nth(joined).filter(|_| is_strict).map_or(Ok(()), Err);
-    }
+    let refusals: Vec<_> = missing.keys().filter_map(refusal).collect();
+    let refusal = match most_refusals {
+        Some(most) if most.len() > refusals.len() => most.get(joined),
+        Some(most) => {
+            *most = refusals;
+            most.get(joined)
+        }
+        // Gossip needs no session.
+        None if joined > 0 || !transport.members().is_empty() => return Ok(()),
+        None => refusals.first(),
+    };
     let silent = missing.keys().next().map(|address| format!("no peer answers at {address}"));
-    let failed = || strategies.iter().find_map(|it| it.error.clone());
-    refusals.next().or_else(|| silent.or_else(failed).map(NotWorking::Alone)).map_or(Ok(()), Err)
+    let why = silent.or_else(|| strategies.iter().find_map(|it| it.error.clone()));
+    let alone = why.filter(|_| joined == 0).map(|why| {
+        NotWorkingKind::Alone.because(format_args!(
+            "this node has joined no peer ({}): start its peers, or correct its discovery settings",
+            Escaped(&why)
+        ))
+    });
+    refusal.cloned().or(alone).map_or(Ok(()), Err)
 }

@@ -1,39 +1,75 @@
 //! Examines a starting node until it works, and remembers that.
 
+use std::fmt::Display;
 use std::time::Duration;
 
+use parking_lot::Mutex;
+use starlings_replication::Reports;
 use starlings_runtime::Node;
 #[cfg(feature = "tables")]
 use starlings_tables::Tables;
 use tokio::sync::watch;
 
-use super::NotWorking::{self, Store};
+use super::{NotWorking, NotWorkingKind};
 use crate::system::{check_tables_ready, has_peer_data};
 
 /// The pause between two examinations, each of which may ask every peer. It is short beside the period of a probe.
 const EXAMINATION_PAUSE: Duration = Duration::from_millis(200);
 
-pub(super) fn check(node: &Node) -> Result<(), NotWorking> {
+const STARTING: &str =
+    "this node has not yet received the names, groups or cache entries of its peers";
+
+type Outcome = Result<(), NotWorking>;
+
+/// The cause that was logged last.
+#[derive(Default)]
+struct Logged(Mutex<Option<NotWorking>>);
+
+impl NotWorkingKind {
+    pub(crate) fn because(self, why: impl Display) -> NotWorking {
+        NotWorking { kind: self, message: why.to_string() }
+    }
+}
+
+pub(super) fn check(node: &Node) -> Outcome {
     let latest = node.extension(|| {
-        let (outcomes, latest) = watch::channel(Err(NotWorking::Starting));
+        let (outcomes, latest) = watch::channel(Err(NotWorkingKind::Starting.because(STARTING)));
         node.run(drive_examinations(node.clone(), outcomes));
         latest
     });
-    check_tables_ready(node).map_err(Store)?;
+    let outcome = check_tables_ready(node).map_err(store).and_then(|()| latest.borrow().clone());
     #[cfg(feature = "tables")]
-    if !Tables::of(node).has_replica() {
-        return Err(NotWorking::NoReplica);
+    let outcome = if Tables::of(node).has_replica() {
+        outcome
+    } else {
+        Err(NotWorkingKind::NoReplica.because(
+            "the tables have no room for another replica: run at most 16 nodes, or use a database",
+        ))
+    };
+    let cause = outcome.clone().err();
+    let logged = std::mem::replace(&mut *node.extension(Logged::default).0.lock(), cause.clone());
+    if let Some(reason) = cause.filter(|it| Some(it) != logged.as_ref()) {
+        tracing::info!(node = %node.name(), %reason, "this node is held back");
     }
-    latest.borrow().clone()
+    outcome
 }
 
 /// Stops at the first success, which therefore stays the latest outcome.
-async fn drive_examinations(node: Node, outcomes: watch::Sender<Result<(), NotWorking>>) {
+async fn drive_examinations(node: Node, outcomes: watch::Sender<Outcome>) {
+    // The peers read this report before they compare their stores with this node's.
+    let latest = outcomes.subscribe();
+    Reports::of(&node).add("readiness", &["is_held_back"], move |_, mut rows| {
+        rows.push([latest.borrow().is_err().into()]);
+        std::future::ready(rows)
+    });
+    let mut most_refusals = Vec::new();
     while !node.is_leaving() && outcomes.borrow().is_err() {
-        let outcome = check_peers(&node, true);
+        #[cfg(feature = "net")]
+        crate::net::meet_gossip_members(&node).await;
+        let outcome = check_peers(&node, Some(&mut most_refusals));
         #[cfg(feature = "tables")]
         let outcome = match outcome {
-            Ok(()) => Tables::of(&node).try_store().await.map_err(|it| Store(it.to_string())),
+            Ok(()) => Tables::of(&node).try_store().await.map_err(store),
             Err(why) => Err(why),
         };
         drop(outcomes.send_replace(outcome));
@@ -42,16 +78,21 @@ async fn drive_examinations(node: Node, outcomes: watch::Sender<Result<(), NotWo
     }
 }
 
-/// Checks that the node has joined its peers, and has their data. The observer's readiness probe passes `false`, with which
+fn store(why: impl Display) -> NotWorking {
+    NotWorkingKind::Store.because(format_args!("the store is not ready: {why}"))
+}
+
+/// Checks that the node has joined its peers, and has their data. The observer's readiness probe passes `None`, with which
 /// one peer is enough, however many refuse the node.
 ///
 /// # Errors
 /// `Refused`, `Alone` or `Starting`.
 #[cfg_attr(not(feature = "net"), expect(unused_variables, reason = "the node has no peers"))]
-pub fn check_peers(node: &Node, is_strict: bool) -> Result<(), NotWorking> {
+pub fn check_peers(node: &Node, most_refusals: Option<&mut Vec<NotWorking>>) -> Outcome {
     // Asked twice, because the search may end, or a peer may connect, while the peers are counted.
     let had_data = has_peer_data(node);
     #[cfg(feature = "net")]
-    crate::net::joining::check(node, is_strict)?;
-    if had_data && has_peer_data(node) { Ok(()) } else { Err(NotWorking::Starting) }
+    crate::net::joining::check(node, most_refusals)?;
+    let has_data = had_data && has_peer_data(node);
+    has_data.then_some(()).ok_or_else(|| NotWorkingKind::Starting.because(STARTING))
 }

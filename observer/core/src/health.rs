@@ -12,7 +12,7 @@ use parking_lot::Mutex;
 use prometheus_client::metrics::histogram::Histogram;
 use starlings_core::Node;
 use starlings_core::inspection::Escaped;
-use starlings_core::nodes::NotWorking;
+use starlings_core::nodes::NotWorkingKind;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout_at};
 
@@ -165,8 +165,8 @@ impl Health {
             .map_err(|why| format!("the tables are not ready: {why}"))?;
         if !self.has_joined.load(Ordering::Relaxed) {
             let may_wait = self.started.lock().is_some_and(|at| at.elapsed() < SHARED_WAIT_MAX);
-            match starlings_core::nodes::check_peers(&self.node, false) {
-                Err(why) if may_wait || matches!(why, NotWorking::Refused { .. }) => {
+            match starlings_core::nodes::check_peers(&self.node, None) {
+                Err(why) if may_wait || why.kind() == NotWorkingKind::Refused => {
                     return Err(why.to_string());
                 }
                 Ok(()) | Err(_) => self.has_joined.store(true, Ordering::Relaxed),

@@ -112,7 +112,8 @@ impl Observer {
     ///
     /// Even without checks, the probe fails until the node has joined a peer, if it knows of any, and has the names, groups
     /// and open caches of its connected peers. It waits at most 30 s for that, unless a peer has refused the node and none has
-    /// accepted it. A failed TLS or WebSocket handshake counts as a refusal. With gossip, a wrong cookie looks like silence.
+    /// accepted it. A TLS alert or a bad certificate counts as a refusal. A closed connection and a proxy's error count as
+    /// silence, and with gossip, so does a wrong cookie.
     ///
     /// The probe does not wait for caches that are opened later, so open them before the startup checks pass. It also fails
     /// while `Tables::check_ready` does. Probes that overlap share one call of a check.

@@ -25,6 +25,8 @@ pub(super) enum PeerStore {
     },
     /// The peer has a store, but its database has not answered.
     Down,
+    /// The peer has not passed its `check_working`, so its store may be the wrong one.
+    HeldBack,
     /// The peer has not answered.
     Unknown,
 }
@@ -42,7 +44,7 @@ impl Database {
             let agrees = |store: &PeerStore| match store {
                 PeerStore::None => true,
                 PeerStore::Up { id } => own.as_ref() == Some(id),
-                PeerStore::Down | PeerStore::Unknown => false,
+                PeerStore::Down | PeerStore::HeldBack | PeerStore::Unknown => false,
             };
             let peers = connected_peers(node);
             let due = turn.checked_rem(peers.len()).and_then(|index| peers.get(index));
@@ -76,7 +78,7 @@ impl Database {
 }
 
 /// The error if most nodes use another database. In a tie, the node that has run longest is taken to be right.
-pub(super) fn mismatch(
+fn mismatch(
     me: &NodeInstance,
     own: &String,
     stores: &BTreeMap<NodeInstance, PeerStore>,
@@ -92,7 +94,7 @@ pub(super) fn mismatch(
         users.into_iter().max_by_key(|(_, nodes)| (nodes.len(), Reverse(oldest(nodes))))?;
     let other = &nodes.first().filter(|_| id != own)?.node;
     Some(DatabaseError::Misconfigured(format!(
-        "{other} keeps its state in another database or other tables than this node: give all nodes the same database or the same list of voters"
+        "{other} keeps its state in another database than this node: give all nodes the same one"
     )))
 }
 
@@ -108,7 +110,20 @@ pub(super) fn connected_peers(node: &Node) -> Vec<NodeInstance> {
     node.nodes().iter().filter_map(|it| node.connected_instance(it)).collect()
 }
 
+/// Whether a peer has a report with `true` in this column of any row. `None` if the peer has not answered.
+pub(super) async fn shows(node: &Node, peer: &NodeId, name: &str, column: &str) -> Option<bool> {
+    match Reports::of(node).ask(peer, &Query::new(name)).await {
+        Ok(it) => Some((0..it.rows.len()).any(|row| it.cell(row, column) == Some(&true.into()))),
+        Err(error) => matches!(error, ReportError::NoReport { .. }).then_some(false),
+    }
+}
+
 pub(super) async fn store_of(node: &Node, peer: &NodeId) -> PeerStore {
+    match shows(node, peer, "readiness", "is_held_back").await {
+        Some(true) => return PeerStore::HeldBack,
+        None => return PeerStore::Unknown,
+        Some(false) => {}
+    }
     match Reports::of(node).ask(peer, &Query::new("store")).await {
         // A program without a store may have a report of this name.
         Ok(report) if report.cell(0, "is_up").is_none() => PeerStore::None,

@@ -1,33 +1,58 @@
-//! Whether a starting node has the store of its peers, be that a database or tables.
+//! Whether a starting node has the database and the Raft group of its peers.
 
-use std::collections::BTreeMap;
+use std::error::Error;
 
+use parking_lot::Mutex;
 use starlings_replication::Services;
+use starlings_runtime::NodeId;
 
-use super::peers::{PeerStore, connected_peers, mismatch, store_of};
-use crate::error::TableError;
+use super::peers::{PeerStore, connected_peers, shows, store_of};
 use crate::service::{TABLES, Tables};
 
-/// Asks every connected peer, and fails if another store has more users than this node's, or as many and an older one.
+/// A peer that has outvoted this node. Only a comparison that succeeds removes it, and not its departure.
+#[derive(Default)]
+struct Dissenter(Mutex<Option<NodeId>>);
+
+/// Asks every connected peer, and fails if most of them have another database than this node, or most have another Raft group.
 ///
-/// A peer that does not answer counts against this node. A peer without any store does not count. Nor does one that cannot
-/// reach its database count against a node that can, or no rollout could bring a new password.
-pub(crate) async fn check_shared(tables: &Tables) -> Result<(), TableError> {
+/// A peer that is held back, or has no store at all, does not count. Nor does one that cannot reach its database count against
+/// a node that can, or no rollout could bring a new password. Beside a database, each node may have tables of its own.
+pub(crate) async fn check_shared(tables: &Tables) -> Result<(), Box<dyn Error + Send + Sync>> {
     let (node, database) = (tables.node(), tables.database());
     let own = database.map(|it| it.current_id().ok_or_else(|| it.trouble())).transpose()?;
-    let own = own.unwrap_or_else(|| "these tables".to_owned());
-    let with_tables = Services::of(node).nodes_of(TABLES);
-    let mut stores = BTreeMap::new();
+    let has_list = tables.driver().read(|state| !state.list().is_empty());
+    let (mut databases, mut groups) = (Vec::new(), Vec::new());
     for peer in connected_peers(node) {
-        let is_in_group = tables.driver().read(|state| state.is_in_group_with(&peer));
-        let id = match store_of(node, &peer.node).await {
-            PeerStore::Up { id } => id,
-            PeerStore::Down if database.is_some() => continue,
-            PeerStore::None if !with_tables.contains(&peer) => continue,
-            PeerStore::None if database.is_none() && is_in_group => own.clone(),
-            PeerStore::None | PeerStore::Down | PeerStore::Unknown => "another store".to_owned(),
+        let silent = || format!("{} has not said which store it has", peer.node);
+        let is_same_database = match store_of(node, &peer.node).await {
+            PeerStore::Up { id } => Some(own == Some(id)),
+            PeerStore::Down => own.is_none().then_some(false),
+            PeerStore::None if Services::of(node).nodes_of(TABLES).contains(&peer) => {
+                Some(own.is_none())
+            }
+            PeerStore::None | PeerStore::HeldBack => continue,
+            PeerStore::Unknown => return Err(silent().into()),
         };
-        stores.insert(peer, PeerStore::Up { id });
+        let is_in_group =
+            || tables.driver().read(|it| it.is_in_group_with(&peer)).ok_or_else(silent);
+        let is_same_group =
+            match shows(node, &peer.node, "voters", "is_listed").await.ok_or_else(silent)? {
+                true if has_list => Some(is_in_group()?),
+                false if own.is_some() => (!has_list).then_some(true),
+                true | false => Some(false),
+            };
+        databases.extend(is_same_database.map(|is_same| (is_same, peer.node.clone())));
+        groups.extend(is_same_group.map(|is_same| (is_same, peer.node)));
     }
-    mismatch(node.instance(), &own, &stores).map_or(Ok(()), |error| Err(error.into()))
+    let dissenter = node.extension(Dissenter::default);
+    let mut dissenter = dissenter.0.lock();
+    let earlier = dissenter.take().filter(|_| databases.is_empty());
+    *dissenter = outvoting(&databases).or_else(|| outvoting(&groups)).or(earlier);
+    let Some(other) = &*dissenter else { return Ok(()) };
+    Err(format!("{other} keeps its state in another database or other tables than this node: give all nodes the same database and the same list of voters").into())
+}
+
+/// Returns a peer that disagrees with this node, if more than half of them do.
+fn outvoting(votes: &[(bool, NodeId)]) -> Option<NodeId> {
+    votes.iter().filter(|(is_same, _)| !is_same).nth(votes.len() / 2).map(|(_, peer)| peer.clone())
 }

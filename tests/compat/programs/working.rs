@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use starlings::nodes::NotWorking;
+use starlings::nodes::NotWorkingKind;
 use starlings::prelude::*;
 use starlings::until;
 
@@ -15,7 +15,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     node.shutdown().await;
 
     let node = Node::builder("b@compat").tables(["b@compat", "c@compat"]).start().await?;
-    until(DEADLINE, async || matches!(node.check_working(), Err(NotWorking::Store(_)))).await?;
+    until(DEADLINE, async || node.check_working().is_err_and(|it| it.kind() == NotWorkingKind::Store)).await?;
     node.shutdown().await;
     Ok(())
 }

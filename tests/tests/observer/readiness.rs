@@ -1,9 +1,11 @@
 //! Readiness of a node with tables or peers.
 
 use std::fs;
+use std::io::{Read as _, Write as _};
+use std::net::TcpListener;
 
-use starlings::nodes::{NodeBuilder, NotWorking};
-use starlings::pipe::{Credentials, TlsPipe};
+use starlings::nodes::{MembershipConfig, NodeBuilder, NotWorkingKind};
+use starlings::pipe::{Credentials, TlsPipe, WebSocketPipe};
 use starlings::prelude::*;
 use starlings_observer::Observer;
 
@@ -60,8 +62,8 @@ fn tls() -> TlsPipe {
     TlsPipe::new(Credentials::load(&certificate, &key, &certificate).unwrap())
 }
 
-fn until_refused(node: &Node) {
-    until(|| node.check_working().err(), |it| matches!(it, Some(NotWorking::Refused { .. })));
+fn until_held_back(node: &Node, kind: NotWorkingKind) {
+    until(|| node.check_working().err().map(|it| it.kind()), |it| *it == Some(kind));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -70,7 +72,6 @@ async fn a_node_with_another_cookie_or_tls_setting_than_its_peer_is_refused() {
     for is_discovered in [true, false] {
         for (old, new) in [
             (plain("a@h"), pod("b@h", NEW)),
-            (plain("a@h"), secure("b@h")),
             (secure("a@h"), plain("b@h")),
             (secure("a@h"), secure("b@h")),
         ] {
@@ -80,10 +81,10 @@ async fn a_node_with_another_cookie_or_tls_setting_than_its_peer_is_refused() {
                 false => new.keep_connected("a@h", old.address().unwrap()),
             };
             let new = new.start().await.unwrap();
-            until_refused(&new);
+            until_held_back(&new, NotWorkingKind::Refused);
             let observing = Observer::new("127.0.0.1:0").start(&new).await.unwrap();
             let (status, body) = get(&observing.address().to_string(), "/health/ready");
-            assert!(status == 503 && body.contains("refuses this node"), "{body}");
+            assert!(status == 503 && body.contains("has refused this node"), "{body}");
             tokio::join!(old.shutdown(), new.shutdown());
         }
     }
@@ -98,7 +99,7 @@ async fn nodes_that_share_a_wrong_cookie_do_not_work_but_one_of_them_holds_no_ot
     let y = pod("y@h", NEW).discover(hosts(&[&a, &b, &x])).start().await.unwrap();
     y.ready().await;
     assert_eq!(y.nodes(), [x.name().clone()]);
-    until_refused(&y);
+    until_held_back(&y, NotWorkingKind::Refused);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -117,4 +118,59 @@ async fn a_node_waits_for_a_silent_peer_and_stays_ready_when_it_has_gone() {
     peer.shutdown().await;
     until(|| node.nodes(), Vec::is_empty);
     assert_eq!((ready().0, node.check_working()), (200, Ok(())));
+}
+
+/// The proxy answers with 503, or closes the connection, because the node behind it has not been created yet.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_proxy_without_a_node_behind_it_counts_as_silence() {
+    for is_websocket in [true, false] {
+        let proxy = TcpListener::bind("127.0.0.1:0").unwrap();
+        let address = proxy.local_addr().unwrap();
+        std::thread::spawn(move || {
+            for mut stream in proxy.incoming().flatten() {
+                if stream.read(&mut [0; 4096]).is_ok() && is_websocket {
+                    let _ = stream.write_all(b"HTTP/1.1 503 Service Unavailable\r\n\r\n");
+                }
+            }
+        });
+        let builder = Node::builder("a@h").cookie(OLD).port_mapper(None);
+        let builder = if is_websocket {
+            builder.pipe(WebSocketPipe::new()).keep_connected("b@h", format!("ws://{address}"))
+        } else {
+            builder.pipe(tls()).discover(format!("hosts:{address}"))
+        };
+        let node = builder.start().await.unwrap();
+        node.ready().await;
+        until_held_back(&node, NotWorkingKind::Alone);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_refusal_outlasts_its_peer_only_for_the_strict_check() {
+    let old = pod("a@h", OLD).start().await.unwrap();
+    let new = pod("b@h", NEW).keep_connected("a@h", old.address().unwrap()).start().await.unwrap();
+    until_held_back(&new, NotWorkingKind::Refused);
+    old.shutdown().await;
+    let observing = Observer::new("127.0.0.1:0").start(&new).await.unwrap();
+    let ready = || get(&observing.address().to_string(), "/health/ready").1;
+    until(ready, |body| body.contains("no peer answers"));
+    assert_eq!(new.check_working().unwrap_err().kind(), NotWorkingKind::Refused);
+
+    let _peer = pod("c@h", NEW).discover(hosts(&[&new])).start().await.unwrap();
+    until(|| new.check_working().err(), Option::is_none);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn with_gossip_a_node_works_only_after_it_has_compared_its_store_with_that_of_a_seed() {
+    let seed = pod("a@h", OLD).gossip(MembershipConfig::new([""; 0])).tables(["a@h"]);
+    let seed = seed.start().await.unwrap();
+    until(|| seed.check_working().err(), Option::is_none);
+    let gossip = || MembershipConfig::new(seed.address());
+    let other_tables = pod("b@h", OLD).gossip(gossip()).tables(["b@h"]).start().await.unwrap();
+    until_held_back(&other_tables, NotWorkingKind::Store);
+    let other_cookie = pod("c@h", NEW).gossip(gossip()).start().await.unwrap();
+    until_held_back(&other_cookie, NotWorkingKind::Alone);
+    let right = pod("d@h", OLD).gossip(gossip()).tables(["a@h"]).start().await.unwrap();
+    until(|| right.check_working().err(), Option::is_none);
+    assert!(other_tables.check_working().is_err());
 }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use starlings::nodes::NotWorking;
+use starlings::nodes::{NodeBuilder, NotWorkingKind};
 use starlings::prelude::*;
 use starlings::until;
 use starlings_testing::{DatabaseFault, SimulatedDatabase, World};
@@ -178,9 +178,97 @@ fn a_node_works_only_once_it_has_a_replica() {
         until_working(&old).await;
         let new = start(&world, "new", config).await;
         assert_held_back(&new, "no room").await;
-        assert_eq!(new.check_working(), Err(NotWorking::NoReplica));
+        assert_eq!(new.check_working().unwrap_err().kind(), NotWorkingKind::NoReplica);
         old.shutdown().await;
         until_working(&new).await;
         assert_eq!(numbers(&new).await.get(&1).unwrap(), Some(1));
+    });
+}
+
+/// Sequence: the node with the wrong database has run longest once the other node with a database has restarted.
+#[test]
+fn a_node_with_the_wrong_database_stays_held_back_while_its_peer_restarts() {
+    simulate(async |world| {
+        let a = start_on(&world, "a@h", world.database()).await;
+        until_working(&a).await;
+        // With this peer, which has no store, `b` is never alone.
+        world.start(["plain@h"], async |it| it.start().await).await.unwrap();
+        let b = start_on(&world, "b@h", world.new_database()).await;
+        assert_held_back(&b, "another database").await;
+        a.shutdown().await;
+        assert_held_back(&b, "another database").await;
+        let a = world.restart(&a).await.unwrap();
+        until_working(&a).await;
+        assert_held_back(&b, "another database").await;
+        a.check_working().unwrap();
+    });
+}
+
+#[test]
+fn the_database_and_the_raft_group_are_compared_separately() {
+    simulate(async |world| {
+        let start = async |name, tables: Option<TablesConfig>| {
+            let store = world.database();
+            let started = world.start([name], async move |it| {
+                tables
+                    .iter()
+                    .cloned()
+                    .fold(it, NodeBuilder::tables)
+                    .store(store.clone())
+                    .start()
+                    .await
+            });
+            let [node] = started.await.unwrap();
+            node
+        };
+        let own_tables = || Some(TablesConfig::alone());
+        for node in [start("a@h", own_tables()).await, start("b@h", own_tables()).await] {
+            until_working(&node).await;
+        }
+        for node in world.nodes() {
+            node.shutdown().await;
+        }
+        let list = || Some(on_disk(&LIST));
+        start("a@h", list()).await;
+        start("b@h", list()).await;
+        let mut c = start("c@h", list()).await;
+        until_working(&c).await;
+        for tables in [None, own_tables(), Some(on_disk(&["x@h"]))] {
+            c.shutdown().await;
+            c = start("c@h", tables).await;
+            assert_held_back(&c, "other tables").await;
+        }
+        c.shutdown().await;
+        until_working(&start("c@h", list()).await).await;
+    });
+}
+
+#[test]
+fn after_a_reform_a_listed_node_that_stays_dead_holds_no_restart_back() {
+    simulate(async |world| {
+        let [survivor, second, third] = three_voters_with(&world, on_disk(&LIST)).await;
+        put(&survivor, 1, 1).await;
+        for node in [&second, &third] {
+            world.kill(node);
+            world.wipe_disk(node);
+        }
+        until(DEADLINE, async || survivor.tables().reform().await.is_ok()).await.unwrap();
+        until_working(&world.restart(&second).await.unwrap()).await;
+        survivor.shutdown().await;
+        until_working(&world.restart(&survivor).await.unwrap()).await;
+    });
+}
+
+#[test]
+fn one_node_grows_to_three_voters_if_each_starts_once_the_previous_one_works() {
+    simulate(async |world| {
+        let a = start(&world, "a", TablesConfig::alone().stored_in("tables")).await;
+        put(&a, 1, 1).await;
+        a.shutdown().await;
+        for name in ["a", "b", "c"] {
+            let node = start(&world, name, on_disk(&LIST)).await;
+            until_working(&node).await;
+            assert_eq!(committed_rows(&node).await, [(1, 1)]);
+        }
     });
 }

@@ -20,6 +20,8 @@ pub(super) enum AttemptError {
     /// The same attempt may succeed a moment later.
     Transient(ConnectError),
     Permanent(ConnectError),
+    /// The node has another cookie or protocol version, or does not allow this one.
+    Refused(ConnectError),
     /// A different node answered. The same address may also resolve to the wanted node.
     OtherNode(ConnectError),
     /// Another session with the node is being established.
@@ -75,7 +77,7 @@ impl<'a, R: Receiver> Attempt<'a, R> {
             claim.lane = lane;
             let connection = self.hub.settings.pipe.dial_beside(address, Some(&remote)).await;
             let mut connection = connection.map_err(|error| self.unreachable(address, error))?;
-            let agreement = self.greet(&claim, address, &mut connection).await?;
+            let agreement = self.greet(&claim, &mut connection).await?;
             self.hub.join(self.key, lane, connection, agreement);
         }
         Ok(())
@@ -93,7 +95,7 @@ impl<'a, R: Receiver> Attempt<'a, R> {
         let mut connection = dialled.map_err(|error| self.unreachable(address, error))?;
         let mut wrong_endpoints = Vec::new();
         loop {
-            let error = match self.greet(claim, address, &mut connection).await {
+            let error = match self.greet(claim, &mut connection).await {
                 Ok(agreement) => return Ok((connection, agreement)),
                 Err(AttemptError::OtherNode(error)) => error,
                 Err(error) => return Err(error),
@@ -109,19 +111,12 @@ impl<'a, R: Receiver> Attempt<'a, R> {
     async fn greet(
         &self,
         claim: &Claim,
-        address: &str,
         connection: &mut Connection,
     ) -> Result<Agreement, AttemptError> {
         if let Some(why) = connection.mismatch(self.node) {
             return Err(AttemptError::OtherNode(self.handshake_failed(why)));
         }
-        let outcome = self.handshake(claim, connection).await;
-        match &outcome {
-            Ok(Err(failure)) if failure.is_of_settings() => self.hub.refused(address, failure),
-            Err(error) if greet::is_foreign(error) => self.hub.refused(address, error),
-            Ok(_) | Err(_) => {}
-        }
-        match outcome {
+        match self.handshake(claim, connection).await {
             Ok(Ok(agreement)) => Ok(agreement),
             Ok(Err(Failure::Refused(refusal))) if refusal.is_passing() => {
                 Err(AttemptError::Transient(self.handshake_failed(refusal.to_string())))
@@ -143,6 +138,8 @@ impl<'a, R: Receiver> Attempt<'a, R> {
                 let error = self.handshake_failed(failure.to_string());
                 Err(if is_other {
                     AttemptError::OtherNode(error)
+                } else if failure.is_of_settings() {
+                    AttemptError::Refused(error)
                 } else {
                     AttemptError::Permanent(error)
                 })
@@ -208,7 +205,6 @@ impl<'a, R: Receiver> Attempt<'a, R> {
                 why: error.to_string(),
             },
             DialError::Handshake(why) => {
-                self.hub.refused(&address, &why);
                 ConnectError::HandshakeFailed { node: self.node.clone(), why }
             }
         })

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use starlings_runtime::NodeId;
+use tokio::time::timeout;
 
 use crate::greet::{self, Expect};
 use crate::hub::Hub;
@@ -17,16 +18,27 @@ pub(crate) async fn identify<R: Receiver>(
     hub: Arc<Hub<R>>,
     address: String,
 ) -> Result<NodeId, String> {
-    let settings = &hub.settings;
-    let refused = |why: String| {
-        hub.refused(&address, &why);
-        why
+    let limit = hub.settings.connect_timeout;
+    let (why, is_refusal) = match timeout(limit, ask(&hub, &address)).await {
+        // This is no outcome for the address, since the cookies have not been compared.
+        Ok(Ok(Failure::Refused(Refusal::NotThisNode(it)) | Failure::OtherNode(it))) => {
+            return Ok(it);
+        }
+        Ok(Ok(failure)) => (failure.to_string(), failure.is_of_settings()),
+        Ok(Err(why)) => (why, false),
+        Err(_) => (format!("no answer within {limit:?}"), false),
     };
-    let text = |it| if greet::is_foreign(&it) { refused(it.to_string()) } else { it.to_string() };
-    let mut connection = settings.pipe.dial(&address).await.map_err(|error| match error {
+    hub.note_failure(&address, &why, is_refusal);
+    Err(why)
+}
+
+/// Returns the answer to a hello, or why there was none.
+async fn ask<R: Receiver>(hub: &Hub<R>, address: &str) -> Result<Failure, String> {
+    let settings = &hub.settings;
+    let text = |error: std::io::Error| error.to_string();
+    let mut connection = settings.pipe.dial(address).await.map_err(|error| match error {
         DialError::Unreachable(error) => error.to_string(),
-        DialError::BadAddress(why) => why,
-        DialError::Handshake(why) => refused(why),
+        DialError::BadAddress(why) | DialError::Handshake(why) => why,
     })?;
     let session = settings.random();
     let nobody: NodeId = format!("{session:016x}@nowhere")
@@ -48,11 +60,7 @@ pub(crate) async fn identify<R: Receiver>(
     let mut outbox = Vec::new();
     dialler.handle(wire::decode(&bytes), &mut outbox);
     match outbox.into_iter().next() {
-        Some(Output::Failed(
-            Failure::Refused(Refusal::NotThisNode(node)) | Failure::OtherNode(node),
-        )) => Ok(node),
-        Some(Output::Failed(it)) if it.is_of_settings() => Err(refused(it.to_string())),
-        Some(Output::Failed(failure)) => Err(failure.to_string()),
-        _ => Err(Failure::Malformed.to_string()),
+        Some(Output::Failed(failure)) => Ok(failure),
+        _ => Ok(Failure::Malformed),
     }
 }

@@ -13,6 +13,10 @@ use crate::receiver::Receiver;
 use crate::transport::AutoConnect;
 use crate::until::until;
 
+/// The words with which rustls and quinn describe an alert or a bad certificate. A `DialError` has only a text, and the same
+/// variant for a connection that a proxy closes because the node behind it is down.
+const TLS_REFUSALS: [&str; 3] = ["fatal alert", "peer certificate", "cryptographic handshake"];
+
 impl<R: Receiver> Hub<R> {
     /// Reads or changes the address book. The hub is locked meanwhile, so `with` must not call the hub.
     pub(crate) fn book<T>(&self, with: impl FnOnce(&mut Book) -> T) -> T {
@@ -35,11 +39,13 @@ impl<R: Receiver> Hub<R> {
         }
     }
 
-    /// Records that the node at this address has another cookie, protocol version or TLS setting, or does not allow this one.
-    pub(crate) fn refused(&self, address: &str, why: &dyn ToString) {
+    /// Records how the latest attempt at an address has failed. That was a refusal if the other node has said so, or if TLS has.
+    pub(crate) fn note_failure(&self, address: &str, why: &str, is_explicit: bool) {
+        let is_refusal = is_explicit || TLS_REFUSALS.iter().any(|words| why.contains(words));
         let refusals = &mut self.state.lock().book.refusals;
-        if refusals.len() < ADDRESSES_MAX {
-            refusals.insert(address.to_owned(), why.to_string());
+        refusals.remove(address);
+        if is_refusal && refusals.len() < ADDRESSES_MAX {
+            refusals.insert(address.to_owned(), why.to_owned());
         }
     }
 

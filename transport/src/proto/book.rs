@@ -34,8 +34,8 @@ pub struct Book {
     entries: BTreeMap<NodeId, Entry>,
     /// Counts the changes, to find the entry that was changed longest ago.
     changes: u64,
-    /// The addresses at which a handshake has failed because the settings of the two nodes differ, each with the latest
-    /// reason. Addresses beyond [`ADDRESSES_MAX`] are not recorded, and so count as silent.
+    /// The addresses at which the latest attempt has failed because the settings of the two nodes differ, each with the reason.
+    /// Addresses beyond [`ADDRESSES_MAX`] are not recorded, and so count as silent.
     pub(crate) refusals: BTreeMap<String, String>,
 }
 

@@ -88,9 +88,15 @@ impl State {
         *node == self.me || self.membership.is_related_to(node)
     }
 
-    /// Whether a connected peer is in this node's group, or may join it.
-    pub(crate) fn is_in_group_with(&self, peer: &NodeInstance) -> bool {
-        self.membership.present().any(|(_, node)| *node == peer.node)
+    /// Whether a connected peer is in this node's group, or may join it. `None` until the peer has said hello.
+    pub(crate) fn is_in_group_with(&self, peer: &NodeInstance) -> Option<bool> {
+        self.membership.hello(peer).map(|hello| self.membership.is_present(hello.standing.id))
+    }
+
+    /// Whether all connected peers of this node's group have a name on their lists of voters.
+    pub(crate) fn is_listed_by_peers(&self, node: &NodeId) -> bool {
+        let mut lists = self.membership.present().filter_map(|(id, _)| self.membership.list_of(id));
+        lists.all(|list| list.contains(node))
     }
 
     /// The connected node that has this id.
