@@ -56,7 +56,7 @@ fn starts(node: &Node) -> std::sync::Arc<Starts> {
 }
 
 #[remote(name = "bench.empty_job")]
-fn empty(_job: Job, _number: u32, node: &Node) {
+async fn empty(_job: Job, _number: u32, node: &Node) {
     starts(node).send_modify(|(count, at)| (*count, *at) = (*count + 1, Instant::now()));
 }
 
