@@ -128,7 +128,8 @@ async fn dead_jobs_make_room_for_new_ones() -> Fallible {
         queue.add(reject, body.clone()).max_failures(1).await?;
     }
     starlings::until(secs(60), async || queue.status(oldest).await.unwrap().is_none()).await?;
-    assert_eq!(queue.dead_jobs(1000).await?.len(), 1000);
+    // The worker may still be running the latest jobs.
+    starlings::until(secs(60), async || queue.dead_jobs(1000).await.unwrap().len() == 1000).await?;
     Ok(())
 }
 
