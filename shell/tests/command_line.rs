@@ -2,10 +2,12 @@
 
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test fails by panicking")]
 
+#[expect(unreachable_pub, reason = "the tests of other packages export it")]
+#[path = "../../tests/src/ports.rs"]
+mod ports;
 #[path = "command_line/program.rs"]
 mod program;
 
-use std::net::TcpListener;
 use std::process::Stdio;
 
 use serde_json::json;
@@ -63,7 +65,7 @@ fn errors_and_the_greeting_go_to_standard_error_except_in_json() {
 #[test]
 fn connect_takes_an_address_alone_and_keeps_trying() {
     let home = Home::new();
-    let address = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().to_string();
+    let address = ports::free_address().to_string();
     let (status, _, err) = run(home.starlings(&["attach", &address, "top"]));
     assert!(status == 1 && err.contains(&format!("no node answers at {address}")), "{err}");
 
@@ -80,12 +82,7 @@ fn connect_takes_an_address_alone_and_keeps_trying() {
 #[test]
 fn a_node_that_names_lists_is_attached_to_by_its_name() {
     let home = Home::new();
-    // The port mapper also uses the port below its own.
-    let mapper = std::iter::repeat_with(|| {
-        let address = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
-        TcpListener::bind((address.ip(), address.port() - 1)).map(|_| address.to_string())
-    });
-    let mapper = mapper.flatten().next().unwrap();
+    let mapper = ports::free_address().to_string();
     let mut shop = home.shell("shop@h1", "");
     shop.env("STARLINGS_NAMES", &mapper);
     let _shop = Running::start(shop);

@@ -2,10 +2,12 @@
 
 pub mod binary;
 pub mod faults;
+mod ports;
 pub mod shop;
 mod skipping;
 pub mod teller;
 
+pub use ports::free_address;
 pub use skipping::skip;
 use starlings_testing::World;
 

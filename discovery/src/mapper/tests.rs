@@ -1,18 +1,17 @@
 //! Tests of nodes that register with each other on a port that only the test uses.
 
-use std::net::TcpListener as Bound;
+#[expect(unreachable_pub, reason = "the tests of other packages export it")]
+#[path = "../../../tests/src/ports.rs"]
+mod ports;
 
 use starlings_runtime::Incarnation;
 use starlings_transport::Cookie;
 use tokio::io::AsyncWriteExt as _;
 
+use self::ports::free_address;
 use super::*;
 
 const DEADLINE: Duration = Duration::from_secs(60);
-
-fn place() -> SocketAddr {
-    Bound::bind("127.0.0.1:0").unwrap().local_addr().unwrap()
-}
 
 fn node(name: &str, incarnation: u64) -> NodeInstance {
     let node = format!("{name}@localhost").parse().unwrap();
@@ -69,7 +68,7 @@ async fn until_names(place: SocketAddr, names: &[&str]) {
 /// Goal: whichever node exits, the names of the remaining nodes are still served.
 #[tokio::test]
 async fn another_node_takes_over() {
-    let place = place();
+    let place = free_address();
     let names = ["a", "b", "c", "d"];
     let mut nodes: Vec<_> = names.iter().map(|name| start(mapper(place, 1, name))).collect();
     until_names(place, &["a:1", "b:1", "c:1", "d:1"]).await;
@@ -86,7 +85,7 @@ async fn another_node_takes_over() {
 /// Goal: if two processes have the same name, lookups find the later one. Each cluster has its own namespace.
 #[tokio::test]
 async fn the_later_process_has_the_name() {
-    let place = place();
+    let place = free_address();
     let first = start(mapper(place, 1, "a"));
     until_names(place, &["a:1"]).await;
     let later = Mapper::new(place, cluster(1), &node("a", 2), Some("later:1".to_owned()));
@@ -112,7 +111,7 @@ async fn register(place: SocketAddr, request: Request) -> TcpStream {
 /// first release, and once with a MAC made from another cookie.
 #[tokio::test]
 async fn a_name_without_the_cookie_leads_nowhere() {
-    let place = place();
+    let place = free_address();
     let serves = start(mapper(place, 1, "a"));
     until_names(place, &["a:1"]).await;
     let named = |cookie| NamedNode {
@@ -148,7 +147,7 @@ async fn a_name_without_the_cookie_leads_nowhere() {
 /// connections for that process, but nothing answers them.
 #[tokio::test]
 async fn a_server_that_hangs_hides_nobody() {
-    let place = place();
+    let place = free_address();
     let _hangs = Bound::bind(place).unwrap();
     let nodes = ["a", "b", "c"].map(|name| start(mapper(place, 1, name)));
     let asks = asks(place);
@@ -164,7 +163,7 @@ async fn a_server_that_hangs_hides_nobody() {
 /// node that has authenticated.
 #[tokio::test]
 async fn a_node_gets_in_when_unauthenticated_connections_fill_the_handshake_limit() {
-    let place = place();
+    let place = free_address();
     let listener = TcpListener::bind(place).await.unwrap();
     let serves = mapper(place, 1, "a");
     let server = Server::new(serves.me().unwrap(), cluster(1).1);
@@ -194,7 +193,7 @@ async fn a_node_gets_in_when_unauthenticated_connections_fill_the_handshake_limi
 /// Goal: a node can find others and be found, even if a node of the first release serves the names.
 #[tokio::test]
 async fn a_server_of_the_first_release_is_used() {
-    let place = place();
+    let place = free_address();
     let listener = TcpListener::bind(place).await.unwrap();
     let held = Arc::new(Mutex::new(Vec::new()));
     let serving = tokio::spawn({
@@ -229,7 +228,7 @@ async fn a_server_of_the_first_release_is_used() {
 /// Goal: invalid bytes close the connection that sent them, and affect nothing else.
 #[tokio::test]
 async fn bytes_that_are_no_message_are_refused() {
-    let place = place();
+    let place = free_address();
     let node = start(mapper(place, 1, "a"));
     until_names(place, &["a:1"]).await;
     for bytes in

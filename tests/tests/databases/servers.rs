@@ -1,13 +1,14 @@
 //! Servers on the loopback interface, which are killed when they are dropped.
 
 use std::fs;
-use std::net::{SocketAddr, TcpListener};
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
 use parking_lot::Mutex;
 use starlings::until;
 use starlings_postgres::Postgres;
+pub(crate) use starlings_tests::free_address;
 use starlings_tests::skip;
 use tempfile::TempDir;
 use tokio_postgres::{Client, NoTls};
@@ -207,10 +208,6 @@ fn find(program: &str) -> Option<PathBuf> {
         skip(format!("the program {program} is not installed"));
     }
     found
-}
-
-pub(crate) fn free_address() -> SocketAddr {
-    TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap()
 }
 
 /// PostgreSQL and PgBouncer refuse to run as root.

@@ -1,6 +1,6 @@
 //! A cluster that changes its cookie.
 
-use std::net::{SocketAddr, TcpListener};
+use std::net::SocketAddr;
 
 use starlings::prelude::*;
 use starlings::until;
@@ -25,7 +25,7 @@ async fn are_one(nodes: &[Node]) {
 /// Goal: three rolling restarts rotate a cluster's cookie without splitting the cluster.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_cluster_changes_its_cookie_and_stays_one() {
-    let names = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
+    let names = starlings_tests::free_address();
     let mut nodes = Vec::new();
     for name in ["a@localhost", "b@localhost", "c@localhost"] {
         nodes.push(start(name, names, &[OLD]).await);

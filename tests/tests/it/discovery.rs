@@ -1,6 +1,5 @@
 //! Discovery, mostly tested with nodes in separate processes.
 
-use std::net::TcpListener;
 use std::process::{Command, Stdio};
 
 use serde_json::json;
@@ -20,7 +19,7 @@ mod readiness;
 
 /// A port that nobody listens on.
 fn free() -> String {
-    TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().to_string()
+    starlings_tests::free_address().to_string()
 }
 
 fn start(name: &str, options: &[&str], names: &str) -> Shell {

@@ -110,10 +110,7 @@ async fn a_node_that_does_not_listen_dials_those_that_come_later() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_behind_a_wildcard_address_is_found_where_it_says() {
     let (b, c) = (start("b@localhost").await, start("c@localhost").await);
-    let port = {
-        let free = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-        free.local_addr().unwrap().port()
-    };
+    let port = starlings_tests::free_address().port();
     let a = builder("a@localhost").listen(format!("0.0.0.0:{port}"));
     let a = a.advertise(format!("localhost:{port}")).start().await.unwrap();
     connect(&a, &b).await;

@@ -1,7 +1,6 @@
 //! The service of `examples/service.rs`, run as `examples/README.md` says: two processes, of which one is killed.
 
 use std::io::{BufRead as _, BufReader};
-use std::net::TcpListener;
 use std::process::{Child, Command, Stdio};
 use std::sync::mpsc::{Receiver, channel};
 
@@ -62,9 +61,7 @@ impl Drop for Shop {
 }
 
 fn free_port() -> u16 {
-    // Building the example takes a while, during which another test could take the port.
-    example("service");
-    TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port()
+    starlings_tests::free_address().port()
 }
 
 /// Goal: the example behaves as documented.

@@ -134,8 +134,8 @@ impl Pods {
         let others = (0..3).filter(|other| *other != pod);
         let places: Vec<_> =
             others.clone().map(|other| &*self.cables[pod][other].address).collect();
-        let listeners = [(); 3].map(|()| TcpListener::bind("127.0.0.1:0").unwrap());
-        let [listen, observer, http] = listeners.map(|it| it.local_addr().unwrap().to_string());
+        let [listen, observer, http] =
+            [(); 3].map(|()| starlings_tests::free_address().to_string());
         std::fs::create_dir_all(self.folder.path().join(pod.to_string())).unwrap();
         let variables = [
             ("NODE", &*spec("STARLINGS_NODE", "value").replace("$(POD)", &format!("shop-{pod}"))),

@@ -54,7 +54,7 @@ fn counts_follow_what_happens_and_outlive_their_sessions() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn prometheus_takes_the_metrics_the_rules_and_the_queries_of_the_dashboard() {
     // No server listens there, so the store is down.
-    let closed = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
+    let closed = starlings_tests::free_address();
     let store = starlings_postgres::Postgres::new(&format!("postgres://{closed}/shop")).unwrap();
     let node = Node::builder("a@h").store(store).start().await.unwrap();
     for name in

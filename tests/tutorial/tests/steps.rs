@@ -2,9 +2,12 @@
 //!
 //! Step 3 is only compiled, because its port is fixed; step 4 serves the same route.
 
+#[path = "../../src/ports.rs"]
+mod ports;
+
 use std::cell::{Cell, RefCell};
 use std::io::{self, Read as _, Write as _};
-use std::net::{TcpListener, TcpStream};
+use std::net::TcpStream;
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
@@ -37,7 +40,7 @@ impl Project {
         Self {
             program,
             folder: TempDir::new().unwrap(),
-            names_port: free_port(),
+            names_port: ports::free_address().port(),
             has_voters: false,
         }
     }
@@ -47,7 +50,7 @@ impl Project {
     }
 
     async fn start(&self, name: &'static str) -> Shop {
-        let port = free_port();
+        let port = ports::free_address().port();
         let mut command = Command::new(self.program);
         if self.has_voters {
             std::fs::create_dir_all(self.folder.path().join(name)).unwrap();
@@ -116,10 +119,6 @@ impl Drop for Shop {
 fn exported(index: usize) -> impl Iterator<Item = (&'static str, &'static str)> {
     let mut lines = PAGE.lines().filter_map(|line| line.strip_prefix("export "));
     lines.nth(index).unwrap().split(' ').map(|word| word.split_once('=').unwrap())
-}
-
-fn free_port() -> u16 {
-    TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port()
 }
 
 /// Checks that a program prints these lines, apart from its log, and that the page shows them.

@@ -1,7 +1,6 @@
 //! Three processes of the program, in a folder and on ports of their own.
 
 use std::fs::{self, File};
-use std::net::TcpListener;
 use std::process::{Command, Stdio};
 
 use auction::local::LocalCluster;
@@ -18,10 +17,9 @@ pub struct Cluster {
 }
 
 impl Cluster {
-    /// Starts no process yet. The ports are below those that the system assigns, so they stay free during a restart.
+    /// Starts no process yet.
     pub fn new(postgres: Option<String>) -> Self {
-        let is_free = |port| TcpListener::bind(("127.0.0.1", port)).is_ok();
-        let port = until(|| rand::random_range(10_000..30_000), |at| (*at..at + 9).all(is_free));
+        let port = crate::free_address().port();
         Self { processes: Default::default(), postgres, port, folder: TempDir::new().unwrap() }
     }
 

@@ -4,7 +4,7 @@
 
 #![cfg(unix)]
 
-// The shared helpers call `starlings_tests::skip`.
+// The shared helpers call `skip` and `free_address` of `starlings_tests`.
 extern crate self as starlings_tests;
 
 #[expect(dead_code, reason = "the observer's tests use the rest")]
@@ -12,6 +12,8 @@ extern crate self as starlings_tests;
 mod browser;
 #[path = "../../../../tests/tests/observer/http.rs"]
 mod http;
+#[path = "../../../../tests/src/ports.rs"]
+mod ports;
 #[expect(dead_code, reason = "the observer's tests use the rest")]
 #[path = "../../../../tests/tests/observer/programs.rs"]
 mod programs;
@@ -30,5 +32,6 @@ mod page;
 mod requests;
 mod tab;
 
+use ports::free_address;
 use programs::{self as common, DEADLINE, has, until};
 use skipping::skip;

@@ -261,11 +261,11 @@ async fn hundreds_of_failed_connects_leave_nothing() {
     for net in Net::all() {
         let a = Node::start(&net, "a").await;
         let b = Node::start(&net, "b").await;
+        // A socket that is bound but does not listen refuses connections, and keeps its port from other tests.
+        let socket = tokio::net::TcpSocket::new_v4().unwrap();
+        socket.bind(([127, 0, 0, 1], 0).into()).unwrap();
         let nobody = match &net {
-            Net::Tcp => {
-                let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-                listener.local_addr().unwrap().to_string()
-            }
+            Net::Tcp => socket.local_addr().unwrap().to_string(),
             Net::Memory(_) => "memory:nobody".to_owned(),
         };
         let connects = (0..256).map(|n| {

@@ -108,7 +108,10 @@ async fn proxies_that_say_no_are_quoted() {
             other => panic!("{answer}: {other:?}"),
         }
     }
-    let nobody = TcpListener::bind("127.0.0.1:0").await.unwrap().local_addr().unwrap();
+    // A socket that is bound but does not listen refuses connections, and keeps its port from other tests.
+    let socket = tokio::net::TcpSocket::new_v4().unwrap();
+    socket.bind(([127, 0, 0, 1], 0).into()).unwrap();
+    let nobody = socket.local_addr().unwrap();
     let refused = within(WebSocketPipe::new().proxy(nobody.to_string()).dial(target)).await;
     assert!(matches!(refused, Err(DialError::Unreachable(_))), "{refused:?}");
     let refused = WebSocketPipe::new().proxy("http://proxy/").dial(target).await;
