@@ -46,10 +46,13 @@ const RANDOM: u8 = 2;
 /// unless [`TRACE_TARGET`](crate::TRACE_TARGET) is enabled at the level `TRACE`.
 ///
 /// The program must use version 0.33 of `opentelemetry`, as `tracing-opentelemetry` 0.34 does, and must not switch off
-/// that layer's context activation.
+/// that layer's context activation. The filter should be global, as in `registry().with(filter).with(layer)`. A layer
+/// without a filter enables `TRACE`, and so exports the nodes' own traffic. If the filters of two layers disagree on
+/// that level, `tracing-subscriber` loses some spans and events.
 ///
-/// A timer, job or reminder that is set within a trace belongs to it, even if its handler sets the next one. Only cron
-/// jobs and periodic reminders begin a trace for each attempt.
+/// A timer, job or reminder that is set within a trace belongs to it, even if its handler sets the next one. So does a
+/// task for as long as it runs: give each round of an endless loop a span with `parent: None`. Cron jobs and periodic
+/// reminders begin a trace for each attempt. Periodic timers and the items of a stream continue no trace.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
 pub struct TraceContext {
     /// The upper half of the trace id.
