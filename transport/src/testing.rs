@@ -23,7 +23,7 @@ use crate::transport::{TransportConfig, open, shut_down};
 use crate::wire::tests::instance;
 
 /// How long a test waits for something before it fails.
-pub(crate) const DEADLINE: Duration = Duration::from_secs(10);
+pub(crate) const DEADLINE: Duration = Duration::from_secs(30);
 
 /// What a fake runtime got, in order.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -74,7 +74,7 @@ async fn what_is_too_large_for_another_node_is_a_typed_error_of_its_sender() {
         Err(CallError::TooLarge { bytes, bytes_max }) if is_too_large(bytes, bytes_max) => {}
         other => panic!("a call: {other:?}"),
     }
-    match store.swap(zeros(1), ENVELOPE_BYTES_MAX).await {
+    match store.swap(zeros(1), ENVELOPE_BYTES_MAX).timeout(DEADLINE).await {
         Err(CallError::BadMessage(why)) if why.starts_with("cannot send the reply") => {}
         other => panic!("a reply: {other:?}"),
     }
@@ -82,7 +82,7 @@ async fn what_is_too_large_for_another_node_is_a_typed_error_of_its_sender() {
         Err(SpawnError::BadArguments(_)) => {}
         other => panic!("a spawn: {other:?}"),
     }
-    match a.on(b.name()).run(remote_zeros, ENVELOPE_BYTES_MAX).await {
+    match a.on(b.name()).run(remote_zeros, ENVELOPE_BYTES_MAX).timeout(DEADLINE).await {
         Err(RunError::BadOutput(_)) => {}
         other => panic!("a remote function call: {:?}", other.map(|bytes| bytes.len())),
     }
@@ -105,16 +105,17 @@ async fn a_long_answer_is_whole_or_unseen() {
     let store = a.on(b.name()).spawn::<Store>(zeros(0)).await.unwrap();
     let mut caught = 0;
     for round in 1..=20 {
-        let mut late = pin!(store.swap(zeros(0), LONG).send());
+        let mut late = pin!(store.swap(zeros(0), LONG).timeout(DEADLINE).send());
         // The large reply gets further in each round, while the replies to other calls overtake it.
         for _ in 1..round {
-            assert_eq!(a.on(b.name()).run(remote_zeros, 1).await, Ok(zeros(1)));
+            let small = a.on(b.name()).run(remote_zeros, 1).timeout(DEADLINE).await;
+            assert_eq!(small, Ok(zeros(1)));
         }
         let poll = late.as_mut().poll(&mut Context::from_waker(Waker::noop()));
         caught += u32::from(poll.is_pending());
-        late.set(store.swap(zeros(0), round).send());
+        late.set(store.swap(zeros(0), round).timeout(DEADLINE).send());
         assert_eq!(late.await, Ok(zeros(round)));
     }
     assert!(caught > 1, "too few large replies were in transit when their caller gave up");
-    assert_eq!(store.swap(zeros(0), LONG).await, Ok(zeros(LONG)));
+    assert_eq!(store.swap(zeros(0), LONG).timeout(DEADLINE).await, Ok(zeros(LONG)));
 }

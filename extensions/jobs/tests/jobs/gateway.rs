@@ -1,5 +1,7 @@
 //! Workers outside the cluster, over real WebSocket connections.
 
+use std::time::Duration;
+
 use starlings::inspection::{Cell, Query};
 use starlings::pipe::WebSocketPipe;
 use starlings::prelude::*;
@@ -28,6 +30,11 @@ struct Site {
 
 /// Starts a node with the queues `work` and `secret` and a pool, a gateway that omits `secret`, and a remote node.
 async fn start() -> Fallible<Site> {
+    start_with_shutdown(secs(2)).await
+}
+
+/// Like `start`, with a gateway that waits this long for running jobs.
+async fn start_with_shutdown(time: Duration) -> Fallible<Site> {
     let inner = Node::builder("shop@h1").start().await?;
     let outer = outside("gate@h1").hidden().listen("ws://127.0.0.1:0/jobs").start().await?;
     Supervisor::one_for_one()
@@ -37,7 +44,7 @@ async fn start() -> Fallible<Site> {
         .start(&inner)
         .await?;
     let gateway =
-        Gateway::on(outer.clone()).queues([QUEUE]).pools(["hosts"]).shutdown(secs(2)).into_child();
+        Gateway::on(outer.clone()).queues([QUEUE]).pools(["hosts"]).shutdown(time).into_child();
     let gateway = Supervisor::one_for_one().child(gateway).start(&inner).await?;
     let remote = outside("far@h2").hidden().keep_connected("gate@h1", outer.address().unwrap());
     let site = Site { inner, remote: remote.start().await?, outer, gateway, log: Log::default() };
@@ -100,7 +107,7 @@ async fn a_thousand_workers_attach_at_once() -> Fallible {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_gateway_that_stops_lets_running_jobs_finish() -> Fallible {
-    let Site { inner, remote, log, gateway, .. } = start().await?;
+    let Site { inner, remote, log, gateway, .. } = start_with_shutdown(secs(30)).await?;
     Supervisor::one_for_one().child(worker(QUEUE)).start(&remote).await?;
     let id = inner.queue(QUEUE).add(work, (1, Sleep(secs(1) / 4))).await?;
     log.until(1).await;

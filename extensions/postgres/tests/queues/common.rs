@@ -45,9 +45,14 @@ pub(crate) async fn start(name: &str, server: &PostgresServer) -> Fallible<Node>
 
 /// Starts the queue, and a worker with one slot.
 pub(crate) async fn serve(node: &Node) -> Fallible<Attempts> {
+    serve_with(node, Worker::of(QUEUE)).await
+}
+
+/// Like `serve`, with the other settings of this worker.
+pub(crate) async fn serve_with(node: &Node, worker: Worker) -> Fallible<Attempts> {
     let (sender, attempts) = channel::<Attempt>(64);
     node.extension(|| sender);
-    let worker = Worker::of(QUEUE).job(shown).slots(1).into_child();
+    let worker = worker.job(shown).slots(1).into_child();
     Supervisor::one_for_one()
         .child(Queue::new(QUEUE).into_child())
         .child(worker)

@@ -3,7 +3,7 @@
 use starlings::until;
 use starlings_jobs::prelude::*;
 
-use crate::common::{DEADLINE, Fallible, QUEUE, serve, shown, start};
+use crate::common::{DEADLINE, Fallible, QUEUE, serve, serve_with, shown, start};
 use crate::servers::PostgresServer;
 
 /// The first byte of a head is its epoch.
@@ -13,7 +13,8 @@ const EPOCH: &str = "select get_byte(head, 0)::bigint from starlings.queues";
 async fn a_second_instance_of_one_name_waits_until_the_first_has_finished_its_jobs() -> Fallible {
     let Some(server) = PostgresServer::start().await else { return Ok(()) };
     let (old, new) = (start("a@test", &server).await?, start("a@test", &server).await?);
-    let mut on_old = serve(&old).await?;
+    // The job must outlast two renewals, which take 4 s of the default 5 s.
+    let mut on_old = serve_with(&old, Worker::of(QUEUE).shutdown(DEADLINE)).await?;
     old.queue(QUEUE).add(shown, ()).await?;
     let running = on_old.next().await?;
     let mut on_new = serve(&new).await?;

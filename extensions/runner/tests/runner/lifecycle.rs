@@ -195,7 +195,7 @@ async fn a_program_that_ignores_stop_is_never_ready_and_is_cut_off() {
 #[tokio::test]
 async fn a_stream_of_events_does_not_keep_the_node_from_shutting_down() {
     let mut service = Service::new("serves");
-    service.start(&[SHORT_GRACE]).ready().await;
+    service.start(&[SHORT_GRACE, MEMORY]).ready().await;
     let mut events = send(service.http, "GET /events").await.unwrap();
     events.read_u8().await.unwrap();
     service.stop().await;
@@ -205,7 +205,7 @@ async fn a_stream_of_events_does_not_keep_the_node_from_shutting_down() {
 #[ignore = "second stage"]
 async fn a_shutdown_that_is_cut_off_fails() {
     let mut service = Service::new("stubborn");
-    service.start(&[("GRACE_PERIOD", "20")]).ready().await;
+    service.start(&[("GRACE_PERIOD", "20"), MEMORY]).ready().await;
     service.signal("TERM").await;
     service.exits(1, "the shutdown was cut off in the phase").await;
 }

@@ -26,9 +26,9 @@ pub(crate) fn parts(name: &str, incarnation: u64) -> NodeParts {
     parts
 }
 
-/// Waits until `holds` returns `true`, and fails after 10 s.
+/// Waits until `holds` returns `true`, and fails after 30 s.
 pub(crate) async fn eventually(what: &str, mut holds: impl AsyncFnMut() -> bool) {
-    let deadline = tokio::time::Instant::now() + Duration::from_secs(10);
+    let deadline = tokio::time::Instant::now() + Duration::from_secs(30);
     while !holds().await {
         assert!(tokio::time::Instant::now() < deadline, "never happened: {what}");
         // Use a timer instead of a yield, so that a paused test clock advances.

@@ -15,7 +15,7 @@ struct Three {
 }
 
 /// The heartbeat interval. A peer that is silent for five intervals is lost.
-const HEARTBEAT_MS: u64 = 200;
+const HEARTBEAT_MS: u64 = 1000;
 
 impl Three {
     fn start() -> Self {

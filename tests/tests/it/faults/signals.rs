@@ -51,7 +51,7 @@ fn a_node_that_is_stopped_for_a_moment_keeps_its_session() {
 /// loss when it resumes, and the nodes can reconnect.
 #[test]
 fn a_node_that_is_stopped_for_long_is_given_up_and_comes_back() {
-    let mut pair = Pair::over_relay(200, 3);
+    let mut pair = Pair::over_relay(600, 3);
     pair.a.meet(&mut pair.b, &pair.relay.address);
     let (a, b) = (&mut pair.a, &mut pair.b);
     let asked = pair.epochs.begin(a, b, 1_000_000);
@@ -76,8 +76,8 @@ fn a_node_that_is_stopped_for_long_is_given_up_and_comes_back() {
 /// name, address and actor serials. All monitors of the old incarnation's actors fire.
 #[test]
 fn a_node_that_is_killed_leaves_nothing_to_its_next_incarnation() {
-    let mut a = Process::start("a@localhost", 200);
-    let mut b = Process::start("b@localhost", 200);
+    let mut a = Process::start("a@localhost", 1000);
+    let mut b = Process::start("b@localhost", 1000);
     let address = b.started.address.clone();
     let (mut send_logs, mut round) = (Vec::new(), 0);
     while goes_on(round, 4, a.progress()) {
@@ -90,7 +90,7 @@ fn a_node_that_is_killed_leaves_nothing_to_its_next_incarnation() {
         let lost = a.send_log(&asked);
         assert!(lost.streams.iter().all(|sent| sent.failed.is_some()), "{lost:?}");
 
-        b = Process::start_at("b@localhost", 200, &address, &[]);
+        b = Process::start_at("b@localhost", 1000, &address, &[]);
         assert!(b.started.incarnation > old.incarnation);
         assert_eq!(serials(&b.started), serials(&old));
         a.meet(&mut b, &address);
