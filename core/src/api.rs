@@ -541,7 +541,6 @@ pub mod tables {
 /// | `events`, `totals` | recent event, newest first; kind of event since the node started |
 /// | `sessions`, `lanes` | peer; kind of connection, summed over all sessions since the node started |
 /// | `names`, `groups`, `caches`, `services` | cluster or local name; process group; open cache; internal service |
-/// | `readiness` | node on which `check_working` has been called |
 /// | `keyed` | keyed actor type that the node hosts |
 /// | `voters`, `raft` | replica or listed voter of the tables; node that uses tables |
 /// | `tables`, `locks` | table, including the internal `starlings.*`; locked key or strong name, at most 10,000 of a database |

@@ -388,7 +388,7 @@ impl NodeBuilder {
     /// - **Finish.** The node handles the messages, calls and remote functions that it has already received.
     /// - **Hand over.** Its actors leave the groups that have members elsewhere. Its keyed actors move, a few shards at a
     ///   time, and each serves until its shard moves. The node still accepts all calls.
-    /// - **Wait for jobs.** Pools move. Running jobs and pool calls may continue until 2 s of `time` are left.
+    /// - **Wait for jobs.** Pools move. Running jobs and pool calls may continue until 5 s are left, or half of a short `time`.
     /// - **Refuse.** New calls from other nodes fail with `NoProc`, even a call back from a node that an unfinished handler
     ///   has called. Singletons with a standby keep accepting calls, and are drained last.
     /// - **Stop.** The remaining actors stop. Children on other nodes are drained within their shutdown times. Casts by pid

@@ -14,13 +14,13 @@ pub trait CheckWorking {
     ///
     /// - joined a peer and received the data of its peers, if it has a `keep_connected` peer or a gossip seed, or discovery has
     ///   found an address or has failed;
-    /// - joined at least as many peers as have refused it;
-    /// - the database and the Raft group of at least half of its peers, not counting those that this check holds back;
+    /// - joined at least as many peers as are refusing it;
+    /// - the database and the Raft group of a majority of the connected nodes, counting itself, so both sides of a tie wait;
     /// - with a database, reached it, and found that its settings allow saved state;
     /// - with voters, reached a quorum, and an up-to-date replica. A restarted voter must vote again, and a listed node that
     ///   is not a voter yet must be connected, unless all connected replicas list it too.
     ///
-    /// A refusal or a difference in stores still counts after the peer has left, until another peer agrees with this node or this
+    /// A difference in stores still counts after the peer has left, until another peer agrees with this node or this
     /// node restarts. Each new cause is logged. With gossip, the check connects to every member.
     ///
     /// From then on, it fails only for the node's own faults: those of `Tables::check_ready`, and the loss of its replica. A

@@ -1,8 +1,18 @@
-# The program shop.rs on Postgres, through which the pods also find each other. Use it instead of shop.yaml.
+# The program shop.rs on Postgres. Use it instead of shop.yaml.
 # Before the first start, create the secrets, and allow an empty database until tomorrow:
 #   kubectl create secret generic shop --from-literal=cookie="$(openssl rand -hex 32)" \
 #       --from-literal=store='postgres://shop:PASSWORD@db/shop?sslmode=verify-full' \
 #       --from-literal=create-until="$(date -u -d tomorrow +%F)"
+apiVersion: v1
+kind: Service
+metadata: {name: shop}
+spec:
+  # The pods could meet through the database, but one with a wrong database would then find no peer, and become ready.
+  clusterIP: None
+  publishNotReadyAddresses: true
+  selector: {app: shop}
+  ports: [{name: starlings, port: 4040}]
+---
 apiVersion: v1
 kind: Service
 metadata: {name: shop-http}
@@ -15,7 +25,7 @@ kind: Deployment
 metadata: {name: shop}
 spec:
   replicas: 3
-  # An old pod stops only once a new one is ready, so a wrong setting replaces none.
+  # An old pod stops only once a new one is ready, so a pod that cannot join them replaces none.
   strategy: {rollingUpdate: {maxSurge: 1, maxUnavailable: 0}}
   selector: {matchLabels: {app: shop}}
   template:
@@ -37,6 +47,7 @@ spec:
             - {name: POD_IP, valueFrom: {fieldRef: {fieldPath: status.podIP}}}
             - {name: STARLINGS_NODE, value: "shop@$(POD)"}
             - {name: STARLINGS_ADVERTISE, value: "$(POD_IP):4040"}
+            - {name: STARLINGS_DISCOVER, value: "dns:shop:4040"}
             - {name: STARLINGS_STORE, valueFrom: {secretKeyRef: {name: shop, key: store}}}
             - {name: STARLINGS_LISTEN, value: "0.0.0.0:4040"}
             - {name: STARLINGS_COOKIE_FILE, value: /run/secrets/shop/cookie}

@@ -45,6 +45,8 @@ spec:
       containers:
         - name: shop
           image: shop:1
+          # With a wrong folder or a missing mount, the pod then fails, instead of keeping its tables in the container.
+          securityContext: {readOnlyRootFilesystem: true}
           ports:
             - {name: starlings, containerPort: 4040}
             - {name: observer, containerPort: 9911}

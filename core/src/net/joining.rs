@@ -11,12 +11,9 @@ pub(super) struct KnownPeers(pub(super) Vec<(String, Option<NodeId>)>);
 
 /// Fails if the node has joined no peer, although it knows of one or cannot tell.
 ///
-/// The strict check passes `most_refusals`, and also fails until the node has joined as many peers as have ever refused it at one
-/// time. Several new nodes with the same wrong cookie join each other, and a peer's departure proves nothing.
-pub(crate) fn check(
-    node: &Node,
-    most_refusals: Option<&mut Vec<NotWorking>>,
-) -> Result<(), NotWorking> {
+/// The strict check also fails while more peers refuse the node than it has joined, because several new nodes with the same
+/// wrong cookie join each other.
+pub(crate) fn check(node: &Node, is_strict: bool) -> Result<(), NotWorking> {
     let Some(transport) = super::transport(node) else { return Ok(()) };
     let (kept, strategies) = (node.find_extension::<KnownPeers>(), super::discovery::report(node));
     let found = strategies.iter().map(|it| &it.places).chain(kept.as_deref().map(|it| &it.0));
@@ -29,17 +26,11 @@ pub(crate) fn check(
         let (why, address) = (transport.refusal(address)?, Escaped(address));
         Some(NotWorkingKind::Refused.because(format_args!("the peer at {address} has refused this node ({}): give both the same cookie and TLS settings, and compatible releases", Escaped(&why))))
     };
-    let refusals: Vec<_> = missing.keys().filter_map(refusal).collect();
-    let refusal = match most_refusals {
-        Some(most) if most.len() > refusals.len() => most.get(joined),
-        Some(most) => {
-            *most = refusals;
-            most.get(joined)
-        }
-        // Gossip needs no session.
-        None if joined > 0 || !transport.members().is_empty() => return Ok(()),
-        None => refusals.first(),
-    };
+    // Gossip needs no session.
+    if !is_strict && (joined > 0 || !transport.members().is_empty()) {
+        return Ok(());
+    }
+    let refusal = missing.keys().filter_map(refusal).nth(joined);
     let silent = missing.keys().next().map(|address| format!("no peer answers at {address}"));
     let why = silent.or_else(|| strategies.iter().find_map(|it| it.error.clone()));
     let alone = why.filter(|_| joined == 0).map(|why| {
@@ -48,5 +39,5 @@ pub(crate) fn check(
             Escaped(&why)
         ))
     });
-    refusal.cloned().or(alone).map_or(Ok(()), Err)
+    refusal.or(alone).map_or(Ok(()), Err)
 }

@@ -4,7 +4,6 @@ use std::fmt::Display;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use starlings_replication::Reports;
 use starlings_runtime::Node;
 #[cfg(feature = "tables")]
 use starlings_tables::Tables;
@@ -56,17 +55,10 @@ pub(super) fn check(node: &Node) -> Outcome {
 
 /// Stops at the first success, which therefore stays the latest outcome.
 async fn drive_examinations(node: Node, outcomes: watch::Sender<Outcome>) {
-    // The peers read this report before they compare their stores with this node's.
-    let latest = outcomes.subscribe();
-    Reports::of(&node).add("readiness", &["is_held_back"], move |_, mut rows| {
-        rows.push([latest.borrow().is_err().into()]);
-        std::future::ready(rows)
-    });
-    let mut most_refusals = Vec::new();
     while !node.is_leaving() && outcomes.borrow().is_err() {
         #[cfg(feature = "net")]
         crate::net::meet_gossip_members(&node).await;
-        let outcome = check_peers(&node, Some(&mut most_refusals));
+        let outcome = check_peers(&node, true);
         #[cfg(feature = "tables")]
         let outcome = match outcome {
             Ok(()) => Tables::of(&node).try_store().await.map_err(store),
@@ -82,17 +74,17 @@ fn store(why: impl Display) -> NotWorking {
     NotWorkingKind::Store.because(format_args!("the store is not ready: {why}"))
 }
 
-/// Checks that the node has joined its peers, and has their data. The observer's readiness probe passes `None`, with which
+/// Checks that the node has joined its peers, and has their data. The observer's readiness probe is not strict, so for it
 /// one peer is enough, however many refuse the node.
 ///
 /// # Errors
 /// `Refused`, `Alone` or `Starting`.
 #[cfg_attr(not(feature = "net"), expect(unused_variables, reason = "the node has no peers"))]
-pub fn check_peers(node: &Node, most_refusals: Option<&mut Vec<NotWorking>>) -> Outcome {
+pub fn check_peers(node: &Node, is_strict: bool) -> Outcome {
     // Asked twice, because the search may end, or a peer may connect, while the peers are counted.
     let had_data = has_peer_data(node);
     #[cfg(feature = "net")]
-    crate::net::joining::check(node, most_refusals)?;
+    crate::net::joining::check(node, is_strict)?;
     let has_data = had_data && has_peer_data(node);
     has_data.then_some(()).ok_or_else(|| NotWorkingKind::Starting.because(STARTING))
 }

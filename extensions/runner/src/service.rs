@@ -51,13 +51,14 @@ pub(crate) async fn run<F: Future<Output = ()>>(
     let mut has_work = false;
     let life = AssertUnwindSafe(async {
         let probes = service.start_probes().await?;
+        let address = settings.value("ADVERTISE");
         let top = tokio::select! {
             () = process.stopping() => {
                 let waiting = node.check_working().err().map(tracing::field::display);
                 tracing::info!(waiting, "a signal has ended the start");
                 return Ok(());
             }
-            top = async { migration.await?; runner.start_tree(&node, may_create).await } => top?,
+            top = async { migration.await?; runner.start_tree(&node, address, may_create).await } => top?,
         };
         has_work = true;
         tokio::select! {

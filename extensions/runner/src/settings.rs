@@ -28,6 +28,9 @@ pub(crate) const TLS_FILES: [&str; 3] = ["TLS_CERT_FILE", "TLS_KEY_FILE", "TLS_C
 /// `CREATE_UNTIL` is a date in UTC, at most a week ahead, and applies to processes that start on or before that day. A voter
 /// whose folder is empty needs it only if no other voter has the tables. The runner reloads the TLS files every 10 s, and
 /// refuses a folder that has another file whose name ends in `.tables`.
+///
+/// A service starts only once its node reaches itself at `ADVERTISE`. Behind NAT, that needs hairpinning, or a host name that
+/// resolves locally to the node.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Settings {
     /// By name without the prefix, in their clean form and with their defaults. `TABLES` is set if the node has any.
@@ -148,6 +151,8 @@ impl Settings {
             "VOTERS must list each node once, by a name such as shop@h1"
         } else if ![0, 1, 3, 5, 7].contains(&voters.len()) {
             "VOTERS must list 1, 3, 5 or 7 nodes, because a quorum is a majority of them"
+        } else if voters.len() > 1 && tables == Some("memory") {
+            "VOTERS lists several nodes, so the tables must be in a folder: in `memory`, a restart of all would lose them"
         } else if node.is_some_and(|node| is_listed(node) && !voters.contains(&node)) {
             "VOTERS must have this node's name in the same letter case as STARLINGS_NODE"
         } else if !self.has_peers() && voters.iter().any(|voter| Some(*voter) != node) {

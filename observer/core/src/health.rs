@@ -165,7 +165,7 @@ impl Health {
             .map_err(|why| format!("the tables are not ready: {why}"))?;
         if !self.has_joined.load(Ordering::Relaxed) {
             let may_wait = self.started.lock().is_some_and(|at| at.elapsed() < SHARED_WAIT_MAX);
-            match starlings_core::nodes::check_peers(&self.node, None) {
+            match starlings_core::nodes::check_peers(&self.node, false) {
                 Err(why) if may_wait || why.kind() == NotWorkingKind::Refused => {
                     return Err(why.to_string());
                 }

@@ -57,7 +57,7 @@ fn ask_new_peers(tables: &Tables) {
                 continue;
             }
             let store = store_of(node, &peer.node).await;
-            if !matches!(store, PeerStore::HeldBack | PeerStore::Unknown) {
+            if store != PeerStore::Unknown {
                 answers.has_store.lock().insert(peer, store != PeerStore::None);
             }
         }

@@ -25,8 +25,6 @@ pub(super) enum PeerStore {
     },
     /// The peer has a store, but its database has not answered.
     Down,
-    /// The peer has not passed its `check_working`, so its store may be the wrong one.
-    HeldBack,
     /// The peer has not answered.
     Unknown,
 }
@@ -44,7 +42,7 @@ impl Database {
             let agrees = |store: &PeerStore| match store {
                 PeerStore::None => true,
                 PeerStore::Up { id } => own.as_ref() == Some(id),
-                PeerStore::Down | PeerStore::HeldBack | PeerStore::Unknown => false,
+                PeerStore::Down | PeerStore::Unknown => false,
             };
             let peers = connected_peers(node);
             let due = turn.checked_rem(peers.len()).and_then(|index| peers.get(index));
@@ -110,20 +108,17 @@ pub(super) fn connected_peers(node: &Node) -> Vec<NodeInstance> {
     node.nodes().iter().filter_map(|it| node.connected_instance(it)).collect()
 }
 
-/// Whether a peer has a report with `true` in this column of any row. `None` if the peer has not answered.
-pub(super) async fn shows(node: &Node, peer: &NodeId, name: &str, column: &str) -> Option<bool> {
-    match Reports::of(node).ask(peer, &Query::new(name)).await {
-        Ok(it) => Some((0..it.rows.len()).any(|row| it.cell(row, column) == Some(&true.into()))),
+/// Whether a peer has a list of voters. `None` if the peer has not answered.
+pub(super) async fn has_voters(node: &Node, peer: &NodeId) -> Option<bool> {
+    match Reports::of(node).ask(peer, &Query::new("voters")).await {
+        Ok(it) => {
+            Some((0..it.rows.len()).any(|row| it.cell(row, "is_listed") == Some(&true.into())))
+        }
         Err(error) => matches!(error, ReportError::NoReport { .. }).then_some(false),
     }
 }
 
 pub(super) async fn store_of(node: &Node, peer: &NodeId) -> PeerStore {
-    match shows(node, peer, "readiness", "is_held_back").await {
-        Some(true) => return PeerStore::HeldBack,
-        None => return PeerStore::Unknown,
-        Some(false) => {}
-    }
     match Reports::of(node).ask(peer, &Query::new("store")).await {
         // A program without a store may have a report of this name.
         Ok(report) if report.cell(0, "is_up").is_none() => PeerStore::None,

@@ -6,16 +6,16 @@ use parking_lot::Mutex;
 use starlings_replication::Services;
 use starlings_runtime::NodeId;
 
-use super::peers::{PeerStore, connected_peers, shows, store_of};
+use super::peers::{PeerStore, connected_peers, has_voters, store_of};
 use crate::service::{TABLES, Tables};
 
 /// A peer that has outvoted this node. Only a comparison that succeeds removes it, and not its departure.
 #[derive(Default)]
 struct Dissenter(Mutex<Option<NodeId>>);
 
-/// Asks every connected peer, and fails if most of them have another database than this node, or most have another Raft group.
+/// Asks every connected peer, and fails unless a majority, counting this node, has its database, and a majority has its Raft group.
 ///
-/// A peer that is held back, or has no store at all, does not count. Nor does one that cannot reach its database count against
+/// A peer that has no store at all does not count. Nor does one that cannot reach its database count against
 /// a node that can, or no rollout could bring a new password. Beside a database, each node may have tables of its own.
 pub(crate) async fn check_shared(tables: &Tables) -> Result<(), Box<dyn Error + Send + Sync>> {
     let (node, database) = (tables.node(), tables.database());
@@ -30,17 +30,16 @@ pub(crate) async fn check_shared(tables: &Tables) -> Result<(), Box<dyn Error + 
             PeerStore::None if Services::of(node).nodes_of(TABLES).contains(&peer) => {
                 Some(own.is_none())
             }
-            PeerStore::None | PeerStore::HeldBack => continue,
+            PeerStore::None => continue,
             PeerStore::Unknown => return Err(silent().into()),
         };
         let is_in_group =
             || tables.driver().read(|it| it.is_in_group_with(&peer)).ok_or_else(silent);
-        let is_same_group =
-            match shows(node, &peer.node, "voters", "is_listed").await.ok_or_else(silent)? {
-                true if has_list => Some(is_in_group()?),
-                false if own.is_some() => (!has_list).then_some(true),
-                true | false => Some(false),
-            };
+        let is_same_group = match has_voters(node, &peer.node).await.ok_or_else(silent)? {
+            true if has_list => Some(is_in_group()?),
+            false if own.is_some() => (!has_list).then_some(true),
+            true | false => Some(false),
+        };
         databases.extend(is_same_database.map(|is_same| (is_same, peer.node.clone())));
         groups.extend(is_same_group.map(|is_same| (is_same, peer.node)));
     }
@@ -49,7 +48,7 @@ pub(crate) async fn check_shared(tables: &Tables) -> Result<(), Box<dyn Error + 
     let earlier = dissenter.take().filter(|_| databases.is_empty());
     *dissenter = outvoting(&databases).or_else(|| outvoting(&groups)).or(earlier);
     let Some(other) = &*dissenter else { return Ok(()) };
-    Err(format!("{other} keeps its state in another database or other tables than this node: give all nodes the same database and the same list of voters").into())
+    Err(format!("{other} keeps its state in another database or other tables than this node: give all nodes the same database and the same list of voters, and restart this node if it has no other peer").into())
 }
 
 /// Returns a peer that disagrees with this node, if more than half of them do.

@@ -37,7 +37,7 @@ struct Cable {
 }
 
 impl Cable {
-    fn new() -> Self {
+    fn new(carries_sessions: bool) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let cable = Self {
             address: listener.local_addr().unwrap().to_string(),
@@ -46,8 +46,18 @@ impl Cable {
         };
         let (target, is_cut) = (Arc::clone(&cable.target), Arc::clone(&cable.is_cut));
         thread::spawn(move || {
-            for near in listener.incoming().flatten() {
-                let Ok(far) = TcpStream::connect(target.lock().unwrap().clone()) else { continue };
+            for mut near in listener.incoming().flatten() {
+                // A hello to a node at `nowhere` only asks for the name of the node that listens.
+                let Ok(hello) = read_hello(&mut near) else { continue };
+                if !carries_sessions && !String::from_utf8_lossy(&hello).contains("@nowhere") {
+                    continue;
+                }
+                let Ok(mut far) = TcpStream::connect(target.lock().unwrap().clone()) else {
+                    continue;
+                };
+                if !is_cut.load(SeqCst) {
+                    let _ = io::Write::write_all(&mut far, &hello);
+                }
                 for (from, to) in
                     [(near.try_clone().unwrap(), far.try_clone().unwrap()), (far, near)]
                 {
@@ -58,6 +68,15 @@ impl Cable {
         });
         cable
     }
+}
+
+/// Returns the first message of a connection, with its length.
+fn read_hello(from: &mut impl io::Read) -> io::Result<Vec<u8>> {
+    let mut length = [0; 4];
+    from.read_exact(&mut length)?;
+    let mut body = vec![0; u32::from_le_bytes(length) as usize];
+    from.read_exact(&mut body)?;
+    Ok([&length[..], &body].concat())
 }
 
 fn carry(mut from: TcpStream, mut to: TcpStream, is_cut: &AtomicBool) -> io::Result<()> {
@@ -108,7 +127,7 @@ fn probe(
 }
 
 struct Pods {
-    /// A cable from each pod to each pod. A pod advertises the address of its cable to itself, which leads nowhere.
+    /// A cable from each pod to each pod. A pod advertises the address of its cable to itself, which carries no sessions.
     cables: [[Cable; 3]; 3],
     /// Has the cookie, and a volume for each pod.
     folder: tempfile::TempDir,
@@ -118,7 +137,7 @@ struct Pods {
 
 impl Pods {
     fn new() -> Self {
-        let cables = [(); 3].map(|()| [(); 3].map(|()| Cable::new()));
+        let cables = [0, 1, 2].map(|from| [0, 1, 2].map(|to| Cable::new(from != to)));
         let folder = tempfile::tempdir().unwrap();
         std::fs::write(folder.path().join("cookie"), "the cookie of the pods").unwrap();
         let mut pods = Self { cables, folder, running: Vec::new(), statuses: Arc::default() };
@@ -132,8 +151,7 @@ impl Pods {
 
     fn start(&mut self, pod: usize, create_until: &str) -> Arc<Status> {
         let others = (0..3).filter(|other| *other != pod);
-        let places: Vec<_> =
-            others.clone().map(|other| &*self.cables[pod][other].address).collect();
+        let places: Vec<_> = others.map(|other| &*self.cables[pod][other].address).collect();
         let listeners = [(); 3].map(|()| TcpListener::bind("127.0.0.1:0").unwrap());
         let [listen, observer, http] = listeners.map(|it| it.local_addr().unwrap().to_string());
         std::fs::create_dir_all(self.folder.path().join(pod.to_string())).unwrap();
@@ -153,7 +171,7 @@ impl Pods {
         .map(|(name, value)| (format!("STARLINGS_{name}"), value.to_owned()));
         let mut command = Command::new(env!("CARGO_BIN_EXE_pod"));
         command.env_clear().envs(variables).env("HTTP", &http).current_dir(&self.folder);
-        others.for_each(|other| self.cables[other][pod].target.lock().unwrap().clone_from(&listen));
+        self.cables.iter().for_each(|from| from[pod].target.lock().unwrap().clone_from(&listen));
         let process = Process(command.stderr(Stdio::null()).spawn().unwrap());
         self.running.splice(pod..self.running.len().min(pod + 1), [process]);
         Arc::new(Status { observer, http, ..Status::default() })

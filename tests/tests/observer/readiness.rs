@@ -146,21 +146,6 @@ async fn a_proxy_without_a_node_behind_it_counts_as_silence() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_refusal_outlasts_its_peer_only_for_the_strict_check() {
-    let old = pod("a@h", OLD).start().await.unwrap();
-    let new = pod("b@h", NEW).keep_connected("a@h", old.address().unwrap()).start().await.unwrap();
-    until_held_back(&new, NotWorkingKind::Refused);
-    old.shutdown().await;
-    let observing = Observer::new("127.0.0.1:0").start(&new).await.unwrap();
-    let ready = || get(&observing.address().to_string(), "/health/ready").1;
-    until(ready, |body| body.contains("no peer answers"));
-    assert_eq!(new.check_working().unwrap_err().kind(), NotWorkingKind::Refused);
-
-    let _peer = pod("c@h", NEW).discover(hosts(&[&new])).start().await.unwrap();
-    until(|| new.check_working().err(), Option::is_none);
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn with_gossip_a_node_works_only_after_it_has_compared_its_store_with_that_of_a_seed() {
     let seed = pod("a@h", OLD).gossip(MembershipConfig::new([""; 0])).tables(["a@h"]);
     let seed = seed.start().await.unwrap();

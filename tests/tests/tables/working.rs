@@ -198,9 +198,52 @@ fn a_node_with_the_wrong_database_stays_held_back_while_its_peer_restarts() {
         a.shutdown().await;
         assert_held_back(&b, "another database").await;
         let a = world.restart(&a).await.unwrap();
+        assert_held_back(&a, "another database").await;
+        let c = start_on(&world, "c@h", world.database()).await;
         until_working(&a).await;
+        until_working(&c).await;
         assert_held_back(&b, "another database").await;
         a.check_working().unwrap();
+    });
+}
+
+/// Sequence: all nodes restart, and the one with a database, which needs no quorum, could pass before the others.
+#[test]
+fn after_a_restart_of_all_two_voters_outvote_the_node_that_has_a_database_instead() {
+    simulate(async |world| {
+        for node in three_voters_with(&world, on_disk(&LIST)).await {
+            node.shutdown().await;
+        }
+        let a = start(&world, "a", on_disk(&LIST)).await;
+        assert!(a.check_working().is_err());
+        let wrong = start_on(&world, "c@h", world.database()).await;
+        assert_held_back(&wrong, "other tables").await;
+        let b = start(&world, "b", on_disk(&LIST)).await;
+        until_working(&a).await;
+        until_working(&b).await;
+        assert_held_back(&wrong, "other tables").await;
+    });
+}
+
+/// Sequence: all pods are replaced to change the cookie, and the old ones still listen when the new ones start.
+#[test]
+fn refusals_end_with_the_peers_that_have_refused() {
+    simulate(async |world| {
+        let is_old = |peer: &NodeId| peer.as_str().starts_with("old");
+        let refusing = async move |it: NodeBuilder| it.allow_peers(is_old).start().await;
+        let old = world.start(["old0", "old1", "old2"], refusing).await.unwrap();
+        let new = world.start(["a", "b", "c"], async |it| it.start().await).await.unwrap();
+        for node in &new {
+            assert!(node.check_working().is_err());
+            node.ready().await;
+        }
+        assert_held_back(&new[0], "has refused this node").await;
+        for node in old {
+            node.shutdown().await;
+        }
+        for node in &new {
+            until_working(node).await;
+        }
     });
 }
 

@@ -17,7 +17,7 @@ fn a_drain_waits_for_a_job_that_outlasts_the_workers_own_time() {
         let mut cluster = Cluster::start(&world).await?;
         cluster.drain_time = secs(13);
         let worker = cluster.worker("w", 1).await?;
-        cluster.add(1, Sleep(secs(8))).await?;
+        cluster.add(1, Sleep(secs(7))).await?;
         cluster.log.until(1).await;
         let began = Instant::now();
         worker.shutdown_within(secs(20)).await;
@@ -31,7 +31,7 @@ fn a_drain_waits_for_a_job_that_outlasts_the_workers_own_time() {
 #[test]
 fn the_workers_time_counts_from_the_start_of_the_drain() {
     // The drain, the worker's time, the deadline, and when the job is interrupted.
-    for (drain, own, deadline, expected) in [(13, 5, 60, 11), (4, 9, 60, 9), (13, 60, 20, 11)] {
+    for (drain, own, deadline, expected) in [(13, 5, 60, 8), (4, 9, 60, 9), (13, 60, 20, 10)] {
         simulate(async |world| {
             let mut cluster = Cluster::start(&world).await?;
             cluster.drain_time = secs(drain);
@@ -61,6 +61,10 @@ impl Clerk {
     }
     #[call]
     fn ping(&self) {}
+    #[call]
+    async fn file(&self, time: Duration) {
+        sleep(time).await;
+    }
 }
 
 #[test]
@@ -80,12 +84,36 @@ fn a_node_answers_calls_while_its_drain_waits_for_a_job_and_then_hands_over_its_
         cluster.add(1, Sleep(DAY)).await?;
         cluster.log.until(1).await;
         let _shutdown = world.spawn(async move { worker.shutdown_within(secs(20)).await });
-        for _ in 0..10 {
+        for _ in 0..7 {
             sleep(secs(1)).await;
             clerk.ping().await?;
         }
         Ok(until(secs(3), async || owner().as_ref() == Some(other.name())).await?)
     });
+}
+
+/// Sequence: the calls arrive while the drain waits for the job, and the second is still queued 2 s later.
+#[test]
+fn a_job_that_outlasts_the_drain_leaves_time_for_the_calls_that_were_accepted_meanwhile() {
+    for seconds in [7, 10] {
+        simulate(async |world| {
+            let mut cluster = Cluster::start(&world).await?;
+            cluster.drain_time = secs(13);
+            let worker = Worker::of(QUEUE).job(work).shutdown(secs(60));
+            let (node, other) = (cluster.worker_of("w", worker).await?, cluster.voters().remove(0));
+            let clerk = other.pid::<Clerk>(node.spawn::<Clerk>(()).await?.any());
+            cluster.add(1, Sleep(DAY)).await?;
+            cluster.log.until(1).await;
+            let _shutdown = world.spawn(async move { node.shutdown_within(secs(20)).await });
+            sleep(secs(seconds) + secs(1) / 2).await;
+            let [first, second] = [secs(3), secs(1)].map(|time| clerk.file(time).send());
+            let began = Instant::now();
+            let are_answered = first.await.is_ok() && second.await.is_ok();
+            let are_refused_at_once = began.elapsed() < secs(1);
+            assert!(are_answered || are_refused_at_once, "after {seconds} s");
+            Ok(())
+        });
+    }
 }
 
 async fn shut_down_all(world: &World, deadline: Option<Duration>) {
@@ -105,7 +133,7 @@ async fn shut_down_all(world: &World, deadline: Option<Duration>) {
 /// Only the voter that dispatches has anything to wait for. The job ends after the time for which a retiring dispatcher waits.
 #[test]
 fn the_dispatcher_and_the_voters_stay_for_the_job_of_a_worker_that_drains_at_the_same_time() {
-    for (drain, job, deadline) in [(13, 10, None), (60, 40, None), (60, 40, Some(secs(90)))] {
+    for (drain, job, deadline) in [(16, 10, None), (60, 40, None), (60, 40, Some(secs(90)))] {
         simulate(async |world| {
             let mut cluster = Cluster::start(&world).await?;
             shut_down_all(&world, None).await;

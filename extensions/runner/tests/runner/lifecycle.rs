@@ -154,6 +154,25 @@ async fn the_shell_attaches_with_the_same_quoted_cookie() {
 }
 
 #[tokio::test]
+async fn a_node_starts_only_if_it_answers_at_the_address_that_it_advertises() {
+    let [advertised, wrong] = [(); 2].map(|()| free_address().to_string());
+    let variables = |node, listen| {
+        [
+            MEMORY,
+            ("COOKIE", COOKIE),
+            ("ADVERTISE", &*advertised),
+            ("NODE", node),
+            ("LISTEN", listen),
+        ]
+    };
+    let (mut a, mut b) = (Service::new("serves"), Service::new("serves"));
+    a.start(&variables("a@localhost", &wrong)).logs("cannot reach itself").await;
+    b.start(&variables("b@localhost", &advertised)).ready().await;
+    a.logs("b@localhost answers there").await;
+    assert!(!passes(a.probes, "ready").await);
+}
+
+#[tokio::test]
 async fn tables_without_a_place_refuse_their_first_use() {
     for program in ["table", "jobs", "jobs_in_tables"] {
         let listen = free_address().to_string();

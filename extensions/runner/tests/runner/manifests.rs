@@ -17,6 +17,9 @@ fn of_manifest(manifest: &str) -> String {
     assert_eq!(settings.warnings(), [""; 0]);
     assert!(manifest.contains("terminationGracePeriodSeconds: 30\n"));
     assert!(manifest.contains("kind: PodDisruptionBudget"));
+    // A pod that looked for its peers in its store would find none in a wrong one, and become ready.
+    assert!(settings.to_string().contains("DISCOVER=dns:shop:4040 "));
+    assert!(manifest.contains("publishNotReadyAddresses: true"));
     assert!(settings.to_string().ends_with("GRACE_PERIOD=30s"));
     settings.to_string()
 }
@@ -28,7 +31,7 @@ fn the_stateful_set_has_voters_with_volumes() {
     assert!(settings.contains("NODE=shop@shop-0.shop "), "{settings}");
     assert!(settings.contains("TABLES=/var/lib/shop VOTERS=shop@shop-0.shop,"), "{settings}");
     assert!(manifest.contains("{name: data, mountPath: /var/lib/shop}"));
-    assert!(manifest.contains("publishNotReadyAddresses: true"));
+    assert!(manifest.contains("readOnlyRootFilesystem: true"));
 }
 
 #[test]

@@ -128,6 +128,8 @@ fn settings_that_would_lose_data_or_calls_are_refused_with_the_remedy() {
         (&[("DISCOVER", "-")], "VOTERS lists other nodes"),
         (&[("STORE", URL)], "VOTERS is set, but the store is a database: copy"),
         (&[("STORE", URL), ("TABLES", "/data"), ("VOTERS", "-")], "VOTERS must list the voters"),
+        (&[("STORE", "memory")], "VOTERS lists several nodes, so the tables must be in a folder"),
+        (&[("STORE", URL), ("TABLES", "memory")], "VOTERS lists several nodes"),
         (&[("STORE", "-")], "STORE must be a folder"),
         (&[("STORE", "")], "STORE must be a folder"),
         (&[("STORE", "memroy")], "STORE must be a folder"),

@@ -173,7 +173,9 @@ impl Node {
         // A singleton that the drain does not wait for only hands out work, which would otherwise keep coming.
         let dispatchers =
             self.hand_over_singletons(left(time), |cell| self.is_exempt_from_drain(cell));
-        self.drain_phase(Phase::Tasks, left(accepting), dispatchers).await;
+        // The node keeps accepting calls meanwhile, so the last of them needs the time of a whole call afterwards.
+        let tasks = work_time(time, CALL_TIMEOUT_DEFAULT);
+        self.drain_phase(Phase::Tasks, left(tasks), dispatchers).await;
         let refuse = async {
             self.wait_until_idle().await;
             self.hand_over_singletons(left(time), |_| true).await;
