@@ -332,12 +332,12 @@ fn a_call_survives_a_reset_while_its_worker_stops() {
     simulate(async |world| {
         let log = Log::default();
         let [first, _, one, other, client] = start(&world, &log).await?;
-        let call = world.spawn(client.pool(POOL).run(double, (1, secs(11))).into_future());
+        let call = world.spawn(client.pool(POOL).run(double, (1, secs(9))).into_future());
         let is_on_one = log.until(1).await[0].node == one.name().as_str();
         let worker = if is_on_one { one } else { other };
         let leaving = worker.clone();
         let _shutdown = world.spawn(async move { leaving.shutdown().await });
-        sleep(secs(9)).await;
+        sleep(secs(7)).await;
         world.reset(&worker, &first);
         assert_eq!(call.await?, Ok(2));
         Ok(())
