@@ -86,11 +86,19 @@ impl Cluster {
         let ready = RefCell::new(targets.map(|(_, http)| http).to_vec());
         let (is_over, answered) = (Cell::new(false), Cell::new(0));
         let balancer = async {
+            let mut failed_rounds = 0;
             while !is_over.get() {
                 let probes =
                     targets.map(async |(at, http)| passes(at, "ready").await.then_some(http));
-                let found = join_all(probes).await;
-                ready.replace(found.into_iter().flatten().collect());
+                let found: Vec<_> = join_all(probes).await.into_iter().flatten().collect();
+                // A stall of the machine can make all probes time out once.
+                if found.is_empty() {
+                    failed_rounds += 1;
+                    assert!(failed_rounds < 3, "no node is ready");
+                } else {
+                    failed_rounds = 0;
+                    ready.replace(found);
+                }
                 sleep(INTERVAL).await;
             }
         };
