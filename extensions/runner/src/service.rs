@@ -81,7 +81,7 @@ impl Service<'_> {
     async fn start_probes(&self) -> Fallible<Option<Observing>> {
         let Some(address) = self.settings.value("OBSERVER") else { return Ok(None) };
         let is_serving = self.is_serving.subscribe();
-        let check = "the tree has started, and the program awaits `stop`";
+        let check = "the service has started and awaits `stop` (until then, see its log)";
         let observer = Observer::new(address).startup(check, move || *is_serving.borrow());
         let node = self.node.clone();
         let observer = observer.ready("the node works", move || node.check_working().is_ok());

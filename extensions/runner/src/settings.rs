@@ -30,7 +30,8 @@ pub(crate) const TLS_FILES: [&str; 3] = ["TLS_CERT_FILE", "TLS_KEY_FILE", "TLS_C
 /// refuses a folder that has another file whose name ends in `.tables`.
 ///
 /// A service starts only once its node reaches itself at `ADVERTISE`. Behind NAT, that needs hairpinning, or a host name that
-/// resolves locally to the node.
+/// resolves locally to the node. It waits for its peers without a time limit. The strategies `machine:` and `multicast:` do not
+/// find nodes with another cookie, so with them only the lack of a quorum reveals a wrong one.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Settings {
     /// By name without the prefix, in their clean form and with their defaults. `TABLES` is set if the node has any.
@@ -114,6 +115,8 @@ impl Settings {
         let is_mapper = |it: &str| it == "off" || it.parse::<SocketAddr>().is_ok();
         Some(if is_remote && !self.has("LISTEN") {
             "LISTEN must be set for a node that has peers, or a database, for example to 0.0.0.0:4040"
+        } else if self.value("LISTEN").is_some_and(|it| !it.contains(':')) {
+            "LISTEN must be a host and a port, such as 0.0.0.0:4040"
         } else if self.has("LISTEN") && !self.has_cookie() {
             "COOKIE or STARLINGS_COOKIE_FILE must be set for a node that listens"
         } else if self.value("NODE").map_or_else(|| self.has("LISTEN"), is_bad_name) {
@@ -143,7 +146,7 @@ impl Settings {
         } else if self.value("TABLES").is_some_and(|it| !has_database || !is_place(it)) {
             "TABLES must be a folder that begins with `/` or `./`, or `memory`, and is only for use beside a database"
         } else if voters.is_empty() && self.has_peers() && tables.is_some_and(|it| it != "memory") {
-            "VOTERS must list the voters, or each node would keep different data in its folder"
+            "VOTERS must list the voters, or each node would keep different data in its folder; a single node lists itself"
         } else if !voters.is_empty() && has_database && tables.is_none() {
             "VOTERS is set, but the store is a database: copy the voters' data with `copy_all_to` and unset it, \
             or set STARLINGS_TABLES to their folder to use both"

@@ -15,8 +15,8 @@ const FILE: &str = "starlings.tables";
 
 const OWN_FOLDER: &str = "each node needs a writable folder of its own, and must keep its name";
 
-const NO_PLACE: &str = "in a cluster, set STARLINGS_VOTERS; beside a database, set STARLINGS_TABLES to a folder; \
-    to keep jobs in Postgres, call `jobs_in_postgres` on the runner";
+const NO_PLACE: &str = "in a cluster, set STARLINGS_VOTERS, and STARLINGS_STORE to a folder; \
+    beside a database, set STARLINGS_TABLES to a folder; to keep jobs in Postgres, call `jobs_in_postgres` on the runner";
 
 pub(crate) async fn start_node(
     runner: &mut Runner,
@@ -45,9 +45,13 @@ pub(crate) async fn start_node(
 
 /// Returns the path of the tables file. Only the default folder is created, because any other may be mistyped.
 fn file_in(folder: &str, is_default: bool) -> Fallible<PathBuf> {
-    let created = if is_default { fs::create_dir_all(folder) } else { Ok(()) };
+    if is_default {
+        let failure =
+            |why| format!("cannot create the folder {folder}: {why}; set STARLINGS_STORE");
+        fs::create_dir_all(folder).map_err(failure)?;
+    }
     let failure = |why| format!("cannot use the folder {folder}, which must exist: {why}");
-    let entries = created.and_then(|()| fs::read_dir(folder)).map_err(failure)?;
+    let entries = fs::read_dir(folder).map_err(failure)?;
     let mut names = entries.flatten().map(|it| it.file_name().to_string_lossy().into_owned());
     match names.find(|name| name.ends_with(".tables") && name != FILE) {
         Some(it) => Err(format!("{folder} has {it}: rename it to {FILE}, or move it away").into()),

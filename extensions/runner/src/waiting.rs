@@ -27,8 +27,9 @@ pub(crate) async fn until_working(
             logged_at = Instant::now();
             // Tables that have never had a term may be waiting for the permission to start empty.
             let is_new = node.tables().are_started() && node.tables().voters().term == 0;
-            let hint = (is_new && !may_create).then(creation::remedy);
-            tracing::warn!(node = %node.name(), %reason, hint, "the service is waiting to start");
+            let hint = (is_new && !may_create).then(|| format!("; {}", creation::remedy()));
+            let hint = hint.unwrap_or_default();
+            tracing::warn!(node = %node.name(), %reason, "the service is waiting to start{hint}");
         }
         sleep(POLL_INTERVAL).await;
     }

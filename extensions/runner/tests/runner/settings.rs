@@ -120,6 +120,7 @@ fn the_variables_of_kubernetes_services_and_of_tests_are_ignored() {
 fn settings_that_would_lose_data_or_calls_are_refused_with_the_remedy() {
     let on_postgres = [("STORE", URL), ("VOTERS", "-"), ("DISCOVER", "-")];
     let cases: &[(&[(&str, &str)], &str)] = &[
+        (&[("LISTEN", "4040")], "LISTEN must be a host and a port"),
         (&[("VOTERS", "-")], "VOTERS must list the voters"),
         (&[("VOTERS", "shop@h1,shop@h2")], "VOTERS must list 1, 3, 5 or 7"),
         (&[("VOTERS", "shop@h1,shop@h2,shop@H2")], "VOTERS must list each node once"),
