@@ -148,7 +148,7 @@ async fn a_name_without_the_cookie_leads_nowhere() {
 #[tokio::test]
 async fn a_server_that_hangs_hides_nobody() {
     let place = free_address();
-    let _hangs = Bound::bind(place).unwrap();
+    let _hangs = std::net::TcpListener::bind(place).unwrap();
     let nodes = ["a", "b", "c"].map(|name| start(mapper(place, 1, name)));
     let asks = asks(place);
     for (name, address) in [("a", "a:1"), ("b", "b:1"), ("c", "c:1")] {
