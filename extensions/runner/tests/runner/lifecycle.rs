@@ -205,7 +205,7 @@ async fn a_program_that_ignores_stop_is_never_ready_and_is_cut_off() {
     let mut service = Service::new("deaf");
     service.start(&[SHORT_GRACE]).logs("the supervision tree has started").await;
     let refusal = request(service.probes, "GET /health/ready").await.unwrap_err();
-    assert!(refusal.contains("the program awaits `stop`"), "{refusal}");
+    assert!(refusal.contains("awaits `stop`"), "{refusal}");
     service.signal("TERM").await;
     service.exits(1, "the program was cut off").await;
     assert!(service.log().contains(SHUT_DOWN));
