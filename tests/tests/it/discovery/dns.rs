@@ -39,9 +39,7 @@ impl Dnsmasq {
         if !Self::is_here() {
             return None;
         }
-        // At 127.0.0.1, another test could take the port before dnsmasq does.
-        let address = free().replace("127.0.0.1", "127.0.53.1");
-        let dns = Self::start_by(Command::new("dnsmasq"), address, hosts, options);
+        let dns = Self::start_by(Command::new("dnsmasq"), free(), hosts, options);
         let deadline = Instant::now() + DEADLINE;
         while TcpStream::connect(&dns.address).is_err() {
             assert!(Instant::now() < deadline, "dnsmasq does not answer");
@@ -137,6 +135,7 @@ async fn answers_of_all_kinds_are_read() {
     // On a busy machine, a query can time out. The node then repeats it.
     let known = known_once(&node, |known| {
         known[..3].iter().all(|it| it.error.is_none() && !it.places.is_empty())
+            && known[0].places.len() == 2
             && known[1].places.len() == 4
             && known[3..].iter().all(|it| it.error.is_some())
     });
@@ -146,9 +145,10 @@ async fn answers_of_all_kinds_are_read() {
     assert_eq!(places(1), ["127.0.0.1:1", "127.0.0.1:2", "[::1]:1", "[::1]:2"]);
     assert_eq!(places(2).len(), 200);
 
+    // This name has only IPv4 addresses. For the others, the server can stop between the queries for the two families.
     drop(dns);
-    let known = known_once(&node, |known| known[0].error.is_some()).await;
-    assert_eq!(known[0].places.len(), 2);
+    let known = known_once(&node, |known| known[2].error.is_some()).await;
+    assert_eq!(known[2].places.len(), 200);
 }
 
 /// Goal: SRV records are read from the system's DNS servers, even if there are so many that the response is truncated.
