@@ -2,11 +2,13 @@
 
 pub mod binary;
 pub mod faults;
+mod logging;
 mod ports;
 pub mod shop;
 mod skipping;
 pub mod teller;
 
+pub use logging::log_to;
 pub use ports::free_address;
 pub use skipping::skip;
 use starlings_testing::World;

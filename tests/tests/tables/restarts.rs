@@ -23,9 +23,7 @@ struct Log(Arc<Mutex<Vec<u8>>>);
 impl Log {
     fn capture(&self) -> DefaultGuard {
         let log = self.clone();
-        tracing::subscriber::set_default(
-            tracing_subscriber::fmt().with_writer(move || log.clone()).finish(),
-        )
+        starlings_tests::log_to(tracing_subscriber::fmt().with_writer(move || log.clone()).finish())
     }
 
     fn has(&self, level: &str, text: &str) -> bool {

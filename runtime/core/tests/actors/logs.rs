@@ -7,12 +7,12 @@ use parking_lot::Mutex;
 use starlings_runtime::{Exit, ExitReason, Pid};
 use tokio::sync::oneshot;
 use tokio::time::timeout;
-use tracing::subscriber::NoSubscriber;
-use tracing::{Dispatch, Level};
+use tracing::Level;
 
 use crate::bridge::Bridge;
 use crate::fixture::{Counter, eventually, node};
 use crate::idle::DEADLINE;
+use crate::logging::log_to;
 
 /// The buffer to which the tracing subscriber writes.
 #[derive(Debug, Clone, Default)]
@@ -32,10 +32,7 @@ impl Log {
             .with_writer(move || writer.clone())
             .with_ansi(false)
             .finish();
-        // While only one subscriber exists, an event that another thread reaches first is disabled for all threads. A
-        // second subscriber prevents that.
-        std::mem::forget(Dispatch::new(NoSubscriber::default()));
-        tracing::subscriber::set_default(subscriber)
+        log_to(subscriber)
     }
 
     pub(crate) fn text(&self) -> String {

@@ -32,6 +32,9 @@ mod link_losses;
 mod link_races;
 mod link_threads;
 mod links;
+#[expect(unreachable_pub, reason = "the tests of other packages export it")]
+#[path = "../../../../tests/src/logging.rs"]
+mod logging;
 mod logs;
 mod lost_casts;
 mod messages;

@@ -62,7 +62,7 @@ async fn a_node_is_not_ready_between_finding_a_peer_and_dialling_it() {
     let probe = Probe::default();
     let writer = probe.clone();
     let subscriber = tracing_subscriber::fmt().with_writer(move || writer.clone()).finish();
-    let _logging = tracing::subscriber::set_default(subscriber);
+    let _logging = starlings_tests::log_to(subscriber);
     let network = MemoryNetwork::default();
     let builder = |name: &str| {
         let builder = Node::builder(&format!("{name}@h")).cookie("readiness").without_own_threads();

@@ -107,8 +107,7 @@ impl<S: tracing::Subscriber> Layer<S> for Panicking {
 #[tokio::test(start_paused = true)]
 async fn a_subscriber_that_panics_at_a_restart_does_not_start_the_child_again() {
     let (node, log) = (node("a@h"), worker::Log::default());
-    let _listening =
-        tracing::subscriber::set_default(tracing_subscriber::registry().with(Panicking));
+    let _listening = crate::logging::log_to(tracing_subscriber::registry().with(Panicking));
     let child = Plan::new("job", &log).child();
     let supervisor = Supervisor::one_for_one().child(child).start(&node).await.unwrap();
     let first = up(&node, &supervisor, "job", None).await;
