@@ -12,7 +12,7 @@ use crate::{Fallible, Stop, service, settings::GRACE_DEFAULT, waiting};
 ///
 /// It is a thin layer over [`NodeBuilder`] and [`Supervisor`] that makes the safe choices. It stores values with their
 /// names, starts the tree only when the node works, serves the probes, and shuts the node down gracefully however the
-/// program ends. [`Settings`] describes how the environment is read.
+/// program ends. [`Settings`](crate::Settings) describes how the environment is read.
 ///
 /// # Examples
 ///
