@@ -14,7 +14,6 @@ use crate::common::{COOKIE, DEADLINE, Service, date_in, passes, request};
 use crate::servers::{self, PostgresServer, Process, free_address};
 
 const NAMES: [&str; 3] = ["a@localhost", "b@localhost", "c@localhost"];
-const SHORT_GRACE: (&str, &str) = ("GRACE_PERIOD", "12");
 const OTHER_COOKIE: Variable<'_> = ("COOKIE", "another s3cret, unknown");
 const EMPTY: &str = "the database has no data of Starlings";
 
@@ -135,7 +134,7 @@ async fn add(service: &Service) -> String {
 async fn alone_it_keeps_its_state_in_a_local_folder() {
     let mut service = Service::new("counters");
     for count in ["1", "2"] {
-        service.start(&[SHORT_GRACE]).ready().await;
+        service.start(&[]).ready().await;
         assert_eq!(add(&service).await, count);
         service.stop().await;
     }
@@ -146,7 +145,7 @@ async fn alone_it_keeps_its_state_in_a_local_folder() {
 async fn it_keeps_its_state_in_redis_and_refuses_another_database() {
     let Some(server) = Process::durable_redis().await else { return };
     let (mut cluster, url) = (Cluster::new(), format!("redis://{}", server.address));
-    let service = cluster.start(0, &[("STORE", &url), ("CREATE_UNTIL", &date_in(1)), SHORT_GRACE]);
+    let service = cluster.start(0, &[("STORE", &url), ("CREATE_UNTIL", &date_in(1))]);
     service.ready().await;
     assert_eq!(add(service).await, "1");
     service.stop().await;
@@ -207,7 +206,7 @@ async fn a_rolling_restart_on_postgres_fails_no_request() {
 async fn a_rollout_of_voters_with_a_wrong_setting_stops_at_its_first_node() {
     let mut cluster = Cluster::new();
     let (hosts, voters) = (cluster.hosts(), NAMES.join(","));
-    let right = [("DISCOVER", &*hosts), ("VOTERS", &voters), ("STORE", "./data"), SHORT_GRACE];
+    let right = [("DISCOVER", &*hosts), ("VOTERS", &voters), ("STORE", "./data")];
     let exiting = [
         (("VOTERS", ""), "VOTERS must"),
         (("STORE", ""), "STORE must"),
@@ -233,9 +232,7 @@ async fn a_rollout_on_postgres_with_a_wrong_setting_stops_at_its_first_node() {
         (("STORE", ""), "STORE must"),
     ];
     let waiting = [OTHER_COOKIE, ("STORE", "./data")];
-    Cluster::new()
-        .roll_out_wrong_settings(&[("STORE", &url), SHORT_GRACE], &exiting, &waiting)
-        .await;
+    Cluster::new().roll_out_wrong_settings(&[("STORE", &url)], &exiting, &waiting).await;
 }
 
 #[tokio::test]
@@ -253,7 +250,7 @@ async fn a_start_waits_out_an_outage_of_postgres_and_keeps_jobs_there() {
     let Some(server) = PostgresServer::start().await else { return };
     let (mut cluster, url) = (Cluster::of("jobs"), servers::url(server.address));
     server.kill().await;
-    let service = cluster.start(0, &[("STORE", &url), SHORT_GRACE]);
+    let service = cluster.start(0, &[("STORE", &url)]);
     service.logs("observer started").await;
     assert!(passes(service.probes, "live").await);
     assert!(!passes(service.probes, "ready").await);

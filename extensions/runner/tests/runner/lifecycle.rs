@@ -12,7 +12,7 @@ use crate::servers::free_address;
 
 /// A sixth of this exceeds the deadline, so a test fails if the process waits for a step of its shutdown to time out.
 const LONG_GRACE: (&str, &str) = ("GRACE_PERIOD", "3600");
-const SHORT_GRACE: (&str, &str) = ("GRACE_PERIOD", "6");
+const SHORT_GRACE: (&str, &str) = ("GRACE_PERIOD", "12");
 const NO_PROBES: (&str, &str) = ("OBSERVER", "");
 const MEMORY: (&str, &str) = ("STORE", "memory");
 const SHUT_DOWN: &str = "node shutting down";
