@@ -148,7 +148,7 @@
 //! | `dns` | discovery through SRV records and custom DNS servers: `DnsQuery` in [`discovery`] |
 //! | `kubernetes` | `Kubernetes` and `Rancher` in [`discovery`] |
 //! | `commands` | the module `commands`, which makes your actors and commands available in the shell |
-//! | `opentelemetry` | spans of handlers and jobs nest under their callers in OpenTelemetry; see [`TraceContext`](actors::TraceContext) |
+//! | `opentelemetry` | spans of handlers and jobs nest under their callers in OpenTelemetry; see [traces](actors::TraceContext) |
 //! | `async-trait` | ractor's feature of the same name, for programs that use it; see [`interop`] |
 //!
 //! This crate always includes networking, the registry, caches, keyed actors, tables and the adapter for ractor. To
