@@ -238,6 +238,11 @@ pub mod nodes {
     pub use crate::net::options::NodeSimulation;
     pub use crate::node_ext::NodeExt;
     pub use crate::working::{CheckWorking, NotWorking, NotWorkingKind};
+    #[cfg(feature = "net")]
+    #[doc(hidden)]
+    pub use starlings_replication::forget as forget_on;
+    #[cfg(feature = "net")]
+    pub use {crate::net::forgetting::ForgetNode, starlings_replication::ForgetError};
 }
 
 /// Finding the other nodes of a cluster through DNS, Kubernetes, a list of hosts or multicast.
@@ -505,7 +510,7 @@ pub mod tables {
         PendingWrite, ReformError, SaveState, SavedRows, SavedStates, TRANSACTION_BYTES_MAX, Table,
         TableChanged, TableError, TableKey, TableLagged, TableRows, TableSnapshot, TableStats,
         TableWatch, Tables, TablesConfig, TextKey, ToKey, Token, Tx, VALUE_BYTES_MAX, Versioned,
-        Voters, WRITES_MAX,
+        Voters, VotersError, WRITES_MAX,
     };
     pub use starlings_tables::{BackupSummary, verify_backup};
     pub use starlings_tables::{TableChange, TableChanges, TableChangesError};

@@ -98,6 +98,8 @@ pub mod prelude {
     pub use crate::keyed::{Evacuate, Keyed, KeyedActors};
     #[cfg(feature = "registry")]
     pub use crate::names::Registry;
+    #[cfg(feature = "net")]
+    pub use crate::nodes::ForgetNode as _;
     pub use crate::nodes::{CheckWorking as _, NodeEvent, NodeExt, NodeId, StartNode};
     pub use crate::spawning::SpawnError;
     pub use crate::supervision::{

@@ -3,6 +3,7 @@
 mod actors;
 pub(crate) mod connect;
 pub(crate) mod discovery;
+pub(crate) mod forgetting;
 pub(crate) mod joining;
 pub(crate) mod options;
 pub(crate) mod reports;

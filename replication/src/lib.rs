@@ -15,6 +15,7 @@
 //! | read and write messages | `proto::batch` |
 //! | know which node runs what | [`Services`], on `proto::directory` |
 //! | know what a service holds | [`holdings`] |
+//! | make all services drop a dead node | [`forget`] |
 //! | run a machine | [`Driver`], [`start`] |
 //! | show it to people | [`Reports`] |
 //!
@@ -27,6 +28,7 @@ pub mod disk;
 pub mod proto;
 
 mod driver;
+mod forgetting;
 mod reports;
 mod scopes;
 mod server;
@@ -39,6 +41,7 @@ pub use disk as disc;
 #[doc(hidden)]
 pub use driver::Effects as Shell;
 pub use driver::{Closed, Driver, Effects, Service};
+pub use forgetting::{ForgetError, forget};
 pub use proto::holding::Holding;
 pub use proto::key::KeyError;
 pub use proto::report::{Cell, Query, Report, ReportError, Rows};

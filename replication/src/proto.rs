@@ -19,7 +19,7 @@ use std::fmt;
 use std::time::Duration;
 
 use bytes::Bytes;
-use starlings_runtime::{AnyPid, NodeInstance};
+use starlings_runtime::{AnyPid, NodeId, NodeInstance};
 
 use batch::Message;
 use holding::Holding;
@@ -38,6 +38,14 @@ pub trait Machine: Send + fmt::Debug + 'static {
 
     /// Called when a session of this node has failed. [`Input::Down`] also reports nodes that leave gracefully.
     fn on_session_lost(&mut self) {}
+
+    /// Called when an operator has said that a disconnected node will not return, so nothing needs to be kept for it.
+    fn on_forgotten(&mut self, _node: &NodeId, _outbox: &mut Vec<Output<Self::Event>>) {}
+
+    /// Whether a node counts towards a quorum of the service, and so must not be forgotten.
+    fn has_voter(&self, _node: &NodeId) -> bool {
+        false
+    }
 
     /// Handles one input, and appends the resulting outputs.
     fn handle(&mut self, now: Duration, input: Input<'_>, outbox: &mut Vec<Output<Self::Event>>);

@@ -8,13 +8,17 @@ use std::fmt;
 use std::sync::{Arc, Once, OnceLock, Weak};
 use std::time::Duration;
 
+use bytes::Bytes;
 use parking_lot::{Mutex, RwLock};
 use starlings_runtime::service::Follower;
 use starlings_runtime::service::{Lasting, Problem};
-use starlings_runtime::{AnyPid, CallError, Node, NodeEvent, NodeId, NodeInstance, NodeParts};
+use starlings_runtime::{
+    AnyPid, CallError, Node, NodeEvent, NodeId, NodeInstance, NodeParts, Reply,
+};
 use tokio::time::{Instant, timeout};
 
 use crate::driver::{Driver, Effects, Service};
+use crate::forgetting::{self, FORGET};
 use crate::proto::Input;
 use crate::proto::batch::{self, Batch, MESSAGES_MAX, Need};
 use crate::proto::directory::{Directory, Event};
@@ -22,7 +26,7 @@ use crate::proto::holding::{HOLDINGS, Holding};
 use crate::server::{Server, ask};
 
 /// The local name of the server of the directory.
-const DIRECTORY: &str = "starlings.services";
+pub(crate) const DIRECTORY: &str = "starlings.services";
 
 /// How long leaving services wait for silent peers if no data would be lost. A lost message is resent within these 3 s.
 const SILENCE_MAX: Duration = Duration::from_secs(3);
@@ -171,22 +175,26 @@ impl Effects<Directory> for Opened {
         }
     }
 
-    fn answer(
+    fn on_question(
         &self,
-        _: &Arc<Driver<Directory, Self>>,
+        driver: &Arc<Driver<Directory, Self>>,
         _: &NodeInstance,
         question: &[u8],
-    ) -> Vec<u8> {
-        let question = batch::read(question).unwrap_or_default();
-        if question.first().is_none_or(|question| question.number != HOLDINGS) {
-            return Vec::new();
+        reply: Reply<Bytes>,
+    ) {
+        match batch::read(question).unwrap_or_default().first() {
+            Some(it) if it.number == HOLDINGS => {}
+            Some(it) if it.number == FORGET => {
+                return forgetting::on_question(driver.node(), it, reply);
+            }
+            Some(_) | None => return reply.send(Bytes::new()),
         }
         let mut answer = Batch::default();
         let services = self.each().into_iter().take(MESSAGES_MAX);
         for service in services {
             service.holding().write(&mut answer);
         }
-        answer.into_bytes().into()
+        reply.send(answer.into_bytes());
     }
 }
 
@@ -296,6 +304,10 @@ impl Services {
     #[must_use]
     pub fn holdings(&self) -> Vec<Holding> {
         self.directory.effects().each().iter().map(|service| service.holding()).collect()
+    }
+
+    pub(crate) fn opened(&self) -> Vec<Arc<dyn Service>> {
+        self.directory.effects().each()
     }
 
     pub(crate) fn server_of(&self, node: &NodeId, name: &str) -> Option<AnyPid> {

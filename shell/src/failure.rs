@@ -3,6 +3,7 @@
 use serde::Serialize;
 use serde_json::Value;
 use starlings::inspection::ReportError;
+use starlings::nodes::ForgetError;
 use starlings::tables::TableError;
 use starlings::{
     CacheError, CallError, CastError, ConnectError, GroupError, GroupsError, KeyError, KeyedError,
@@ -68,6 +69,7 @@ from_errors! {
     CacheError => cache,
     TableError => TableError::kind,
     ReportError => report,
+    ForgetError => forget,
 }
 
 /// The kind that is reported for variants that this version of the shell does not know.
@@ -160,6 +162,16 @@ fn cache(error: &CacheError) -> &'static str {
         CacheError::TooManyWatches => "TooManyWatches",
         CacheError::Unconfirmed { .. } => "Unconfirmed",
         CacheError::Refused(_) | _ => OTHER,
+    }
+}
+
+const fn forget(error: &ForgetError) -> &'static str {
+    match error {
+        ForgetError::Alive(_) => "Alive",
+        ForgetError::Voter => "Voter",
+        ForgetError::NotUpgraded(_) => "NotUpgraded",
+        ForgetError::NoAnswer(_) => "NoAnswer",
+        _ => OTHER,
     }
 }
 

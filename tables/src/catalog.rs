@@ -7,6 +7,7 @@ use starlings_replication::proto::batch;
 
 use crate::error::TableError;
 use crate::proto::row::Row;
+use crate::proto::rows::Rows;
 
 /// Each table of the program, by its name: a [`Description`], or no bytes once it is reset.
 pub(crate) const CATALOG: &str = "starlings.tables";
@@ -24,6 +25,9 @@ pub(crate) const HOSTS: &str = "starlings.hosts";
 
 /// By kind and key: the keyed actors that are kept running, each with the time of its `keep`, and the recent releases.
 pub(crate) const KEPT: &str = "starlings.kept";
+
+/// Not stored. A guest that fetches the name of a table from it gets [`index_tables`]; release 0.1.3 answers with no row.
+pub(crate) const INDEX_TABLES: &str = "starlings.index";
 
 /// Most tables that a program may have. Each snapshot begins with a list of all of them.
 pub(crate) const TABLES_MAX: usize = 4096;
@@ -78,6 +82,12 @@ pub(crate) fn check_name(name: &str) -> Result<(), TableError> {
         && !name.starts_with("starlings.")
         && !name.contains(char::is_control);
     if is_fit { Ok(()) } else { Err(TableError::BadName) }
+}
+
+/// The tables of all indexes that a table has or has had.
+pub(crate) fn index_tables(rows: &Rows, table: &str) -> Vec<String> {
+    let (all, start) = (rows.tables().map(|it| it.name.to_string()), index_table(table, ""));
+    all.filter(|name| name.starts_with(&start)).collect()
 }
 
 /// The table that holds an index: for each row, its key in the index and then its own, without a value.

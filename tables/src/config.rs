@@ -48,8 +48,9 @@ impl TablesConfig {
     /// Give all nodes the same list. Nodes that are not on it hold replicas, but do not vote. A write needs a majority of the
     /// list to be connected.
     ///
-    /// Two nodes share tables only if their lists have a name in common, so replace all voters in several overlapping
-    /// steps. A new list takes effect once every node that it names, and a majority of the current voters, have it. While a
+    /// [`Tables::set_voters`](crate::Tables::set_voters) changes the voters of a running cluster, and overrides this list.
+    /// A new list also takes effect once every node that it names, and a majority of the current voters, have been restarted
+    /// with it. Two nodes share tables only if their lists have a name in common. While a
     /// new voter is too far behind to vote, the leader slows writers to half of the rate at which that voter catches up.
     /// The rows of two Raft groups that meet are never merged.
     ///

@@ -18,6 +18,8 @@ use crate::index::Declared;
 use crate::kept::KeptSubscribers;
 use crate::lock::Holders;
 use crate::proto::{Answer, Event, State, View};
+use crate::service::Tables;
+use crate::set_voters::{self, SET_VOTERS};
 use crate::transaction::Turns;
 use crate::waiters::Waiters;
 use crate::watch::Watches;
@@ -125,6 +127,7 @@ impl Effects<State> for Shared {
             tracing::warn!(node = %node.name(),
                 "this node has lost its replica of the tables to another node: it can still write, lock and fetch rows, but local reads and watches fail");
         }
+        crate::voters::log_changes(node, state);
         if let Some(trees) = state.take_retired_trees() {
             drop(node.platform().spawn_blocking(move || drop(trees)));
         }
@@ -148,10 +151,14 @@ impl Effects<State> for Shared {
         question: &[u8],
         reply: starlings_runtime::Reply<Bytes>,
     ) {
-        if let Some(message) =
-            batch::read(question).unwrap_or_default().iter().find(|it| it.number == FETCH)
-        {
-            return crate::fetch::on_question(driver, message, reply);
+        for message in &batch::read(question).unwrap_or_default() {
+            match message.number {
+                FETCH => return crate::fetch::on_question(driver, message, reply),
+                SET_VOTERS => {
+                    return set_voters::on_question(Tables::of(driver.node()), message, reply);
+                }
+                _ => {}
+            }
         }
         let Some(reply) = crate::backup::on_question(driver, from, question, reply) else { return };
         crate::reform::on_question(driver, from, question, reply);

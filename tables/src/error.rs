@@ -14,7 +14,7 @@ use tokio::time::{Instant, timeout_at};
 
 use crate::effects::Reply;
 use crate::proto::wire::Outcome;
-use crate::proto::{Answer, HaltReason, NoQuorumCause, ReformError, WAIT_MAX};
+use crate::proto::{Answer, HaltReason, NoQuorumCause, ReformError, VotersError, WAIT_MAX};
 
 /// The error of an operation on tables. Nothing has changed, unless the error is `Unknown` or `Forgotten`.
 ///
@@ -201,6 +201,9 @@ pub enum TableError {
     /// The settings of `starlings-runner` give this node's tables no place. The text says what to set.
     #[error("this node has no tables: {}", Escaped(.0))]
     NoTables(String),
+    /// [`set_voters`](crate::Tables::set_voters) was refused or interrupted.
+    #[error(transparent)]
+    Voters(#[from] VotersError),
 }
 
 /// Aborts a transaction without writing anything, as in `.ok_or(Abort("no payer"))?`. It wraps a message or an
@@ -215,7 +218,7 @@ impl<E: Into<Box<dyn Error + Send + Sync>>> From<Abort<E>> for TableError {
 }
 
 impl TableError {
-    /// Returns the name of the variant. For `Reform`, returns the name of the inner error's variant.
+    /// Returns the name of the variant. For `Reform` and `Voters`, returns the name of the inner error's variant.
     #[must_use]
     pub const fn kind(&self) -> &'static str {
         match self {
@@ -249,7 +252,7 @@ impl TableError {
             Self::PersistFailed => "PersistFailed",
             Self::CannotHoldReplies => "CannotHoldReplies",
             Self::NoReplica => "NoReplica",
-            Self::NotUpgraded(_) => "NotUpgraded",
+            Self::NotUpgraded(_) | Self::Voters(VotersError::NotUpgraded(_)) => "NotUpgraded",
             Self::Overflow(_) => "Overflow",
             Self::Backup { .. } => "Backup",
             Self::Database(_) => "Database",
@@ -257,6 +260,9 @@ impl TableError {
             Self::Unrecognized(_) => "Unrecognized",
             Self::WrongStore(_) => "WrongStore",
             Self::NoTables(_) => "NoTables",
+            Self::Voters(VotersError::NotConnected(_)) => "NotConnected",
+            Self::Voters(VotersError::InProgress) => "InProgress",
+            Self::Voters(VotersError::Interrupted(_)) => "Interrupted",
         }
     }
 

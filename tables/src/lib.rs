@@ -16,7 +16,7 @@
 //! | keep state and locks in a database instead | `store`, `database` |
 //! | back up and restore | `backup` |
 //! | encode values | `value`, `rewrite` |
-//! | run the machine | `config`, `service`, `effects`, `write_window`, `fair_queue`, `voters`, `reform`, `file` |
+//! | run the machine | `config`, `service`, `effects`, `write_window`, `fair_queue`, `voters`, `set_voters`, `reform`, `file` |
 
 #[doc(hidden)]
 pub mod proto;
@@ -45,6 +45,7 @@ mod retries;
 mod rewrite;
 mod saved;
 mod service;
+mod set_voters;
 mod staying;
 mod strong;
 mod suspension;
@@ -68,7 +69,7 @@ pub use error::{Abort, PendingWrite, TableError};
 pub use index::Index;
 pub use lock::{Lock, Locking, Token};
 pub use proto::keys::{TableKey, TextKey, ToKey};
-pub use proto::{HaltReason, NoQuorumCause, ReformError};
+pub use proto::{HaltReason, NoQuorumCause, ReformError, VotersError};
 #[doc(hidden)]
 pub use reform::RemoteReformError;
 #[doc(hidden)]

@@ -3,7 +3,8 @@
 //!
 //! ```text
 //!   state ─┬─ messages, hellos, status        what it receives, sends and reports
-//!          ├─ membership                      who bootstraps, joins and votes
+//!          ├─ membership ── roster            who bootstraps, joins and votes
+//!          ├─ voter_change, reform            the operator's calls
 //!          ├─ departure                       when a node that shuts down may leave
 //!          ├─ leader_changes                  which changes of the leader are logged
 //!          ├─ persistence                     what waits for the file
@@ -22,6 +23,7 @@
 //! index.
 
 pub mod keys;
+pub mod roster;
 pub mod row;
 pub mod rows;
 pub mod store;
@@ -174,6 +176,14 @@ pub enum HaltReason {
         "this node and another node were started from copies of the same tables file: restart one of them without its file"
     )]
     Twin,
+    /// A connected node belongs to a later Raft group, which `reform` or a restore has made to replace this node's group.
+    ///
+    /// If that was a mistake, stop the nodes of the later group, and restart the halted ones with their files. If they have no
+    /// files, call `reform` on the former leader instead.
+    #[error(
+        "this node's Raft group was replaced by `reform` or a restore: move the tables file away and restart the node, which will then join the new group"
+    )]
+    Superseded,
 }
 
 /// Why a node has no leader.
@@ -239,7 +249,7 @@ pub enum NoQuorumCause {
 #[doc(hidden)]
 pub use {HaltReason as Halt, NoQuorumCause as Cause};
 
-fn names(nodes: &[NodeId]) -> String {
+pub(crate) fn names(nodes: &[NodeId]) -> String {
     nodes.iter().map(NodeId::as_str).collect::<Vec<_>>().join(", ")
 }
 
@@ -264,6 +274,28 @@ pub enum ReformError {
     /// The given node was asked to reform the Raft group at the same time, and takes precedence.
     #[error("{0} is reforming the tables at the same time: check `voters` before you try again")]
     Preempted(NodeId),
+}
+
+/// Why `set_voters` did not complete. Nothing has changed, unless the error is `Interrupted`.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum VotersError {
+    /// The given node is on the new list, but is not connected, does not share these tables, or cannot save them.
+    #[error(
+        "{0} is not connected or does not share these tables, so as a voter it would weaken the quorum: start it with the old or the new list of voters, or leave it out"
+    )]
+    NotConnected(NodeId),
+    /// Another change is still under way, or has replaced this one.
+    #[error("another change of the voters is under way: wait until `voters` shows its result")]
+    InProgress,
+    /// The given node runs an earlier release, which takes the voters only from its own list.
+    #[error("{0} runs a release that cannot follow `set_voters`: upgrade it first")]
+    NotUpgraded(NodeId),
+    /// The given node of the new list was lost after the change had been recorded.
+    #[error(
+        "{0} was lost during the change of the voters, which will complete when it returns: restart it, or set another list"
+    )]
+    Interrupted(NodeId),
 }
 
 /// Random numbers from a seed: splitmix64.

@@ -23,7 +23,7 @@ const REFORM: u32 = 5;
 const REFORM_WAIT_MAX: Duration = Duration::from_secs(15);
 
 /// The time between two attempts.
-const RETRY: Duration = Duration::from_millis(20);
+pub(crate) const RETRY: Duration = Duration::from_millis(20);
 
 /// Why another node was not reformed.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
@@ -46,11 +46,11 @@ enum Attempt<E> {
 
 impl Tables {
     /// Makes a new Raft group of this node's rows, after a majority of the voters is gone for good. This node is then the only
-    /// voter, until all nodes of the list are back. The other connected survivors follow it, and keep their own rows until
+    /// voter, until all nodes of the list are back or you call [`set_voters`](Self::set_voters). The other connected survivors follow it, and keep their own rows until
     /// they have received the new ones.
     ///
     /// Writes that only the lost voters had are lost. If those voters still run behind a partition, the result is a split
-    /// brain. So call this by hand only.
+    /// brain until the partition heals, and their later writes are lost too. So call this by hand only.
     ///
     /// A group counts as lost when no quorum is connected and it has had no leader for 5 s; this call waits for those
     /// seconds. It also counts as lost when a connected quorum has elected no leader for 15 s. The only member of a group may
@@ -58,8 +58,8 @@ impl Tables {
     ///
     /// A write whose outcome was unknown, or that the other voters refused, may turn out committed. Of several directly
     /// connected survivors, only one succeeds. If this node disappears before the others have its rows, reform another
-    /// survivor. A node that was not connected keeps its old rows, and stays outside the new group until it restarts
-    /// without them. Old voters that form a second group keep accepting writes even after they connect to the new one.
+    /// survivor. Any other node of the old group halts with [`Superseded`](crate::HaltReason::Superseded) when it connects to
+    /// the new group. It keeps its old rows, and joins the new group once it restarts without them.
     ///
     /// To rename all nodes without a backup, stop the writers, wait until `voters` on the leader shows no lag, and stop the
     /// nodes. Start one under its new name with its file and no list of voters, reform it, and stop it. Then move the other
@@ -107,7 +107,7 @@ impl Tables {
             Attempt::Failed(RemoteReformError { kind: kind.to_owned(), message })
         };
         match self.driver().ask(node, Batch::of(REFORM, Need::Required, &())).await {
-            Ok(answer) => read(&answer).unwrap_or_else(|| {
+            Ok(answer) => read(REFORM, &answer).unwrap_or_else(|| {
                 failed("NotSupported", format!("{node} runs a release that does not accept `reform` from another node: call `reform` in that node's own program"))
             }),
             Err(CallError::NoProc) => failed("NoRows", format!("{node} does not run tables")),
@@ -137,9 +137,9 @@ async fn retry<E, F: Future<Output = Attempt<E>>>(attempt: impl Fn() -> F) -> Re
     }
 }
 
-fn read<T: serde::de::DeserializeOwned>(bytes: &[u8]) -> Option<T> {
+pub(crate) fn read<T: serde::de::DeserializeOwned>(number: u32, bytes: &[u8]) -> Option<T> {
     let messages = batch::read(bytes).ok()?;
-    let (body, _) = messages.iter().find(|message| message.number == REFORM)?.read()?;
+    let (body, _) = messages.iter().find(|message| message.number == number)?.read()?;
     Some(body)
 }
 
@@ -150,7 +150,7 @@ pub(crate) fn on_question(
     question: &[u8],
     reply: Reply<Bytes>,
 ) {
-    if read::<()>(question).is_none() {
+    if read::<()>(REFORM, question).is_none() {
         return reply.send(Bytes::new());
     }
     let tables = Tables::of(driver.node());

@@ -1,13 +1,14 @@
 //! The Raft group as operators see it: who votes and leads, readiness, and the reports.
 
 use starlings_replication::Reports;
+use starlings_runtime::service::Topic;
 use starlings_runtime::{Node, NodeId};
 
 use crate::catalog::{LOCKS, NAMES};
 use crate::error::TableError;
 use crate::proto::keys::Span;
 use crate::proto::tree::Item as _;
-use crate::proto::{NoQuorumCause, State, is_of};
+use crate::proto::{NoQuorumCause, State, is_of, names};
 use crate::service::Tables;
 use crate::store::DatabaseError;
 
@@ -39,7 +40,7 @@ pub struct Member {
     /// Whether the member is connected, and has not been stuck saving its file for 5 s. A node that has lost its rows
     /// counts as a new member.
     pub is_up: bool,
-    /// Whether this node's list of voters names it.
+    /// Whether this node's list of voters names it. After [`Tables::set_voters`], that is the list of that call.
     pub is_listed: bool,
     /// How many entries of the leader's log the member lacks. Only the leader knows this, and only of the other members.
     pub lag: Option<u64>,
@@ -176,9 +177,21 @@ impl Tables {
 }
 
 fn is_whole(state: &State) -> bool {
-    let config = state.status().config;
-    let votes = |node| config.voters.iter().any(|id| is_of(*id, node) && state.is_up(*id));
-    config.new_voters.is_empty() && state.list().iter().all(votes)
+    state.do_all_vote(state.list())
+}
+
+/// Logs a new list of voters, and a change of the members that vote.
+pub(crate) fn log_changes(node: &Node, state: &mut State) {
+    if state.take_list_changed() {
+        tracing::info!(node = %node.name(), list = names(state.list()),
+            "this node follows the list of voters that `set_voters` has set");
+    }
+    if state.take_voters_changed() {
+        let voting = voters(state).members.into_iter().filter(|member| member.votes);
+        let voters = names(&voting.filter_map(|member| member.node).collect::<Vec<_>>());
+        tracing::info!(node = %node.name(), voters, "the voters of the tables have changed");
+        node.journal().note((Topic::Tables, "Voters"), node.name(), None, &voters);
+    }
 }
 
 fn voters(state: &State) -> Voters {

@@ -11,7 +11,7 @@ use starlings_replication::proto::Output;
 use starlings_replication::proto::batch::{Message, Need, encode};
 use starlings_replication::proto::readers::REFUSED_MIN;
 use starlings_replication::proto::reading::{ACK_BYTES, ACK_WAIT};
-use starlings_runtime::NodeInstance;
+use starlings_runtime::{NodeId, NodeInstance};
 
 use super::context::CausalContext;
 use super::interface::{Event, Outbox};
@@ -362,6 +362,12 @@ impl Peers {
         if self.by_node.len() < before {
             self.trim_all(replicas);
         }
+    }
+
+    /// Forgets the lost peers of a node that will not return, so that nobody waits for them.
+    pub(super) fn forget_node(&mut self, node: &NodeId, replicas: &mut Replicas) {
+        self.by_node.retain(|instance, peer| peer.is_up || instance.node != *node);
+        self.trim_all(replicas);
     }
 
     /// Forgets what all peers have seen of a replica that was retired.

@@ -35,7 +35,7 @@ use starlings_replication::Holding;
 use starlings_replication::proto::batch::Message;
 use starlings_replication::proto::subscriptions::TooMany;
 use starlings_replication::proto::{Input, Machine, Output};
-use starlings_runtime::{AnyPid, NodeInstance};
+use starlings_runtime::{AnyPid, NodeId, NodeInstance};
 
 use super::bound::Limit;
 use super::cleanup::Cleanup;
@@ -622,6 +622,11 @@ impl Machine for State {
 
     fn on_open(&mut self) {
         self.peers.on_open();
+    }
+
+    fn on_forgotten(&mut self, node: &NodeId, outbox: &mut Outbox) {
+        self.peers.forget_node(node, self.store.replicas_mut());
+        self.peers.wake_waiting(outbox);
     }
 
     fn handle(&mut self, now: Duration, input: Input<'_>, outbox: &mut Outbox) {

@@ -102,6 +102,11 @@ impl Outside {
         }
         // Forget nothing while the observer is alone, since it may itself be the node that is cut off.
         self.0.lock().retain(|_, heard| known.is_empty() || heard.at.elapsed() < FORGET_AFTER);
+        for (_, event) in answers.node().journal().entries() {
+            if event.kind == "Forgotten" {
+                self.0.lock().retain(|peer, it| peer.as_str() != event.about || event.at < it.at);
+            }
+        }
         let first = round.wrapping_mul(PEERS_PER_ROUND) % known.len().max(1);
         for peer in known.iter().cycle().skip(first).take(PEERS_PER_ROUND.min(known.len())) {
             // The page's cached answers are not used, because an old one may list a node that has since shut down.

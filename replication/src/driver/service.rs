@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
-use starlings_runtime::{NodeInstance, Reply};
+use starlings_runtime::{NodeId, NodeInstance, Reply};
 
 use super::phase::Phase;
 use super::{Driver, Effects, poke};
@@ -25,6 +25,14 @@ pub trait Service: Send + Sync + fmt::Debug + 'static {
 
     /// Calls [`Machine::on_session_lost`].
     fn on_session_lost(&self) {}
+
+    /// Calls [`Machine::on_forgotten`].
+    fn on_forgotten(&self, _node: &NodeId) {}
+
+    /// Calls [`Machine::has_voter`].
+    fn has_voter(&self, _node: &NodeId) -> bool {
+        false
+    }
 
     /// Starts leaving gracefully, after which the program's commands are refused. Returns whether the service is leaving,
     /// even if it started to earlier.
@@ -124,6 +132,14 @@ impl<M: Machine, S: Effects<M>> Service for Driver<M, S> {
 
     fn on_session_lost(&self) {
         self.change(|machine, _| machine.on_session_lost());
+    }
+
+    fn on_forgotten(&self, node: &NodeId) {
+        self.apply(|machine, _, outbox| machine.on_forgotten(node, outbox));
+    }
+
+    fn has_voter(&self, node: &NodeId) -> bool {
+        self.read(|machine| machine.has_voter(node))
     }
 
     fn leave(&self) -> bool {

@@ -43,6 +43,8 @@ const BUILT_IN: &[&str] = &[
     "whereis",
     "backup",
     "reform",
+    "voters set",
+    "forget",
     "job retry",
     "job cancel",
     "queue pause",
@@ -89,7 +91,7 @@ pub(crate) async fn run(session: &mut Session, there: &NodeId, line: &str) -> Ou
             reformed.map(|()| true.into()).map_err(|error| Failure::new(&error.kind, error.message))
         }
         // Programs may have had commands of these names before the shell did.
-        "backup" | "placed" | "job retry" | "job cancel" | "queue pause" | "queue resume"
+        "backup" | "forget" | "placed" | "job retry" | "job cancel" | "queue pause" | "queue resume"
             if offers(session, there, line).await? => run_custom(session, there, line).await,
         "backup" => backup(session, there, words).await,
         "placed" => super::attached_placed::placed(session, there, words).await,

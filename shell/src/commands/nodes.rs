@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use serde::Serialize;
 use serde_json::{Map, Value, json};
-use starlings::nodes::NodeExt as _;
+use starlings::nodes::{NodeExt as _, forget_on};
 use starlings::{Node, NodeId, SpawnError};
 
 use crate::failure::Failure;
@@ -101,6 +101,13 @@ pub(super) fn disconnect(session: &mut Session, mut words: Words<'_>) -> Outcome
     } else {
         Err(SpawnError::NoConnection(node).into())
     }
+}
+
+pub(super) async fn forget(session: &mut Session, mut words: Words<'_>) -> Outcome {
+    let gone: NodeId = words.need("NODE")?.parse()?;
+    words.end()?;
+    let target = session.target_node(&mut Words::new("")).await?;
+    Ok(forget_on(&session.node, &target, &gone).await?.into())
 }
 
 pub(super) async fn monitor_nodes(session: &mut Session, words: Words<'_>) -> Outcome {

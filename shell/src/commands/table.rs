@@ -28,6 +28,7 @@ pub(crate) const COMMANDS: &[Command] = commands! {
     now nodes::nodes: "nodes" "[hidden|all]" "lists the connected nodes";
     later nodes::connect: "connect" "NODE [ADDR]" "connects to a node at host:port; the address alone is enough, and a node on this machine needs no address";
     now nodes::disconnect: "disconnect" "NODE" "closes the session with a node";
+    later nodes::forget: "forget" "NODE" "makes all nodes stop redialling a dead node, and counting it in their caches; returns false if no node knows it";
     now nodes::discovery: "discovery" "" "shows what each --discover strategy has found, and its last error";
     later nodes::ready: "ready" "[MS]" "waits until this node has the names, groups and cache entries of all peers";
     later nodes::monitor_nodes: "monitor-nodes" "" "subscribes to nodes connecting and disconnecting; read the events with `flush`";
@@ -116,6 +117,7 @@ pub(crate) const COMMANDS: &[Command] = commands! {
     later tables::lock: "lock" "KEY… [timeout MS]" "locks all of the keys atomically; the lock is held until `unlock`, or until this shell exits";
     later tables::unlock: "unlock" "KEY…" "releases each lock that includes one of the keys; returns false if this shell holds no such lock";
     now tables::voters: "voters" "" "lists the nodes that replicate the tables, and shows whether each is a voter, is up, and is the leader";
+    later tables::set_voters: "voters set" "NODE…" "makes exactly these running nodes the voters, and waits until they vote; commas may separate the names";
     later tables::backup: "backup" "PATH" "writes a consistent backup of all tables to a file on the shell's machine; see `starlings verify` and `starlings restore`";
     later tables::reform: "reform" "" "forms a new Raft group from this node's rows, after the quorum is permanently lost; can lose writes";
 

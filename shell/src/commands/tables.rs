@@ -204,6 +204,16 @@ pub(super) fn voters(session: &mut Session, words: Words<'_>) -> Outcome {
     Ok(json!({"leader": leader, "term": term, "version": version, "members": members}).into())
 }
 
+pub(super) async fn set_voters(session: &mut Session, mut words: Words<'_>) -> Outcome {
+    let mut voters = Vec::new();
+    while let Some(word) = words.take()? {
+        voters.extend(word.split(',').filter(|it| !it.trim().is_empty()).map(str::to_owned));
+    }
+    let target = session.target_node(&mut words).await?;
+    session.node.tables().set_voters_on(&target, voters).await?;
+    Ok(true.into())
+}
+
 pub(super) async fn reform(session: &mut Session, words: Words<'_>) -> Outcome {
     words.end()?;
     check_shared(session).await?;

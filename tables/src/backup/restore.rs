@@ -215,7 +215,8 @@ impl Restore {
         let id = member_id(&self.node, random());
         // With another family, no survivor of the old group takes the new one for a reform, and gives up its later rows.
         let began = micros(self.platform.wall_clock()).max(header.group.began).saturating_add(1);
-        let group = Group { family: random(), began, salt: random() };
+        // The salt makes such a survivor halt instead.
+        let group = Group { family: random(), began, salt: header.group.family };
         // The log begins after a snapshot, so that nodes that join get the snapshot.
         let last = Position { term: 1, index: header.index + 1 };
         let head = Head {

@@ -7,7 +7,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use starlings_runtime::NodeId;
 
 use super::{TableError, counted};
-use crate::proto::{HaltReason, NoQuorumCause, ReformError};
+use crate::proto::{HaltReason, NoQuorumCause, ReformError, VotersError};
 
 #[derive(Serialize, Deserialize)]
 #[serde(rename = "TableError")]
@@ -60,10 +60,15 @@ fn details_of(error: &TableError) -> Vec<String> {
             vec![path.to_string_lossy().into_owned(), why.clone()]
         }
         TableError::Halted(halt) => vec![name_of_halt(*halt).to_owned()],
-        TableError::Reform(ReformError::Behind(node) | ReformError::Preempted(node)) => {
+        TableError::Reform(ReformError::Behind(node) | ReformError::Preempted(node))
+        | TableError::Voters(VotersError::NotConnected(node) | VotersError::Interrupted(node)) => {
             vec![node.as_str().to_owned()]
         }
+        TableError::Voters(VotersError::NotUpgraded(node)) => {
+            vec![node.to_string(), "Voters".into()]
+        }
         TableError::Reform(ReformError::NoRows | ReformError::NotLost)
+        | TableError::Voters(VotersError::InProgress)
         | TableError::Unknown(_)
         | TableError::Forgotten
         | TableError::Contended
@@ -123,6 +128,12 @@ fn error_from(kind: &str, details: &[&str]) -> Option<TableError> {
         ("NotLost", _) => ReformError::NotLost.into(),
         ("Behind", [node, ..]) => ReformError::Behind(node.parse().ok()?).into(),
         ("Preempted", [node, ..]) => ReformError::Preempted(node.parse().ok()?).into(),
+        ("NotConnected", [node, ..]) => VotersError::NotConnected(node.parse().ok()?).into(),
+        ("InProgress", _) => VotersError::InProgress.into(),
+        ("Interrupted", [node, ..]) => VotersError::Interrupted(node.parse().ok()?).into(),
+        ("NotUpgraded", [node, "Voters", ..]) => {
+            VotersError::NotUpgraded(node.parse().ok()?).into()
+        }
         ("NoReplica", _) => TableError::NoReplica,
         ("NotUpgraded", &[node, ..]) => TableError::NotUpgraded(node.into()),
         ("Overflow", &[row, ..]) => TableError::Overflow(row.into()),
@@ -182,12 +193,15 @@ const fn name_of_halt(halt: HaltReason) -> &'static str {
         HaltReason::Diverged => "Diverged",
         HaltReason::LaterBuild => "LaterBuild",
         HaltReason::Twin => "Twin",
+        HaltReason::Superseded => "Superseded",
     }
 }
 
 fn halt_from(name: &str) -> Option<HaltReason> {
-    let all = [HaltReason::Backup, HaltReason::Diverged, HaltReason::LaterBuild, HaltReason::Twin];
-    all.into_iter().find(|halt| name_of_halt(*halt) == name)
+    use HaltReason::{Backup, Diverged, LaterBuild, Superseded, Twin};
+    [Backup, Diverged, LaterBuild, Twin, Superseded]
+        .into_iter()
+        .find(|halt| name_of_halt(*halt) == name)
 }
 
 #[cfg(test)]

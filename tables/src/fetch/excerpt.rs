@@ -5,9 +5,10 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
+use starlings_replication::proto::batch;
 
 use super::{FETCH_BYTES_MAX, Fetched, Source};
-use crate::catalog::CATALOG;
+use crate::catalog::{CATALOG, INDEX_TABLES, index_tables};
 use crate::error::{TableError, counted};
 use crate::proto::View;
 use crate::proto::keys::{Span, after};
@@ -158,7 +159,10 @@ impl Wanted {
         let tables = view.rows.table(CATALOG).map_or(0, |catalog| catalog.rows.len());
         let mut fetched = Fetched { index: view.index, tables, ..Fetched::default() };
         for (table, key) in self.each_key() {
-            fetched.keys.push(view.rows.get(table, key).map(&mut copy).transpose()?);
+            let names = || batch::encode(&index_tables(&view.rows, &String::from_utf8_lossy(key)));
+            let computed = (table == INDEX_TABLES).then(|| Row::new(0, key, (0, &names()), None));
+            let row = computed.flatten().or_else(|| view.rows.get(table, key).cloned());
+            fetched.keys.push(row.as_ref().map(&mut copy).transpose()?);
         }
         for range in &self.ranges {
             let rows =

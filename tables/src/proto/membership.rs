@@ -1,12 +1,14 @@
 //! The other nodes that run tables, as their hellos describe them. Decides who bootstraps a group, who joins it and who
 //! votes.
 //!
-//! Two nodes are *related* if their lists of voters share a name. Only related nodes can be in one group.
+//! Two nodes are *related* if their lists of voters share a name. Only related nodes can be in one group. A list that the
+//! [`Roster`] replaces counts as the roster's list.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use starlings_runtime::{NodeId, NodeInstance};
 
+use super::roster::Roster;
 use super::wire::{
     Config, Group, Hello, HelloTail, Leadership, Mark, MemberId, Position, Standing,
 };
@@ -41,7 +43,14 @@ pub fn is_of(id: MemberId, node: &NodeId) -> bool {
 pub(super) struct Membership {
     me: NodeId,
     /// In order; empty for a node on its own.
+    configured: Vec<NodeId>,
+    /// The same, unless the roster replaces it.
     list: Vec<NodeId>,
+    is_list_changed: bool,
+    /// The roster in this node's replica. `None` makes a simulated node act like release 0.1.3.
+    own_roster: Option<Roster>,
+    /// The latest roster among that one and those of the connected nodes.
+    roster: Roster,
     group: Option<Group>,
     /// The connected nodes that run tables, and the last that each has said.
     peers: BTreeMap<NodeInstance, Option<Hello>>,
@@ -62,7 +71,11 @@ impl Membership {
     pub(super) fn new(me: NodeId, list: Vec<NodeId>) -> Self {
         Self {
             me,
+            configured: list.clone(),
             list,
+            is_list_changed: false,
+            own_roster: Some(Roster::default()),
+            roster: Roster::default(),
             group: None,
             peers: BTreeMap::new(),
             present: BTreeMap::new(),
@@ -120,6 +133,39 @@ impl Membership {
         &self.list
     }
 
+    pub(super) const fn take_list_changed(&mut self) -> bool {
+        std::mem::replace(&mut self.is_list_changed, false)
+    }
+
+    /// The lists of this node and of the present ones.
+    pub(super) fn lists_in_use(&self) -> impl Iterator<Item = &[NodeId]> {
+        let others = self.present.values().filter_map(|peer| Some(&self.hello(peer)?.list[..]));
+        [&self.configured[..], &self.list].into_iter().chain(others)
+    }
+
+    pub(super) const fn roster(&self) -> &Roster {
+        &self.roster
+    }
+
+    pub(super) const fn own_roster(&self) -> Option<&Roster> {
+        self.own_roster.as_ref()
+    }
+
+    pub(super) fn set_own_roster(&mut self, roster: Roster) {
+        self.own_roster = self.own_roster.as_ref().and(Some(roster));
+        self.update_present();
+    }
+
+    pub(super) fn ignore_rosters(&mut self) {
+        self.own_roster = None;
+    }
+
+    /// A present node of release 0.1.3.
+    pub(super) fn node_without_rosters(&self) -> Option<&NodeId> {
+        let (id, _) = self.present_tails().find(|(_, tail)| tail.roster.is_none())?;
+        self.node_of(id).map(|peer| &peer.node)
+    }
+
     pub(super) fn set_group(&mut self, group: Option<Group>) {
         self.group = group;
         self.update_present();
@@ -151,9 +197,9 @@ impl Membership {
         self.present.iter().map(|(id, peer)| (*id, &peer.node))
     }
 
-    /// The list of voters that a present node was started with.
+    /// The list of voters that applies to a present node, even if that node has not heard of the roster yet.
     pub(super) fn list_of(&self, id: MemberId) -> Option<&[NodeId]> {
-        Some(&self.hello(self.node_of(id)?)?.list)
+        Some(self.roster.resolve(&self.hello(self.node_of(id)?)?.list))
     }
 
     /// Whether the node of this member is shutting down or has shut down, and has not been seen to start again. A new id with
@@ -236,7 +282,14 @@ impl Membership {
 
     /// Whether a connected node is in this group.
     pub(super) fn has_member_of(&self, group: Group) -> bool {
-        self.related().any(|(_, hello)| hello.standing.group == Some(group))
+        self.related().any(|(_, it)| it.standing.group == Some(group) && !it.standing.has_halted)
+    }
+
+    /// Whether a connected node has the rows of a group that replaces this one.
+    pub(super) fn is_superseded(&self, own: Group) -> bool {
+        let groups = self.peers.values().flatten().filter_map(|hello| hello.standing.group);
+        let mut successors = groups.filter(|group| group.supersedes(own));
+        self.own_roster.is_some() && successors.any(|it| self.node_with_rows_of(it).is_some())
     }
 
     /// A connected node that has rows of this group.
@@ -283,7 +336,6 @@ impl Membership {
             self.note_mark(*id, *mark);
         }
         self.marks.retain(|id, _| is_member(id));
-        self.update_present();
         if tail.leadership.is_some() {
             self.leading.insert(from.clone());
         } else {
@@ -298,6 +350,7 @@ impl Membership {
             self.shutdowns.insert(from.clone(), known.collect());
         }
         self.tails.insert(from.clone(), tail);
+        self.update_present();
         Some(before)
     }
 
@@ -316,7 +369,27 @@ impl Membership {
         }
     }
 
+    /// Takes the latest roster of this node's group or of a reformed one. A node without a group takes one that replaces its list.
+    fn update_roster(&mut self) {
+        let Some(own) = &self.own_roster else { return };
+        let announced = self.tails.iter().filter_map(|(peer, tail)| {
+            let (group, roster) = (self.hello(peer)?.standing.group?, tail.roster.as_ref()?);
+            let applies = self.group.map_or_else(
+                || roster.replaces(&self.configured),
+                |own| group.family == own.family && group.began >= own.began,
+            );
+            (applies && roster.serial > 0).then_some((group.began, roster))
+        });
+        let candidates = announced.chain([(self.group.map_or(0, |group| group.began), own)]);
+        let latest = candidates.max_by_key(|(began, roster)| (*began, roster.serial));
+        self.roster.clone_from(latest.map_or(own, |(_, roster)| roster));
+        let list = self.roster.resolve(&self.configured);
+        self.is_list_changed |= *list != self.list;
+        list.clone_into(&mut self.list);
+    }
+
     fn update_present(&mut self) {
+        self.update_roster();
         let fits = |hello: &Hello| {
             let Standing { id, group, has_halted, .. } = hello.standing;
             let is_backup = self.marks.get(&id).is_some_and(|mark| is_behind(hello.opened, *mark));
@@ -329,7 +402,8 @@ impl Membership {
     }
 
     fn is_related(&self, hello: &Hello) -> bool {
-        hello.list.iter().any(|name| self.list.contains(name))
+        let overlaps = |list: &[NodeId]| list.iter().any(|name| self.list.contains(name));
+        overlaps(&hello.list) || overlaps(self.roster.resolve(&hello.list))
     }
 
     fn related(&self) -> impl Iterator<Item = (&NodeInstance, &Hello)> {
@@ -406,7 +480,8 @@ impl Membership {
 
     /// Whether a node has operations of another group, and that group has a leader.
     pub(super) fn is_other_group_led(&self) -> bool {
-        self.of_other_groups().any(|(_, hello)| hello.standing.stalled_at.is_none())
+        self.of_other_groups()
+            .any(|(_, it)| it.standing.stalled_at.is_none() && !it.standing.has_halted)
     }
 
     /// A member that knows a leader, or whose log goes further than this.
@@ -441,8 +516,9 @@ impl Membership {
         let is_voter = config.is_some_and(|config| config.is_voter(me));
         let mut known =
             self.peers.iter().filter_map(|(peer, hello)| Some((&peer.node, hello.as_ref()?)));
-        let other_list =
-            known.find(|(node, hello)| self.list.contains(node) && hello.list != self.list);
+        let other_list = known.find(|(node, hello)| {
+            self.list.contains(node) && *self.roster.resolve(&hello.list) != self.list
+        });
         match (
             self.node_of_other_group(),
             other_list.map(|(node, _)| node).or_else(|| self.unrelated_member()),

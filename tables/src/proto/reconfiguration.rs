@@ -1,7 +1,8 @@
 //! Decides the leader's next change of the group: a new configuration, or a new leader.
 //!
 //! A new node joins as a learner. Once it has caught up, it replaces the voter with its name. A new list replaces the
-//! voters once all nodes on it, and a quorum of the present voters, have been started with it.
+//! voters once all nodes on it, and a quorum of the present voters, have been started with it, or have a list that
+//! the roster replaces with it.
 //!
 //! A leader never appends a configuration without itself. If it did, and only it had that entry, it could not campaign,
 //! and no other member could win its vote. It hands over to a voter that stays, and that successor removes it.

@@ -4,7 +4,9 @@ use super::log::{Diverged, HardState, Log};
 use super::snapshot_transfer::SnapshotReceiver;
 use super::spare::Spares;
 use super::store::{Journal, Snapshot, Store, UnknownOp};
-use super::wire::{Append, Appended, Change, Echo, Entry, MemberId, Outcome, Piece, Position};
+use super::wire::{
+    Append, Appended, Change, Config, Echo, Entry, MemberId, Outcome, Piece, Position,
+};
 use super::{HaltReason, Sizes};
 
 /// Terms and indexes above this are of no honest member: the core would overflow.
@@ -44,6 +46,11 @@ impl Replica {
     /// A copy as its file has it.
     pub(super) fn restore(hard_state: HardState, snapshot: Snapshot, entries: Vec<Entry>) -> Self {
         let has_ops = snapshot.head.sessions.begun > 0 || entries.iter().any(is_ops);
+        // A leader appends a configuration only after the previous one is committed. So the roster that has led to the latest
+        // voters applies at once, and nodes whose own lists are out of date find each other without a leader.
+        let indexed = (snapshot.head.last.index + 1..).zip(&entries);
+        let configs: Vec<_> = indexed.filter(|(_, it)| matches!(it, Entry::Config(_))).collect();
+        let commit_index = configs.iter().nth_back(1).map_or(0, |(index, _)| *index);
         let log = Log::restore(hard_state, &snapshot.head, entries);
         let applied = log.snapshot_index();
         let store = Store::restore(snapshot);
@@ -51,7 +58,7 @@ impl Replica {
         Self {
             log,
             store,
-            commit_index: applied,
+            commit_index: commit_index.max(applied),
             last_applied: applied,
             has_ops,
             incoming_snapshot,
@@ -100,6 +107,16 @@ impl Replica {
     pub(super) fn snapshot(&self) -> Option<Snapshot> {
         let (last, config) = self.log.at(self.last_applied)?;
         Some(self.store.snapshot(last, config))
+    }
+
+    /// Applies the whole log, and returns the first snapshot of a new group whose only member is `founder`.
+    pub(super) fn found_group(&mut self, founder: MemberId) -> Result<Snapshot, HaltReason> {
+        let Position { term, index } = self.log.last();
+        // Entries that are not known to be committed are applied too: some may have been acknowledged.
+        self.apply_up_to(index)?;
+        let config = Config { voters: vec![founder], ..Config::default() };
+        // The log begins after the first entry, so that nodes that join get the snapshot.
+        Ok(self.store.snapshot(Position { term, index: index + 1 }, config))
     }
 
     pub(super) fn propose(&mut self, entry: Entry) {
@@ -217,7 +234,7 @@ impl Replica {
     }
 
     /// Applies the entries up to one, committed or not.
-    pub(super) fn apply_up_to(&mut self, last: u64) -> Result<(), HaltReason> {
+    fn apply_up_to(&mut self, last: u64) -> Result<(), HaltReason> {
         for (index, entry) in (self.last_applied + 1..=last).zip(self.log.after(self.last_applied))
         {
             if let Entry::Ops(batches) = entry {

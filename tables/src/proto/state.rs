@@ -7,6 +7,7 @@ mod reform;
 mod saving;
 mod standalone;
 mod status;
+mod voter_change;
 
 use std::time::Duration;
 
@@ -67,6 +68,10 @@ pub struct State {
     guest: Option<Guest>,
     fragments: Fragments,
     membership: Membership,
+    /// The group and the version of the row from which the roster was read.
+    roster_version: Option<(Group, u64)>,
+    /// The voters as they were last logged.
+    reported_voters: Vec<MemberId>,
     /// When a related node last said its first hello.
     peer_met_at: Duration,
     /// When a member of its group last disconnected.
@@ -116,6 +121,8 @@ impl State {
             fallback: None,
             guest: None,
             fragments: Fragments::default(),
+            roster_version: None,
+            reported_voters: Vec::new(),
             peer_met_at: now,
             member_lost_at: None,
             catch_up: CatchUp::new(now),
@@ -144,14 +151,21 @@ impl State {
         if let Some(Saved { identity: Identity { id, group, term, vote, .. }, snapshot, entries }) =
             file.flatten()
         {
-            let replica =
+            let mut replica =
                 Replica::restore(HardState { id, term, voted_for: vote }, snapshot, entries);
             // A node that ran on its own and never wrote would lead itself beside the group of its list. One with a copy
             // stays: that may have an operation which this node had not saved.
-            let is_abandoned = replica.is_blank()
-                && replica.log.config().is_only(id)
-                && state.list().iter().any(|node| *node != state.me.node);
-            if !is_abandoned {
+            let is_only = replica.log.config().is_only(id);
+            if replica.is_blank() && is_only && state.list().iter().any(|it| *it != state.me.node) {
+                return state;
+            }
+            // Others know a member's name by its id, so a node that was renamed while it ran on its own takes a new id before
+            // they join. The salt sets its group apart from that of the original, in case its file is a copy.
+            let is_renamed = is_only && !state.list().is_empty() && !is_of(id, &state.me.node);
+            if is_renamed && let Ok(snapshot) = replica.found_group(state.id) {
+                let group = Group { salt: state.id, ..group };
+                state.enter(now, group, Replica::new(state.id, snapshot));
+            } else {
                 state.enter(now, group, replica);
             }
         }
@@ -179,6 +193,12 @@ impl State {
     #[doc(hidden)]
     pub const fn limit_replicas(&mut self, count: usize) {
         self.membership.set_copies_max(count);
+    }
+
+    /// Makes this node ignore rosters and later groups, so that a simulation has members of release 0.1.3.
+    #[doc(hidden)]
+    pub fn act_as_previous_release(&mut self) {
+        self.membership.ignore_rosters();
     }
 
     /// Requests an [`Event::Read`], and returns its ticket.
@@ -296,7 +316,7 @@ impl State {
             if !self.is_saving() {
                 self.choose_group(now, &mut outgoing, outbox);
             }
-            if let Some(raft) = &mut self.raft {
+            if let Some(raft) = self.raft.as_mut().filter(|_| self.halt.is_none()) {
                 raft.on_elapsed(now, &self.sizes, &mut outgoing);
             }
             while self.halt.is_none() && self.advance(now, &mut outgoing, outbox) {}
@@ -319,10 +339,16 @@ impl State {
         self.send(&mut outgoing, outbox);
     }
 
-    /// Leaves a group that was reformed or abandoned, and bootstraps one if it is this node's turn.
+    /// Leaves a group that was reformed or abandoned, halts in one that was superseded, and bootstraps one if it is this node's
+    /// turn.
     fn choose_group(&mut self, now: Duration, outgoing: &mut Outgoing, outbox: &mut Outbox) {
         let group = self.group();
         self.follow_reform(now, outbox);
+        let with_rows = self.raft.as_ref().filter(|raft| !raft.replica.is_blank());
+        if with_rows.is_some_and(|raft| self.membership.is_superseded(raft.group)) {
+            self.halt = Some(HaltReason::Superseded);
+            return;
+        }
         if self.fallback.is_none()
             && self.raft.as_ref().is_some_and(|raft| self.is_abandoned(now, raft))
         {
@@ -373,6 +399,7 @@ impl State {
                 return false;
             }
         }
+        self.read_roster();
         self.choose_role(now, outbox);
         self.observe(now, outbox);
         let leader = self.able_leader();
@@ -548,6 +575,11 @@ impl Machine for State {
             ))
         };
         Holding::new(0, rows, raft.replica.log.config().members().filter_map(lacks))
+    }
+
+    fn has_voter(&self, node: &NodeId) -> bool {
+        let config = self.status().config;
+        self.halt.is_none() && config.members().any(|id| config.is_voter(id) && is_of(id, node))
     }
 
     fn needs(&self, peer: &NodeInstance) -> bool {

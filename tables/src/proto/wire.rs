@@ -8,6 +8,8 @@ use starlings_replication::proto::batch::{self, Batch, Message, Need};
 use starlings_runtime::NodeId;
 use starlings_runtime::service::Form;
 
+use super::roster::Roster;
+
 /// The number of a [`Hello`].
 pub const HELLO: u32 = 3;
 
@@ -39,8 +41,17 @@ pub struct Group {
     pub family: u64,
     /// When it began: microseconds of the founder's wall clock, and later than the group that it was made of.
     pub began: u64,
-    /// Random.
+    /// Tells groups apart that have the same family and beginning. A restored group has the family of its backup here, and a
+    /// renamed node's group has that node's new id.
     pub salt: u64,
+}
+
+impl Group {
+    /// Whether `reform` or a restore has made this group to replace another. Two restores of one family replace each other too.
+    pub(super) fn supersedes(self, other: Self) -> bool {
+        let is_restored_from = self.salt != 0 && [other.family, other.salt].contains(&self.salt);
+        self.began > other.began && (self.family == other.family || is_restored_from)
+    }
 }
 
 /// A place in the log.
@@ -90,7 +101,7 @@ pub struct Hello {
     pub serial: u64,
     /// Whether the sender lacks the receiver's.
     pub asks: bool,
-    /// The voters that its program lists, in order; none if it keeps tables of its own.
+    /// The voters that its program lists, or those of a roster that replaces that list, in order; none if it keeps tables of its own.
     pub list: Vec<NodeId>,
     /// Where it stands.
     pub standing: Standing,
@@ -124,6 +135,9 @@ pub(super) struct HelloTail {
     pub(super) sees_restarted_voter: bool,
     pub(super) leadership: Option<Leadership>,
     pub(super) is_guest: bool,
+    /// The roster in its replica, which follows the tail in the message. Release 0.1.3 sends none.
+    #[serde(skip)]
+    pub(super) roster: Option<Roster>,
 }
 
 /// What a leader tells all nodes about its group, including those that have no replica.

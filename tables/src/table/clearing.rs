@@ -6,7 +6,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::Table;
-use crate::catalog::{CATALOG, Description, check_name, index_table};
+use crate::catalog::{CATALOG, Description, INDEX_TABLES, check_name, index_table, index_tables};
 use crate::error::TableError;
 use crate::proto::keys::TableKey;
 use crate::proto::wire::Command;
@@ -66,8 +66,10 @@ impl Tables {
             let mut indexes: BTreeSet<_> =
                 indexes.iter().map(|index| index_table(name, index.name)).collect();
             // Indexes that were removed earlier have left their tables behind.
-            let all = tx.view.rows.tables().map(|table| table.name.to_string());
-            indexes.extend(all.filter(|table| table.starts_with(&index_table(name, ""))));
+            indexes.extend(tx.peek(INDEX_TABLES, name.as_bytes()).map_or_else(
+                || index_tables(&tx.view.rows, name),
+                |fetched| postcard::from_bytes(fetched.value()).unwrap_or_default(),
+            ));
             let tables = indexes.iter().map(String::as_str).chain([name]).collect();
             match removal {
                 Removal::Rows => tx.command(&Command::Clear(tables)),

@@ -12,6 +12,7 @@ const REASONS = {
 };
 
 const isOfSession = event => event.topic === 'sessions';
+const isDeparture = event => ['Shutdown', 'Forgotten'].includes(event?.kind);
 const idOfNode = name => `node ${name}`;
 const pairOf = (one, other) => `${one} ${other}`;
 const withTime = events => events.map(event => ({ ...event, at: event.at - event.ago })).sort(descending('at'));
@@ -71,10 +72,10 @@ function survey(reports) {
   const addFar = (name, more) => connected.has(name) || nodes.has(name) || (dismissals.has(idOfNode(name)) ? dismissed.add(name) : nodes.set(name, { name, ...more }));
   for (const { peer } of links.values()) addFar(peer, { isFar: true });
   for (const [name, said] of groupBy(downs, event => event.about)) {
-    if (said[0].kind !== 'Shutdown' && now() - said[0].at < MISSED_FOR) addFar(name, { isGone: true });
+    if (!isDeparture(said[0]) && now() - said[0].at < MISSED_FOR) addFar(name, { isGone: true });
   }
   // What the observer itself has lost, unless a node knows that it has shut down.
-  const unreached = Object.entries(node.unreached).filter(([name]) => downs.find(event => event.about === name)?.kind !== 'Shutdown');
+  const unreached = Object.entries(node.unreached).filter(([name]) => !isDeparture(downs.find(event => event.about === name)));
   for (const [name, why] of unreached) {
     addFar(name, { isFar: true, isMissed: true });
     if (nodes.has(name)) nodes.get(name).trouble = why;
@@ -84,7 +85,7 @@ function survey(reports) {
     gaps, unchecked: [...gaps.keys()], nodes, dismissed, links, downs, events: happened, types: types.rows, waits: waits.rows, voters: voters.rows, raft: raft.rows, store: store.rows, queues: queues.rows,
     problems: problems.rows.map(row => ({ ...row, lastAt: row.at - row.ago })), observer: node.observer, unasked: node.nodes.length - node.heads.length, age: most(types.heads, 'age'),
   };
-  cluster.cuts = downs.filter(event => event.kind !== 'Shutdown' && nodes.has(event.about));
+  cluster.cuts = downs.filter(event => !isDeparture(event) && nodes.has(event.about));
   cluster.findings = FINDERS.map(find => find(cluster));
   for (const one of nodes.values()) {
     const own = cluster.findings.flat().filter(finding => finding.nodes?.includes(one.name));
@@ -135,7 +136,7 @@ const blind = ({ gaps, unasked }) => [...[...groupBy([...gaps], ([, why]) => why
 
 /** The sender counts the casts that were in flight as `Unconfirmed`, unless it has crashed or either node is an earlier release. */
 function interrupted({ events, cuts, nodes }) {
-  const healed = events.filter(event => isOfSession(event) && !['Up', 'Shutdown'].includes(event.kind) && !cuts.includes(event) && nodes.has(event.about));
+  const healed = events.filter(event => isOfSession(event) && event.kind !== 'Up' && !isDeparture(event) && !cuts.includes(event) && nodes.has(event.about));
   return healed.length ? [{
     level: 'soft', title: `Sessions with ${some([...new Set(healed.map(event => event.about))].sort(byName))} were interrupted, last at ${clock(healed[0].at, now())}`,
     detail: `Casts that were in flight may be lost. Their sender counts them as Unconfirmed, unless either node is an earlier release. ${says(healed)}`, place: { view: 'events', q: 'sessions' },
@@ -235,7 +236,7 @@ function votersMissing({ voters }) {
   const spare = Math.max(0, up.filter(row => row.is_up).length - Math.floor(up.length / 2) - 1);
   return missing.length ? [{
     level: 'warn', state: 'voter missing', nodes: names, title: `Some listed voters of the tables do not vote: ${some(names)}`, place: { view: 'tables' },
-    detail: `The tables can lose ${counted(spare, 'more voter')} without losing their quorum. Check that these nodes run under exactly these names.`,
+    detail: `The tables can lose ${counted(spare, 'more voter')} without losing their quorum. Check that these nodes run under exactly these names. To replace a voter, run \`voters set\` in the shell.`,
   }] : [];
 }
 
@@ -260,7 +261,7 @@ const conflicts = ({ events }) => events.filter(event => event.kind === 'Conflic
   level: 'soft', title: `The name ${event.about} had two owners until ${clock(event.at, now())}`, detail: `${event.pid} lost it: ${event.why}.`, place: { view: 'names', q: event.about },
 }));
 
-const left = ({ downs, nodes }) => [...groupBy(downs, event => event.about)].filter(([name, [last]]) => !nodes.has(name) && last.kind === 'Shutdown' && now() - last.at < NEWS_FOR).map(([name, said]) => ({
+const left = ({ downs, nodes }) => [...groupBy(downs, event => event.about)].filter(([name, [last]]) => !nodes.has(name) && isDeparture(last) && now() - last.at < NEWS_FOR).map(([name, said]) => ({
   level: 'soft', title: `${name} left at ${clock(said[0].at, now())}`, detail: says(said), place: { view: 'events', q: name },
 }));
 

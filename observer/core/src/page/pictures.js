@@ -62,7 +62,7 @@ function matrix({ nodes, links, cuts }) {
 
 function levelOf({ topic, kind }) {
   if (['Up', 'Leader'].includes(kind)) return 'good';
-  if (['Shutdown', 'Restarted', 'Taken', 'Moved'].includes(kind) || topic === 'internal') return 'soft';
+  if (['Shutdown', 'Forgotten', 'Voters', 'Restarted', 'Taken', 'Moved'].includes(kind) || topic === 'internal') return 'soft';
   return ['sessions', 'tables', 'errors'].includes(topic) || kind === 'GaveUp' ? 'bad' : 'warn';
 }
 

@@ -9,7 +9,7 @@ use starlings_runtime::NodeInstance;
 use super::{Outbox, State};
 use crate::proto::membership::{is_behind, is_of};
 use crate::proto::raft_node::RaftNode;
-use crate::proto::wire::{HELLO, Hello, HelloTail, Leadership, OP_MAX, Standing};
+use crate::proto::wire::{Group, HELLO, Hello, HelloTail, Leadership, OP_MAX, Standing};
 use crate::proto::{Event, HEARTBEAT, HaltReason};
 
 impl State {
@@ -50,11 +50,20 @@ impl State {
         }
         if !self.membership.is_related_to(from) {
             outbox.extend(before.is_none().then(|| Output::Event(Event::Apart(from.node.clone()))));
-        } else if standing.id == self.id && !is_of(self.id, &self.me.node) {
+        } else if self.is_copy_of(&standing) {
             self.halt.get_or_insert(HaltReason::Twin);
         } else if is_other && self.raft.as_ref().and_then(RaftNode::reformed_into).is_none() {
             outbox.push(Output::Event(Event::OtherGroup(from.node.clone())));
         }
+    }
+
+    /// Whether this node's file is a copy that it has opened under another name, and a peer has the original.
+    fn is_copy_of(&self, peer: &Standing) -> bool {
+        let is_renamed_from = |(own, other): (Group, Group)| {
+            own.salt == self.id && own != other && other == Group { salt: other.salt, ..own }
+        };
+        (peer.id == self.id && !is_of(self.id, &self.me.node))
+            || self.group().zip(peer.group).is_some_and(is_renamed_from)
     }
 
     /// Tells the others where this node stands, if that has changed or is due. A paused member repeats what it said last.
@@ -87,6 +96,7 @@ impl State {
                 }),
             leadership: self.leadership(),
             is_guest: self.is_guest(),
+            roster: None,
         };
         if standing == self.last_hello.standing
             && tail == self.last_hello.tail
@@ -139,10 +149,8 @@ impl State {
             let marks = self.membership.marks();
             let hello =
                 Hello { serial, asks, list, standing, op_max: OP_MAX, opened: self.opened, marks };
-            outbox.push(Output::Send {
-                to,
-                bytes: Batch::of(HELLO, Need::Required, &(hello, &self.last_hello.tail)),
-            });
+            let message = (hello, &self.last_hello.tail, self.membership.own_roster());
+            outbox.push(Output::Send { to, bytes: Batch::of(HELLO, Need::Required, &message) });
         }
     }
 }

@@ -12,10 +12,11 @@
 use std::time::Duration;
 
 use super::{LEADERLESS_MAX, Outbox, State};
+use crate::proto::membership::new_id;
 use crate::proto::replica::Replica;
 use crate::proto::store::Snapshot;
-use crate::proto::wire::{Config, Group, Position};
-use crate::proto::{ReformError, SILENCE_MAX};
+use crate::proto::wire::Group;
+use crate::proto::{HaltReason, ReformError, SILENCE_MAX};
 
 impl State {
     /// Claims the reform, and [reforms](Self::reform) the group once all connected survivors have acknowledged that. Returns
@@ -56,27 +57,21 @@ impl State {
     pub fn reform(&mut self, now: Duration, outbox: &mut Outbox) -> Result<(), ReformError> {
         self.check_reform(now)?;
         let raft = self.raft.as_mut().ok_or(ReformError::NoRows)?;
-        let last = raft.replica.log.last();
-        // Entries that are not known to be committed are applied too: some may have been acknowledged.
-        if let Err(halt) = raft.replica.apply_up_to(last.index) {
-            self.halt = Some(halt);
-            return Err(ReformError::NoRows);
-        }
-        let mut snapshot = raft.replica.snapshot().ok_or(ReformError::NoRows)?;
         let old_group = raft.group;
         // The only member keeps its id, by which it knows that the sessions of the old group have no node any more.
         let kept_id = Some(self.id).filter(|id| raft.replica.log.config().is_only(*id));
+        let id = kept_id.unwrap_or_else(|| new_id(&self.me.node, &mut self.random));
+        let founded = raft.replica.found_group(id);
+        self.halt = founded.as_ref().err().copied();
+        self.is_halt_reported = false;
+        let snapshot = founded.map_err(|_| ReformError::NoRows)?;
         self.leave_group(now, outbox);
-        self.id = kept_id.unwrap_or(self.id);
-        snapshot.head.config = Config { voters: vec![self.id], ..Config::default() };
-        // The log begins after the first entry, so that nodes that join get the snapshot.
-        snapshot.head.last = Position { term: last.term, index: last.index + 1 };
         let group = Group {
             family: old_group.family,
             began: self.clock(now).max(old_group.began.saturating_add(1)),
             salt: self.random.next(),
         };
-        self.enter(now, group, Replica::new(self.id, snapshot));
+        self.enter(now, group, Replica::new(id, snapshot));
         self.step(now, outbox);
         Ok(())
     }
@@ -91,7 +86,10 @@ impl State {
     }
 
     fn check_reform(&self, now: Duration) -> Result<(), ReformError> {
-        let raft = self.raft.as_ref().filter(|_| self.halt.is_none()).ok_or(ReformError::NoRows)?;
+        // Otherwise a `reform` by mistake would leave no way back to rows that are only in memory.
+        let is_superseded = self.halt == Some(HaltReason::Superseded);
+        let raft = self.raft.as_ref().filter(|_| self.halt.is_none() || is_superseded);
+        let raft = raft.ok_or(ReformError::NoRows)?;
         if let Some(node) =
             self.fallback.as_ref().and_then(|_| self.membership.node_with_rows_of(raft.group))
         {
@@ -104,9 +102,10 @@ impl State {
             && is_leaderless_for(LEADERLESS_MAX)
             && self.peer_met_at + LEADERLESS_MAX <= now;
         // The only member leaves nobody behind. It gets a new epoch, which a restore from a backup needs.
-        let is_only = raft.replica.log.config().is_only(self.id);
+        let is_only = raft.replica.log.config().is_only(self.id) && !is_superseded;
         // Two connected groups that both have a leader would grant the same locks.
-        let is_lost = (has_no_quorum || cannot_elect) && !self.membership.is_other_group_led();
+        let is_lost = (has_no_quorum || cannot_elect || is_superseded)
+            && !self.membership.is_other_group_led();
         if self.is_saving() || !(is_lost || is_only) {
             return Err(ReformError::NotLost);
         }

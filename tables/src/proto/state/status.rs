@@ -76,7 +76,7 @@ impl State {
         self.guest.as_ref().map(|guest| guest.group).or_else(|| self.group())
     }
 
-    /// The voters that its program lists.
+    /// The voters that its program lists, or those that `set_voters` has replaced them with.
     #[must_use]
     pub fn list(&self) -> &[NodeId] {
         self.membership.list()
