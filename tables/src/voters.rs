@@ -184,7 +184,7 @@ fn is_whole(state: &State) -> bool {
 pub(crate) fn log_changes(node: &Node, state: &mut State) {
     if state.take_list_changed() {
         tracing::info!(node = %node.name(), list = names(state.list()),
-            "this node follows the list of voters that `set_voters` has set");
+            "this node's list of voters has changed, because `set_voters` overrides the configured one");
     }
     if state.take_voters_changed() {
         let voting = voters(state).members.into_iter().filter(|member| member.votes);

@@ -66,6 +66,17 @@ pub enum Ask {
     Rewrite,
     /// Counts how the rows and the saved states are stored.
     Census,
+    /// Keeps the node connected to another.
+    KeepConnected {
+        /// Its name.
+        peer: String,
+        /// Its address.
+        address: String,
+    },
+    /// Calls `set_voters`.
+    SetVoters(Vec<String>),
+    /// Calls `forget_node`.
+    Forget(String),
 }
 
 /// One step of a transaction.
@@ -133,6 +144,8 @@ pub enum Answer {
         /// From the watcher.
         watched: Rows,
     },
+    /// The operator's call has succeeded.
+    Done,
     /// The conversion has finished.
     Rewritten,
     /// How the rows and the saved states are stored.

@@ -20,7 +20,7 @@ use crate::proto::state::State;
 /// Confirmation is not consensus. A later write still wins on every node, even an unconfirmed write from a node that
 /// was partitioned away in the meantime.
 ///
-/// Keep node names stable across restarts, because a replacement with another name counts as an additional node.
+/// A replacement with another name counts as an additional node, until you call `forget_node` for the crashed one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Confirm {

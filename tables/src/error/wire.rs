@@ -199,9 +199,8 @@ const fn name_of_halt(halt: HaltReason) -> &'static str {
 
 fn halt_from(name: &str) -> Option<HaltReason> {
     use HaltReason::{Backup, Diverged, LaterBuild, Superseded, Twin};
-    [Backup, Diverged, LaterBuild, Twin, Superseded]
-        .into_iter()
-        .find(|halt| name_of_halt(*halt) == name)
+    let all = [Backup, Diverged, LaterBuild, Twin, Superseded];
+    all.into_iter().find(|halt| name_of_halt(*halt) == name)
 }
 
 #[cfg(test)]

@@ -46,11 +46,12 @@ pub(super) struct Membership {
     configured: Vec<NodeId>,
     /// The same, unless the roster replaces it.
     list: Vec<NodeId>,
-    is_list_changed: bool,
+    /// Whether `list` has changed since that was last logged.
+    pub(super) is_list_changed: bool,
     /// The roster in this node's replica. `None` makes a simulated node act like release 0.1.3.
-    own_roster: Option<Roster>,
+    pub(super) own_roster: Option<Roster>,
     /// The latest roster among that one and those of the connected nodes.
-    roster: Roster,
+    pub(super) roster: Roster,
     group: Option<Group>,
     /// The connected nodes that run tables, and the last that each has said.
     peers: BTreeMap<NodeInstance, Option<Hello>>,
@@ -133,31 +134,15 @@ impl Membership {
         &self.list
     }
 
-    pub(super) const fn take_list_changed(&mut self) -> bool {
-        std::mem::replace(&mut self.is_list_changed, false)
-    }
-
     /// The lists of this node and of the present ones.
     pub(super) fn lists_in_use(&self) -> impl Iterator<Item = &[NodeId]> {
         let others = self.present.values().filter_map(|peer| Some(&self.hello(peer)?.list[..]));
         [&self.configured[..], &self.list].into_iter().chain(others)
     }
 
-    pub(super) const fn roster(&self) -> &Roster {
-        &self.roster
-    }
-
-    pub(super) const fn own_roster(&self) -> Option<&Roster> {
-        self.own_roster.as_ref()
-    }
-
     pub(super) fn set_own_roster(&mut self, roster: Roster) {
         self.own_roster = self.own_roster.as_ref().and(Some(roster));
         self.update_present();
-    }
-
-    pub(super) fn ignore_rosters(&mut self) {
-        self.own_roster = None;
     }
 
     /// A present node of release 0.1.3.

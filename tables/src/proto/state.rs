@@ -198,7 +198,7 @@ impl State {
     /// Makes this node ignore rosters and later groups, so that a simulation has members of release 0.1.3.
     #[doc(hidden)]
     pub fn act_as_previous_release(&mut self) {
-        self.membership.ignore_rosters();
+        self.membership.own_roster = None;
     }
 
     /// Requests an [`Event::Read`], and returns its ticket.

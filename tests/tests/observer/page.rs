@@ -173,6 +173,28 @@ fn observe_finds_the_others_again_without_the_node_that_it_was_given() {
     page.shows("#findings", &["shop@a has been gone"]);
 }
 
+#[test]
+#[ignore = "second stage"]
+fn observe_drops_a_node_that_is_forgotten() {
+    let [a, _b, c] = Shop::three();
+    let (_observe, url) = observe(&[&a]);
+    let Some(page) = Browser::open(&url) else { return };
+    page.shows("#summary", &["Connected and healthy", "3\nnodes"]);
+    drop(c);
+    page.shows("#findings", &["shop@c has been gone"]);
+    until(|| a.ask_as(&[], "forget shop@c"), |answer| answer["value"] == true);
+    page.shows("#summary", &["Connected and healthy", "2\nnodes"]);
+
+    let (address, token) = url.trim_start_matches("http://").split_once("/#token=").unwrap();
+    let head = format!(
+        "GET /api/report?name=node HTTP/1.1\r\nHost: {address}\r\nAuthorization: Bearer {token}"
+    );
+    until(
+        || crate::http::send(address, &head, "").unwrap().2,
+        |it| it.contains(r#""unreached":{}"#),
+    );
+}
+
 /// Starts `starlings observe` with these nodes, and returns the process and its URL.
 fn observe(shops: &[&Shop]) -> (Process, String) {
     let mut command = shell();

@@ -6,10 +6,12 @@ use serde_json::Value;
 use starlings::commands::Commands;
 use starlings::pipe::MemoryNetwork;
 use starlings::prelude::*;
+use starlings::tables::HaltReason;
+use starlings::until;
 
 use crate::binary::starlings;
-use crate::common::{LIST, add, committed_rows, leader_first, numbers, put};
-use crate::in_process::{stored, three_voters};
+use crate::common::{DEADLINE, LIST, add, committed_rows, leader_first, numbers, put};
+use crate::in_process::{start, stored, three_voters};
 use crate::shell::{COOKIE, Shell};
 
 /// Runs the program with `--json`, and returns its last answer.
@@ -48,6 +50,31 @@ async fn a_cluster_is_restored_from_the_backup_of_a_follower() {
     }
     assert!(c.lock(["door"]).await.unwrap().token() > token);
     assert_eq!(add(&b, &numbers(&b).await, 1).await.unwrap(), 2);
+}
+
+/// Sequence: the backup was made after `set_voters`, and the files of two nodes are left in place at the restore.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_restore_takes_its_own_list_of_voters_and_halts_the_old_group() {
+    let (old, new) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let (backup, network) = (old.path().join("backup"), MemoryNetwork::default());
+    let [a, b, c] = three_voters(&network, |name| stored(old.path(), name)).await;
+    put(&a, 1, 1).await;
+    until(DEADLINE, async || a.tables().set_voters(["b@h", "c@h"]).await.is_ok()).await.unwrap();
+    until(DEADLINE, async || a.tables().backup(&backup).await.is_ok()).await.unwrap();
+    tokio::join!(a.shutdown(), b.shutdown(), c.shutdown());
+
+    stored(new.path(), "a").restore("a@h", &backup).await.unwrap();
+    let a = start(&network, "a", stored(new.path(), "a"), &[]).await;
+    let b = start(&network, "b", stored(old.path(), "b"), &[&a]).await;
+    let c = start(&network, "c", stored(old.path(), "c"), &[&a, &b]).await;
+    for node in [b, c] {
+        let ready = || node.tables().check_ready();
+        let has_halted =
+            async || matches!(ready(), Err(TableError::Halted(HaltReason::Superseded)));
+        until(DEADLINE, has_halted).await.unwrap();
+    }
+    assert_eq!(committed_rows(&a).await, [(1, 1)]);
+    assert!(a.tables().voters().members.iter().map(|it| it.is_listed).eq([true; 3]));
 }
 
 #[test]

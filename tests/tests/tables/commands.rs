@@ -82,6 +82,25 @@ fn an_attached_shell_reforms_the_node_that_it_is_attached_to() {
 }
 
 #[test]
+fn a_shell_replaces_a_dead_voter_and_forgets_it() {
+    let mut a = voter("a", &[]);
+    let mut b = voter("b", &[&a]);
+    let c = voter("c", &[&a, &b]);
+    let mut d = voter("d", &[&a, &b]);
+    d.until("table put t n 1", &json!(true));
+    assert_eq!(a.refused("forget b@localhost"), "Alive");
+    assert_eq!(a.refused("voters set"), "BadList");
+    assert_eq!(a.refused("voters set a@localhost typo@localhost"), "NotConnected");
+    c.kill();
+    a.until("nodes", &json!(["b@localhost", "d@localhost"]));
+    assert_eq!(a.refused("forget c@localhost"), "Voter");
+    b.until("voters set a@localhost, b@localhost,d@localhost", &json!(true));
+    b.until("forget c@localhost", &json!(true));
+    b.kill();
+    a.until("table put t n 2", &json!(true));
+}
+
+#[test]
 fn a_shell_with_a_file_finds_its_rows_after_a_kill() {
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("a.tables");

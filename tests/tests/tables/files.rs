@@ -296,6 +296,23 @@ async fn damage_to_the_last_write_before_a_kill_is_noticed() {
         if why.contains("no other node has its rows"));
 }
 
+/// Goal: the other voters know the renamed node by its new name, also while it is down.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_node_that_was_renamed_while_it_ran_on_its_own_grows_to_three() {
+    let (folder, network) = (tempdir().unwrap(), MemoryNetwork::default());
+    for (name, key) in [("first", 1), ("a", 2)] {
+        let config = TablesConfig::alone().stored_in(folder.path().join("a"));
+        let node = in_process::start(&network, name, config, &[]).await;
+        put(&node, key, 1).await;
+        node.shutdown().await;
+    }
+    let [a, b, _c] = in_process::three_voters(&network, |name| stored(folder.path(), name)).await;
+    tokio::time::timeout(DEADLINE, b.tables().all_voters_ready()).await.unwrap().unwrap();
+    a.shutdown().await;
+    assert_eq!(committed_rows(&b).await, [(1, 1), (2, 1)]);
+    assert!(b.tables().voters().members.iter().map(|it| it.votes && it.is_listed).eq([true; 3]));
+}
+
 /// Sequence: a copy of a file is opened by a node without a list of voters, which may have any name. That node then
 /// restarts with the list.
 #[tokio::test(flavor = "multi_thread")]

@@ -210,3 +210,20 @@ fn a_guest_that_hosts_kept_keys_writes_nothing_while_it_is_idle() {
         assert_eq!(leader.tables().voters().version, version);
     });
 }
+
+#[test]
+fn a_guest_drops_a_table_with_what_is_left_of_a_removed_index() {
+    simulate(async |world| {
+        let [leader, guest, _] = with_guests(&world).await;
+        let table = numbers(&leader).await;
+        table.put(&1, &1).await.unwrap();
+        let index = table.index("gone", |it| *it).unwrap();
+        index.build().await.unwrap();
+        index.remove().await.unwrap();
+        assert!(guest.tables().drop_table("numbers").await.unwrap());
+        leader.tables().ready().await.unwrap();
+        let query = starlings::inspection::Query::new("tables");
+        let report = leader.report(leader.name(), query).await.unwrap();
+        assert!(report.column("table").all(|it| !it.to_string().contains("numbers")), "{report:?}");
+    });
+}

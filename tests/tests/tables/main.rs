@@ -45,6 +45,7 @@ mod strong;
 mod takeover;
 mod three;
 mod values;
+mod voters;
 mod watches;
 mod working;
 mod writer;

@@ -4,14 +4,14 @@ use std::time::Duration;
 
 use starlings::inspection::{Cell, Query};
 use starlings::prelude::*;
-use starlings::tables::{NoQuorumCause, ReformError, VALUE_BYTES_MAX};
+use starlings::tables::{HaltReason, NoQuorumCause, ReformError, VALUE_BYTES_MAX};
 use starlings::until;
 use tokio::time::sleep;
 
 use crate::common::{
     DEADLINE, LIST, assert_fails, committed_rows, numbers, put, until_all_voters_up,
 };
-use crate::simulated::{cut_off, heal, silence, simulate, start, three_voters, three_voters_with};
+use crate::simulated::{cut_off, heal, simulate, start, three_voters, three_voters_with};
 
 #[test]
 fn a_table_opens_before_the_other_voters_have_started() {
@@ -110,26 +110,30 @@ fn a_survivor_reforms_a_group_whose_quorum_has_lost_its_rows() {
     });
 }
 
-/// Goal: a `reform` on the minority side of a partition does not harm the majority, even if that later loses its leader.
+/// Goal: after a `reform` on the minority side of a partition, only one group serves, and the operator can still choose the
+/// majority's rows, although they are only in memory.
 #[test]
-fn a_quorum_keeps_its_rows_beside_a_group_that_was_reformed_by_mistake() {
+fn a_quorum_halts_and_keeps_its_rows_beside_a_group_that_was_reformed_by_mistake() {
     simulate(async |world| {
         let [leader, follower, apart] = three_voters(&world).await;
         put(&apart, 1, 1).await;
         cut_off(&world, &apart).await;
         until(DEADLINE, async || apart.tables().reform().await.is_ok()).await.unwrap();
-        heal(&world).await;
         put(&leader, 2, 2).await;
-
-        silence(&world, &leader);
-        until(DEADLINE, async || follower.connected_instance(leader.name()).is_none())
-            .await
-            .unwrap();
-        assert!(numbers(&follower).await.fresh().await.is_err());
+        let lock = leader.lock(["x"]).await.unwrap();
         heal(&world).await;
-        assert_eq!(committed_rows(&leader).await, [(1, 1), (2, 2)]);
-        assert_eq!(committed_rows(&follower).await, [(1, 1), (2, 2)]);
+        for node in [&leader, &follower] {
+            until(DEADLINE, async || node.tables().check_ready().is_err()).await.unwrap();
+            assert_fails!(node.lock(["y"]).await, TableError::Halted(HaltReason::Superseded));
+        }
+        assert!(!lock.is_held());
         assert_eq!(committed_rows(&apart).await, [(1, 1)]);
+        assert_fails!(leader.tables().reform().await, TableError::Reform(ReformError::NotLost));
+
+        world.kill(&apart);
+        until(DEADLINE, async || leader.tables().reform().await.is_ok()).await.unwrap();
+        assert_eq!(committed_rows(&leader).await, [(1, 1), (2, 2)]);
+        leader.tables().check_ready().unwrap();
     });
 }
 
@@ -193,6 +197,7 @@ fn a_node_does_not_reform_beside_a_group_that_was_already_reformed() {
         until(DEADLINE, async || survivor.tables().reform().await.is_ok()).await.unwrap();
         let first = world.restart(&first).await.unwrap();
         sleep(Duration::from_secs(30)).await;
+        assert_fails!(first.tables().check_ready(), TableError::Halted(HaltReason::Superseded));
         assert_fails!(first.tables().reform().await, TableError::Reform(ReformError::NotLost));
         let report = first.report(first.name(), Query::new("raft")).await.unwrap();
         assert!(matches!(report.cell(0, "last_index"), Some(Cell::Count(2..))), "{report:?}");

@@ -11,6 +11,7 @@ mod faults;
 mod history;
 mod linearizable;
 mod relay;
+mod replacement;
 mod run;
 mod serializable;
 mod tellers;

@@ -149,7 +149,7 @@ impl State {
             let marks = self.membership.marks();
             let hello =
                 Hello { serial, asks, list, standing, op_max: OP_MAX, opened: self.opened, marks };
-            let message = (hello, &self.last_hello.tail, self.membership.own_roster());
+            let message = (hello, &self.last_hello.tail, &self.membership.own_roster);
             outbox.push(Output::Send { to, bytes: Batch::of(HELLO, Need::Required, &message) });
         }
     }

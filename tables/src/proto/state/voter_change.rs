@@ -35,7 +35,7 @@ impl State {
 
     /// Whether the change that has written the roster with this serial is complete, according to this node's latest entry.
     pub(crate) fn has_voters(&self, list: &[NodeId], serial: u64) -> Result<bool, VotersError> {
-        let roster = self.membership.roster();
+        let roster = &self.membership.roster;
         if self.are_only_voters(list) {
             return Ok(true);
         }
@@ -54,7 +54,7 @@ impl State {
 
     /// Whether this node's list has changed since the last call, because a roster replaces it.
     pub(crate) const fn take_list_changed(&mut self) -> bool {
-        self.membership.take_list_changed()
+        std::mem::replace(&mut self.membership.is_list_changed, false)
     }
 
     /// Whether the voters have changed since the last call.

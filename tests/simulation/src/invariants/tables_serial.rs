@@ -116,7 +116,11 @@ impl TablesSerial {
             Event::DiscardedRows => {
                 Err("a node has discarded its rows before it had their replacement".to_owned())
             }
-            Event::Unknown(_) | Event::Fresh(..) | Event::Lost(_) | Event::Reformed(_) => Ok(()),
+            Event::Unknown(_)
+            | Event::Fresh(..)
+            | Event::Lost(_)
+            | Event::Reformed(_)
+            | Event::VotersPlanned(_) => Ok(()),
         }
     }
 

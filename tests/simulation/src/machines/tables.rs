@@ -11,6 +11,7 @@ use starlings_replication::proto::{Input as KitInput, Machine as _, Output as Ki
 use starlings_runtime::service::decode_kept;
 use starlings_runtime::{AnyPid, NodeId, NodeInstance};
 use starlings_tables::proto::keys::Span;
+use starlings_tables::proto::roster::{ROSTER, Roster};
 use starlings_tables::proto::row::Row;
 use starlings_tables::proto::rows::Rows;
 use starlings_tables::proto::store::Snapshot;
@@ -28,6 +29,9 @@ pub const DONE: &str = "done";
 
 /// The locks.
 pub const LOCKS: &str = "locks";
+
+/// One row, which is written together with the roster, and has the numbers of its nodes.
+pub const WANTED: &str = "wanted";
 
 /// A counter, and one row for each addition to it. They are cleared together.
 const COUNTER: &str = "counter";
@@ -60,6 +64,10 @@ pub enum Command {
     Count(u64),
     /// Lowers the number of replicas.
     LimitReplicas(usize),
+    /// Makes the node act like release 0.1.3.
+    ActAsPreviousRelease,
+    /// Submits a change of the voters, unless it is refused.
+    SetVoters(Vec<usize>),
     /// Makes every save take this much longer.
     SlowSaves(Duration),
     /// A numbered linearizable (`fresh`) read.
@@ -117,6 +125,8 @@ pub enum Event {
     BrokeRule(&'static str),
     /// The result of a reform.
     Reformed(Result<(), proto::ReformError>),
+    /// A change of the voters was submitted or refused.
+    VotersPlanned(Result<(), proto::VotersError>),
 }
 
 /// One incarnation of a node.
@@ -134,6 +144,7 @@ pub struct Node {
     slow_save: Duration,
     slow_saves: Duration,
     has_file: bool,
+    is_old: bool,
     /// The pending commands, by the state machine's number.
     commands: BTreeSet<u64>,
     paused: Option<(Duration, Vec<InputOf<Self>>)>,
@@ -179,7 +190,6 @@ impl Node {
     }
 
     fn boot(&mut self, now: Duration, list: &[usize], disk: Disk, outputs: &mut Outputs) {
-        let name = |node| format!("n{node}@sim").parse::<NodeId>().expect("a name");
         self.disk = match disk {
             Disk::None | Disk::Wiped => None,
             Disk::Kept => self.disk.take(),
@@ -187,8 +197,7 @@ impl Node {
         };
         self.has_file = disk != Disk::None;
         self.seen = self.seen.take().filter(|_| disk == Disk::Kept);
-        let (file, list) =
-            ((disk != Disk::None).then(|| self.disk.clone()), list.iter().map(name).collect());
+        let (file, list) = ((disk != Disk::None).then(|| self.disk.clone()), names(list));
         let setup =
             Setup { me: self.me.clone(), list, file, seed: self.random.number(), sizes: SIZES };
         self.clock = (now, *self.random.pick(&[900, 1000, 1100]).expect("a rate"));
@@ -235,6 +244,14 @@ impl Node {
             Command::Count(number) => self.count(now, number),
             Command::LimitReplicas(count) => {
                 self.state.iter_mut().for_each(|it| it.limit_replicas(count));
+            }
+            Command::ActAsPreviousRelease => {
+                self.is_old = true;
+                self.state.iter_mut().for_each(State::act_as_previous_release);
+            }
+            Command::SetVoters(list) => {
+                let planned = self.set_voters(now, &list).map(Event::VotersPlanned);
+                outputs.extend(planned.map(Output::Event));
             }
             Command::SlowSaves(span) => self.slow_saves = span,
             Command::Lock(number, key) => self.write(now, number, None, Some(key), outputs),
@@ -322,6 +339,32 @@ impl Node {
             self.writes.insert(own, (number, lock));
             outputs.extend(lock.is_none().then_some(Output::Event(Event::Asked(number))));
         }
+    }
+
+    /// Returns `None` if the node cannot make the call.
+    fn set_voters(
+        &mut self,
+        now: Duration,
+        list: &[usize],
+    ) -> Option<Result<(), proto::VotersError>> {
+        let local = self.local(now);
+        let View { rows, index, group } = self.view.as_ref().filter(|_| !self.is_old)?;
+        let state = self.state.as_mut()?;
+        let row = rows.get(ROSTER, &[]);
+        let roster = match state.plan_voters(&Roster::read(row, *group), &names(list)) {
+            Ok(roster) => batch::encode(&roster),
+            Err(refusal) => return Some(Err(refusal)),
+        };
+        let wanted: Vec<_> = list.iter().map(|it| u8::try_from(*it).expect("few nodes")).collect();
+        let write =
+            |table, value| Write { table, key: &[], value: Some(value), form: 0, is_owned: false };
+        let change = Change {
+            at: *index,
+            reads: vec![Read::Key { table: ROSTER, key: &[], is_there: row.is_some() }],
+            writes: vec![write(ROSTER, &roster[..]), write(WANTED, &wanted[..])],
+        };
+        self.commands.extend(state.write(local, batch::encode(&change).into(), false));
+        Some(Ok(()))
     }
 
     /// On a guest, the last entry that it has heard of, without rows.
@@ -520,6 +563,10 @@ impl Node {
     }
 }
 
+fn names(list: &[usize]) -> Vec<NodeId> {
+    list.iter().map(|node| format!("n{node}@sim").parse().expect("a name")).collect()
+}
+
 fn has_rows(state: &State) -> bool {
     state.snapshot().is_some_and(|snapshot| snapshot.head.sessions.begun > 0)
 }
@@ -583,6 +630,7 @@ impl Machine for Node {
             slow_save,
             slow_saves: Duration::ZERO,
             has_file: false,
+            is_old: false,
             commands: BTreeSet::new(),
             paused,
             view,

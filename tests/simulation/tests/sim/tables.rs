@@ -8,6 +8,7 @@ mod cluster;
 mod departures;
 mod reforms;
 mod sessions;
+mod voters;
 mod write_path;
 
 use std::time::Duration;
@@ -38,17 +39,7 @@ fn tables_keep_their_promises_under_faults() {
 
 fn run(seed: u64) -> Run {
     let mut random = Random::new(seed ^ 0x7ab1e5);
-    let conditions = match random.below(4) {
-        0 => NetworkConditions {
-            latency_max: Duration::from_millis(1 + random.below(600)),
-            ..NetworkConditions::lossy(&mut random)
-        },
-        1 => NetworkConditions {
-            latency_max: Duration::from_millis(1 + random.below(100)),
-            ..NetworkConditions::careless(&mut random)
-        },
-        _ => NetworkConditions::sessions(&mut random),
-    };
+    let conditions = random_conditions(&mut random);
     let (len, voters) =
         *random.pick(&[(3, 3), (3, 3), (4, 3), (5, 5), (5, 3), (6, 3), (3, 1), (2, 2)]).unwrap();
     let disk = if random.chance(600) { Disk::Kept } else { Disk::None };
@@ -83,6 +74,20 @@ fn run(seed: u64) -> Run {
     cluster.come_to_rest();
     let (commits, grants) = cluster.counts();
     (cluster.world.steps(), commits, grants, cluster.world.trace_hash())
+}
+
+fn random_conditions(random: &mut Random) -> NetworkConditions {
+    match random.below(4) {
+        0 => NetworkConditions {
+            latency_max: Duration::from_millis(1 + random.below(600)),
+            ..NetworkConditions::lossy(random)
+        },
+        1 => NetworkConditions {
+            latency_max: Duration::from_millis(1 + random.below(100)),
+            ..NetworkConditions::careless(random)
+        },
+        _ => NetworkConditions::sessions(random),
+    }
 }
 
 fn work(cluster: &mut Cluster, random: &mut Random) {

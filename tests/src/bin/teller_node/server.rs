@@ -62,6 +62,10 @@ async fn start() -> Result<Node, Box<dyn Error>> {
     Ok(node)
 }
 
+fn answer_of<T>(outcome: Result<T, impl Error>) -> Answer {
+    outcome.map_or_else(|error| Answer::Refused(error.to_string()), |_| Answer::Done)
+}
+
 impl Server {
     async fn serve(self: Arc<Self>) -> Result<(), Box<dyn Error>> {
         let mut lines = BufReader::new(tokio::io::stdin()).lines();
@@ -94,8 +98,21 @@ impl Server {
             Ask::Rewrite => crate::conversion::rewrite(node).await?,
             #[cfg(feature = "named-values")]
             Ask::Census => crate::conversion::census(node).await?,
+            #[cfg(feature = "named-values")]
+            Ask::SetVoters(list) => node.tables().set_voters(list).await.map(|()| Answer::Done)?,
+            #[cfg(feature = "named-values")]
+            Ask::Forget(name) => {
+                let gone = name.parse().map_err(|_| TableError::BadName)?;
+                answer_of(node.forget_node(&gone).await)
+            }
             #[cfg(not(feature = "named-values"))]
-            Ask::Rewrite | Ask::Census => Answer::Refused("NoNamedValues".to_owned()),
+            Ask::Rewrite | Ask::Census | Ask::SetVoters(_) | Ask::Forget(_) => {
+                Answer::Refused("NoNamedValues".to_owned())
+            }
+            Ask::KeepConnected { peer, address } => {
+                let peer = peer.parse().map_err(|_| TableError::BadName)?;
+                answer_of(starlings::discovery::keep_connected(node, peer, &address))
+            }
             Ask::Inspect => {
                 let leader = node.tables().voters().leader;
                 Answer::Status { leader: leader.map(|leader| leader.to_string()) }

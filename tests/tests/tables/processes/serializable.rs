@@ -63,6 +63,9 @@ pub(super) fn steps_of(ask: &Ask) -> Vec<Step> {
         | Ask::Inspect
         | Ask::Audit
         | Ask::Rewrite
+        | Ask::KeepConnected { .. }
+        | Ask::SetVoters(_)
+        | Ask::Forget(_)
         | Ask::Census => Vec::new(),
     }
 }

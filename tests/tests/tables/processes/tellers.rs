@@ -36,6 +36,7 @@ pub(super) struct Tellers {
     pub(super) folder: PathBuf,
     pub(super) links: Links,
     pub(super) history: History,
+    names: Mutex<[&'static str; 3]>,
     /// What each node runs from its next start on.
     programs: Mutex<[Program; 3]>,
     processes: Mutex<[Option<Process>; 3]>,
@@ -71,6 +72,7 @@ impl Tellers {
             folder: folder.unwrap().keep(),
             links: Links::default(),
             history: History::default(),
+            names: Mutex::new(TELLERS),
             programs: Mutex::new(ALL.map(|_| program.clone())),
             processes: Mutex::default(),
             relays: listeners.iter().map(|it| it.local_addr().unwrap().to_string()).collect(),
@@ -85,13 +87,13 @@ impl Tellers {
     /// Starts nodes that are not running, with the files that they had.
     pub(super) async fn start_again(&self, nodes: &[usize]) {
         for &node in nodes {
-            let name = TELLERS[node];
+            let name = self.name(node);
             let log = self.folder.join(format!("{name}.log"));
             let program = self.programs.lock().unwrap()[node].clone();
             let mut child = Command::new(&program.path)
                 .arg(name)
                 .arg(self.folder.join(format!("{name}.tables")))
-                .args([TELLERS[(node + 1) % 3], &self.relays[node]])
+                .args([self.name((node + 1) % 3), &self.relays[node]])
                 .args(program.has_named_values.then_some("--named-values"))
                 .stdin(Stdio::piped())
                 .stdout(Stdio::piped())
@@ -106,6 +108,20 @@ impl Tellers {
             tokio::spawn(drive_requests(queue, child.stdin.take().unwrap(), output));
             self.processes.lock().unwrap()[node] = Some(Process { child, address, requests });
         }
+    }
+
+    /// Starts a node that is not running under a new name, and so without a file. It dials both others, which do not know it.
+    pub(super) async fn start_renamed(&self, node: usize, name: &'static str) {
+        self.names.lock().unwrap()[node] = name;
+        self.start_again(&[node]).await;
+        let previous = (node + 2) % 3;
+        let address = self.processes.lock().unwrap()[previous].as_ref().unwrap().address.clone();
+        let connect = Ask::KeepConnected { peer: self.name(previous).to_owned(), address };
+        assert_eq!(self.query(node, connect).await, Answer::Done);
+    }
+
+    pub(super) fn name(&self, node: usize) -> &'static str {
+        self.names.lock().unwrap()[node]
     }
 
     /// Sends SIGKILL to all of these nodes, and then waits until they have exited.

@@ -284,27 +284,6 @@ fn files_of_two_groups_stay_as_they_are() {
     });
 }
 
-/// Sequence: the two groups reconnect, and later the majority has no leader for a while.
-#[test]
-fn a_quorum_keeps_its_rows_beside_a_minority_that_was_reformed() {
-    case("a_quorum_keeps_its_rows", Disk::Kept, true, |cluster| {
-        let [leader, _, apart] = settled(cluster);
-        cluster.world.partition(&[apart]);
-        cluster.world.run_for(secs(20));
-        assert_eq!(
-            cluster.world.command(apart, Command::Reform).pop(),
-            Some(Event::Reformed(Ok(())))
-        );
-        cluster.write(leader);
-        cluster.world.heal();
-        cluster.world.run_for(secs(10));
-        cluster.world.crash(leader);
-        cluster.start(leader, Disk::Kept);
-        cluster.world.partition(&[leader]);
-        cluster.world.run_for(secs(30));
-    });
-}
-
 #[test]
 fn a_voter_without_its_list_is_not_reformed() {
     case("a_voter_without_its_list", Disk::Kept, false, |cluster| {

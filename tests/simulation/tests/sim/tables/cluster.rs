@@ -1,15 +1,16 @@
 //! A simulated cluster with tables, and the actions of its operator.
 
 use std::cell::RefCell;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::time::Duration;
 
 use starlings_replication::proto::Machine as _;
 use starlings_simulation::invariant::Invariant;
 use starlings_simulation::invariants::tables_serial::TablesSerial;
-use starlings_simulation::machines::tables::{Command, Disk, Event, Node};
+use starlings_simulation::machines::tables::{Command, Disk, Event, Node, WANTED};
 use starlings_simulation::world::{NetworkConditions, Random, Step, World};
+use starlings_tables::proto::row::Row;
 use starlings_tables::proto::{State, Status};
 
 pub(super) const fn secs(count: u64) -> Duration {
@@ -23,6 +24,8 @@ pub(super) struct Cluster {
     pub(super) list: Vec<usize>,
     /// Whether the quorum may be lost, and the Raft group reformed.
     pub(super) may_lose_quorum: bool,
+    /// The nodes that start as release 0.1.3.
+    pub(super) old: BTreeSet<usize>,
     /// The list of voters that each node last started with.
     lists: BTreeMap<usize, Vec<usize>>,
     /// The limit on replicas that nodes start with, if it is lower than usual.
@@ -73,7 +76,18 @@ impl Cluster {
         world.check(TablesSerial::new(may_lose_quorum));
         world.check(Record(Rc::clone(&events)));
         let (list, lists) = ((0..voters).collect(), BTreeMap::new());
-        Self { world, disk, list, may_lose_quorum, lists, replicas_max: None, numbers: 0, events }
+        let old = BTreeSet::new();
+        Self {
+            world,
+            disk,
+            list,
+            may_lose_quorum,
+            old,
+            lists,
+            replicas_max: None,
+            numbers: 0,
+            events,
+        }
     }
 
     pub(super) fn started(mut self, replicas_max: Option<usize>) -> Self {
@@ -110,10 +124,24 @@ impl Cluster {
 
     /// Returns the numbers of committed writes and granted locks.
     pub(super) fn counts(&self) -> (usize, usize) {
-        let count = |is_it: fn(&&Event) -> bool| self.events.borrow().iter().filter(is_it).count();
         (
-            count(|it| matches!(it, Event::Committed(..))),
-            count(|it| matches!(it, Event::Granted(..))),
+            self.count(|it| matches!(it, Event::Committed(..))),
+            self.count(|it| matches!(it, Event::Granted(..))),
+        )
+    }
+
+    pub(super) fn count(&self, is_it: impl Fn(&Event) -> bool) -> usize {
+        self.events.borrow().iter().filter(|it| is_it(it)).count()
+    }
+
+    /// The nodes that should vote: those of the latest `SetVoters` that a running node has applied, or else the listed ones.
+    pub(super) fn voters(&self) -> Vec<usize> {
+        let snapshots = (0..self.world.len()).filter_map(|node| self.state(node)?.snapshot());
+        let rows = snapshots.filter_map(|it| it.rows.get(WANTED, &[]).cloned());
+        let wanted = rows.max_by_key(Row::version);
+        wanted.map_or_else(
+            || self.list.clone(),
+            |row| row.value().iter().map(|it| (*it).into()).collect(),
         )
     }
 
@@ -123,6 +151,9 @@ impl Cluster {
             self.world.restart(node);
             self.lists.insert(node, self.list.clone());
             self.world.command(node, Command::Boot(self.list.clone(), disk));
+            if self.old.contains(&node) {
+                self.world.command(node, Command::ActAsPreviousRelease);
+            }
             if let Some(count) = self.replicas_max {
                 self.world.command(node, Command::LimitReplicas(count));
             }
@@ -134,7 +165,7 @@ impl Cluster {
         let statuses: Option<Vec<_>> =
             (0..self.world.len()).map(|node| self.status(node)).collect();
         let Some(statuses) = statuses else { return false };
-        let mut voters: Vec<_> = self.list.iter().map(|node| statuses[*node].id).collect();
+        let mut voters: Vec<_> = self.voters().iter().map(|node| statuses[*node].id).collect();
         voters.sort_unstable();
         statuses.iter().all(|it| {
             it.config.voters == voters
@@ -237,7 +268,7 @@ impl Cluster {
         self.world.fail("progress", &format!("n{node} cannot write"));
     }
 
-    /// Reforms the group unless it has a leader, and wipes the nodes that have the rows of another group.
+    /// Reforms the group unless it has a leader, and wipes the nodes that have halted or have the rows of another group.
     fn choose_survivor(&mut self) {
         let len = self.world.len();
         for node in 0..len {
@@ -248,14 +279,15 @@ impl Cluster {
         }
         let group = self.leader().and_then(|leader| self.status(leader)?.group);
         for node in 0..len {
-            if self.status(node).unwrap().group.is_some_and(|it| Some(it) != group) {
+            let has_halted = self.state(node).unwrap().halt().is_some();
+            if has_halted || self.status(node).unwrap().group.is_some_and(|it| Some(it) != group) {
                 self.world.crash(node);
                 self.start(node, if self.disk == Disk::None { Disk::None } else { Disk::Wiped });
             }
         }
     }
 
-    /// Ends all faults, completes any change of voters, reforms the group if it was lost, and checks all invariants.
+    /// Ends all faults, upgrades all nodes, completes any change of voters, reforms the group if it was lost, and checks all invariants.
     pub(super) fn come_to_rest(&mut self) {
         let len = self.world.len();
         (0..len).for_each(|node| self.start(node, self.disk));
@@ -265,7 +297,11 @@ impl Cluster {
         self.world.stop_reordering();
         self.world.run_for(secs(15));
         for node in 0..len {
-            if self.lists[&node] != self.list {
+            if self.old.remove(&node) || self.lists[&node] != self.list {
+                // A node without a file must not go before the previous one votes again.
+                if self.disk == Disk::None && self.lists[&node] == self.list {
+                    self.until(secs(45), Self::is_whole);
+                }
                 self.restart_gracefully(node);
                 self.world.run_for(secs(6));
             }
