@@ -154,6 +154,25 @@ async fn the_shell_attaches_with_the_same_quoted_cookie() {
 }
 
 #[tokio::test]
+async fn a_node_starts_only_if_it_answers_at_the_address_that_it_advertises() {
+    let [advertised, wrong] = [(); 2].map(|()| free_address().to_string());
+    let variables = |node, listen| {
+        [
+            MEMORY,
+            ("COOKIE", COOKIE),
+            ("ADVERTISE", &*advertised),
+            ("NODE", node),
+            ("LISTEN", listen),
+        ]
+    };
+    let (mut a, mut b) = (Service::new("serves"), Service::new("serves"));
+    a.start(&variables("a@localhost", &wrong)).logs("cannot reach itself").await;
+    b.start(&variables("b@localhost", &advertised)).ready().await;
+    a.logs("b@localhost answers there").await;
+    assert!(!passes(a.probes, "ready").await);
+}
+
+#[tokio::test]
 async fn tables_without_a_place_refuse_their_first_use() {
     for program in ["table", "jobs", "jobs_in_tables"] {
         let listen = free_address().to_string();
@@ -195,7 +214,7 @@ async fn a_program_that_ignores_stop_is_never_ready_and_is_cut_off() {
 #[tokio::test]
 async fn a_stream_of_events_does_not_keep_the_node_from_shutting_down() {
     let mut service = Service::new("serves");
-    service.start(&[SHORT_GRACE]).ready().await;
+    service.start(&[SHORT_GRACE, MEMORY]).ready().await;
     let mut events = send(service.http, "GET /events").await.unwrap();
     events.read_u8().await.unwrap();
     service.stop().await;
@@ -205,7 +224,7 @@ async fn a_stream_of_events_does_not_keep_the_node_from_shutting_down() {
 #[ignore = "second stage"]
 async fn a_shutdown_that_is_cut_off_fails() {
     let mut service = Service::new("stubborn");
-    service.start(&[("GRACE_PERIOD", "20")]).ready().await;
+    service.start(&[("GRACE_PERIOD", "20"), MEMORY]).ready().await;
     service.signal("TERM").await;
     service.exits(1, "the shutdown was cut off in the phase").await;
 }
