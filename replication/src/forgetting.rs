@@ -13,7 +13,7 @@ use crate::server::ask;
 use crate::services::{DIRECTORY, Services};
 
 /// The message number of a [`Step`] with the node's name, and of its answer.
-pub(crate) const FORGET: u32 = 64;
+pub(crate) const FORGET: u32 = 2;
 
 /// Why a node was not forgotten. No node has forgotten it, unless the error is `NoAnswer`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]

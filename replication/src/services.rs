@@ -182,11 +182,9 @@ impl Effects<Directory> for Opened {
         question: &[u8],
         reply: Reply<Bytes>,
     ) {
-        match batch::read(question).unwrap_or_default().first() {
-            Some(it) if it.number == HOLDINGS => {}
-            Some(it) if it.number == FORGET => {
-                return forgetting::on_question(driver.node(), it, reply);
-            }
+        match batch::read(question).unwrap_or_default().first().map(|it| (it.number, it)) {
+            Some((HOLDINGS, _)) => {}
+            Some((FORGET, it)) => return forgetting::on_question(driver.node(), it, reply),
             Some(_) | None => return reply.send(Bytes::new()),
         }
         let mut answer = Batch::default();

@@ -18,7 +18,6 @@ use crate::index::Declared;
 use crate::kept::KeptSubscribers;
 use crate::lock::Holders;
 use crate::proto::{Answer, Event, State, View};
-use crate::service::Tables;
 use crate::set_voters::{self, SET_VOTERS};
 use crate::transaction::Turns;
 use crate::waiters::Waiters;
@@ -154,9 +153,7 @@ impl Effects<State> for Shared {
         for message in &batch::read(question).unwrap_or_default() {
             match message.number {
                 FETCH => return crate::fetch::on_question(driver, message, reply),
-                SET_VOTERS => {
-                    return set_voters::on_question(Tables::of(driver.node()), message, reply);
-                }
+                SET_VOTERS => return set_voters::on_question(driver.node(), message, reply),
                 _ => {}
             }
         }

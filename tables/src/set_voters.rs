@@ -5,13 +5,13 @@
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use starlings_replication::proto::batch::{self, Batch, Message, Need};
-use starlings_runtime::{CallError, NodeId, Reply};
+use starlings_runtime::{CallError, Node, NodeId, Reply};
 use tokio::time::{Instant, sleep};
 
 use crate::config::TablesConfig;
 use crate::error::TableError;
 use crate::proto::roster::{ROSTER, Roster};
-use crate::proto::{VotersError, WAIT_MAX};
+use crate::proto::{State, VotersError, WAIT_MAX};
 use crate::reform::{RETRY, read};
 use crate::service::Tables;
 
@@ -41,7 +41,8 @@ impl Tables {
     ///
     /// The new list is stored in the Raft log, and overrides the lists that it has replaced, up to 64 of them. So a node that
     /// restarts with an old list does not undo the change, and only this call can return to such a list. Update the list in
-    /// your configuration nevertheless: a restore, a downgrade, and the restart of all voters without files use that list.
+    /// your configuration nevertheless: a restore and a downgrade use that list, and its nodes create a new Raft group if they
+    /// all start without rows, unless [`bootstrap(false)`](TablesConfig::bootstrap) forbids it.
     ///
     /// ```
     /// # async fn f(tables: &starlings_tables::Tables) -> Result<(), starlings_tables::TableError> {
@@ -51,7 +52,8 @@ impl Tables {
     /// ```
     ///
     /// # Errors
-    /// `BadList` if the list is invalid, or this node was started without one. `Voters` if the change is refused or
+    /// `BadList` if the list is invalid, if this node was started without one, or if it has a single voter and no file:
+    /// that voter would create a second Raft group when it restarts. `Voters` if the change is refused or
     /// interrupted. After `NoQuorum` and the other errors of [`Tables::transaction`], the change may still complete. It is
     /// always safe to repeat the call.
     ///
@@ -102,7 +104,7 @@ impl Tables {
 
     async fn take_step(&self, step: &Step) -> Result<Progress, TableError> {
         let list = TablesConfig::voters(&step.voters).list()?;
-        if self.driver().read(|state| state.list().is_empty()) {
+        if !self.driver().read(State::can_set_voters) {
             return Err(without_list(self.node().name()));
         }
         // Another node would time out before a read or a write has failed with the cause.
@@ -126,12 +128,13 @@ impl Tables {
 }
 
 fn without_list(node: &NodeId) -> TableError {
-    TableError::BadList(format!("{node} shares no tables: restart it with a list of voters first"))
+    TableError::BadList(format!("{node} must have a list of several voters, or of one and a file"))
 }
 
 /// Takes one step for another node.
-pub(crate) fn on_question(tables: Tables, message: &Message<'_>, reply: Reply<Bytes>) {
+pub(crate) fn on_question(node: &Node, message: &Message<'_>, reply: Reply<Bytes>) {
     let Some((step, _)) = message.read() else { return reply.send(Bytes::new()) };
+    let tables = Tables::of(node);
     tables.clone().driver().spawn(async move {
         reply.send(Batch::of(SET_VOTERS, Need::Required, &tables.take_step(&step).await));
     });

@@ -204,13 +204,10 @@ pub(super) fn voters(session: &mut Session, words: Words<'_>) -> Outcome {
     Ok(json!({"leader": leader, "term": term, "version": version, "members": members}).into())
 }
 
-pub(super) async fn set_voters(session: &mut Session, mut words: Words<'_>) -> Outcome {
-    let mut voters = Vec::new();
-    while let Some(word) = words.take()? {
-        voters.extend(word.split(',').filter(|it| !it.trim().is_empty()).map(str::to_owned));
-    }
-    let target = session.target_node(&mut words).await?;
-    session.node.tables().set_voters_on(&target, voters).await?;
+pub(super) async fn set_voters(session: &mut Session, words: Words<'_>) -> Outcome {
+    let voters = words.rest().split([',', ' ', '\t', '"']).filter(|name| !name.is_empty());
+    let target = session.target_node(&mut Words::new("")).await?;
+    session.node.tables().set_voters_on(&target, voters.map(str::to_owned).collect()).await?;
     Ok(true.into())
 }
 

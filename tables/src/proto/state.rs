@@ -578,8 +578,9 @@ impl Machine for State {
     }
 
     fn has_voter(&self, node: &NodeId) -> bool {
-        let config = self.status().config;
-        self.halt.is_none() && config.members().any(|id| config.is_voter(id) && is_of(id, node))
+        let (config, is_its) = (self.status().config, |id: &_| *id != self.id && is_of(*id, node));
+        // This node's own id may be of an earlier name.
+        self.halt.is_none() && config.voters.iter().chain(&config.new_voters).any(is_its)
     }
 
     fn needs(&self, peer: &NodeInstance) -> bool {

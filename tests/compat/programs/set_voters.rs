@@ -6,11 +6,10 @@ use starlings::tables::VotersError;
 
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
-    let node = Node::builder("a@compat").tables(["a@compat"]).start().await?;
-    node.tables().ready().await?;
-    node.tables().set_voters(["a@compat"]).await?;
+    let node = Node::builder("a@compat").start().await?;
     let refused = node.tables().set_voters(["a@compat", "b@compat"]).await;
-    assert!(matches!(refused, Err(TableError::Voters(VotersError::NotConnected(_)))));
+    assert!(matches!(refused, Err(TableError::BadList(_))));
+    assert_eq!(TableError::Voters(VotersError::InProgress).kind(), "InProgress");
 
     assert!(matches!(node.forget_node(node.name()).await, Err(ForgetError::Alive(_))));
     assert!(!node.forget_node(&"b@compat".parse()?).await?);

@@ -172,6 +172,8 @@ fn a_bad_change_is_refused_with_its_cause() {
         }
         let lone = start(&world, "lone", TablesConfig::alone()).await;
         assert_fails!(lone.tables().set_voters(["lone@h"]).await, TableError::BadList(_));
+        let sole = start(&world, "sole", ["sole@h"]).await;
+        assert_fails!(sole.tables().set_voters(["sole@h"]).await, TableError::BadList(_));
         assert_fails!(
             a.tables().set_voters(["a@h", "lone@h"]).await,
             TableError::Voters(VotersError::NotConnected(_))

@@ -303,6 +303,23 @@ fn after_a_reform_a_listed_node_that_stays_dead_holds_no_restart_back() {
 }
 
 #[test]
+fn old_voters_that_return_after_a_reform_neither_work_nor_hold_the_new_group_back() {
+    simulate(async |world| {
+        let [survivor, second, third] = three_voters_with(&world, on_disk(&LIST)).await;
+        put(&second, 1, 1).await;
+        put(&third, 1, 1).await;
+        put(&survivor, 2, 2).await;
+        world.kill(&second);
+        world.kill(&third);
+        until(DEADLINE, async || survivor.tables().reform().await.is_ok()).await.unwrap();
+        for node in [&second, &third] {
+            assert_held_back(&world.restart(node).await.unwrap(), "was replaced by `reform`").await;
+        }
+        until_working(&survivor).await;
+    });
+}
+
+#[test]
 fn one_node_grows_to_three_voters_if_each_starts_once_the_previous_one_works() {
     simulate(async |world| {
         let a = start(&world, "a", TablesConfig::alone().stored_in("tables")).await;

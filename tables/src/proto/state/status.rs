@@ -6,7 +6,7 @@ use super::State;
 use crate::proto::membership::is_of;
 use crate::proto::replica::Replica;
 use crate::proto::store::Snapshot;
-use crate::proto::wire::{Config, Group, Leadership, MemberId};
+use crate::proto::wire::{Config, Group, Leadership, MemberId, Standing};
 use crate::proto::{HaltReason, NoQuorumCause};
 
 /// What a node knows of its group.
@@ -88,9 +88,12 @@ impl State {
         *node == self.me || self.membership.is_related_to(node)
     }
 
-    /// Whether a connected peer is in this node's group, or may join it. `None` until the peer has said hello.
+    /// Whether a connected peer is in this node's group, may join it, or has halted because this group replaces its own. `None`
+    /// until the peer has said hello.
     pub(crate) fn is_in_group_with(&self, peer: &NodeInstance) -> Option<bool> {
-        self.membership.hello(peer).map(|hello| self.membership.is_present(hello.standing.id))
+        let Standing { id, group, has_halted, .. } = self.membership.hello(peer)?.standing;
+        let is_replaced = self.group().zip(group).is_some_and(|(own, it)| own.supersedes(it));
+        Some(self.membership.is_present(id) || (has_halted && is_replaced))
     }
 
     /// Whether all connected peers of this node's group have a name on their lists of voters.

@@ -10,6 +10,11 @@ use crate::proto::VotersError;
 use crate::proto::roster::{ROSTER, Roster};
 
 impl State {
+    /// A node that is alone on its list and has no file would found a second group at each restart, before it hears of a roster.
+    pub(crate) fn can_set_voters(&self) -> bool {
+        self.list().len() + usize::from(self.file.is_some()) > 1
+    }
+
     /// Returns the roster that makes the nodes of a sorted list the voters. It must be written only if the row is still `current`.
     ///
     /// # Errors
