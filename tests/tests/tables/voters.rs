@@ -43,6 +43,8 @@ async fn with_dead_voter(world: &World, old: TablesConfig, new: TablesConfig) ->
 }
 
 /// Goal: the two healthy voters never lose their quorum, and a restart with the old list does not undo the change.
+// promise: table.voters: `set_voters` loses no acknowledged write and no lock, and a node that restarts with a replaced list does
+// not undo it.
 #[test]
 fn a_dead_voter_is_replaced_without_an_outage() {
     simulate(async |world| {
