@@ -21,10 +21,8 @@ pub enum SchemaError {
         "the lock file {path} is malformed at line {line}: {reason}; restore it from version control"
     )]
     Malformed { path: PathBuf, line: usize, reason: String },
-    /// The lock file has Windows line ends, usually because Git has converted it.
-    #[error(
-        "the lock file {path} has CRLF line ends: convert them to LF, and add `*.lock text eol=lf` to .gitattributes"
-    )]
+    /// Never returned, because a lock file may have any line ends.
+    #[error("the lock file {path} has CRLF line ends")]
     CrLf { path: PathBuf },
     /// A merge has left conflict markers in the lock file.
     #[error(
