@@ -5,6 +5,7 @@
 
 mod copy_on_write;
 mod kept;
+mod pages;
 mod simulated;
 
 use std::fs::{self, File, OpenOptions};
@@ -14,6 +15,7 @@ use std::path::{Path, PathBuf};
 
 use copy_on_write::CopyOnWrite;
 pub use kept::{Kept, place_of, place_on};
+use pages::PAGE_BYTES;
 use redb::{Builder, Database, DatabaseError, StorageBackend as _};
 
 /// The size of one file's page cache, in bytes. The file's contents are in memory anyway, so 16 MiB only has to hold the
@@ -97,7 +99,7 @@ pub fn glance<T>(
 /// # Errors
 /// Any error of the database.
 pub fn open(file: &Kept) -> Result<Database, Failure> {
-    caught(|| Ok(builder().create_with_backend(file.clone())?))
+    caught(|| Ok(builder().create_with_backend(file.verified())?))
 }
 
 /// Closes a database, and ignores the panic that closing may cause after a failure.
@@ -156,7 +158,10 @@ fn build(path: &Path, prefix: &[u8]) -> Result<(), Failure> {
 
 /// Writes `prefix` and a database without entries to an empty file.
 fn format(file: &Kept, prefix: &[u8]) -> Result<(), Failure> {
-    file.write(0, prefix)?;
+    // After one large write, Linux caches the prefix in large pages, and counts a whole one as written for each small save.
+    for (offset, page) in (0..).step_by(PAGE_BYTES).zip(prefix.chunks(PAGE_BYTES)) {
+        file.write(offset, page)?;
+    }
     let database = builder().create_with_backend(file.skip(prefix.len() as u64))?;
     Ok(database.begin_write()?.commit()?)
 }
@@ -164,9 +169,9 @@ fn format(file: &Kept, prefix: &[u8]) -> Result<(), Failure> {
 /// Opens the database in a file without modifying the file.
 fn open_unmodified(file: &Kept) -> Result<Database, Refusal> {
     if file.len()? == 0 {
-        return Err(Refusal::Damaged("the file is empty".into()));
+        return Err(Refusal::Damaged("the file is empty or truncated".into()));
     }
-    builder().create_with_backend(CopyOnWrite::new(file.clone())?).map_err(refusal)
+    builder().create_with_backend(CopyOnWrite::new(file.verified())?).map_err(refusal)
 }
 
 fn refusal(error: DatabaseError) -> Refusal {

@@ -6,39 +6,37 @@ use std::fs::{self, File, OpenOptions};
 use std::io::{ErrorKind, Result};
 use std::ops::Bound;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
 
 use parking_lot::Mutex;
 use redb::backends::FileBackend;
 use redb::{BackendError, DatabaseError, StorageBackend};
 use starlings_runtime::service::{Platform, SimulatedFile};
 
+use super::pages::Pages;
 use super::simulated::Backend;
 
 /// The maximum number of symbolic links that are followed to reach the file.
 const LINKS_MAX: usize = 40;
 
 /// The unsynced bytes at which a write first syncs the file. A sync of any file on the same disk may have to wait for all
-/// unsynced bytes, so one large transaction would otherwise stall the saves of other services and nodes.
-const UNSYNCED_BYTES_MAX: u64 = 4 << 20;
-
-/// The value of [`Kept::failed_syncs_at_write`] while all writes are synced.
-const NOTHING_UNSYNCED: u64 = u64::MAX;
+/// unsynced bytes, so one large transaction would otherwise stall the saves of other services and nodes. This also
+/// limits the copies that [`Pages`] keeps.
+const UNSYNCED_BYTES_MAX: usize = 4 << 20;
 
 type Range = (Bound<u64>, Bound<u64>);
 type LockResult<T> = std::result::Result<T, BackendError>;
 
 /// An open file, or the part of it that begins at an offset.
 ///
-/// Different threads may write and sync different parts. The system reports lost writes only to the first sync that follows, so
-/// a sync of a part also fails if any other sync has failed since that part was written.
+/// Different threads may write and sync different parts. A sync that succeeds has made all earlier writes to all parts durable,
+/// even those that a failed sync has lost.
 #[derive(Debug, Clone)]
 pub struct Kept {
     inner: Arc<Inner>,
     offset: u64,
-    /// The number of failed syncs before the first write to this part that is not synced yet.
-    failed_syncs_at_write: Arc<AtomicU64>,
+    /// Whether this handle keeps checksums of the pages that it writes and reads.
+    is_verified: bool,
 }
 
 #[derive(Debug)]
@@ -49,22 +47,40 @@ struct Inner {
     backend: Box<dyn StorageBackend>,
     /// The ranges that the database has locked. They are not released until the file is closed.
     locked: Mutex<HashSet<Range>>,
-    /// Held during a sync, so that a failure is counted before the next sync begins.
+    /// Held during a sync, so that a failure is noted before the next sync begins.
     syncing: Mutex<()>,
-    failed_syncs: AtomicU64,
-    unsynced_bytes: AtomicU64,
+    /// Locked during each write, so that repeated writes keep their order.
+    pages: Mutex<Pages>,
+    reserve: OnceLock<File>,
 }
 
 impl Inner {
-    /// Syncs the whole file, and returns the number of syncs that have failed before.
-    fn sync(&self) -> Result<u64> {
+    fn sync(&self) -> Result<()> {
         let _syncing = self.syncing.lock();
-        self.unsynced_bytes.store(0, Ordering::Relaxed);
-        if let Err(error) = self.backend.sync_data() {
-            self.failed_syncs.fetch_add(1, Ordering::SeqCst);
-            return Err(error);
+        let count = self.pages.lock().prepare_sync(&*self.backend)?;
+        let synced = self.backend.sync_data();
+        let mut pages = self.pages.lock();
+        if let Err(error) = &synced {
+            self.release_reserve_after(error);
+            pages.is_doubtful = true;
+            // At once, because the next process would trust the page cache if this one were killed.
+            let _ = pages.prepare_sync(&*self.backend);
         }
-        Ok(self.failed_syncs.load(Ordering::SeqCst))
+        synced.map(|()| pages.on_synced(count))
+    }
+
+    /// Makes a change, and repeats it if the disk is full and has a reserve.
+    fn change(&self, change: impl Fn(&mut Pages) -> Result<()>) -> Result<()> {
+        let mut pages = self.pages.lock();
+        match change(&mut pages) {
+            Err(error) if self.release_reserve_after(&error) => change(&mut pages),
+            outcome => outcome,
+        }
+    }
+
+    fn release_reserve_after(&self, error: &std::io::Error) -> bool {
+        matches!(error.kind(), ErrorKind::StorageFull | ErrorKind::QuotaExceeded)
+            && self.reserve.get().is_some_and(|reserve| reserve.set_len(0).is_ok())
     }
 }
 
@@ -141,35 +157,32 @@ impl Kept {
         Ok(Self::new(path.to_owned(), Some(file), backend))
     }
 
-    /// Returns an empty file that exists only in memory.
-    #[cfg(starlings_fuzz)]
-    #[must_use]
-    pub fn in_memory() -> Self {
-        Self::new(PathBuf::new(), None, Box::new(redb::backends::InMemoryBackend::new()))
+    /// Returns a file whose contents are kept by `backend`, such as a test's model of a disk.
+    pub fn with_backend(backend: impl StorageBackend) -> Self {
+        Self::new(PathBuf::new(), None, Box::new(backend))
     }
 
     fn new(path: PathBuf, file: Option<File>, backend: Box<dyn StorageBackend>) -> Self {
-        let inner = Inner {
-            path,
-            file,
-            backend,
-            locked: Mutex::default(),
-            syncing: Mutex::default(),
-            failed_syncs: AtomicU64::new(0),
-            unsynced_bytes: AtomicU64::new(0),
-        };
-        Self::part(Arc::new(inner), 0)
+        let (locked, syncing, pages, reserve) = Default::default();
+        let inner = Arc::new(Inner { path, file, backend, locked, syncing, pages, reserve });
+        Self { inner, offset: 0, is_verified: false }
     }
 
-    fn part(inner: Arc<Inner>, offset: u64) -> Self {
-        Self { inner, offset, failed_syncs_at_write: Arc::new(AtomicU64::new(NOTHING_UNSYNCED)) }
+    /// Returns the handle for a database, whose reads fail if a page has changed on the disk.
+    pub(super) fn verified(&self) -> Self {
+        Self { is_verified: true, ..self.clone() }
+    }
+
+    /// Sets a file on the same volume that is emptied when the disk is full. Only the first call has an effect.
+    pub fn set_reserve(&self, reserve: File) {
+        let _ = self.inner.reserve.set(reserve);
     }
 
     /// Returns the same file without its first `bytes`. Locks still apply to the whole file.
     #[doc(hidden)]
     #[must_use]
     pub fn skip(&self, bytes: u64) -> Self {
-        Self::part(Arc::clone(&self.inner), self.offset + bytes)
+        Self { offset: self.offset + bytes, ..self.clone() }
     }
 
     /// The path at which the file was opened.
@@ -237,30 +250,27 @@ impl StorageBackend for Kept {
     }
 
     fn read(&self, offset: u64, out: &mut [u8]) -> Result<()> {
-        self.inner.backend.read(self.offset.saturating_add(offset), out)
+        let at = self.offset.saturating_add(offset);
+        self.inner.backend.read(at, out)?;
+        if self.is_verified { self.inner.pages.lock().verify(at, out) } else { Ok(()) }
     }
 
     fn set_len(&self, len: u64) -> Result<()> {
-        self.inner.backend.set_len(self.offset.saturating_add(len))
+        let len = self.offset.saturating_add(len);
+        self.inner.change(|pages| pages.set_len(&*self.inner.backend, len))
     }
 
     fn sync_data(&self) -> Result<()> {
-        let at_write = self.failed_syncs_at_write.swap(NOTHING_UNSYNCED, Ordering::SeqCst);
-        let failed_syncs = self.inner.sync()?;
-        if at_write < failed_syncs {
-            return Err(std::io::Error::other("another sync of the file has failed"));
-        }
-        Ok(())
+        self.inner.sync()
     }
 
     fn write(&self, offset: u64, data: &[u8]) -> Result<()> {
-        let failed_syncs = self.inner.failed_syncs.load(Ordering::SeqCst);
-        self.failed_syncs_at_write.fetch_min(failed_syncs, Ordering::SeqCst);
-        if self.inner.unsynced_bytes.load(Ordering::Relaxed) >= UNSYNCED_BYTES_MAX {
+        if self.inner.pages.lock().unsynced_bytes >= UNSYNCED_BYTES_MAX {
             self.inner.sync()?;
         }
-        self.inner.unsynced_bytes.fetch_add(data.len() as u64, Ordering::Relaxed);
-        self.inner.backend.write(self.offset.saturating_add(offset), data)
+        let at = self.offset.saturating_add(offset);
+        self.inner.change(|pages| pages.write(&*self.inner.backend, at, data))?;
+        if self.is_verified { self.inner.pages.lock().verify(at, data) } else { Ok(()) }
     }
 
     fn try_lock_range(&self, start: Bound<u64>, end: Bound<u64>) -> LockResult<bool> {
@@ -295,13 +305,13 @@ mod tests {
     use super::*;
     use crate::disk;
 
-    /// A file whose first sync fails.
-    #[derive(Debug, Default)]
-    struct FailsOnce(AtomicU64);
+    /// A file whose first sync fails. It logs the offsets of its writes, and `None` for each sync.
+    #[derive(Debug, Clone, Default)]
+    struct FailsOnce(Arc<Mutex<Vec<Option<u64>>>>);
 
     impl StorageBackend for FailsOnce {
         fn len(&self) -> Result<u64> {
-            Ok(0)
+            Ok(u64::MAX)
         }
         fn read(&self, _offset: u64, _out: &mut [u8]) -> Result<()> {
             Ok(())
@@ -310,38 +320,37 @@ mod tests {
             Ok(())
         }
         fn sync_data(&self) -> Result<()> {
-            let is_first = self.0.fetch_add(1, Ordering::SeqCst) == 0;
+            let is_first = !self.0.lock().contains(&None);
+            self.0.lock().push(None);
             if is_first { Err(ErrorKind::Other.into()) } else { Ok(()) }
         }
-        fn write(&self, _offset: u64, _data: &[u8]) -> Result<()> {
+        fn write(&self, offset: u64, _data: &[u8]) -> Result<()> {
+            self.0.lock().push(Some(offset));
             Ok(())
         }
     }
 
     #[test]
-    fn a_failed_sync_fails_each_part_that_had_unsynced_writes() {
-        let file = Kept::new(PathBuf::new(), None, Box::new(FailsOnce::default()));
-        let [written_before, written_after] = [1, 2].map(|offset| file.skip(offset));
-        written_before.write(0, b"x").unwrap();
-        assert!(file.sync_data().is_err());
-        for part in [&written_before, &written_after] {
-            part.write(0, b"x").unwrap();
+    fn a_failed_sync_repeats_the_unsynced_writes_of_all_parts() {
+        let backend = FailsOnce::default();
+        let file = Kept::with_backend(backend.clone());
+        for offset in [1, 2] {
+            file.skip(offset).write(0, b"x").unwrap();
         }
-        assert!(written_after.sync_data().is_ok());
-        assert!(written_before.sync_data().is_err());
-        written_before.write(0, b"x").unwrap();
-        assert!(written_before.sync_data().is_ok());
+        assert!(file.sync_data().is_err());
+        file.sync_data().unwrap();
+        assert_eq!(*backend.0.lock(), [Some(1), Some(2), None, Some(1), Some(2), None]);
+        assert_eq!(file.inner.pages.lock().unsynced_bytes, 0);
     }
 
     #[test]
     fn a_long_series_of_writes_is_synced_on_the_way() {
-        let file = Kept::new(PathBuf::new(), None, Box::new(FailsOnce::default()));
+        let file = Kept::with_backend(FailsOnce::default());
         let mebibyte = vec![0; 1 << 20];
         for _ in 0..UNSYNCED_BYTES_MAX >> 20 {
             file.write(0, &mebibyte).unwrap();
         }
         assert!(file.write(0, b"x").is_err(), "the write must report that its sync has failed");
-        assert!(file.sync_data().is_err(), "the earlier writes may be lost");
     }
 
     #[test]

@@ -108,7 +108,7 @@ impl MemoryFile {
 }
 
 fn file_with(bytes: &[u8]) -> Kept {
-    let file = Kept::in_memory();
+    let file = Kept::with_backend(redb::backends::InMemoryBackend::new());
     file.set_len(bytes.len() as u64).and_then(|()| file.write(0, bytes)).expect("a write");
     file
 }
