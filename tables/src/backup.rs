@@ -21,11 +21,12 @@ mod writer;
 
 use std::io;
 use std::path::Path;
+use std::sync::Arc;
 
 use starlings_runtime::service::Platform;
 
 use crate::error::TableError;
-use crate::proto::View;
+use crate::proto::{State, View};
 use crate::service::Tables;
 use format::Encoder;
 pub use remote::RemoteBackupError;
@@ -87,7 +88,8 @@ impl Tables {
     ///
     /// The backup is one consistent snapshot, with every write that any node acknowledged before this call. It has no
     /// locks and no strong names. Writers do not wait for it. Any node with a replica can make one, even if its tables are
-    /// only in memory; `TablesConfig::restore` restores it.
+    /// only in memory; `TablesConfig::restore` restores it. A node whose disk is full can make one too, and so can a sole
+    /// voter whose file is damaged or cannot be written.
     ///
     /// The file is written under a temporary name, synced and verified, and only then replaces an earlier backup at `path`.
     /// That backup must be of the same Raft group, or of one from which it was reformed, so that a cluster that has lost
@@ -116,7 +118,7 @@ impl Tables {
     /// Dropping the future removes the temporary file. A backup that has been read back may still get its name.
     #[doc(alias("snapshot", "dump", "export"))]
     pub async fn backup(&self, path: impl AsRef<Path>) -> Result<BackupSummary, TableError> {
-        let mut encoder = self.encoder(&*self.fresh_view().await?);
+        let mut encoder = self.encoder(self.fresh_view().await)?;
         let platform = self.node().platform();
         let path = path.as_ref();
         let (mut writer, _guard) = BackupWriter::create(platform, path).await?;
@@ -133,9 +135,14 @@ impl Tables {
         }
     }
 
-    fn encoder(&self, view: &View) -> Encoder {
+    /// Takes the outcome of a fresh read. The only voter needs none while it cannot save.
+    fn encoder(&self, fresh: Result<Arc<View>, TableError>) -> Result<Encoder, TableError> {
+        let view = match fresh {
+            Err(it @ TableError::Storage { .. }) => self.driver().read(State::saved_view).ok_or(it),
+            fresh => fresh,
+        }?;
         let voters = self.driver().read(|it| it.list().iter().map(ToString::to_string).collect());
-        Encoder::new(view, voters)
+        Ok(Encoder::new(&view, voters))
     }
 }
 

@@ -77,10 +77,21 @@ impl TablesConfig {
     /// values can remain in its free pages.
     ///
     /// The node fails to start with `Storage` if the file is damaged, in use, of a newer format, or belongs to another
-    /// node. Only a node without a list of voters accepts a file under another name. If the disk is full or the file was
+    /// node. Only a node without a list of voters accepts a file under another name. If the file cannot be written or was
     /// moved, the node stops participating and retries every second, and its writes fail with `Storage` or `Unknown`. A
     /// leader that saves over 1 s later than a quorum hands over to another voter. A node that has lost its file joins as a
     /// new member, and replaces the voter of the same name.
+    ///
+    /// The same happens if a page of the file changes on the disk while the node runs. The rows in memory are not affected,
+    /// and the next start refuses the file.
+    ///
+    /// On Linux, a second file with `.reserve` added to the name sets aside 8 to 64 MiB, and at most a third of the volume.
+    /// It has no contents, and need not be copied. When the disk is full, the node frees the reserve, and refuses writes
+    /// that add data with `Storage`. Other nodes refuse them with `NoQuorum` if every quorum has a full disk. Reads, removals,
+    /// locks, running jobs and backups continue. Removals then make the node compact its file whatever its size, and all
+    /// writes are accepted again once the reserve fits. If the writes that were under way, those of a quorum with larger
+    /// disks, or other programs use up the freed space, the file cannot be written until you make room. So
+    /// can checkpoints of many small, scattered rows, on a volume of only a few dozen MiB.
     ///
     /// If the last write before a power failure is corrupted on the disk, it can be mistaken for one that never completed.
     #[cfg(feature = "durable")]

@@ -165,7 +165,10 @@ impl Shared {
         let before = self.watches.publish(node, &self.view, &view);
         self.kept.on_view(node, before.as_deref(), &view);
         match before {
-            Some(before) => self.waiters.on_view(&before, &view),
+            Some(before) => {
+                self.waiters.on_view(&before, &view);
+                self.indexes.on_view(&before, &view);
+            }
             None => self.waiters.wake_all(),
         }
     }

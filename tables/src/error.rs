@@ -130,7 +130,8 @@ pub enum TableError {
     /// The list of voters is invalid, or this node needs one to read the saved state of other nodes.
     #[error("invalid list of voters: {0}")]
     BadList(String),
-    /// The tables file cannot be opened or written. A failed save is retried every second.
+    /// The tables file cannot be opened or written. A failed save is retried every second. On a full disk, only
+    /// writes that add data fail.
     #[error("cannot use the tables file {}: {}", Escaped(&path.to_string_lossy()), Escaped(why))]
     Storage {
         /// The path of the file.

@@ -11,6 +11,7 @@
 //! | `wal`, `database`, `removals` | reading and writing each part |
 //! | `backlog` | what the database lacks, and which log is in use |
 //! | `space`, `discarded` | giving space back |
+//! | `reserve` | the space for leaving a full disk |
 //! | `writer` | the actor that makes the saves |
 
 mod backlog;
@@ -20,6 +21,7 @@ mod discarded;
 pub(crate) mod fuzzing;
 mod layout;
 mod removals;
+mod reserve;
 mod space;
 mod wal;
 mod writer;
@@ -41,14 +43,15 @@ use crate::proto::{Identity, Save, Saved};
 use backlog::{Backlog, Checkpoint};
 use database::{About, Contents, StoredRows};
 use layout::{Format, Layout};
+use reserve::Reserve;
 use wal::{EncodedRecord, Seed};
 pub(crate) use writer::child;
 
 /// What to do about a damaged file. A backup lacks what the voter has promised, and the others may not notice.
 const DAMAGED: &str = "move the file away, and the node will copy the rows from the other nodes; restore a backup only if no other node has a tables file";
 
-/// What to do about the damaged file of a node without a list of voters.
-const DAMAGED_ALONE: &str = "this node has no list of voters, so no other node has its rows: move the file away and restore a backup, or the node will start with empty tables";
+/// What to do about the damaged file of a node that has no list of voters, or is the only voter.
+const DAMAGED_ALONE: &str = "no other voter has the rows: move the file away and restore a backup, or the node will start with empty tables";
 
 /// How long a node that ends without a graceful shutdown waits for a save in progress. 1 s: a healthy disk takes
 /// milliseconds. After that, the file is closed with the last handle of the tables.
@@ -88,6 +91,7 @@ struct Open {
     doubtful_rows: Option<Rows>,
     compactions: space::Schedule,
     deletion: Deletion,
+    reserve: Reserve,
 }
 
 /// What was read from a file.
@@ -112,20 +116,22 @@ impl File {
     pub(crate) async fn load(
         path: PathBuf,
         node: &Node,
-        is_alone: bool,
+        list: &[NodeId],
     ) -> Result<(Arc<Self>, Option<Saved>), TableError> {
-        let opened_path = path.clone();
-        let name = node.name().clone();
-        let platform = node.platform().clone();
+        let (opened_path, platform) = (path.clone(), node.platform().clone());
+        let (name, is_alone) = (node.name().clone(), list.is_empty());
+        let advice = if list.iter().all(|voter| *voter == name) { DAMAGED_ALONE } else { DAMAGED };
         let load = move || -> Result<_, Failure> {
             let file = Kept::open_on(&platform, &opened_path, &layout::prefix())?;
-            Loaded::read(file, &name, is_alone).map_err(|refusal| match refusal {
+            let mut loaded = Loaded::read(file, &name, is_alone).map_err(|it| match it {
                 Refusal::Unfit(why) => why,
-                Refusal::Damaged(why) => {
-                    let advice = if is_alone { DAMAGED_ALONE } else { DAMAGED };
-                    format!("the file is damaged ({why}): {advice}").into()
-                }
-            })
+                Refusal::Damaged(why) => format!("the file is damaged ({why}): {advice}").into(),
+            })?;
+            if platform.simulator().is_none() {
+                loaded.open.reserve = Reserve::beside(&loaded.open.file);
+                loaded.open.reserve.refill(&loaded.open.rows);
+            }
+            Ok(loaded)
         };
         let loaded =
             node.platform().spawn_blocking(load).await.unwrap_or_else(|error| Err(error.into()));
@@ -156,6 +162,18 @@ impl File {
     /// Why the file takes nothing, if so.
     pub(crate) fn failure(&self) -> Option<TableError> {
         self.failure.lock().clone().map(|why| TableError::Storage { path: self.path.clone(), why })
+    }
+
+    /// The error of a write that is refused because the disk is full.
+    pub(crate) fn full_error(&self) -> TableError {
+        let why = "the disk is full, so the write was not sent: remove rows or enlarge the volume";
+        TableError::Storage { path: self.path.clone(), why: why.to_owned() }
+    }
+
+    /// Returns whether the disk counts as full, or `None` during a checkpoint. If it did so far, looks for space again.
+    fn check_full(&self) -> Option<bool> {
+        let mut open = self.open.try_lock()?;
+        open.as_mut().map(|it| it.reserve.missing_bytes > 0 && it.reserve.refill(&it.rows))
     }
 
     /// Closes and unlocks the file. Later saves fail.
@@ -218,7 +236,9 @@ impl File {
         on_done: fn(&mut Backlog),
     ) -> Result<Option<Rows>, Failure> {
         let is_first = open.database.is_none();
-        let replaced = match open.checkpoint(&self.node, &checkpoint) {
+        let written = open.checkpoint(&self.node, &checkpoint);
+        open.reserve.refill(&open.rows);
+        let replaced = match written {
             Ok(replaced) => replaced,
             Err(why) => {
                 self.backlog.lock().on_checkpoint_failed(checkpoint);
@@ -284,6 +304,7 @@ impl Loaded {
             doubtful_rows: None,
             compactions: space::Schedule::default(),
             deletion: Deletion::Idle,
+            reserve: Reserve::default(),
         };
         let Some(Contents { node: owner, identity, snapshot, mut entries, wal_seed }) = contents
         else {
@@ -291,8 +312,10 @@ impl Loaded {
         };
         // Two nodes with copies of one file would vote as one member. A node on its own may have another name at each start.
         if owner != node.as_str() && !is_alone {
-            // The node was renamed, or the file is another node's: rename all nodes, or start without the file.
-            return Err(Refusal::Unfit(format!("the file belongs to the node {owner}").into()));
+            let why = format!(
+                "the file belongs to the node {owner}: start this node under that name, or, if other voters have the rows, without the file"
+            );
+            return Err(Refusal::Unfit(why.into()));
         }
         let backlog = Backlog::read(logs, wal_seed)?;
         backlog.changes().apply_to(&mut entries);
@@ -322,7 +345,8 @@ impl Open {
         let opened = self.database.take().map_or_else(|| disk::open(&self.file), Ok)?;
         let about = About { format: self.format, node, identity, wal_seed };
         let snapshot = snapshot.as_ref();
-        let has = StoredRows { certain: &self.rows, doubtful: self.doubtful_rows.as_ref() };
+        let (doubtful, has_room) = (self.doubtful_rows.as_ref(), self.reserve.missing_bytes == 0);
+        let has = StoredRows { certain: &self.rows, doubtful, has_room };
         let write = || database::checkpoint(&opened, about, changes, has, snapshot);
         let has_discarded = match disk::caught(write) {
             Ok(has_discarded) => has_discarded,
@@ -351,15 +375,17 @@ impl Open {
         if self.deletion != Deletion::Idle {
             return self.compactions.postpone();
         }
-        let row_bytes = space::row_bytes(&self.rows);
-        let Some(mut database) = self.database.take_if(|_| self.compactions.take_due(row_bytes))
-        else {
-            return;
-        };
+        let (row_bytes, missing) = (space::row_bytes(&self.rows), self.reserve.missing_bytes);
+        let is_due = |_: &mut _| self.compactions.take_due(row_bytes, missing);
+        let Some(mut database) = self.database.take_if(is_due) else { return };
         let file = &self.file;
         let path = file.path().display();
         let bytes_before = file.len().ok();
-        match disk::caught(|| space::compact(&mut database, file, row_bytes)) {
+        let compact = || match missing {
+            0 => space::compact(&mut database, file, row_bytes),
+            _ => Ok(database.compact()?),
+        };
+        match disk::caught(compact) {
             Ok(has_compacted) => {
                 self.database = Some(database);
                 if has_compacted {

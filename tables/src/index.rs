@@ -3,7 +3,7 @@
 //! The function of an index is code of the program, so each node that writes has to have it. One that lacks it is refused.
 
 use std::borrow::Borrow;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fmt;
 use std::marker::PhantomData;
 use std::ops::RangeBounds;
@@ -17,6 +17,7 @@ use starlings_runtime::service::Form;
 
 use crate::catalog::{CATALOG, Description, IndexDescription, check_keys, check_name, index_table};
 use crate::error::{TableError, counted};
+use crate::proto::View;
 use crate::proto::keys::{Span, TableKey, TextKey, ToKey, after, bytes_of};
 use crate::proto::row::Row;
 use crate::proto::tree::Item as _;
@@ -30,6 +31,10 @@ const BATCH: usize = 128;
 /// Most rows that a node names in errors as too long for an index. `TooLarge` holds a `&'static str`, so each of these
 /// texts stays in memory until the process exits. Later errors name no row.
 const LONG_ROWS_MAX: usize = 256;
+
+/// Most dropped tables whose indexes stay declared without a handle. A program may declare an index once, drop its table, and
+/// build the index again from another node, so the declarations of the latest ones are kept.
+const DROPPED_MAX: usize = 64;
 
 /// A secondary index: it orders the rows of a table by a key that is computed from each value. Several rows may have
 /// the same index key.
@@ -52,6 +57,8 @@ pub(crate) struct Declared {
     pub(crate) catalog: Arc<str>,
     /// By the table of its rows: the kind of its keys, and its function.
     functions: RwLock<BTreeMap<Arc<str>, (String, KeyOf)>>,
+    /// For each dropped table whose indexes are declared, the beginning of their names; the earliest first.
+    dropped: Mutex<VecDeque<String>>,
     /// See [`LONG_ROWS_MAX`].
     long_rows: Mutex<BTreeSet<&'static str>>,
 }
@@ -66,6 +73,9 @@ impl<K: TableKey, V: Serialize + DeserializeOwned + 'static> Table<K, V> {
     /// If a row's value cannot be decoded as a `V`, writing or removing that row fails with `BadValue` until the index
     /// is removed.
     ///
+    /// The declaration outlasts a `drop_table`. It is forgotten only if the table is not created again, no `Index` of it is
+    /// left, and 64 other tables with indexes have been dropped since.
+    ///
     /// # Errors
     /// `BadName`.
     pub fn index<I: TableKey>(
@@ -78,15 +88,7 @@ impl<K: TableKey, V: Serialize + DeserializeOwned + 'static> Table<K, V> {
         let key_of: KeyOf = Arc::new(move |node, value, form| {
             Ok(bytes_of(&key_of(&node.read_kept(value, form).map_err(TableError::BadValue)?)))
         });
-        let before = self
-            .raw
-            .tables
-            .shared()
-            .indexes
-            .functions
-            .write()
-            .insert(Arc::clone(&rows), (I::kind(), key_of));
-        drop(before);
+        let rows = self.raw.tables.shared().indexes.declare(rows, (I::kind(), key_of));
         Ok(Index { table: self.clone(), name: name.into(), rows, keys: PhantomData })
     }
 }
@@ -444,9 +446,46 @@ impl Tx<'_> {
     }
 }
 
+impl Declared {
+    /// Declares an index, and forgets those of tables that were dropped long ago. Returns the name that the handles of the
+    /// index share with its declaration, whose reference count therefore tells whether one is left.
+    fn declare(&self, rows: Arc<str>, function: (String, KeyOf)) -> Arc<str> {
+        // The program's closures are dropped after the locks.
+        let mut forgotten = Vec::new();
+        let (mut functions, mut dropped) = (self.functions.write(), self.dropped.lock());
+        dropped.retain(|prefix| !rows.starts_with(prefix));
+        let excess = dropped.len().saturating_sub(DROPPED_MAX);
+        for prefix in dropped.drain(..excess) {
+            let is_unused = |it: &Arc<str>| it.starts_with(&prefix) && Arc::strong_count(it) == 1;
+            forgotten.extend(functions.extract_if(.., |it, _| is_unused(it)).map(|it| it.1));
+        }
+        let rows = functions.get_key_value(&rows).map_or(rows, |it| Arc::clone(it.0));
+        forgotten.extend(functions.insert(Arc::clone(&rows), function));
+        rows
+    }
+
+    /// Notes the tables that were dropped or created again between two views.
+    pub(crate) fn on_view(&self, before: &View, view: &View) {
+        let written = |view: &View| view.rows.table(CATALOG).map(|table| table.written);
+        let functions = self.functions.read();
+        if functions.is_empty() || written(before) == written(view) {
+            return;
+        }
+        let mut dropped = self.dropped.lock();
+        view.rows.changes_in(CATALOG, &before.rows, |row, is_removed| {
+            let prefix = index_table(&String::from_utf8_lossy(row.key()), "");
+            dropped.retain(|it| *it != prefix);
+            if is_removed && functions.keys().any(|it| it.starts_with(&prefix)) {
+                dropped.push_back(prefix);
+            }
+        });
+    }
+}
+
 impl Default for Declared {
     fn default() -> Self {
-        Self { catalog: CATALOG.into(), functions: RwLock::default(), long_rows: Mutex::default() }
+        let (functions, dropped, long_rows) = Default::default();
+        Self { catalog: CATALOG.into(), functions, dropped, long_rows }
     }
 }
 

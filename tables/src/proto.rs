@@ -207,7 +207,8 @@ pub enum NoQuorumCause {
         "the leader has not added this node as a replica: the leader is still copying the rows to it, is unreachable, or runs an earlier release and already has {COPIES_MAX} replicas"
     )]
     NoCopy,
-    /// This node, or a voter that is needed for a quorum, has been unable to save its file for 5 s.
+    /// This node, or a voter that is needed for a quorum, has been unable to save its file for 5 s. Or the disk of such a
+    /// voter is full, and the write would add data.
     #[error("{0} cannot save its tables: see that node's log for the cause")]
     Stuck(NodeId),
     /// A quorum is connected, but has not answered in time.

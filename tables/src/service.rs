@@ -19,7 +19,9 @@ use crate::error::{PendingWrite, TableError};
 use crate::kept::KeptKeys;
 use crate::lock::Holder;
 use crate::proto::wire::{Change, Group, Outcome};
-use crate::proto::{Answer, Content, Setup, Sizes, StandaloneWrite, State, View, WAIT_MAX};
+use crate::proto::{
+    Answer, Content, NoQuorumCause, Setup, Sizes, StandaloneWrite, State, View, WAIT_MAX,
+};
 use crate::write_window::WriteKind;
 
 /// The local name of the server, the same on all nodes.
@@ -99,7 +101,7 @@ pub async fn children(node: &Node, config: TablesConfig) -> Result<Vec<ChildSpec
     };
     #[cfg(feature = "durable")]
     if let Some(path) = config.path.clone() {
-        let (file, saved) = crate::file::File::load(path, node, list.is_empty()).await?;
+        let (file, saved) = crate::file::File::load(path, node, &list).await?;
         let storage = Storage::File { file: Arc::clone(&file), saved: saved.map(Box::new) };
         let tables = node.extension(|| configured(storage));
         return Ok(vec![crate::file::child(Tables::clone(&tables), file), tables.child()]);
@@ -240,6 +242,14 @@ impl Tables {
         })
     }
 
+    fn full_disk_error(&self, node: &NodeId) -> TableError {
+        #[cfg(feature = "durable")]
+        if let Some(file) = self.shared().file.as_ref().filter(|_| node == self.node().name()) {
+            return file.failure().unwrap_or_else(|| file.full_error());
+        }
+        TableError::NoQuorum(NoQuorumCause::Stuck(node.clone()))
+    }
+
     /// The rows of this copy.
     pub(crate) fn view(&self) -> Result<Arc<View>, TableError> {
         self.shared().view.load_full().ok_or_else(|| self.why_no_view())
@@ -330,6 +340,9 @@ impl Tables {
                 state.halt().map_or(Ok(()), Err)?;
                 if state.client_group() != Some(group) {
                     return Ok(None);
+                }
+                if let Some(node) = state.full_disk_for(&change, content) {
+                    return Err(self.full_disk_error(node));
                 }
                 let is_owned = content == Content::OwnedRows;
                 let number = match content {

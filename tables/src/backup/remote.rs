@@ -184,7 +184,7 @@ async fn drive_export(
 ) {
     let view = timeout(FRESH_WAIT_MAX, tables.fresh_view()).await;
     let view = view.unwrap_or_else(|_| Err(tables.trouble()));
-    let mut encoder = view.map(|view| tables.encoder(&view)).map_err(RemoteBackupError::from);
+    let mut encoder = tables.encoder(view).map_err(RemoteBackupError::from);
     let node = tables.node();
     tracing::info!(node = %node.name(), peer = %asker.node, "a peer has asked for a backup of the tables");
     let is_gone = || {

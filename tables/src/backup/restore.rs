@@ -21,6 +21,9 @@ use crate::proto::{Identity, member_id};
 /// Why an existing tables file is refused.
 const EXISTS: &str = "the file already exists, and a restore never replaces a tables file: stop the node and move the file away";
 
+/// The highest index that the clock can give a restored log. Members refuse indexes above twice this.
+const FIRST_INDEX_MAX: u64 = 1 << 61;
+
 /// Whose backups a restore accepts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Accept {
@@ -44,7 +47,8 @@ impl TablesConfig {
     /// `node` starts, and while no other node of the cluster runs. Needs the feature `durable`.
     ///
     /// The node starts as the only voter of a new Raft group. Start the other nodes without tables files; they copy the rows
-    /// and get their votes. Fencing tokens have a later epoch than those from before the backup.
+    /// and get their votes. Fencing tokens have a later epoch than those from before the backup. New row versions
+    /// continue from the clock's microseconds, so none equals a version that was read before the restore.
     ///
     /// Only the voter whose name sorts first can restore, because a restore on several voters would create several Raft
     /// groups. Without a list of voters, that rule applies to the backup's list if `node` is on it.
@@ -216,8 +220,9 @@ impl Restore {
         // With another family, no survivor of the old group takes the new one for a reform, and gives up its later rows.
         let began = micros(self.platform.wall_clock()).max(header.group.began).saturating_add(1);
         let group = Group { family: random(), began, salt: random() };
-        // The log begins after a snapshot, so that nodes that join get the snapshot.
-        let last = Position { term: 1, index: header.index + 1 };
+        // The log begins after a snapshot, so that nodes that join get the snapshot. No group commits an entry every
+        // microsecond, so the clock is ahead of all versions that were given out after the backup.
+        let last = Position { term: 1, index: began.min(FIRST_INDEX_MAX).max(header.index + 1) };
         let head = Head {
             last,
             config: Config { voters: vec![id], ..Config::default() },

@@ -64,6 +64,8 @@ pub(super) struct StoredRows<'a> {
     pub(super) certain: &'a Rows,
     /// Those of a later one that has failed, and may have been committed nevertheless.
     pub(super) doubtful: Option<&'a Rows>,
+    /// Whether the disk may have room for a second copy of the rows that stay.
+    pub(super) has_room: bool,
 }
 
 /// Returns `None` if nothing has been saved yet.
@@ -125,9 +127,9 @@ pub(super) fn checkpoint(
         write_head(&writing, head)?;
         // Only differences are written, so the database must first have rows that are known.
         if let Some(doubtful) = has.doubtful {
-            write_rows(&writing, has.certain, doubtful)?;
+            write_rows(&writing, StoredRows { doubtful: None, ..has }, doubtful)?;
         }
-        write_rows(&writing, has.doubtful.unwrap_or(has.certain), rows)?;
+        write_rows(&writing, has, rows)?;
     }
     let has_discarded = !discarded::names(&writing)?.is_empty();
     writing.commit()?;
@@ -168,14 +170,15 @@ fn write_head(writing: &WriteTransaction, head: &Head) -> Result<(), Failure> {
     Ok(writing.open_table(LOG)?.retain_in(..=head.last.index, |_, _| false)?)
 }
 
-/// Replaces the rows that the file has by those of a snapshot.
+/// Replaces the rows that the file has by those of a snapshot. It must have the doubtful rows, if there are any.
 ///
 /// Saves that follow each other without a gap leave no time for the steps of a deletion. So a snapshot deletes as much of
 /// the tables that were discarded before it as it inserts, and discarded rows cannot pile up.
-fn write_rows(writing: &WriteTransaction, has: &Rows, rows: &Rows) -> Result<(), Failure> {
+fn write_rows(writing: &WriteTransaction, has: StoredRows<'_>, rows: &Rows) -> Result<(), Failure> {
     let discarded_before = discarded::names(writing)?;
     let none = Rows::default();
-    let has = if space::is_rewrite_cheaper(has, rows) {
+    let (has_room, has) = (has.has_room, has.doubtful.unwrap_or(has.certain));
+    let has = if has_room && space::is_rewrite_cheaper(has, rows) {
         discarded::discard(writing, has)?;
         &none
     } else {

@@ -3,6 +3,9 @@
 //! A compaction moves the pages that are in use, and no checkpoint can be made meanwhile. So a running node compacts only a file
 //! with few rows, and any other file at the first save after a start. Finding out how much is free reads the whole file, so
 //! that too is done only then, or after the rows have shrunk to half their size.
+//!
+//! On a full disk, only a compaction makes room for the [`reserve`](super::reserve). So it is then made whatever the size of
+//! the file, once removals have freed about as much as is missing.
 
 use redb::{Database, ReadableTable as _, StorageBackend as _, WriteTransaction};
 use starlings_replication::disk::{Failure, Kept};
@@ -59,11 +62,13 @@ pub(super) struct Schedule {
 }
 
 impl Schedule {
-    /// Notes the size of the rows after a save, and returns whether a check is due.
-    pub(super) fn take_due(&mut self, row_bytes: u64) -> bool {
-        let is_due = self
-            .peak_bytes
-            .is_none_or(|peak| row_bytes <= ONLINE_BYTES_MAX && 2 * row_bytes < peak);
+    /// Notes the size of the rows after a save, and returns whether a check is due. A row can take twice its size in the
+    /// file, so removing half of `missing_bytes` may be enough.
+    pub(super) fn take_due(&mut self, row_bytes: u64, missing_bytes: u64) -> bool {
+        let is_due = self.peak_bytes.is_none_or(|peak| {
+            (row_bytes <= ONLINE_BYTES_MAX && 2 * row_bytes < peak)
+                || (missing_bytes > 0 && row_bytes + missing_bytes / 2 < peak)
+        });
         self.peak_bytes = self.peak_bytes.filter(|_| !is_due).max(Some(row_bytes));
         is_due
     }

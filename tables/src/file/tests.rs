@@ -1,3 +1,4 @@
+mod faults;
 mod wal;
 
 use redb::{ReadableDatabase as _, ReadableTableMetadata as _};
@@ -21,7 +22,7 @@ const IDENTITY: Identity = Identity {
 
 async fn load(folder: &Path) -> (Arc<File>, Option<Saved>) {
     let tables = start("a@h", TablesConfig::alone()).await;
-    File::load(folder.join("tables"), tables.node(), true).await.unwrap()
+    File::load(folder.join("tables"), tables.node(), &[]).await.unwrap()
 }
 
 fn save_of(rows: Option<&Rows>) -> DueSave {
@@ -156,7 +157,7 @@ async fn runs_of_removed_rows_leave_the_rows_between_them() {
 #[test]
 fn a_check_is_due_at_the_first_save_and_when_few_rows_have_halved() {
     let mut schedule = space::Schedule::default();
-    let due = [100, 100, 20, 9, 8, 8, 5, 3, 3, 0, 0].map(|mib| schedule.take_due(mib * MIB));
+    let due = [100, 100, 20, 9, 8, 8, 5, 3, 3, 0, 0].map(|mib| schedule.take_due(mib * MIB, 0));
     assert_eq!(due.map(u8::from), [1, 0, 0, 0, 1, 0, 0, 1, 0, 1, 0]);
 }
 
@@ -282,10 +283,17 @@ async fn a_deletion_continues_after_a_restart_and_ends_with_a_compaction() {
 }
 
 #[test]
+fn on_a_full_disk_a_check_is_due_when_removals_may_have_made_room() {
+    let mut schedule = space::Schedule::default();
+    let due = [100, 99, 95, 94, 90].map(|mib| schedule.take_due(mib * MIB, 8 * MIB));
+    assert_eq!(due.map(u8::from), [1, 0, 1, 0, 1]);
+}
+
+#[test]
 fn a_postponed_check_is_due_only_with_few_rows() {
     let mut schedule = space::Schedule::default();
     schedule.postpone();
-    assert_eq!([100, 8, 8].map(|mib| schedule.take_due(mib * MIB)), [false, true, false]);
+    assert_eq!([100, 8, 8].map(|mib| schedule.take_due(mib * MIB, 0)), [false, true, false]);
 }
 
 #[tokio::test]
@@ -326,7 +334,7 @@ async fn the_writer_saves_during_a_deletion_and_finishes_it_unasked() {
     let folder = tempfile::tempdir().unwrap();
     let tables = start("a@h", TablesConfig::alone()).await;
     let node = tables.node().clone();
-    let (file, _) = File::load(folder.path().join("tables"), &node, true).await.unwrap();
+    let (file, _) = File::load(folder.path().join("tables"), &node, &[]).await.unwrap();
     let (few, many) = few_and_many(2, 200);
     save(&file, Some(&many));
     let supervisor = starlings_runtime::Supervisor::one_for_one();

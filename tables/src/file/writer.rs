@@ -16,7 +16,7 @@ use crate::service::Tables;
 /// The local name of the actor.
 const WRITER: &str = "starlings.tables.file";
 
-/// Time between two tries of a save.
+/// Time between two tries of a save, and between two looks for space on a full disk.
 const RETRY: Duration = Duration::from_secs(1);
 
 /// Time between two steps of a deletion. 10 ms: several saves fit in between on a fast disk.
@@ -65,6 +65,8 @@ struct Writer {
     retry: Option<Timeout>,
     next_step: Option<Timeout>,
     is_checkpointing: bool,
+    /// What this instance has last told the machine about the disk.
+    was_full: Option<bool>,
 }
 
 // With both options, it has a thread of its own unless the clock is paused.
@@ -79,11 +81,13 @@ impl Writer {
             retry: None,
             next_step: None,
             is_checkpointing: false,
+            was_full: None,
         })
     }
 
     #[info]
     async fn due(&mut self, _due: Due, cx: &mut Cx<Self>) {
+        self.retry = None;
         let save = self.file.due.lock().clone();
         if let Some(save) = save {
             cx.node().platform().disk_latency().await;
@@ -147,8 +151,27 @@ impl Writer {
         }
     }
 
+    /// Tells the machine and the operator whether the disk is full. During a checkpoint, that waits for its end.
+    fn watch_space(&mut self, cx: &mut Cx<Self>) {
+        let Some(is_full) = self.file.check_full() else { return };
+        let was_full = self.was_full.replace(is_full);
+        if was_full != Some(is_full) {
+            self.tables.driver().apply(|state, _, _| state.set_disk_full(is_full));
+        }
+        let (node, path) = (cx.node().name(), self.file.path.display());
+        if is_full {
+            starlings_runtime::report_error!(cx.node(), Problem::error("TablesDiskFull", &path.to_string(), &""),
+                is_logged: was_full != Some(true),
+                "the disk of the tables file is full, so writes that add data are refused: remove rows or enlarge the volume", %node, %path);
+            self.retry.get_or_insert_with(|| cx.timeout(RETRY, Due));
+        } else if was_full == Some(true) {
+            tracing::info!(%node, %path, "the disk of the tables file has space again");
+        }
+    }
+
     /// Starts a checkpoint, and schedules a step of a deletion, if they are due.
     fn schedule_work(&mut self, cx: &mut Cx<Self>) {
+        self.watch_space(cx);
         if !self.is_checkpointing && self.file.is_background_checkpoint_due() {
             self.is_checkpointing = true;
             let (file, platform) = (Arc::clone(&self.file), cx.node().platform().clone());

@@ -181,6 +181,10 @@ impl Membership {
         self.tail_of(id).is_some_and(|tail| tail.must_stay)
     }
 
+    pub(super) fn has_full_disk(&self, id: MemberId) -> bool {
+        self.tail_of(id).is_some_and(|tail| tail.has_full_disk)
+    }
+
     fn tail_of(&self, id: MemberId) -> Option<&HelloTail> {
         self.tails.get(self.node_of(id)?)
     }

@@ -1,6 +1,7 @@
 //! One replica of the tables: its log, and the state machine that the committed entries are applied to.
 
 use super::log::{Diverged, HardState, Log};
+use super::rows::Rows;
 use super::snapshot_transfer::SnapshotReceiver;
 use super::spare::Spares;
 use super::store::{Journal, Snapshot, Store, UnknownOp};
@@ -100,6 +101,17 @@ impl Replica {
     pub(super) fn snapshot(&self) -> Option<Snapshot> {
         let (last, config) = self.log.at(self.last_applied)?;
         Some(self.store.snapshot(last, config))
+    }
+
+    /// Returns the rows after all saved entries, committed or not, and the index of the last of those.
+    pub(super) fn saved_rows(&self) -> Option<(Rows, u64)> {
+        let (mut store, last) = (Store::restore(self.snapshot()?), self.log.stable_index());
+        for (index, it) in (self.last_applied + 1..=last).zip(self.log.after(self.last_applied)) {
+            if let Entry::Ops(batches) = it {
+                store.apply(index, batches).ok()?;
+            }
+        }
+        Some((store.rows().clone(), last.max(self.last_applied)))
     }
 
     pub(super) fn propose(&mut self, entry: Entry) {

@@ -1,5 +1,6 @@
 //! The machine of one node: which group it is in, and the order in which its parts take their steps.
 
+mod full_disk;
 mod guest;
 mod hellos;
 mod messages;
@@ -77,6 +78,7 @@ pub struct State {
     has_bootstrapped: bool,
     client: Client,
     file: Option<Persistence>,
+    has_full_disk: bool,
     opened: Mark,
     halt: Option<HaltReason>,
     is_halt_reported: bool,
@@ -124,6 +126,7 @@ impl State {
             client: Client::new(list.is_empty(), random.fork()),
             membership: Membership::new(me.node.clone(), list),
             file: file.is_some().then(|| Persistence::new(saves)),
+            has_full_disk: false,
             opened: Mark { start: random.next(), saves },
             halt: None,
             is_halt_reported: false,

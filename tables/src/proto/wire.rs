@@ -124,6 +124,9 @@ pub(super) struct HelloTail {
     pub(super) sees_restarted_voter: bool,
     pub(super) leadership: Option<Leadership>,
     pub(super) is_guest: bool,
+    /// Sent after the tail, because release 0.1.3 omits it.
+    #[serde(skip)]
+    pub(super) has_full_disk: bool,
 }
 
 /// What a leader tells all nodes about its group, including those that have no replica.

@@ -8,7 +8,7 @@ use std::fmt;
 use std::future::poll_fn;
 use std::ops::RangeBounds;
 use std::pin::Pin;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::task::{Context, Poll, ready};
 
 use futures_core::{FusedStream, Stream};
@@ -16,7 +16,7 @@ use parking_lot::Mutex;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use starlings_runtime::service::RequestEnd;
-use tokio::sync::mpsc::{self, error::TrySendError};
+use tokio::sync::mpsc;
 use tokio::task::coop::poll_proceed;
 
 use super::WATCHES_MAX;
@@ -68,8 +68,16 @@ pub struct TableChanges<K, V> {
     rows: Tree<Row>,
     pending: VecDeque<Pending>,
     /// Has a message if the table may have changed. `None` once no further changes will be looked for.
-    wakeups: Option<mpsc::Receiver<()>>,
+    wakeups: Option<Wakeups>,
     end: RequestEnd,
+}
+
+/// The registration of a stream, which ends when this is dropped.
+struct Wakeups {
+    receiver: mpsc::Receiver<()>,
+    streams: Weak<Streams>,
+    table: Arc<str>,
+    number: u64,
 }
 
 struct Pending {
@@ -82,7 +90,10 @@ struct Pending {
 /// Wakes the streams of a node, by table. It is an extension of the node, so the streams end when the node drops its
 /// services.
 #[derive(Default)]
-pub(super) struct Streams(Mutex<BTreeMap<Arc<str>, Vec<mpsc::Sender<()>>>>);
+pub(super) struct Streams(Mutex<BTreeMap<Arc<str>, Senders>>);
+
+/// The senders of one table, by [`Wakeups::number`].
+type Senders = BTreeMap<u64, mpsc::Sender<()>>;
 
 impl<K: TableKey, V: Serialize + DeserializeOwned> Table<K, V> {
     /// Returns a snapshot, and a [`Stream`] of the changes within a range after that snapshot. It is the form of
@@ -163,7 +174,7 @@ impl<K: TableKey, V: Serialize + DeserializeOwned> TableChanges<K, V> {
             }
             drop(budget);
             let Some(wakeups) = &mut self.wakeups else { return Poll::Ready(Ok(None)) };
-            match ready!(wakeups.poll_recv(cx)) {
+            match ready!(wakeups.receiver.poll_recv(cx)) {
                 Some(()) => self.compare()?,
                 None => return Poll::Ready(Ok(None)),
             }
@@ -210,16 +221,14 @@ impl<K: TableKey, V: Serialize + DeserializeOwned> FusedStream for TableChanges<
 }
 
 impl Streams {
-    fn add(&self, table: &Arc<str>) -> Result<mpsc::Receiver<()>, TableError> {
+    fn add(self: &Arc<Self>, table: &Arc<str>) -> Result<Wakeups, TableError> {
         let mut by_table = self.0.lock();
         let streams = by_table.entry(Arc::clone(table)).or_default();
-        if streams.len() >= WATCHES_MAX.min(streams.capacity()) {
-            streams.retain(|stream| !stream.is_closed());
-        }
         TableError::check_size(counted::WATCHES, streams.len() + 1, WATCHES_MAX)?;
-        let (sender, wakeups) = mpsc::channel(1);
-        streams.push(sender);
-        Ok(wakeups)
+        let (sender, receiver) = mpsc::channel(1);
+        let number = streams.last_key_value().map_or(0, |(last, _)| last + 1);
+        streams.insert(number, sender);
+        Ok(Wakeups { receiver, streams: Arc::downgrade(self), table: Arc::clone(table), number })
     }
 
     /// Wakes the streams of the tables that differ between two views.
@@ -230,15 +239,22 @@ impl Streams {
         });
     }
 
-    /// Wakes the streams of the selected tables, and forgets those of them that were dropped.
+    /// Wakes the streams of the selected tables.
     pub(super) fn wake(&self, is_selected: impl Fn(&str) -> bool) {
-        self.0.lock().retain(|table, streams| {
-            if is_selected(table) {
-                streams
-                    .retain(|stream| !matches!(stream.try_send(()), Err(TrySendError::Closed(()))));
-            }
-            !streams.is_empty()
-        });
+        for (_, stream) in self.0.lock().iter().filter(|it| is_selected(it.0)).flat_map(|it| it.1) {
+            let _ = stream.try_send(());
+        }
+    }
+}
+
+impl Drop for Wakeups {
+    fn drop(&mut self) {
+        let Some(streams) = self.streams.upgrade() else { return };
+        let mut by_table = streams.0.lock();
+        let Some(senders) = by_table.get_mut(&self.table) else { return };
+        if senders.remove(&self.number).is_some() && senders.is_empty() {
+            by_table.remove(&self.table);
+        }
     }
 }
 

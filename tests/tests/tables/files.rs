@@ -184,7 +184,7 @@ async fn a_file_that_is_in_use_torn_or_of_another_node_is_refused() {
     assert!(refused(alone_in(&file).await).contains("already open"));
     node.shutdown().await;
     let other = Node::builder("b@h").tables(stored(folder.path(), "a")).start().await;
-    assert_eq!(refused(other), "the file belongs to the node a@h");
+    assert!(refused(other).starts_with("the file belongs to the node a@h: start this node"));
     let whole = std::fs::read(&file).unwrap();
     let cache = include_bytes!("../it/durable/format-2-all.redb");
     for bytes in [&whole[..whole.len() / 3], b"no database", b"", cache] {
@@ -192,6 +192,8 @@ async fn a_file_that_is_in_use_torn_or_of_another_node_is_refused() {
         refused(alone_in(&file).await);
         assert!(std::fs::read(&file).unwrap() == bytes);
     }
+    std::fs::write(&file, &whole[..3 << 20]).unwrap();
+    assert!(refused(alone_in(&file).await).contains("truncated"));
     std::fs::write(&file, whole).unwrap();
     assert_eq!(committed_rows(&alone_in(&file).await.unwrap()).await, [(1, 1)]);
 }
@@ -293,7 +295,10 @@ async fn damage_to_the_last_write_before_a_kill_is_noticed() {
     bytes[at] ^= 1;
     std::fs::write(&image, bytes).unwrap();
     assert_fails!(alone_in(&image).await, StartNodeError::Tables(TableError::Storage { why, .. })
-        if why.contains("no other node has its rows"));
+        if why.contains("no other voter has the rows"));
+    let sole_voter = Node::builder("a@h").tables(TablesConfig::voters(["a@h"]).stored_in(&image));
+    assert_fails!(sole_voter.start().await, StartNodeError::Tables(TableError::Storage { why, .. })
+        if why.contains("no other voter has the rows"));
 }
 
 /// Sequence: a copy of a file is opened by a node without a list of voters, which may have any name. That node then
@@ -315,4 +320,17 @@ async fn a_node_with_the_copy_of_a_file_halts_when_it_meets_the_owner() {
         async || matches!(b.tables().ready().await, Err(TableError::Halted(HaltReason::Twin)));
     until(DEADLINE, has_halted).await.unwrap();
     assert_eq!(committed_rows(&a).await, [(1, 1)]);
+}
+
+/// Sequence: the file is moved away, so that no save succeeds, and one write stays in doubt.
+#[tokio::test(start_paused = true)]
+async fn a_sole_voter_that_cannot_save_backs_up_the_acknowledged_rows() {
+    let folder = tempdir().unwrap();
+    let [file, moved, backup] = ["a", "moved", "backup"].map(|name| folder.path().join(name));
+    let node = alone_in(&file).await.unwrap();
+    let table = numbers(&node).await;
+    table.put(&1, &1).await.unwrap();
+    std::fs::rename(&file, moved).unwrap();
+    assert_fails!(table.put(&2, &2).await, TableError::Unknown(_));
+    assert_eq!(node.tables().backup(backup).await.unwrap().rows, 1);
 }

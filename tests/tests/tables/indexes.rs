@@ -204,3 +204,22 @@ fn a_build_outlasts_a_writer_that_is_ahead_of_it() {
         assert_eq!((index.get(&1).unwrap(), index.get(&0).unwrap()), (rows, Vec::new()));
     });
 }
+
+#[tokio::test(start_paused = true)]
+async fn the_declarations_of_tables_that_were_dropped_long_ago_are_forgotten() {
+    let (node, captured) = (alone().await, std::sync::Arc::new(10));
+    let mut first = None;
+    for game in 0..200 {
+        let table = node.open_table::<u64, i64>(&format!("game{game}")).await.unwrap();
+        let modulus = std::sync::Arc::clone(&captured);
+        let index = table.index("digit", move |value| value % *modulus).unwrap();
+        index.build().await.unwrap();
+        assert!(node.tables().drop_table(table.name()).await.unwrap());
+        first.get_or_insert((table, index));
+    }
+    assert!(std::sync::Arc::strong_count(&captured) < 70);
+    let (table, index) = first.unwrap();
+    index.build().await.unwrap();
+    table.put(&1, &12).await.unwrap();
+    assert_eq!(index.get(&2).unwrap(), [(1, 12)]);
+}

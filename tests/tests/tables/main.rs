@@ -20,6 +20,7 @@ mod commands;
 mod common;
 mod files;
 mod formats;
+mod full_disk;
 mod guests;
 mod in_process;
 mod indexes;

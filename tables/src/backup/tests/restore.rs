@@ -56,6 +56,25 @@ async fn a_restored_voter_leads_a_later_group() {
     tables.open::<u64, u64>("new").await.unwrap().put(&1, &1).await.unwrap();
 }
 
+/// Sequence: one backup is restored twice, and the same row is written after each restore.
+// promise: table.restore
+#[tokio::test]
+async fn versions_rise_across_restores() {
+    let folder = tempfile::tempdir().unwrap();
+    let (backup, mut versions) = (folder.path().join("backup"), Vec::new());
+    fs::write(&backup, FORMAT_1).unwrap();
+    for name in ["first", "second"] {
+        let config = TablesConfig::voters(["a@h"]).stored_in(folder.path().join(name));
+        config.restore("a@h", &backup).await.unwrap();
+        let table = start("a@h", config).await.open::<u8, u8>("pages").await.unwrap();
+        for value in 0..2 {
+            table.put(&0, &value).await.unwrap();
+            versions.push(table.fetch_versioned(&0).await.unwrap().unwrap().version);
+        }
+    }
+    assert!(versions.is_sorted_by(|one, next| one < next), "{versions:?}");
+}
+
 // promise: table.restore
 #[tokio::test]
 async fn a_refused_restore_changes_nothing() {

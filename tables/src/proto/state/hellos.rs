@@ -87,6 +87,7 @@ impl State {
                 }),
             leadership: self.leadership(),
             is_guest: self.is_guest(),
+            has_full_disk: self.has_full_disk,
         };
         if standing == self.last_hello.standing
             && tail == self.last_hello.tail
@@ -139,10 +140,9 @@ impl State {
             let marks = self.membership.marks();
             let hello =
                 Hello { serial, asks, list, standing, op_max: OP_MAX, opened: self.opened, marks };
-            outbox.push(Output::Send {
-                to,
-                bytes: Batch::of(HELLO, Need::Required, &(hello, &self.last_hello.tail)),
-            });
+            let tail = &self.last_hello.tail;
+            let bytes = Batch::of(HELLO, Need::Required, &(hello, tail, tail.has_full_disk));
+            outbox.push(Output::Send { to, bytes });
         }
     }
 }

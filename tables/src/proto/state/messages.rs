@@ -12,7 +12,7 @@ use crate::proto::log::Outgoing;
 use crate::proto::persistence::Incoming;
 use crate::proto::replica::Replica;
 use crate::proto::store::Snapshot;
-use crate::proto::wire::{Body, FRAGMENT, GUEST, Group, HELLO, MEMBER, MemberId, Route};
+use crate::proto::wire::{Body, FRAGMENT, GUEST, Group, HELLO, HelloTail, MEMBER, MemberId, Route};
 
 impl State {
     pub(super) fn on_received(
@@ -25,8 +25,8 @@ impl State {
     ) {
         let is_read = match message.number {
             HELLO => message.read().map(|(hello, rest)| {
-                let tail =
-                    postcard::take_from_bytes(rest).map(|(tail, _)| tail).unwrap_or_default();
+                let (tail, rest) = postcard::take_from_bytes(rest).unwrap_or_default();
+                let tail = HelloTail { has_full_disk: rest.first() == Some(&1), ..tail };
                 self.on_hello(now, from, &hello, tail, outbox);
             }),
             MEMBER => message.read().map(|((route, body), _)| {

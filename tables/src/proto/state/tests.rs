@@ -7,7 +7,8 @@ use starlings_runtime::{AnyPid, Incarnation};
 use super::*;
 use crate::proto::Save;
 use crate::proto::wire::{
-    Append, Appended, Body, Echo, Entry, HELLO, Hello, MEMBER, OP_MAX, Position, Route,
+    Append, Appended, Body, Change, Echo, Entry, HELLO, Hello, MEMBER, OP_MAX, Position, Route,
+    Write,
 };
 
 const GROUP: Group = Group { family: 1, began: 1, salt: 0 };
@@ -280,4 +281,41 @@ fn the_file_gets_all_entries_that_a_deferred_snapshot_covers() {
     let save = voter.last_save();
     assert!(save.snapshot.is_some() && voter.state.may_defer_snapshot());
     assert_eq!((save.kept, save.entries.len()), (LAST.index + 1, 19));
+}
+
+fn encoded_write(table: &str, value: Option<&[u8]>, is_owned: bool) -> Vec<u8> {
+    let writes = vec![Write { table, key: b"k", value, form: 0, is_owned }];
+    batch::encode(&Change { at: 0, reads: Vec::new(), writes })
+}
+
+#[test]
+fn a_full_disk_refuses_only_writes_that_add_data() {
+    let mut voter = Restarted::new();
+    voter.state.set_disk_full(true);
+    let is_refused = |table, value, is_owned| {
+        voter.state.full_disk_for(&encoded_write(table, value, is_owned), Content::Change).is_some()
+    };
+    for table in ["t", "starlings.states", "starlings.jobs"] {
+        assert!(is_refused(table, Some(b""), false) && !is_refused(table, None, false));
+    }
+    assert!(!is_refused("starlings.locks", Some(b"pid"), true));
+}
+
+#[test]
+fn the_full_disks_of_other_voters_refuse_writes_only_if_no_quorum_has_room() {
+    let mut voter = Restarted::new();
+    let put = encoded_write("t", Some(b"v"), false);
+    for (serial, (from, is_full, is_refused)) in
+        (2..).zip([(B, true, false), (C, true, true), (B, false, false)])
+    {
+        let standing =
+            Standing { id: voter.voters[from].1, group: Some(GROUP), ..Standing::default() };
+        let (list, opened, marks) = (voter.state.list().to_vec(), Mark::default(), Vec::new());
+        let hello = Hello { serial, asks: false, list, standing, op_max: OP_MAX, opened, marks };
+        voter.receive(
+            from,
+            &Batch::of(HELLO, Need::Required, &(hello, HelloTail::default(), is_full)),
+        );
+        assert_eq!(voter.state.full_disk_for(&put, Content::Change).is_some(), is_refused);
+    }
 }

@@ -112,3 +112,14 @@ async fn streams_are_limited_and_dropped_ones_do_not_count() {
     streams.pop();
     assert!(table.changes(..).is_ok());
 }
+
+#[tokio::test]
+async fn a_dropped_stream_leaves_nothing_for_later_writes_to_visit() {
+    let (tables, table) = numbers().await;
+    let [first, mut second] = [(); 2].map(|()| table.changes(..).unwrap().1);
+    drop(first);
+    table.put(&1, &1).await.unwrap();
+    assert!(next(&mut second).await.is_some());
+    drop(second);
+    assert!(tables.node().extension(Streams::default).0.lock().is_empty());
+}

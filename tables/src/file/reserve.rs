@@ -1,0 +1,68 @@
+//! Space that is set aside for the way out of a full disk: a file without contents, beside the tables file.
+//!
+//! A write that finds the disk full empties the reserve, and is repeated. The disk then counts as full until the reserve fits
+//! again. Meanwhile the node refuses writes that add data, so the freed space remains for the writes that are already
+//! under way, for removals and for restarts. An empty reserve is the only record of this, so it outlasts a restart.
+
+use std::fs::{File, OpenOptions};
+use std::io;
+
+use starlings_replication::disk::Kept;
+
+use crate::proto::rows::Rows;
+
+/// The reserve is as large as the rows, within these limits, and takes at most a third of the volume. 8 MiB hold both
+/// write-ahead logs twice, as entries and as rows, and 64 MiB do the same for the write queues of two nodes.
+const BYTES_MIN: u64 = 8 << 20;
+const BYTES_MAX: u64 = 64 << 20;
+
+#[derive(Debug, Default)]
+pub(super) struct Reserve {
+    /// `None` on a simulated disk, on systems other than Linux, and if the file cannot be created.
+    file: Option<File>,
+    /// How much more free space an empty reserve needs. The disk counts as full unless this is 0.
+    pub(super) missing_bytes: u64,
+}
+
+impl Reserve {
+    pub(super) fn beside(tables_file: &Kept) -> Self {
+        let path = tables_file.path().with_added_extension("reserve");
+        let open = || OpenOptions::new().write(true).create(true).truncate(false).open(path).ok();
+        let file = cfg!(target_os = "linux").then(open).flatten();
+        file.iter().flat_map(File::try_clone).for_each(|it| tables_file.set_reserve(it));
+        Self { file, missing_bytes: 0 }
+    }
+
+    /// Allocates the reserve for these rows if it fits, and returns whether the disk counts as full. A file system that cannot
+    /// allocate space has no reserve.
+    pub(super) fn refill(&mut self, rows: &Rows) -> bool {
+        let wanted = super::space::row_bytes(rows).next_power_of_two().clamp(BYTES_MIN, BYTES_MAX);
+        self.missing_bytes = self.file.as_ref().map_or(0, |it| allocate(it, wanted).unwrap_or(0));
+        self.missing_bytes > 0
+    }
+}
+
+/// Returns [`Reserve::missing_bytes`].
+#[cfg(target_os = "linux")]
+fn allocate(file: &File, wanted: u64) -> io::Result<u64> {
+    use nix::errno::Errno;
+    let (stat, volume) = (nix::sys::stat::fstat(file)?, nix::sys::statvfs::fstatvfs(file)?);
+    let bytes = |blocks| (u128::from(blocks) * u128::from(volume.fragment_size())) as u64;
+    // A copy of the reserve may be sparse.
+    let held = u64::try_from(stat.st_size.min(stat.st_blocks.saturating_mul(512))).unwrap_or(0);
+    let wanted = wanted.min(bytes(volume.blocks()) / 3);
+    let mut missing = wanted.saturating_sub(held + bytes(volume.blocks_available()));
+    if held < wanted
+        && missing == 0
+        && let Err(error) = nix::fcntl::posix_fallocate(file, 0, wanted.try_into().unwrap_or(0))
+    {
+        file.set_len(held)?;
+        missing = if matches!(error, Errno::ENOSPC | Errno::EDQUOT) { wanted } else { 0 };
+    }
+    Ok(if held == 0 { missing } else { 0 })
+}
+
+#[cfg(not(target_os = "linux"))]
+fn allocate(_: &File, _: u64) -> io::Result<u64> {
+    Err(io::ErrorKind::Unsupported.into())
+}

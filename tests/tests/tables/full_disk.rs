@@ -1,0 +1,138 @@
+//! The way out of a full disk, on small volumes in memory.
+
+#![cfg(target_os = "linux")]
+
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use starlings::pipe::MemoryNetwork;
+use starlings::prelude::*;
+use starlings::tables::NoQuorumCause;
+use starlings::until;
+use tempfile::tempdir;
+
+use crate::common::{DEADLINE, LIST, assert_fails, until_all_voters_up};
+use crate::files::alone_in;
+use crate::in_process;
+
+/// The environment variable that passes the folder of the volumes to the child process.
+const VOLUMES: &str = "STARLINGS_VOLUMES";
+
+/// Runs a test again in a mount namespace of its own, and there returns a folder with the volumes `a`, `b` and `c` of 24 MiB.
+fn volumes(test: &str) -> Option<PathBuf> {
+    if let Some(folder) = std::env::var_os(VOLUMES) {
+        return Some(folder.into());
+    }
+    let folder = tempdir().unwrap();
+    let run = |then: &str| {
+        let mount = "mkdir -p $it && mount -t tmpfs -o size=24m tmpfs $it || exit";
+        let script = format!("for it in a b c; do {mount}; done; {then}");
+        let mut child = Command::new("unshare");
+        child.args(["-rm", "sh", "-c", &script]).arg(std::env::current_exe().unwrap()).arg(test);
+        child.current_dir(folder.path()).env(VOLUMES, folder.path()).output()
+    };
+    // Some containers allow no mounts.
+    if run("true").is_ok_and(|output| output.status.success()) {
+        let output = run("exec \"$0\" --exact \"full_disk::$1\"").unwrap();
+        let text = String::from_utf8_lossy(&output.stdout);
+        assert!(text.contains("1 passed"), "{text}");
+    }
+    None
+}
+
+async fn log(node: &Node) -> Table<u64, String> {
+    until(DEADLINE, async || node.open_table::<u64, String>("log").await.is_ok()).await.unwrap();
+    node.open_table("log").await.unwrap()
+}
+
+/// Writes rows from `first` on until the disk is full. Returns the next key and the error.
+async fn fill(node: &Node, first: u64) -> (u64, TableError) {
+    let (table, mut key) = (log(node).await, first);
+    loop {
+        match table.put(&key, &"x".repeat(30_000)).await {
+            Ok(()) => key += 1,
+            Err(TableError::Unknown(_) | TableError::NoQuorum(NoQuorumCause::Electing)) => {}
+            Err(error) => return (key, error),
+        }
+    }
+}
+
+async fn until_rows_can_be_added(node: &Node) {
+    let table = node.open_table::<u64, u64>("more").await.unwrap();
+    let key = table.range(..).unwrap().count() as u64;
+    until(DEADLINE, async || table.put(&key, &0).await.is_ok()).await.unwrap();
+}
+
+/// Takes all free space of a volume.
+fn crowd(volume: &Path) {
+    std::fs::write(volume.join("other"), vec![1; 24 << 20]).unwrap_err();
+}
+
+// promise: table.full: On a full disk, writes that add data are refused, and reads, removals, backups and restarts work.
+#[tokio::test(start_paused = true)]
+async fn removals_lead_out_of_a_full_disk_again_and_again() {
+    let Some(folder) = volumes("removals_lead_out_of_a_full_disk_again_and_again") else { return };
+    let (file, mut first, mut next) = (folder.join("a/tables"), 0, 0);
+    let mut node = alone_in(&file).await.unwrap();
+    for round in 0..4 {
+        let error;
+        (next, error) = fill(&node, next).await;
+        assert!(error.to_string().contains("the disk is full"), "{error}");
+        if round % 2 == 1 {
+            node.shutdown().await;
+            node = alone_in(&file).await.unwrap();
+        }
+        let summary = node.tables().backup(folder.join("backup")).await.unwrap();
+        assert_eq!(summary.rows, next - first + round);
+        drop(node.lock(["cleanup"]).await.unwrap());
+        let table = log(&node).await;
+        if round == 3 {
+            table.clear().await.unwrap();
+        } else {
+            let middle = first.midpoint(next);
+            for key in first..middle {
+                assert!(table.remove(&key).await.unwrap());
+            }
+            first = middle;
+        }
+        until_rows_can_be_added(&node).await;
+    }
+}
+
+// promise: table.full
+#[tokio::test(start_paused = true)]
+async fn a_disk_that_other_files_fill_still_allows_removals_and_then_a_backup() {
+    let test = "a_disk_that_other_files_fill_still_allows_removals_and_then_a_backup";
+    let Some(folder) = volumes(test) else { return };
+    let (volume, file) = (folder.join("a"), folder.join("a/tables"));
+    let node = alone_in(&file).await.unwrap();
+    crowd(&volume);
+    let (next, _) = fill(&node, 0).await;
+    assert!(log(&node).await.remove(&0).await.unwrap());
+    node.shutdown().await;
+
+    // The other file takes the freed reserve too, so the node may not even get as far as its first read.
+    crowd(&volume);
+    let node = alone_in(&file).await.unwrap();
+    assert_eq!(node.tables().backup(folder.join("backup")).await.unwrap().rows, next - 1);
+    std::fs::remove_file(volume.join("other")).unwrap();
+    log(&node).await;
+    until_rows_can_be_added(&node).await;
+}
+
+// promise: table.full
+#[tokio::test(flavor = "multi_thread")]
+async fn a_node_without_a_file_does_not_overfill_the_voters() {
+    let Some(folder) = volumes("a_node_without_a_file_does_not_overfill_the_voters") else {
+        return;
+    };
+    let network = MemoryNetwork::default();
+    let stored =
+        |name: &str| TablesConfig::voters(LIST).stored_in(folder.join(name).join("tables"));
+    let [a, b, c] = in_process::three_voters(&network, stored).await;
+    let d = in_process::start(&network, "d", TablesConfig::voters(LIST), &[&a, &b, &c]).await;
+    assert_fails!(Err::<(), _>(fill(&d, 0).await.1), TableError::NoQuorum(NoQuorumCause::Stuck(_)));
+    until(DEADLINE, async || d.tables().drop_table("log").await.is_ok()).await.unwrap();
+    until_rows_can_be_added(&d).await;
+    until_all_voters_up(&[a, b, c]).await;
+}
