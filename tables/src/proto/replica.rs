@@ -1,6 +1,7 @@
 //! One replica of the tables: its log, and the state machine that the committed entries are applied to.
 
 use super::log::{Diverged, HardState, Log};
+use super::rows::Rows;
 use super::snapshot_transfer::SnapshotReceiver;
 use super::spare::Spares;
 use super::store::{Journal, Snapshot, Store, UnknownOp};
@@ -117,6 +118,17 @@ impl Replica {
         let config = Config { voters: vec![founder], ..Config::default() };
         // The log begins after the first entry, so that nodes that join get the snapshot.
         Ok(self.store.snapshot(Position { term, index: index + 1 }, config))
+    }
+
+    /// Returns the rows after all saved entries, committed or not, and the index of the last of those.
+    pub(super) fn saved_rows(&self) -> Option<(Rows, u64)> {
+        let (mut store, last) = (Store::restore(self.snapshot()?), self.log.stable_index());
+        for (index, it) in (self.last_applied + 1..=last).zip(self.log.after(self.last_applied)) {
+            if let Entry::Ops(batches) = it {
+                store.apply(index, batches).ok()?;
+            }
+        }
+        Some((store.rows().clone(), last.max(self.last_applied)))
     }
 
     pub(super) fn propose(&mut self, entry: Entry) {

@@ -138,6 +138,9 @@ pub(super) struct HelloTail {
     /// The roster in its replica, which follows the tail in the message. Release 0.1.3 sends none.
     #[serde(skip)]
     pub(super) roster: Option<Roster>,
+    /// Sent after the tail, because release 0.1.3 omits it.
+    #[serde(skip)]
+    pub(super) has_full_disk: bool,
 }
 
 /// What a leader tells all nodes about its group, including those that have no replica.

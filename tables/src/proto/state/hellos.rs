@@ -97,6 +97,7 @@ impl State {
             leadership: self.leadership(),
             is_guest: self.is_guest(),
             roster: None,
+            has_full_disk: self.has_full_disk,
         };
         if standing == self.last_hello.standing
             && tail == self.last_hello.tail
@@ -149,7 +150,8 @@ impl State {
             let marks = self.membership.marks();
             let hello =
                 Hello { serial, asks, list, standing, op_max: OP_MAX, opened: self.opened, marks };
-            let message = (hello, &self.last_hello.tail, &self.membership.own_roster);
+            let tail = &self.last_hello.tail;
+            let message = (hello, tail, &self.membership.own_roster, tail.has_full_disk);
             outbox.push(Output::Send { to, bytes: Batch::of(HELLO, Need::Required, &message) });
         }
     }
