@@ -87,8 +87,9 @@ impl TablesConfig {
     /// and the next start refuses the file.
     ///
     /// On Linux, a second file with `.reserve` added to the name sets aside 8 to 64 MiB, and at most a third of the volume.
-    /// It has no contents, and need not be copied. When the disk is full, the node frees the reserve, and refuses writes
-    /// that add data with `Storage`. Other nodes refuse them with `NoQuorum` if every quorum has a full disk. Reads, removals,
+    /// It has no contents, and need not be copied. There is no reserve if that name has another file or is on another volume, or
+    /// if the file system cannot reserve blocks, like ZFS. When the disk is full, the node frees the reserve, and refuses writes
+    /// that add data with `Storage`. Other nodes refuse them with `NoQuorum(DiskFull)` if every quorum has a full disk. Reads, removals,
     /// locks, running jobs and backups continue. Removals then make the node compact its file whatever its size, and all
     /// writes are accepted again once the reserve fits. If the writes that were under way, those of a quorum with larger
     /// disks, or other programs use up the freed space, the file cannot be written until you make room. So

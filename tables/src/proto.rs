@@ -150,7 +150,7 @@ pub enum Event {
     OtherGroup(NodeId),
 }
 
-/// Why a node has stopped participating in its Raft group. Its tables file is left unchanged.
+/// Why a node has stopped participating in its Raft group. Its tables file keeps its rows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum HaltReason {
@@ -176,12 +176,13 @@ pub enum HaltReason {
         "this node and another node were started from copies of the same tables file: restart one of them without its file"
     )]
     Twin,
-    /// A connected node belongs to a later Raft group, which `reform` or a restore has made to replace this node's group.
+    /// This node has met a later Raft group, which `reform` or a restore has made to replace this node's group. The halt is
+    /// saved in the tables file, so a restart does not end it.
     ///
-    /// If that was a mistake, stop the nodes of the later group, and restart the halted ones with their files. If they have no
-    /// files, call `reform` on the former leader instead.
+    /// If the later group was a mistake, stop its nodes, connect all halted nodes, and call `reform` on one of them. No
+    /// acknowledged write of their group is lost if they include a quorum. Then restart the other nodes without their files.
     #[error(
-        "this node's Raft group was replaced by `reform` or a restore: move the tables file away and restart the node, which will then join the new group"
+        "this node's Raft group was replaced by `reform` or a restore: to join the new group, move the tables file away and restart the node; to keep this node's data instead, stop the new group and run `reform` here"
     )]
     Superseded,
 }
@@ -217,8 +218,7 @@ pub enum NoQuorumCause {
         "the leader has not added this node as a replica: the leader is still copying the rows to it, is unreachable, or runs an earlier release and already has {COPIES_MAX} replicas"
     )]
     NoCopy,
-    /// This node, or a voter that is needed for a quorum, has been unable to save its file for 5 s. Or the disk of such a
-    /// voter is full, and the write would add data.
+    /// This node, or a voter that is needed for a quorum, has been unable to save its file for 5 s.
     #[error("{0} cannot save its tables: see that node's log for the cause")]
     Stuck(NodeId),
     /// A quorum is connected, but has not answered in time.
@@ -244,6 +244,11 @@ pub enum NoQuorumCause {
     /// Only this node cannot use the store of the saved state. The given node can, so the actors move to other nodes.
     #[error("{0} can use the store, but this node cannot: check this node's disk and connections")]
     OnlyHere(NodeId),
+    /// The write would add data, and every quorum has a voter whose disk is full, such as the given node.
+    #[error(
+        "the disk of {0} is full, so the write was not sent: remove rows or enlarge the volume"
+    )]
+    DiskFull(NodeId),
 }
 
 // Aliases for backward compatibility.

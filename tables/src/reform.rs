@@ -54,12 +54,14 @@ impl Tables {
     ///
     /// A group counts as lost when no quorum is connected and it has had no leader for 5 s; this call waits for those
     /// seconds. It also counts as lost when a connected quorum has elected no leader for 15 s. The only member of a group may
-    /// always reform it. Locks are lost, and later fencing tokens have a new epoch.
+    /// always reform it. Locks are lost, and later fencing tokens have a new epoch. New row versions continue from the clock's
+    /// microseconds, so none equals the version of a lost write.
     ///
     /// A write whose outcome was unknown, or that the other voters refused, may turn out committed. Of several directly
     /// connected survivors, only one succeeds. If this node disappears before the others have its rows, reform another
     /// survivor. Any other node of the old group halts with [`Superseded`](crate::HaltReason::Superseded) when it connects to
-    /// the new group. It keeps its old rows, and joins the new group once it restarts without them.
+    /// the new group. It keeps its old rows, and joins the new group once it restarts without them. If none of the connected
+    /// survivors is a voter, no node halts, because the old quorum may be healthy: both groups report the error `TablesSplit`.
     ///
     /// To rename all nodes without a backup, stop the writers, wait until `voters` on the leader shows no lag, and stop the
     /// nodes. Start one under its new name with its file and no list of voters, reform it, and stop it. Then move the other

@@ -20,7 +20,6 @@
 //! | `fence` | what reminders need of an instance |
 //! | `states` | access from outside the actors |
 
-mod abandoned;
 mod actor_tx;
 mod commit;
 mod custody;

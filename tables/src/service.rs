@@ -247,7 +247,7 @@ impl Tables {
         if let Some(file) = self.shared().file.as_ref().filter(|_| node == self.node().name()) {
             return file.failure().unwrap_or_else(|| file.full_error());
         }
-        TableError::NoQuorum(NoQuorumCause::Stuck(node.clone()))
+        TableError::NoQuorum(NoQuorumCause::DiskFull(node.clone()))
     }
 
     /// The rows of this copy.

@@ -11,7 +11,7 @@ use tokio::time::{Instant, sleep};
 use crate::config::TablesConfig;
 use crate::error::TableError;
 use crate::proto::roster::{ROSTER, Roster};
-use crate::proto::{State, VotersError, WAIT_MAX};
+use crate::proto::{VotersError, WAIT_MAX};
 use crate::reform::{RETRY, read};
 use crate::service::Tables;
 
@@ -41,7 +41,7 @@ impl Tables {
     ///
     /// The new list is stored in the Raft log, and overrides the lists that it has replaced, up to 64 of them. So a node that
     /// restarts with an old list does not undo the change, and only this call can return to such a list. Update the list in
-    /// your configuration nevertheless: a restore and a downgrade use that list, and its nodes create a new Raft group if they
+    /// your configuration nevertheless: a downgrade and the restore of an earlier backup use that list, and its nodes create a new Raft group if they
     /// all start without rows, unless [`bootstrap(false)`](TablesConfig::bootstrap) forbids it.
     ///
     /// ```
@@ -52,8 +52,8 @@ impl Tables {
     /// ```
     ///
     /// # Errors
-    /// `BadList` if the list is invalid, if this node was started without one, or if it has a single voter and no file:
-    /// that voter would create a second Raft group when it restarts. `Voters` if the change is refused or
+    /// `BadList` if the list is invalid, if this node was started without one, or if a connected node lists only itself and
+    /// lacks `bootstrap(false)`: that node would create a second Raft group if it lost its rows. `Voters` if the change is refused or
     /// interrupted. After `NoQuorum` and the other errors of [`Tables::transaction`], the change may still complete. It is
     /// always safe to repeat the call.
     ///
@@ -104,15 +104,19 @@ impl Tables {
 
     async fn take_step(&self, step: &Step) -> Result<Progress, TableError> {
         let list = TablesConfig::voters(&step.voters).list()?;
-        if !self.driver().read(State::can_set_voters) {
+        if self.driver().read(|state| state.list().is_empty()) {
             return Err(without_list(self.node().name()));
+        }
+        if let Some(node) = self.driver().read(|state| state.lone_founder().cloned()) {
+            return Err(TableError::BadList(format!(
+                "{node} lists only itself, so it would create a second Raft group if it lost its rows: restart it with the new list, or with a file and `bootstrap(false)`"
+            )));
         }
         // Another node would time out before a read or a write has failed with the cause.
         self.voters().leader.ok_or_else(|| self.trouble())?;
         let Some(serial) = step.serial else {
             let write = self.transaction(|tx| {
-                let current =
-                    Roster::read(tx.row(&ROSTER.into(), Vec::new()).as_ref(), tx.view.group);
+                let current = Roster::read(tx.row(&ROSTER.into(), Vec::new()).as_ref());
                 let next = self.driver().read(|state| state.plan_voters(&current, &list))?;
                 tx.write(&ROSTER.into(), Vec::new(), Some((batch::encode(&next), 0)));
                 Ok(Progress::Recorded(next.serial))
@@ -128,7 +132,7 @@ impl Tables {
 }
 
 fn without_list(node: &NodeId) -> TableError {
-    TableError::BadList(format!("{node} must have a list of several voters, or of one and a file"))
+    TableError::BadList(format!("{node} must be started with a list of voters"))
 }
 
 /// Takes one step for another node.

@@ -15,14 +15,12 @@ use crate::config::TablesConfig;
 use crate::effects::micros;
 use crate::error::TableError;
 use crate::file;
-use crate::proto::wire::{Config, Group, Head, Position, Sessions};
+use crate::proto::roster::ROSTER;
+use crate::proto::wire::{Config, Group, Head, Position, Sessions, first_index};
 use crate::proto::{Identity, member_id};
 
 /// Why an existing tables file is refused.
 const EXISTS: &str = "the file already exists, and a restore never replaces a tables file: stop the node and move the file away";
-
-/// The highest index that the clock can give a restored log. Members refuse indexes above twice this.
-const FIRST_INDEX_MAX: u64 = 1 << 61;
 
 /// Whose backups a restore accepts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -49,6 +47,9 @@ impl TablesConfig {
     /// The node starts as the only voter of a new Raft group. Start the other nodes without tables files; they copy the rows
     /// and get their votes. Fencing tokens have a later epoch than those from before the backup. New row versions
     /// continue from the clock's microseconds, so none equals a version that was read before the restore.
+    ///
+    /// A list that [`set_voters`](crate::Tables::set_voters) has set before the backup still overrides the lists that it has
+    /// replaced. A node of the old Raft group [halts](crate::HaltReason::Superseded) when it connects to the new one.
     ///
     /// Only the voter whose name sorts first can restore, because a restore on several voters would create several Raft
     /// groups. Without a list of voters, that rule applies to the backup's list if `node` is on it.
@@ -89,6 +90,8 @@ impl TablesConfig {
 
     /// Like [`restore`](Self::restore), but also accepts a backup of another cluster: one whose list of voters has no name
     /// in common with this list. Use it to rename all nodes, or to fill a test cluster or a node without a list.
+    ///
+    /// The new cluster ignores earlier calls of `set_voters`, and halts no node of the backup's cluster.
     ///
     /// # Errors
     /// The other errors of [`restore`](Self::restore).
@@ -200,7 +203,9 @@ impl Restore {
         let mut decoder = Decoder::new(format::open(&self.backup)?)?;
         file::create(temporary.path(), &self.node, identity, head, |insert| {
             while let Some((table, row)) = decoder.next_row()? {
-                insert(table, &row)?;
+                if table != ROSTER || self.accept == Accept::SameCluster {
+                    insert(table, &row)?;
+                }
             }
             if decoder.finish()? != *verified {
                 return Err(Fault::Damaged("it has changed during the restore").into());
@@ -219,11 +224,14 @@ impl Restore {
         let id = member_id(&self.node, random());
         // With another family, no survivor of the old group takes the new one for a reform, and gives up its later rows.
         let began = micros(self.platform.wall_clock()).max(header.group.began).saturating_add(1);
-        // The salt makes such a survivor halt instead.
-        let group = Group { family: random(), began, salt: header.group.family };
-        // The log begins after a snapshot, so that nodes that join get the snapshot. No group commits an entry every
-        // microsecond, so the clock is ahead of all versions that were given out after the backup.
-        let last = Position { term: 1, index: began.min(FIRST_INDEX_MAX).max(header.index + 1) };
+        // The salt makes such a survivor halt instead, unless it belongs to another cluster.
+        let salt = match self.accept {
+            Accept::SameCluster => header.group.successor_salt(random()),
+            Accept::AnyCluster => random(),
+        };
+        let group = Group { family: random(), began, salt };
+        // The log begins after a snapshot, so that nodes that join get the snapshot.
+        let last = Position { term: 1, index: first_index(began, header.index) };
         let head = Head {
             last,
             config: Config { voters: vec![id], ..Config::default() },

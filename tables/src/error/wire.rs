@@ -163,6 +163,7 @@ fn details_of_cause(cause: &NoQuorumCause) -> Vec<String> {
         NoQuorumCause::NoGroup => ("NoGroup", &[]),
         NoQuorumCause::CutOff => ("CutOff", &[]),
         NoQuorumCause::OnlyHere(node) => ("OnlyHere", from_ref(node)),
+        NoQuorumCause::DiskFull(node) => ("DiskFull", from_ref(node)),
         NoQuorumCause::Database(why) => return vec!["Database".to_owned(), why.clone()],
     };
     [name].into_iter().chain(nodes.iter().map(NodeId::as_str)).map(str::to_owned).collect()
@@ -182,6 +183,7 @@ fn cause_from(name: &str, nodes: &[&str]) -> Option<NoQuorumCause> {
         "CatchingUp" => NoQuorumCause::CatchingUp,
         "NoGroup" => NoQuorumCause::NoGroup,
         "CutOff" => NoQuorumCause::CutOff,
+        "DiskFull" => NoQuorumCause::DiskFull(nodes.next()??),
         "OnlyHere" => NoQuorumCause::OnlyHere(nodes.next()??),
         _ => return None,
     })

@@ -4,8 +4,9 @@
 //! again. Meanwhile the node refuses writes that add data, so the freed space remains for the writes that are already
 //! under way, for removals and for restarts. An empty reserve is the only record of this, so it outlasts a restart.
 
-use std::fs::{File, OpenOptions};
+use std::fs::File;
 use std::io;
+use std::path::Path;
 
 use starlings_replication::disk::Kept;
 
@@ -18,7 +19,7 @@ const BYTES_MAX: u64 = 64 << 20;
 
 #[derive(Debug, Default)]
 pub(super) struct Reserve {
-    /// `None` on a simulated disk, on systems other than Linux, and if the file cannot be created.
+    /// `None` on a simulated disk, on systems other than Linux, and if [`open`] fails.
     file: Option<File>,
     /// How much more free space an empty reserve needs. The disk counts as full unless this is 0.
     pub(super) missing_bytes: u64,
@@ -26,9 +27,7 @@ pub(super) struct Reserve {
 
 impl Reserve {
     pub(super) fn beside(tables_file: &Kept) -> Self {
-        let path = tables_file.path().with_added_extension("reserve");
-        let open = || OpenOptions::new().write(true).create(true).truncate(false).open(path).ok();
-        let file = cfg!(target_os = "linux").then(open).flatten();
+        let file = open(tables_file.path());
         file.iter().flat_map(File::try_clone).for_each(|it| tables_file.set_reserve(it));
         Self { file, missing_bytes: 0 }
     }
@@ -42,6 +41,25 @@ impl Reserve {
     }
 }
 
+/// Opens or creates the reserve. Returns `None` for a file that has contents, which must not be emptied, and for one on another
+/// volume, as beside a tables file that is mounted on its own.
+#[cfg(target_os = "linux")]
+fn open(tables_file: &Path) -> Option<File> {
+    use std::os::unix::fs::{FileExt as _, MetadataExt as _};
+    let (path, mut start) = (tables_file.with_added_extension("reserve"), [0; 4096]);
+    // Where a file system lacks `fallocate`, the C library emulates it by reading and writing.
+    let file =
+        File::options().read(true).write(true).create(true).truncate(false).open(path).ok()?;
+    file.read_at(&mut start, 0).ok()?;
+    let is_beside = file.metadata().ok()?.dev() == tables_file.metadata().ok()?.dev();
+    (is_beside && start == [0; 4096]).then_some(file)
+}
+
+#[cfg(not(target_os = "linux"))]
+const fn open(_: &Path) -> Option<File> {
+    None
+}
+
 /// Returns [`Reserve::missing_bytes`].
 #[cfg(target_os = "linux")]
 fn allocate(file: &File, wanted: u64) -> io::Result<u64> {
@@ -51,7 +69,9 @@ fn allocate(file: &File, wanted: u64) -> io::Result<u64> {
     // A copy of the reserve may be sparse.
     let held = u64::try_from(stat.st_size.min(stat.st_blocks.saturating_mul(512))).unwrap_or(0);
     let wanted = wanted.min(bytes(volume.blocks()) / 3);
-    let mut missing = wanted.saturating_sub(held + bytes(volume.blocks_available()));
+    // Root may also use the blocks that ext4 keeps from other users. Trying instead would fill the volume for a moment each second.
+    let free = if stat.st_uid == 0 { volume.blocks_free() } else { volume.blocks_available() };
+    let mut missing = wanted.saturating_sub(held + bytes(free));
     if held < wanted
         && missing == 0
         && let Err(error) = nix::fcntl::posix_fallocate(file, 0, wanted.try_into().unwrap_or(0))

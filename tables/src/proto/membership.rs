@@ -145,10 +145,14 @@ impl Membership {
         self.update_present();
     }
 
-    /// A present node of release 0.1.3.
-    pub(super) fn node_without_rosters(&self) -> Option<&NodeId> {
-        let (id, _) = self.present_tails().find(|(_, tail)| tail.roster.is_none())?;
-        self.node_of(id).map(|peer| &peer.node)
+    /// Whether the configured list has no other node.
+    pub(super) fn lists_only_itself(&self) -> bool {
+        self.configured.iter().all(|node| *node == self.me)
+    }
+
+    /// A survivor whose tail passes a test.
+    pub(super) fn node_with_tail(&self, passes: impl Fn(&HelloTail) -> bool) -> Option<&NodeId> {
+        self.survivors().find(|(.., tail)| passes(tail)).map(|(node, ..)| node)
     }
 
     pub(super) fn set_group(&mut self, group: Option<Group>) {
@@ -205,7 +209,7 @@ impl Membership {
 
     /// Whether a present node that is shutting down [sees such a voter](Membership::sees_restarted_voter).
     pub(super) fn is_restarted_voter_reported(&self) -> bool {
-        self.present_tails().any(|(_, tail)| tail.sees_restarted_voter)
+        self.node_with_tail(|tail| tail.sees_restarted_voter).is_some()
     }
 
     pub(super) fn must_stay(&self, id: MemberId) -> bool {
@@ -213,27 +217,32 @@ impl Membership {
     }
 
     pub(super) fn has_full_disk(&self, id: MemberId) -> bool {
-        self.tail_of(id).is_some_and(|tail| tail.has_full_disk)
+        self.tail_of(id).is_some_and(|tail| tail.flags.has_full_disk)
     }
 
     fn tail_of(&self, id: MemberId) -> Option<&HelloTail> {
         self.tails.get(self.node_of(id)?)
     }
 
-    /// The tails of the present nodes.
-    fn present_tails(&self) -> impl Iterator<Item = (MemberId, &HelloTail)> {
-        self.present.iter().filter_map(|(id, peer)| Some((*id, self.tails.get(peer)?)))
+    /// The nodes that take part in a reform: the present ones, and the members of this group that know that it is superseded.
+    pub(super) fn survivors(&self) -> impl Iterator<Item = (&NodeId, &Standing, &HelloTail)> {
+        self.tails.iter().filter_map(|(peer, tail)| {
+            let standing = &self.hello(peer)?.standing;
+            let is_superseded = tail.flags.is_superseded && standing.group == self.group;
+            let is_present = self.node_of(standing.id) == Some(peer);
+            (is_present || is_superseded).then_some((&peer.node, standing, tail))
+        })
     }
 
-    /// The highest round of a present node.
+    /// The highest round of a survivor.
     pub(super) fn highest_round(&self) -> u64 {
-        self.present_tails().map(|(_, tail)| tail.round).max().unwrap_or(0)
+        self.survivors().map(|(.., tail)| tail.round).max().unwrap_or(0)
     }
 
     /// The rounds that this node must acknowledge.
     pub(super) fn open_rounds(&self) -> Vec<(MemberId, u64)> {
-        let open = self.present_tails().filter(|(_, tail)| tail.is_leaving || tail.claims_reform);
-        open.map(|(id, tail)| (id, tail.round)).collect()
+        let open = self.survivors().filter(|(.., tail)| tail.is_leaving || tail.claims_reform);
+        open.map(|(_, standing, tail)| (standing.id, tail.round)).collect()
     }
 
     /// Whether the last hello of a present node was sent after it had heard of this round of `me`.
@@ -241,12 +250,10 @@ impl Membership {
         self.tail_of(id).is_none_or(|tail| tail.acknowledged.contains(&(me, round)))
     }
 
-    /// A present node whose claim to reform the group wins over this round of `me`.
+    /// A survivor whose claim to reform the group wins over this round of `me`.
     pub(super) fn later_claimant(&self, me: MemberId, round: u64) -> Option<&NodeId> {
-        let (id, _) = self
-            .present_tails()
-            .find(|(id, tail)| tail.claims_reform && (tail.round, *id) > (round, me))?;
-        self.node_of(id).map(|peer| &peer.node)
+        let mut claims = self.survivors().filter(|(.., tail)| tail.claims_reform);
+        claims.find(|(_, it, tail)| (tail.round, it.id) > (round, me)).map(|(node, ..)| node)
     }
 
     /// Whether a node is present, has joined this node's group, and can save.
@@ -266,7 +273,7 @@ impl Membership {
     }
 
     pub(super) fn is_leader_present(&self) -> bool {
-        self.present_tails().any(|(_, tail)| tail.is_leader)
+        self.node_with_tail(|tail| tail.is_leader).is_some()
     }
 
     /// Whether a connected node is in this group.
@@ -358,14 +365,14 @@ impl Membership {
         }
     }
 
-    /// Takes the latest roster of this node's group or of a reformed one. A node without a group takes one that replaces its list.
+    /// Takes the latest roster of this node's group or of a successor. A node without a group takes one that replaces its list.
     fn update_roster(&mut self) {
         let Some(own) = &self.own_roster else { return };
         let announced = self.tails.iter().filter_map(|(peer, tail)| {
             let (group, roster) = (self.hello(peer)?.standing.group?, tail.roster.as_ref()?);
             let applies = self.group.map_or_else(
                 || roster.replaces(&self.configured),
-                |own| group.family == own.family && group.began >= own.began,
+                |own| group == own || group.supersedes(own),
             );
             (applies && roster.serial > 0).then_some((group.began, roster))
         });
@@ -473,12 +480,11 @@ impl Membership {
             .any(|(_, it)| it.standing.stalled_at.is_none() && !it.standing.has_halted)
     }
 
-    /// A member that knows a leader, or whose log goes further than this.
+    /// A survivor that knows a leader, or whose log goes further than this.
     pub(super) fn ahead_of(&self, last: Position) -> Option<&NodeId> {
         let is_ahead =
             |it: &Standing| it.group == self.group && it.stalled_at.is_none_or(|at| at > last);
-        let mut present = self.related().filter(|(_, hello)| self.is_present(hello.standing.id));
-        present.find(|(_, hello)| is_ahead(&hello.standing)).map(|(peer, _)| &peer.node)
+        self.survivors().find(|(_, standing, _)| is_ahead(standing)).map(|(node, ..)| node)
     }
 
     /// Whether the current incarnation of each connected, listed node is a voter, if any incarnation of that node is.

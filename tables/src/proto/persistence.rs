@@ -19,6 +19,10 @@ use super::wire::{Body, Entry, Group, MemberId, Route};
 /// size.
 const WAITING_MAX: usize = 1024;
 
+/// The vote that a member saves, in a new term, when its group is superseded. No member has this id, so the file needs no
+/// new field, and release 0.1.3 sees a vote that has no effect.
+pub(super) const SUPERSEDED_VOTE: Option<MemberId> = Some(0);
+
 /// Who a member is. Frozen: files have it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Identity {

@@ -6,7 +6,7 @@ use super::snapshot_transfer::SnapshotReceiver;
 use super::spare::Spares;
 use super::store::{Journal, Snapshot, Store, UnknownOp};
 use super::wire::{
-    Append, Appended, Change, Config, Echo, Entry, MemberId, Outcome, Piece, Position,
+    Append, Appended, Change, Config, Echo, Entry, MemberId, Outcome, Piece, Position, first_index,
 };
 use super::{HaltReason, Sizes};
 
@@ -111,13 +111,17 @@ impl Replica {
     }
 
     /// Applies the whole log, and returns the first snapshot of a new group whose only member is `founder`.
-    pub(super) fn found_group(&mut self, founder: MemberId) -> Result<Snapshot, HaltReason> {
+    pub(super) fn found_group(
+        &mut self,
+        founder: MemberId,
+        began: u64,
+    ) -> Result<Snapshot, HaltReason> {
         let Position { term, index } = self.log.last();
         // Entries that are not known to be committed are applied too: some may have been acknowledged.
         self.apply_up_to(index)?;
         let config = Config { voters: vec![founder], ..Config::default() };
         // The log begins after the first entry, so that nodes that join get the snapshot.
-        Ok(self.store.snapshot(Position { term, index: index + 1 }, config))
+        Ok(self.store.snapshot(Position { term, index: first_index(began, index) }, config))
     }
 
     /// Returns the rows after all saved entries, committed or not, and the index of the last of those.

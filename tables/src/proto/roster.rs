@@ -8,7 +8,6 @@ use starlings_replication::proto::batch;
 use starlings_runtime::NodeId;
 
 use super::row::Row;
-use super::wire::Group;
 
 /// The reserved table whose only row, with an empty key, is the [`Roster`].
 pub const ROSTER: &str = "starlings.voters";
@@ -19,8 +18,6 @@ const REPLACED_MAX: usize = 64;
 /// The latest list that `set_voters` has set. Frozen: files and hellos have it.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Roster {
-    /// The family of the group that has set it. A restore begins another family, which takes its voters from its nodes.
-    family: u64,
     /// How often the voters were set.
     pub(crate) serial: u64,
     /// In order.
@@ -30,12 +27,11 @@ pub struct Roster {
 }
 
 impl Roster {
-    /// The roster in a row of a group. It is empty if the voters of that group were never set.
+    /// The roster in a row. It is empty if the voters were never set.
     #[must_use]
-    pub fn read(row: Option<&Row>, group: Group) -> Self {
-        let roster = row.and_then(|row| postcard::take_from_bytes::<Self>(row.value()).ok());
-        let roster = roster.map(|(roster, _later)| roster).filter(|it| it.family == group.family);
-        roster.unwrap_or_else(|| Self { family: group.family, ..Self::default() })
+    pub fn read(row: Option<&Row>) -> Self {
+        let roster = row.and_then(|row| postcard::take_from_bytes(row.value()).ok());
+        roster.map(|(roster, _later)| roster).unwrap_or_default()
     }
 
     /// The roster that follows this one, and also replaces the lists that are in use.
@@ -52,7 +48,7 @@ impl Roster {
             }
         }
         let serial = self.serial.saturating_add(1);
-        Self { family: self.family, serial, voters: voters.to_vec(), replaced }
+        Self { serial, voters: voters.to_vec(), replaced }
     }
 
     pub(super) fn replaces(&self, list: &[NodeId]) -> bool {
@@ -79,8 +75,8 @@ mod tests {
 
     #[test]
     fn a_roster_has_its_bytes() {
-        let roster = Roster { family: 1, serial: 2, voters: list(0), replaced: vec![3] };
-        assert_eq!(batch::encode(&roster), b"\x01\x02\x01\x04n0@h\x01\x03");
+        let roster = Roster { serial: 2, voters: list(0), replaced: vec![3] };
+        assert_eq!(batch::encode(&roster), b"\x02\x01\x04n0@h\x01\x03");
         assert_eq!(hash_of(&list(0)), xxhash_rust::xxh3::xxh3_64(b"\x01\x04n0@h"));
     }
 

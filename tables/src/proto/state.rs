@@ -24,7 +24,7 @@ use super::fragments::Fragments;
 use super::leader_changes::LeaderChanges;
 use super::log::{HardState, Outgoing};
 use super::membership::{Membership, is_of, new_id};
-use super::persistence::{Identity, Persistence, Saved};
+use super::persistence::{Identity, Persistence, SUPERSEDED_VOTE, Saved};
 use super::raft_node::RaftNode;
 use super::replica::Replica;
 use super::requests::Content;
@@ -154,6 +154,7 @@ impl State {
         if let Some(Saved { identity: Identity { id, group, term, vote, .. }, snapshot, entries }) =
             file.flatten()
         {
+            state.halt = (vote == SUPERSEDED_VOTE).then_some(HaltReason::Superseded);
             let mut replica =
                 Replica::restore(HardState { id, term, voted_for: vote }, snapshot, entries);
             // A node that ran on its own and never wrote would lead itself beside the group of its list. One with a copy
@@ -165,7 +166,7 @@ impl State {
             // Others know a member's name by its id, so a node that was renamed while it ran on its own takes a new id before
             // they join. The salt sets its group apart from that of the original, in case its file is a copy.
             let is_renamed = is_only && !state.list().is_empty() && !is_of(id, &state.me.node);
-            if is_renamed && let Ok(snapshot) = replica.found_group(state.id) {
+            if is_renamed && let Ok(snapshot) = replica.found_group(state.id, 0) {
                 let group = Group { salt: state.id, ..group };
                 state.enter(now, group, Replica::new(state.id, snapshot));
             } else {
@@ -347,10 +348,14 @@ impl State {
     fn choose_group(&mut self, now: Duration, outgoing: &mut Outgoing, outbox: &mut Outbox) {
         let group = self.group();
         self.follow_reform(now, outbox);
-        let with_rows = self.raft.as_ref().filter(|raft| !raft.replica.is_blank());
-        if with_rows.is_some_and(|raft| self.membership.is_superseded(raft.group)) {
+        let is_over = |raft: &mut RaftNode| {
+            !raft.replica.is_blank() && self.membership.is_superseded(raft.group)
+        };
+        if let Some(RaftNode { group, replica, .. }) = self.raft.take_if(is_over) {
+            // Without its role and its leader, the member tells the others where its log ends, which a reform compares.
+            self.enter(now, group, replica);
             self.halt = Some(HaltReason::Superseded);
-            return;
+            return self.save(now, outgoing, outbox);
         }
         if self.fallback.is_none()
             && self.raft.as_ref().is_some_and(|raft| self.is_abandoned(now, raft))

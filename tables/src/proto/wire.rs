@@ -41,17 +41,32 @@ pub struct Group {
     pub family: u64,
     /// When it began: microseconds of the founder's wall clock, and later than the group that it was made of.
     pub began: u64,
-    /// Tells groups apart that have the same family and beginning. A restored group has the family of its backup here, and a
-    /// renamed node's group has that node's new id.
+    /// 0 at the founding. Otherwise its upper half tells groups apart that have the same family and beginning, and its lower
+    /// half is the *lineage*, which a group shares with those that it supersedes. A renamed node's group has that node's new id.
     pub salt: u64,
 }
 
 impl Group {
-    /// Whether `reform` or a restore has made this group to replace another. Two restores of one family replace each other too.
+    /// Whether `reform` or a restore has made this group to replace another. A random salt, which is all that release 0.1.3
+    /// gives a group, begins a new lineage.
     pub(super) fn supersedes(self, other: Self) -> bool {
-        let is_restored_from = self.salt != 0 && [other.family, other.salt].contains(&self.salt);
-        self.began > other.began && (self.family == other.family || is_restored_from)
+        (self.began, self.salt) > (other.began, other.salt) && self.lineage() == other.lineage()
     }
+
+    /// Returns a salt with which a later group supersedes this one.
+    pub(crate) fn successor_salt(self, random: u64) -> u64 {
+        (random | 1) << 32 | u64::from(self.lineage())
+    }
+
+    const fn lineage(self) -> u32 {
+        (if self.salt == 0 { self.family } else { self.salt }) as u32
+    }
+}
+
+/// Returns the index at which a group continues a log that ends at `last`. No group commits an entry every microsecond, so the
+/// time at which it `began` is above the versions of all lost writes. Members refuse indexes above twice the limit.
+pub(crate) fn first_index(began: u64, last: u64) -> u64 {
+    began.min(1 << 61).max(last + 1)
 }
 
 /// A place in the log.
@@ -138,9 +153,19 @@ pub(super) struct HelloTail {
     /// The roster in its replica, which follows the tail in the message. Release 0.1.3 sends none.
     #[serde(skip)]
     pub(super) roster: Option<Roster>,
-    /// Sent after the tail, because release 0.1.3 omits it.
+    /// These follow the roster.
     #[serde(skip)]
+    pub(super) flags: HelloFlags,
+}
+
+/// The end of a hello. Release 0.1.3 omits it.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct HelloFlags {
     pub(super) has_full_disk: bool,
+    /// Whether it has halted because its group was superseded. It still takes part in a reform.
+    pub(super) is_superseded: bool,
+    /// Whether it would found a group without asking any other node, if it restarted without its rows.
+    pub(super) may_bootstrap_alone: bool,
 }
 
 /// What a leader tells all nodes about its group, including those that have no replica.

@@ -18,7 +18,7 @@ use super::ownership::Role;
 use super::record::Body;
 use super::write_queue::WritePermit;
 use crate::error::TableError;
-use crate::proto::HEARTBEAT;
+use crate::proto::{HEARTBEAT, NoQuorumCause};
 use crate::transaction::{Encoded, Tx};
 
 /// Most changes of reminders that wait for the writer of one instance. Further ones wait in their own futures.
@@ -291,7 +291,8 @@ impl Instance {
                 commit.append(std::mem::take(waiting));
                 *waiting = commit;
                 // These can fail at once.
-                return matches!(error, TableError::Database(_) | TableError::Overloaded);
+                return matches!(error, TableError::Database(_) | TableError::Overloaded)
+                    || matches!(error, TableError::NoQuorum(NoQuorumCause::DiskFull(_)));
             }
         }
         self.finish_persists(commit.persisted, &outcome);
@@ -375,6 +376,7 @@ impl Instance {
             // Only one caller can settle a write.
             TableError::Unknown(_) | TableError::Forgotten => TableError::Forgotten,
             TableError::Database(why) => TableError::Database(why.clone()),
+            TableError::NoQuorum(cause) => TableError::NoQuorum(cause.clone()),
             _ => self.tables.store_trouble(),
         }
     }

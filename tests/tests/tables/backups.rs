@@ -4,6 +4,7 @@ use std::process::Command;
 
 use serde_json::Value;
 use starlings::commands::Commands;
+use starlings::inspection::Query;
 use starlings::pipe::MemoryNetwork;
 use starlings::prelude::*;
 use starlings::tables::HaltReason;
@@ -54,7 +55,7 @@ async fn a_cluster_is_restored_from_the_backup_of_a_follower() {
 
 /// Sequence: the backup was made after `set_voters`, and the files of two nodes are left in place at the restore.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_restore_takes_its_own_list_of_voters_and_halts_the_old_group() {
+async fn a_restore_keeps_the_voters_and_halts_the_old_group_unless_it_is_for_another_cluster() {
     let (old, new) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     let (backup, network) = (old.path().join("backup"), MemoryNetwork::default());
     let [a, b, c] = three_voters(&network, |name| stored(old.path(), name)).await;
@@ -63,9 +64,25 @@ async fn a_restore_takes_its_own_list_of_voters_and_halts_the_old_group() {
     until(DEADLINE, async || a.tables().backup(&backup).await.is_ok()).await.unwrap();
     tokio::join!(a.shutdown(), b.shutdown(), c.shutdown());
 
+    let listed = |node: &Node| {
+        let members = node.tables().voters().members.into_iter().filter(|it| it.is_listed);
+        members.filter_map(|it| Some(it.node?.to_string())).collect::<Vec<_>>()
+    };
+    stored(new.path(), "drill").restore_from_other_cluster("a@h", &backup).await.unwrap();
+    let drill = start(&network, "a", stored(new.path(), "drill"), &[]).await;
+    let b = start(&network, "b", stored(old.path(), "b"), &[&drill]).await;
+    let sees_split = async || {
+        let problems = b.report(b.name(), Query::new("problems")).await;
+        format!("{problems:?}").contains("TablesSplit")
+    };
+    until(DEADLINE, sees_split).await.unwrap();
+    assert_eq!(committed_rows(&drill).await, [(1, 1)]);
+    assert_eq!(listed(&drill), LIST);
+    assert!(!matches!(b.tables().check_ready(), Err(TableError::Halted(_))));
+    drill.shutdown().await;
+
     stored(new.path(), "a").restore("a@h", &backup).await.unwrap();
-    let a = start(&network, "a", stored(new.path(), "a"), &[]).await;
-    let b = start(&network, "b", stored(old.path(), "b"), &[&a]).await;
+    let a = start(&network, "a", stored(new.path(), "a"), &[&b]).await;
     let c = start(&network, "c", stored(old.path(), "c"), &[&a, &b]).await;
     for node in [b, c] {
         let ready = || node.tables().check_ready();
@@ -74,7 +91,7 @@ async fn a_restore_takes_its_own_list_of_voters_and_halts_the_old_group() {
         until(DEADLINE, has_halted).await.unwrap();
     }
     assert_eq!(committed_rows(&a).await, [(1, 1)]);
-    assert!(a.tables().voters().members.iter().map(|it| it.is_listed).eq([true; 3]));
+    assert_eq!(listed(&a), ["b@h", "c@h"]);
 }
 
 #[test]

@@ -2,18 +2,22 @@
 
 #![cfg(target_os = "linux")]
 
+use std::cell::RefCell;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use starlings::inspection::Query;
 use starlings::pipe::MemoryNetwork;
 use starlings::prelude::*;
-use starlings::tables::NoQuorumCause;
+use starlings::tables::NoQuorumCause::DiskFull;
 use starlings::until;
 use tempfile::tempdir;
 
-use crate::common::{DEADLINE, LIST, assert_fails, until_all_voters_up};
+use crate::common::{DEADLINE, LIST, assert_fails, connect, until_all_voters_up};
 use crate::files::alone_in;
 use crate::in_process;
+use crate::journal::JournalMethods as _;
+use crate::ledger::SECOND;
 
 /// The environment variable that passes the folder of the volumes to the child process.
 const VOLUMES: &str = "STARLINGS_VOLUMES";
@@ -31,12 +35,13 @@ fn volumes(test: &str) -> Option<PathBuf> {
         child.args(["-rm", "sh", "-c", &script]).arg(std::env::current_exe().unwrap()).arg(test);
         child.current_dir(folder.path()).env(VOLUMES, folder.path()).output()
     };
-    // Some containers allow no mounts.
-    if run("true").is_ok_and(|output| output.status.success()) {
-        let output = run("exec \"$0\" --exact \"full_disk::$1\"").unwrap();
-        let text = String::from_utf8_lossy(&output.stdout);
-        assert!(text.contains("1 passed"), "{text}");
+    if !run("true").is_ok_and(|output| output.status.success()) {
+        starlings_tests::skip("`unshare` cannot mount a volume");
+        return None;
     }
+    let output = run("exec \"$0\" --exact \"full_disk::$1\"").unwrap();
+    let text = String::from_utf8_lossy(&output.stdout);
+    assert!(text.contains("1 passed"), "{text}");
     None
 }
 
@@ -47,14 +52,22 @@ async fn log(node: &Node) -> Table<u64, String> {
 
 /// Writes rows from `first` on until the disk is full. Returns the next key and the error.
 async fn fill(node: &Node, first: u64) -> (u64, TableError) {
-    let (table, mut key) = (log(node).await, first);
-    loop {
-        match table.put(&key, &"x".repeat(30_000)).await {
-            Ok(()) => key += 1,
-            Err(TableError::Unknown(_) | TableError::NoQuorum(NoQuorumCause::Electing)) => {}
-            Err(error) => return (key, error),
+    let table = log(node).await;
+    for key in first..first + 2000 {
+        let outcome = RefCell::new(None);
+        let is_decided = async || {
+            let put = table.put(&key, &"x".repeat(30_000)).await;
+            let is_late = matches!(&put, Err(TableError::Unknown(_)))
+                || matches!(&put, Err(TableError::NoQuorum(it)) if !matches!(it, DiskFull(_)));
+            outcome.replace(put.err());
+            !is_late
+        };
+        until(DEADLINE, is_decided).await.unwrap();
+        if let Some(error) = outcome.take() {
+            return (key, error);
         }
     }
+    panic!("a volume of 24 MiB has taken 60 MB");
 }
 
 async fn until_rows_can_be_added(node: &Node) {
@@ -131,8 +144,58 @@ async fn a_node_without_a_file_does_not_overfill_the_voters() {
         |name: &str| TablesConfig::voters(LIST).stored_in(folder.join(name).join("tables"));
     let [a, b, c] = in_process::three_voters(&network, stored).await;
     let d = in_process::start(&network, "d", TablesConfig::voters(LIST), &[&a, &b, &c]).await;
-    assert_fails!(Err::<(), _>(fill(&d, 0).await.1), TableError::NoQuorum(NoQuorumCause::Stuck(_)));
+    assert_fails!(Err::<(), _>(fill(&d, 0).await.1), TableError::NoQuorum(DiskFull(_)));
     until(DEADLINE, async || d.tables().drop_table("log").await.is_ok()).await.unwrap();
     until_rows_can_be_added(&d).await;
     until_all_voters_up(&[a, b, c]).await;
+}
+
+/// Sequence: other files leave no room for a reserve on two voters, and an actor on the third then grows its state.
+#[tokio::test(start_paused = true)]
+async fn a_state_that_cannot_grow_names_the_full_disk_and_is_saved_once_there_is_room() {
+    let test = "a_state_that_cannot_grow_names_the_full_disk_and_is_saved_once_there_is_room";
+    let Some(folder) = volumes(test) else { return };
+    let others = ["a/other", "b/other"].map(|name| folder.join(name));
+    others.iter().for_each(|path| std::fs::write(path, vec![1; 17 << 20]).unwrap());
+    let (network, mut nodes) = (MemoryNetwork::default(), Vec::new());
+    for name in ["a", "b", "c"] {
+        let config = TablesConfig::voters(LIST).stored_in(folder.join(name).join("tables"));
+        let builder = in_process::builder(&network, name).without_own_threads();
+        let node = builder.tables(config).start().await.unwrap();
+        for peer in &nodes {
+            connect(&node, peer).await;
+        }
+        nodes.push(node);
+    }
+    until_all_voters_up(&nodes).await;
+    let (journal, _) = crate::journal::start(&nodes[2]).await;
+    assert_fails!(journal.book(1).await.unwrap(), TableError::NoQuorum(DiskFull(_)));
+
+    // The paused clock advances only if the retries of the persisted state pause.
+    journal.push(2).unwrap();
+    tokio::time::sleep(3 * SECOND).await;
+    let problems = nodes[2].report(nodes[2].name(), Query::new("problems")).await.unwrap();
+    assert!(format!("{problems:?}").contains("is full"), "{problems:?}");
+    others.iter().for_each(|path| std::fs::remove_file(path).unwrap());
+    until(DEADLINE, async || crate::journal::stored(&nodes[2]).await == [2]).await.unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_file_that_is_mounted_on_its_own_ignores_the_volume_of_its_folder() {
+    let test = "a_file_that_is_mounted_on_its_own_ignores_the_volume_of_its_folder";
+    let Some(folder) = volumes(test) else { return };
+    let files = ["a/tables", "b/tables"].map(|name| folder.join(name));
+    files.iter().for_each(|file| std::fs::write(file, []).unwrap());
+    assert!(Command::new("mount").arg("--bind").args(&files).status().unwrap().success());
+    crowd(&folder.join("b"));
+    until_rows_can_be_added(&alone_in(&files[1]).await.unwrap()).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn another_file_with_the_name_of_the_reserve_is_left_alone() {
+    let folder = tempdir().unwrap();
+    let other = folder.path().join("tables.reserve");
+    std::fs::write(&other, "notes").unwrap();
+    until_rows_can_be_added(&alone_in(&folder.path().join("tables")).await.unwrap()).await;
+    assert!(std::fs::read(other).unwrap() == b"notes");
 }

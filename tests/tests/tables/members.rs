@@ -6,12 +6,15 @@ use starlings::inspection::{Cell, Query};
 use starlings::prelude::*;
 use starlings::tables::{HaltReason, NoQuorumCause, ReformError, VALUE_BYTES_MAX};
 use starlings::until;
+use starlings_testing::World;
 use tokio::time::sleep;
 
 use crate::common::{
-    DEADLINE, LIST, assert_fails, committed_rows, numbers, put, until_all_voters_up,
+    DEADLINE, LIST, assert_fails, committed_rows, connect, numbers, put, until_all_voters_up,
 };
-use crate::simulated::{cut_off, heal, simulate, start, three_voters, three_voters_with};
+use crate::simulated::{
+    cut_off, heal, simulate, spawn_all, start, three_voters, three_voters_with,
+};
 
 #[test]
 fn a_table_opens_before_the_other_voters_have_started() {
@@ -134,6 +137,109 @@ fn a_quorum_halts_and_keeps_its_rows_beside_a_group_that_was_reformed_by_mistake
         until(DEADLINE, async || leader.tables().reform().await.is_ok()).await.unwrap();
         assert_eq!(committed_rows(&leader).await, [(1, 1), (2, 2)]);
         leader.tables().check_ready().unwrap();
+    });
+}
+
+#[test]
+fn a_reform_of_a_replica_that_is_cut_off_from_all_voters_halts_none_of_them() {
+    simulate(async |world| {
+        let voters = three_voters(&world).await;
+        let stray = start(&world, "d", LIST).await;
+        put(&stray, 1, 1).await;
+        cut_off(&world, &stray).await;
+        until(DEADLINE, async || stray.tables().reform().await.is_ok()).await.unwrap();
+        heal(&world).await;
+        sleep(DEADLINE).await;
+        until_all_voters_up(&voters).await;
+
+        stray.tables().set_voters(["d@h"]).await.unwrap();
+        sleep(DEADLINE).await;
+        assert!(voters[0].tables().voters().members.iter().all(|it| it.is_listed == it.votes));
+    });
+}
+
+/// Starts five voters with files. One is reformed by mistake, halts the others, and is killed. Returns the four that have halted:
+/// the first lacks the row 2, which the others have acknowledged.
+async fn with_halted_voters(world: &World) -> Vec<Node> {
+    let list = ["a@h", "b@h", "c@h", "d@h", "e@h"];
+    let config = TablesConfig::voters(list).stored_in("tables");
+    world.start(list, async move |it| it.tables(config.clone()).start().await).await.unwrap();
+    let mut nodes = world.nodes();
+    let stray = nodes.pop().unwrap();
+    for node in [&nodes[0], &stray] {
+        put(node, 1, 1).await;
+        cut_off(world, node).await;
+    }
+    until(DEADLINE, async || stray.tables().reform().await.is_ok()).await.unwrap();
+    put(&nodes[1], 2, 2).await;
+    // The first voter meets the stray node before it can catch up.
+    world.heal();
+    world.partition(&[&nodes[0]], &[&nodes[1], &nodes[2], &nodes[3]]);
+    for node in &nodes {
+        connect(node, &stray).await;
+        until(DEADLINE, async || is_superseded(node)).await.unwrap();
+    }
+    world.kill(&stray);
+    heal(world).await;
+    sleep(Duration::from_secs(10)).await;
+    nodes
+}
+
+fn is_superseded(node: &Node) -> bool {
+    matches!(node.tables().check_ready(), Err(TableError::Halted(HaltReason::Superseded)))
+}
+
+#[test]
+fn halted_voters_compare_their_logs_and_only_one_of_them_reforms() {
+    simulate(async |world| {
+        let nodes = with_halted_voters(&world).await;
+        assert_fails!(nodes[0].tables().reform().await, TableError::Reform(ReformError::Behind(_)));
+        let reform = |node: Node| async move { node.tables().reform().await.ok().map(|()| node) };
+        let outcomes = spawn_all(&world, nodes.into_iter().map(reform)).await;
+        let [node] = outcomes.into_iter().flatten().collect::<Vec<_>>().try_into().unwrap();
+        assert_eq!(committed_rows(&node).await, [(1, 1), (2, 2)]);
+    });
+}
+
+#[test]
+fn a_superseded_quorum_stays_halted_across_restarts_until_it_is_reformed() {
+    simulate(async |world| {
+        let nodes = with_halted_voters(&world).await;
+        nodes.iter().for_each(|node| world.power_off(node));
+        for node in &nodes {
+            world.restart(node).await.unwrap();
+        }
+        sleep(DEADLINE).await;
+        assert!(world.nodes().iter().all(is_superseded));
+        let is_reformed = async |node: &Node| node.tables().reform().await.is_ok();
+        for node in world.nodes() {
+            if is_reformed(&node).await {
+                node.shutdown().await;
+                let node = world.restart(&node).await.unwrap();
+                return assert_eq!(committed_rows(&node).await, [(1, 1), (2, 2)]);
+            }
+        }
+        panic!("no node can be reformed");
+    });
+}
+
+#[test]
+fn a_reform_does_not_reuse_the_versions_of_lost_writes() {
+    simulate(async |world| {
+        let [leader, follower, survivor] = three_voters(&world).await;
+        let version =
+            async |node| numbers(node).await.fetch_versioned(&1).await.unwrap().unwrap().version;
+        put(&survivor, 1, 0).await;
+        cut_off(&world, &survivor).await;
+        for value in 1..20 {
+            put(&leader, 1, value).await;
+        }
+        let lost = version(&leader).await;
+        world.kill(&leader);
+        world.kill(&follower);
+        until(DEADLINE, async || survivor.tables().reform().await.is_ok()).await.unwrap();
+        put(&survivor, 1, 20).await;
+        assert!(version(&survivor).await > lost);
     });
 }
 

@@ -1,5 +1,6 @@
 //! Changing the voters of a running cluster, and forgetting a node.
 
+use std::cell::Cell;
 use std::time::Duration;
 
 use starlings::caches::Confirm;
@@ -65,6 +66,45 @@ fn a_dead_voter_is_replaced_without_an_outage() {
     });
 }
 
+/// Method: a node that is not a voter writes all the time. The clock is virtual, so a slow machine lengthens no pause.
+#[test]
+fn writes_pause_only_for_an_election_while_all_voters_are_killed_and_replaced() {
+    simulate(async |world| {
+        let mut voters = three_voters_with(&world, on_disk(&LIST)).await;
+        let client = start(&world, "client", on_disk(&LIST)).await;
+        put(&client, 0, 0).await;
+        let (table, is_done) = (numbers(&client).await, Cell::new(false));
+        let replacements = async {
+            for (at, name) in ["d", "e", "f"].into_iter().enumerate() {
+                let gone = voters[at].clone();
+                world.kill(&gone);
+                voters[at] = start(&world, name, on_disk(&LIST)).await;
+                let (tables, list) = (voters[at].tables(), voters.each_ref().map(Node::name));
+                tables.ready().await.unwrap();
+                tables.set_voters(list).await.unwrap();
+                until(DEADLINE, async || client.forget_node(gone.name()).await.is_ok())
+                    .await
+                    .unwrap();
+            }
+            is_done.set(true);
+        };
+        let writes = async {
+            let mut count = 1;
+            while !is_done.get() {
+                let began = Instant::now();
+                table.put(&count, &0).await.unwrap();
+                assert!(began.elapsed() < SECOND, "a write took {:?}", began.elapsed());
+                count += 1;
+                sleep(SECOND / 100).await;
+            }
+            count
+        };
+        let ((), count) = tokio::join!(replacements, writes);
+        assert_eq!(voting(&voters[2]), ["d@h", "e@h", "f@h"]);
+        assert_eq!(committed_rows(&voters[2]).await.len() as u64, count);
+    });
+}
+
 #[test]
 fn a_dead_voter_in_memory_is_replaced() {
     for later_list in [LIST, NEW_LIST] {
@@ -120,6 +160,9 @@ fn a_new_list_takes_effect_through_restarts_after_a_call() {
         }
         e.tables().all_voters_ready().await.unwrap();
         until(DEADLINE, async || voting(&d) == list).await.unwrap();
+
+        // This node still has a list that the first call has replaced.
+        d.tables().set_voters(["a@h", "d@h", "e@h"]).await.unwrap();
     });
 }
 
@@ -132,6 +175,13 @@ fn one_voter_grows_to_three_and_writes_pause_only_for_the_handover() {
         for node in [&b, &start(&world, "c", on_disk(&LIST)).await] {
             node.tables().ready().await.unwrap();
         }
+        for node in world.nodes() {
+            assert_fails!(node.tables().set_voters(LIST).await,
+                TableError::BadList(why) if why.starts_with("a@h lists only itself"));
+        }
+        a.shutdown().await;
+        let a = start(&world, "a", on_disk(&["a@h"]).bootstrap(false)).await;
+        put(&b, 1, 1).await;
         b.tables().set_voters(LIST).await.unwrap();
         let table = numbers(&b).await;
         let writes = async {

@@ -25,6 +25,7 @@ fn examples() -> Vec<TableError> {
         NoQuorumCause::Electing,
         NoQuorumCause::CatchingUp,
         NoQuorumCause::NoGroup,
+        NoQuorumCause::DiskFull(node()),
     ];
     let halts =
         [HaltReason::Backup, HaltReason::Diverged, HaltReason::LaterBuild, HaltReason::Twin];

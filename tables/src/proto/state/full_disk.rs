@@ -8,7 +8,8 @@ use std::sync::Arc;
 use starlings_runtime::NodeId;
 
 use super::State;
-use crate::catalog::STATES;
+use crate::catalog::{LIVES, STATES};
+use crate::proto::roster::ROSTER;
 use crate::proto::rows::Rows;
 use crate::proto::wire::{COMMAND_OP, Command, Transaction};
 use crate::proto::{Content, View};
@@ -46,10 +47,12 @@ impl State {
 }
 
 /// The program's rows and saved states are measured in bytes. The other built-in rows are only counted, so that jobs can be
-/// run but not added, and actors can load their states. Locks end with their holders, and do not count.
+/// run but not added. Locks and the owners of states end with their holders, and do not count. Nor does the roster, because new
+/// voters are a way out of a full disk.
 fn adds_data(transaction: &Transaction<'_>, rows: &Rows) -> bool {
     let (mut bytes, mut count) = (0, 0);
-    for write in transaction.change.writes.iter().filter(|write| !write.is_owned) {
+    let writes = transaction.change.writes.iter();
+    for write in writes.filter(|it| !it.is_owned && ![LIVES, ROSTER].contains(&it.table)) {
         let values = [write.value, rows.get(write.table, write.key).map(|row| row.value())];
         let is_measured = write.table == STATES || !write.table.starts_with("starlings.");
         let size = |value: &[u8]| if is_measured { write.key.len() + value.len() } else { 1 };

@@ -9,7 +9,9 @@ use starlings_runtime::NodeInstance;
 use super::{Outbox, State};
 use crate::proto::membership::{is_behind, is_of};
 use crate::proto::raft_node::RaftNode;
-use crate::proto::wire::{Group, HELLO, Hello, HelloTail, Leadership, OP_MAX, Standing};
+use crate::proto::wire::{
+    Group, HELLO, Hello, HelloFlags, HelloTail, Leadership, OP_MAX, Standing,
+};
 use crate::proto::{Event, HEARTBEAT, HaltReason};
 
 impl State {
@@ -97,7 +99,11 @@ impl State {
             leadership: self.leadership(),
             is_guest: self.is_guest(),
             roster: None,
-            has_full_disk: self.has_full_disk,
+            flags: HelloFlags {
+                has_full_disk: self.has_full_disk,
+                is_superseded: self.is_superseded(),
+                may_bootstrap_alone: self.may_bootstrap && self.membership.lists_only_itself(),
+            },
         };
         if standing == self.last_hello.standing
             && tail == self.last_hello.tail
@@ -151,7 +157,7 @@ impl State {
             let hello =
                 Hello { serial, asks, list, standing, op_max: OP_MAX, opened: self.opened, marks };
             let tail = &self.last_hello.tail;
-            let message = (hello, tail, &self.membership.own_roster, tail.has_full_disk);
+            let message = (hello, tail, &self.membership.own_roster, tail.flags);
             outbox.push(Output::Send { to, bytes: Batch::of(HELLO, Need::Required, &message) });
         }
     }

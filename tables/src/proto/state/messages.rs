@@ -26,15 +26,8 @@ impl State {
         let is_read = match message.number {
             HELLO => message.read().map(|(hello, rest)| {
                 let (tail, rest) = postcard::take_from_bytes(rest).unwrap_or_default();
-                let ((roster, has_full_disk), _later) =
-                    postcard::take_from_bytes(rest).unwrap_or_default();
-                self.on_hello(
-                    now,
-                    from,
-                    &hello,
-                    HelloTail { roster, has_full_disk, ..tail },
-                    outbox,
-                );
+                let ((roster, flags), _later) = postcard::take_from_bytes(rest).unwrap_or_default();
+                self.on_hello(now, from, &hello, HelloTail { roster, flags, ..tail }, outbox);
             }),
             MEMBER => message.read().map(|((route, body), _)| {
                 self.on_member(now, from, route, body, outgoing);

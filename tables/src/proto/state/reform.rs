@@ -16,7 +16,7 @@ use crate::proto::membership::new_id;
 use crate::proto::replica::Replica;
 use crate::proto::store::Snapshot;
 use crate::proto::wire::Group;
-use crate::proto::{HaltReason, ReformError, SILENCE_MAX};
+use crate::proto::{ReformError, SILENCE_MAX};
 
 impl State {
     /// Claims the reform, and [reforms](Self::reform) the group once all connected survivors have acknowledged that. Returns
@@ -38,9 +38,9 @@ impl State {
         if let Some(node) = self.membership.later_claimant(self.id, self.round) {
             return Err(ReformError::Preempted(node.clone()));
         }
-        let members = &self.membership;
+        let claim = (self.id, self.round);
         let is_agreed = self.member_lost_at.is_none_or(|at| at + SILENCE_MAX <= now)
-            && members.present().all(|(id, _)| members.has_acknowledged(id, self.id, self.round));
+            && self.membership.node_with_tail(|tail| !tail.acknowledged.contains(&claim)).is_none();
         if is_agreed {
             self.reform(now, outbox)?;
         } else {
@@ -56,21 +56,23 @@ impl State {
     /// Any [`ReformError`]; nothing has changed.
     pub fn reform(&mut self, now: Duration, outbox: &mut Outbox) -> Result<(), ReformError> {
         self.check_reform(now)?;
+        let clock = self.clock(now);
         let raft = self.raft.as_mut().ok_or(ReformError::NoRows)?;
-        let old_group = raft.group;
+        let began = clock.max(raft.group.began.saturating_add(1));
+        // Replicas that were cut off from all voters must not be able to halt a healthy quorum.
+        let survivors = self.membership.survivors().map(|(_, standing, _)| standing.id);
+        let has_voter = survivors.chain([self.id]).any(|id| raft.replica.log.config().is_voter(id));
+        let random = self.random.next();
+        let salt = if has_voter { raft.group.successor_salt(random) } else { random };
+        let group = Group { began, salt, ..raft.group };
         // The only member keeps its id, by which it knows that the sessions of the old group have no node any more.
         let kept_id = Some(self.id).filter(|id| raft.replica.log.config().is_only(*id));
         let id = kept_id.unwrap_or_else(|| new_id(&self.me.node, &mut self.random));
-        let founded = raft.replica.found_group(id);
+        let founded = raft.replica.found_group(id, began);
         self.halt = founded.as_ref().err().copied();
         self.is_halt_reported = false;
         let snapshot = founded.map_err(|_| ReformError::NoRows)?;
         self.leave_group(now, outbox);
-        let group = Group {
-            family: old_group.family,
-            began: self.clock(now).max(old_group.began.saturating_add(1)),
-            salt: self.random.next(),
-        };
         self.enter(now, group, Replica::new(id, snapshot));
         self.step(now, outbox);
         Ok(())
@@ -87,7 +89,7 @@ impl State {
 
     fn check_reform(&self, now: Duration) -> Result<(), ReformError> {
         // Otherwise a `reform` by mistake would leave no way back to rows that are only in memory.
-        let is_superseded = self.halt == Some(HaltReason::Superseded);
+        let is_superseded = self.is_superseded();
         let raft = self.raft.as_ref().filter(|_| self.halt.is_none() || is_superseded);
         let raft = raft.ok_or(ReformError::NoRows)?;
         if let Some(node) =
@@ -104,8 +106,7 @@ impl State {
         // The only member leaves nobody behind. It gets a new epoch, which a restore from a backup needs.
         let is_only = raft.replica.log.config().is_only(self.id) && !is_superseded;
         // Two connected groups that both have a leader would grant the same locks.
-        let is_lost = (has_no_quorum || cannot_elect || is_superseded)
-            && !self.membership.is_other_group_led();
+        let is_lost = (has_no_quorum || cannot_elect) && !self.membership.is_other_group_led();
         if self.is_saving() || !(is_lost || is_only) {
             return Err(ReformError::NotLost);
         }

@@ -7,7 +7,7 @@ use starlings_replication::proto::Output;
 use super::{Outbox, State};
 use crate::proto::Event;
 use crate::proto::log::Outgoing;
-use crate::proto::persistence::{Identity, Incoming, Pause, Persistence, Save};
+use crate::proto::persistence::{Identity, Incoming, Pause, Persistence, SUPERSEDED_VOTE, Save};
 
 impl State {
     /// The [`Event::Save`] is on disk.
@@ -68,7 +68,7 @@ impl State {
 
     /// Holds back the messages that depend on an unsaved promise, and begins a save unless one is in progress.
     pub(super) fn save(&mut self, now: Duration, outgoing: &mut Outgoing, outbox: &mut Outbox) {
-        let must_pause = self.has_unsaved_promise();
+        let (must_pause, is_superseded) = (self.has_unsaved_promise(), self.is_superseded());
         let (Some(file), Some(raft), None) = (&mut self.file, &mut self.raft, &self.fallback)
         else {
             return;
@@ -76,7 +76,7 @@ impl State {
         if must_pause {
             file.pause(outgoing);
         }
-        if file.is_busy() || !raft.replica.needs_save(&self.sizes) {
+        if file.is_busy() || !(is_superseded || raft.replica.needs_save(&self.sizes)) {
             return;
         }
         file.begin(now);
@@ -86,8 +86,8 @@ impl State {
         let identity = Identity {
             id: self.id,
             group: raft.group,
-            term: log.term(),
-            vote: log.voted_for(),
+            term: log.term() + u64::from(is_superseded),
+            vote: if is_superseded { SUPERSEDED_VOTE } else { log.voted_for() },
             saves: file.saves + 1,
         };
         let kept = log.stable_index();

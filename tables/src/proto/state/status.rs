@@ -124,6 +124,10 @@ impl State {
         self.halt
     }
 
+    pub(super) fn is_superseded(&self) -> bool {
+        self.halt == Some(HaltReason::Superseded)
+    }
+
     /// Why it has no leader.
     #[must_use]
     pub fn cause(&self) -> NoQuorumCause {

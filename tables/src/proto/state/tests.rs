@@ -7,8 +7,8 @@ use starlings_runtime::{AnyPid, Incarnation};
 use super::*;
 use crate::proto::Save;
 use crate::proto::wire::{
-    Append, Appended, Body, Change, Echo, Entry, HELLO, Hello, MEMBER, OP_MAX, Position, Route,
-    Write,
+    Append, Appended, Body, Change, Echo, Entry, HELLO, Hello, HelloFlags, MEMBER, OP_MAX,
+    Position, Route, Write,
 };
 
 const GROUP: Group = Group { family: 1, began: 1, salt: 0 };
@@ -299,6 +299,9 @@ fn a_full_disk_refuses_only_writes_that_add_data() {
         assert!(is_refused(table, Some(b""), false) && !is_refused(table, None, false));
     }
     assert!(!is_refused("starlings.locks", Some(b"pid"), true));
+    for table in ["starlings.lives", "starlings.voters"] {
+        assert!(!is_refused(table, Some(b"new"), false));
+    }
 }
 
 #[test]
@@ -312,10 +315,24 @@ fn the_full_disks_of_other_voters_refuse_writes_only_if_no_quorum_has_room() {
             Standing { id: voter.voters[from].1, group: Some(GROUP), ..Standing::default() };
         let (list, opened, marks) = (voter.state.list().to_vec(), Mark::default(), Vec::new());
         let hello = Hello { serial, asks: false, list, standing, op_max: OP_MAX, opened, marks };
+        let flags = HelloFlags { has_full_disk: is_full, ..HelloFlags::default() };
         voter.receive(
             from,
-            &Batch::of(HELLO, Need::Required, &(hello, HelloTail::default(), None::<()>, is_full)),
+            &Batch::of(HELLO, Need::Required, &(hello, HelloTail::default(), None::<()>, flags)),
         );
         assert_eq!(voter.state.full_disk_for(&put, Content::Change).is_some(), is_refused);
+    }
+}
+
+/// Sequence: the group is restored, and the restored group is reformed. Release 0.1.3 would give both a random salt.
+#[test]
+fn a_member_halts_only_beside_a_later_group_of_its_lineage() {
+    let restored = Group { family: 2, began: 2, salt: GROUP.successor_salt(7) };
+    let reformed = Group { began: 3, salt: restored.successor_salt(8), ..restored };
+    let of_previous_release = Group { began: 3, salt: 9, ..GROUP };
+    for (group, halts) in [(restored, true), (reformed, true), (of_previous_release, false)] {
+        let mut voter = Restarted::new();
+        voter.announce(B, 2, Standing { id: 5, group: Some(group), ..Standing::default() });
+        assert_eq!(voter.state.is_superseded(), halts, "{group:?}");
     }
 }

@@ -10,9 +10,11 @@ use crate::proto::VotersError;
 use crate::proto::roster::{ROSTER, Roster};
 
 impl State {
-    /// A node that is alone on its list and has no file would found a second group at each restart, before it hears of a roster.
-    pub(crate) fn can_set_voters(&self) -> bool {
-        self.list().len() + usize::from(self.file.is_some()) > 1
+    /// A node that would found a second group if it restarted without its rows, before it could hear of a roster.
+    pub(crate) fn lone_founder(&self) -> Option<&NodeId> {
+        let is_lone = self.may_bootstrap && self.membership.lists_only_itself();
+        let peer = self.membership.node_with_tail(|tail| tail.flags.may_bootstrap_alone);
+        is_lone.then_some(&self.me.node).or(peer)
     }
 
     /// Returns the roster that makes the nodes of a sorted list the voters. It must be written only if the row is still `current`.
@@ -23,11 +25,13 @@ impl State {
         if let Some(node) = self.missing_from(list) {
             return Err(VotersError::NotConnected(node.clone()));
         }
-        if let Some(node) = self.membership.node_without_rosters() {
+        if let Some(node) = self.membership.node_with_tail(|tail| tail.roster.is_none()) {
             return Err(VotersError::NotUpgraded(node.clone()));
         }
-        // A change that has lost one of its nodes may be replaced, or nothing could end it.
-        let pending = current.resolve(self.list());
+        // A change that has lost one of its nodes may be replaced, or nothing could end it. The leader's list counts, because
+        // this node may still follow a roster that restarts with a new list have made obsolete.
+        let leader_list = self.leader().and_then(|id| self.membership.list_of(id));
+        let pending = current.resolve(leader_list.unwrap_or_else(|| self.list()));
         let is_under_way = !self.status().config.new_voters.is_empty()
             || (pending == current.voters
                 && !self.are_only_voters(pending)
@@ -79,8 +83,7 @@ impl State {
             .and_then(|raft| Some((raft.replica.store().rows().get(ROSTER, &[])?, raft.group)));
         let version = found.map(|(row, group)| (group, row.version()));
         if std::mem::replace(&mut self.roster_version, version) != version {
-            let roster = found.map(|(row, group)| Roster::read(Some(row), group));
-            self.membership.set_own_roster(roster.unwrap_or_default());
+            self.membership.set_own_roster(Roster::read(found.map(|(row, _)| row)));
         }
     }
 

@@ -348,10 +348,10 @@ impl Node {
         list: &[usize],
     ) -> Option<Result<(), proto::VotersError>> {
         let local = self.local(now);
-        let View { rows, index, group } = self.view.as_ref().filter(|_| !self.is_old)?;
+        let View { rows, index, .. } = self.view.as_ref().filter(|_| !self.is_old)?;
         let state = self.state.as_mut()?;
         let row = rows.get(ROSTER, &[]);
-        let roster = match state.plan_voters(&Roster::read(row, *group), &names(list)) {
+        let roster = match state.plan_voters(&Roster::read(row), &names(list)) {
             Ok(roster) => batch::encode(&roster),
             Err(refusal) => return Some(Err(refusal)),
         };

@@ -1,4 +1,6 @@
 //! All three voters are killed under load, one after another, and replaced under new names.
+//!
+//! `voters.rs` measures the pauses of the same sequence, on a virtual clock.
 
 use starlings_tests::teller::{Answer, Ask};
 
