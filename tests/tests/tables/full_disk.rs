@@ -45,6 +45,27 @@ fn volumes(test: &str) -> Option<PathBuf> {
     None
 }
 
+/// Starts a node that has no threads of its own, so that the clock can be paused.
+async fn start(network: &MemoryNetwork, name: &str, config: TablesConfig, peers: &[Node]) -> Node {
+    let builder = in_process::builder(network, name).without_own_threads();
+    let node = builder.tables(config).start().await.unwrap();
+    for peer in peers {
+        connect(&node, peer).await;
+    }
+    node
+}
+
+/// Starts a voter on each volume.
+async fn three_voters_in(folder: &Path) -> (MemoryNetwork, Vec<Node>) {
+    let (network, mut nodes) = (MemoryNetwork::default(), Vec::new());
+    for name in ["a", "b", "c"] {
+        let config = TablesConfig::voters(LIST).stored_in(folder.join(name).join("tables"));
+        nodes.push(start(&network, name, config, &nodes).await);
+    }
+    until_all_voters_up(&nodes).await;
+    (network, nodes)
+}
+
 async fn log(node: &Node) -> Table<u64, String> {
     until(DEADLINE, async || node.open_table::<u64, String>("log").await.is_ok()).await.unwrap();
     node.open_table("log").await.unwrap()
@@ -78,7 +99,7 @@ async fn until_rows_can_be_added(node: &Node) {
 
 /// Takes all free space of a volume.
 fn crowd(volume: &Path) {
-    std::fs::write(volume.join("other"), vec![1; 24 << 20]).unwrap_err();
+    std::fs::write(volume.join("other"), vec![1; 25 << 20]).unwrap_err();
 }
 
 // promise: table.full: On a full disk, writes that add data are refused, and reads, removals, backups and restarts work.
@@ -134,20 +155,17 @@ async fn a_disk_that_other_files_fill_still_allows_removals_and_then_a_backup() 
 }
 
 // promise: table.full
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn a_node_without_a_file_does_not_overfill_the_voters() {
     let Some(folder) = volumes("a_node_without_a_file_does_not_overfill_the_voters") else {
         return;
     };
-    let network = MemoryNetwork::default();
-    let stored =
-        |name: &str| TablesConfig::voters(LIST).stored_in(folder.join(name).join("tables"));
-    let [a, b, c] = in_process::three_voters(&network, stored).await;
-    let d = in_process::start(&network, "d", TablesConfig::voters(LIST), &[&a, &b, &c]).await;
+    let (network, nodes) = three_voters_in(&folder).await;
+    let d = start(&network, "d", TablesConfig::voters(LIST), &nodes).await;
     assert_fails!(Err::<(), _>(fill(&d, 0).await.1), TableError::NoQuorum(DiskFull(_)));
     until(DEADLINE, async || d.tables().drop_table("log").await.is_ok()).await.unwrap();
     until_rows_can_be_added(&d).await;
-    until_all_voters_up(&[a, b, c]).await;
+    until_all_voters_up(&nodes).await;
 }
 
 /// Sequence: other files leave no room for a reserve on two voters, and an actor on the third then grows its state.
@@ -157,17 +175,7 @@ async fn a_state_that_cannot_grow_names_the_full_disk_and_is_saved_once_there_is
     let Some(folder) = volumes(test) else { return };
     let others = ["a/other", "b/other"].map(|name| folder.join(name));
     others.iter().for_each(|path| std::fs::write(path, vec![1; 17 << 20]).unwrap());
-    let (network, mut nodes) = (MemoryNetwork::default(), Vec::new());
-    for name in ["a", "b", "c"] {
-        let config = TablesConfig::voters(LIST).stored_in(folder.join(name).join("tables"));
-        let builder = in_process::builder(&network, name).without_own_threads();
-        let node = builder.tables(config).start().await.unwrap();
-        for peer in &nodes {
-            connect(&node, peer).await;
-        }
-        nodes.push(node);
-    }
-    until_all_voters_up(&nodes).await;
+    let (_network, nodes) = three_voters_in(&folder).await;
     let (journal, _) = crate::journal::start(&nodes[2]).await;
     assert_fails!(journal.book(1).await.unwrap(), TableError::NoQuorum(DiskFull(_)));
 
@@ -185,7 +193,8 @@ async fn a_file_that_is_mounted_on_its_own_ignores_the_volume_of_its_folder() {
     let test = "a_file_that_is_mounted_on_its_own_ignores_the_volume_of_its_folder";
     let Some(folder) = volumes(test) else { return };
     let files = ["a/tables", "b/tables"].map(|name| folder.join(name));
-    files.iter().for_each(|file| std::fs::write(file, []).unwrap());
+    alone_in(&files[0]).await.unwrap().shutdown().await;
+    std::fs::write(&files[1], []).unwrap();
     assert!(Command::new("mount").arg("--bind").args(&files).status().unwrap().success());
     crowd(&folder.join("b"));
     until_rows_can_be_added(&alone_in(&files[1]).await.unwrap()).await;
