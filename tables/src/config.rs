@@ -48,8 +48,9 @@ impl TablesConfig {
     /// Give all nodes the same list. Nodes that are not on it hold replicas, but do not vote. A write needs a majority of the
     /// list to be connected.
     ///
-    /// Two nodes share tables only if their lists have a name in common, so replace all voters in several overlapping
-    /// steps. A new list takes effect once every node that it names, and a majority of the current voters, have it. While a
+    /// [`Tables::set_voters`](crate::Tables::set_voters) changes the voters of a running cluster, and overrides this list.
+    /// A new list also takes effect once every node that it names, and a majority of the current voters, have been restarted
+    /// with it. Two nodes share tables only if their lists have a name in common. While a
     /// new voter is too far behind to vote, the leader slows writers to half of the rate at which that voter catches up.
     /// The rows of two Raft groups that meet are never merged.
     ///
@@ -77,10 +78,22 @@ impl TablesConfig {
     /// values can remain in its free pages.
     ///
     /// The node fails to start with `Storage` if the file is damaged, in use, of a newer format, or belongs to another
-    /// node. Only a node without a list of voters accepts a file under another name. If the disk is full or the file was
+    /// node. Only a node without a list of voters accepts a file under another name. If the file cannot be written or was
     /// moved, the node stops participating and retries every second, and its writes fail with `Storage` or `Unknown`. A
     /// leader that saves over 1 s later than a quorum hands over to another voter. A node that has lost its file joins as a
     /// new member, and replaces the voter of the same name.
+    ///
+    /// The same happens if a page of the file changes on the disk while the node runs. The rows in memory are not affected,
+    /// and the next start refuses the file.
+    ///
+    /// On Linux, a second file with `.reserve` added to the name sets aside 8 to 64 MiB, and at most a third of the volume.
+    /// It has no contents, and need not be copied. There is no reserve if that name has another file or is on another volume, or
+    /// if the file system cannot reserve blocks, like ZFS. When the disk is full, the node frees the reserve, and refuses writes
+    /// that add data with `Storage`. Other nodes refuse them with `NoQuorum(DiskFull)` if every quorum has a full disk. Reads, removals,
+    /// locks, running jobs and backups continue. Removals then make the node compact its file whatever its size, and all
+    /// writes are accepted again once the reserve fits. If the writes that were under way, those of a quorum with larger
+    /// disks, or other programs use up the freed space, the file cannot be written until you make room. So
+    /// can checkpoints of many small, scattered rows, on a volume of only a few dozen MiB.
     ///
     /// If the last write before a power failure is corrupted on the disk, it can be mistaken for one that never completed.
     #[cfg(feature = "durable")]

@@ -14,7 +14,7 @@ use tokio::time::{Instant, timeout_at};
 
 use crate::effects::Reply;
 use crate::proto::wire::Outcome;
-use crate::proto::{Answer, HaltReason, NoQuorumCause, ReformError, WAIT_MAX};
+use crate::proto::{Answer, HaltReason, NoQuorumCause, ReformError, VotersError, WAIT_MAX};
 
 /// The error of an operation on tables. Nothing has changed, unless the error is `Unknown` or `Forgotten`.
 ///
@@ -130,7 +130,8 @@ pub enum TableError {
     /// The list of voters is invalid, or this node needs one to read the saved state of other nodes.
     #[error("invalid list of voters: {0}")]
     BadList(String),
-    /// The tables file cannot be opened or written. A failed save is retried every second.
+    /// The tables file cannot be opened or written. A failed save is retried every second. On a full disk, only
+    /// writes that add data fail.
     #[error("cannot use the tables file {}: {}", Escaped(&path.to_string_lossy()), Escaped(why))]
     Storage {
         /// The path of the file.
@@ -201,6 +202,9 @@ pub enum TableError {
     /// The settings of `starlings-runner` give this node's tables no place. The text says what to set.
     #[error("this node has no tables: {}", Escaped(.0))]
     NoTables(String),
+    /// [`set_voters`](crate::Tables::set_voters) was refused or interrupted.
+    #[error(transparent)]
+    Voters(#[from] VotersError),
 }
 
 /// Aborts a transaction without writing anything, as in `.ok_or(Abort("no payer"))?`. It wraps a message or an
@@ -215,7 +219,7 @@ impl<E: Into<Box<dyn Error + Send + Sync>>> From<Abort<E>> for TableError {
 }
 
 impl TableError {
-    /// Returns the name of the variant. For `Reform`, returns the name of the inner error's variant.
+    /// Returns the name of the variant. For `Reform` and `Voters`, returns the name of the inner error's variant.
     #[must_use]
     pub const fn kind(&self) -> &'static str {
         match self {
@@ -249,7 +253,7 @@ impl TableError {
             Self::PersistFailed => "PersistFailed",
             Self::CannotHoldReplies => "CannotHoldReplies",
             Self::NoReplica => "NoReplica",
-            Self::NotUpgraded(_) => "NotUpgraded",
+            Self::NotUpgraded(_) | Self::Voters(VotersError::NotUpgraded(_)) => "NotUpgraded",
             Self::Overflow(_) => "Overflow",
             Self::Backup { .. } => "Backup",
             Self::Database(_) => "Database",
@@ -257,6 +261,9 @@ impl TableError {
             Self::Unrecognized(_) => "Unrecognized",
             Self::WrongStore(_) => "WrongStore",
             Self::NoTables(_) => "NoTables",
+            Self::Voters(VotersError::NotConnected(_)) => "NotConnected",
+            Self::Voters(VotersError::InProgress) => "InProgress",
+            Self::Voters(VotersError::Interrupted(_)) => "Interrupted",
         }
     }
 

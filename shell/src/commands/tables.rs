@@ -204,6 +204,13 @@ pub(super) fn voters(session: &mut Session, words: Words<'_>) -> Outcome {
     Ok(json!({"leader": leader, "term": term, "version": version, "members": members}).into())
 }
 
+pub(super) async fn set_voters(session: &mut Session, words: Words<'_>) -> Outcome {
+    let voters = words.rest().split([',', ' ', '\t', '"']).filter(|name| !name.is_empty());
+    let target = session.target_node(&mut Words::new("")).await?;
+    session.node.tables().set_voters_on(&target, voters.map(str::to_owned).collect()).await?;
+    Ok(true.into())
+}
+
 pub(super) async fn reform(session: &mut Session, words: Words<'_>) -> Outcome {
     words.end()?;
     check_shared(session).await?;

@@ -1,5 +1,6 @@
 //! The machine of one node: which group it is in, and the order in which its parts take their steps.
 
+mod full_disk;
 mod guest;
 mod hellos;
 mod messages;
@@ -7,6 +8,7 @@ mod reform;
 mod saving;
 mod standalone;
 mod status;
+mod voter_change;
 
 use std::time::Duration;
 
@@ -22,7 +24,7 @@ use super::fragments::Fragments;
 use super::leader_changes::LeaderChanges;
 use super::log::{HardState, Outgoing};
 use super::membership::{Membership, is_of, new_id};
-use super::persistence::{Identity, Persistence, Saved};
+use super::persistence::{Identity, Persistence, SUPERSEDED_VOTE, Saved};
 use super::raft_node::RaftNode;
 use super::replica::Replica;
 use super::requests::Content;
@@ -67,6 +69,10 @@ pub struct State {
     guest: Option<Guest>,
     fragments: Fragments,
     membership: Membership,
+    /// The group and the version of the row from which the roster was read.
+    roster_version: Option<(Group, u64)>,
+    /// The voters as they were last logged.
+    reported_voters: Vec<MemberId>,
     /// When a related node last said its first hello.
     peer_met_at: Duration,
     /// When a member of its group last disconnected.
@@ -77,6 +83,7 @@ pub struct State {
     has_bootstrapped: bool,
     client: Client,
     file: Option<Persistence>,
+    has_full_disk: bool,
     opened: Mark,
     halt: Option<HaltReason>,
     is_halt_reported: bool,
@@ -116,6 +123,8 @@ impl State {
             fallback: None,
             guest: None,
             fragments: Fragments::default(),
+            roster_version: None,
+            reported_voters: Vec::new(),
             peer_met_at: now,
             member_lost_at: None,
             catch_up: CatchUp::new(now),
@@ -124,6 +133,7 @@ impl State {
             client: Client::new(list.is_empty(), random.fork()),
             membership: Membership::new(me.node.clone(), list),
             file: file.is_some().then(|| Persistence::new(saves)),
+            has_full_disk: false,
             opened: Mark { start: random.next(), saves },
             halt: None,
             is_halt_reported: false,
@@ -144,14 +154,22 @@ impl State {
         if let Some(Saved { identity: Identity { id, group, term, vote, .. }, snapshot, entries }) =
             file.flatten()
         {
-            let replica =
+            state.halt = (vote == SUPERSEDED_VOTE).then_some(HaltReason::Superseded);
+            let mut replica =
                 Replica::restore(HardState { id, term, voted_for: vote }, snapshot, entries);
             // A node that ran on its own and never wrote would lead itself beside the group of its list. One with a copy
             // stays: that may have an operation which this node had not saved.
-            let is_abandoned = replica.is_blank()
-                && replica.log.config().is_only(id)
-                && state.list().iter().any(|node| *node != state.me.node);
-            if !is_abandoned {
+            let is_only = replica.log.config().is_only(id);
+            if replica.is_blank() && is_only && state.list().iter().any(|it| *it != state.me.node) {
+                return state;
+            }
+            // Others know a member's name by its id, so a node that was renamed while it ran on its own takes a new id before
+            // they join. The salt sets its group apart from that of the original, in case its file is a copy.
+            let is_renamed = is_only && !state.list().is_empty() && !is_of(id, &state.me.node);
+            if is_renamed && let Ok(snapshot) = replica.found_group(state.id, 0) {
+                let group = Group { salt: state.id, ..group };
+                state.enter(now, group, Replica::new(state.id, snapshot));
+            } else {
                 state.enter(now, group, replica);
             }
         }
@@ -179,6 +197,12 @@ impl State {
     #[doc(hidden)]
     pub const fn limit_replicas(&mut self, count: usize) {
         self.membership.set_copies_max(count);
+    }
+
+    /// Makes this node ignore rosters and later groups, so that a simulation has members of release 0.1.3.
+    #[doc(hidden)]
+    pub fn act_as_previous_release(&mut self) {
+        self.membership.own_roster = None;
     }
 
     /// Requests an [`Event::Read`], and returns its ticket.
@@ -296,7 +320,7 @@ impl State {
             if !self.is_saving() {
                 self.choose_group(now, &mut outgoing, outbox);
             }
-            if let Some(raft) = &mut self.raft {
+            if let Some(raft) = self.raft.as_mut().filter(|_| self.halt.is_none()) {
                 raft.on_elapsed(now, &self.sizes, &mut outgoing);
             }
             while self.halt.is_none() && self.advance(now, &mut outgoing, outbox) {}
@@ -319,10 +343,20 @@ impl State {
         self.send(&mut outgoing, outbox);
     }
 
-    /// Leaves a group that was reformed or abandoned, and bootstraps one if it is this node's turn.
+    /// Leaves a group that was reformed or abandoned, halts in one that was superseded, and bootstraps one if it is this node's
+    /// turn.
     fn choose_group(&mut self, now: Duration, outgoing: &mut Outgoing, outbox: &mut Outbox) {
         let group = self.group();
         self.follow_reform(now, outbox);
+        let is_over = |raft: &mut RaftNode| {
+            !raft.replica.is_blank() && self.membership.is_superseded(raft.group)
+        };
+        if let Some(RaftNode { group, replica, .. }) = self.raft.take_if(is_over) {
+            // Without its role and its leader, the member tells the others where its log ends, which a reform compares.
+            self.enter(now, group, replica);
+            self.halt = Some(HaltReason::Superseded);
+            return self.save(now, outgoing, outbox);
+        }
         if self.fallback.is_none()
             && self.raft.as_ref().is_some_and(|raft| self.is_abandoned(now, raft))
         {
@@ -373,6 +407,7 @@ impl State {
                 return false;
             }
         }
+        self.read_roster();
         self.choose_role(now, outbox);
         self.observe(now, outbox);
         let leader = self.able_leader();
@@ -548,6 +583,12 @@ impl Machine for State {
             ))
         };
         Holding::new(0, rows, raft.replica.log.config().members().filter_map(lacks))
+    }
+
+    fn has_voter(&self, node: &NodeId) -> bool {
+        let (config, is_its) = (self.status().config, |id: &_| *id != self.id && is_of(*id, node));
+        // This node's own id may be of an earlier name.
+        self.halt.is_none() && config.voters.iter().chain(&config.new_voters).any(is_its)
     }
 
     fn needs(&self, peer: &NodeInstance) -> bool {

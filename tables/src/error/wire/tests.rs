@@ -25,6 +25,7 @@ fn examples() -> Vec<TableError> {
         NoQuorumCause::Electing,
         NoQuorumCause::CatchingUp,
         NoQuorumCause::NoGroup,
+        NoQuorumCause::DiskFull(node()),
     ];
     let halts =
         [HaltReason::Backup, HaltReason::Diverged, HaltReason::LaterBuild, HaltReason::Twin];
@@ -52,6 +53,11 @@ fn examples() -> Vec<TableError> {
         ReformError::NotLost.into(),
         ReformError::Behind(node()).into(),
         ReformError::Preempted(node()).into(),
+        VotersError::NotConnected(node()).into(),
+        VotersError::InProgress.into(),
+        VotersError::NotUpgraded(node()).into(),
+        VotersError::Interrupted(node()).into(),
+        HaltReason::Superseded.into(),
         TableError::Closed,
         TableError::PersistFailed,
         TableError::CannotHoldReplies,
