@@ -109,15 +109,13 @@ fn read_pipe(lines: &mpsc::Sender<Vec<u8>>) {
     loop {
         let mut line = Vec::new();
         let mut limited = (&mut stdin).take(LINE_BYTES_MAX);
-        let read = limited.read_until(b'\n', &mut line);
-        // Editors on Windows begin a script with a byte order mark.
-        if let Some(rest) = line.strip_prefix("\u{feff}".as_bytes()) {
-            line = rest.to_vec();
+        if !matches!(limited.read_until(b'\n', &mut line), Ok(1..)) {
+            return;
         }
-        match read {
-            Ok(0) | Err(_) => return,
-            Ok(_) if lines.blocking_send(line).is_err() => return,
-            Ok(_) => {}
+        // Editors on Windows begin a script with a byte order mark, and a line may end with only a carriage return.
+        let line = line.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&line).trim_ascii_end();
+        if line.split(|byte| *byte == b'\r').any(|it| lines.blocking_send(it.to_vec()).is_err()) {
+            return;
         }
     }
 }

@@ -36,6 +36,18 @@ fn one_command_runs_on_a_node_that_is_given_by_its_address() {
 }
 
 #[test]
+fn a_script_runs_with_any_line_ends() {
+    let (home, script) = (Home::new(), tempfile::NamedTempFile::new().unwrap());
+    for end in ["\n", "\r\n", "\r"] {
+        std::fs::write(&script, ["# A comment", "sleep 0", "sleep 0", ""].join(end)).unwrap();
+        let mut shell = home.starlings(&["shell", "--name", "me@h"]);
+        let output = shell.stdin(script.reopen().unwrap()).output().unwrap();
+        let text = String::from_utf8_lossy(&output.stdout);
+        assert_eq!(text.lines().filter(|it| *it == "true").count(), 2, "{end:?}: {text}");
+    }
+}
+
+#[test]
 fn errors_and_the_greeting_go_to_standard_error_except_in_json() {
     let home = Home::new();
     let shop = Running::start(home.shell("shop@h1", ""));

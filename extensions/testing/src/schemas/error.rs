@@ -21,7 +21,7 @@ pub enum SchemaError {
         "the lock file {path} is malformed at line {line}: {reason}; restore it from version control"
     )]
     Malformed { path: PathBuf, line: usize, reason: String },
-    /// The lock file has Windows line ends, usually because Git has converted it.
+    /// Never returned, since a lock file may have any line ends.
     #[error(
         "the lock file {path} has CRLF line ends: convert them to LF, and add `*.lock text eol=lf` to .gitattributes"
     )]

@@ -37,16 +37,14 @@ struct Numbered {
 pub(super) fn read(path: &Path) -> Result<Option<Vec<Part>>, SchemaError> {
     let path = path.to_owned();
     let text = match fs::read_to_string(&path) {
-        Ok(text) => text,
+        // Git and editors on Windows change the line ends, and may add a byte order mark.
+        Ok(text) => text.trim_start_matches('\u{feff}').replace("\r\n", "\n").replace('\r', "\n"),
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
         Err(source) => return Err(SchemaError::Io { path, source }),
     };
     let is_marker = |line: &str| CONFLICT_MARKERS.iter().any(|marker| line.starts_with(marker));
     if let Some(index) = text.lines().position(is_marker) {
         return Err(SchemaError::MergeConflict { path, line: index + 1 });
-    }
-    if text.contains("\r\n") {
-        return Err(SchemaError::CrLf { path });
     }
     let entries = parse(&text).and_then(validate);
     entries.map(Some).map_err(|Fault { line, reason }| SchemaError::Malformed {

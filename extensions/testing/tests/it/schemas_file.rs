@@ -78,6 +78,15 @@ fn a_file_without_the_outlines_of_stored_types_shows_no_change() {
 }
 
 #[test]
+fn other_line_ends_and_a_byte_order_mark_show_no_change() {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    for end in ["\r\n", "\r"] {
+        fs::write(&file, format!("\u{feff}{}", GOLDEN.replace('\n', end))).unwrap();
+        assert_eq!(schemas().compare(file.path()).unwrap(), []);
+    }
+}
+
+#[test]
 fn a_damaged_file_is_refused_with_its_cause() {
     let first_entry = GOLDEN.split("\n\n").nth(1).unwrap();
     let refused = |content: &str, cause: &str| {
@@ -86,7 +95,6 @@ fn a_damaged_file_is_refused_with_its_cause() {
     };
     refused("", "line 1: it must begin with the header");
     refused(&GOLDEN.replace("format 1", "format 2"), "line 1: it must begin with the header");
-    refused(&GOLDEN.replace('\n', "\r\n"), "CRLF line ends");
     refused(&GOLDEN.replacen("  key", "<<<<<<< HEAD\n  key", 1), "merge conflict at line 4");
     refused(&GOLDEN.replacen("  key", "oops\n  key", 1), "line 4: a line must have the form");
     refused(&GOLDEN.replacen("  key", "      key", 1), "line 4: the line is indented too far");
