@@ -284,6 +284,7 @@ fn redis_saves(redis: &RedisServer) -> Result<f64> {
         "save",
         "0",
         &"x".repeat(64),
+        "",
     ];
     redis_rate(redis, "ARGV[5] = tostring(n)", LUA_STATES, &arguments)
 }
@@ -297,7 +298,7 @@ fn redis_locks(redis: &RedisServer) -> Result<f64> {
             redis,
             prefix,
             LUA_LOCKS,
-            &[operation, run_id.trim(), "1", "claim", "holder", "key"],
+            &[operation, run_id.trim(), "1", "claim", "holder", "key", "", ""],
         )
     };
     let acquisitions = rate_of("acquire")?;

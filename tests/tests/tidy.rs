@@ -67,10 +67,24 @@ const LAYERS: &[(&str, &[&str])] = &[
     ),
     (
         "extensions/postgres",
-        &["starlings-discovery", "starlings-jobs", "starlings-runtime-core", "starlings-tables"],
+        &[
+            "starlings-discovery",
+            "starlings-jobs",
+            "starlings-runtime-core",
+            "starlings-tables",
+            "starlings-transport",
+        ],
     ),
     ("extensions/pubsub", &["starlings-core", "starlings-replication", "starlings-runtime-core"]),
-    ("extensions/redis", &["starlings-discovery", "starlings-runtime-core", "starlings-tables"]),
+    (
+        "extensions/redis",
+        &[
+            "starlings-discovery",
+            "starlings-runtime-core",
+            "starlings-tables",
+            "starlings-transport",
+        ],
+    ),
     (
         "extensions/runner",
         &[

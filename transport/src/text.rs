@@ -1,6 +1,8 @@
 //! Decodes the text of a file, whichever encoding it was saved in.
 
 use std::borrow::Cow;
+use std::path::Path;
+use std::{fs, io};
 
 /// The byte order mark of UTF-8.
 const UTF8: &[u8] = b"\xef\xbb\xbf";
@@ -27,6 +29,25 @@ fn utf16(bytes: &[u8], unit: impl Fn([u8; 2]) -> u16) -> Option<String> {
 #[must_use]
 pub fn trim(text: &[u8]) -> &[u8] {
     std::str::from_utf8(text).map_or_else(|_| text.trim_ascii(), |text| text.trim().as_bytes())
+}
+
+/// Reads a text file, such as a PEM file, in any encoding and with any line ends, and trims each line.
+///
+/// # Errors
+/// If the file cannot be read.
+pub fn read(path: impl AsRef<Path>) -> io::Result<Vec<u8>> {
+    let bytes = fs::read(path)?;
+    let text = decode(&bytes);
+    let lines = text.split(|byte| matches!(byte, b'\n' | b'\r'));
+    Ok(lines.map(trim).collect::<Vec<_>>().join(&b'\n'))
+}
+
+/// Removes the byte order mark, white space and quotes that a setting keeps if it comes from a file of variables.
+#[must_use]
+pub fn unquote(text: &str) -> &str {
+    let text = text.trim_start_matches('\u{feff}').trim();
+    let inner = ['"', '\''].iter().find_map(|it| text.strip_prefix(*it)?.strip_suffix(*it));
+    inner.map_or(text, str::trim)
 }
 
 #[cfg(test)]

@@ -9,14 +9,16 @@ use std::time::Duration;
 
 use starlings_runtime::BoxFuture;
 use starlings_tables::store::DatabaseError;
+use tokio::net::lookup_host;
 use tokio::time::{Instant, timeout};
+use tokio_postgres::config::Host;
 use tokio_postgres::error::{DbError, Severity, SqlState};
 use tokio_postgres::types::{FromSql, Type};
-use tokio_postgres::{Client, Error, Row};
+use tokio_postgres::{Client, Config, Error, Row};
 
 use crate::parameters::Parameters;
-use crate::schema;
 use crate::settings::Settings;
+use crate::{schema, tls};
 
 /// How long an operation waits for a connection, and how long for its answer.
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(5);
@@ -29,6 +31,11 @@ const REFRESH_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Begins each statement that has the time limit `TIMEOUT`, and tells it from those of the program.
 const MARK: &str = "/* starlings */ ";
+
+/// An expression that is true, and makes its transaction wait for the disk, whatever the server's default is. It leaves no
+/// state in the session, so it works through a pooler. As a subquery in a `where`, it is evaluated even if there is no row.
+pub(crate) const DURABLY: &str = "case current_setting('synchronous_commit') \
+    when 'off' then set_config('synchronous_commit', 'on', true) = 'on' else true end";
 
 /// Ends the backends of the marked statements that their clients have given up, or are about to.
 ///
@@ -63,25 +70,38 @@ pub(crate) enum Failure {
 impl Connection {
     /// Tries each host, beginning with the one that has worked last.
     pub(crate) async fn open(settings: &Settings) -> Result<Self, DatabaseError> {
-        let (hosts, first) = (&settings.hosts, settings.working_host.load(Ordering::Relaxed));
-        let tls = settings.tls().map_err(DatabaseError::Misconfigured)?;
+        let (hosts, first) = (&settings.hosts, settings.failed_count.load(Ordering::Relaxed));
+        let (_, tls) = tls::connector(&settings.info).map_err(DatabaseError::Misconfigured)?;
+        let password = settings.password().map_err(DatabaseError::Misconfigured)?;
         let mut causes = Vec::new();
         let mut is_of_settings = false;
-        for (index, host) in hosts.iter().enumerate().cycle().skip(first).take(hosts.len()) {
-            causes.push(match timeout(settings.connect_timeout, host.connect(tls.clone())).await {
-                Ok(Ok((client, driver))) => {
-                    settings.working_host.store(index, Ordering::Relaxed);
-                    return Ok(Self { client, driver: Box::pin(driver), clock: None });
+        let rotated = hosts.iter().cycle().skip(first % hosts.len()).take(hosts.len());
+        for (turn, host) in (first..).zip(rotated) {
+            let attempts = async {
+                let addresses = addresses_of(host, turn / hosts.len()).await;
+                for mut config in addresses.map_err(|error| causes.push(error.to_string())).ok()? {
+                    if let Some(password) = &password {
+                        config.password(password);
+                    }
+                    match config.connect(tls.clone()).await {
+                        Ok((client, driver)) => return Some((client, Box::pin(driver))),
+                        Err(error) => {
+                            is_of_settings |= needs_other_settings(&error);
+                            causes.push(describe(&error));
+                        }
+                    }
                 }
-                Ok(Err(error)) => {
-                    is_of_settings |= needs_other_settings(&error);
-                    describe(&error)
-                }
-                Err(_) => format!("no answer within {:?}", settings.connect_timeout),
-            });
+                None
+            };
+            match timeout(settings.connect_timeout, attempts).await {
+                Ok(Some((client, driver))) => return Ok(Self { client, driver, clock: None }),
+                Ok(None) => {}
+                Err(_) => causes.push(format!("no answer within {:?}", settings.connect_timeout)),
+            }
             // The caller may give up before the next host has answered.
-            settings.working_host.store((index + 1) % hosts.len(), Ordering::Relaxed);
+            settings.failed_count.fetch_max(turn + 1, Ordering::Relaxed);
         }
+        causes.dedup();
         let why = format!("cannot connect to {}: {}", settings.name, causes.join("; "));
         Err(if is_of_settings {
             DatabaseError::Misconfigured(why)
@@ -91,13 +111,14 @@ impl Connection {
     }
 
     /// Checks the schema and reads the server's clock, unless that was done recently.
-    pub(crate) async fn refresh(&mut self) -> Result<(), DatabaseError> {
+    pub(crate) async fn refresh(&mut self, settings: &Settings) -> Result<(), DatabaseError> {
         if self.clock.is_none_or(|clock| clock.read_at.elapsed() >= REFRESH_INTERVAL) {
             let meta = match self.query(schema::READ_META, &[]).await.map_err(DatabaseError::from) {
                 Err(DatabaseError::Unanswered(why)) => return Err(DatabaseError::Unavailable(why)),
-                rows => only(rows?)?,
+                rows => schema::meta_in(rows?)?,
             };
             schema::check_row(&meta)?;
+            schema::check_identity(&meta, settings)?;
             self.clock = Some(Clock { micros: get(&meta, "clock")?, read_at: Instant::now() });
         }
         Ok(())
@@ -152,6 +173,20 @@ impl Connection {
     }
 }
 
+/// Returns a `Config` for each address of a host, because the driver would report only the error of the last address.
+///
+/// Each round begins with another address. Otherwise every round would time out on a first address that does not answer.
+async fn addresses_of(host: &Config, round: usize) -> std::io::Result<Vec<Config>> {
+    let ([Host::Tcp(name)], []) = (host.get_hosts(), host.get_hostaddrs()) else {
+        return Ok(vec![host.clone()]);
+    };
+    let addresses = lookup_host((name.as_str(), 0)).await?;
+    let mut all: Vec<_> = addresses.map(|it| host.clone().hostaddr(it.ip()).clone()).collect();
+    let first = round.checked_rem(all.len()).unwrap_or(0);
+    all.rotate_left(first);
+    Ok(all)
+}
+
 async fn drive<T>(
     driver: &mut BoxFuture<'static, Result<(), Error>>,
     operation: impl Future<Output = Result<T, Error>>,
@@ -196,13 +231,14 @@ fn describe(error: &Error) -> String {
 
 /// The driver does not expose the kinds of its own errors, and PgBouncer gives all of its errors one code.
 fn needs_other_settings(error: &Error) -> bool {
-    const SIGNS: [&str; 6] = [
+    const SIGNS: [&str; 7] = [
         "authentication",
         "no such",
         "invalid configuration",
         "certificate",
         "does not support TLS",
         "password missing",
+        "unsupported startup parameter",
     ];
     let text = format!("{error}: {}", describe(error));
     error.as_db_error().is_some_and(|error| ["28", "3D", "42"].contains(&class(error)))

@@ -23,13 +23,16 @@ use starlings_jobs::store::{
     Step, Stepped, StoredJob, Takeover, Target, WorkerId,
 };
 use starlings_jobs::{Cancel, Job, JobError, JobId, NewJob};
+use starlings_runtime::service::backoff_delay;
 use starlings_tables::store::DatabaseError;
 use starlings_tables::{TableError, Tx};
+use tokio::time::{Instant, sleep};
 use tokio_postgres::Row;
 use tokio_postgres::types::Type;
 
-use crate::connection::{Failure, get, only};
+use crate::connection::{DURABLY, Failure, TIMEOUT, get, only};
 use crate::parameters::Parameters;
+use crate::pool::{RETRY_PAUSE_MAX, RETRY_PAUSE_MIN};
 use crate::store::{JobChange, unsigned};
 use crate::{Postgres, Sql};
 use rows::{OPTIONS_COLUMNS, STATUS_COLUMNS, attempt_in, id_in, json_of, options_in, status_in};
@@ -166,6 +169,21 @@ impl Postgres {
     }
 }
 
+/// Repeats a request of the program while the database is unavailable, as the node repeats a save. Dispatchers have their own loop.
+async fn insist<T, F: Future<Output = Result<T, TableError>>>(
+    request: impl Fn() -> F,
+) -> Result<T, TableError> {
+    let (began, mut attempts) = (Instant::now(), 0);
+    loop {
+        match request().await {
+            Err(TableError::NoQuorum(_)) if began.elapsed() < TIMEOUT => {}
+            outcome => return outcome,
+        }
+        sleep(backoff_delay(RETRY_PAUSE_MIN, attempts, RETRY_PAUSE_MAX)).await;
+        attempts += 1;
+    }
+}
+
 fn error_of_write(failure: Failure) -> TableError {
     if failure.has_code(REPLACED) {
         TableError::Replaced
@@ -204,14 +222,15 @@ impl QueueStore for Queue {
     fn change<'a>(&'a self, change: &'a Change) -> Answer<'a, Changed> {
         Box::pin(async move {
             let json = json_of(&self.name, change);
-            let text = "select starlings.change_queue_before($1, $2) as result";
-            let rows = self
-                .postgres
-                .0
-                .pool
-                .change(text, &[(&json, Type::TEXT)], self.locked_key(change))
-                .await
-                .map_err(error_of_write)?;
+            let text = format!("select starlings.change_queue_before($1, $2) as result, {DURABLY}");
+            let (pool, parameters): (_, &Parameters<'_>) =
+                (&self.postgres.0.pool, &[(&json, Type::TEXT)]);
+            let send = || async {
+                pool.change(&text, parameters, self.locked_key(change))
+                    .await
+                    .map_err(error_of_write)
+            };
+            let rows = insist(send).await?;
             Ok(match get(&only(rows)?, "result")? {
                 "done" => Changed::Done,
                 other => other.parse().map_or(Changed::Nothing, Changed::Added),
@@ -229,15 +248,11 @@ impl QueueStore for Queue {
 
     fn job(&self, id: JobId) -> Answer<'_, Option<Status>> {
         Box::pin(async move {
-            let rows = self
-                .postgres
-                .read(
-                    &format!(
-                        "select {STATUS_COLUMNS} from starlings.jobs where id = $1 and queue = $2"
-                    ),
-                    &[(&id.to_bytes().as_slice(), Type::BYTEA), (&self.name, Type::TEXT)],
-                )
-                .await?;
+            let text =
+                format!("select {STATUS_COLUMNS} from starlings.jobs where id = $1 and queue = $2");
+            let id = id.to_bytes().to_vec();
+            let parameters: &Parameters<'_> = &[(&id, Type::BYTEA), (&self.name, Type::TEXT)];
+            let rows = insist(|| self.postgres.read(&text, parameters)).await?;
             rows.first().map(status_in).transpose()
         })
     }
@@ -253,7 +268,7 @@ impl QueueStore for Queue {
     }
 
     fn jobs<'a>(&'a self, selection: &'a Selection) -> Answer<'a, Vec<StoredJob>> {
-        Box::pin(self.list(selection))
+        Box::pin(insist(|| self.list(selection)))
     }
 
     fn head(&self) -> Answer<'_, Option<Head>> {
@@ -290,7 +305,9 @@ impl QueueStore for Queue {
             let taken = self
                 .postgres
                 .write(
-                    "select count(*) from starlings.take_queue_over($1, $2, $3)",
+                    &format!(
+                        "select count(*), {DURABLY} from starlings.take_queue_over($1, $2, $3)"
+                    ),
                     &[
                         (&self.name, Type::TEXT),
                         (&before.as_ref().map(Head::encode), Type::BYTEA),
@@ -364,7 +381,7 @@ impl QueueStore for Queue {
                 (&job.to_bytes().to_vec(), Type::BYTEA),
                 (&numbers, Type::INT8_ARRAY),
             ];
-            let text = format!("{RESUME} returning {OPTIONS_COLUMNS}");
+            let text = format!("{RESUME} returning {OPTIONS_COLUMNS}, {DURABLY}");
             self.postgres.write(&text, parameters).await?.first().map(options_in).transpose()
         })
     }

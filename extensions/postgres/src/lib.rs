@@ -18,6 +18,7 @@
 //! The manual's page "Postgres and Redis" is the guide. The feature `jobs`, which is on by default, adds the job store.
 
 mod connection;
+mod conninfo;
 mod discovery;
 #[cfg(feature = "jobs")]
 mod jobs;
@@ -36,6 +37,7 @@ use std::sync::Arc;
 use starlings_tables::store::DatabaseError;
 use starlings_tables::{Lock, TableError};
 
+use conninfo::Conninfo;
 pub use discovery::PostgresDiscovery;
 use pool::Pool;
 use settings::Settings;
@@ -52,6 +54,12 @@ use settings::Settings;
 /// down; the report `store_gauges` shows the dead rows and the age of the oldest transaction.
 ///
 /// # Failures
+///
+/// Saves and changes of jobs wait for the disk even if the server's `synchronous_commit` is `off`. The program's own
+/// transactions keep their setting, and `fsync` must be on.
+///
+/// If the schema is lost and created anew, a value that has used the earlier one fails with `Misconfigured`, so that actors do not
+/// restart from nothing. It works again once the data is restored. To begin without the data, restart the program.
 ///
 /// An asynchronous failover can lose the latest saves and jobs, and give two attempts of a job the same number. Locks
 /// stay exclusive and their tokens keep rising, provided that the old primary has stopped. While a synchronous standby
@@ -108,7 +116,8 @@ impl Postgres {
     /// The SQLSTATE with which the statement of [`holds`](Self::holds) fails.
     pub const LOCK_LOST: &str = "SL001";
 
-    /// Parses a URL such as `postgres://user:password@host:5432/database?sslmode=verify-full`. It does not connect yet.
+    /// Parses a URL such as `postgres://user:password@host:5432/database?sslmode=verify-full`, or pairs such as
+    /// `host=db user=shop`, as `psql` does. It does not connect yet.
     ///
     /// With several hosts, separated by commas, the first one that accepts writes is used. `sslmode`, `sslrootcert`, `sslcert` and
     /// `sslkey` are those of `psql`, with stricter rules for certificates, and `pool_size` changes the number of connections from 8.
@@ -119,17 +128,23 @@ impl Postgres {
     /// | `sslmode=verify-ca`, `verify-full` | checks the certificate, or also the name, against `sslrootcert` or the system's roots |
     /// | `sslcert`, `sslkey` | the PEM files of a client certificate |
     /// | `connect_timeout` | applies to each host, and is at most 5 s |
+    /// | `password_file` | a file with only the password, which is read for each new connection, so the password can rotate |
+    /// | `host`, `port`, `user`, `dbname` | replace that part of the URL |
     ///
     /// Certificates must be of X.509 version 3, with a `subjectAltName`. `prefer` does not try again without TLS if the
     /// server refuses an encrypted connection. One connection beyond `pool_size` renews the node's locks.
     ///
-    /// The other parameters of `tokio-postgres` work too, except that `load_balance_hosts` has no effect: the addresses
-    /// of a host are always tried in a random order. The `PG*` environment variables and `.pgpass` are not read.
+    /// An operation waits for any free connection, so a server that refuses further ones only slows the node down. Connections
+    /// that have not been needed for 10 s are closed, except for one.
+    ///
+    /// The other parameters of `tokio-postgres` work too. Those that have no effect, such as `load_balance_hosts` and
+    /// `gssencmode`, are named in a warning. The `PG*` environment variables and `.pgpass` are not read.
     ///
     /// # Errors
     /// `Misconfigured` if the URL is malformed, or a certificate cannot be read. The error never contains the password.
     pub fn new(url: &str) -> Result<Self, DatabaseError> {
-        let settings = Arc::new(Settings::parse(url).map_err(DatabaseError::Misconfigured)?);
+        let invalid = |why| DatabaseError::Misconfigured(format!("invalid PostgreSQL URL: {why}"));
+        let settings = Arc::new(Conninfo::parse(url).and_then(Settings::new).map_err(invalid)?);
         let lease_pool = Pool::new(&settings, 1, None);
         Ok(Self(Arc::new(Inner {
             pool: Pool::new(&settings, settings.pool_size, Some(&lease_pool)),
@@ -138,7 +153,17 @@ impl Postgres {
         })))
     }
 
+    /// Sets the password for new connections of this value and its clones, in place of the URL's and of `password_file`.
+    ///
+    /// Call it whenever the password rotates, or before a token such as that of AWS IAM expires. Open connections stay in use.
+    #[doc(alias("rotate", "IAM", "credentials"))]
+    pub fn set_password(&self, password: impl Into<String>) {
+        *self.0.settings.password.lock() = Some(password.into().into_bytes());
+    }
+
     /// Creates or upgrades the schema `starlings`, in one transaction. Every node may call this at each start, even at the same time.
+    ///
+    /// It also makes a copy of the schema without its data usable, as a new and empty store.
     ///
     /// # Errors
     /// `Misconfigured` for a wrong password, missing rights or a schema that is too new, and `Unavailable` or `Unanswered` if the
@@ -148,11 +173,10 @@ impl Postgres {
         schema::migrate(&self.0.settings).await
     }
 
-    /// Whether the database lacks the schema `starlings`.
+    /// Whether the database lacks the schema `starlings`, or has only an empty copy of it.
     #[doc(hidden)]
     pub async fn is_new(&self) -> Result<bool, DatabaseError> {
-        let mut connection = connection::Connection::open(&self.0.settings).await?;
-        Ok(connection.query(schema::FIND_META, &[]).await?.is_empty())
+        schema::is_new(&self.0.settings).await
     }
 
     /// Returns a discovery strategy for `discover_by`, through which the nodes that give the same `cluster` name find each other.

@@ -2,9 +2,8 @@
 //!
 //! Each statement runs in a task of its own, so a caller that stops polling holds no connection. A connection is used again only
 //! after a complete answer, so no statement queues behind one that hangs.
-//!
-//! Invariant: a new connection first ends the statements that have timed out, so their backends cannot pile up in the server.
 
+mod connections;
 mod lines;
 
 use std::sync::Arc;
@@ -21,14 +20,15 @@ use tokio_postgres::types::Type;
 use crate::connection::{Connection, Failure, TIMEOUT, TOO_LATE};
 use crate::parameters::{Encoded, Parameters};
 use crate::settings::Settings;
+use connections::{Connections, Pooled};
 use lines::{Line, Lines};
 
 /// How long after it was sent the server still applies a statement that has a deadline.
 const DEADLINE: Duration = Duration::from_secs(4);
 
-/// The delay before a statement that has met a conflict is repeated. It doubles up to the maximum.
-const RETRY_PAUSE_MIN: Duration = Duration::from_millis(2);
-const RETRY_PAUSE_MAX: Duration = Duration::from_millis(500);
+/// The delay before a login, or a statement that was refused, is repeated. It doubles up to the maximum.
+pub(crate) const RETRY_PAUSE_MIN: Duration = Duration::from_millis(2);
+pub(crate) const RETRY_PAUSE_MAX: Duration = Duration::from_millis(500);
 
 pub(crate) struct Pool(Arc<Shared>);
 
@@ -43,7 +43,7 @@ struct Shared {
     /// One cleanup at a time, so that a renewal of the lease never waits for more.
     cleanup_permit: Semaphore,
     lines: Lines,
-    idle: Mutex<Vec<Connection>>,
+    connections: Arc<Connections>,
     answered_at: Mutex<Instant>,
     /// Another pool that ends this one's abandoned statements, which may hold all the connections that the server allows.
     cleaner: Option<Arc<Self>>,
@@ -70,7 +70,7 @@ type Outcome = Result<Vec<Row>, Failure>;
 
 /// The permission to send a statement, and its connection.
 struct Slot<'a> {
-    connection: Connection,
+    pooled: Pooled,
     permits: Vec<SemaphorePermit<'a>>,
 }
 
@@ -85,10 +85,16 @@ impl Pool {
             change_permits: Semaphore::new(fewer_than(fewer_than(size))),
             cleanup_permit: Semaphore::new(1),
             lines: Lines::default(),
-            idle: Mutex::default(),
+            connections: Arc::default(),
             answered_at: Mutex::new(Instant::now()),
             cleaner: cleaner.map(|pool| Arc::clone(&pool.0)),
         }))
+    }
+
+    /// Closes the connections that have not been needed for a while. Returns whether any connection is still open.
+    pub(crate) fn shrink(&self) -> bool {
+        self.0.connections.close_unused();
+        self.0.connections.has_any()
     }
 
     /// Runs one statement, as a transaction of its own.
@@ -145,15 +151,15 @@ impl Shared {
                 () = caller.closed() => return,
                 slot = self.admit(statement.kind, &line_entry.line, &mut turn, began, attempts) => slot,
             };
-            let Slot { mut connection, permits } = match slot {
+            let Slot { mut pooled, permits } = match slot {
                 Ok(slot) => slot,
                 Err(failure) => return drop(caller.send(Err(failure))),
             };
             let sent_at = Instant::now();
-            let outcome = statement.run_on(&mut connection).await;
+            let outcome = statement.run_on(&mut pooled.connection).await;
             if outcome.as_ref().is_err_and(Failure::suggests_failover) {
-                self.idle.lock().clear();
-                drop((connection, permits));
+                self.connections.close_idle();
+                drop((pooled, permits));
                 let has_timed_out = sent_at.elapsed() >= TIMEOUT;
                 if statement.kind != Kind::Plain && matches!(outcome, Err(Failure::Other(_))) {
                     sleep_until(sent_at + DEADLINE).await;
@@ -165,7 +171,7 @@ impl Shared {
                 }
                 return;
             }
-            self.idle.lock().push(connection);
+            self.connections.put(pooled);
             drop(permits);
             *self.answered_at.lock() = Instant::now();
             let conflict = outcome.as_ref().err().and_then(Failure::conflict);
@@ -186,7 +192,7 @@ impl Shared {
         attempts: u32,
     ) -> Result<Slot<'_>, Failure> {
         if turn.is_none() {
-            *turn = Some(self.permit(&line.turn).await?);
+            *turn = self.patiently(line.turn.acquire()).await?.ok();
         }
         if let Some(conflict) = line.lasting_conflict(began, TIMEOUT) {
             return Err(Failure::Refused(conflict));
@@ -198,17 +204,17 @@ impl Shared {
         if attempts == 0 && !line.has_conflict() {
             *turn = None;
         }
-        Ok(Slot { connection: self.connection().await?, permits })
+        Ok(Slot { pooled: self.connection(began).await?, permits })
     }
 
     /// Does not leave this to the next new connection, which the server may have no room for.
     async fn end_abandoned_statements(&self) {
         if let Ok(_permit) = self.cleanup_permit.try_acquire()
             && let Ok(_permits) = self.permits_for(Kind::Plain).await
-            && let Ok(mut connection) = self.connection().await
-            && connection.end_abandoned_statements().await.is_ok()
+            && let Ok(mut pooled) = self.connection(Instant::now()).await
+            && pooled.connection.end_abandoned_statements().await.is_ok()
         {
-            self.idle.lock().push(connection);
+            self.connections.put(pooled);
         }
     }
 
@@ -221,34 +227,29 @@ impl Shared {
         };
         let mut permits = Vec::new();
         for limit in limits {
-            permits.push(self.permit(limit).await?);
+            permits.extend(self.patiently(limit.acquire()).await?);
         }
         Ok(permits)
     }
 
-    async fn connection(&self) -> Result<Connection, DatabaseError> {
-        if let Some(mut connection) = self.take_idle() {
-            if connection.is_open() && connection.refresh().await.is_ok() {
-                return Ok(connection);
-            }
-            self.idle.lock().clear();
+    async fn connection(&self, began: Instant) -> Result<Pooled, DatabaseError> {
+        let take = || self.patiently(self.connections.take(&self.settings, began));
+        let mut pooled = take().await??;
+        if pooled.connection.is_open() && pooled.connection.refresh(&self.settings).await.is_ok() {
+            return Ok(pooled);
         }
-        let mut connection = Connection::open(&self.settings).await?;
-        connection.end_abandoned_statements().await?;
-        connection.refresh().await?;
-        Ok(connection)
+        drop(pooled);
+        self.connections.close_idle();
+        take().await?
     }
 
     /// Waits for as long as the server answers other statements.
-    async fn permit<'a>(
-        &self,
-        permits: &'a Semaphore,
-    ) -> Result<SemaphorePermit<'a>, DatabaseError> {
-        let mut permit = std::pin::pin!(permits.acquire());
+    async fn patiently<T>(&self, wait: impl Future<Output = T>) -> Result<T, DatabaseError> {
+        let mut wait = std::pin::pin!(wait);
         let mut since = Instant::now();
         loop {
-            if let Ok(Ok(permit)) = timeout_at(since + TIMEOUT, &mut permit).await {
-                return Ok(permit);
+            if let Ok(value) = timeout_at(since + TIMEOUT, &mut wait).await {
+                return Ok(value);
             }
             let answered_at = *self.answered_at.lock();
             if answered_at <= std::mem::replace(&mut since, answered_at) {
@@ -258,10 +259,6 @@ impl Shared {
                 )));
             }
         }
-    }
-
-    fn take_idle(&self) -> Option<Connection> {
-        self.idle.lock().pop()
     }
 }
 

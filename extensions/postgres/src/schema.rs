@@ -6,7 +6,7 @@ use starlings_tables::store::DatabaseError;
 use tokio::time::{Instant, sleep, timeout};
 use tokio_postgres::Row;
 
-use crate::connection::{Connection, Failure, TIMEOUT, get, only};
+use crate::connection::{Connection, DURABLY, Failure, TIMEOUT, get, only};
 use crate::settings::Settings;
 
 /// Each script sets `starlings.meta.version` to its own number, from 1.
@@ -22,7 +22,7 @@ pub(crate) const MIGRATIONS: &[&str] = &[
 const VERSION_MIN: usize = 4;
 
 pub(crate) const READ_META: &str =
-    "select version, oldest_client, starlings.micros() as clock from starlings.meta";
+    "select store_id, version, oldest_client, starlings.micros() as clock from starlings.meta";
 
 /// The number is the ASCII text "starling". Unlike the lock of a session, that of a transaction works through a pooler.
 const LOCK_SCHEMA: &str = "select pg_advisory_xact_lock(8319381555733163623)";
@@ -40,8 +40,20 @@ const RETRY_PAUSE: Duration = Duration::from_millis(800);
 /// How long after it was called `migrate` still begins another attempt.
 const RETRY_TIME: Duration = Duration::from_secs(20);
 
-pub(crate) const FIND_META: &str =
+const FIND_META: &str =
     "select from pg_catalog.pg_tables where schemaname = 'starlings' and tablename = 'meta'";
+
+/// Gives a copy without data, as `pg_dump --schema-only` makes it, its own identity. The index exists from version 4 on.
+const ADOPT_COPY: &str = "
+    insert into starlings.meta select gen_random_uuid(), 4 + count(*), 1, starlings.micros() from pg_catalog.pg_attribute
+    where attrelid = 'starlings.jobs'::regclass and attname = 'parameters'
+    having to_regclass('starlings.meta_has_one_row') is not null";
+
+pub(crate) async fn is_new(settings: &Settings) -> Result<bool, DatabaseError> {
+    let mut connection = Connection::open(settings).await?;
+    Ok(connection.query(FIND_META, &[]).await?.is_empty()
+        || connection.query(READ_META, &[]).await?.is_empty())
+}
 
 pub(crate) async fn migrate(settings: &Settings) -> Result<(), DatabaseError> {
     let began = Instant::now();
@@ -73,7 +85,8 @@ pub(crate) async fn migrate(settings: &Settings) -> Result<(), DatabaseError> {
         }
         sleep(RETRY_PAUSE).await;
     }
-    connection.refresh().await?;
+    check_row(&meta_in(connection.query(READ_META, &[]).await?)?)?;
+    connection.query(&format!("select {DURABLY}"), &[]).await?;
     connection.query("commit", &[]).await?;
     Ok(())
 }
@@ -82,12 +95,33 @@ async fn run_scripts(connection: &mut Connection) -> Result<(), Failure> {
     let version = if connection.query(FIND_META, &[]).await?.is_empty() {
         0
     } else {
-        version_in(&only(connection.query(READ_META, &[]).await?)?, "version")?
+        if connection.query(READ_META, &[]).await?.is_empty() {
+            connection.execute(ADOPT_COPY).await?;
+        }
+        version_in(&meta_in(connection.query(READ_META, &[]).await?)?, "version")?
     };
     for script in MIGRATIONS.iter().skip(version) {
         connection.execute(script).await?;
     }
     Ok(())
+}
+
+/// Returns the row of a statement that has read `starlings.meta`.
+pub(crate) fn meta_in(rows: Vec<Row>) -> Result<Row, DatabaseError> {
+    let why = "`starlings.meta` is empty: restore the database's data, or call `migrate` to begin without it";
+    only(rows).map_err(|_| DatabaseError::Misconfigured(why.to_owned()))
+}
+
+/// Refuses a schema that was created anew since this program first used it. A restore keeps the `store_id`.
+pub(crate) fn check_identity(meta: &Row, settings: &Settings) -> Result<(), DatabaseError> {
+    let id: &str = get(meta, "store_id")?;
+    if settings.store_id.get_or_init(|| id.to_owned()) == id {
+        return Ok(());
+    }
+    Err(DatabaseError::Misconfigured(format!(
+        "{} has lost the data that this node has used: restore it, or restart the program to begin without it",
+        settings.name
+    )))
 }
 
 /// Refuses an older schema, and a newer one that no longer serves this build.

@@ -1,193 +1,132 @@
-//! The URL of a database. No error of this file quotes a part of it that could be a password.
+//! What the parameters of a connection string mean. No error of this file quotes a value, other than the path of a file.
 
-use std::collections::BTreeMap;
-use std::error::Error as _;
-use std::net::IpAddr;
+use std::sync::OnceLock;
 use std::sync::atomic::AtomicUsize;
 use std::time::Duration;
 
+use parking_lot::Mutex;
+use starlings_transport::text;
 use tokio_postgres::Config;
-use tokio_postgres::config::{Host, LoadBalanceHosts, TargetSessionAttrs};
-use tokio_postgres_rustls::MakeRustlsConnect;
+use tokio_postgres::config::{SslMode, TargetSessionAttrs};
 
 use crate::connection::TIMEOUT;
+use crate::conninfo::{Conninfo, ESCAPES};
 use crate::tls;
 
 const POOL_SIZE_DEFAULT: usize = 8;
 /// The most connections that `pool_size` may ask for. A URL with more is refused.
 const POOL_SIZE_MAX: usize = 1024;
 
-/// The parameters that are not passed to the driver. The last three have no effect.
-const OWN_PARAMETERS: [&str; 9] = [
-    "hostaddr",
-    "sslmode",
-    "sslrootcert",
-    "sslcert",
-    "sslkey",
-    "pool_size",
-    "target_session_attrs",
-    "gssencmode",
-    "client_encoding",
-];
+/// The parameters that this crate applies, instead of the driver.
+const OWN: &str = "host hostaddr port sslmode sslrootcert sslcert sslkey pool_size password_file";
+
+/// The parameters of libpq that have no effect. Its other ones that the driver lacks restrict the connection, and are refused.
+const UNUSED: &str = "client_encoding fallback_application_name gssdelegation gssencmode gsslib krbsrvname \
+    load_balance_hosts sslcompression sslsni target_session_attrs";
 
 pub(crate) struct Settings {
+    /// Each has one host.
     pub(crate) hosts: Vec<Config>,
-    /// The index of the host that has accepted the latest connection.
-    pub(crate) working_host: AtomicUsize,
+    /// How many hosts have failed, which selects the host and the address to try first.
+    pub(crate) failed_count: AtomicUsize,
     /// The time limit for the whole handshake with one host.
     pub(crate) connect_timeout: Duration,
     pub(crate) pool_size: usize,
     /// The hosts and the database, without the user and the password.
     pub(crate) name: String,
-    parameters: BTreeMap<String, String>,
+    pub(crate) info: Conninfo,
+    /// The password that the program has set.
+    pub(crate) password: Mutex<Option<Vec<u8>>>,
+    /// The `store_id` of the first schema that was used.
+    pub(crate) store_id: OnceLock<String>,
 }
 
 impl Settings {
-    pub(crate) fn parse(url: &str) -> Result<Self, String> {
-        Self::parse_trimmed(url.trim()).map_err(|why| format!("invalid PostgreSQL URL: {why}"))
-    }
-
-    /// Reads the certificates each time, so that they can be replaced while the program runs.
-    pub(crate) fn tls(&self) -> Result<MakeRustlsConnect, String> {
-        tls::connector(&self.parameters).map(|(_, connector)| connector)
-    }
-
-    fn parse_trimmed(url: &str) -> Result<Self, String> {
-        let is_known = |scheme: &str| {
-            ["postgres", "postgresql"].iter().any(|known| scheme.eq_ignore_ascii_case(known))
-        };
-        let (_, rest) = url
-            .split_once("://")
-            .filter(|(scheme, _)| is_known(scheme))
-            .ok_or("it must begin with `postgres://`")?;
-        let (credentials, location) = rest.split_at(rest.find('@').map_or(0, |at| at + 1));
-        if location.contains('@')
-            || credentials.split_once('?').is_some_and(|(_, query)| query.contains('='))
-        {
-            return Err(
-                "write `@` and `?` in the user, the password or a parameter as `%40` and `%3F`"
-                    .to_owned(),
-            );
+    pub(crate) fn new(info: Conninfo) -> Result<Self, String> {
+        let (mode, _) = tls::connector(&info)?;
+        let common = driver_config(&info)?;
+        let list = |name| Vec::from_iter(info.get(name).into_iter().flat_map(|it| it.split(',')));
+        let (addresses, ports) = (list("hostaddr"), list("port"));
+        let names = list(if info.get("host").is_some() { "host" } else { "hostaddr" });
+        let count = names.len();
+        if count == 0 || names.contains(&"") {
+            return Err("it must name a host".to_owned());
+        } else if ![0, count].contains(&addresses.len()) || ![0, 1, count].contains(&ports.len()) {
+            return Err("`hostaddr` and `port` must have one value for each host".to_owned());
         }
-        let (location, query) = location.split_once('?').unwrap_or((location, ""));
-        let mut parameters = BTreeMap::new();
-        let mut others = Vec::new();
-        for pair in query.split('&').filter(|pair| !pair.is_empty()) {
-            match form_urlencoded::parse(pair.as_bytes()).next() {
-                Some((name, value)) if OWN_PARAMETERS.contains(&&*name) => {
-                    _ = parameters.insert(name.into_owned(), value.into_owned());
-                }
-                Some((name, value)) if name == "channel_binding" => {
-                    parameters.insert(name.into_owned(), value.into_owned());
-                    others.push(pair);
-                }
-                Some(_) | None => others.push(pair),
+        let (mut hosts, mut labels) = (Vec::new(), Vec::new());
+        for (index, name) in names.into_iter().enumerate() {
+            let mut config = common.clone();
+            // As in libpq, a Unix socket is never encrypted.
+            let is_socket = name.starts_with('/');
+            config.host(name).ssl_mode(if is_socket { SslMode::Disable } else { mode });
+            let mut label = if name.contains(':') { format!("[{name}]") } else { name.to_owned() };
+            if let Some(port) = ports.iter().cycle().nth(index).filter(|it| !it.is_empty()) {
+                config.port(port.parse().map_err(|_| format!("the port is invalid; {ESCAPES}"))?);
+                label = format!("{label}:{port}");
             }
+            if let Some(address) = addresses.get(index).map(|it| it.trim().parse()) {
+                config.hostaddr(address.map_err(|_| "`hostaddr` must be an IP address")?);
+            }
+            hosts.push(config);
+            labels.extend((!is_socket).then_some(label));
         }
-        let (mode, _) = tls::connector(&parameters)?;
-        let (hosts, database) = location.split_once('/').unwrap_or((location, ""));
-        let addresses = addresses_of(parameters.get("hostaddr"), hosts.split(',').count())?;
-        let config = |(index, host)| {
-            let mut config = parse_config(&format!(
-                "postgres://{credentials}{host}/{database}?{}",
-                others.join("&")
-            ))?;
-            config.ssl_mode(mode);
-            if let Some(&address) = addresses.get::<usize>(index) {
-                config.hostaddr(address);
-            }
-            Ok(config)
-        };
-        let hosts = hosts.split(',').enumerate().map(config).collect::<Result<Vec<_>, String>>()?;
-        let pool_size =
-            parameters.get("pool_size").map_or(Some(POOL_SIZE_DEFAULT), |size| size.parse().ok());
+        let pool_size = info.get("pool_size").map_or(Some(POOL_SIZE_DEFAULT), |it| it.parse().ok());
         let pool_size = pool_size.filter(|size| (1..=POOL_SIZE_MAX).contains(size));
         let default_timeout = if hosts.len() > 1 { TIMEOUT / 2 } else { TIMEOUT };
+        let database = info.get("dbname").map(|it| format!("/{it}")).unwrap_or_default();
+        let store = format!("postgres://{}{database}", labels.join(","));
+        if info.replaces_host {
+            tracing::warn!(store, "the parameter `host` replaces the host of the URL");
+        }
+        if info.get("options").is_some_and(|it| it.contains("search_path")) {
+            tracing::warn!(store, "`search_path` does not move the schema `starlings`");
+        }
+        let given_timeout = common.get_connect_timeout();
         Ok(Self {
-            connect_timeout: hosts
-                .first()
-                .and_then(Config::get_connect_timeout)
-                .map_or(default_timeout, |time| TIMEOUT.min(*time)),
+            connect_timeout: given_timeout.map_or(default_timeout, |it| TIMEOUT.min(*it)),
             hosts,
-            working_host: AtomicUsize::new(0),
+            failed_count: AtomicUsize::new(0),
             pool_size: pool_size.ok_or("`pool_size` must be a number from 1 to 1024")?,
-            name: format!("postgres://{location}"),
-            parameters,
+            name: store,
+            info,
+            password: Mutex::default(),
+            store_id: OnceLock::new(),
         })
     }
-}
 
-fn addresses_of(list: Option<&String>, host_count: usize) -> Result<Vec<IpAddr>, String> {
-    let Some(list) = list else { return Ok(Vec::new()) };
-    let addresses: Option<Vec<_>> = list.split(',').map(|it| it.trim().parse().ok()).collect();
-    addresses
-        .filter(|it| it.len() == host_count)
-        .ok_or_else(|| "`hostaddr` must have one IP address for each host".to_owned())
-}
-
-fn parse_config(url: &str) -> Result<Config, String> {
-    let mut config = url.parse::<Config>().map_err(|error| match error.source() {
-        // An `&` in that password would make its rest look like a parameter.
-        Some(_) if url.contains("password=") => {
-            "a parameter is unknown, or has an invalid value".to_owned()
+    /// The password for a new connection.
+    pub(crate) fn password(&self) -> Result<Option<Vec<u8>>, String> {
+        match (self.password.lock().clone(), self.info.get("password_file")) {
+            (None, Some(path)) => Ok(Some(text::trim(&tls::read(path)?).to_vec())),
+            (set, _) => Ok(set.or_else(|| self.info.password.clone())),
         }
-        Some(cause) => cause.to_string(),
-        None => error.to_string(),
-    })?;
-    if config.get_hosts().iter().all(|host| *host == Host::Tcp(String::new())) {
-        return Err("it must name a host".to_owned());
     }
+}
+
+/// What all hosts have in common.
+fn driver_config(info: &Conninfo) -> Result<Config, String> {
+    let mut pairs = "application_name=starlings".to_owned();
+    let is_in = |list: &str, name: &str| list.split(' ').any(|it| it == name);
+    for (name, value) in info.values.iter().filter(|it| !is_in(OWN, it.0) && !it.1.is_empty()) {
+        let known_as = if name == "keepalives_count" { "keepalives_retries" } else { name };
+        let is_word = name.chars().all(|it| it.is_ascii_graphic() && it != '=') && !name.is_empty();
+        if !is_in(UNUSED, name) {
+            pairs += &format!(" {known_as}='{}'", value.replace('\\', r"\\").replace('\'', r"\'"));
+        } else if !is_in("disable read-write primary utf8", &value.to_lowercase()) {
+            // Those values describe what happens anyway.
+            tracing::warn!(parameter = name, "a parameter of the PostgreSQL URL has no effect");
+        }
+        if !is_word || pairs.parse::<Config>().is_err() {
+            let is_safe = is_word && !info.unsafe_names.contains(name);
+            let name = if is_safe { &format!("`{name}`") } else { "after the password" };
+            return Err(format!("the parameter {name} is unknown, or has an invalid value"));
+        }
+    }
+    let mut config = pairs.parse::<Config>().map_err(|error| error.to_string())?;
     config.target_session_attrs(TargetSessionAttrs::ReadWrite);
-    // Each `Config` has one host, so this shuffles its addresses. Otherwise every attempt would time out on an
-    // unresponsive first address.
-    config.load_balance_hosts(LoadBalanceHosts::Random);
-    if config.get_application_name().is_none() {
-        config.application_name("starlings");
-    }
     Ok(config)
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn urls_work_as_people_type_them() {
-        for (url, name) in [
-            (" postgresql://shop:s3cr%40t@db:6432/shop\r\n", "postgres://db:6432/shop"),
-            (
-                "POSTGRES://shop:s3?cr/t@a,b/shop?sslmode=require&pool_size=2&gssencmode=disable&",
-                "postgres://a,b/shop",
-            ),
-            ("postgres://[::1]/shop?password=s3cret&sslmode=DISABLE", "postgres://[::1]/shop"),
-            ("postgres:///shop?host=/run/postgresql", "postgres:///shop"),
-        ] {
-            assert_eq!(Settings::parse(url).map(|it| it.name).as_deref(), Ok(name));
-        }
-    }
-
-    #[test]
-    fn a_malformed_url_is_refused_with_its_cause_and_without_its_password() {
-        for (url, cause) in [
-            ("", "must begin with"),
-            ("mysql://shop:s3cret@db/shop", "must begin with"),
-            ("host=db password=s3cret", "must begin with"),
-            ("postgres://shop:x@s3cret@db/shop", "%40"),
-            ("postgres://db/shop?user=shop@corp&password=s3cret", "%40"),
-            ("postgres://db/shop?password=x&s3cret=1", "unknown"),
-            ("postgres://shop:s3cret/shop", "port"),
-            ("postgres://shop:s3cret@/shop", "must name a host"),
-            ("postgres://shop:s3cret@db/shop?sslmode=on", "`sslmode` must be"),
-            ("postgres://shop:s3cret@db/shop?colours=2", "colours"),
-            ("postgres://shop:s3cret@a,b/shop?hostaddr=10.0.0.1", "for each host"),
-            ("postgres://shop:s3cret@db/shop?pool_size=0", "`pool_size` must be"),
-            (
-                "postgres://shop:s3cret@db/shop?sslmode=verify-ca&sslrootcert=/no/such.pem",
-                "/no/such.pem",
-            ),
-        ] {
-            let error = Settings::parse(url).map(drop).unwrap_err();
-            assert!(error.contains(cause) && !error.contains("s3cret"), "{url}: {error}");
-        }
-    }
-}
+mod tests;

@@ -10,7 +10,7 @@ use starlings_tables::{TableError, Token};
 use tokio_postgres::Row;
 use tokio_postgres::types::Type;
 
-use crate::connection::{get, only};
+use crate::connection::{DURABLY, Failure, get, only};
 use crate::parameters::Parameters;
 use crate::{Postgres, schema};
 
@@ -34,17 +34,13 @@ impl Store for Postgres {
 
     fn load<'a>(&'a self, key: &'a StateKey) -> Answer<'a, Loaded> {
         Box::pin(async move {
-            let text = "select owner, form, value from starlings.load_state($1, $2)";
-            loaded_in(
-                &self
-                    .0
-                    .pool
-                    .query(
-                        text,
-                        &[(&key.kind.as_bytes(), Type::BYTEA), (&key.key.as_bytes(), Type::BYTEA)],
-                    )
-                    .await?,
-            )
+            // A pooler keeps its connections while the database is replaced, so each load checks which one it has reached.
+            let text = "select store_id, owner, form, value from starlings.meta left join starlings.load_state($1, $2) on true";
+            let parameters: &Parameters<'_> =
+                &[(&key.kind.as_bytes(), Type::BYTEA), (&key.key.as_bytes(), Type::BYTEA)];
+            let row = schema::meta_in(self.0.pool.query(text, parameters).await?)?;
+            schema::check_identity(&row, &self.0.settings)?;
+            loaded_in(&[row])
         })
     }
 
@@ -61,7 +57,9 @@ impl Store for Postgres {
                 (&before.map(u64::cast_signed), Type::INT8),
                 (&after.cast_signed(), Type::INT8),
             ];
-            let text = "select owner, form, value from starlings.take_state_over($1, $2, $3, $4)";
+            let text = &format!(
+                "select owner, form, value, {DURABLY} from starlings.take_state_over($1, $2, $3, $4)"
+            );
             loaded_in(&self.0.pool.query(text, parameters).await?)
         })
     }
@@ -90,18 +88,15 @@ impl Store for Postgres {
                 (&job_changes, Type::TEXT_ARRAY),
             ];
             let pool = &self.0.pool;
+            let text = |deadline| {
+                format!(
+                    "select starlings.write_state($1, $2, $3, $4, $5, $6, $7, $8, {deadline}) as owner, {DURABLY}"
+                )
+            };
             let rows = if job_changes.is_empty() {
-                pool.query(
-                    "select starlings.write_state($1, $2, $3, $4, $5, $6, $7, $8, null) as owner",
-                    parameters,
-                )
-                .await
+                pool.query(&text("null"), parameters).await
             } else {
-                pool.save_with_jobs(
-                    "select starlings.write_state($1, $2, $3, $4, $5, $6, $7, $8, $9) as owner",
-                    parameters,
-                )
-                .await
+                pool.save_with_jobs(&text("$9"), parameters).await
             };
             #[cfg(feature = "jobs")]
             if rows.as_ref().is_err_and(|failure| failure.has_code(Self::JOB_STALE)) {
@@ -130,19 +125,14 @@ impl Store for Postgres {
 
     fn states<'a>(&'a self, range: &'a StateRange) -> Answer<'a, Vec<(String, StoredState)>> {
         Box::pin(async move {
-            let rows = self
-                .0
-                .pool
-                .query(
-                    "select key, form, value from starlings.list_states($1, $2, $3, $4)",
-                    &[
-                        (&range.kind.as_bytes(), Type::BYTEA),
-                        (&range.from.as_bytes(), Type::BYTEA),
-                        (&range.to.as_ref().map(String::as_bytes), Type::BYTEA),
-                        (&i64::try_from(range.count).unwrap_or(i64::MAX), Type::INT8),
-                    ],
-                )
-                .await?;
+            let parameters: &Parameters<'_> = &[
+                (&range.kind.as_bytes(), Type::BYTEA),
+                (&range.from.as_bytes(), Type::BYTEA),
+                (&range.to.as_ref().map(String::as_bytes), Type::BYTEA),
+                (&i64::try_from(range.count).unwrap_or(i64::MAX), Type::INT8),
+            ];
+            let text = "select key, form, value from starlings.list_states($1, $2, $3, $4)";
+            let rows = self.0.pool.query(text, parameters).await?;
             rows.iter().map(|row| Ok((key_in(row)?, state_in(row)?))).collect()
         })
     }
@@ -150,23 +140,30 @@ impl Store for Postgres {
     fn renew<'a>(&'a self, renewal: &'a Renewal) -> Answer<'a, Renewed> {
         Box::pin(async move {
             let claims: Vec<_> = renewal.claims.iter().map(|number| number.cast_signed()).collect();
-            let rows = self.0.lease_pool.query(
-                "select is_alive, store_id || '/' || boot_epoch as store_id, version, oldest_client
-                from starlings.renew($1, $2, $3, $4, $5), starlings.meta",
-                &[
-                    (&renewal.session.cast_signed(), Type::INT8),
-                    (&renewal.is_new, Type::BOOL),
-                    (&renewal.node.as_str(), Type::TEXT),
-                    (&claims, Type::INT8_ARRAY),
-                    (&renewal.next_claim.cast_signed(), Type::INT8),
-                ],
-            ).await?;
-            let row = only(rows)?;
+            let text = "select is_alive, store_id, store_id || '/' || boot_epoch as run_id, version, oldest_client
+                from starlings.renew($1, $2, $3, $4, $5), starlings.meta";
+            let parameters: &Parameters<'_> = &[
+                (&renewal.session.cast_signed(), Type::INT8),
+                (&renewal.is_new, Type::BOOL),
+                (&renewal.node.as_str(), Type::TEXT),
+                (&claims, Type::INT8_ARRAY),
+                (&renewal.next_claim.cast_signed(), Type::INT8),
+            ];
+            let has_others = self.0.pool.shrink();
+            let rows = match self.0.lease_pool.query(text, parameters).await {
+                // The node's other connections may have taken the last places in the server.
+                Err(Failure::Other(DatabaseError::Unavailable(_))) if has_others => {
+                    self.0.pool.query(text, parameters).await
+                }
+                rows => rows,
+            };
+            let row = schema::meta_in(rows?)?;
+            schema::check_identity(&row, &self.0.settings)?;
             schema::check_row(&row)?;
             if renewal.is_new && get::<i32>(&row, "version")? == 4 {
                 tracing::warn!(node = %renewal.node, "the schema `starlings` has version 4, which matches the arguments of jobs by position: call `migrate`");
             }
-            Ok(Renewed { is_alive: get(&row, "is_alive")?, store_id: get(&row, "store_id")? })
+            Ok(Renewed { is_alive: get(&row, "is_alive")?, store_id: get(&row, "run_id")? })
         })
     }
 
@@ -228,26 +225,18 @@ impl Store for Postgres {
 
     fn holder<'a>(&'a self, space: LockSpace, key: &'a str) -> Answer<'a, Option<HeldKey>> {
         Box::pin(async move {
-            let rows = self
-                .0
-                .pool
-                .query(
-                    "select * from starlings.held_keys where space = $1 and key = $2",
-                    &[(&number_of(space), Type::INT2), (&key.as_bytes(), Type::BYTEA)],
-                )
-                .await?;
-            rows.first().map(held_key_in).transpose()
+            let text = "select * from starlings.held_keys where space = $1 and key = $2";
+            let parameters: &Parameters<'_> =
+                &[(&number_of(space), Type::INT2), (&key.as_bytes(), Type::BYTEA)];
+            self.0.pool.query(text, parameters).await?.first().map(held_key_in).transpose()
         })
     }
 
     fn held_keys(&self, count: usize) -> Answer<'_, Vec<HeldKey>> {
         Box::pin(async move {
             let count = i64::try_from(count).unwrap_or(i64::MAX);
-            let rows = self
-                .0
-                .pool
-                .query("select * from starlings.held_keys limit $1", &[(&count, Type::INT8)])
-                .await?;
+            let text = "select * from starlings.held_keys limit $1";
+            let rows = self.0.pool.query(text, &[(&count, Type::INT8)]).await?;
             rows.iter().map(held_key_in).collect()
         })
     }
@@ -301,7 +290,7 @@ fn state_in(row: &Row) -> Result<StoredState, DatabaseError> {
 fn loaded_in(rows: &[Row]) -> Result<Loaded, DatabaseError> {
     let Some(row) = rows.first() else { return Ok(Loaded::default()) };
     let state = get::<Option<i64>>(row, "form")?.map(|_| state_in(row)).transpose()?;
-    Ok(Loaded { owner: Some(unsigned(row, "owner")?), state })
+    Ok(Loaded { owner: get::<Option<i64>>(row, "owner")?.map(i64::cast_unsigned), state })
 }
 
 fn held_key_in(row: &Row) -> Result<HeldKey, DatabaseError> {

@@ -1,6 +1,5 @@
 //! TLS, with the meanings that libpq gives to `sslmode` and its related parameters.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
@@ -12,8 +11,11 @@ use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
 use rustls::server::ParsedCertificate;
 use rustls::{ClientConfig, DigitallySignedStruct, Error, RootCertStore, SignatureScheme};
+use starlings_transport::text;
 use tokio_postgres::config::SslMode;
 use tokio_postgres_rustls::MakeRustlsConnect;
+
+use crate::conninfo::Conninfo;
 
 #[derive(Debug)]
 struct Roots {
@@ -32,10 +34,9 @@ struct Verifier {
     algorithms: WebPkiSupportedAlgorithms,
 }
 
-pub(crate) fn connector(
-    parameters: &BTreeMap<String, String>,
-) -> Result<(SslMode, MakeRustlsConnect), String> {
-    let parameter = |name: &str| parameters.get(name).map(String::as_str);
+/// Reads the certificates each time, so that they can be replaced while the program runs.
+pub(crate) fn connector(info: &Conninfo) -> Result<(SslMode, MakeRustlsConnect), String> {
+    let parameter = |name| info.get(name);
     let root_file = parameter("sslrootcert");
     let default_mode = if root_file == Some("system") { "verify-full" } else { "prefer" };
     let mode = parameter("sslmode").unwrap_or(default_mode).to_lowercase();
@@ -69,7 +70,7 @@ pub(crate) fn connector(
     let builder = builder.dangerous().with_custom_certificate_verifier(Arc::new(verifier));
     let mut config = match (parameter("sslcert"), parameter("sslkey")) {
         (Some(chain), Some(key)) => {
-            let key = PrivateKeyDer::from_pem_file(key)
+            let key = PrivateKeyDer::from_pem_slice(&read(key)?)
                 .map_err(|error| format!("cannot read {key}: {error}"))?;
             builder
                 .with_client_auth_cert(certificates(chain)?, key)
@@ -84,8 +85,12 @@ pub(crate) fn connector(
     Ok((ssl_mode, MakeRustlsConnect::new(config)))
 }
 
+pub(crate) fn read(path: &str) -> Result<Vec<u8>, String> {
+    text::read(path).map_err(|error| format!("cannot read {path}: {error}"))
+}
+
 fn certificates(path: &str) -> Result<Vec<CertificateDer<'static>>, String> {
-    let all = CertificateDer::pem_file_iter(path).and_then(Iterator::collect);
+    let all: Result<_, _> = CertificateDer::pem_slice_iter(&read(path)?).collect();
     all.map_err(|error| format!("cannot read {path}: {error}"))
 }
 

@@ -1,6 +1,7 @@
 local SESSIONS, LOCKS = 'starlings:sessions', 'starlings:locks'
 local SESSION_MILLIS = 11000
 
+local promoted_from, replicating = table.remove(ARGV), table.remove(ARGV)
 local operation, run_id, session = ARGV[1], ARGV[2], ARGV[3]
 local now = millis()
 
@@ -51,6 +52,27 @@ local function holder_of(key)
   return { key, owner, claim, holder }
 end
 
+-- A primary cannot tell whether a replica that has left was promoted. So it keeps a mark, which only its successor removes.
+if operation == 'acquire' or operation == 'renew' then
+  local refusal
+  if replicating ~= '' then
+    if replicated ~= replicating then
+      allow_writes_when_full()
+      redis.call('HSET', META, 'replicated', replicating)
+    end
+    refusal = 'has replicas, and a failover could grant a lock twice: use a server without replicas for locks'
+  elseif replicated == promoted_from then
+    redis.call('HDEL', META, 'replicated')
+  elseif replicated then
+    refusal = 'has had a replica, which may have been promoted and grant the same locks: use that server, or if there is '
+      .. 'none, run `HDEL starlings:meta replicated`'
+  end
+  -- A renewal without claims keeps no lock.
+  if refusal and #ARGV > 5 then
+    return redis.error_reply('REPLICAS the server ' .. refusal)
+  end
+end
+
 if operation == 'acquire' then
   local claim, holder = ARGV[4], ARGV[5]
   local epoch, no_grants_before = current_boot()
@@ -79,7 +101,7 @@ elseif operation == 'renew' then
   allow_writes_when_full()
   local id = run_id .. '/' .. current_boot()
   if not is_new and not redis.call('ZSCORE', SESSIONS, session) then
-    return { 0, id }
+    return { 0, id, data_id or '' }
   end
   redis.call('ZADD', SESSIONS, now + SESSION_MILLIS, session)
   local wanted = {}
@@ -94,7 +116,7 @@ elseif operation == 'renew' then
   for _, expired in ipairs(redis.call('ZRANGEBYSCORE', SESSIONS, '-inf', '(' .. now)) do
     end_session(expired)
   end
-  return { 1, id }
+  return { 1, id, data_id or '' }
 elseif operation == 'end' then
   end_session(session)
 elseif operation == 'holder' then

@@ -2,6 +2,24 @@ local function state_key(kind, key)
   return 'starlings:state:' .. #kind .. ':' .. kind .. ':' .. key
 end
 
+-- The last argument is the id of the data that the node has seen, if any. Each answer begins with the present one.
+local expected_id = table.remove(ARGV)
+if expected_id ~= '' and expected_id ~= data_id then
+  return redis.error_reply('EMPTIED the server has lost the data that this node has used: restore it, or restart the program '
+    .. 'to begin without it')
+end
+
+-- The first write gives the data its id. `WAITAOF` waits only for the writes of its own connection, so an answer that relies on
+-- an earlier write needs a write too.
+local function answer_to_write(answer, has_written)
+  if not (data_id and has_written) then
+    data_id = data_id or table.concat(redis.call('TIME'), '.')
+    allow_writes_when_full()
+    redis.call('HSET', META, 'data_id', data_id)
+  end
+  return { data_id, answer }
+end
+
 local operation, kind, key = ARGV[1], ARGV[2], ARGV[3]
 
 if operation == 'write' then
@@ -9,9 +27,9 @@ if operation == 'write' then
   local state = state_key(kind, key)
   local stored = redis.call('HMGET', state, 'owner', 'number', 'form')
   if stored[1] ~= owner then
-    return stored[1]
+    return answer_to_write(stored[1], false)
   elseif tonumber(number) <= tonumber(stored[2]) then
-    return owner
+    return answer_to_write(owner, false)
   elseif change == 'save' then
     redis.call('HSET', state, 'number', number, 'form', ARGV[7], 'value', ARGV[8])
     if not stored[3] then
@@ -24,22 +42,24 @@ if operation == 'write' then
     redis.call('DEL', state)
     redis.call('ZREM', 'starlings:keys:' .. kind, key)
   end
-  return owner
+  return answer_to_write(owner, change == 'save')
 elseif operation == 'load' or operation == 'take over' then
   local state, after, before = state_key(kind, key), ARGV[4], ARGV[5] or false
-  if after and redis.call('HGET', state, 'owner') == before then
+  local takes = after and redis.call('HGET', state, 'owner') == before
+  if takes then
     if before then
       allow_writes_when_full()
     end
     redis.call('HSET', state, 'owner', after, 'number', 0)
   end
-  return redis.call('HMGET', state, 'owner', 'form', 'value')
+  local stored = redis.call('HMGET', state, 'owner', 'form', 'value')
+  return after and answer_to_write(stored, takes) or { data_id or '', stored }
 elseif operation == 'owners' then
   local owners = {}
   for index = 2, #ARGV, 2 do
     owners[index / 2] = redis.call('HGET', state_key(ARGV[index], ARGV[index + 1]), 'owner')
   end
-  return owners
+  return { data_id or '', owners }
 elseif operation == 'list' then
   local states, bytes = {}, 0
   for _, listed in ipairs(redis.call('ZRANGEBYLEX', 'starlings:keys:' .. kind, ARGV[3], ARGV[4], 'LIMIT', 0, ARGV[5])) do
@@ -52,5 +72,5 @@ elseif operation == 'list' then
       break
     end
   end
-  return states
+  return { data_id or '', states }
 end

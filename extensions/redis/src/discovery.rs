@@ -25,7 +25,7 @@ impl RedisDiscovery {
 
 impl DiscoveryStrategy for RedisDiscovery {
     fn url(&self) -> String {
-        format!("{}#{}", self.redis.inner.name, self.cluster)
+        format!("{}#{}", self.redis.inner.settings.name, self.cluster)
     }
 
     fn look(

@@ -14,21 +14,25 @@
 //!
 //! The manual's page "Postgres and Redis" is the guide. The feature `tls` adds URLs that begin with `rediss://`.
 
+mod batches;
 mod discovery;
 mod link;
 mod scripts;
 mod server;
+mod settings;
 mod store;
 
 use std::fmt;
 use std::sync::Arc;
 
-use redis::Client;
+use parking_lot::Mutex;
 use starlings_tables::store::DatabaseError;
 
+use batches::Batches;
 pub use discovery::RedisDiscovery;
 use link::Link;
 use scripts::Scripts;
+use settings::Settings;
 
 /// A Redis server, of version 6.2 or later. It is cheap to clone, and clones share their connections.
 ///
@@ -37,22 +41,32 @@ use scripts::Scripts;
 ///
 /// | For | The server needs |
 /// |---|---|
-/// | saved state | `maxmemory-policy noeviction`, `appendonly yes`, `appendfsync always`, and no replicas |
-/// | locks and strong names | `maxmemory-policy noeviction`, and no replicas |
+/// | saved state | `appendonly yes`, no replicas, and no `maxmemory-policy` of `allkeys-*` |
+/// | locks and strong names | no replicas, and no `maxmemory-policy` of `allkeys-*` |
 /// | discovery | nothing |
 ///
-/// Redis Cluster, Sentinel and Redlock are not supported.
+/// Redis Cluster, Sentinel and Redlock are not supported. The ACL must allow the keys `starlings:*`, Lua scripts, `INFO`,
+/// `TIME`, `DEL`, and the commands of hashes and sorted sets.
 ///
-/// A node reads the settings every second. Saved state also needs `no-appendfsync-on-rewrite no`. Locks need a server
-/// without replicas because a primary that was replaced could keep granting them. The ACL must allow the keys
-/// `starlings:*`, Lua scripts and `INFO`, and for saved state also `CONFIG GET`, unless you call
-/// [`accept_lost_writes`](Self::accept_lost_writes).
+/// # Durability
+///
+/// On Valkey, and on Redis 7.2 or later, each save waits for the disk with `WAITAOF`. That takes up to a second with
+/// `appendfsync everysec`, so prefer `always`.
+///
+/// On an older server, or if the ACL forbids `WAITAOF`, a node reads the settings every second with `CONFIG GET`, and requires
+/// `appendfsync always` and `no-appendfsync-on-rewrite no`. After `CONFIG SET appendonly yes`, saves wait until Redis has
+/// rewritten its file once. A starting node waits for any rewrite that is running, if the server has ever run `CONFIG SET`.
+///
+/// # Failures
+///
+/// If the server loses all its data, a value that has used saved state there fails with `Misconfigured`, so that actors do not
+/// restart from nothing. It works again once the data is back. To begin without the data, restart the program.
+///
+/// A primary that was replaced could keep granting locks, so a server that has had a replica grants none, even after the replica
+/// has left. That replica grants locks once it is promoted. If you have removed it instead, run `HDEL starlings:meta replicated`.
 ///
 /// No lock is granted for 11 s after the first use, because an empty server looks like one that has lost its locks. At
 /// `maxmemory`, saves and new locks fail, but held locks stay, and states can still be loaded and removed.
-///
-/// After `CONFIG SET appendonly yes`, no save is durable until Redis has rewritten its file once. A node notices that
-/// only if it has used the server while the setting was off, so stop the nodes until the rewrite has finished.
 #[derive(Clone)]
 #[doc(alias = "Valkey")]
 pub struct Redis {
@@ -61,12 +75,14 @@ pub struct Redis {
 }
 
 struct Inner {
-    /// The address and the database, without the user and the password.
-    name: String,
+    settings: Arc<Settings>,
     scripts: Scripts,
     link: Arc<Link>,
     /// For the renewals of sessions.
     lease_link: Arc<Link>,
+    batches: Arc<Batches>,
+    /// The id of the saved states that this value has seen, or an empty text.
+    data_id: Mutex<String>,
 }
 
 impl Redis {
@@ -75,34 +91,45 @@ impl Redis {
     /// With the feature `tls`, `rediss://` checks the server's certificate against the system's roots. A program that
     /// enables a second crypto provider of rustls must install one as the default.
     ///
+    /// | Parameter | Effect |
+    /// |---|---|
+    /// | `password_file` | a file with only the password |
+    /// | `sslrootcert` | the PEM file of a private certificate authority, which replaces the system's roots |
+    /// | `sslcert`, `sslkey` | the PEM files of a client certificate |
+    /// | `protocol=resp3` | uses RESP3 |
+    ///
+    /// The files are read for each new connection, so they can rotate. The server's own certificate must have a
+    /// `subjectAltName`, and must not be marked as an authority. Other parameters, such as `db` and `ssl`, have no effect, and are
+    /// named in a warning.
+    ///
     /// # Errors
-    /// `Misconfigured` if the URL is malformed. The error never contains the password.
+    /// `Misconfigured` if the URL is malformed, or a file cannot be read. The error never contains the password.
     pub fn new(url: &str) -> Result<Self, DatabaseError> {
-        let invalid = |why: &dyn fmt::Display| {
-            DatabaseError::Misconfigured(format!("invalid Redis URL: {why}"))
+        let invalid = |why| DatabaseError::Misconfigured(format!("invalid Redis URL: {why}"));
+        let (settings, scripts) =
+            (Arc::new(Settings::parse(url).map_err(invalid)?), Scripts::new());
+        let inner = Inner {
+            link: Link::new(&settings),
+            lease_link: Link::new(&settings),
+            batches: Arc::new(Batches::new(Link::new(&settings), scripts.states.clone())),
+            data_id: Mutex::default(),
+            settings,
+            scripts,
         };
-        let url = url.trim();
-        // The part of the password before such a character would be taken for the port or the host.
-        let credentials = url.split_once("://").and_then(|(_, rest)| rest.rsplit_once('@'));
-        if credentials.is_some_and(|(credentials, _)| credentials.contains(['/', '?', '#'])) {
-            return Err(invalid(
-                &"write a `/`, `?` or `#` in the password as `%2F`, `%3F` or `%23`",
-            ));
-        }
-        if !cfg!(feature = "tls") && url.to_lowercase().starts_with("rediss:") {
-            return Err(invalid(&"`rediss://` needs the feature `tls` of starlings-redis"));
-        }
-        let form = "it must have the form `redis://[user:password@]host[:port][/database]`";
-        let client = Client::open(url).map_err(|_| invalid(&form))?;
-        let info = client.get_connection_info();
-        let name = format!("redis://{}/{}", info.addr(), info.redis_settings().db());
-        let link = || Arc::new(Link::new(client.clone(), name.clone()));
-        let inner = Inner { scripts: Scripts::new(), link: link(), lease_link: link(), name };
         Ok(Self { inner: Arc::new(inner), accepts_lost_writes: false })
     }
 
+    /// Sets the password for new connections of this value and its clones, in place of the URL's and of `password_file`.
+    ///
+    /// Call it whenever the password rotates, or before a token expires. Open connections stay in use.
+    #[doc(alias("rotate", "IAM", "credentials"))]
+    pub fn set_password(&self, password: impl Into<String>) {
+        *self.inner.settings.password.lock() = Some(password.into());
+    }
+
     /// Lets saved state be kept on a server that does not sync each write, or that has replicas. A crash or a failover of that
-    /// server can then lose saves that were acknowledged. Locks still need a server without replicas.
+    /// server can then lose saves that were acknowledged, and the loss of all of them is only logged. Locks still need a server
+    /// without replicas.
     #[must_use]
     pub const fn accept_lost_writes(mut self) -> Self {
         self.accepts_lost_writes = true;
@@ -125,7 +152,7 @@ impl Redis {
 
 impl fmt::Debug for Redis {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_tuple("Redis").field(&self.inner.name).finish()
+        f.debug_tuple("Redis").field(&self.inner.settings.name).finish()
     }
 }
 
@@ -135,7 +162,7 @@ mod tests {
 
     #[test]
     fn a_url_is_shown_without_its_password() {
-        let redis = Redis::new(" redis://shop:s3cr%40t@cache/2\r\n").unwrap();
+        let redis = Redis::new(" \"redis://shop:s3cr%40t@cache/2\"\r\n").unwrap();
         assert_eq!(format!("{redis:?}"), "Redis(\"redis://cache:6379/2\")");
         for url in [
             "",
@@ -143,6 +170,7 @@ mod tests {
             "http://:s3cret@cache",
             "redis://:s3cret@cache/first",
             "redis://u:1/s3cret@cache",
+            "redis://cache&password=s3cret",
         ] {
             let error = Redis::new(url).unwrap_err().to_string();
             assert!(error.starts_with("invalid Redis URL") && !error.contains("s3cret"), "{error}");

@@ -15,6 +15,7 @@ use tokio::task::JoinError;
 use tokio::time::{Instant, timeout};
 
 use crate::server::{Need, Server};
+use crate::settings::Settings;
 
 /// How long an operation waits for a connection, and how long for its answer.
 const TIMEOUT: Duration = Duration::from_secs(5);
@@ -22,24 +23,36 @@ const TIMEOUT: Duration = Duration::from_secs(5);
 /// How long the settings of the server are trusted before they are read again.
 const SETTINGS_TIME: Duration = Duration::from_secs(1);
 
+/// The codes of the errors that only another setting cures. The last three are those of the scripts.
+const CODES: [&str; 7] =
+    ["NOAUTH", "WRONGPASS", "NOPERM", "WRONGTYPE", "FORMAT", "EMPTIED", "REPLICAS"];
+
+/// Parts of the texts of such errors that have no code of their own.
+const SIGNS: [&str; 6] =
+    ["ertificate", "DB index", "unknown command", "ACL", "can't access", "can't run"];
+
 pub(crate) struct Link {
-    client: Client,
-    name: String,
+    settings: Arc<Settings>,
     current: Mutex<Option<Arc<Connected>>>,
     /// Held while the connection is opened, or its settings are read. The flag is that of [`Server::note_history`].
-    turn: tokio::sync::Mutex<bool>,
+    turn: tokio::sync::Mutex<Option<bool>>,
 }
 
 /// A connection never reconnects by itself, so it belongs to one run of one server.
-struct Connected {
-    connection: MultiplexedConnection,
-    server: Server,
+pub(crate) struct Connected {
+    pub(crate) connection: MultiplexedConnection,
+    pub(crate) server: Server,
     checked_at: Instant,
 }
 
 impl Link {
-    pub(crate) fn new(client: Client, name: String) -> Self {
-        Self { client, name, current: Mutex::default(), turn: tokio::sync::Mutex::default() }
+    pub(crate) fn new(settings: &Arc<Settings>) -> Arc<Self> {
+        let (current, turn) = Default::default();
+        Arc::new(Self { settings: Arc::clone(settings), current, turn })
+    }
+
+    pub(crate) fn name(&self) -> &str {
+        &self.settings.name
     }
 
     /// Runs a script, if the server's settings meet the need.
@@ -48,7 +61,18 @@ impl Link {
         need: Need,
         script: impl FnOnce(&Server) -> ScriptInvocation<'s>,
     ) -> Result<T, DatabaseError> {
-        let name = &self.name;
+        let connected = self.checked(need).await?;
+        let (invocation, mut connection) =
+            (script(&connected.server), connected.connection.clone());
+        self.answer(&connected, invocation.invoke_async(&mut connection)).await
+    }
+
+    /// Returns the connection, if the server's settings meet the need.
+    pub(crate) async fn checked(
+        self: &Arc<Self>,
+        need: Need,
+    ) -> Result<Arc<Connected>, DatabaseError> {
+        let name = self.name();
         let connected = match self.fresh() {
             Some(connected) => connected,
             // In a task, so that a caller that stops polling does not keep the turn.
@@ -79,16 +103,23 @@ impl Link {
                 self.forget(&connected);
             }
         })?;
-        let invocation = script(&connected.server);
-        let why = match timeout(TIMEOUT, invocation.invoke_async(&mut connected.connection.clone()))
-            .await
-        {
+        Ok(connected)
+    }
+
+    /// Waits for the answer to a request on this connection.
+    pub(crate) async fn answer<T>(
+        &self,
+        connected: &Arc<Connected>,
+        request: impl Future<Output = RedisResult<T>>,
+    ) -> Result<T, DatabaseError> {
+        let name = self.name();
+        let why = match timeout(TIMEOUT, request).await {
             Ok(Ok(answer)) => return Ok(answer),
             Ok(Err(error)) if error.code().is_some() => return Err(self.refusal(&error)),
             Ok(Err(error)) => format!("the connection to {name} has failed: {error}"),
             Err(_) => format!("{name} has not answered within {TIMEOUT:?}"),
         };
-        self.forget(&connected);
+        self.forget(connected);
         Err(DatabaseError::Unanswered(why))
     }
 
@@ -108,37 +139,29 @@ impl Link {
         // Taken out, so that a connection that hangs is not used again.
         let earlier = self.current.lock().take();
         let checked = match earlier {
-            Some(earlier) => inspect(earlier.connection.clone()).await.ok(),
+            Some(it) => inspect(it.connection.clone(), it.server.has_waitaof).await.ok(),
             None => None,
         };
         let mut connected = match checked {
             Some(connected) => connected,
-            None => self.connect().await.map_err(|error| self.refusal(&error))?,
+            None => {
+                let client = self.settings.client().map_err(DatabaseError::Misconfigured)?;
+                connect(&client, &mut was_off).await.map_err(|error| self.refusal(&error))?
+            }
         };
-        connected.server.note_history(&mut was_off);
+        connected.server.note_history(was_off.get_or_insert(true));
         Ok(Arc::clone(self.current.lock().insert(Arc::new(connected))))
     }
 
-    async fn connect(&self) -> RedisResult<Connected> {
-        let config =
-            AsyncConnectionConfig::new().set_connection_timeout(None).set_response_timeout(None);
-        inspect(self.client.get_multiplexed_async_connection_with_config(&config).await?).await
-    }
-
     /// The error of an operation that the server has not carried out.
-    fn refusal(&self, error: &RedisError) -> DatabaseError {
-        let why = format!("{}: {error}", self.name);
-        let is_of_settings =
-            matches!(
-                error.kind(),
-                ErrorKind::AuthenticationFailed | ErrorKind::InvalidClientConfig
-            ) || matches!(
-                error.code(),
-                Some("NOAUTH" | "WRONGPASS" | "NOPERM" | "WRONGTYPE" | "FORMAT")
-            ) || ["certificate", "DB index", "unknown command", "ACL", "can't access"]
-                .iter()
-                .any(|sign| why.contains(sign));
-        if is_of_settings {
+    pub(crate) fn refusal(&self, error: &RedisError) -> DatabaseError {
+        let why = format!("{}: {error}", self.name());
+        let kinds = [ErrorKind::AuthenticationFailed, ErrorKind::InvalidClientConfig];
+        let is_of_settings = kinds.contains(&error.kind())
+            || error.code().is_some_and(|code| CODES.contains(&code))
+            || SIGNS.iter().any(|sign| why.contains(sign));
+        // A server at its limit of clients refuses the login.
+        if is_of_settings && !why.contains("max number of clients") {
             DatabaseError::Misconfigured(why)
         } else {
             DatabaseError::Unavailable(why)
@@ -146,14 +169,38 @@ impl Link {
     }
 }
 
-async fn inspect(mut connection: MultiplexedConnection) -> RedisResult<Connected> {
-    let info: String = redis::cmd("INFO").query_async(&mut connection).await?;
+async fn connect(client: &Client, was_off: &mut Option<bool>) -> RedisResult<Connected> {
     let config =
-        redis::cmd("CONFIG").arg("GET").arg("*appendfsync*").query_async(&mut connection).await;
-    let config: BTreeMap<String, String> = match config {
-        Err(error) if error.code().is_some() => BTreeMap::new(),
-        outcome => outcome?,
-    };
-    let server = Server::parse(&info, &config);
+        AsyncConnectionConfig::new().set_connection_timeout(None).set_response_timeout(None);
+    let mut connection = client.get_multiplexed_async_connection_with_config(&config).await?;
+    if was_off.is_none() {
+        let commands: Option<String> = ask(&mut connection, &["INFO", "commandstats"]).await?;
+        // `appendonly` can have been off in this run only if `CONFIG SET` was used. Redis 6.2 counts `CONFIG GET` with it.
+        *was_off = commands.map(|it| it.replace("config|get", "").contains("cmdstat_config"));
+    }
+    // This waits for nothing. The version would not show whether the ACL allows the command.
+    let synced: Option<(u64, u64)> = ask(&mut connection, &["WAITAOF", "0", "0", "0"]).await?;
+    inspect(connection, synced.is_some()).await
+}
+
+async fn inspect(
+    mut connection: MultiplexedConnection,
+    has_waitaof: bool,
+) -> RedisResult<Connected> {
+    let info: String = redis::cmd("INFO").query_async(&mut connection).await?;
+    let config: Option<BTreeMap<_, _>> =
+        ask(&mut connection, &["CONFIG", "GET", "*appendfsync*"]).await?;
+    let server = Server::parse(&info, &config.unwrap_or_default(), has_waitaof);
     Ok(Connected { connection, server, checked_at: Instant::now() })
+}
+
+/// Returns `None` if the server lacks a command, or does not allow it. A server that is only busy or loading fails.
+async fn ask<T: FromRedisValue>(
+    connection: &mut MultiplexedConnection,
+    words: &[&str],
+) -> RedisResult<Option<T>> {
+    match redis::Cmd::new().arg(words).query_async(connection).await {
+        Err(error) if !matches!(error.code(), None | Some("BUSY" | "LOADING")) => Ok(None),
+        outcome => outcome.map(Some),
+    }
 }

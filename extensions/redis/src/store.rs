@@ -9,22 +9,20 @@ use starlings_tables::store::{
 };
 use starlings_tables::{TableError, Token};
 
-use crate::Redis;
 use crate::link::Link;
-use crate::server::Need;
+use crate::server::{Need, Server};
+use crate::{Inner, Redis};
 
 /// A key after its space, and its session, claim and holder.
 type HeldReply = (String, u64, u64, Vec<u8>);
 
 impl Store for Redis {
     fn name(&self) -> String {
-        self.inner.name.clone()
+        self.inner.settings.name.clone()
     }
 
     fn load<'a>(&'a self, key: &'a StateKey) -> Answer<'a, Loaded> {
-        Box::pin(
-            async move { self.on_states(("load", &*key.kind, &*key.key)).await.map(loaded_of) },
-        )
+        Box::pin(async { self.on_states("load", (&*key.kind, &*key.key)).await.map(loaded_of) })
     }
 
     fn take_over<'a>(
@@ -33,9 +31,8 @@ impl Store for Redis {
         before: Option<u64>,
         after: u64,
     ) -> Answer<'a, Loaded> {
-        Box::pin(async move {
-            self.on_states(("take over", &*key.kind, &*key.key, after, before)).await.map(loaded_of)
-        })
+        let arguments = (&*key.kind, &*key.key, after, before);
+        Box::pin(async move { self.on_states("take over", arguments).await.map(loaded_of) })
     }
 
     fn write<'a>(&'a self, write: &'a StateWrite) -> Answer<'a, Option<u64>> {
@@ -49,48 +46,33 @@ impl Store for Redis {
                 StateChange::Remove => ("remove", None),
                 StateChange::RemoveIfEmpty => ("remove if empty", None),
             };
-            self.on_states((
-                "write",
-                &*write.key.kind,
-                &*write.key.key,
-                write.owner,
-                write.number,
-                change,
-                state,
-            ))
-            .await
+            let StateWrite { key, owner, number, .. } = write;
+            self.on_states("write", (&*key.kind, &*key.key, owner, number, change, state)).await
         })
     }
 
     fn owners<'a>(&'a self, keys: &'a [StateKey]) -> Answer<'a, Vec<Option<u64>>> {
-        Box::pin(
-            self.on_states((
-                "owners",
-                keys.iter().map(|it| (&*it.kind, &*it.key)).collect::<Vec<_>>(),
-            )),
-        )
+        let keys: Vec<_> = keys.iter().map(|it| (&*it.kind, &*it.key)).collect();
+        Box::pin(self.on_states("owners", keys))
     }
 
     fn states<'a>(&'a self, range: &'a StateRange) -> Answer<'a, Vec<(String, StoredState)>> {
         Box::pin(async move {
             let to = range.to.as_ref().map_or_else(|| "+".to_owned(), |key| format!("({key}"));
-            let states: Vec<(String, u64, Vec<u8>)> = self
-                .on_states(("list", &*range.kind, format!("[{}", range.from), to, range.count))
-                .await?;
-            Ok(states
-                .into_iter()
-                .map(|(key, form, bytes)| (key, StoredState { bytes, form }))
-                .collect())
+            let arguments = (&*range.kind, format!("[{}", range.from), to, range.count);
+            let states: Vec<(String, u64, Vec<u8>)> = self.on_states("list", arguments).await?;
+            let state = |(key, form, bytes)| (key, StoredState { bytes, form });
+            Ok(states.into_iter().map(state).collect())
         })
     }
 
     fn renew<'a>(&'a self, renewal: &'a Renewal) -> Answer<'a, Renewed> {
         Box::pin(async move {
             let arguments = (renewal.session, renewal.is_new, renewal.next_claim, &renewal.claims);
-            let need =
-                if renewal.claims.is_empty() { Need::NoEviction } else { Need::SingleServer };
-            let (is_alive, store_id) =
-                self.on_locks(&self.inner.lease_link, need, "renew", arguments).await?;
+            let (is_alive, store_id, data_id) =
+                self.on_locks(&self.inner.lease_link, Need::NoEviction, "renew", arguments).await?;
+            // A node that has loaded no state yet must notice a loss too.
+            self.replace_data_id("", data_id);
             Ok(Renewed { is_alive, store_id })
         })
     }
@@ -104,7 +86,7 @@ impl Store for Redis {
             let keys: Vec<_> = claim.keys.iter().map(|key| field_of(claim.space, key)).collect();
             let arguments = (claim.id.session, claim.id.number, claim.holder.as_slice(), keys);
             let (outcome, token, held): (String, Option<(u64, u64)>, Option<HeldReply>) =
-                self.on_locks(&self.inner.link, Need::SingleServer, "acquire", arguments).await?;
+                self.on_locks(&self.inner.link, Need::NoEviction, "acquire", arguments).await?;
             let granted = token.map(|(epoch, version)| Acquired::Granted(Token { epoch, version }));
             granted.or_else(|| held.map(held_key_of).map(Acquired::Busy)).ok_or_else(|| {
                 DatabaseError::Unavailable(match &*outcome {
@@ -148,10 +130,29 @@ impl Store for Redis {
 impl Redis {
     async fn on_states<T: FromRedisValue>(
         &self,
+        operation: &str,
         arguments: impl ToRedisArgs,
     ) -> Result<T, DatabaseError> {
-        let need = if self.accepts_lost_writes { Need::NoEviction } else { Need::Durability };
-        self.inner.link.run(need, |_| self.inner.scripts.states.arg(arguments)).await
+        let Inner { link, batches, scripts, data_id, .. } = &*self.inner;
+        let (known, is_strict) = (data_id.lock().clone(), !self.accepts_lost_writes);
+        let need = if is_strict { Need::Durability } else { Need::NoEviction };
+        let arguments = (operation, arguments, if is_strict { &*known } else { "" });
+        let must_sync = is_strict && ["write", "take over"].contains(&operation);
+        let (found, answer) = if must_sync && link.checked(need).await?.server.has_waitaof {
+            batches.write(arguments).await?
+        } else {
+            link.run::<(String, T)>(need, |_| scripts.states.arg(arguments)).await?
+        };
+        if found != known && self.replace_data_id(&known, found) && !known.is_empty() {
+            tracing::warn!(store = link.name(), "Redis has lost all saved states");
+        }
+        Ok(answer)
+    }
+
+    /// Returns `false` if another operation has replaced the id first.
+    fn replace_data_id(&self, before: &str, after: String) -> bool {
+        let mut id = self.inner.data_id.lock();
+        (*id == before).then(|| *id = after).is_some()
     }
 
     async fn on_locks<T: FromRedisValue>(
@@ -161,10 +162,11 @@ impl Redis {
         operation: &str,
         arguments: impl ToRedisArgs,
     ) -> Result<T, DatabaseError> {
-        link.run(need, |server| {
-            self.inner.scripts.locks.arg((operation, &server.run_id, arguments))
-        })
-        .await
+        let script = |it: &Server| {
+            let replication = (&it.replicating, &it.promoted_from);
+            self.inner.scripts.locks.arg((operation, &it.run_id, arguments, replication))
+        };
+        link.run(need, script).await
     }
 }
 

@@ -7,6 +7,8 @@ mod bad_input;
 mod carts;
 mod common;
 mod conformance;
+mod connections;
+mod durability;
 mod failover;
 mod formats;
 mod jobs;

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use starlings::prelude::*;
+use starlings::store::{StateKey, Store as _};
 use starlings::until;
 use starlings_redis::Redis;
 
@@ -65,14 +66,17 @@ async fn redis_is_not_durable_until_it_has_written_its_first_append_only_file() 
     let url = format!("redis://{}", server.address);
     let mut admin = redis::Client::open(&*url)?.get_multiplexed_async_connection().await?;
     redis::cmd("SET").arg(("key", 1)).exec_async(&mut admin).await?;
-    let node = node_with("a@test", Redis::new(&url)?).await;
-    let fails_with = async |cause: &str| {
-        let outcome = node.tables().keyed_states::<u64>("tallies").remove("key").await;
-        outcome.is_err_and(|error| error.to_string().contains(cause))
+    let key = StateKey { kind: "kind".into(), key: "key".into() };
+    let fails_with = async |store: &Redis, cause: &str| {
+        store.take_over(&key, None, 1).await.is_err_and(|error| error.to_string().contains(cause))
     };
-    assert!(fails_with("appendonly yes").await);
+    // One store has seen the setting off, and the other starts during the rewrite, and repeats a write that is not durable.
+    let (earlier, later) = (Redis::new(&url)?, Redis::new(&url)?);
+    until(DEADLINE, async || fails_with(&earlier, "appendonly yes").await).await?;
     redis::cmd("CONFIG").arg(("SET", "appendonly", "yes")).exec_async(&mut admin).await?;
-    let refused = until(DEADLINE, async || fails_with("first append-only file").await).await;
+    let cause = "append-only file";
+    let both = async || fails_with(&earlier, cause).await && fails_with(&later, cause).await;
+    let refused = until(DEADLINE, both).await;
     // This ends the child process that writes the file.
     redis::cmd("CONFIG").arg(("SET", "appendonly", "no")).exec_async(&mut admin).await?;
     Ok(refused?)

@@ -54,7 +54,9 @@ impl PostgresServer {
         let folders = versions
             .map(|version| version.path().join("bin"))
             .filter(|it| it.join("initdb").exists());
-        let programs = folders.max().or_else(|| Some(find("initdb")?.parent()?.to_owned()))?;
+        let programs = chosen_programs()
+            .or_else(|| folders.max())
+            .or_else(|| Some(find("initdb")?.parent()?.to_owned()))?;
         let server = Self { address: free_address(), folder: folder(), programs };
         server.write("password", PASSWORD);
         server.run("initdb", "--no-sync --auth=md5 --username=postgres --pwfile=password --locale=C --encoding=UTF8 data").await;
@@ -199,10 +201,18 @@ impl Drop for Process {
     }
 }
 
+/// A folder with other builds of the servers, as `.ci/long` installs them.
+fn chosen_programs() -> Option<PathBuf> {
+    std::env::var_os("STARLINGS_SERVERS").map(PathBuf::from)
+}
+
 /// Reports the test as skipped if the program is not installed.
 fn find(program: &str) -> Option<PathBuf> {
     let path = std::env::var_os("PATH").unwrap_or_default();
-    let folders = std::env::split_paths(&path).chain(["/usr/sbin".into()]);
+    let folders = chosen_programs()
+        .into_iter()
+        .chain(std::env::split_paths(&path))
+        .chain(["/usr/sbin".into()]);
     let found = folders.map(|folder| folder.join(program)).find(|it| it.exists());
     if found.is_none() {
         skip(format!("the program {program} is not installed"));

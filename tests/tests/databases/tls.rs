@@ -7,11 +7,45 @@ use starlings::prelude::*;
 use starlings_postgres::Postgres;
 use starlings_redis::Redis;
 
-use crate::common::{Fallible, node_with, serve_tallies, stored, tally};
+use crate::common::{DEADLINE, Fallible, node_with, serve_tallies, stored, tally};
 use crate::servers::{PostgresServer, Process, free_address, url};
 
 /// Tells a copy of this program which server to use.
 const REDIS_URL: &str = "STARLINGS_TEST_REDIS_URL";
+
+fn as_saved_on_windows(text: &str) -> String {
+    format!("\u{feff}{}", text.replace('\n', "\r\n"))
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn redis_is_used_over_tls_1_2_with_a_private_authority_and_a_client_certificate() -> Fallible
+{
+    let folder = tempfile::tempdir()?;
+    let write = |name: &str, text: &str| {
+        let path = folder.path().join(name);
+        std::fs::write(&path, text).unwrap();
+        path.display().to_string()
+    };
+    let (authority_key, key) = (KeyPair::generate()?, KeyPair::generate()?);
+    let mut authority = CertificateParams::default();
+    authority.is_ca = rcgen::IsCa::Ca(rcgen::BasicConstraints::Unconstrained);
+    authority.distinguished_name.push(DnType::CommonName, "authority");
+    let root = authority.self_signed(&authority_key)?.pem();
+    let issuer = rcgen::Issuer::new(authority, authority_key);
+    let own = CertificateParams::new(["127.0.0.1".to_owned()])?.signed_by(&key, &issuer)?;
+    let (own, key) = (write("own.pem", &own.pem()), write("own.key", &key.serialize_pem()));
+    let address = free_address();
+    let options = format!(
+        "--tls-protocols TLSv1.2 --tls-port {} --tls-cert-file {own} --tls-key-file {key} --tls-ca-cert-file {}",
+        address.port(),
+        write("ca.pem", &root)
+    );
+    let Some(_server) = Process::redis(&options).await else { return Ok(()) };
+    let root = write("marked.pem", &as_saved_on_windows(&root));
+    let url = format!("rediss://{address}?sslrootcert={root}&sslcert={own}&sslkey={key}");
+    let node = node_with("a@test", Redis::new(&url)?).await;
+    Ok(tokio::time::timeout(DEADLINE, node.tables().ready()).await??)
+}
 
 #[tokio::test(flavor = "multi_thread")]
 async fn tls_checks_as_much_of_the_certificate_as_the_url_asks_for() -> Fallible {
@@ -20,6 +54,7 @@ async fn tls_checks_as_much_of_the_certificate_as_the_url_asks_for() -> Fallible
     let other = rcgen::generate_simple_self_signed(["localhost".to_owned()])?;
     let (right, wrong) =
         (server.write("own.pem", &own.cert.pem()), server.write("other.pem", &other.cert.pem()));
+    let marked = server.write("with+mark.pem", &as_saved_on_windows(&own.cert.pem()));
     let key = server.write("own.key", &own.signing_key.serialize_pem());
     let (right, wrong) = (right.display(), wrong.display());
     let rules = server.write("rules", "hostssl all all 127.0.0.1/32 md5");
@@ -34,6 +69,7 @@ async fn tls_checks_as_much_of_the_certificate_as_the_url_asks_for() -> Fallible
         ("127.0.0.1", String::new(), None),
         ("127.0.0.1", "sslmode=require".to_owned(), None),
         ("127.0.0.1", format!("sslmode=verify-ca&sslrootcert={right}"), None),
+        ("127.0.0.1", format!("ssl=true&sslrootcert={}", marked.display()), None),
         ("localhost", format!("sslmode=verify-full&sslrootcert={right}&hostaddr=127.0.0.1"), None),
         ("127.0.0.1", "sslmode=disable".to_owned(), Some("no encryption")),
         (

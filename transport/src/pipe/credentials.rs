@@ -297,10 +297,7 @@ fn is_public(path: &Path) -> bool {
 
 /// The text of a PEM file, whose lines may be indented.
 fn read(path: &Path) -> Result<Vec<u8>, CredentialsError> {
-    let bytes = fs::read(path).map_err(|error| file(path, error.to_string()))?;
-    let text = text::decode(&bytes);
-    let lines = text.split(|byte| matches!(byte, b'\n' | b'\r'));
-    Ok(lines.map(text::trim).collect::<Vec<_>>().join(&b'\n'))
+    text::read(path).map_err(|error| file(path, error.to_string()))
 }
 
 fn file(path: &Path, why: String) -> CredentialsError {

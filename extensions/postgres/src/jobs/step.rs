@@ -18,7 +18,7 @@ use super::rows::{
     OPTIONS_COLUMNS, STATUS_COLUMNS, attempt_in, count_in, id_in, options_in, outcome_of, status_in,
 };
 use super::snapshot::{DEAD_MICROS, Share, Snapshot, array};
-use crate::connection::{get, only};
+use crate::connection::{DURABLY, get, only};
 use crate::parameters::Parameters;
 use crate::store::unsigned;
 
@@ -130,7 +130,9 @@ impl Queue {
     }
 
     async fn store_deferred(&self, head: &Head, deferred: &[Vec<u8>]) -> Result<(), TableError> {
-        let text = "update starlings.queues set deferred = $3 where name = $1 and head = $2 returning name";
+        let text = &format!(
+            "update starlings.queues set deferred = $3 where name = $1 and head = $2 returning {DURABLY}"
+        );
         let parameters: &Parameters<'_> = &[
             (&self.name, Type::TEXT),
             (&head.encode(), Type::BYTEA),
@@ -158,7 +160,9 @@ impl Queue {
         let ids = id_array(succeeded.iter().map(|it| it.attempt));
         let tokens: Vec<_> = succeeded.iter().map(|it| it.attempt.token.cast_signed()).collect();
         let parameters: &Parameters<'_> = &[(&ids, Type::BYTEA_ARRAY), (&tokens, Type::INT8_ARRAY)];
-        let text = "select id from starlings.delete_succeeded_jobs($1, $2) id";
+        let text = &format!(
+            "select id from starlings.delete_succeeded_jobs($1, $2) id where (select {DURABLY})"
+        );
         let rows = self.postgres.write(text, parameters).await?;
         let left = rows.iter().map(id_in).collect::<Result<BTreeSet<_>, _>>()?;
         succeeded.retain(|it| left.contains(&it.attempt.job));
@@ -299,7 +303,7 @@ impl Queue {
             .unzip();
         self.postgres
             .write(
-                COMMIT,
+                &format!("{COMMIT} where (select {DURABLY})"),
                 &[
                     (&self.name, Type::TEXT),
                     (&before.encode(), Type::BYTEA),

@@ -1,0 +1,117 @@
+//! The open connections of a pool.
+//!
+//! Callers wait in order for any connection, whether it is returned or new. One task at a time logs in, with a backoff. A failed
+//! login fails the callers only if no connection is open, so a server that is at its connection limit only makes them wait.
+//!
+//! Invariant: a new connection first ends the statements that have timed out, so their backends cannot pile up in the server.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use starlings_runtime::service::backoff_delay;
+use starlings_tables::store::DatabaseError;
+use tokio::sync::{Notify, OwnedMutexGuard};
+use tokio::time::{Instant, sleep_until};
+
+use super::{RETRY_PAUSE_MAX, RETRY_PAUSE_MIN};
+use crate::connection::Connection;
+use crate::settings::Settings;
+
+/// How long a connection stays open without use, unless it is the only idle one. Other nodes may need its place in the server.
+const IDLE_TIME: Duration = Duration::from_secs(10);
+
+#[derive(Default)]
+pub(super) struct Connections {
+    /// The one that was used last is last.
+    idle: Mutex<Vec<Pooled>>,
+    returned: Notify,
+    /// Held by the first caller that waits.
+    turn: tokio::sync::Mutex<()>,
+    /// Held during a login, and during the pause before it.
+    failure: Arc<tokio::sync::Mutex<Option<FailedLogin>>>,
+    /// Each open connection has a clone.
+    open: Arc<()>,
+}
+
+pub(super) struct Pooled {
+    pub(super) connection: Connection,
+    used_at: Instant,
+    _open: Arc<()>,
+}
+
+/// The latest login, and how many have failed in a row before it.
+struct FailedLogin {
+    error: DatabaseError,
+    began: Instant,
+    earlier_count: u32,
+}
+
+impl Connections {
+    /// Waits for a connection, without a time limit. The caller must hold one of the pool's permits, which bound their number.
+    /// Only the failure of a login that is later than `began` counts.
+    pub(super) async fn take(
+        self: &Arc<Self>,
+        settings: &Arc<Settings>,
+        began: Instant,
+    ) -> Result<Pooled, DatabaseError> {
+        let _turn = self.turn.lock().await;
+        loop {
+            if let Some(pooled) = self.idle.lock().pop() {
+                return Ok(pooled);
+            }
+            let failure = tokio::select! {
+                biased;
+                () = self.returned.notified() => continue,
+                failure = Arc::clone(&self.failure).lock_owned() => failure,
+            };
+            match &*failure {
+                _ if !self.idle.lock().is_empty() => {}
+                Some(it) if it.began >= began && !self.has_any() => return Err(it.error.clone()),
+                _ => drop(tokio::spawn(Arc::clone(self).log_in(Arc::clone(settings), failure))),
+            }
+        }
+    }
+
+    pub(super) fn put(&self, pooled: Pooled) {
+        self.idle.lock().push(Pooled { used_at: Instant::now(), ..pooled });
+        self.returned.notify_one();
+        self.close_unused();
+    }
+
+    pub(super) fn has_any(&self) -> bool {
+        Arc::strong_count(&self.open) > 1
+    }
+
+    pub(super) fn close_idle(&self) {
+        self.idle.lock().clear();
+    }
+
+    pub(super) fn close_unused(&self) {
+        let mut idle = self.idle.lock();
+        while matches!(&**idle, [oldest, _, ..] if oldest.used_at.elapsed() >= IDLE_TIME) {
+            idle.remove(0);
+        }
+    }
+
+    async fn log_in(
+        self: Arc<Self>,
+        settings: Arc<Settings>,
+        mut failure: OwnedMutexGuard<Option<FailedLogin>>,
+    ) {
+        let earlier_count = failure.as_ref().map_or(0, |it| it.earlier_count.saturating_add(1));
+        if let Some(FailedLogin { began, .. }) = *failure {
+            let pause = backoff_delay(RETRY_PAUSE_MIN, earlier_count, RETRY_PAUSE_MAX);
+            sleep_until(began + pause).await;
+        }
+        let began = Instant::now();
+        let outcome = async {
+            let mut connection = Connection::open(&settings).await?;
+            connection.end_abandoned_statements().await?;
+            connection.refresh(&settings).await?;
+            self.put(Pooled { connection, used_at: began, _open: Arc::clone(&self.open) });
+            Ok(())
+        };
+        *failure = outcome.await.err().map(|error| FailedLogin { error, began, earlier_count });
+    }
+}
