@@ -5,7 +5,7 @@ end
 -- The last argument is the id of the data that the node has seen, if any. Each answer begins with the present one.
 local expected_id = table.remove(ARGV)
 if expected_id ~= '' and expected_id ~= data_id then
-  return redis.error_reply('EMPTIED the server has lost the data that this node has used: restore it, or restart the program '
+  return redis.error_reply('EMPTIED the server has lost the data that this node has used: restore it, or restart the node '
     .. 'to begin without it')
 end
 

@@ -1,6 +1,6 @@
 //! Writes of saved state that ask for their own durability, on a server that has `WAITAOF`.
 //!
-//! `WAITAOF` blocks its connection until the next sync. So the writes have a connection of their own, and those that are waiting
+//! `WAITAOF` blocks its connection until the writes are synced. So the writes have a connection of their own, and those that are waiting
 //! go in one pipeline with one `WAITAOF` at its end, which costs one round trip and one sync for all of them.
 
 use std::sync::Arc;

@@ -41,37 +41,36 @@ use settings::Settings;
 ///
 /// | For | The server needs |
 /// |---|---|
-/// | saved state | `appendonly yes`, no replicas, and no `maxmemory-policy` of `allkeys-*` |
+/// | saved state | `appendonly yes`, `appendfsync always`, `no-appendfsync-on-rewrite no`, no replicas, and no `maxmemory-policy` of `allkeys-*` |
 /// | locks and strong names | no replicas, and no `maxmemory-policy` of `allkeys-*` |
 /// | discovery | nothing |
 ///
 /// Redis Cluster, Sentinel and Redlock are not supported. The ACL must allow the keys `starlings:*`, Lua scripts, `INFO`,
-/// `TIME`, `DEL`, and the commands of hashes and sorted sets.
+/// `CONFIG GET`, `TIME`, `DEL`, and the commands of hashes and sorted sets.
 ///
 /// # Durability
 ///
-/// On Valkey, and on Redis 7.2 or later, each save waits for the disk with `WAITAOF`. That takes up to a second with
-/// `appendfsync everysec`, so prefer `always`.
+/// A node reads the settings every second. On Valkey, and on Redis 7.2 or later, each save also confirms its sync with `WAITAOF`.
 ///
-/// On an older server, or if the ACL forbids `WAITAOF`, a node reads the settings every second with `CONFIG GET`, and requires
-/// `appendfsync always` and `no-appendfsync-on-rewrite no`. After `CONFIG SET appendonly yes`, saves wait until Redis has
-/// rewritten its file once. A starting node waits for any rewrite that is running, if the server has ever run `CONFIG SET`.
+/// After `CONFIG SET appendonly yes`, saves wait until Redis has rewritten its file once. Without `WAITAOF`, a starting node
+/// cannot recognize that rewrite, so it waits for any that is running on Redis 6.2, or on a server that has run `CONFIG SET`.
 ///
 /// # Failures
 ///
-/// If the server loses all its data, a value that has used saved state there fails with `Misconfigured`, so that actors do not
-/// restart from nothing. It works again once the data is back. To begin without the data, restart the program.
+/// If the server loses all its data, running nodes fail to use saved state with `Misconfigured`, so that actors do not restart
+/// from nothing. They work again once the data is back. To begin without the data, restart the nodes.
 ///
 /// A primary that was replaced could keep granting locks, so a server that has had a replica grants none, even after the replica
 /// has left. That replica grants locks once it is promoted. If you have removed it instead, run `HDEL starlings:meta replicated`.
 ///
 /// No lock is granted for 11 s after the first use, because an empty server looks like one that has lost its locks. At
 /// `maxmemory`, saves and new locks fail, but held locks stay, and states can still be loaded and removed.
-#[derive(Clone)]
 #[doc(alias = "Valkey")]
 pub struct Redis {
     inner: Arc<Inner>,
     accepts_lost_writes: bool,
+    /// The id of the saved states that this value has seen, or an empty text.
+    data_id: Mutex<String>,
 }
 
 struct Inner {
@@ -81,8 +80,6 @@ struct Inner {
     /// For the renewals of sessions.
     lease_link: Arc<Link>,
     batches: Arc<Batches>,
-    /// The id of the saved states that this value has seen, or an empty text.
-    data_id: Mutex<String>,
 }
 
 impl Redis {
@@ -112,11 +109,10 @@ impl Redis {
             link: Link::new(&settings),
             lease_link: Link::new(&settings),
             batches: Arc::new(Batches::new(Link::new(&settings), scripts.states.clone())),
-            data_id: Mutex::default(),
             settings,
             scripts,
         };
-        Ok(Self { inner: Arc::new(inner), accepts_lost_writes: false })
+        Ok(Self { inner: Arc::new(inner), accepts_lost_writes: false, data_id: Mutex::default() })
     }
 
     /// Sets the password for new connections of this value and its clones, in place of the URL's and of `password_file`.
@@ -139,7 +135,7 @@ impl Redis {
     /// Whether no node has used the database yet.
     #[doc(hidden)]
     pub async fn is_new(&self) -> Result<bool, DatabaseError> {
-        let script = redis::Script::new("return 1 - redis.call('EXISTS', 'starlings:meta')");
+        let script = redis::Script::new("return redis.call('HLEN', 'starlings:meta') == 0");
         self.inner.link.run(server::Need::Nothing, |_| script.prepare_invoke()).await
     }
 
@@ -147,6 +143,13 @@ impl Redis {
     #[must_use]
     pub fn discovery(&self, cluster: &str) -> RedisDiscovery {
         RedisDiscovery::new(self.clone(), cluster)
+    }
+}
+
+impl Clone for Redis {
+    /// Each node has a clone of its own, and a new node accepts the data that it finds.
+    fn clone(&self) -> Self {
+        Self { inner: Arc::clone(&self.inner), data_id: Mutex::default(), ..*self }
     }
 }
 

@@ -12,7 +12,7 @@ pub(crate) struct Server {
     pub(crate) replicating: String,
     /// The id of the stream that it followed until it was promoted.
     pub(crate) promoted_from: String,
-    /// Whether a write can ask for its own durability. Otherwise the settings must show it.
+    /// Whether a write can ask for its own durability.
     pub(crate) has_waitaof: bool,
     eviction_policy: String,
     is_cluster: bool,
@@ -20,7 +20,8 @@ pub(crate) struct Server {
     is_replica: bool,
     /// While it loads its file, a server shows `appendonly` as off.
     is_loading: bool,
-    /// Whether it syncs a write before the answer, or that of `WAITAOF`. `None` if that depends on settings that it hides.
+    /// Whether its settings sync each write, or `None` if it hides them. `WAITAOF` is no substitute: under `everysec`, some
+    /// servers confirm writes that they have not synced (<https://github.com/redis/redis/pull/13793>).
     syncs_writes: Option<bool>,
     append_only: AppendOnly,
     /// Whether the append-only file was switched on while the server was running, and is not complete yet.
@@ -30,7 +31,7 @@ pub(crate) struct Server {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum AppendOnly {
     Off,
-    /// A rewrite is scheduled or running, or has failed.
+    /// A rewrite is scheduled or running. A first rewrite that has failed is scheduled again.
     Rewriting,
     On,
 }
@@ -49,9 +50,8 @@ impl Server {
         let fields: BTreeMap<_, _> = info.lines().filter_map(|line| line.split_once(':')).collect();
         let field = |name: &str| fields.get(name).copied().unwrap_or_default();
         let pauses_syncing = config.get("no-appendfsync-on-rewrite").is_some_and(|it| it == "yes");
-        let is_rewriting = field("aof_rewrite_in_progress") == "1"
-            || field("aof_rewrite_scheduled") == "1"
-            || field("aof_last_bgrewrite_status") == "err";
+        let is_rewriting =
+            field("aof_rewrite_in_progress") == "1" || field("aof_rewrite_scheduled") == "1";
         let has_replicas = fields
             .iter()
             .any(|(name, it)| name.starts_with("slave") && it.contains("state=online"));
@@ -67,7 +67,6 @@ impl Server {
             is_loading: field("loading") == "1",
             syncs_writes: match config.get("appendfsync") {
                 _ if field("aof_enabled") != "1" => Some(false),
-                policy if has_waitaof => Some(policy.is_none_or(|it| it != "no")),
                 policy => policy.map(|it| it == "always" && !pauses_syncing),
             },
             append_only: match field("aof_enabled") {
@@ -132,5 +131,35 @@ impl Server {
             Need::NoEviction | Need::Durability => return Ok(()),
         };
         Err(DatabaseError::Misconfigured(format!("{name} {why}")))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The first reading of a server that has run `CONFIG SET`.
+    fn check(info: &str, policy: Option<&str>, has_waitaof: bool) -> Result<(), DatabaseError> {
+        let config = policy.map(|it| ("appendfsync".to_owned(), it.to_owned())).into_iter();
+        let info = format!("aof_enabled:1\n{info}");
+        let mut server = Server::parse(&info, &config.collect(), has_waitaof);
+        server.note_history(&mut true);
+        server.check("redis", Need::Durability)
+    }
+
+    #[test]
+    fn waitaof_does_not_replace_a_sync_of_each_write() {
+        assert!(check("", Some("always"), true).is_ok());
+        for policy in [Some("everysec"), Some("no"), None] {
+            assert!(matches!(check("", policy, true), Err(DatabaseError::Misconfigured(_))));
+        }
+    }
+
+    #[test]
+    fn a_failed_rewrite_delays_saves_only_if_it_is_scheduled_again() {
+        let failed = "aof_last_bgrewrite_status:err";
+        assert!(check(failed, Some("always"), false).is_ok());
+        let outcome = check(&format!("{failed}\naof_rewrite_scheduled:1"), Some("always"), false);
+        assert!(matches!(outcome, Err(DatabaseError::Unavailable(_))));
     }
 }

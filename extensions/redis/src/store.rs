@@ -133,8 +133,8 @@ impl Redis {
         operation: &str,
         arguments: impl ToRedisArgs,
     ) -> Result<T, DatabaseError> {
-        let Inner { link, batches, scripts, data_id, .. } = &*self.inner;
-        let (known, is_strict) = (data_id.lock().clone(), !self.accepts_lost_writes);
+        let Inner { link, batches, scripts, .. } = &*self.inner;
+        let (known, is_strict) = (self.data_id.lock().clone(), !self.accepts_lost_writes);
         let need = if is_strict { Need::Durability } else { Need::NoEviction };
         let arguments = (operation, arguments, if is_strict { &*known } else { "" });
         let must_sync = is_strict && ["write", "take over"].contains(&operation);
@@ -151,7 +151,7 @@ impl Redis {
 
     /// Returns `false` if another operation has replaced the id first.
     fn replace_data_id(&self, before: &str, after: String) -> bool {
-        let mut id = self.inner.data_id.lock();
+        let mut id = self.data_id.lock();
         (*id == before).then(|| *id = after).is_some()
     }
 

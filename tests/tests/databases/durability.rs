@@ -9,8 +9,8 @@ use starlings::until;
 use starlings_jobs::prelude::*;
 use starlings_redis::Redis;
 
-use crate::common::{DEADLINE, Fallible, node_with, node_with_jobs, serve_tallies, stored, tally};
-use crate::servers::{PostgresServer, Process};
+use crate::common::{DEADLINE, Fallible, node_with, node_with_jobs, serve_tallies, tally};
+use crate::servers::{PASSWORD, PostgresServer, Process};
 
 #[remote(name = "test.durable")]
 async fn durable(_job: Job) {}
@@ -44,6 +44,11 @@ async fn until_fails_with(store: &dyn Store, cause: &str) -> Fallible {
 
 async fn until_written(store: &dyn Store, name: &str) -> Fallible {
     Ok(until(DEADLINE, async || store.take_over(&key(name), None, 1).await.is_ok()).await?)
+}
+
+async fn has_noticed_a_loss(node: &Node) -> bool {
+    let state = node.tables().keyed_states::<u64>("tallies").get("k").await;
+    state.is_err_and(|it| it.to_string().contains("has lost the data"))
 }
 
 /// A trigger records the setting with which each write commits.
@@ -96,58 +101,69 @@ async fn a_postgres_whose_data_is_lost_is_refused_until_the_program_restarts() -
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_emptied_redis_is_refused_unless_lost_writes_are_accepted() -> Fallible {
+async fn an_emptied_redis_is_refused_by_running_nodes_unless_lost_writes_are_accepted() -> Fallible
+{
     let Some(server) = Process::durable_redis().await else { return Ok(()) };
-    let (writer, idle) = (store_of(&server), store_of(&server));
+    let writer = store_of(&server);
     let lenient = store_of(&server).accept_lost_writes();
     until_written(&writer, "a").await?;
     until_written(&lenient, "b").await?;
-    let node = node_with("idle@test", idle.clone()).await;
+    let node = node_with("idle@test", writer.clone()).await;
     node.tables().ready().await?;
     command(&server, "FLUSHALL").await?;
     until_written(&lenient, "b").await?;
-    until_written(&store_of(&server), "a").await?;
-    for store in [&writer, &idle] {
-        until_fails_with(store, "has lost the data").await?;
-        assert!(store.take_over(&key("c"), None, 1).await.is_err());
-    }
+    // A node that starts later gets such a clone.
+    until_written(&writer.clone(), "a").await?;
+    until_fails_with(&writer, "has lost the data").await?;
+    assert!(writer.take_over(&key("c"), None, 1).await.is_err());
+    until(DEADLINE, async || has_noticed_a_loss(&node).await).await?;
     assert_eq!(lenient.load(&key("c")).await?.owner, None);
     Ok(())
 }
 
-/// Which of the two holds depends on the version of the server.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_redis_that_syncs_once_a_second_confirms_each_save_or_is_refused() -> Fallible {
+async fn a_redis_that_syncs_once_a_second_or_hides_its_settings_is_refused() -> Fallible {
     let options = "--appendonly yes --appendfsync everysec";
     let Some(server) = Process::redis(options).await else { return Ok(()) };
     let store = store_of(&server);
-    if command(&server, "WAITAOF 0 0 0").await.is_err() {
-        return until_fails_with(&store, "appendfsync always").await;
+    until_fails_with(&store, "appendfsync always").await?;
+    command(&server, "ACL SETUSER default -config").await?;
+    until_fails_with(&store, "CONFIG GET").await
+}
+
+/// The store has no time to read the new setting, so only `WAITAOF` can show it.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_redis_with_waitaof_confirms_each_save() -> Fallible {
+    let Some(server) = Process::durable_redis().await else { return Ok(()) };
+    let store = store_of(&server);
+    until_written(&store, "a").await?;
+    if command(&server, "WAITAOF 0 0 0").await.is_ok() {
+        command(&server, "CONFIG SET appendonly no").await?;
+        assert!(store.take_over(&key("b"), None, 1).await.is_err());
     }
-    let node = node_with("a@test", store.clone()).await;
-    serve_tallies(&node).await;
-    let add = async |key: u32| tally(&node, &key.to_string()).add(1).timeout(DEADLINE).await;
-    for count in futures_util::future::join_all((0..100).map(add)).await {
-        assert_eq!(count??, 1);
-    }
-    // The node has no time to read the new setting.
-    command(&server, "CONFIG SET appendfsync no").await?;
-    assert!(store.take_over(&key("a"), None, 1).await.is_err());
-    server.restart().await;
-    until_written(&store, "b").await?;
-    assert_eq!(stored(&node, "99").await, Some(1));
     Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn the_documented_acl_suffices_to_tell_a_new_redis_from_a_used_one() -> Fallible {
+    let Some(server) = Process::durable_redis().await else { return Ok(()) };
+    let rights = "~starlings:* +@scripting +info +config|get +time +del +@hash +@sortedset";
+    command(&server, &format!("ACL SETUSER shop on >{PASSWORD} {rights}")).await?;
+    let store = Redis::new(&format!("redis://shop:{PASSWORD}@{}", server.address))?;
+    until(DEADLINE, async || matches!(store.is_new().await, Ok(true))).await?;
+    until_written(&store, "a").await?;
+    Ok(until(DEADLINE, async || matches!(store.is_new().await, Ok(false))).await?)
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_redis_that_loads_its_file_is_an_outage() -> Fallible {
-    let options = "--appendonly yes --appendfsync always --key-load-delay 1000 --maxmemory-policy volatile-lru";
+    let options = "--appendonly yes --appendfsync always --key-load-delay 250 --maxmemory-policy volatile-lru";
     let Some(server) = Process::redis(options).await else { return Ok(()) };
     let store = store_of(&server);
     until_written(&store, "a").await?;
-    // The server answers once for every 1,024 commands that it loads, and needs more than 100 s for all of them.
+    // The server answers once for every 1,024 commands that it loads, and needs more than 75 s for all of them.
     let mut writes = redis::pipe();
-    for number in 0..100_000 {
+    for number in 0..300_000 {
         writes.cmd("SET").arg((number, 1));
     }
     writes.exec_async(&mut admin_of(&server).await).await?;
