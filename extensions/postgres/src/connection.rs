@@ -113,12 +113,12 @@ impl Connection {
     /// Checks the schema and reads the server's clock, unless that was done recently.
     pub(crate) async fn refresh(&mut self, settings: &Settings) -> Result<(), DatabaseError> {
         if self.clock.is_none_or(|clock| clock.read_at.elapsed() >= REFRESH_INTERVAL) {
-            let meta = match self.query(schema::READ_META, &[]).await.map_err(DatabaseError::from) {
-                Err(DatabaseError::Unanswered(why)) => return Err(DatabaseError::Unavailable(why)),
-                rows => schema::meta_in(rows?)?,
-            };
+            let meta = schema::meta_in(self.query(schema::READ_META, &[]).await?)?;
             schema::check_row(&meta)?;
-            schema::check_identity(&meta, settings)?;
+            let id: String = get(&meta, "store_id")?;
+            if settings.latest_id.lock().replace(id.clone()).is_some_and(|earlier| earlier != id) {
+                tracing::warn!(store = settings.name, "PostgreSQL has lost all states and jobs");
+            }
             self.clock = Some(Clock { micros: get(&meta, "clock")?, read_at: Instant::now() });
         }
         Ok(())
@@ -129,9 +129,6 @@ impl Connection {
         match self.query(END_ABANDONED, &[(&MARK, Type::TEXT)]).await {
             // An administrator may have revoked the right.
             Ok(_) | Err(Failure::Refused(_)) => Ok(()),
-            Err(Failure::Other(DatabaseError::Unanswered(why))) => {
-                Err(DatabaseError::Unavailable(why))
-            }
             Err(Failure::Other(error)) => Err(error),
         }
     }

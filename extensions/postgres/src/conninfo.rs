@@ -11,10 +11,13 @@ const FORM: &str = "it must begin with `postgres://`, or have the form `host=…
 pub(crate) const ESCAPES: &str =
     "write `@`, `?` and `&` in the user or the password as `%40`, `%3F` and `%26`";
 
+/// The parameters that count as absent if they are empty. An unset variable in `sslmode=$MODE` must not turn a check off.
+const MAY_BE_EMPTY: &str = "host port user dbname sslrootcert sslcert sslkey password_file";
+
 /// A password need not be UTF-8.
 type Pairs = Vec<(String, Vec<u8>)>;
 
-/// The parameters of a connection string. The last value of each wins, and an empty one counts as absent.
+/// The parameters of a connection string. The last value of each wins.
 #[derive(Default)]
 pub(crate) struct Conninfo {
     pub(crate) values: BTreeMap<String, String>,
@@ -49,6 +52,8 @@ impl Conninfo {
             } else if value.to_lowercase().contains("password=") {
                 // The server would quote it as a part of the user or the database.
                 return Err("parameters must follow a `?`, and be separated by `&`".to_owned());
+            } else if value.is_empty() && MAY_BE_EMPTY.split(' ').any(|it| it == name) {
+                info.values.remove(&name);
             } else {
                 info.values.insert(name, value);
             }
@@ -57,7 +62,7 @@ impl Conninfo {
     }
 
     pub(crate) fn get(&self, name: &str) -> Option<&str> {
-        self.values.get(name).map(String::as_str).filter(|it| !it.is_empty())
+        self.values.get(name).map(String::as_str)
     }
 }
 
@@ -79,7 +84,14 @@ fn split_url(url: &str) -> Result<(Pairs, Pairs), &'static str> {
     let login = ["user", "password"].into_iter().zip(credentials.splitn(2, ':'));
     let options = query.split('&').filter(|it| !it.is_empty());
     let options: Option<_> = options.map(|it| it.split_once('=').map(pair)).collect();
-    let options = options.filter(|_| !location.contains('@')).ok_or(ESCAPES)?;
+    let mut options: Pairs = options.filter(|_| !location.contains('@')).ok_or(ESCAPES)?;
+    // libpq would use only the last of `?host=a&host=b`, but programs rely on a failover between them.
+    if options.iter().filter(|it| it.0 == "host").count() > 1 {
+        for name in ["host", "port"] {
+            let all = Vec::from_iter(options.extract_if(.., |it| it.0 == name).map(|it| it.1));
+            options.extend((!all.is_empty()).then(|| (name.to_owned(), all.join(&b','))));
+        }
+    }
     Ok((parts.into_iter().chain(login).map(pair).collect(), options))
 }
 

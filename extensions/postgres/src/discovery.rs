@@ -31,7 +31,7 @@ impl PostgresDiscovery {
     ) -> Result<Vec<DiscoveredNode>, DatabaseError> {
         let rows = self
             .postgres
-            .0
+            .inner
             .pool
             .query(
                 "select name, address from starlings.meet($1, $2, $3)",
@@ -54,7 +54,7 @@ impl PostgresDiscovery {
 
 impl DiscoveryStrategy for PostgresDiscovery {
     fn url(&self) -> String {
-        format!("{}#{}", self.postgres.0.settings.name, self.cluster)
+        format!("{}#{}", self.postgres.inner.settings.name, self.cluster)
     }
 
     fn look(

@@ -119,7 +119,10 @@ impl Postgres {
 }
 
 fn statement(queue: &str, change: &Change) -> Sql {
-    Sql { text: "select starlings.change_queue($1)", argument: json_of(queue, change) }
+    // The condition is `DURABLY`, which a static text cannot include.
+    let text = "select starlings.change_queue($1) where case current_setting('synchronous_commit') \
+        when 'off' then set_config('synchronous_commit', 'on', true) = 'on' else true end";
+    Sql { text, argument: json_of(queue, change) }
 }
 
 impl JobStore for Postgres {
@@ -157,15 +160,12 @@ impl JobStore for Postgres {
 
 impl Postgres {
     async fn read(&self, text: &str, parameters: &Parameters<'_>) -> Result<Vec<Row>, TableError> {
-        self.0
-            .pool
-            .query(text, parameters)
-            .await
-            .map_err(|failure| DatabaseError::from(failure).into_read_error())
+        let rows = self.inner.pool.query(text, parameters).await;
+        rows.map_err(|failure| DatabaseError::from(failure).into_read_error())
     }
 
     async fn write(&self, text: &str, parameters: &Parameters<'_>) -> Result<Vec<Row>, TableError> {
-        self.0.pool.query(text, parameters).await.map_err(error_of_write)
+        self.inner.pool.query(text, parameters).await.map_err(error_of_write)
     }
 }
 
@@ -224,7 +224,7 @@ impl QueueStore for Queue {
             let json = json_of(&self.name, change);
             let text = format!("select starlings.change_queue_before($1, $2) as result, {DURABLY}");
             let (pool, parameters): (_, &Parameters<'_>) =
-                (&self.postgres.0.pool, &[(&json, Type::TEXT)]);
+                (&self.postgres.inner.pool, &[(&json, Type::TEXT)]);
             let send = || async {
                 pool.change(&text, parameters, self.locked_key(change))
                     .await
@@ -273,13 +273,8 @@ impl QueueStore for Queue {
 
     fn head(&self) -> Answer<'_, Option<Head>> {
         Box::pin(async move {
-            let rows = self
-                .postgres
-                .read(
-                    "select head from starlings.queues where name = $1",
-                    &[(&self.name, Type::TEXT)],
-                )
-                .await?;
+            let text = "select head from starlings.queues where name = $1";
+            let rows = self.postgres.read(text, &[(&self.name, Type::TEXT)]).await?;
             rows.first().map_or(Ok(None), head_in)
         })
     }

@@ -32,8 +32,9 @@ mod store;
 mod tls;
 
 use std::fmt;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
+use parking_lot::Mutex;
 use starlings_tables::store::DatabaseError;
 use starlings_tables::{Lock, TableError};
 
@@ -55,11 +56,12 @@ use settings::Settings;
 ///
 /// # Failures
 ///
-/// Saves and changes of jobs wait for the disk even if the server's `synchronous_commit` is `off`. The program's own
-/// transactions keep their setting, and `fsync` must be on.
+/// Saves and changes of jobs wait for the disk even if the server's `synchronous_commit` is `off`. So does a transaction of
+/// the program that changes a job. `fsync` must be on.
 ///
-/// If the schema is lost and created anew, a value that has used the earlier one fails with `Misconfigured`, so that actors do not
-/// restart from nothing. It works again once the data is restored. To begin without the data, restart the program.
+/// If the schema is lost and created anew, running nodes fail to load saved state with `Misconfigured`, so that actors do not
+/// restart from nothing. They work again once the data is restored. To begin without the data, restart the nodes, or call
+/// [`migrate`](Self::migrate) on a clone of their `Postgres`. Locks, jobs and discovery continue, and the loss is logged.
 ///
 /// An asynchronous failover can lose the latest saves and jobs, and give two attempts of a job the same number. Locks
 /// stay exclusive and their tokens keep rising, provided that the old primary has stopped. While a synchronous standby
@@ -79,15 +81,20 @@ use settings::Settings;
 ///
 /// `starlings.meta` must have one row, so empty it before you restore only the data, and use a dump of the same schema
 /// version. `vacuum full` on `starlings.boot` counts as a restore, and ends all locks.
-#[derive(Clone)]
 #[doc(alias("PostgreSQL", "SQL", "database"))]
-pub struct Postgres(Arc<Inner>);
+pub struct Postgres {
+    inner: Arc<Inner>,
+    /// The first `store_id` that this value has seen.
+    store_id: OnceLock<String>,
+}
 
 struct Inner {
     settings: Arc<Settings>,
     pool: Pool,
     /// For the renewals of sessions.
     lease_pool: Pool,
+    /// The `store_id` that `migrate` has found last. All clones accept it.
+    migrated_id: Mutex<String>,
 }
 
 /// A statement for the program's own transaction, with any driver: execute `text` with `argument` as its parameter `$1`.
@@ -129,12 +136,12 @@ impl Postgres {
     /// | `sslcert`, `sslkey` | the PEM files of a client certificate |
     /// | `connect_timeout` | applies to each host, and is at most 5 s |
     /// | `password_file` | a file with only the password, which is read for each new connection, so the password can rotate |
-    /// | `host`, `port`, `user`, `dbname` | replace that part of the URL |
+    /// | `host`, `port`, `user`, `dbname` | replace that part of the URL; unlike in `psql`, several `host` parameters form a list |
     ///
     /// Certificates must be of X.509 version 3, with a `subjectAltName`. `prefer` does not try again without TLS if the
     /// server refuses an encrypted connection. One connection beyond `pool_size` renews the node's locks.
     ///
-    /// An operation waits for any free connection, so a server that refuses further ones only slows the node down. Connections
+    /// An operation waits for any free connection, so a server that refuses further ones only slows the node down, with a warning. Connections
     /// that have not been needed for 10 s are closed, except for one.
     ///
     /// The other parameters of `tokio-postgres` work too. Those that have no effect, such as `load_balance_hosts` and
@@ -146,11 +153,9 @@ impl Postgres {
         let invalid = |why| DatabaseError::Misconfigured(format!("invalid PostgreSQL URL: {why}"));
         let settings = Arc::new(Conninfo::parse(url).and_then(Settings::new).map_err(invalid)?);
         let lease_pool = Pool::new(&settings, 1, None);
-        Ok(Self(Arc::new(Inner {
-            pool: Pool::new(&settings, settings.pool_size, Some(&lease_pool)),
-            lease_pool,
-            settings,
-        })))
+        let pool = Pool::new(&settings, settings.pool_size, Some(&lease_pool));
+        let inner = Arc::new(Inner { settings, pool, lease_pool, migrated_id: Mutex::default() });
+        Ok(Self { inner, store_id: OnceLock::new() })
     }
 
     /// Sets the password for new connections of this value and its clones, in place of the URL's and of `password_file`.
@@ -158,7 +163,7 @@ impl Postgres {
     /// Call it whenever the password rotates, or before a token such as that of AWS IAM expires. Open connections stay in use.
     #[doc(alias("rotate", "IAM", "credentials"))]
     pub fn set_password(&self, password: impl Into<String>) {
-        *self.0.settings.password.lock() = Some(password.into().into_bytes());
+        *self.inner.settings.password.lock() = Some(password.into().into_bytes());
     }
 
     /// Creates or upgrades the schema `starlings`, in one transaction. Every node may call this at each start, even at the same time.
@@ -170,13 +175,13 @@ impl Postgres {
     /// server cannot be reached or is read-only. `Unavailable` also if other transactions keep using a table that must be
     /// changed for 20 s. It is safe to call this again.
     pub async fn migrate(&self) -> Result<(), DatabaseError> {
-        schema::migrate(&self.0.settings).await
+        schema::migrate(&self.inner.settings).await.map(|id| *self.inner.migrated_id.lock() = id)
     }
 
     /// Whether the database lacks the schema `starlings`, or has only an empty copy of it.
     #[doc(hidden)]
     pub async fn is_new(&self) -> Result<bool, DatabaseError> {
-        schema::is_new(&self.0.settings).await
+        schema::is_new(&self.inner.settings).await
     }
 
     /// Returns a discovery strategy for `discover_by`, through which the nodes that give the same `cluster` name find each other.
@@ -202,8 +207,15 @@ impl Postgres {
     }
 }
 
+impl Clone for Postgres {
+    /// Each node has a clone of its own, and a new node accepts the data that it finds.
+    fn clone(&self) -> Self {
+        Self { inner: Arc::clone(&self.inner), store_id: OnceLock::new() }
+    }
+}
+
 impl fmt::Debug for Postgres {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_tuple("Postgres").field(&self.0.settings.name).finish()
+        f.debug_tuple("Postgres").field(&self.inner.settings.name).finish()
     }
 }

@@ -55,7 +55,8 @@ pub(crate) async fn is_new(settings: &Settings) -> Result<bool, DatabaseError> {
         || connection.query(READ_META, &[]).await?.is_empty())
 }
 
-pub(crate) async fn migrate(settings: &Settings) -> Result<(), DatabaseError> {
+/// Returns the `store_id`.
+pub(crate) async fn migrate(settings: &Settings) -> Result<String, DatabaseError> {
     let began = Instant::now();
     let mut connection = Connection::open(settings).await?;
     let busy = || {
@@ -85,10 +86,11 @@ pub(crate) async fn migrate(settings: &Settings) -> Result<(), DatabaseError> {
         }
         sleep(RETRY_PAUSE).await;
     }
-    check_row(&meta_in(connection.query(READ_META, &[]).await?)?)?;
+    let meta = meta_in(connection.query(READ_META, &[]).await?)?;
+    check_row(&meta)?;
     connection.query(&format!("select {DURABLY}"), &[]).await?;
     connection.query("commit", &[]).await?;
-    Ok(())
+    get(&meta, "store_id")
 }
 
 async fn run_scripts(connection: &mut Connection) -> Result<(), Failure> {
@@ -110,18 +112,6 @@ async fn run_scripts(connection: &mut Connection) -> Result<(), Failure> {
 pub(crate) fn meta_in(rows: Vec<Row>) -> Result<Row, DatabaseError> {
     let why = "`starlings.meta` is empty: restore the database's data, or call `migrate` to begin without it";
     only(rows).map_err(|_| DatabaseError::Misconfigured(why.to_owned()))
-}
-
-/// Refuses a schema that was created anew since this program first used it. A restore keeps the `store_id`.
-pub(crate) fn check_identity(meta: &Row, settings: &Settings) -> Result<(), DatabaseError> {
-    let id: &str = get(meta, "store_id")?;
-    if settings.store_id.get_or_init(|| id.to_owned()) == id {
-        return Ok(());
-    }
-    Err(DatabaseError::Misconfigured(format!(
-        "{} has lost the data that this node has used: restore it, or restart the program to begin without it",
-        settings.name
-    )))
 }
 
 /// Refuses an older schema, and a newer one that no longer serves this build.

@@ -1,6 +1,5 @@
 //! What the parameters of a connection string mean. No error of this file quotes a value, other than the path of a file.
 
-use std::sync::OnceLock;
 use std::sync::atomic::AtomicUsize;
 use std::time::Duration;
 
@@ -37,8 +36,8 @@ pub(crate) struct Settings {
     pub(crate) info: Conninfo,
     /// The password that the program has set.
     pub(crate) password: Mutex<Option<Vec<u8>>>,
-    /// The `store_id` of the first schema that was used.
-    pub(crate) store_id: OnceLock<String>,
+    /// The `store_id` that a connection has read last.
+    pub(crate) latest_id: Mutex<Option<String>>,
 }
 
 impl Settings {
@@ -61,10 +60,10 @@ impl Settings {
             let is_socket = name.starts_with('/');
             config.host(name).ssl_mode(if is_socket { SslMode::Disable } else { mode });
             let mut label = if name.contains(':') { format!("[{name}]") } else { name.to_owned() };
-            if let Some(port) = ports.iter().cycle().nth(index).filter(|it| !it.is_empty()) {
-                config.port(port.parse().map_err(|_| format!("the port is invalid; {ESCAPES}"))?);
-                label = format!("{label}:{port}");
-            }
+            let port = ports.iter().cycle().nth(index).filter(|it| !it.is_empty());
+            let number = port.map_or(Ok(5432), |it| it.parse());
+            config.port(number.map_err(|_| format!("the port is invalid; {ESCAPES}"))?);
+            label.extend(port.map(|it| format!(":{it}")));
             if let Some(address) = addresses.get(index).map(|it| it.trim().parse()) {
                 config.hostaddr(address.map_err(|_| "`hostaddr` must be an IP address")?);
             }
@@ -77,7 +76,10 @@ impl Settings {
         let database = info.get("dbname").map(|it| format!("/{it}")).unwrap_or_default();
         let store = format!("postgres://{}{database}", labels.join(","));
         if info.replaces_host {
-            tracing::warn!(store, "the parameter `host` replaces the host of the URL");
+            tracing::warn!(
+                store,
+                "`host` replaces the earlier host; to use both, write `host=a,b`"
+            );
         }
         if info.get("options").is_some_and(|it| it.contains("search_path")) {
             tracing::warn!(store, "`search_path` does not move the schema `starlings`");
@@ -91,7 +93,7 @@ impl Settings {
             name: store,
             info,
             password: Mutex::default(),
-            store_id: OnceLock::new(),
+            latest_id: Mutex::default(),
         })
     }
 
@@ -108,7 +110,7 @@ impl Settings {
 fn driver_config(info: &Conninfo) -> Result<Config, String> {
     let mut pairs = "application_name=starlings".to_owned();
     let is_in = |list: &str, name: &str| list.split(' ').any(|it| it == name);
-    for (name, value) in info.values.iter().filter(|it| !is_in(OWN, it.0) && !it.1.is_empty()) {
+    for (name, value) in info.values.iter().filter(|it| !is_in(OWN, it.0)) {
         let known_as = if name == "keepalives_count" { "keepalives_retries" } else { name };
         let is_word = name.chars().all(|it| it.is_ascii_graphic() && it != '=') && !name.is_empty();
         if !is_in(UNUSED, name) {

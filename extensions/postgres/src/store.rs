@@ -1,7 +1,5 @@
 //! Saved state and locks. Each operation is one statement; `migrations/1.sql` has the functions.
 
-use std::sync::Arc;
-
 use starlings_tables::store::{
     Acquired, Answer, Attachment, Claim, ClaimId, DatabaseError, HeldKey, Loaded, LockSpace,
     Renewal, Renewed, StateChange, StateKey, StateRange, StateWrite, Store, StoredState,
@@ -29,18 +27,15 @@ pub(crate) struct JobChange {
 
 impl Store for Postgres {
     fn name(&self) -> String {
-        self.0.settings.name.clone()
+        self.inner.settings.name.clone()
     }
 
     fn load<'a>(&'a self, key: &'a StateKey) -> Answer<'a, Loaded> {
         Box::pin(async move {
-            // A pooler keeps its connections while the database is replaced, so each load checks which one it has reached.
             let text = "select store_id, owner, form, value from starlings.meta left join starlings.load_state($1, $2) on true";
             let parameters: &Parameters<'_> =
                 &[(&key.kind.as_bytes(), Type::BYTEA), (&key.key.as_bytes(), Type::BYTEA)];
-            let row = schema::meta_in(self.0.pool.query(text, parameters).await?)?;
-            schema::check_identity(&row, &self.0.settings)?;
-            loaded_in(&[row])
+            self.loaded(text, parameters).await
         })
     }
 
@@ -58,9 +53,10 @@ impl Store for Postgres {
                 (&after.cast_signed(), Type::INT8),
             ];
             let text = &format!(
-                "select owner, form, value, {DURABLY} from starlings.take_state_over($1, $2, $3, $4)"
+                "select store_id, owner, form, value, {DURABLY}
+                from starlings.meta left join starlings.take_state_over($1, $2, $3, $4) on true"
             );
-            loaded_in(&self.0.pool.query(text, parameters).await?)
+            self.loaded(text, parameters).await
         })
     }
 
@@ -87,7 +83,7 @@ impl Store for Postgres {
                 (&state.map(|it| &it.bytes), Type::BYTEA),
                 (&job_changes, Type::TEXT_ARRAY),
             ];
-            let pool = &self.0.pool;
+            let pool = &self.inner.pool;
             let text = |deadline| {
                 format!(
                     "select starlings.write_state($1, $2, $3, $4, $5, $6, $7, $8, {deadline}) as owner, {DURABLY}"
@@ -110,16 +106,10 @@ impl Store for Postgres {
         Box::pin(async move {
             let (kinds, keys): (Vec<_>, Vec<_>) =
                 keys.iter().map(|it| (it.kind.as_bytes(), it.key.as_bytes())).unzip();
-            let row = self
-                .row(
-                    "select starlings.owners($1, $2) as owners",
-                    &[(&kinds, Type::BYTEA_ARRAY), (&keys, Type::BYTEA_ARRAY)],
-                )
-                .await?;
-            Ok(get::<Vec<Option<i64>>>(&row, "owners")?
-                .into_iter()
-                .map(|it| it.map(i64::cast_unsigned))
-                .collect())
+            let text = "select starlings.owners($1, $2) as owners";
+            let lists: &Parameters<'_> = &[(&kinds, Type::BYTEA_ARRAY), (&keys, Type::BYTEA_ARRAY)];
+            let owners: Vec<Option<i64>> = get(&self.row(text, lists).await?, "owners")?;
+            Ok(owners.into_iter().map(|it| it.map(i64::cast_unsigned)).collect())
         })
     }
 
@@ -132,7 +122,7 @@ impl Store for Postgres {
                 (&i64::try_from(range.count).unwrap_or(i64::MAX), Type::INT8),
             ];
             let text = "select key, form, value from starlings.list_states($1, $2, $3, $4)";
-            let rows = self.0.pool.query(text, parameters).await?;
+            let rows = self.inner.pool.query(text, parameters).await?;
             rows.iter().map(|row| Ok((key_in(row)?, state_in(row)?))).collect()
         })
     }
@@ -149,16 +139,17 @@ impl Store for Postgres {
                 (&claims, Type::INT8_ARRAY),
                 (&renewal.next_claim.cast_signed(), Type::INT8),
             ];
-            let has_others = self.0.pool.shrink();
-            let rows = match self.0.lease_pool.query(text, parameters).await {
+            let has_others = self.inner.pool.shrink();
+            let rows = match self.inner.lease_pool.query(text, parameters).await {
                 // The node's other connections may have taken the last places in the server.
                 Err(Failure::Other(DatabaseError::Unavailable(_))) if has_others => {
-                    self.0.pool.query(text, parameters).await
+                    self.inner.pool.query(text, parameters).await
                 }
                 rows => rows,
             };
             let row = schema::meta_in(rows?)?;
-            schema::check_identity(&row, &self.0.settings)?;
+            // A node that has loaded no state yet must notice a loss too.
+            let _ = self.store_id.set(get(&row, "store_id")?);
             schema::check_row(&row)?;
             if renewal.is_new && get::<i32>(&row, "version")? == 4 {
                 tracing::warn!(node = %renewal.node, "the schema `starlings` has version 4, which matches the arguments of jobs by position: call `migrate`");
@@ -169,10 +160,8 @@ impl Store for Postgres {
 
     fn end_session(&self, session: u64) -> Answer<'_, ()> {
         Box::pin(async move {
-            self.0
-                .lease_pool
-                .query("select starlings.end_session($1)", &[(&session.cast_signed(), Type::INT8)])
-                .await?;
+            let text = "select starlings.end_session($1)";
+            self.inner.lease_pool.query(text, &[(&session.cast_signed(), Type::INT8)]).await?;
             Ok(())
         })
     }
@@ -211,15 +200,9 @@ impl Store for Postgres {
 
     fn release(&self, claim: ClaimId) -> Answer<'_, ()> {
         Box::pin(async move {
-            self.row(
-                "select starlings.release($1, $2)",
-                &[
-                    (&claim.session.cast_signed(), Type::INT8),
-                    (&claim.number.cast_signed(), Type::INT8),
-                ],
-            )
-            .await
-            .map(drop)
+            let (session, number) = (claim.session.cast_signed(), claim.number.cast_signed());
+            let parameters: &Parameters<'_> = &[(&session, Type::INT8), (&number, Type::INT8)];
+            self.row("select starlings.release($1, $2)", parameters).await.map(drop)
         })
     }
 
@@ -228,7 +211,7 @@ impl Store for Postgres {
             let text = "select * from starlings.held_keys where space = $1 and key = $2";
             let parameters: &Parameters<'_> =
                 &[(&number_of(space), Type::INT2), (&key.as_bytes(), Type::BYTEA)];
-            self.0.pool.query(text, parameters).await?.first().map(held_key_in).transpose()
+            self.inner.pool.query(text, parameters).await?.first().map(held_key_in).transpose()
         })
     }
 
@@ -236,14 +219,14 @@ impl Store for Postgres {
         Box::pin(async move {
             let count = i64::try_from(count).unwrap_or(i64::MAX);
             let text = "select * from starlings.held_keys limit $1";
-            let rows = self.0.pool.query(text, &[(&count, Type::INT8)]).await?;
+            let rows = self.inner.pool.query(text, &[(&count, Type::INT8)]).await?;
             rows.iter().map(held_key_in).collect()
         })
     }
 
     fn gauges(&self) -> Answer<'_, Vec<(String, u64)>> {
         Box::pin(async move {
-            let rows = self.0.pool.query(GAUGES, &[]).await?;
+            let rows = self.inner.pool.query(GAUGES, &[]).await?;
             rows.iter().map(|row| Ok((get(row, "name")?, unsigned(row, "value")?))).collect()
         })
     }
@@ -255,14 +238,24 @@ impl Postgres {
         text: &str,
         parameters: &Parameters<'_>,
     ) -> Result<Row, DatabaseError> {
-        only(self.0.pool.query(text, parameters).await?)
+        only(self.inner.pool.query(text, parameters).await?)
+    }
+
+    /// Reads a state, unless the schema was created anew since this value first used it. A restore keeps the `store_id`.
+    async fn loaded(&self, text: &str, values: &Parameters<'_>) -> Result<Loaded, DatabaseError> {
+        let row = schema::meta_in(self.inner.pool.query(text, values).await?)?;
+        let id: &str = get(&row, "store_id")?;
+        if self.store_id.get_or_init(|| id.into()) != id && *self.inner.migrated_id.lock() != id {
+            let why = "has lost the data that this node has used: restore it, or restart the node to begin without it";
+            return Err(DatabaseError::Misconfigured(format!("{} {why}", self.name())));
+        }
+        let state = get::<Option<i64>>(&row, "form")?.map(|_| state_in(&row)).transpose()?;
+        Ok(Loaded { owner: get::<Option<i64>>(&row, "owner")?.map(i64::cast_unsigned), state })
     }
 
     fn json_of<'a>(&self, attachment: &'a Attachment) -> Result<&'a str, DatabaseError> {
-        let is_own = |change: &&JobChange| {
-            Arc::ptr_eq(&change.postgres.0, &self.0)
-                || change.postgres.0.settings.hosts == self.0.settings.hosts
-        };
+        let is_own =
+            |it: &&JobChange| it.postgres.inner.settings.hosts == self.inner.settings.hosts;
         let change = attachment.downcast_ref::<JobChange>().filter(is_own);
         change.map(|it| it.json.as_str()).ok_or(DatabaseError::Rejected(|| TableError::OtherStore))
     }
@@ -285,12 +278,6 @@ fn key_in(row: &Row) -> Result<String, DatabaseError> {
 
 fn state_in(row: &Row) -> Result<StoredState, DatabaseError> {
     Ok(StoredState { bytes: get(row, "value")?, form: unsigned(row, "form")? })
-}
-
-fn loaded_in(rows: &[Row]) -> Result<Loaded, DatabaseError> {
-    let Some(row) = rows.first() else { return Ok(Loaded::default()) };
-    let state = get::<Option<i64>>(row, "form")?.map(|_| state_in(row)).transpose()?;
-    Ok(Loaded { owner: get::<Option<i64>>(row, "owner")?.map(i64::cast_unsigned), state })
 }
 
 fn held_key_in(row: &Row) -> Result<HeldKey, DatabaseError> {

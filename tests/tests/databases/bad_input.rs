@@ -10,7 +10,8 @@ use starlings_postgres::Postgres;
 use starlings_redis::Redis;
 
 use crate::common::{
-    DEADLINE, Fallible, Tally, TallyMethods as _, cell, node_with, serve_tallies, stored, tally,
+    DEADLINE, Fallible, Log, Tally, TallyMethods as _, cell, node_with, serve_tallies, stored,
+    tally,
 };
 use crate::servers::{PASSWORD, PostgresServer, Process, free_address, url};
 
@@ -30,6 +31,35 @@ async fn assert_refused(store: impl Store, cause: &str) {
     assert_names(node.lock(["key"]).await.unwrap_err(), cause);
     assert_names(node.spawn::<Tally>(()).cluster_name("tally").await.map(drop).unwrap_err(), cause);
     node.shutdown().await;
+}
+
+/// Nothing connects.
+#[test]
+fn a_parameter_that_is_not_obeyed_is_named_in_a_warning() -> Fallible {
+    for (url, warning) in [
+        ("postgres://u:s3cret@db/shop?sslmode=require&gssencmode=disable", None),
+        ("postgres://u:s3cret@/shop?host=a&host=b", None),
+        ("postgres://u:s3cret@a/shop?host=b", Some("write `host=a,b`")),
+        ("postgres://u:s3cret@db/shop?gssencmode=require", Some("gssencmode")),
+        ("host=db password=s3cret load_balance_hosts=random", Some("load_balance_hosts")),
+        ("postgres://u:s3cret@db/shop?options=-csearch_path%3Dother", Some("`search_path`")),
+        ("redis://:s3cret@cache/2?protocol=resp3", None),
+        ("redis://:s3cret@cache?db=2", Some("parameter=\"db\"")),
+        ("redis://:s3cret@cache?ssl=true", Some("parameter=\"ssl\"")),
+        ("redis://cache?password=x&s3cret=1", Some("(hidden)")),
+    ] {
+        let log = Log::capture();
+        if url.starts_with("redis") {
+            Redis::new(url)?;
+        } else {
+            Postgres::new(url)?;
+        }
+        match warning {
+            Some(warning) => assert_names(log.text(), warning),
+            None => assert_eq!(log.text(), ""),
+        }
+    }
+    Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -98,3 +98,26 @@ pub(crate) async fn stored(node: &Node, key: &str) -> Option<u64> {
 pub(crate) async fn cell(node: &Node, report: &str, column: &str) -> Option<Cell> {
     node.report(node.name(), Query::new(report)).await.ok()?.cell(0, column).cloned()
 }
+
+/// The warnings that this thread logs.
+pub(crate) struct Log {
+    file: tempfile::NamedTempFile,
+    _default: tracing::subscriber::DefaultGuard,
+    /// With only one subscriber, tracing disables an event for good if a thread without it gets there first.
+    _second: tracing::Dispatch,
+}
+
+impl Log {
+    pub(crate) fn capture() -> Self {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let log =
+            || tracing_subscriber::fmt().with_max_level(tracing::Level::WARN).with_ansi(false);
+        let second = tracing::Dispatch::new(log().finish());
+        let subscriber = log().with_writer(file.reopen().unwrap()).finish();
+        Self { file, _default: tracing::subscriber::set_default(subscriber), _second: second }
+    }
+
+    pub(crate) fn text(&self) -> String {
+        std::fs::read_to_string(&self.file).unwrap()
+    }
+}

@@ -9,7 +9,7 @@ use starlings_jobs::prelude::*;
 use starlings_postgres::Postgres;
 use starlings_redis::Redis;
 
-use crate::common::{DEADLINE, Fallible, cell, node_with_jobs};
+use crate::common::{DEADLINE, Fallible, Log, cell, node_with_jobs};
 use crate::servers::{PASSWORD, PostgresServer, Process, url};
 
 #[remote(name = "test.waiting")]
@@ -62,22 +62,62 @@ async fn connections_that_are_not_needed_are_closed() -> Fallible {
 async fn adding_a_job_outlasts_a_short_outage() -> Fallible {
     let Some(server) = PostgresServer::start().await else { return Ok(()) };
     let relay = Relay::to(server.address).await?;
-    relay.set(Link::Cut);
-    let pg = Postgres::new(&url(relay.address()))?;
-    let node = Node::builder("a@test").jobs_in(pg.clone()).start().await?;
-    let add = async {
+    let is_added = async || {
+        relay.set(Link::Cut);
+        let pg = Postgres::new(&url(relay.address())).unwrap();
+        let node = Node::builder("a@test").jobs_in(pg.clone()).start().await.unwrap();
         let began = tokio::time::Instant::now();
-        let outcome = node.queue("mail").add(waiting, ()).await;
-        // A stalled machine may make the outage a long one.
+        let add = async { node.queue("mail").add(waiting, ()).await };
+        let outage = async {
+            for _ in 0..3 {
+                assert!(matches!(pg.held_keys(1).await, Err(DatabaseError::Unavailable(_))));
+            }
+            relay.set(Link::Open);
+        };
+        let (outcome, ()) = tokio::join!(add, outage);
+        // A stalled machine may make the outage a long one, and then the test begins again.
         assert!(outcome.is_ok() || began.elapsed().as_secs() >= 5, "{outcome:?}");
+        node.shutdown().await;
+        outcome.is_ok()
     };
-    let outage = async {
-        for _ in 0..3 {
-            assert!(matches!(pg.held_keys(1).await, Err(DatabaseError::Unavailable(_))));
+    Ok(until(DEADLINE, is_added).await?)
+}
+
+#[tokio::test]
+async fn a_pool_that_cannot_grow_warns_once() -> Fallible {
+    let Some(server) = PostgresServer::start().await else { return Ok(()) };
+    let (pg, log) = (server.store(), Log::capture());
+    until(DEADLINE, async || pg.held_keys(1).await.is_ok()).await?;
+    server.client().await.batch_execute("alter role postgres password 'rotated'").await?;
+    let warnings = async || {
+        join_all((0..50).map(|_| pg.held_keys(1))).await;
+        log.text().matches("cannot open another connection").count()
+    };
+    until(DEADLINE, async || warnings().await > 0).await?;
+    assert_eq!(warnings().await, 1);
+    assert!(!log.text().contains(PASSWORD));
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn each_list_of_hosts_fails_over_in_both_directions() -> Fallible {
+    let Some(server) = PostgresServer::start().await else { return Ok(()) };
+    let relays = [Relay::to(server.address).await?, Relay::to(server.address).await?];
+    let (host, [a, b]) = ("127.0.0.1", relays.each_ref().map(|it| it.address().port()));
+    let login = format!("postgres://postgres:{PASSWORD}@");
+    for url in [
+        format!("{login}{host}:{a},{host}:{b}/postgres"),
+        format!("{login}/postgres?host={host},{host}&port={a},{b}"),
+        format!("{login}/postgres?host={host}&port={a}&host={host}&port={b}"),
+        format!("user=postgres password={PASSWORD} host={host},{host} port={a},{b}"),
+    ] {
+        let pg = Postgres::new(&url)?;
+        for (cut, open) in [(0, 1), (1, 0)] {
+            relays[cut].set(Link::Cut);
+            relays[open].set(Link::Open);
+            until(DEADLINE, async || pg.held_keys(1).await.is_ok()).await?;
         }
-        relay.set(Link::Open);
-    };
-    tokio::join!(add, outage);
+    }
     Ok(())
 }
 

@@ -9,7 +9,7 @@ use starlings::until;
 use starlings_jobs::prelude::*;
 use starlings_redis::Redis;
 
-use crate::common::{DEADLINE, Fallible, node_with, node_with_jobs, serve_tallies, tally};
+use crate::common::{DEADLINE, Fallible, Log, node_with, node_with_jobs, serve_tallies, tally};
 use crate::servers::{PASSWORD, PostgresServer, Process};
 
 #[remote(name = "test.durable")]
@@ -72,6 +72,8 @@ async fn every_write_waits_for_the_disk_even_if_the_default_is_an_asynchronous_c
     serve_tallies(&node).await;
     tally(&node, "k").add(1).timeout(DEADLINE).await??;
     node.queue("mail").add(durable, ()).await?;
+    let sql = server.store().enqueue(node.queue("mail").add(durable, ()))?;
+    assert_eq!(server.client().await.query_one(sql.text, &[&sql.argument]).await?.len(), 1);
     let worker = Worker::of("mail").job(durable).into_child();
     let queue = Queue::new("mail").into_child();
     Supervisor::one_for_one().child(queue).child(worker).start(&node).await?;
@@ -83,7 +85,7 @@ async fn every_write_waits_for_the_disk_even_if_the_default_is_an_asynchronous_c
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_postgres_whose_data_is_lost_is_refused_until_the_program_restarts() -> Fallible {
+async fn a_postgres_whose_data_is_lost_is_refused_until_the_program_migrates_it() -> Fallible {
     let Some(server) = PostgresServer::start().await else { return Ok(()) };
     let client = server.client().await;
     for loss in ["drop schema starlings cascade", "truncate starlings.meta, starlings.states"] {
@@ -94,10 +96,34 @@ async fn a_postgres_whose_data_is_lost_is_refused_until_the_program_restarts() -
         until_fails_with(&running, "`migrate`").await?;
         server.store().migrate().await?;
         assert!(running.load(&key("a")).await.is_err());
+        assert!(running.take_over(&key("b"), None, 1).await.is_err());
         until_fails_with(&running, "has lost the data").await?;
-        assert_eq!(server.store().load(&key("a")).await?.owner, None);
+        // A node that starts later gets such a clone.
+        let later = running.clone();
+        until_written(&later, "c").await?;
+        until_fails_with(&running, "has lost the data").await?;
+        later.migrate().await?;
+        until_written(&running, "d").await?;
     }
     Ok(())
+}
+
+#[tokio::test]
+#[ignore = "second stage"]
+async fn locks_and_jobs_continue_in_a_postgres_that_is_created_anew() -> Fallible {
+    let Some(server) = PostgresServer::start().await else { return Ok(()) };
+    let (log, client) = (Log::capture(), server.client().await);
+    let node = node_with_jobs("a@test", &server.store()).await;
+    node.tables().ready().await?;
+    // A renewal can make this the victim of a deadlock.
+    let loss = "drop schema starlings cascade";
+    until(DEADLINE, async || client.batch_execute(loss).await.is_ok()).await?;
+    server.store().migrate().await?;
+    until(DEADLINE, async || log.text().contains("has lost all states and jobs")).await?;
+    let lock = async || node.lock(["key"]).timeout(Duration::from_secs(1)).await;
+    until(DEADLINE, async || lock().await.is_ok()).await?;
+    until(DEADLINE, async || node.queue("mail").add(durable, ()).await.is_ok()).await?;
+    Ok(until(DEADLINE, async || has_noticed_a_loss(&node).await).await?)
 }
 
 #[tokio::test(flavor = "multi_thread")]

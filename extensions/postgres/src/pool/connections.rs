@@ -112,6 +112,15 @@ impl Connections {
             self.put(Pooled { connection, used_at: began, _open: Arc::clone(&self.open) });
             Ok(())
         };
-        *failure = outcome.await.err().map(|error| FailedLogin { error, began, earlier_count });
+        let error = match outcome.await {
+            // The caller's own statement has not been sent.
+            Err(DatabaseError::Unanswered(why)) => Some(DatabaseError::Unavailable(why)),
+            outcome => outcome.err(),
+        };
+        *failure = error.map(|error| FailedLogin { error, began, earlier_count });
+        // No caller gets this error.
+        if let Some(it) = failure.as_ref().filter(|_| earlier_count == 0 && self.has_any()) {
+            tracing::warn!(error = %it.error, "cannot open another connection to PostgreSQL");
+        }
     }
 }

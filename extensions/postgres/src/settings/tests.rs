@@ -19,6 +19,10 @@ fn urls_work_as_people_type_them() {
         ("postgres://[::1]/shop?password=s3cret&sslmode=DISABLE", "postgres://[::1]/shop"),
         ("postgres:///shop?host=/run/postgresql", "postgres:///shop"),
         ("postgres://a:1/one?host=b,c&port=2&dbname=other", "postgres://b:2,c:2/other"),
+        ("postgres:///shop?host=a&host=b", "postgres://a,b/shop"),
+        ("postgres:///shop?host=a&port=1&host=b&port=2", "postgres://a:1,b:2/shop"),
+        ("postgres://a:1/shop?host=b&host=c", "postgres://b:1,c:1/shop"),
+        ("host=a host=b dbname=shop", "postgres://b/shop"),
         ("hostaddr=10.0.0.1 dbname=shop", "postgres://10.0.0.1/shop"),
     ] {
         assert_eq!(parse(url).map(|it| it.name).as_deref(), Ok(name));
@@ -39,6 +43,13 @@ fn all_forms_of_one_connection_give_the_same_settings() {
         assert_eq!((host.get_ports(), host.get_ssl_mode()), (&[6432][..], SslMode::Require));
         assert_eq!((host.get_user(), host.get_options()), (Some("shop@corp"), Some("-c a='b'")));
     }
+}
+
+/// A save and its jobs are in one store if the hosts are equal.
+#[test]
+fn the_default_port_does_not_make_another_store() {
+    let hosts = |url| parse(url).unwrap().hosts;
+    assert_eq!(hosts("postgres://db/shop"), hosts("postgres://db:5432/shop"));
 }
 
 #[test]
@@ -66,6 +77,8 @@ fn a_malformed_url_is_refused_with_its_cause_and_without_its_password() {
         ("postgres://shop:s3cret/shop", "port"),
         ("postgres://shop:s3cret@/shop", "must name a host"),
         ("postgres://shop:s3cret@db/shop?sslmode=on", "`sslmode` must be"),
+        ("postgres://shop:s3cret@db/shop?sslmode=", "`sslmode` must be"),
+        ("postgres://shop:s3cret@db/shop?channel_binding=", "`channel_binding`"),
         ("postgres://shop:s3cret@db/shop?colours=2", "`colours`"),
         ("postgres://db/shop?colours=2&password=s3cret", "`colours`"),
         ("postgres://shop:s3cret@a,b/shop?hostaddr=10.0.0.1", "for each host"),
