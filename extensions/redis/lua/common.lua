@@ -1,6 +1,6 @@
 -- Format 1. All keys begin with "starlings:":
 --
---   meta                    hash: format; for states data_id; for locks run_id, epoch, version, no_grants_before
+--   meta                    hash: format; for states data_id; for locks run_id, epoch, version, no_grants_before, replicated
 --   state:LENGTH:KIND:KEY   hash: owner, number, form, value; LENGTH is that of KIND
 --   keys:KIND               sorted set: the keys that have a value
 --   sessions                sorted set: each session, with the millisecond at which it expires
@@ -12,7 +12,7 @@
 
 local META = 'starlings:meta'
 
-local format, data_id = unpack(redis.call('HMGET', META, 'format', 'data_id'))
+local format, data_id, replicated = unpack(redis.call('HMGET', META, 'format', 'data_id', 'replicated'))
 if format and format ~= '1' then
   return redis.error_reply('FORMAT the keys have format ' .. format .. ', which is too new for this build: upgrade this node')
 end

@@ -1,6 +1,7 @@
 local SESSIONS, LOCKS = 'starlings:sessions', 'starlings:locks'
 local SESSION_MILLIS = 11000
 
+local promoted_from, replicating = table.remove(ARGV), table.remove(ARGV)
 local operation, run_id, session = ARGV[1], ARGV[2], ARGV[3]
 local now = millis()
 
@@ -49,6 +50,27 @@ local function holder_of(key)
     return nil
   end
   return { key, owner, claim, holder }
+end
+
+-- A primary cannot tell whether a replica that has left was promoted. So it keeps a mark, which only its successor removes.
+if operation == 'acquire' or operation == 'renew' then
+  local refusal
+  if replicating ~= '' then
+    if replicated ~= replicating then
+      allow_writes_when_full()
+      redis.call('HSET', META, 'replicated', replicating)
+    end
+    refusal = 'has replicas, and a failover could grant a lock twice: use a server without replicas for locks'
+  elseif replicated == promoted_from then
+    redis.call('HDEL', META, 'replicated')
+  elseif replicated then
+    refusal = 'has had a replica, which may have been promoted and grant the same locks: use that server, or if there is '
+      .. 'none, run `HDEL starlings:meta replicated`'
+  end
+  -- A renewal without claims keeps no lock.
+  if refusal and #ARGV > 5 then
+    return redis.error_reply('REPLICAS the server ' .. refusal)
+  end
 end
 
 if operation == 'acquire' then

@@ -60,9 +60,8 @@ use settings::Settings;
 /// If the server loses all its data, running nodes fail to use saved state with `Misconfigured`, so that actors do not restart
 /// from nothing. They work again once the data is back. To begin without the data, restart the nodes.
 ///
-/// Locks and saved state fail while a replica is attached, and work again once it has left. A failover is not supported: a
-/// primary cannot tell that its replica was promoted, so if nodes use both servers, both grant the same lock. Stop the old
-/// primary before any node uses the promoted one.
+/// A primary that was replaced could keep granting locks, so a server that has had a replica grants none, even after the replica
+/// has left. That replica grants locks once it is promoted. If you have removed it instead, run `HDEL starlings:meta replicated`.
 ///
 /// No lock is granted for 11 s after the first use, because an empty server looks like one that has lost its locks. At
 /// `maxmemory`, saves and new locks fail, but held locks stay, and states can still be loaded and removed.

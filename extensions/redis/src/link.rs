@@ -23,8 +23,9 @@ const TIMEOUT: Duration = Duration::from_secs(5);
 /// How long the settings of the server are trusted before they are read again.
 const SETTINGS_TIME: Duration = Duration::from_secs(1);
 
-/// The codes of the errors that only another setting cures. The last two are those of the scripts.
-const CODES: [&str; 6] = ["NOAUTH", "WRONGPASS", "NOPERM", "WRONGTYPE", "FORMAT", "EMPTIED"];
+/// The codes of the errors that only another setting cures. The last three are those of the scripts.
+const CODES: [&str; 7] =
+    ["NOAUTH", "WRONGPASS", "NOPERM", "WRONGTYPE", "FORMAT", "EMPTIED", "REPLICAS"];
 
 /// Parts of the texts of such errors that have no code of their own.
 const SIGNS: [&str; 6] =

@@ -8,24 +8,32 @@ use starlings_tables::store::DatabaseError;
 pub(crate) struct Server {
     /// Changes with each start.
     pub(crate) run_id: String,
+    /// The id of its replication stream, or an empty text if it has no replicas. A backup by `redis-cli --rdb` never gets online, and is none.
+    pub(crate) replicating: String,
+    /// The id of the stream that it followed until it was promoted.
+    pub(crate) promoted_from: String,
     /// Whether a write can ask for its own durability.
     pub(crate) has_waitaof: bool,
     eviction_policy: String,
     is_cluster: bool,
     is_sentinel: bool,
     is_replica: bool,
-    /// A backup by `redis-cli --rdb` is listed as a replica too, but never gets online.
-    has_replicas: bool,
     /// While it loads its file, a server shows `appendonly` as off.
     is_loading: bool,
     /// Whether its settings sync each write, or `None` if it hides them. `WAITAOF` is no substitute: under `everysec`, some
     /// servers confirm writes that they have not synced (<https://github.com/redis/redis/pull/13793>).
     syncs_writes: Option<bool>,
-    is_append_only: bool,
-    /// Whether a rewrite is scheduled or running. A first rewrite that has failed is scheduled again.
-    is_rewriting: bool,
+    append_only: AppendOnly,
     /// Whether the append-only file was switched on while the server was running, and is not complete yet.
     lacks_first_file: bool,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum AppendOnly {
+    Off,
+    /// A rewrite is scheduled or running. A first rewrite that has failed is scheduled again.
+    Rewriting,
+    On,
 }
 
 /// What an operation needs of the server.
@@ -33,8 +41,6 @@ pub(crate) struct Server {
 pub(crate) enum Need {
     Nothing,
     NoEviction,
-    /// A server that was replaced in a failover could keep granting locks.
-    SingleServer,
     Durability,
 }
 
@@ -52,15 +58,22 @@ impl Server {
         Self {
             run_id: field("run_id").to_owned(),
             eviction_policy: field("maxmemory_policy").to_owned(),
-            has_replicas,
+            replicating: if has_replicas { field("master_replid") } else { "" }.to_owned(),
+            promoted_from: field("master_replid2").to_owned(),
             has_waitaof,
             is_cluster: field("cluster_enabled") == "1",
             is_sentinel: fields.contains_key("sentinel_masters"),
             is_replica: field("role") == "slave",
             is_loading: field("loading") == "1",
-            is_append_only: field("aof_enabled") == "1",
-            syncs_writes: config.get("appendfsync").map(|it| it == "always" && !pauses_syncing),
-            is_rewriting,
+            syncs_writes: match config.get("appendfsync") {
+                _ if field("aof_enabled") != "1" => Some(false),
+                policy => policy.map(|it| it == "always" && !pauses_syncing),
+            },
+            append_only: match field("aof_enabled") {
+                "1" if is_rewriting => AppendOnly::Rewriting,
+                "1" => AppendOnly::On,
+                _ => AppendOnly::Off,
+            },
             lacks_first_file: false,
         }
     }
@@ -69,8 +82,8 @@ impl Server {
     /// `was_off` from one reading to the next.
     pub(crate) fn note_history(&mut self, was_off: &mut bool) {
         if !self.is_loading && !self.has_waitaof {
-            self.lacks_first_file = *was_off && self.is_append_only && self.is_rewriting;
-            *was_off = self.lacks_first_file || !self.is_append_only;
+            self.lacks_first_file = *was_off && self.append_only == AppendOnly::Rewriting;
+            *was_off = self.lacks_first_file || self.append_only == AppendOnly::Off;
         }
     }
 
@@ -95,15 +108,12 @@ impl Server {
                     self.eviction_policy
                 )
             }
-            Need::SingleServer if self.has_replicas => {
-                "has replicas, and a failover could grant a lock twice: use a server without replicas for locks".to_owned()
-            }
-            Need::Durability if self.has_replicas => {
+            Need::Durability if !self.replicating.is_empty() => {
                 format!(
                     "has replicas, and a failover could lose saved state: use a server without replicas, {WAIVER}"
                 )
             }
-            Need::Durability if !self.is_append_only || self.syncs_writes == Some(false) => {
+            Need::Durability if self.syncs_writes == Some(false) => {
                 format!(
                     "could lose saved state in a crash: set `appendonly yes`, `appendfsync always` and `no-appendfsync-on-rewrite no`, {WAIVER}"
                 )
@@ -118,7 +128,7 @@ impl Server {
                     "{name} has not yet written its first append-only file"
                 )));
             }
-            Need::NoEviction | Need::SingleServer | Need::Durability => return Ok(()),
+            Need::NoEviction | Need::Durability => return Ok(()),
         };
         Err(DatabaseError::Misconfigured(format!("{name} {why}")))
     }

@@ -10,7 +10,7 @@ use starlings_tables::store::{
 use starlings_tables::{TableError, Token};
 
 use crate::link::Link;
-use crate::server::Need;
+use crate::server::{Need, Server};
 use crate::{Inner, Redis};
 
 /// A key after its space, and its session, claim and holder.
@@ -69,10 +69,8 @@ impl Store for Redis {
     fn renew<'a>(&'a self, renewal: &'a Renewal) -> Answer<'a, Renewed> {
         Box::pin(async move {
             let arguments = (renewal.session, renewal.is_new, renewal.next_claim, &renewal.claims);
-            let need =
-                if renewal.claims.is_empty() { Need::NoEviction } else { Need::SingleServer };
             let (is_alive, store_id, data_id) =
-                self.on_locks(&self.inner.lease_link, need, "renew", arguments).await?;
+                self.on_locks(&self.inner.lease_link, Need::NoEviction, "renew", arguments).await?;
             // A node that has loaded no state yet must notice a loss too.
             self.replace_data_id("", data_id);
             Ok(Renewed { is_alive, store_id })
@@ -88,7 +86,7 @@ impl Store for Redis {
             let keys: Vec<_> = claim.keys.iter().map(|key| field_of(claim.space, key)).collect();
             let arguments = (claim.id.session, claim.id.number, claim.holder.as_slice(), keys);
             let (outcome, token, held): (String, Option<(u64, u64)>, Option<HeldReply>) =
-                self.on_locks(&self.inner.link, Need::SingleServer, "acquire", arguments).await?;
+                self.on_locks(&self.inner.link, Need::NoEviction, "acquire", arguments).await?;
             let granted = token.map(|(epoch, version)| Acquired::Granted(Token { epoch, version }));
             granted.or_else(|| held.map(held_key_of).map(Acquired::Busy)).ok_or_else(|| {
                 DatabaseError::Unavailable(match &*outcome {
@@ -164,7 +162,11 @@ impl Redis {
         operation: &str,
         arguments: impl ToRedisArgs,
     ) -> Result<T, DatabaseError> {
-        link.run(need, |it| self.inner.scripts.locks.arg((operation, &it.run_id, arguments))).await
+        let script = |it: &Server| {
+            let replication = (&it.replicating, &it.promoted_from);
+            self.inner.scripts.locks.arg((operation, &it.run_id, arguments, replication))
+        };
+        link.run(need, script).await
     }
 }
 

@@ -204,16 +204,20 @@ async fn a_redis_that_loads_its_file_is_an_outage() -> Fallible {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "second stage"]
-async fn locks_and_saves_work_again_once_a_replica_is_detached() -> Fallible {
-    let options = "--appendonly yes --appendfsync always --repl-diskless-sync-delay 0";
-    let Some(primary) = Process::redis(options).await else { return Ok(()) };
-    let node = node_with("a@test", store_of(&primary)).await;
-    let options = format!("--replicaof 127.0.0.1 {}", primary.address.port());
-    let Some(replica) = Process::redis(&options).await else { return Ok(()) };
-    let lock = async || node.lock(["key"]).timeout(Duration::from_secs(1)).await;
-    let is_refused = async || lock().await.is_err_and(|it| it.to_string().contains("has replicas"));
-    until(DEADLINE, is_refused).await?;
-    command(&replica, "REPLICAOF NO ONE").await?;
-    until(DEADLINE, async || lock().await.is_ok()).await?;
-    until_written(&store_of(&primary), "a").await
+async fn after_a_failover_of_redis_only_the_promoted_server_grants_locks() -> Fallible {
+    let Some(old) = Process::redis("--repl-diskless-sync-delay 0").await else { return Ok(()) };
+    let options = format!("--replicaof 127.0.0.1 {}", old.address.port());
+    let Some(new) = Process::redis(&options).await else { return Ok(()) };
+    let lock = async |node: &Node| node.lock(["key"]).timeout(Duration::from_secs(1)).await;
+    let a = node_with("a@test", store_of(&old)).await;
+    let is_refused = async |cause| lock(&a).await.is_err_and(|it| it.to_string().contains(cause));
+    until(DEADLINE, async || is_refused("has replicas").await).await?;
+    command(&new, "REPLICAOF NO ONE").await?;
+    let b = node_with("b@test", store_of(&new)).await;
+    until(DEADLINE, async || lock(&b).await.is_ok()).await?;
+    until(DEADLINE, async || is_refused("HDEL starlings:meta replicated").await).await?;
+    let is_lifted = async || {
+        command(&old, "HDEL starlings:meta replicated").await.is_ok() && lock(&a).await.is_ok()
+    };
+    Ok(until(DEADLINE, is_lifted).await?)
 }
