@@ -20,6 +20,7 @@ const PAGE_WORDS_MAX: &[(&str, usize)] = &[
     ("docs/databases.md", 750),
     ("docs/deployment.md", 1700),
     ("docs/discovery.md", 500),
+    ("docs/durable-actors.md", 900),
     ("docs/features.md", 400),
     ("docs/guarantees.md", 2000),
     ("docs/introduction.md", 150),
