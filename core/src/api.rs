@@ -500,6 +500,8 @@ pub mod caches {
 #[cfg(feature = "tables")]
 #[doc(alias("raft", "consensus", "mnesia", "persistence"))]
 pub mod tables {
+    #[doc(inline)]
+    pub use starlings_tables::durable;
     pub use starlings_tables::{
         Abort, ActorTx, HaltReason, Index, KEY_BYTES_MAX, Lock, Locking, Member, NoQuorumCause,
         PendingWrite, ReformError, SaveState, SavedRows, SavedStates, TRANSACTION_BYTES_MAX, Table,

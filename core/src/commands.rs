@@ -92,7 +92,8 @@ impl Commands {
     /// Lets the shell's `call` and `cast` commands invoke the methods of actors of type `A`. Arguments and replies are
     /// JSON, in which a pid is a string in the form that the shell prints.
     pub fn actor<A: Remote>(mut self) -> Self {
-        let methods = A::methods().iter().map(|method| method.name).collect();
+        let names = A::methods().iter().map(|method| method.name);
+        let methods = names.filter(|name| !name.starts_with("__starlings_")).collect();
         self.types.insert(A::NAME, Type { methods, send: json::send::<A> });
         self
     }

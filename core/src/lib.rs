@@ -106,6 +106,10 @@ pub mod prelude {
     #[cfg(all(feature = "keyed", feature = "tables"))]
     pub use crate::tables::KindExt;
     #[cfg(feature = "tables")]
+    pub use crate::tables::durable::{
+        DurableCx as _, DurableError, Idempotent as _, Outboxes as _,
+    };
+    #[cfg(feature = "tables")]
     pub use crate::tables::{Abort, SaveState, Table, TableError, TablesConfig};
     pub use crate::{Node, actor, remote};
 }

@@ -40,6 +40,7 @@ use crate::error::KeyedError;
 use crate::proto::life::{Event, Request};
 use crate::proto::window::TICK;
 use crate::proto::{Order, Refusal, Shard, kind_of, shard_of};
+use crate::routes::Owner;
 use crate::service::{self, Keying};
 use crate::spec::Rules;
 use crate::stats::Stats;
@@ -125,6 +126,11 @@ impl Host {
         declared.map_err(|error| refused(&error))?;
         Sweep::begin(rules.idle, cx);
         cx.monitor_nodes();
+        let (routes, actor) = (service.effects().routes(&kind), rules.shape.actor.clone());
+        let holds = move |key: &str| matches!(routes.owner(&actor, key), Ok(Owner::Open(it)) if it.host.is_local());
+        if let Some(task) = (rules.task)(&node, &rules.kind, Box::new(holds)) {
+            cx.task(task);
+        }
         let mut host = Self {
             pid: me.clone(),
             table: Table::new(rules.shape.slots),

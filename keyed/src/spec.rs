@@ -5,8 +5,10 @@ use std::marker::PhantomData;
 use std::sync::Arc;
 use std::time::Duration;
 
-use starlings_runtime::service::Hosted;
-use starlings_runtime::{AnyPid, ChildSpec, Node, Remote, SPAWN_TIMEOUT_DEFAULT, Shutdown, spec};
+use starlings_runtime::service::{HoldsKey, Hosted};
+use starlings_runtime::{
+    AnyPid, BoxFuture, ChildSpec, Node, Remote, SPAWN_TIMEOUT_DEFAULT, Shutdown, spec,
+};
 
 use crate::host::Host;
 use crate::proto::{SHARDS_MAX, Shape};
@@ -66,6 +68,7 @@ pub(crate) struct Rules {
     pub(crate) start_timeout: Duration,
     pub(crate) shutdown: Duration,
     pub(crate) start: Arc<Start>,
+    pub(crate) task: fn(&Node, &str, HoldsKey) -> Option<BoxFuture<'static, ()>>,
 }
 
 type Start = dyn Fn(&Node, &str, Hosted) -> Option<AnyPid> + Send + Sync;
@@ -91,6 +94,7 @@ impl<A: Remote> Keyed<A> {
             start_timeout: SPAWN_TIMEOUT_DEFAULT,
             shutdown: SHUTDOWN_DEFAULT,
             start: Arc::new(start),
+            task: A::host_task,
         };
         Self { rules, actor: PhantomData }
     }
@@ -220,6 +224,13 @@ impl Rules {
         }
         let is_short = self.idle < IDLE_MIN;
         is_short.then(|| format!("`idle` must be at least {IDLE_MIN:?}, not {:?}", self.idle))
+    }
+}
+
+/// Declares keyed actors whose `init` takes no arguments, or durable actors without an `init`.
+impl<A: Remote<Args = ()>> Default for Keyed<A> {
+    fn default() -> Self {
+        Self::by(drop)
     }
 }
 

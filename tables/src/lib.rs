@@ -75,7 +75,7 @@ pub use reform::RemoteReformError;
 pub use reserved::{ReservedSnapshot, ReservedTable};
 #[doc(hidden)]
 pub use saved::custody_child;
-pub use saved::{ActorTx, OwnerFence, SaveState, SavedRows, SavedStates, StateHosts};
+pub use saved::{ActorTx, OwnerFence, SaveState, SavedRows, SavedStates, StateHosts, durable};
 #[doc(hidden)]
 pub use service::NoTables;
 pub use service::{Tables, children};

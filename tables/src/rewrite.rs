@@ -2,13 +2,14 @@
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use starlings_runtime::service::{NAMED_FORM, ReadBack};
+use starlings_runtime::service::ReadBack;
 
 use crate::catalog::STATES;
 use crate::error::TableError;
 use crate::proto::keys::{Span, TableKey, after, bytes_of};
 use crate::proto::row::Row;
 use crate::proto::tree::Item as _;
+use crate::saved::durable::record::{Parts, has_names, join, split};
 use crate::service::Tables;
 use crate::table::{Table, TableStats};
 use crate::transaction::{Encoded, Strategy, Tx};
@@ -109,9 +110,12 @@ impl Tables {
             tables: self,
             table: STATES,
             encode: &|row| {
-                let state = self.decode_value::<T>(row);
+                let Parts { state, ledger } = split(row.value(), row.form());
+                let (bytes, form) = state.unwrap_or_default();
+                let state = self.node().read_kept::<T>(bytes, form).map_err(TableError::BadValue);
                 let encoded = state
-                    .and_then(|state| self.encode_value(&state, &[ReadBack::unchanged::<T>()]));
+                    .and_then(|state| self.encode_value(&state, &[ReadBack::unchanged::<T>()]))
+                    .map(|state| join(Some(&state), ledger).unwrap_or(state));
                 encoded.map_err(|error| error.about(|| state_text(row.key())))
             },
             write: &|tx, key, value| {
@@ -184,10 +188,10 @@ impl Rewrite<'_> {
         let mut batch = Batch::default();
         let mut bytes = 0;
         for (scanned, row) in (1..).zip(tx.view.rows.within(self.table, span.clone())) {
-            if row.form() != NAMED_FORM {
+            if !has_names(row.form()) {
                 bytes += row.bytes().len();
                 match (self.encode)(&row) {
-                    Ok(value @ (_, NAMED_FORM)) => {
+                    Ok(value) if has_names(value.1) => {
                         // The read makes a write to this row in the meantime a conflict.
                         tx.row(&table, row.key().to_vec());
                         (self.write)(tx, row.key().to_vec(), value)?;

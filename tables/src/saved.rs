@@ -18,11 +18,13 @@
 //! | `write_queue` | the node's limit on writes in flight |
 //! | `actor_tx` | transactions that include the state |
 //! | `fence` | what reminders need of an instance |
+//! | `durable` | durable actors, which commit after each handler, and their outboxes |
 //! | `states` | access from outside the actors |
 
 mod actor_tx;
 mod commit;
 mod custody;
+pub mod durable;
 mod fence;
 mod gate;
 mod in_database;
@@ -59,6 +61,9 @@ pub use states::{SavedRows, SavedStates, StateHosts};
 /// older instance may still be running. It exits with the reason [`REPLACED`](starlings_runtime::ExitReason::REPLACED)
 /// before its next message. Calls that it has not begun fail with `NoProc`, so a `Ref` sends them to the successor, and
 /// casts that it has not begun are passed on to the successor.
+///
+/// Most programs should use [durable actors](durable) instead, which need none of these methods. Use this trait if handlers must
+/// be `async`, or must write rows of tables.
 ///
 /// There are three ways to write the state. [`persist`](SaveState::persist) lets the actor continue, and holds its replies
 /// until the state is durable. [`save`](SaveState::save) returns a future, so the actor can handle a failure itself.
@@ -195,18 +200,19 @@ impl<A: Actor> SaveState for Cx<A> {
     fn saved<T: DeserializeOwned + Send + 'static>(
         &self,
     ) -> BoxFuture<'static, Result<Option<T>, TableError>> {
-        let instance = Instance::of(self).inspect(|instance| instance.note_loaded_type::<T>());
+        let instance =
+            Instance::for_saves(self).inspect(|instance| instance.note_loaded_type::<T>());
         Box::pin(async move { instance?.take_over().await })
     }
 
     fn save<T: Serialize + ?Sized>(&self, state: &T) -> BoxFuture<'static, Result<(), TableError>> {
-        let queued = Instance::of(self)
+        let queued = Instance::for_saves(self)
             .and_then(|instance| instance.enqueue(StateWrite::Save(instance.encode(state)?)));
         queued.unwrap_or_else(|error| Box::pin(ready(Err(error))))
     }
 
     fn persist<T: Serialize + DeserializeOwned>(&self, state: &T) -> Result<(), TableError> {
-        let queued = Instance::of(self).and_then(|instance| {
+        let queued = Instance::for_saves(self).and_then(|instance| {
             let state = instance.encode_strictly(state)?;
             if !instance.traits.holds_all_replies {
                 return Err(TableError::CannotHoldReplies);
@@ -222,7 +228,7 @@ impl<A: Actor> SaveState for Cx<A> {
         &'a mut self,
         mut body: impl FnMut(&mut ActorTx<'_, '_>) -> Result<T, TableError> + Send + 'a,
     ) -> BoxFuture<'a, Result<T, TableError>> {
-        let instance = Instance::of(self);
+        let instance = Instance::for_saves(self);
         Box::pin(async move {
             let mut value = None;
             instance?.transaction(&mut |tx| body(tx).map(|it| value = Some(it))).await?;
@@ -231,7 +237,8 @@ impl<A: Actor> SaveState for Cx<A> {
     }
 
     fn remove_saved(&self) -> BoxFuture<'static, Result<(), TableError>> {
-        let queued = Instance::of(self).and_then(|instance| instance.enqueue(StateWrite::Remove));
+        let queued =
+            Instance::for_saves(self).and_then(|instance| instance.enqueue(StateWrite::Remove));
         queued.unwrap_or_else(|error| Box::pin(ready(Err(error))))
     }
 

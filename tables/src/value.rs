@@ -5,11 +5,9 @@ use serde::de::DeserializeOwned;
 use starlings_runtime::service::{ReadBack, StoreError};
 
 use crate::error::{TableError, counted};
-use crate::proto::keys::{bytes_of, key_of};
+use crate::proto::keys::key_of;
 use crate::proto::row::Row;
-use crate::proto::tree::Item as _;
 use crate::service::Tables;
-use crate::store::{StateKey, StoredState};
 use crate::transaction::{Encoded, VALUE_BYTES_MAX};
 
 impl Tables {
@@ -31,23 +29,6 @@ impl Tables {
 
     pub(crate) fn decode_value<T: DeserializeOwned>(&self, row: &Row) -> Result<T, TableError> {
         self.node().read_kept(row.value(), row.form()).map_err(TableError::BadValue)
-    }
-
-    /// Decodes the row of a saved state.
-    pub(crate) fn decode_state<T: DeserializeOwned>(&self, row: &Row) -> Result<T, TableError> {
-        self.decode_value(row).map_err(|error| error.about(|| state_text(row.key())))
-    }
-
-    /// Decodes a saved state from a database.
-    pub(crate) fn decode_stored<T: DeserializeOwned>(
-        &self,
-        key: &StateKey,
-        state: &StoredState,
-    ) -> Result<T, TableError> {
-        let subject = || state_text(&bytes_of(&(&*key.kind, &*key.key)));
-        self.node()
-            .read_kept(&state.bytes, state.form)
-            .map_err(|why| TableError::BadValue(why).about(subject))
     }
 }
 

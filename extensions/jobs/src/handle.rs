@@ -254,7 +254,8 @@ pub(crate) fn system_time(time: Micros) -> SystemTime {
     UNIX_EPOCH + Duration::from_micros(time).min(Duration::from_secs(253_402_300_800))
 }
 
-/// A cancellation, which happens when it is awaited, or when it is passed to [`JobsTx::cancel`](crate::JobsTx::cancel).
+/// A cancellation, which happens when it is awaited, or when it is passed to [`Enqueue::dequeue`](crate::Enqueue::dequeue) or
+/// [`JobsTx::cancel`](crate::JobsTx::cancel).
 ///
 /// A cancelled job is never started again, and a running attempt is stopped at its next await. The result is `false` if there
 /// was no such job, or if it had already finished.
@@ -262,9 +263,9 @@ pub(crate) fn system_time(time: Micros) -> SystemTime {
 /// # Errors
 /// `BadName`, `TooLarge`, `NotShared` or `Table`.
 #[derive(Debug, Clone)]
-#[must_use = "nothing is cancelled until this is awaited or passed to a transaction"]
+#[must_use = "nothing is cancelled until this is awaited, or passed to `cx.dequeue` or a transaction"]
 pub struct Cancel {
-    queue: QueueHandle,
+    pub(crate) queue: QueueHandle,
     target: Result<Target, fn() -> JobError>,
 }
 

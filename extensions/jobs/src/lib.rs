@@ -7,6 +7,7 @@
 //! | let workers outside the cluster take jobs | a [`Gateway`] | [`Worker::through`] |
 //! | keep jobs in a database instead of the tables | | [`JobsIn`], [`CopyJobs`] |
 //! | wake a keyed actor or a singleton at a time | [`Reminders`] | [`Remind`] |
+//! | commit a job or a reminder with the state of a durable actor | | [`Enqueue`] |
 //!
 //! ```
 //! use starlings::prelude::*;
@@ -35,6 +36,7 @@ mod attached;
 mod builder;
 mod cron;
 mod draining;
+mod durable;
 mod endpoint;
 mod error;
 mod gateway;
@@ -58,6 +60,7 @@ mod worker;
 use starlings_runtime::Node;
 
 pub use builder::JobsIn;
+pub use durable::Enqueue;
 pub use error::{JobError, PoolError};
 pub use gateway::Gateway;
 pub use handle::{Cancel, JobInfo, JobState, QueueHandle};
@@ -78,6 +81,7 @@ pub use worker::Worker;
 
 /// The types and extension traits that most programs need: `use starlings_jobs::prelude::*;`
 pub mod prelude {
+    pub use crate::Enqueue as _;
     pub use crate::{
         CopyJobs, Gateway, Job, JobError, JobId, Jobs, JobsIn, JobsTx, Pool, Priority, Queue,
         Remind, Reminder, Reminders, Worker,

@@ -62,7 +62,8 @@ impl Due {
     }
 }
 
-/// A job that is added when it is awaited, or when it is passed to [`JobsTx::enqueue`](crate::JobsTx::enqueue).
+/// A job that is added when it is awaited, or when it is passed to [`Enqueue::enqueue`](crate::Enqueue::enqueue) or
+/// [`JobsTx::enqueue`](crate::JobsTx::enqueue).
 ///
 /// Awaiting it returns the job's id once the job is as durable as its store is. Clones have the same id, and adding a job
 /// that is still in the queue changes nothing. A job that is added again after it has succeeded is a new job, and runs again.
@@ -83,7 +84,7 @@ impl Due {
 #[derive(Debug, Clone)]
 #[must_use = "a job is not added until it is awaited or enqueued"]
 pub struct NewJob {
-    queue: QueueHandle,
+    pub(crate) queue: QueueHandle,
     id: JobId,
     created_at: Micros,
     function: &'static str,
@@ -288,7 +289,7 @@ impl NewJob {
         Ok(id_of(self.queue.change_within(tx, &self.change()?)?)?)
     }
 
-    fn change(&self) -> Result<Change, JobError> {
+    pub(crate) fn change(&self) -> Result<Change, JobError> {
         self.check().map(|addition| Change::Add(Box::new(addition)))
     }
 

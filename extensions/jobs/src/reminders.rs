@@ -276,8 +276,9 @@ fn outcome_of_error(error: &RefError) -> Outcome {
 /// one at a time, by due time. A reminder can arrive twice after a fault, and cancelling or replacing it does not take it out
 /// of the actor's mailbox, so the handler must check the actor's state.
 pub trait Remind {
-    /// Prepares a reminder, which replaces any earlier one of this actor with the same name. Await the result to set it, or pass
-    /// it to [`JobsTx::enqueue`](crate::JobsTx::enqueue) to commit it together with the actor's state.
+    /// Prepares a reminder, which replaces any earlier one of this actor with the same name. A durable actor passes the
+    /// result to [`Enqueue::enqueue`](crate::Enqueue::enqueue). Any other actor awaits it, or passes it to
+    /// [`JobsTx::enqueue`](crate::JobsTx::enqueue).
     ///
     /// Setting it can fail with `Anonymous`, `NotDeclared`, and the errors of [`NewJob`]. Like a save, it also fails if another
     /// instance has taken the actor's saved state over.

@@ -12,7 +12,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use starlings_replication::{Driver, Effects, home};
 use starlings_runtime::Node;
-use starlings_runtime::service::{Problem, ReadBack, StoreError};
+use starlings_runtime::service::{Problem, ReadBack, StoreError, after_commit, holds_effects};
 
 use crate::hub::{Hub, Kind, RemoteEvent, RingKey, Value};
 use crate::proto::backlog::Source;
@@ -73,6 +73,8 @@ impl<T: Serialize + DeserializeOwned + Send + Sync + 'static> Topic<T> {
     /// A short-lived publisher must await `node.ready()` first. Otherwise it may exit before it has found the other
     /// nodes, whose subscribers then get neither the event nor a gap.
     ///
+    /// In a handler of a durable actor, the event is published after the commit, and not after a rollback.
+    ///
     /// The events of a hidden node stay on that node. If it is connected, it warns once, and reports the error `TopicHidden`.
     ///
     /// # Errors
@@ -80,12 +82,22 @@ impl<T: Serialize + DeserializeOwned + Send + Sync + 'static> Topic<T> {
     pub fn publish(&self, event: T) -> Result<(), TopicError> {
         let encoded = encode(self.driver.node(), &event, EVENT_BYTES_MAX)?;
         self.hub().warn_if_hidden(self.driver.node(), self.name());
+        if holds_effects() {
+            let topic = self.clone();
+            // This fails only when the node has shut down.
+            after_commit(move || _ = topic.publish_encoded(event, &encoded));
+            return Ok(());
+        }
+        self.publish_encoded(event, &encoded)
+    }
+
+    fn publish_encoded(&self, event: T, encoded: &Encoded) -> Result<(), TopicError> {
         let event = Arc::new(event);
         let published = self.driver.frequent_command(|state| {
             // A clone, so that the event is not dropped under the lock if there are no local subscribers.
             let value = Value::Local(Arc::clone(&event) as _);
             let evicted = self.hub().push_and_evict(&self.key(), Ok(value), encoded.bytes.len());
-            (state.publish(&self.source(), &encoded), evicted)
+            (state.publish(&self.source(), encoded), evicted)
         });
         let (losses, _evicted) = published.map_err(|_| TopicError::Closed)?;
         let description = "the events did not fit into the queue for another node";

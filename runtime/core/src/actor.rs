@@ -23,6 +23,7 @@ use crate::message::reply::{AnyReply, ReplyTo};
 use crate::node::Node;
 use crate::node::resources::NotProvided;
 use crate::reason::ExitReason;
+use crate::remote::carrier::BoxFuture;
 use crate::remote::envelope::Envelope;
 use crate::remote::fingerprint::Checks;
 use crate::remote::invoking::Invoker;
@@ -31,6 +32,9 @@ use crate::remote::wire::MethodKey;
 
 /// The result of `init` and of handlers. An error makes the actor exit, and becomes its exit reason.
 pub type Result<T, E = ExitReason> = std::result::Result<T, E>;
+
+/// Says whether this node has the shard of a key.
+pub type HoldsKey = Box<dyn Fn(&str) -> bool + Send + Sync>;
 
 /// State that handles one message at a time.
 ///
@@ -101,6 +105,10 @@ pub trait Actor: Sized + Send + 'static {
     #[doc(hidden)]
     const HAS_SYNC_INIT: bool = false;
 
+    /// Whether this is a durable actor. `#[actor(durable = true)]` sets this.
+    #[doc(hidden)]
+    const IS_DURABLE: bool = false;
+
     /// The names of the methods, for reports and metrics. An actor that is written by hand has one method.
     #[doc(hidden)]
     const METHOD_NAMES: &'static [&'static str] = &["handle"];
@@ -118,6 +126,14 @@ pub trait Actor: Sized + Send + 'static {
     fn check_provided(node: &Node) -> Result<(), NotProvided> {
         let _ = node;
         Ok(())
+    }
+
+    /// Returns a task that runs for as long as this node hosts keyed actors of this type. `holds` says whether the node has
+    /// the shard of a key.
+    #[doc(hidden)]
+    fn host_task(node: &Node, kind: &str, holds: HoldsKey) -> Option<BoxFuture<'static, ()>> {
+        let _ = (node, kind, holds);
+        None
     }
 
     /// Creates the state. The spawn completes when `init` returns; if `init` fails, the spawn fails and no actor remains.

@@ -11,6 +11,7 @@ pub(crate) mod core;
 pub(crate) mod crash_history;
 mod deadlocks;
 pub(crate) mod draining;
+pub(crate) mod effects;
 pub(crate) mod ending;
 pub(crate) mod family;
 pub(crate) mod gate;

@@ -16,13 +16,14 @@
 //! | lifecycle listeners | [`Follower`] |
 //! | extensions and waiters | [`Waiters`]; [`KeptStore`] (the durable record of the keys passed to `keep`), with [`KeptChange`], [`KeptMark`] and [`OnKeptChanged`] |
 //! | the shutdown | [`Phase`], [`work_time`], [`RequestEnd`] |
-//! | starting instances of keyed actors | [`Hosted`], [`OnStart`], [`QueuedStart`] |
+//! | starting instances of keyed actors | [`Hosted`], [`OnStart`], [`QueuedStart`], [`HoldsKey`] |
 //! | electing cluster singletons | [`Turns`], [`Sight`], [`Standing`], and [`RegistryPort`](crate::RegistryPort) |
 //! | state handoff | [`Handoff`], [`Encoded`] |
 //! | input and output gates, which hold messages and replies for persistent actor state | [`Gate`], [`Admission`], [`AskGate`], [`HeldReply`], [`after_yield`], [`registry_of`] |
+//! | the side effects of durable actors | [`HoldingEffects`], [`Effects`], [`holds_effects`], [`after_commit`], [`refuse_commit`], [`catch_handler`] |
 //! | routing: finding an instance | [`Namespace`], [`Locator`], [`Location`], [`Need`], [`RouteChanges`], [`Retry`] |
 //! | routing: sending to it | [`AddressSpace`], [`Address`], [`HostRequest`], [`RelayedCall`], [`Recipient`], [`CAST_WAIT_MAX`] |
-//! | stored values | [`Form`], [`NAMED_FORM`], [`encode_kept`], [`encode_named`], [`decode_kept`], [`ReadBack`], [`StoreError`] |
+//! | stored values | [`Form`], [`NAMED_FORM`], [`encode_kept`], [`encode_named`], [`encode_with`], [`decode_kept`], [`ReadBack`], [`StoreError`] |
 //! | the platform | [`Platform`], [`spawn_boxed`]; for simulation, [`Simulator`], [`ScheduledTask`], [`TaskOrigin`], [`SimulatedFile`], [`NumberedSenders`] |
 //! | the journal and inspection | [`Journal`], [`Entry`], [`Details`], [`Topic`], [`Seen`], [`AwaitedCall`] |
 //! | lost messages, failed calls and errors | [`Problem`], [`Lasting`], [`ProblemSummary`], and the macro `report_error!` |
@@ -105,6 +106,7 @@
 //! | `Node::has_lost_node` | whether a node is neither connected nor known to have shut down |
 //! | `Node::report_dead_letter` | reports one cast as a dead letter |
 //! | `RegistryPort::hosts`, `RegistryPort::set_excluded` | list the nodes that run an actor type, and make this node give its shards up |
+//! | `Actor::IS_DURABLE`, `Actor::host_task` | whether an actor type is durable, and what each of its hosts then runs |
 //! | `Cx::set_gate`, `Cx::gate` | sets and returns the [`Gate`] of an instance |
 //! | `Cx::can_hold_all_replies` | whether a gate set now would hold every reply; it misses calls whose handlers have started |
 //!
@@ -115,6 +117,7 @@
 //! | `Node::address_space` | the [`AddressSpace`] of an actor type in a [`Namespace`] |
 //! | `RegistryPort::locator` | the [`Locator`] of a namespace |
 //! | `Ref::from_address` | wraps an [`Address`] in a reference with the actor's methods |
+//! | `Target::address`, `Target::at`, `RefCall::into_parts` | take a `Ref` or a call apart, and make a target from a stored address |
 //! | `Node::flush_routers` | waits until the casts that this node has queued are in mailboxes |
 //! | `Node::deliver_checked` | delivers an encoded cast to a local actor |
 //! | `Call::time_limit` | the timeout of a call |
@@ -126,6 +129,7 @@
 //! |---|---|
 //! | `Node::encode_stored` | encodes a value, and returns its bytes and its [`Form`] (a tag for the encoding and schema) |
 //! | `Node::read_kept`, `Node::read_seeded` | decodes a stored value, and binds its pids to the node |
+//! | `Node::decode_with` | runs a decoder of the macros on stored bytes |
 //! | `Node::binding` | runs any decoder, and binds the pids that it reads to the node |
 //! | `Node::has_named_values` | whether the node was built with `named_values` |
 //!
@@ -180,6 +184,9 @@
 //! | `AnyPid::note_on_service_thread` | makes calls to an actor use the service lane |
 //! | `Counters::set_refused_connections` | registers the transport's counter of refused connections |
 
+pub use crate::actor::HoldsKey;
+pub use crate::life::effects::{Effects, HoldingEffects};
+pub use crate::life::effects::{after_commit, catch_handler, holds_effects, refuse_commit};
 pub use crate::life::ending::QueuedStart;
 pub use crate::life::gate::{Admission, AskGate, Gate, HeldReply};
 pub use crate::life::handoff::{Encoded, Handoff};
@@ -213,4 +220,4 @@ pub use crate::routing::locator::{
     CAST_WAIT_MAX, Location, Locator, Namespace, Need, Retry, RouteChanges,
 };
 pub use crate::routing::relay::{HostRequest, RelayedCall};
-pub use crate::stored::{ReadBack, StoreError, encode_named};
+pub use crate::stored::{ReadBack, StoreError, encode_named, encode_with};

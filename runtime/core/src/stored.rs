@@ -19,7 +19,8 @@ use serde::de::{DeserializeOwned, DeserializeSeed};
 
 use crate::node::Node;
 use crate::panics::catch_panic;
-use crate::remote::decoding::{Source, decode_from};
+use crate::remote::decoding::{Source, decode_from, decode_value};
+use crate::remote::envelope::Envelope;
 use crate::remote::round_trip::have_same_bytes;
 use crate::remote::wire::form::{self, Positional};
 use crate::remote::wire::named::{self, Named};
@@ -163,6 +164,15 @@ impl Node {
         self.with_own_pids(|| form::decode_seeded(seed, bytes, form))
     }
 
+    /// Runs a decoder of arguments or replies on stored bytes, and binds the pids that it reads to this node.
+    #[doc(hidden)]
+    pub fn decode_with<T>(
+        &self,
+        decode: impl FnOnce() -> postcard::Result<T>,
+    ) -> Result<T, String> {
+        self.with_own_pids(|| decode_value(decode))
+    }
+
     fn with_own_pids<T>(&self, decode: impl FnOnce() -> T) -> T {
         decode_from(Source { node: self, from: self.own_peer() }, decode)
     }
@@ -174,6 +184,18 @@ impl Node {
 /// Returns the reason if the value fails to serialize.
 pub fn encode_named<T: Serialize + ?Sized>(value: &T) -> Result<Vec<u8>, String> {
     named::encode(value).map(|named| named.bytes)
+}
+
+/// Runs an encoder of arguments or replies, and returns its bytes.
+///
+/// # Errors
+/// Returns the reason if a value fails to serialize.
+pub fn encode_with(
+    encode: impl FnOnce(&mut Envelope) -> postcard::Result<()>,
+) -> Result<Vec<u8>, String> {
+    let mut out = Envelope::default();
+    encode(&mut out).map_err(|error| out.take_refusal(&error))?;
+    Ok(out.into())
 }
 
 /// Encodes one value. This type is not generic, so that its code is compiled once instead of for each value type.

@@ -5,6 +5,7 @@
 
 mod calling;
 mod codec;
+mod durable;
 mod reference;
 mod remote;
 mod unmarked;
@@ -29,6 +30,7 @@ pub(crate) fn actor(actor: &Actor) -> TokenStream {
     let reference = reference::methods(actor);
     let waiting = waiting::casts(actor);
     let unmarked = unmarked::stubs(actor);
+    let durable = actor.options.is_durable.then(|| durable::impls(actor));
     quote! {
         #block
         #message
@@ -38,6 +40,7 @@ pub(crate) fn actor(actor: &Actor) -> TokenStream {
         #reference
         #waiting
         #unmarked
+        #durable
     }
 }
 
@@ -238,8 +241,9 @@ fn init(actor: &Actor) -> TokenStream {
         .resources()
         .map(|Argument { binding, ty, .. }| quote!(let #binding = #cx.node().provided::<#ty>()?;));
     let check = check_provided(rt, function.resources().map(|it| &it.ty));
-    let init = outcome(&quote!(#rt::InitOutcome::<Self>::init_outcome), rt, function);
-    let has_sync_init = !function.is_async;
+    let mut init = outcome(&quote!(#rt::InitOutcome::<Self>::init_outcome), rt, function);
+    let has_sync_init = !function.is_async && !actor.options.is_durable;
+    let durable = actor.options.is_durable.then(|| durable::items(actor, &mut init));
     quote! {
         type Args = #args_ty;
         const HAS_SYNC_INIT: bool = #has_sync_init;
@@ -250,6 +254,7 @@ fn init(actor: &Actor) -> TokenStream {
         }
 
         #check
+        #durable
     }
 }
 
@@ -436,7 +441,7 @@ fn arm(actor: &Actor, method: &Method) -> TokenStream {
     }
     match &method.kind {
         Kind::Cast => {
-            let outcome = outcome(&quote!(#rt::Outcome::outcome), rt, function);
+            let outcome = without_reply(actor, function);
             quote!(#message::#variant { #(#args),* } => #outcome)
         }
         Kind::Call(_) if function.defers_reply() => {
@@ -447,16 +452,28 @@ fn arm(actor: &Actor, method: &Method) -> TokenStream {
             let call = invoke(function);
             let cx = context();
             let answering = actor.options.overflow.is_some().then(|| quote!(#cx.before_answer();));
+            let (begin, reply) = match actor.options.is_durable {
+                true => (Some(durable::begin(actor)), durable::reply(function)),
+                false => (None, quote!(__starlings_reply.send(__starlings_value);)),
+            };
             quote! {
                 #message::#variant { #(#args,)* reply: __starlings_reply } => {
+                    #begin
                     let __starlings_value = #call;
                     #answering
-                    __starlings_reply.send(__starlings_value);
+                    #reply
                     ::core::result::Result::Ok(())
                 }
             }
         }
     }
+}
+
+/// Generates the call of a `#[cast]` or `#[info]` method.
+fn without_reply(actor: &Actor, function: &Function) -> TokenStream {
+    let rt = &actor.options.runtime;
+    let outcome = outcome(&quote!(#rt::Outcome::outcome), rt, function);
+    if actor.options.is_durable { durable::turn(actor, function, &outcome) } else { outcome }
 }
 
 fn info(actor: &Actor) -> TokenStream {
@@ -466,7 +483,7 @@ fn info(actor: &Actor) -> TokenStream {
         return quote!();
     }
     let attempts = actor.infos.iter().map(|function| {
-        let outcome = outcome(&quote!(#rt::Outcome::outcome), rt, function);
+        let outcome = without_reply(actor, function);
         let event = function.arguments().map(|(event, ty)| {
             quote! {
                 let __starlings_info = match __starlings_info.downcast::<#ty>() {

@@ -1,6 +1,7 @@
 //! Reads the `impl` block of an actor.
 
 mod concrete;
+mod durable;
 mod evolve;
 mod generics;
 mod mark;
@@ -50,6 +51,8 @@ pub(crate) struct Function {
     pub(crate) docs: Vec<Attribute>,
     pub(crate) is_async: bool,
     pub(crate) takes_self: bool,
+    /// Whether it takes `&mut self`.
+    pub(crate) may_change: bool,
     pub(crate) params: Vec<Param>,
     pub(crate) output: Type,
 }
@@ -113,6 +116,9 @@ pub(crate) fn block(options: &TokenStream, item: TokenStream) -> Result<(Options
 pub(crate) fn actor(options: Options, mut block: ItemImpl) -> Result<Actor> {
     let ty = (*block.self_ty).clone();
     let ident = type_ident(&ty)?;
+    if options.is_durable {
+        durable::add_items(&options, &mut block);
+    }
     let (mut init, mut terminate, mut must_be_sync) = (None, None, false);
     let (mut methods, mut infos, mut unmarked) = (Vec::new(), Vec::new(), Vec::new());
     for written in &mut block.items {
@@ -152,6 +158,7 @@ pub(crate) fn actor(options: Options, mut block: ItemImpl) -> Result<Actor> {
     };
     methods.sort_by_key(|method| method.is_local);
     let mut actor = Actor { options, block, ty, ident, init, methods, infos, terminate, unmarked };
+    durable::check(&actor)?;
     generics::add_bounds(&mut actor, must_be_sync)?;
     if actor.options.name.is_some() {
         generics::check_sent_types(&actor)?;
@@ -328,6 +335,7 @@ fn function(item: &ImplItemFn) -> Result<Function> {
         docs: docs.cloned().collect(),
         is_async: signature.asyncness.is_some(),
         takes_self,
+        may_change: !takes_shared_self(item),
         params,
         output,
     })

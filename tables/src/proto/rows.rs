@@ -6,13 +6,12 @@
 
 use std::sync::Arc;
 
-use starlings_runtime::service::NAMED_FORM;
-
 use super::keys::{Span, after};
 use super::row::Row;
 use super::spare::Spares;
 use super::tree::{Item, Tree};
 use super::wire::Read;
+use crate::saved::durable::record::has_names;
 
 /// A table without rows, which counts as changed whenever a table is dropped. It stands in for the tables that no longer exist.
 const DROPPED: &str = "starlings.dropped";
@@ -73,14 +72,14 @@ impl TableMut<'_> {
     pub(super) fn set(&mut self, key: &[u8], row: Option<Row>) -> Option<Row> {
         let Counted { table, named } = &mut *self.counted;
         table.bytes += row.as_ref().map_or(0, |row| row.bytes().len());
-        *named += usize::from(row.as_ref().is_some_and(|row| row.form() == NAMED_FORM));
+        *named += usize::from(row.as_ref().is_some_and(|row| has_names(row.form())));
         let before = match (&mut self.spares, row) {
             (Some(spares), row) => spares.set(&table.name, &mut table.rows, key, row),
             (None, Some(row)) => table.rows.insert(row),
             (None, None) => table.rows.remove(key),
         };
         table.bytes -= before.as_ref().map_or(0, |row| row.bytes().len());
-        *named -= usize::from(before.as_ref().is_some_and(|row| row.form() == NAMED_FORM));
+        *named -= usize::from(before.as_ref().is_some_and(|row| has_names(row.form())));
         before
     }
 }

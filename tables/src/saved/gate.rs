@@ -54,7 +54,7 @@ impl Gate for Instance {
                 node = %self.tables.node().name(), pid = %self.pid);
         }
         // Before `decide`, which uses up the check that a message has passed.
-        if state.output.is_full() && state.ownership.role() != Role::Replaced {
+        if state.is_full() && state.ownership.role() != Role::Replaced {
             return Admission::Wait;
         }
         let decision = state.ownership.decide(self.now(), || self.record.silence());
@@ -72,8 +72,8 @@ impl Gate for Instance {
 
     fn changed(self: Arc<Self>) -> BoxFuture<'static, ()> {
         Box::pin(async move {
-            if self.state.lock().output.is_full() {
-                let _ = timeout(CHECK_WAIT_MAX, self.until(|state| !state.output.is_full())).await;
+            if self.state.lock().is_full() {
+                let _ = timeout(CHECK_WAIT_MAX, self.until(|state| !state.is_full())).await;
                 return;
             }
             let wait = self
@@ -124,9 +124,13 @@ impl Gate for Instance {
     }
 
     fn close(self: Arc<Self>) -> BoxFuture<'static, ()> {
+        if self.traits.is_durable {
+            self.commit_ledger();
+        }
         if std::mem::replace(&mut self.state.lock().has_exited, true) {
             return Box::pin(std::future::ready(()));
         }
+        self.changed.notify_waiters();
         if self.is_replaced() {
             tracing::info!(node = %self.tables.node().name(), pid = %self.pid,
                 "stopping an actor because its saved state was removed or taken over by another instance");

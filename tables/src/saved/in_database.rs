@@ -11,7 +11,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 
 use super::ownership::Owner;
-use super::record::{Answer, Body, Decode, Record, Stored};
+use super::record::{Answer, Body, Decode, Record};
 use crate::database::{Database, Operation, Purpose};
 use crate::error::TableError;
 use crate::service::Tables;
@@ -87,7 +87,7 @@ impl Record for InDatabase {
             tables.check_moved(&key.kind).await?;
             let operation = &mut database.begin();
             let mut decode = |state: Option<&StoredState>| {
-                state.map(|it| decode(Stored::InDatabase(key, it))).transpose()
+                state.map(|it| decode(&it.bytes, it.form)).transpose()
             };
             // This write also keeps an earlier one that is in doubt from being applied after the read.
             if self.write_count.load(Ordering::Relaxed) > 0 {

@@ -10,12 +10,13 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use starlings_runtime::service::{HeldReply, ReadBack};
+use starlings_runtime::service::{HeldReply, ReadBack, refuse_commit};
 use starlings_runtime::{Actor, AnyPid, Cx, ExitReason, Node};
 use tokio::sync::Notify;
 
 use super::commit::StateWrite;
 use super::custody::{Custody, SavedType};
+use super::durable::Book;
 use super::fence::requires_confirmation;
 use super::in_database::InDatabase;
 use super::output::Output;
@@ -53,6 +54,7 @@ pub(super) struct Traits {
     /// Whether every reply of the actor passes through the output gate.
     pub(super) holds_all_replies: bool,
     pub(super) will_be_restarted: bool,
+    pub(super) is_durable: bool,
     /// Whether its node is one of the hosts among which it moves.
     is_on_a_host: bool,
     requires_confirmation: bool,
@@ -76,6 +78,8 @@ pub(super) struct State {
     pub(super) doubt: Option<Doubt>,
     /// The reason to exit with, if the current handler passes on the error of an outage.
     pub(super) outage: Option<Box<ExitReason>>,
+    /// Set for a durable actor.
+    pub(super) durable: Option<Box<Book>>,
     /// The types that were passed to `saved`. The next instance will ask for the same ones.
     loaded_types: Vec<LoadedType>,
 }
@@ -128,6 +132,18 @@ impl State {
     }
 }
 
+/// The record with this key, as the instance with this pid uses it.
+pub(super) fn record_of(
+    tables: &Tables,
+    key: &StateKey,
+    pid: &AnyPid,
+) -> Result<Box<dyn Record>, TableError> {
+    Ok(match tables.database() {
+        Some(database) => Box::new(InDatabase::new(tables, database, key.clone())),
+        None => Box::new(InTables::new(tables.clone(), row_key(&key.kind, &key.key), pid)?),
+    })
+}
+
 pub(super) fn no_store(why: &dyn Display) -> ExitReason {
     ExitReason::custom(ExitReason::NO_STORE, why)
 }
@@ -141,11 +157,22 @@ impl Instance {
         let traits = Traits {
             holds_all_replies: cx.can_hold_all_replies(),
             will_be_restarted: cx.will_be_restarted(),
+            is_durable: A::IS_DURABLE,
             is_on_a_host: cx.will_be_restarted() && !cx.has_remote_parent(),
             requires_confirmation: requires_confirmation(cx.node(), TypeId::of::<A>()),
         };
         cx.set_gate(Self::new(cx.node(), cx.pid().any(), cx.lasting_name(), traits)?);
         cx.gate().ok_or(TableError::NoSuccessor)
+    }
+
+    /// The same, for a write that would bypass the ledger of a durable actor.
+    pub(super) fn for_saves<A: Actor>(cx: &Cx<A>) -> Result<Arc<Self>, TableError> {
+        if !A::IS_DURABLE {
+            return Self::of(cx);
+        }
+        let why = "a durable actor must not load or save its state itself: change `self`, or call `clear_state`";
+        refuse_commit(&why);
+        Err(TableError::BadValue(why.to_owned()))
     }
 
     fn new(
@@ -155,19 +182,15 @@ impl Instance {
         traits: Traits,
     ) -> Result<Arc<Self>, TableError> {
         let (kind, key) = name.ok_or(TableError::NoSuccessor)?;
-        let row = row_key(&kind, &key);
-        check_sizes(&row, None)?;
+        check_sizes(&row_key(&kind, &key), None)?;
         let key = StateKey { kind, key };
         let tables = Tables::of(node);
         look_for_stores(&tables);
-        let record: Box<dyn Record> = match tables.database() {
-            Some(database) => Box::new(InDatabase::new(&tables, database, key.clone())),
-            None => Box::new(InTables::new(tables.clone(), row, pid)?),
-        };
+        let record = record_of(&tables, &key, pid)?;
         let custody = (node.has_transport() && traits.is_on_a_host)
             .then(|| Custody::of(node, SavedType::of(&key)));
         let mut state = State::default();
-        if traits.requires_confirmation {
+        if traits.requires_confirmation || traits.is_durable {
             state.ownership.set_max_staleness(STALENESS_DEFAULT);
         }
         Ok(Arc::new(Self {
@@ -188,7 +211,7 @@ impl Instance {
         self.custody.as_ref()?.exclusion()
     }
 
-    fn about(&self, error: TableError) -> TableError {
+    pub(super) fn about(&self, error: TableError) -> TableError {
         error.about(|| state_text(&row_key(&self.key.kind, &self.key.key)))
     }
 

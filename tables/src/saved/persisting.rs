@@ -1,5 +1,6 @@
 //! The driver of [`output`](super::output): sends held replies, and stops an instance whose state cannot be stored.
 
+use std::fmt::Display;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use starlings_runtime::service::Recipient;
@@ -66,7 +67,7 @@ impl Instance {
     }
 
     /// Reports casts that were handled, but whose state was not stored.
-    pub(super) fn report_lost_casts(&self, casts: &Casts, error: &TableError) {
+    pub(super) fn report_lost_casts(&self, casts: &Casts, error: &dyn Display) {
         let kind = Some(&*self.key.kind).filter(|kind| !kind.is_empty());
         let reason = DeadLetterReason::NotStored(error.to_string());
         for method in casts.methods() {

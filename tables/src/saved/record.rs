@@ -3,23 +3,16 @@
 use std::time::Duration;
 
 use starlings_runtime::BoxFuture;
+use starlings_runtime::service::Form;
 
 use super::ownership::Owner;
 use crate::error::TableError;
-use crate::proto::row::Row;
-use crate::store::{StateKey, StoredState};
 use crate::transaction::{Encoded, Tx};
 
 pub(super) type Answer<'a, T> = BoxFuture<'a, Result<T, TableError>>;
 
-/// A saved state that is being loaded.
-pub(super) enum Stored<'a> {
-    Row(&'a Row),
-    InDatabase(&'a StateKey, &'a StoredState),
-}
-
 /// Decodes a state and keeps it. An error leaves the state with its owner.
-pub(super) type Decode<'a> = &'a mut (dyn FnMut(Stored<'_>) -> Result<(), TableError> + Send);
+pub(super) type Decode<'a> = &'a mut (dyn FnMut(&[u8], Form) -> Result<(), TableError> + Send);
 
 /// The content of a commit. It may run several times.
 pub(super) type Body<'a> = &'a mut (dyn FnMut(&mut Tx<'_>) -> Result<(), TableError> + Send);

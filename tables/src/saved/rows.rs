@@ -5,8 +5,9 @@ use std::time::Duration;
 use starlings_runtime::AnyPid;
 use starlings_runtime::service::encode_kept;
 
+use super::durable::record::has_ledger;
 use super::ownership::Owner;
-use super::record::{Answer, Body, Decode, Record, Stored};
+use super::record::{Answer, Body, Decode, Record};
 use crate::catalog::{LIVES, STATES};
 use crate::error::{PendingWrite, TableError};
 use crate::proto::keys::bytes_of;
@@ -93,7 +94,7 @@ impl Record for InTables {
                 }
                 let row = tx.row(&STATES.into(), self.key.clone());
                 has_state = row.is_some();
-                row.map_or(Ok(()), |row| decode(Stored::Row(&row)))
+                row.map_or(Ok(()), |row| decode(row.value(), row.form()))
             };
             self.run(&mut body).await?;
             Ok(has_state)
@@ -112,6 +113,12 @@ impl Record for InTables {
     }
 
     fn set_state(&self, tx: &mut Tx<'_>, state: Option<&Encoded>) {
+        // A removal from outside must see a new ledger, and depends only on the owner row.
+        if state.is_some_and(|(_, form)| has_ledger(*form))
+            && tx.peek(STATES, &self.key).is_none_or(|row| !has_ledger(row.form()))
+        {
+            tx.write(&LIVES.into(), self.key.clone(), Some(self.pid.clone()));
+        }
         tx.write(&STATES.into(), self.key.clone(), state.cloned());
     }
 

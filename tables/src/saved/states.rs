@@ -9,16 +9,21 @@ use std::sync::Arc;
 
 use serde::de::DeserializeOwned;
 use starlings_runtime::BoxFuture;
+use starlings_runtime::service::Form;
 
+use super::durable::record::{has_ledger, split};
 use super::rows::row_key;
 use crate::catalog::{LIVES, STATES};
 use crate::error::TableError;
+use crate::fetch::{Direction, Wanted};
 use crate::proto::keys::{Span, bytes_of, key_of};
 use crate::proto::row::Row;
 use crate::proto::rows::Within;
 use crate::proto::tree::Item as _;
 use crate::service::Tables;
 use crate::store::StoredState;
+use crate::transaction::Encoded;
+use crate::value::state_text;
 
 /// The saved states of the keyed actors of one kind, or of the cluster singletons. It is cheap to clone.
 ///
@@ -98,13 +103,38 @@ impl<T: DeserializeOwned> SavedStates<T> {
     /// # Errors
     /// `BadValue` if the state is not a `T`, `BadName` if the name of the kind is empty, and `NoQuorum` after 5 s.
     pub async fn get(&self, key: &str) -> Result<Option<T>, TableError> {
+        let stored = self.stored(key).await?;
+        let pair = stored.and_then(|(bytes, form)| self.decode(key.to_owned(), &bytes, form));
+        pair.map(|pair| pair.map(|(_, state)| state)).transpose()
+    }
+
+    /// Returns the stored value, which may include a ledger.
+    pub(super) async fn stored(&self, key: &str) -> Result<Option<Encoded>, TableError> {
         if let Some(database) = self.tables.database() {
-            return self.get_in(database, key).await;
+            let loaded = database.begin().load(&self.key_of(key)?).await?;
+            return Ok(loaded.state.map(|state| (state.bytes, state.form)));
         }
         let key = row_key(self.stored_kind()?, key);
         self.tables.catch_up().await?;
         let view = self.tables.view_of_key(STATES, &key).await?;
-        view.rows.get(STATES, &key).map(|row| self.tables.decode_state(row)).transpose()
+        Ok(view.rows.get(STATES, &key).map(|row| (row.value().to_vec(), row.form())))
+    }
+
+    /// Like [`first`](Self::first), but it also works on a node without a replica.
+    pub(super) async fn page<'k>(
+        &self,
+        keys: impl RangeBounds<&'k str>,
+        count: usize,
+    ) -> Result<Vec<(String, T)>, TableError> {
+        if self.tables.database().is_some() {
+            return self.first(keys, count).await;
+        }
+        let span = Span::of(&keys).behind(&bytes_of(self.stored_kind()?));
+        let mut wanted = Wanted::default();
+        wanted.add_range(STATES, span.clone(), Direction::Ascending, count);
+        self.tables.catch_up().await?;
+        let rows = self.tables.source(&wanted).await?.view.rows.within(STATES, span);
+        rows.take(count).filter_map(|row| self.pair_of(&row)).collect()
     }
 
     /// Returns the saved states whose keys or names are within a range, such as `..` or `"a".."n"`.
@@ -162,7 +192,8 @@ impl<T: DeserializeOwned> SavedStates<T> {
     /// through a method of its own that calls `remove_saved`.
     ///
     /// # Errors
-    /// `BadName` if the name of the kind is empty, and the errors of [`Tables::transaction`].
+    /// `BadName` if the name of the kind is empty, and the errors of [`Tables::transaction`]. `BadValue` for a durable actor that
+    /// has an outbox or remembers messages: let it call [`clear_state`](crate::durable::DurableCx::clear_state) instead.
     ///
     /// # Cancel safety
     /// A removal that is dropped may still be committed.
@@ -183,11 +214,12 @@ impl<T: DeserializeOwned> SavedStates<T> {
         let removal = self.tables.transaction(|tx| {
             // Depends only on the owner row, so that it conflicts with another removal but not with the saves of a busy actor.
             tx.row(&LIVES.into(), row.clone());
-            let was_there = tx.peek(STATES, &row).is_some();
+            let form = tx.peek(STATES, &row).map(|row| row.form());
+            check_removable(form)?;
             // Even without a state, the owner may have its first save in flight.
             tx.write(&LIVES.into(), row.clone(), None);
             tx.write(&STATES.into(), row.clone(), None);
-            Ok(was_there)
+            Ok(form.is_some())
         });
         removal.await
     }
@@ -208,10 +240,29 @@ impl<T: DeserializeOwned> SavedStates<T> {
         }
     }
 
-    fn pair_of(&self, row: &Row) -> Result<(String, T), TableError> {
+    fn pair_of(&self, row: &Row) -> Option<Result<(String, T), TableError>> {
         let (_, key) = key_of::<(String, String)>(row.key()).unwrap_or_default();
-        Ok((key, self.tables.decode_state(row)?))
+        self.decode(key, row.value(), row.form())
     }
+
+    /// Returns `None` for a durable actor that has only a ledger.
+    fn decode(
+        &self,
+        key: String,
+        bytes: &[u8],
+        form: Form,
+    ) -> Option<Result<(String, T), TableError>> {
+        let (bytes, form) = split(bytes, form).state?;
+        let subject = || state_text(&row_key(self.kind.as_deref().unwrap_or_default(), &key));
+        let state = self.tables.node().read_kept(bytes, form);
+        Some(state.map_err(|why| TableError::BadValue(why).about(subject)).map(|it| (key, it)))
+    }
+}
+
+/// Without its ledger, a durable actor would lose the messages in its outbox, and apply those of others twice.
+fn check_removable(form: Option<Form>) -> Result<(), TableError> {
+    let why = "the state of a durable actor that has sent, received or had an idempotent call must be removed by its `clear_state`";
+    if form.is_some_and(has_ledger) { Err(TableError::BadValue(why.to_owned())) } else { Ok(()) }
 }
 
 impl<T: DeserializeOwned> Iterator for SavedRows<T> {
@@ -219,8 +270,10 @@ impl<T: DeserializeOwned> Iterator for SavedRows<T> {
 
     fn next(&mut self) -> Option<Self::Item> {
         match &mut self.rows {
-            Listed::Rows(rows) => rows.advance().map(|row| self.states.pair_of(row)),
-            Listed::Loaded(states) => states.next().map(|pair| self.states.decode(pair)),
+            Listed::Rows(rows) => rows.find_map(|row| self.states.pair_of(&row)),
+            Listed::Loaded(all) => {
+                all.find_map(|(key, it)| self.states.decode(key, &it.bytes, it.form))
+            }
         }
     }
 }
@@ -228,8 +281,10 @@ impl<T: DeserializeOwned> Iterator for SavedRows<T> {
 impl<T: DeserializeOwned> DoubleEndedIterator for SavedRows<T> {
     fn next_back(&mut self) -> Option<Self::Item> {
         match &mut self.rows {
-            Listed::Rows(rows) => rows.next_back().map(|row| self.states.pair_of(&row)),
-            Listed::Loaded(states) => states.next_back().map(|pair| self.states.decode(pair)),
+            Listed::Rows(rows) => rows.rev().find_map(|row| self.states.pair_of(&row)),
+            Listed::Loaded(all) => {
+                all.rev().find_map(|(key, it)| self.states.decode(key, &it.bytes, it.form))
+            }
         }
     }
 }

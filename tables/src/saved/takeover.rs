@@ -3,9 +3,11 @@
 use std::sync::Arc;
 
 use serde::de::DeserializeOwned;
+use starlings_runtime::service::Form;
 
+use super::durable::record::has_ledger;
 use super::instance::Instance;
-use super::record::{Decode, Stored};
+use super::record::Decode;
 use super::write_queue::WritePermit;
 use crate::error::TableError;
 
@@ -17,12 +19,22 @@ impl Instance {
     pub(super) async fn take_over<T: DeserializeOwned + Send>(
         &self,
     ) -> Result<Option<T>, TableError> {
+        let why = "it has the outbox of a durable actor, so the actor must keep `durable = true`";
+        let decode = |bytes: &[u8], form| match has_ledger(form) {
+            true => Err(why.to_owned()),
+            false => self.tables.node().read_kept(bytes, form),
+        };
+        self.take_over_as(decode).await
+    }
+
+    /// The same, with the caller's decoder.
+    pub(super) async fn take_over_as<T: Send>(
+        &self,
+        decode: impl Fn(&[u8], Form) -> Result<T, String> + Send + Sync,
+    ) -> Result<Option<T>, TableError> {
         let mut state = None;
-        let decode: Decode<'_> = &mut |stored| {
-            state = Some(match stored {
-                Stored::Row(row) => self.tables.decode_state(row)?,
-                Stored::InDatabase(key, state) => self.tables.decode_stored(key, state)?,
-            });
+        let decode: Decode<'_> = &mut |bytes, form| {
+            state = Some(decode(bytes, form).map_err(|why| self.about(TableError::BadValue(why)))?);
             Ok(())
         };
         let has_state = self.take_over_with(decode).await;
@@ -60,6 +72,9 @@ impl Instance {
     /// nothing behind. If that fails, the next instance of the key does it.
     pub(super) async fn remove_empty_record(self: Arc<Self>) {
         self.flushed().await;
+        if self.traits.is_durable {
+            Box::pin(self.remove_marker()).await;
+        }
         let _turn = self.turn.lock().await;
         let has_state = self.state.lock().has_stored_state;
         if self.record.may_be_empty(has_state)

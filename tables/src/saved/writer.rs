@@ -64,6 +64,22 @@ impl State {
         }
     }
 
+    /// Adds a write for which all later replies wait to the open commit.
+    pub(super) fn add_persisted(&mut self, write: StateWrite, changes: Vec<Change>) {
+        self.output.on_queued();
+        let open = &mut self.writer.open;
+        open.state = Some(write);
+        open.changes.extend(changes);
+        open.persisted = self.output.persisted();
+    }
+
+    /// Notes that the open commit has the changes of the cast that is being handled, if there is one.
+    pub(super) fn count_cast(&mut self) {
+        if let Some(method) = self.cast.take() {
+            self.writer.open.casts.add(method, 1);
+        }
+    }
+
     /// Refuses a save between `remove_saved` and the next call or cast.
     pub(super) const fn check_not_removed(&self) -> Result<(), TableError> {
         if self.has_removed_state { Err(TableError::NotTakenOver) } else { Ok(()) }
@@ -94,13 +110,8 @@ impl Instance {
     pub(super) fn enqueue_persisted(self: &Arc<Self>, encoded: Encoded) -> Result<(), TableError> {
         self.add_to_commit(|state| {
             state.check_not_removed()?;
-            state.output.on_queued();
-            let open = &mut state.writer.open;
-            open.state = Some(StateWrite::Save(encoded));
-            open.persisted = state.output.persisted();
-            if let Some(method) = state.cast.take() {
-                open.casts.add(method, 1);
-            }
+            state.add_persisted(StateWrite::Save(encoded), Vec::new());
+            state.count_cast();
             Ok(())
         })
     }
@@ -141,7 +152,7 @@ impl Instance {
         outcome.await.unwrap_or(Err(TableError::Forgotten))
     }
 
-    fn add_to_commit(
+    pub(super) fn add_to_commit(
         self: &Arc<Self>,
         add: impl FnOnce(&mut State) -> Result<(), TableError>,
     ) -> Result<(), TableError> {
@@ -216,12 +227,14 @@ impl Instance {
     }
 
     /// Writes a commit as a whole. If the store refuses its content, as it does a reminder for a full queue or for another
-    /// store, writes each part separately, so that only the refused one fails. Returns the same as [`Instance::finish`].
+    /// store, writes each part separately, so that only the refused one fails. The commit of a durable actor is never split.
+    /// Returns the same as [`Instance::finish`].
     async fn write_all(&self, permit: &WritePermit, mut commit: Commit, timing: &Timing) -> bool {
         let outcome = self.write(permit, &commit).await;
         let is_refused =
             |error: &TableError| !is_outage(error) && !matches!(error, TableError::Replaced);
-        if !(commit.is_compound() && outcome.as_ref().is_err_and(is_refused)) {
+        let may_split = commit.is_compound() && !self.traits.is_durable;
+        if !(may_split && outcome.as_ref().is_err_and(is_refused)) {
             return self.finish(&mut commit, outcome, timing);
         }
         while !commit.is_empty() {
@@ -245,6 +258,9 @@ impl Instance {
             }
             commit.changes.iter().try_for_each(|change| (change.apply)(tx))
         };
+        if self.traits.is_durable {
+            Box::pin(self.write_marker(permit)).await?;
+        }
         self.commit_as_owner(permit, &mut body).await
     }
 

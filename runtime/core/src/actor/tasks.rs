@@ -23,6 +23,7 @@ use tokio::task::AbortHandle;
 use crate::actor::Actor;
 use crate::actor::info::Info;
 use crate::life::cell::AnyCell;
+use crate::life::effects;
 use crate::life::handoff::Busy;
 use crate::life::spawn::Spawning;
 use crate::message::trace::CapturedTrace;
@@ -99,9 +100,15 @@ impl Tasks {
         let _busy = cell.core().busy();
         // The tuple drops the work before the clone of `alive`, even if the task never starts.
         let work = (work, set.alive.clone());
+        let committed = effects::commit_signal(task);
         let mut running = set.running.lock();
         let work = node.run(CapturedTrace::carry(async move {
             let (work, _alive) = work;
+            if let Some(committed) = committed
+                && committed.await.is_err()
+            {
+                return;
+            }
             send_result(&*cell, task, caught(NODE_TASK.scope((), work)).await);
         }));
         running.insert(task, Running { task: work.abort_handle(), request: None, _busy });
@@ -139,6 +146,13 @@ impl Tasks {
         cell: Arc<dyn AnyCell>,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> TaskRef {
+        if effects::holds_effects() {
+            let own = node.clone();
+            return self.start(node, cell, async move {
+                let done = own.platform().spawn_program_blocking(work).await;
+                done.unwrap_or_else(|error| std::panic::resume_unwind(error.into_panic()))
+            });
+        }
         let task = TaskRef(node.next_ref());
         let _busy = cell.core().busy();
         let mut running = self.set().running.lock();

@@ -60,6 +60,12 @@ impl<A: Actor, R> RefCall<A, R> {
         self.timeout = timeout.min(CALL_TIMEOUT_MAX);
         self
     }
+
+    /// Returns the callee, the message and the timeout.
+    #[doc(hidden)]
+    pub fn into_parts(self) -> (Target, A::Message, Duration) {
+        (self.target, self.message, self.timeout)
+    }
 }
 
 impl<A: Actor, R: Send + 'static> RefCall<A, R> {

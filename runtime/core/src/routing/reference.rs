@@ -9,6 +9,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::address::{Address, Space, bad_address};
+use super::dead_letters::DeadLetterReason;
 use super::error::RefError;
 use super::locator::{Namespace, Need};
 use super::ref_call::{REF_TIMEOUT_DEFAULT, RefCall};
@@ -16,6 +17,7 @@ use super::router::{Instance, Router};
 use crate::actor::{Actor, Remote};
 use crate::error::CastError;
 use crate::escaped::Escaped;
+use crate::life::effects::{after_commit, holds_effects, refuse_commit};
 use crate::message::call::DecodeReply;
 use crate::message::erased::{ActorType, AnyMessage, Typed};
 use crate::message::reply::Reply;
@@ -130,7 +132,55 @@ impl Target {
     /// # Errors
     /// `Overloaded`, `BadMessage` or `TooLarge`, or `NoProc` if this node has shut down.
     pub fn cast<A: Actor>(&self, message: A::Message) -> Result<(), CastError> {
+        if holds_effects() {
+            return self.cast_after_commit(Box::new(Typed::<A>::new(message)), A::IS_DURABLE);
+        }
         self.cast_any(&mut Typed::<A>::new(message))
+    }
+
+    /// Holds a cast that a handler of a durable actor sends.
+    #[cold]
+    fn cast_after_commit(
+        &self,
+        mut message: Box<dyn AnyMessage>,
+        is_to_durable: bool,
+    ) -> Result<(), CastError> {
+        let method = message.method_name();
+        if is_to_durable {
+            let why = format!(
+                "a cast from a durable actor to the durable actor {self} could be lost: write `cx.send(&to).{method}(..)`"
+            );
+            refuse_commit(&why);
+            return Err(CastError::BadMessage(why));
+        }
+        let router = Arc::clone(self.router(message.actor_type()).map_err(|it| bad_address(&it))?);
+        after_commit(move || {
+            if let Err(error) = router.cast(&mut *message) {
+                let reason = DeadLetterReason::BadMessage(error.to_string());
+                router.context.report_dead_letter(&router.key, method, &reason);
+            }
+        });
+        Ok(())
+    }
+
+    /// Returns the namespace and the key or cluster name, under which the target can be stored.
+    ///
+    /// # Errors
+    /// `BadAddress` if the address is invalid, or works only on this node.
+    pub fn address<A: Actor>(&self) -> Result<(Namespace, String), RefError> {
+        if self.node().is_some() {
+            self.router(ActorType::of::<A>())?;
+        }
+        let (Space::Cluster(namespace), key) = self.parts() else {
+            return Err(RefError::BadAddress(format!("{self} must have a key or a cluster name")));
+        };
+        Ok((namespace.clone(), key.to_owned()))
+    }
+
+    /// Returns the target that has a stored [address](Self::address).
+    #[must_use]
+    pub fn at<A: Remote>(node: &Node, (namespace, key): (Namespace, String)) -> Self {
+        Self::on::<A>(Some(node), Parts { namespace, key })
     }
 
     fn cast_any(&self, message: &mut dyn AnyMessage) -> Result<(), CastError> {
@@ -157,7 +207,9 @@ impl Target {
         router.cast_wait(&mut Typed::<A>::new(message)).await
     }
 
-    pub(crate) fn node(&self) -> Option<&Node> {
+    /// The node from which the target is used, unless it is unbound.
+    #[must_use]
+    pub fn node(&self) -> Option<&Node> {
         match &self.0 {
             Place::Bound(address) | Place::WithoutDeadline(address) => {
                 Some(&address.context().node)

@@ -20,13 +20,13 @@ pub(super) fn trip(rt: &Path) -> TokenStream {
     quote!(static __STARLINGS_TRIP: #rt::RoundTrip = #rt::RoundTrip::new();)
 }
 
-/// Generates the statements that append the arguments of a method to `out`.
-pub(super) fn encode_arguments(actor: &Actor, method: &Method) -> TokenStream {
+/// Generates the statements that append the arguments of a method to `out`, with their names if `by_name` is set.
+pub(super) fn encode_arguments(actor: &Actor, method: &Method, by_name: bool) -> TokenStream {
     let (rt, out, keys) = (&actor.options.runtime, hygienic_ident("out"), hygienic_ident("keys"));
     let trip = trip(rt);
     let append = |(at, Argument { name, binding, ty }): (usize, &Argument)| {
         let name = name.unraw().to_string();
-        if actor.options.evolves {
+        if by_name {
             let append = wire_call(rt, ty, &quote!(append_evolving(#binding, #name, #out)?));
             return quote!(#append;);
         }
@@ -38,18 +38,18 @@ pub(super) fn encode_arguments(actor: &Actor, method: &Method) -> TokenStream {
         quote!({ #trip #append; })
     };
     let appends = method.function.fields().enumerate().map(append);
-    let keys = tail_keys(actor, method);
+    let keys = tail_keys(actor, method).filter(|_| !by_name);
     quote!(#keys #(#appends)*)
 }
 
 /// Generates the statements that decode the arguments of a method from `payload`, into their variables.
-pub(super) fn decode_arguments(actor: &Actor, method: &Method) -> TokenStream {
+pub(super) fn decode_arguments(actor: &Actor, method: &Method, by_name: bool) -> TokenStream {
     let rt = &actor.options.runtime;
     let [payload, rest, keys] = ["payload", "rest", "keys"].map(hygienic_ident);
     let take = |(at, Argument { name, binding, ty }): (usize, &Argument)| {
         let name = name.unraw().to_string();
         let find = |default| wire_call(rt, ty, &quote!(find_evolving(#name, #rest, #default)?));
-        let value = match (actor.options.evolves, at.checked_sub(method.fixed_count())) {
+        let value = match (by_name, at.checked_sub(method.fixed_count())) {
             (true, None) => find(quote!(::core::option::Option::None)),
             (true, Some(_)) => {
                 find(quote!(::core::option::Option::Some(::core::default::Default::default)))
@@ -60,8 +60,8 @@ pub(super) fn decode_arguments(actor: &Actor, method: &Method) -> TokenStream {
         quote!(let #binding = #value;)
     };
     let takes = method.function.fields().enumerate().map(take);
-    let keys = tail_keys(actor, method);
-    let end = (!actor.options.evolves).then(|| match method.evolves {
+    let keys = tail_keys(actor, method).filter(|_| !by_name);
+    let end = (!by_name).then(|| match method.evolves {
         Some(_) => quote!(#rt::skip_tails(#rest)?;),
         None => quote!(#rt::nothing_left(#rest)?;),
     });
@@ -72,7 +72,7 @@ pub(super) fn decode_arguments(actor: &Actor, method: &Method) -> TokenStream {
 fn tail_keys(actor: &Actor, method: &Method) -> Option<TokenStream> {
     let tails = method.function.arguments().skip(method.fixed_count());
     let tails = tails.map(|(_, ty)| wire_call(&actor.options.runtime, ty, &quote!(tail_key())));
-    let tails: Vec<_> = tails.filter(|_| !actor.options.evolves).collect();
+    let tails: Vec<_> = tails.collect();
     let (len, keys) = (tails.len(), hygienic_ident("keys"));
     tails.first()?;
     Some(quote! {

@@ -175,7 +175,8 @@ fn invoke(actor: &Actor) -> TokenStream {
     let message = message_ident(actor);
     let rt = &actor.options.runtime;
     let invoker = hygienic_ident("invoker");
-    let methods = actor.remote_methods().enumerate().filter(|(_, it)| it.function.item().is_none());
+    let is_offered = |it: &Function| it.item().is_none() && !it.is_durable_entry();
+    let methods = actor.remote_methods().enumerate().filter(|(_, it)| is_offered(&it.function));
     let arms = methods.map(|(index, method)| {
         let variant = variant(&method.function);
         let args = bound_fields(&method.function, None);
@@ -209,7 +210,7 @@ fn encodes(actor: &Actor) -> TokenStream {
     let arm = |method: &Method| {
         let variant = variant(&method.function);
         let args = bound_fields(&method.function, Some(&quote!(ref)));
-        let encode = codec::encode_arguments(actor, method);
+        let encode = codec::encode_arguments(actor, method, actor.options.evolves);
         quote!(#message::#variant { #(#args,)* .. } => { #encode ::core::result::Result::Ok(()) })
     };
     actor.remote_methods().map(arm).collect()
@@ -230,7 +231,7 @@ fn decodes(actor: &Actor) -> TokenStream {
         };
         let reply =
             encode_reply.map(|it| quote!(reply: #rt::Reply::encoded(__starlings_reply, #it)));
-        let decode = codec::decode_arguments(actor, method);
+        let decode = codec::decode_arguments(actor, method, actor.options.evolves);
         quote!(#index => { #decode ::core::result::Result::Ok(#message::#variant { #(#args,)* #reply }) })
     };
     actor.remote_methods().enumerate().map(arm).collect()

@@ -1,7 +1,7 @@
 //! The options of `#[actor(…)]`.
 
 use syn::parse::{Parse, ParseStream};
-use syn::{Error, Ident, LitBool, LitInt, LitStr, Path, Result, Token, parse_quote};
+use syn::{Error, Ident, LitBool, LitInt, LitStr, Path, Result, Token, Type, parse_quote};
 
 /// The options, as written.
 pub(crate) struct Options {
@@ -20,6 +20,22 @@ pub(crate) struct Options {
     pub(crate) spawnable: bool,
     /// Whether messages are sent with names, and may differ between builds.
     pub(crate) evolves: bool,
+    /// Whether the state is loaded and stored for the actor.
+    pub(crate) is_durable: bool,
+    /// The other actor types to which a durable actor sends.
+    pub(crate) sends_to: Vec<Type>,
+    pub(crate) idempotency_secs: Option<LitInt>,
+}
+
+impl Options {
+    /// The path of the module for durable actors, which lies beside that of the runtime.
+    pub(crate) fn durable(&self) -> Path {
+        let mut path = self.runtime.clone();
+        if let Some(last) = path.segments.last_mut() {
+            *last = parse_quote!(tables);
+        }
+        parse_quote!(#path::durable)
+    }
 }
 
 impl Parse for Options {
@@ -35,14 +51,23 @@ impl Parse for Options {
             built_in: false,
             spawnable: true,
             evolves: false,
+            is_durable: false,
+            sends_to: Vec::new(),
+            idempotency_secs: None,
         };
         while !input.is_empty() {
-            let help = "the options of #[actor] are name = \"…\", evolve = true, capacity = N, \
-                        overflow = Policy, thread = true, spawnable = false and crate = path";
+            let help = "the options of #[actor] are name = \"…\", evolve = true, durable = true, \
+                        sends_to(Type), idempotency_secs = N, capacity = N, overflow = Policy, \
+                        thread = true, spawnable = false and crate = path";
             if input.peek(Token![crate]) {
                 input.parse::<Token![crate]>()?;
                 input.parse::<Token![=]>()?;
                 options.runtime = input.call(Path::parse_mod_style)?;
+            } else if input.fork().parse::<Ident>().is_ok_and(|it| it == "sends_to") {
+                input.parse::<Ident>()?;
+                let types;
+                syn::parenthesized!(types in input);
+                options.sends_to.extend(types.parse_terminated(Type::parse, Token![,])?);
             } else {
                 let option: Ident = input.parse().map_err(|e| Error::new(e.span(), help))?;
                 input.parse::<Token![=]>().map_err(|_| Error::new(option.span(), help))?;
@@ -55,6 +80,8 @@ impl Parse for Options {
                     "built_in" => options.built_in = input.parse::<LitBool>()?.value,
                     "spawnable" => options.spawnable = input.parse::<LitBool>()?.value,
                     "evolve" => options.evolves = input.parse::<LitBool>()?.value,
+                    "durable" => options.is_durable = input.parse::<LitBool>()?.value,
+                    "idempotency_secs" => options.idempotency_secs = Some(input.parse()?),
                     _ => return Err(Error::new(option.span(), help)),
                 }
             }

@@ -4,7 +4,7 @@ use std::ops::{Bound, RangeBounds};
 
 use serde::de::DeserializeOwned;
 
-use super::SavedStates;
+use super::{SavedStates, check_removable, split};
 use crate::database::{Database, PAGE_MAX, Purpose, first_write};
 use crate::error::{TableError, counted};
 use crate::store::{StateChange, StateKey, StateRange, StoredState};
@@ -14,16 +14,6 @@ const LISTED_BYTES_MAX: usize = 64 << 20;
 const OVERHEAD_BYTES: usize = 64;
 
 impl<T: DeserializeOwned> SavedStates<T> {
-    pub(super) async fn get_in(
-        &self,
-        database: &Database,
-        key: &str,
-    ) -> Result<Option<T>, TableError> {
-        let key = self.key_of(key)?;
-        let loaded = database.begin().load(&key).await?;
-        loaded.state.map(|state| self.tables.decode_stored(&key, &state)).transpose()
-    }
-
     /// Takes the state over first, so that a late request cannot remove what an actor has saved since.
     pub(super) async fn remove_in(
         &self,
@@ -42,9 +32,11 @@ impl<T: DeserializeOwned> SavedStates<T> {
                 operation.insist(Purpose::Write, || database.store.write(&write)).await?;
                 return Ok(false);
             }
+            check_removable(loaded.state.as_ref().map(|it| it.form))?;
             let (owner, loaded) =
                 operation.try_take_over(self.tables.node(), &key, loaded.owner).await?;
             if loaded.owner == Some(owner) {
+                check_removable(loaded.state.as_ref().map(|it| it.form))?;
                 match operation.write(&removal_by(owner)).await {
                     Err(TableError::Replaced) => {}
                     outcome => return outcome.map(|()| loaded.state.is_some()),
@@ -71,15 +63,7 @@ impl<T: DeserializeOwned> SavedStates<T> {
         Ok(StateRange { kind: self.stored_kind()?.into(), from, to, count })
     }
 
-    pub(super) fn decode(
-        &self,
-        (key, state): (String, StoredState),
-    ) -> Result<(String, T), TableError> {
-        let state = self.tables.decode_stored(&self.key_of(&key)?, &state)?;
-        Ok((key, state))
-    }
-
-    fn key_of(&self, key: &str) -> Result<StateKey, TableError> {
+    pub(super) fn key_of(&self, key: &str) -> Result<StateKey, TableError> {
         Ok(StateKey { kind: self.stored_kind()?.into(), key: key.into() })
     }
 }
@@ -101,7 +85,7 @@ pub(super) async fn load(
             .map(|(key, state)| key.len() + state.bytes.len() + OVERHEAD_BYTES)
             .sum::<usize>();
         TableError::check_size(counted::LISTED_BYTES, bytes, LISTED_BYTES_MAX)?;
-        states.extend(page);
+        states.extend(page.into_iter().filter(|(_, it)| split(&it.bytes, it.form).state.is_some()));
     }
     Ok(states)
 }

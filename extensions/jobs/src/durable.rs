@@ -1,0 +1,56 @@
+//! Jobs and reminders within the handlers of durable actors.
+
+use starlings_runtime::Cx;
+use starlings_runtime::service::{after_commit, refuse_commit};
+use starlings_tables::durable::{Durable, generated::add_change};
+
+use crate::builder::is_in_database;
+use crate::error::JobError;
+use crate::handle::{Cancel, QueueHandle};
+use crate::new_job::NewJob;
+use crate::store::Change;
+
+/// What a change counts towards the limit of a handler, besides its arguments.
+const CHANGE_BYTES: usize = 1 << 10;
+
+/// Adds methods to the context of a durable actor that commit jobs and reminders together with its state.
+///
+/// The jobs must be in the same store as the state: both in the tables, or both in Postgres. The handler is rolled back if only one
+/// of them is in a database, if a job is invalid, or if it makes more than about 500 changes or 512 KiB.
+///
+/// If the store refuses the commit, as it does for a full queue, neither the job nor the state is stored. The actor then exits, and
+/// the calls whose replies were waiting fail with `Down`.
+///
+/// # Panics
+/// Both methods panic in `init`.
+pub trait Enqueue {
+    /// Adds a job or sets a reminder when this handler commits, as in `cx.enqueue(cx.remind("expire", delay, &()))`.
+    fn enqueue(&self, job: NewJob);
+
+    /// Cancels a job or a reminder when this handler commits, as in `cx.dequeue(cx.cancel_reminder("expire"))`.
+    fn dequeue(&self, cancel: Cancel);
+}
+
+impl<A: Durable> Enqueue for Cx<A> {
+    fn enqueue(&self, job: NewJob) {
+        let added = job.change().and_then(|change| add(self, &job.queue, change));
+        added.unwrap_or_else(|error| refuse_commit(&error));
+    }
+
+    fn dequeue(&self, cancel: Cancel) {
+        let added = cancel.to_change().and_then(|(_, change)| add(self, &cancel.queue, change));
+        added.unwrap_or_else(|error| refuse_commit(&error));
+    }
+}
+
+fn add<A: Durable>(cx: &Cx<A>, queue: &QueueHandle, change: Change) -> Result<(), JobError> {
+    let (node, name) = (cx.node().clone(), queue.name().to_owned());
+    let store = queue.checked_store(&node)?.clone();
+    let bytes = if let Change::Add(job) = &change { job.spec.args.bytes.len() } else { 0 };
+    let apply = move |tx: &mut starlings_tables::Tx<'_>| store.change_within(tx, &change).map(drop);
+    add_change(cx, is_in_database(&node), CHANGE_BYTES + bytes, apply);
+    if is_in_database(&node) {
+        after_commit(move || crate::queue::wake(&node, &name));
+    }
+    Ok(())
+}

@@ -1,0 +1,188 @@
+//! Generates the code that makes each handler of a durable actor a transaction, and that stores and applies its messages.
+
+use proc_macro2::TokenStream;
+use quote::{ToTokens as _, format_ident, quote};
+use syn::Type;
+use syn::ext::IdentExt as _;
+
+use super::{bound_fields, codec, context, invoke, message_ident, outcome, reference, variant};
+use crate::function::hygienic_ident;
+use crate::parse::{Actor, Function, Kind, Method};
+
+/// Generates the items of `Actor`, and makes `init` load the state.
+pub(super) fn items(actor: &Actor, init: &mut TokenStream) -> TokenStream {
+    let (rt, durable, cx) = (&actor.options.runtime, actor.options.durable(), context());
+    *init = quote! {
+        let __starlings_first = #init?;
+        #durable::generated::load(__starlings_first, #cx).await
+    };
+    quote! {
+        const IS_DURABLE: bool = true;
+
+        fn host_task(
+            __starlings_node: &#rt::Node,
+            __starlings_kind: &str,
+            __starlings_holds: #rt::service::HoldsKey,
+        ) -> ::core::option::Option<#rt::BoxFuture<'static, ()>> {
+            #durable::generated::wake_senders::<Self>(__starlings_node, __starlings_kind, __starlings_holds).into()
+        }
+    }
+}
+
+pub(super) fn begin(actor: &Actor) -> TokenStream {
+    let durable = actor.options.durable();
+    quote!(let __starlings_turn = #durable::generated::Turn::begin();)
+}
+
+/// Generates the end of a call's turn.
+pub(super) fn reply(Function { may_change, .. }: &Function) -> TokenStream {
+    let cx = context();
+    quote! {
+        match __starlings_turn.end(self, #cx, #may_change) {
+            ::core::result::Result::Ok(()) => __starlings_reply.send(__starlings_value),
+            ::core::result::Result::Err(__starlings_error) => __starlings_reply.fail(__starlings_error),
+        }
+    }
+}
+
+/// Generates the turn of a cast or an event.
+pub(super) fn turn(actor: &Actor, function: &Function, outcome: &TokenStream) -> TokenStream {
+    let (begin, run, cx) = (begin(actor), reported(actor, function, outcome), context());
+    let may_change = function.may_change;
+    quote!({
+        #begin
+        #run
+        let _ = __starlings_turn.end(self, #cx, #may_change);
+        ::core::result::Result::Ok(())
+    })
+}
+
+/// Generates the call of a handler whose `Err` has no caller to go to.
+fn reported(actor: &Actor, function: &Function, outcome: &TokenStream) -> TokenStream {
+    let (durable, cx, name) = (actor.options.durable(), context(), name_of(function));
+    quote!(#durable::generated::report_outcome(#outcome, #name, #cx);)
+}
+
+/// Generates the impls of `Durable` and `SendsTo`, and the type that `cx.send` returns.
+pub(super) fn impls(actor: &Actor) -> TokenStream {
+    let (ty, rt, durable) = (&actor.ty, &actor.options.runtime, actor.options.durable());
+    let by_ref = reference::methods_ident(actor);
+    let sender = format_ident!("__Starlings{}Sender", actor.ident);
+    let text = |ty: &Type| ty.to_token_stream().to_string();
+    let others =
+        actor.options.sends_to.iter().filter(|it| ![text(ty), "Self".into()].contains(&text(it)));
+    let receivers: Vec<_> = others.chain([ty]).collect();
+    let secs = actor.options.idempotency_secs.iter();
+    let sends = methods(actor).filter_map(|it| send(actor, it));
+    let codecs = codecs(actor);
+    quote! {
+        #[doc(hidden)]
+        #[allow(
+            unreachable_pub, unnameable_types, private_bounds, dead_code, missing_debug_implementations,
+            reason = "`pub` even if the actor is private"
+        )]
+        pub struct #sender<'a>(#durable::generated::Sending<'a, #ty>);
+
+        #[allow(
+            missing_docs, unreachable_pub, private_interfaces, private_bounds, dead_code, clippy::all,
+            clippy::pedantic, clippy::nursery,
+            reason = "mirrors the actor's own methods"
+        )]
+        impl #sender<'_> { #(#sends)* }
+
+        #(#[automatically_derived] impl #durable::SendsTo<#receivers> for #ty {})*
+
+        #[automatically_derived]
+        #[allow(unused_imports, unused_mut, unused_variables, unreachable_code, clippy::all, clippy::pedantic, reason = "not every method takes everything")]
+        impl #durable::Durable for #ty {
+            type Sender<'a> = #sender<'a>;
+            const RECEIVERS: &'static [#durable::generated::Receiver] = &[#(#durable::generated::Receiver::of::<#receivers>()),*];
+            #(const IDEMPOTENCY_SECS: u64 = #secs;)*
+
+            fn sender(__starlings_to: #durable::generated::Sending<'_, Self>) -> Self::Sender<'_> {
+                #sender(__starlings_to)
+            }
+
+            fn request(
+                __starlings_to: #rt::Target,
+                __starlings_request: #durable::generated::Bytes,
+            ) -> #rt::RefCall<Self, #durable::generated::Bytes> {
+                #by_ref::from(__starlings_to).__starlings_durable(__starlings_request)
+            }
+
+            #codecs
+        }
+    }
+}
+
+/// Generates `encode_stored`, `decode_stored` and `apply`. Stored arguments always have their names.
+fn codecs(actor: &Actor) -> TokenStream {
+    let (rt, message, cx) = (&actor.options.runtime, message_ident(actor), context());
+    let [out, payload] = ["out", "payload"].map(hygienic_ident);
+    let (mut encodes, mut decodes, mut applies) = (Vec::new(), Vec::new(), Vec::new());
+    for method in methods(actor) {
+        let function = &method.function;
+        let (variant, name, made) = (variant(function), name_of(function), made(actor, method));
+        let [owned, borrowed] = [None, Some(&quote!(ref))].map(|it| bound_fields(function, it));
+        let encode = codec::encode_arguments(actor, method, true);
+        encodes.push(quote!(#message::#variant { #(#borrowed,)* .. } => { #encode }));
+        let decode = codec::decode_arguments(actor, method, true);
+        decodes.push(quote!(#name => { #decode #made }));
+        let run = if let Kind::Call(reply) = &method.kind {
+            let call = invoke(function);
+            let append = codec::wire_call(rt, reply, &quote!(append_evolving(&#call, "", #out)?));
+            quote!(#append;)
+        } else {
+            reported(actor, function, &outcome(&quote!(#rt::Outcome::outcome), rt, function))
+        };
+        applies.push(quote!(#message::#variant { #(#owned,)* .. } => { #run }));
+    }
+    let result = |ok| quote!(::core::result::Result<#ok, #rt::WireError>);
+    let (unit, decoded) = (result(quote!(())), result(quote!(Self::Message)));
+    let other = quote!(_ => return ::core::result::Result::Err(#rt::WireError::WontImplement));
+    quote! {
+        fn encode_stored(__starlings_message: &Self::Message, #out: &mut #rt::Envelope) -> #unit {
+            match *__starlings_message { #(#encodes)* #other }
+            ::core::result::Result::Ok(())
+        }
+
+        fn decode_stored(__starlings_method: &str, #payload: &[u8]) -> #decoded {
+            ::core::result::Result::Ok(match __starlings_method { #(#decodes)* #other })
+        }
+
+        fn apply(&mut self, __starlings_message: Self::Message, #cx: &mut #rt::Cx<Self>, #out: &mut #rt::Envelope) -> #unit {
+            match __starlings_message { #(#applies)* #other }
+            ::core::result::Result::Ok(())
+        }
+    }
+}
+
+/// Generates the method that sends a cast, or a call that returns nothing.
+fn send(actor: &Actor, method: &Method) -> Option<TokenStream> {
+    match &method.kind {
+        Kind::Cast => {}
+        Kind::Call(Type::Tuple(unit)) if unit.elems.is_empty() => {}
+        Kind::Call(_) => return None,
+    }
+    let (Function { ident, docs, .. }, made) = (&method.function, made(actor, method));
+    let parameters = method.function.arguments().map(|(arg, ty)| quote!(#arg: #ty));
+    Some(quote!(#(#docs)* pub fn #ident(&self #(, #parameters)*) { self.0.push(&#made); }))
+}
+
+/// Generates a message whose reply goes nowhere, from the variables of its arguments.
+fn made(actor: &Actor, method: &Method) -> TokenStream {
+    let (rt, message) = (&actor.options.runtime, message_ident(actor));
+    let (variant, args) = (variant(&method.function), bound_fields(&method.function, None));
+    let reply = matches!(method.kind, Kind::Call(_)).then(|| {
+        quote!(reply: #rt::Reply::encoded(::core::default::Default::default(), |_, _| ::core::result::Result::Ok(())))
+    });
+    quote!(#message::#variant { #(#args,)* #reply })
+}
+
+fn methods(actor: &Actor) -> impl Iterator<Item = &Method> {
+    actor.remote_methods().filter(|method| !method.function.is_durable_entry())
+}
+
+fn name_of(function: &Function) -> String {
+    function.ident.unraw().to_string()
+}

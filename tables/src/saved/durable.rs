@@ -1,0 +1,171 @@
+//! Durable actors: keyed actors and singletons whose state is loaded and stored for them.
+//!
+//! With `#[actor(name = "..", durable = true)]`, the actor's struct is its state, and each handler is one transaction. The
+//! transaction includes the messages that the handler has sent with [`DurableCx::send`], and its jobs and reminders.
+//! [`Idempotent`] makes a call safe to retry, and [`Outboxes`] lists the messages that cannot be delivered. The manual's page
+//! "Durable actors" is the guide.
+//!
+//! # The state
+//!
+//! An optional, synchronous `init` returns the first state; without one, that is `Default::default()`. `init` runs at every
+//! start, and a stored state replaces its result. Nothing is stored until a handler changes the state, sends or enqueues.
+//!
+//! The state may have 1 MiB. A field with `#[serde(skip)]` is not part of it, and is reset by every start and rollback, so get
+//! resources from `cx.node().provided()`. To check changes of the type, add `Schemas::saved` to the schema lock.
+//!
+//! An actor that has used [`SaveState`](crate::SaveState) finds its state if the struct serializes like the type that was saved.
+//! For example, `struct Counter(u64)` reads a `u64`. In a durable actor, the methods of that trait fail, except `max_staleness`,
+//! whose default is 2 s: without its store, the actor handles no message.
+//!
+//! # Commits and rollbacks
+//!
+//! A handler commits when it returns, even with an `Err`. The `Err` of a call is its reply. That of a cast or an event is logged
+//! and reported as `HandlerFailed`, and the actor continues. One write stores the commits of many handlers, and is retried
+//! through an outage, as with [`persist`](crate::SaveState::persist).
+//!
+//! A handler is rolled back in these cases:
+//!
+//! | Cause | A call fails with |
+//! |---|---|
+//! | it panics; the actor exits, unless the message was a durable send or had an idempotency key | `Down` |
+//! | the outbox has no room for its messages | `Overloaded` |
+//! | its state, messages or jobs could never fit | `TooLarge`, or `BadMessage` on another node |
+//! | a value cannot be encoded, an address or a job is invalid, or it casts to a durable actor | `BadMessage` |
+//!
+//! Except after a panic, the node reports `RolledBack`, and a cast becomes a dead letter.
+//!
+//! # Side effects
+//!
+//! Replies, events that are published to a topic, tasks, and casts through a `Ref` to other actors follow the commit. A rollback
+//! discards them, and a crash can lose them. Timers, streams, casts to a `Pid`, writes to caches and I/O happen at once.
+
+mod book;
+mod client;
+mod courier;
+mod ledger;
+mod markers;
+pub(crate) mod record;
+mod serving;
+mod turn;
+mod wire;
+
+use bytes::Bytes;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use starlings_runtime::{Addressable, Cx, Envelope, Ref, RefCall, Target, WireError};
+
+pub(super) use book::Book;
+pub use client::{DurableError, Idempotent, Outboxes, Undelivered};
+use generated::{Receiver, Sending};
+
+/// What the code that `#[actor]` generates, and the crate for jobs, call.
+#[doc(hidden)]
+pub mod generated {
+    pub use bytes::Bytes;
+
+    pub use super::courier::Receiver;
+    pub use super::markers::wake_senders;
+    pub use super::serving::serve;
+    pub use super::turn::{Sending, Turn, add_change, load, report_outcome};
+}
+
+/// A durable actor. `#[actor(name = "..", durable = true)]` implements this trait.
+#[diagnostic::on_unimplemented(
+    message = "`{Self}` is not a durable actor",
+    note = "write `#[actor(name = \"..\", durable = true)]`"
+)]
+#[doc(alias("durable object", "event sourcing", "persistence"))]
+pub trait Durable: Addressable + Serialize + DeserializeOwned {
+    /// What [`DurableCx::send`] returns. It has the actor's casts, and its calls that return nothing.
+    type Sender<'a>;
+
+    /// For how many seconds the actor remembers a request ID. The option `idempotency_secs` sets this.
+    const IDEMPOTENCY_SECS: u64 = 600;
+
+    /// The actor types to which this one sends.
+    #[doc(hidden)]
+    const RECEIVERS: &'static [Receiver];
+
+    #[doc(hidden)]
+    fn sender(to: Sending<'_, Self>) -> Self::Sender<'_>;
+
+    /// Calls the hidden method that runs [`generated::serve`].
+    #[doc(hidden)]
+    fn request(to: Target, request: Bytes) -> RefCall<Self, Bytes>;
+
+    #[doc(hidden)]
+    fn encode_stored(message: &Self::Message, out: &mut Envelope) -> Result<(), WireError>;
+
+    #[doc(hidden)]
+    fn decode_stored(method: &str, arguments: &[u8]) -> Result<Self::Message, WireError>;
+
+    /// Runs the handler of a message, and appends its reply.
+    #[doc(hidden)]
+    fn apply(
+        &mut self,
+        message: Self::Message,
+        cx: &mut Cx<Self>,
+        out: &mut Envelope,
+    ) -> Result<(), WireError>;
+}
+
+/// A durable actor that may send to actors of type `B`: its own type, and those in its option `sends_to(..)`.
+///
+/// The list lets an instance deliver the stored messages of its predecessor. Keep a type in it until those are delivered.
+#[diagnostic::on_unimplemented(
+    message = "`{Self}` has not declared that it sends to `{B}`",
+    note = "add `sends_to({B})` to the #[actor] attribute of `{Self}`"
+)]
+pub trait SendsTo<B>: Durable {}
+
+/// Adds methods to the context of a durable actor. It is in the prelude.
+pub trait DurableCx<A> {
+    /// Sends a message when this handler commits, as in `cx.send(&to).deposit(amount)`.
+    ///
+    /// The message is stored in one write with the sender's state. The receiver applies it exactly once, after the earlier
+    /// messages of this sender. If the sender's node is lost, another one continues the delivery within about 5 s of taking
+    /// the key over. Until then the message stays in the sender's outbox, which holds 256 KiB, or several thousand small messages.
+    ///
+    /// This returns no error, because a handler that then returned early would commit half of its work. Instead, the handler is
+    /// [rolled back](self#commits-and-rollbacks).
+    ///
+    /// Arguments are stored with their names, so they can change as with `named_values`. A new argument must be an `Option`.
+    ///
+    /// # Panics
+    /// In `init`.
+    #[must_use = "call a method of the receiver on this value"]
+    #[doc(alias("outbox", "transactional outbox", "exactly once", "saga"))]
+    fn send<B: Durable>(&self, to: &Ref<B>) -> B::Sender<'_>
+    where
+        A: SendsTo<B>;
+
+    /// Returns this actor's key, or its cluster name.
+    fn key(&self) -> String;
+
+    /// Deletes the stored state when this handler commits. The actor continues with its first state.
+    ///
+    /// Messages in the outbox are still delivered. An actor that has received a durable send or an idempotent call keeps a
+    /// record with which it recognizes repeats, including the remembered replies. [`SavedStates`](crate::SavedStates) does not list it.
+    ///
+    /// # Panics
+    /// In `init`.
+    #[doc(alias("delete", "remove"))]
+    fn clear_state(&self);
+}
+
+impl<A: Durable> DurableCx<A> for Cx<A> {
+    fn send<B: Durable>(&self, to: &Ref<B>) -> B::Sender<'_>
+    where
+        A: SendsTo<B>,
+    {
+        B::sender(Sending::new(self, to))
+    }
+
+    fn key(&self) -> String {
+        self.lasting_name().map(|(_, key)| key.to_string()).unwrap_or_default()
+    }
+
+    fn clear_state(&self) {
+        turn::in_handler(self).state.lock().book().staged.clears = true;
+    }
+}

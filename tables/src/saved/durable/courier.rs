@@ -1,0 +1,165 @@
+//! Delivers the outbox of an instance, with one task for each line. The tasks do not keep the actor from being passivated.
+//!
+//! Invariant: a request carries only messages and stamps that are stored, and a line is released only once it is stored as empty.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use starlings_runtime::service::{Namespace, Problem, backoff_delay};
+use starlings_runtime::{BoxFuture, Node, REF_TIMEOUT_DEFAULT, RefError, Target, report_error};
+use tokio::time::{Instant, timeout};
+
+use super::Durable;
+use super::ledger::{Address, Line};
+use super::wire::{LineId, Request, Response, encode};
+use crate::saved::instance::{Instance, State};
+
+/// The first and the longest pause after a delivery has failed.
+const RETRY_FIRST: Duration = Duration::from_millis(100);
+const RETRY_MAX: Duration = Duration::from_secs(60);
+
+type Call = fn(&Node, (Namespace, String), Bytes) -> BoxFuture<'static, Result<Bytes, RefError>>;
+
+/// Calls the hidden method of one actor type.
+#[derive(Debug, Clone, Copy)]
+pub struct Receiver {
+    name: &'static str,
+    call: Call,
+}
+
+impl Receiver {
+    /// The receiver for an actor type.
+    #[must_use]
+    pub const fn of<A: Durable>() -> Self {
+        let call: Call =
+            |node, to, request| A::request(Target::at::<A>(node, to), request).into_future();
+        Self { name: A::NAME, call }
+    }
+
+    pub(super) async fn ask(
+        self,
+        node: &Node,
+        to: (Namespace, String),
+        request: &Request,
+    ) -> Result<Response, RefError> {
+        Ok(Response::decode(&(self.call)(node, to, encode(request).into()).await?))
+    }
+}
+
+impl std::fmt::Display for Address {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match &self.namespace {
+            Namespace::Kind(kind) => write!(f, "{kind}/{}", self.key),
+            Namespace::Scope(_) => f.write_str(&self.key),
+        }
+    }
+}
+
+impl State {
+    fn line(&self, id: LineId) -> Option<&Line> {
+        self.durable.as_ref()?.ledger.lines.get(&id)
+    }
+}
+
+impl Instance {
+    pub(super) fn start_lines(self: &Arc<Self>, lines: Vec<LineId>) {
+        for id in lines {
+            self.tables.node().run(Arc::clone(self).drive_line(id));
+        }
+    }
+
+    async fn drive_line(self: Arc<Self>, id: LineId) {
+        let (mut failures, mut failing_since) = (0, None);
+        while let Some((to, request)) = self.next_request(id).await {
+            let sent_at = Instant::now();
+            let (error, is_refusal) = match self.ask(&to, &request).await {
+                Ok(Response::Applied { through }) => {
+                    self.change_ledger(|ledger| ledger.on_applied(id, through));
+                    (failures, failing_since) = (0, None);
+                    continue;
+                }
+                Ok(Response::Done) => {
+                    self.change_ledger(|ledger| ledger.lines.remove(&id));
+                    self.store_lazily().await;
+                    return;
+                }
+                Ok(Response::Stale { floor }) => {
+                    // The margin grows to about a minute, so that a sender with a slow clock overtakes a floor that keeps rising.
+                    let stamp =
+                        floor.max(self.wall_clock_ms()).saturating_add(1 << failures.min(16));
+                    self.change_ledger(|ledger| ledger.raise_stamp(id, stamp));
+                    self.commit_ledger();
+                    failures += 1;
+                    continue;
+                }
+                Ok(Response::Refused(why)) => (why, true),
+                Ok(Response::Full | Response::Reply(_) | Response::RequestIdReused) => (
+                    "the receiver has too many senders, or its own outbox is full".to_owned(),
+                    false,
+                ),
+                Err(error) => (error.to_string(), false),
+            };
+            // A receiver that is only moving to another node is not reported.
+            let is_reported =
+                failing_since.get_or_insert(sent_at).elapsed() >= REF_TIMEOUT_DEFAULT || is_refusal;
+            if is_reported {
+                self.report_failure(id, &to, &error).await;
+            }
+            let delay = backoff_delay(RETRY_FIRST, failures, RETRY_MAX);
+            let jitter = (self.tables.node().platform().random() % 256) as u32;
+            let is_repaired =
+                |state: &State| state.line(id).is_none_or(|it| is_reported && it.error.is_none());
+            let _ = timeout(
+                delay - delay * jitter / 512,
+                self.until(|it| it.has_exited || is_repaired(it)),
+            )
+            .await;
+            failures += 1;
+        }
+    }
+
+    /// Waits until the next request of a line may be sent. Returns `None` if the line or the instance is gone.
+    async fn next_request(self: &Arc<Self>, id: LineId) -> Option<(Address, Request)> {
+        loop {
+            let is_empty = self.state.lock().line(id)?.messages.is_empty();
+            if is_empty && !self.store_lazily().await {
+                return None;
+            }
+            let (next, number) = {
+                let mut state = self.state.lock();
+                // A discard has emptied the line meanwhile, and may not be in a commit yet.
+                if !is_empty && state.line(id)?.messages.is_empty() {
+                    continue;
+                }
+                (state.book().ledger.request(id), state.output.persisted())
+            };
+            let may_send = self.is_stored(number).await && !self.state.lock().has_exited;
+            return next.filter(|_| may_send);
+        }
+    }
+
+    async fn ask(&self, to: &Address, request: &Request) -> Result<Response, RefError> {
+        let receivers = self.state.lock().book().receivers;
+        let Some(receiver) = receivers.iter().find(|it| it.name == to.actor) else {
+            return Ok(Response::Refused(format!(
+                "the sender's `sends_to` must list the actor type {}",
+                to.actor
+            )));
+        };
+        receiver.ask(self.tables.node(), (to.namespace.clone(), to.key.clone()), request).await
+    }
+
+    /// Reports a failure, and stores it for the listing. It is logged only if it is new.
+    async fn report_failure(self: &Arc<Self>, id: LineId, to: &Address, error: &str) {
+        let is_new = self.state.lock().book().ledger.on_failed(id, error);
+        let (node, why) = (self.tables.node(), format!("to {to}: {error}"));
+        report_error!(node, Problem::error("Undelivered", &to.actor, &why).of(&self.pid), is_logged: is_new,
+            "a durable send cannot be delivered, and is retried: `undelivered` lists such messages",
+            node = %node.name(), pid = %self.pid, error = %starlings_runtime::Escaped(&why));
+        if is_new {
+            self.change_ledger(|_| ());
+            self.store_lazily().await;
+        }
+    }
+}

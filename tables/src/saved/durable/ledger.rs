@@ -1,0 +1,275 @@
+//! What a durable actor stores beside its state: its outbox, how far it has applied the messages of others, and the replies to
+//! idempotent calls. Pure: time, in milliseconds of the wall clock, and randomness are arguments.
+//!
+//! Invariant: once a message is applied, its receiver has either a mark that covers it, or a floor that is at least the stamp of
+//! every copy. `docs/contributing/protocol/durable.md` says why.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+use starlings_runtime::CallError;
+use starlings_runtime::service::Namespace;
+
+use super::wire::{LineId, Message, Request, Response};
+use crate::transaction::VALUE_BYTES_MAX;
+
+/// Most bytes of the messages in one outbox. Each write of the actor includes them all.
+const OUTBOX_BYTES_MAX: usize = 256 << 10;
+
+/// Most senders that one actor remembers at a time. Further ones wait until a line is released.
+const MARKS_MAX: usize = 4096;
+
+/// Most request IDs that one actor remembers, and their most bytes with the replies. Calls with new IDs then fail with `Full`.
+const ANSWERS_MAX: usize = 4096;
+const ANSWERS_BYTES_MAX: usize = 256 << 10;
+
+/// Most messages in one delivery, which the receiver handles without yielding.
+const DELIVERY_LEN_MAX: usize = 64;
+
+/// The longest error of a line. Room for it is reserved, so that a failure can always be stored.
+const ERROR_BYTES_MAX: usize = 200;
+
+/// An upper bound on the bytes of the numbers and lengths in one entry.
+const ENTRY_BYTES: usize = 24;
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Ledger {
+    pub(super) lines: BTreeMap<LineId, Line>,
+    /// For each line to this actor, the number of the last message that was applied.
+    marks: BTreeMap<LineId, u64>,
+    /// The highest stamp of a line that was released.
+    floor: u64,
+    /// Oldest first.
+    answers: VecDeque<Answer>,
+    /// When the ages of the answers were updated.
+    aged_at: u64,
+}
+
+/// The messages for one receiver. Once they are all applied, the line is released and removed.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Line {
+    pub(super) to: Address,
+    /// It begins as the time at which the line was opened, and never falls.
+    stamp: u64,
+    /// The number of the first message, from 1.
+    pub(super) first: u64,
+    pub(super) messages: VecDeque<Message>,
+    /// Whether the receiver is known to have a mark.
+    is_marked: bool,
+    pub(super) error: Option<String>,
+    /// Whether this instance knows that no release was sent, so that the line may take messages although it is empty.
+    #[serde(skip)]
+    is_reusable: bool,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(super) struct Address {
+    /// The name of the actor type.
+    pub(super) actor: String,
+    pub(super) namespace: Namespace,
+    pub(super) key: String,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Answer {
+    pub(super) request_id: String,
+    /// Of the method and its arguments.
+    pub(super) digest: u64,
+    pub(super) reply: Bytes,
+    pub(super) age: u64,
+}
+
+/// What a commit records about the message that its handler has applied.
+pub(super) enum Receipt {
+    None,
+    Mark { line: LineId, number: u64 },
+    Answer(Answer),
+}
+
+impl Message {
+    fn bytes(&self) -> usize {
+        self.method.len() + self.arguments.len() + ENTRY_BYTES
+    }
+}
+
+impl Address {
+    /// The most bytes of a line to this address, without its messages.
+    fn line_bytes(&self) -> usize {
+        let (Namespace::Kind(name) | Namespace::Scope(name)) = &self.namespace;
+        self.actor.len() + name.len() + self.key.len() + ERROR_BYTES_MAX + 2 * ENTRY_BYTES
+    }
+}
+
+impl Answer {
+    fn bytes(&self) -> usize {
+        self.request_id.len() + self.reply.len() + ENTRY_BYTES
+    }
+}
+
+impl Ledger {
+    pub(super) fn is_empty(&self) -> bool {
+        self.lines.is_empty() && self.marks.is_empty() && self.floor == 0 && self.answers.is_empty()
+    }
+
+    /// Adds all that a handler has done, or nothing, and returns the lines that it has opened.
+    pub(super) fn record(
+        &mut self,
+        state_bytes: usize,
+        (sends, receipt): (Vec<(Address, Message)>, Receipt),
+        open: &mut dyn FnMut() -> (LineId, u64),
+    ) -> Result<Vec<LineId>, CallError> {
+        let sent = sends.iter().map(|(_, message)| message.bytes()).sum();
+        let waiting = self.lines.values().flat_map(|it| &it.messages).map(Message::bytes).sum();
+        check_room(sent, waiting, OUTBOX_BYTES_MAX)?;
+        let receivers: BTreeSet<_> = sends.iter().map(|(to, _)| to).collect();
+        let lines: usize = receivers.into_iter().map(Address::line_bytes).sum();
+        let answer = if let Receipt::Answer(answer) = &receipt { answer.bytes() } else { 0 };
+        let open_lines: usize = self.lines.values().map(|line| line.to.line_bytes()).sum();
+        let held = waiting + open_lines + self.marks.len() * ENTRY_BYTES + self.answers_bytes();
+        check_room(state_bytes + sent + lines + answer + 3 * ENTRY_BYTES, held, VALUE_BYTES_MAX)?;
+
+        match receipt {
+            Receipt::None => {}
+            Receipt::Mark { line, number } => _ = self.marks.insert(line, number),
+            Receipt::Answer(answer) => self.answers.push_back(answer),
+        }
+        let mut opened = Vec::new();
+        for (to, message) in sends {
+            let is_open =
+                |it: &&mut Line| it.to == to && (it.is_reusable || !it.messages.is_empty());
+            if let Some(line) = self.lines.values_mut().find(is_open) {
+                line.messages.push_back(message);
+                continue;
+            }
+            let ((id, stamp), messages) = (open(), [message].into());
+            let (is_marked, error, is_reusable) = (false, None, true);
+            self.lines
+                .insert(id, Line { to, stamp, first: 1, messages, is_marked, error, is_reusable });
+            opened.push(id);
+        }
+        Ok(opened)
+    }
+}
+
+/// The sender's side.
+impl Ledger {
+    /// Returns the next request of a line. It may be sent once the ledger is stored; for a delivery, the effects of
+    /// [`Ledger::on_applied`] need not be.
+    pub(super) fn request(&mut self, id: LineId) -> Option<(Address, Request)> {
+        let line = self.lines.get_mut(&id)?;
+        let Line { stamp, first, .. } = *line;
+        let messages: Vec<_> = line.messages.iter().take(DELIVERY_LEN_MAX).cloned().collect();
+        line.is_reusable = !messages.is_empty();
+        let request = match messages.is_empty() {
+            true => Request::Release { line: id, stamp },
+            false => Request::Deliver { line: id, stamp, first, messages },
+        };
+        Some((line.to.clone(), request))
+    }
+
+    pub(super) fn on_applied(&mut self, id: LineId, through: u64) {
+        let Some(line) = self.lines.get_mut(&id) else { return };
+        while line.first <= through && line.messages.pop_front().is_some() {
+            line.first += 1;
+        }
+        (line.is_marked, line.error) = (true, None);
+    }
+
+    pub(super) fn raise_stamp(&mut self, id: LineId, stamp: u64) {
+        self.lines.entry(id).and_modify(|line| line.stamp = line.stamp.max(stamp));
+    }
+
+    /// Returns whether the error of the line has changed.
+    pub(super) fn on_failed(&mut self, id: LineId, error: &str) -> bool {
+        let error = error.get(..error.floor_char_boundary(ERROR_BYTES_MAX));
+        let line = self.lines.get_mut(&id).filter(|line| line.error.as_deref() != error);
+        line.map(|line| line.error = error.map(str::to_owned)).is_some()
+    }
+
+    /// Clears the error of a line, and may discard its first message. Returns `false` unless that has this number.
+    pub(super) fn repair(&mut self, id: LineId, number: u64, discards: bool) -> bool {
+        let Some(line) = self.lines.get_mut(&id).filter(|it| it.first == number) else {
+            return false;
+        };
+        line.error = None;
+        if discards {
+            let was_releasing = line.messages.pop_front().is_none();
+            line.first += 1;
+            // A receiver that has never answered may not exist. At worst, this leaves a mark behind.
+            if was_releasing || (line.messages.is_empty() && !line.is_marked) {
+                self.lines.remove(&id);
+            }
+        }
+        true
+    }
+}
+
+/// The receiver's side.
+impl Ledger {
+    /// Returns the number of the last message of a line that was applied, or why the delivery is refused.
+    pub(super) fn admit(&self, line: LineId, stamp: u64) -> Result<u64, Response> {
+        match self.marks.get(&line) {
+            Some(mark) => Ok(*mark),
+            None if stamp <= self.floor => Err(Response::Stale { floor: self.floor }),
+            None if self.marks.len() >= MARKS_MAX => Err(Response::Full),
+            None => Ok(0),
+        }
+    }
+
+    /// The floor rises even without a mark, because a copy of a discarded message may still be on its way.
+    pub(super) fn release(&mut self, line: LineId, stamp: u64) {
+        self.marks.remove(&line);
+        self.floor = self.floor.max(stamp);
+    }
+
+    /// Returns the response to an idempotent call, unless its handler must run.
+    ///
+    /// While there is room, the time between two calls counts as at most a tenth of the retention. So an outage or a jump of the
+    /// clock does not expire the IDs that clients are about to retry.
+    pub(super) fn recall(
+        &mut self,
+        id: &str,
+        digest: u64,
+        now: u64,
+        retention: u64,
+    ) -> Option<Response> {
+        if let Some(answer) = self.answers.iter().find(|it| it.request_id == id) {
+            let is_same = answer.digest == digest;
+            return Some(if is_same {
+                Response::Reply(answer.reply.clone())
+            } else {
+                Response::RequestIdReused
+            });
+        }
+        let elapsed = now.saturating_sub(std::mem::replace(&mut self.aged_at, now));
+        let elapsed = if self.has_all_answers() { elapsed } else { elapsed.min(retention / 10) };
+        self.answers.retain_mut(|answer| {
+            answer.age = answer.age.saturating_add(elapsed);
+            answer.age <= retention
+        });
+        self.has_all_answers().then_some(Response::Full)
+    }
+
+    fn has_all_answers(&self) -> bool {
+        self.answers.len() >= ANSWERS_MAX || self.answers_bytes() >= ANSWERS_BYTES_MAX
+    }
+
+    fn answers_bytes(&self) -> usize {
+        self.answers.iter().map(Answer::bytes).sum()
+    }
+}
+
+/// Tells what can never fit from what has to wait for room.
+const fn check_room(bytes: usize, held: usize, bytes_max: usize) -> Result<(), CallError> {
+    if bytes > bytes_max {
+        Err(CallError::TooLarge { bytes, bytes_max })
+    } else if bytes + held > bytes_max {
+        Err(CallError::Overloaded)
+    } else {
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,45 @@
+//! The stored value of a durable actor: its state, and its [ledger](super::ledger) unless that is empty.
+//!
+//! Without a ledger, the value is what `persist` writes. With one, it has a form of its own, which earlier releases refuse to load.
+
+use serde_bytes::Bytes;
+use starlings_runtime::service::{Form, NAMED_FORM};
+
+use super::wire::encode;
+use crate::transaction::Encoded;
+
+/// The forms of a value with a ledger: one for a state that is stored by position, and one for a state with names or no state.
+const POSITIONAL_WITH_LEDGER: Form = 2;
+const NAMED_WITH_LEDGER: Form = 3;
+
+pub(crate) struct Parts<'a> {
+    pub(crate) state: Option<(&'a [u8], Form)>,
+    pub(crate) ledger: &'a [u8],
+}
+
+pub(crate) const fn has_ledger(form: Form) -> bool {
+    matches!(form, POSITIONAL_WITH_LEDGER | NAMED_WITH_LEDGER)
+}
+
+pub(crate) const fn has_names(form: Form) -> bool {
+    matches!(form, NAMED_FORM | NAMED_WITH_LEDGER)
+}
+
+/// A value that is damaged counts as a state, which no type can read.
+pub(crate) fn split(bytes: &[u8], form: Form) -> Parts<'_> {
+    match has_ledger(form).then(|| postcard::take_from_bytes::<Option<(&[u8], Form)>>(bytes)) {
+        Some(Ok((state, ledger))) => Parts { state, ledger },
+        Some(Err(_)) | None => Parts { state: Some((bytes, form)), ledger: &[] },
+    }
+}
+
+/// Returns `None` if there is nothing to store.
+pub(crate) fn join(state: Option<&Encoded>, ledger: &[u8]) -> Option<Encoded> {
+    if ledger.is_empty() {
+        return state.cloned();
+    }
+    let mut bytes = encode(&state.map(|(bytes, form)| (Bytes::new(bytes), form)));
+    bytes.extend_from_slice(ledger);
+    let is_named = state.is_none_or(|(_, form)| *form == NAMED_FORM);
+    Some((bytes, if is_named { NAMED_WITH_LEDGER } else { POSITIONAL_WITH_LEDGER }))
+}

@@ -1,0 +1,117 @@
+//! The hidden method of a durable actor, through which durable sends and idempotent calls arrive.
+//!
+//! Its replies pass the output gate like any other, so none tells of a change that could still be lost.
+
+use bytes::Bytes;
+use starlings_runtime::service::{catch_handler, encode_with};
+use starlings_runtime::{CallError, Cx, Reply};
+use xxhash_rust::xxh3::xxh3_64;
+
+use super::Durable;
+use super::ledger::{Answer, Receipt};
+use super::turn::{Turn, instance_of};
+use super::wire::{LineId, Message, Request, Response, encode};
+
+/// Answers a [`Request`].
+pub fn serve<A: Durable>(actor: &mut A, request: &[u8], reply: Reply<Bytes>, cx: &mut Cx<A>) {
+    let instance = instance_of(cx);
+    let done_if = |is_done: bool| {
+        instance.commit_ledger();
+        if is_done { Response::Done } else { Response::Refused(String::new()) }
+    };
+    let response = match postcard::from_bytes(request) {
+        Ok(Request::Deliver { line, stamp, first, messages }) => {
+            deliver(actor, cx, (line, stamp), first, &messages).unwrap_or_else(|refusal| refusal)
+        }
+        Ok(Request::Call { request_id, message }) => {
+            call(actor, cx, request_id, &message).map_or_else(|refusal| refusal, Response::Reply)
+        }
+        Ok(Request::Release { line, stamp }) => {
+            instance.change_ledger(|ledger| ledger.release(line, stamp));
+            cx.node().run(async move {
+                if instance.store_lazily().await {
+                    reply.send(encode(&Response::Done).into());
+                }
+            });
+            return;
+        }
+        Ok(Request::Wake { marker }) => {
+            instance.change_ledger(|_| ());
+            let is_own = instance.state.lock().book().marker.id == marker;
+            done_if(!is_own)
+        }
+        Ok(Request::Repair { line, number, discards }) => {
+            done_if(instance.change_ledger(|ledger| ledger.repair(line, number, discards)))
+        }
+        Err(_) => Response::Refused("the request is that of a later release".to_owned()),
+    };
+    reply.send(encode(&response).into());
+}
+
+/// Applies the new messages of a delivery, up to the first that fails. Gaps are allowed, since only a discard leaves one.
+fn deliver<A: Durable>(
+    actor: &mut A,
+    cx: &mut Cx<A>,
+    (line, stamp): (LineId, u64),
+    first: u64,
+    messages: &[Message],
+) -> Result<Response, Response> {
+    let instance = instance_of(cx);
+    let mark = instance.state.lock().book().ledger.admit(line, stamp)?;
+    let mut through = mark;
+    for (number, message) in (first..=u64::MAX).zip(messages).filter(|(number, _)| *number > mark) {
+        match apply(actor, cx, message, &mut |_| Receipt::Mark { line, number }) {
+            Ok(_) => through = number,
+            Err(refusal) if through < first => return Err(refusal),
+            // The sender's next request meets the failure again.
+            Err(_) => break,
+        }
+        if instance.state.lock().is_full() {
+            break;
+        }
+    }
+    Ok(Response::Applied { through })
+}
+
+/// Returns the reply of the handler, or the response if that has not run.
+fn call<A: Durable>(
+    actor: &mut A,
+    cx: &mut Cx<A>,
+    request_id: String,
+    message: &Message,
+) -> Result<Bytes, Response> {
+    let instance = instance_of(cx);
+    let (digest, now) = (xxh3_64(&encode(message)), instance.wall_clock_ms());
+    let retention = A::IDEMPOTENCY_SECS.saturating_mul(1000);
+    let known = instance.state.lock().book().ledger.recall(&request_id, digest, now, retention);
+    known.map_or(Ok(()), Err)?;
+    apply(actor, cx, message, &mut |reply| {
+        Receipt::Answer(Answer { request_id: request_id.clone(), digest, reply, age: 0 })
+    })
+}
+
+/// Runs one turn, and returns its reply. A panic does not make the actor exit, so a poison message uses up no restarts.
+fn apply<A: Durable>(
+    actor: &mut A,
+    cx: &mut Cx<A>,
+    Message { method, arguments }: &Message,
+    receipt: &mut dyn FnMut(Bytes) -> Receipt,
+) -> Result<Bytes, Response> {
+    let node = cx.node().clone();
+    let refused = |why: &dyn std::fmt::Display| Response::Refused(format!("`{method}`: {why}"));
+    if !A::METHOD_NAMES.contains(&method.as_str()) {
+        return Err(refused(&"the receiver has no such method"));
+    }
+    let message = node.decode_with(|| A::decode_stored(method, arguments));
+    let message = message.map_err(|why| refused(&why))?;
+    let turn = Turn::begin();
+    let reply = catch_handler(&node, A::NAME, || encode_with(|out| actor.apply(message, cx, out)));
+    let reply = reply.unwrap_or_else(|panic| Err(panic.to_string()));
+    let reply = reply.map(Bytes::from).map_err(CallError::BadMessage);
+    match turn.end_with(actor, cx, true, reply.clone().map(receipt)).and(reply) {
+        Ok(reply) => Ok(reply),
+        Err(CallError::Overloaded) => Err(Response::Full),
+        Err(CallError::BadMessage(why)) => Err(refused(&why)),
+        Err(error) => Err(refused(&error)),
+    }
+}

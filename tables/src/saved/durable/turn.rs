@@ -1,0 +1,268 @@
+//! The start of a durable actor, and its turns. A turn is one run of a handler, which is committed or rolled back as a whole.
+
+use std::marker::PhantomData;
+use std::sync::Arc;
+
+use starlings_runtime::service::{Form, Gate as _};
+use starlings_runtime::service::{
+    HoldingEffects, Problem, encode_with, holds_effects, refuse_commit,
+};
+use starlings_runtime::{CallError, Cx, ExitReason, Node, Ref, RefError, report_error};
+use tokio::sync::oneshot;
+
+use super::Durable;
+use super::book::{Book, CHANGES_BYTES_MAX, Staged};
+use super::ledger::{Address, Ledger, Receipt};
+use super::markers::Marker;
+use super::record::{Parts, split};
+use super::wire::Message;
+use crate::error::TableError;
+use crate::saved::commit::{Casts, Change};
+use crate::saved::instance::Instance;
+use crate::transaction::{Encoded, Tx};
+
+/// Makes an instance the owner of its record, and returns the stored state, or else the first one.
+pub async fn load<A: Durable>(first: A, cx: &mut Cx<A>) -> Result<A, ExitReason> {
+    let instance = Instance::of(cx).map_err(ExitReason::error)?;
+    instance.note_loaded_type::<A>();
+    let first = instance.encode_strictly(&{ first }).map_err(ExitReason::error)?;
+    let node = instance.tables.node();
+    let decode = |bytes: &[u8], form: Form| -> Result<(Option<A>, Ledger), String> {
+        let Parts { state, ledger } = split(bytes, form);
+        let state = state.map(|(bytes, form)| node.read_kept(bytes, form)).transpose()?;
+        Ok((state, Ledger::decode(ledger)?))
+    };
+    let loaded = instance.take_over_as(decode).await.map_err(ExitReason::error)?;
+    let (stored, ledger) = loaded.unwrap_or_default();
+    // Encoded again, so that a state from an earlier build does not look changed to the first handler.
+    let state = stored.as_ref().map(|it| instance.encode_strictly(it));
+    let state = state.transpose().map_err(ExitReason::error)?;
+    // The first state is decoded too, so that it is the same as after a rollback.
+    let actor = stored.map_or_else(|| node.read_kept(&first.0, first.1), Ok);
+    let actor = actor.map_err(ExitReason::error)?;
+    let lines = ledger.lines.keys().copied().collect();
+    let marker = Marker::new(node.platform().random());
+    let book = Book { ledger, state, first, marker, receivers: A::RECEIVERS, ..Book::default() };
+    *instance.state.lock().book() = book;
+    instance.start_lines(lines);
+    Ok(actor)
+}
+
+impl Ledger {
+    pub(super) fn decode(bytes: &[u8]) -> Result<Self, String> {
+        let damaged = |error| format!("the outbox beside the state cannot be read: {error}");
+        if bytes.is_empty() {
+            Ok(Self::default())
+        } else {
+            postcard::from_bytes(bytes).map_err(damaged)
+        }
+    }
+}
+
+/// A running handler. If it panics, nothing of it has reached the writer.
+#[derive(Debug)]
+pub struct Turn(HoldingEffects);
+
+impl Turn {
+    /// Begins a turn.
+    #[must_use]
+    pub fn begin() -> Self {
+        Self(HoldingEffects::begin())
+    }
+
+    /// Commits the turn, or rolls it back.
+    pub fn end<A: Durable>(
+        self,
+        actor: &mut A,
+        cx: &Cx<A>,
+        may_change: bool,
+    ) -> Result<(), CallError> {
+        self.end_with(actor, cx, may_change, Ok(Receipt::None))
+    }
+
+    /// `receipt` is an error if the handler has failed.
+    pub(super) fn end_with<A: Durable>(
+        self,
+        actor: &mut A,
+        cx: &Cx<A>,
+        may_change: bool,
+        receipt: Result<Receipt, CallError>,
+    ) -> Result<(), CallError> {
+        let mut effects = self.0.finish();
+        let instance = instance_of(cx);
+        let staged = std::mem::take(&mut instance.state.lock().book().staged);
+        let clears = staged.clears;
+        let outcome = receipt.and_then(|receipt| {
+            effects.refusal.take().map_or(Ok(()), |why| Err(CallError::BadMessage(why)))?;
+            let state = (may_change && !clears).then(|| instance.encode_strictly(actor));
+            instance.commit_turn(state.transpose().map_err(call_error)?, staged, receipt)
+        });
+        if clears || outcome.is_err() {
+            let (bytes, form) = instance.state.lock().book().current().clone();
+            match cx.node().read_kept(&bytes, form) {
+                Ok(committed) => *actor = committed,
+                Err(why) => cx.stop(ExitReason::error(why)),
+            }
+        }
+        if let Err(error) = &outcome {
+            effects.tasks.iter().for_each(|task| _ = cx.cancel_task(*task));
+            instance.report_rollback(A::NAME, error);
+        } else if !effects.is_empty() {
+            let serial = instance.pid.serial();
+            instance.hold(Box::new(move |stored| _ = stored.map(|()| effects.release(serial))));
+        }
+        outcome
+    }
+}
+
+#[expect(clippy::wildcard_enum_match_arm, reason = "all others are reasons to exit")]
+fn call_error(error: TableError) -> CallError {
+    match error {
+        TableError::TooLarge { size, size_max, .. } => {
+            CallError::TooLarge { bytes: size, bytes_max: size_max }
+        }
+        TableError::BadValue(why) => CallError::BadMessage(why),
+        error => CallError::Down(ExitReason::error(error)),
+    }
+}
+
+impl Instance {
+    /// `encoded` is the state, unless the handler cannot have changed it.
+    fn commit_turn(
+        self: &Arc<Self>,
+        encoded: Option<Encoded>,
+        Staged { sends, changes, changes_bytes, clears }: Staged,
+        receipt: Receipt,
+    ) -> Result<(), CallError> {
+        let has_output = !sends.is_empty() || !changes.is_empty();
+        let (encoded, is_cleared) = {
+            let mut state = self.state.lock();
+            let book = state.book();
+            (encoded.filter(|it| it != book.current()), clears && book.state.is_some())
+        };
+        if encoded.is_none() && !is_cleared && !has_output && matches!(receipt, Receipt::None) {
+            return Ok(());
+        }
+        if changes_bytes > CHANGES_BYTES_MAX {
+            return Err(CallError::TooLarge { bytes: changes_bytes, bytes_max: CHANGES_BYTES_MAX });
+        }
+        let mut opened = Ok(Vec::new());
+        let open = &mut || (self.tables.node().platform().random(), self.wall_clock_ms());
+        let added = self.add_to_commit(|state| {
+            let is_all_stored = state.is_all_stored();
+            let book = state.book();
+            let bytes =
+                if clears { 0 } else { encoded.as_ref().unwrap_or_else(|| book.current()).0.len() };
+            opened = book.ledger.record(bytes, (sends, receipt), open);
+            if opened.is_ok() {
+                // Messages and jobs may depend on the first state, which `init` need not return again.
+                let kept = || book.state.take().or_else(|| has_output.then(|| book.first.clone()));
+                book.state = encoded.or_else(kept).filter(|_| !clears);
+                book.changes_bytes =
+                    changes_bytes + if is_all_stored { 0 } else { book.changes_bytes };
+                state.add_book(changes);
+                state.count_cast();
+            }
+            Ok(())
+        });
+        added.map_err(call_error)?;
+        opened.map(|lines| self.start_lines(lines))
+    }
+
+    fn report_rollback(&self, actor: &str, error: &CallError) {
+        let node = self.tables.node();
+        let mut casts = Casts::default();
+        self.state.lock().cast.take().into_iter().for_each(|method| casts.add(method, 1));
+        let is_full = *error == CallError::Overloaded;
+        let why = if is_full { "the outbox is full".to_owned() } else { error.to_string() };
+        self.report_lost_casts(&casts, &why);
+        let problem = Problem::error("RolledBack", actor, &why).of(&self.pid);
+        report_error!(node, problem, is_logged: !is_full, "a handler of a durable actor was rolled back",
+            node = %node.name(), pid = %self.pid, kind = actor, error = %why);
+    }
+}
+
+/// Reports the `Err` of a cast or an event.
+pub fn report_outcome<A: Durable>(outcome: Result<(), ExitReason>, method: &str, cx: &Cx<A>) {
+    if let Err(error) = outcome {
+        let (node, pid) = (cx.node(), cx.pid());
+        report_error!(node, Problem::error("HandlerFailed", A::NAME, &error).of(pid.any()),
+            "a handler of a durable actor has returned an error that no caller receives; its changes are committed",
+            node = %node.name(), pid = %pid.any(), kind = A::NAME, method, %error);
+    }
+}
+
+pub(super) fn instance_of<A: Durable>(cx: &Cx<A>) -> Arc<Instance> {
+    cx.gate().unwrap_or_else(|| unreachable!("`load` has set the gate"))
+}
+
+pub(super) fn in_handler<A: Durable>(cx: &Cx<A>) -> Arc<Instance> {
+    assert!(
+        holds_effects(),
+        "`init` must not send, enqueue or clear the state: do that in a handler"
+    );
+    instance_of(cx)
+}
+
+/// Adds a change of about `bytes` bytes to the turn. It may run several times.
+pub fn add_change<A: Durable>(
+    cx: &Cx<A>,
+    is_in_database: bool,
+    bytes: usize,
+    change: impl Fn(&mut Tx<'_>) -> Result<(), TableError> + Send + Sync + 'static,
+) {
+    let instance = in_handler(cx);
+    if instance.tables.database().is_some() != is_in_database {
+        return refuse_commit(&TableError::OtherStore);
+    }
+    let mut state = instance.state.lock();
+    let staged = &mut state.book().staged;
+    staged.changes.push(Change { apply: Box::new(change), caller: oneshot::channel().0 });
+    staged.changes_bytes += bytes;
+}
+
+/// The receiver of a durable send. It borrows the context, so that it cannot outlive the handler.
+pub struct Sending<'a, B> {
+    instance: Arc<Instance>,
+    to: Result<Address, RefError>,
+    receiver: PhantomData<(&'a (), fn() -> B)>,
+}
+
+impl<'a, B: Durable> Sending<'a, B> {
+    pub(super) fn new<A: Durable>(cx: &'a Cx<A>, to: &Ref<B>) -> Self {
+        let to = (**to).as_ref().address::<B>();
+        let to = to.map(|(namespace, key)| Address { actor: B::NAME.to_owned(), namespace, key });
+        Self { instance: in_handler(cx), to, receiver: PhantomData }
+    }
+
+    /// Adds a message to the turn.
+    pub fn push(&self, message: &B::Message) {
+        match (&self.to, encode_message::<B>(self.instance.tables.node(), message)) {
+            (Ok(to), Ok(message)) => {
+                self.instance.state.lock().book().staged.sends.push((to.clone(), message));
+            }
+            (Err(error), _) => refuse_commit(error),
+            (_, Err(why)) => refuse_commit(&why),
+        }
+    }
+}
+
+impl<B> std::fmt::Debug for Sending<'_, B> {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_tuple("Sending").field(&self.to).finish()
+    }
+}
+
+/// Encodes a message, and checks that it can be decoded.
+pub(super) fn encode_message<A: Durable>(
+    node: &Node,
+    message: &A::Message,
+) -> Result<Message, String> {
+    let method = A::METHOD_NAMES.get(A::method_index(message)).copied().unwrap_or_default();
+    let checked =
+        |bytes: Vec<u8>| node.decode_with(|| A::decode_stored(method, &bytes)).map(|_| bytes);
+    let arguments = encode_with(|out| A::encode_stored(message, out)).and_then(checked);
+    let arguments =
+        arguments.map_err(|why| format!("the arguments of `{method}` cannot be stored: {why}"))?;
+    Ok(Message { method: method.to_owned(), arguments: arguments.into() })
+}

@@ -1,0 +1,60 @@
+//! What the hidden method of a durable actor is asked, and what it answers. Both travel as bytes, so that the method keeps its key
+//! when a variant is appended.
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+
+/// Identifies a [`Line`](super::ledger::Line). It is random, so no counter has to outlive a record.
+pub(super) type LineId = u64;
+
+/// A message for a handler. It is stored too.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Message {
+    pub(super) method: String,
+    /// With their names.
+    pub(super) arguments: Bytes,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) enum Request {
+    /// Apply these messages, which are numbered from `first`.
+    Deliver { line: LineId, stamp: u64, first: u64, messages: Vec<Message> },
+    /// Forget this line, whose sender has stored that it is empty.
+    Release { line: LineId, stamp: u64 },
+    /// Apply this message, unless the request ID is known.
+    Call { request_id: String, message: Message },
+    /// Commit, and answer `Done` unless this is the instance's own marker.
+    Wake { marker: u64 },
+    /// Retry or discard the message with this number, if it is the first of its line.
+    Repair { line: LineId, number: u64, discards: bool },
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) enum Response {
+    Done,
+    /// The messages up to this number are applied.
+    Applied {
+        through: u64,
+    },
+    /// The receiver does not know the line, and may have released it.
+    Stale {
+        floor: u64,
+    },
+    /// The receiver's ledger has no room at present.
+    Full,
+    /// Nothing was done, for this reason.
+    Refused(String),
+    Reply(Bytes),
+    RequestIdReused,
+}
+
+pub(super) fn encode(value: &impl Serialize) -> Vec<u8> {
+    postcard::to_allocvec(value).unwrap_or_else(|_| unreachable!("all lengths are known"))
+}
+
+impl Response {
+    pub(super) fn decode(bytes: &[u8]) -> Self {
+        let unknown = |_| Self::Refused("the answer is that of a later release".to_owned());
+        postcard::from_bytes(bytes).unwrap_or_else(unknown)
+    }
+}
