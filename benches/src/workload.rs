@@ -105,6 +105,10 @@ pub enum Bench {
     Persist,
     /// The same with 1,000 keys.
     Persist1000,
+    /// The same with durable actors.
+    Durable1000,
+    /// Transfers among those actors, each by a durable send.
+    DurableTransfers,
     /// Entries put into a cache, each under a key of its own.
     CachePut,
     /// Entries read from a cache.
@@ -167,6 +171,8 @@ impl Bench {
                 | Self::TableCommit16
                 | Self::Persist
                 | Self::Persist1000
+                | Self::Durable1000
+                | Self::DurableTransfers
         )
     }
 
@@ -762,6 +768,24 @@ pub static WORKLOADS: [Workload; 64] = [
         count: 128_000,
         subjects: &[Starlings],
         targets: &[Target::AtLeast(20_000.0)],
+    },
+    Workload {
+        bench: Bench::Durable1000,
+        name: "durable_1000_keys",
+        row: "persist",
+        unit: Unit::PerSecond,
+        count: 128_000,
+        subjects: &[Starlings],
+        targets: &[],
+    },
+    Workload {
+        bench: Bench::DurableTransfers,
+        name: "durable_transfers",
+        row: "persist",
+        unit: Unit::PerSecond,
+        count: 128_000,
+        subjects: &[Starlings],
+        targets: &[],
     },
     Workload {
         bench: Bench::CachePut,

@@ -69,6 +69,14 @@ pub use states::{SavedRows, SavedStates, StateHosts};
 /// until the state is durable. [`save`](SaveState::save) returns a future, so the actor can handle a failure itself.
 /// [`transaction`](SaveState::transaction) writes the state together with rows of tables.
 ///
+/// # Rules
+///
+/// - Give every node the same list of voters or the same database. Supervise the actor, and call `saved` only in `init`.
+/// - Prefer `persist` to `save`. If you use `save`, change the actor's fields only after it has returned `Ok`.
+/// - `persist` delays only replies, so await `save` before any other side effect that must follow the write.
+/// - To reset a running actor, let it call `remove_saved`. A removal from outside loses the actor's concurrent changes.
+/// - Set [`max_staleness`](SaveState::max_staleness) if a replaced instance must not answer from old state in a partition.
+///
 /// # Examples
 ///
 #[cfg_attr(not(doctest), doc = include_str!("examples/persist.md"))]

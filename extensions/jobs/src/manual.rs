@@ -3,5 +3,5 @@
 #[doc = include_str!("../../../docs/jobs.md")]
 struct Jobs;
 
-#[doc = include_str!("../../../docs/reminders.md")]
-struct Reminders;
+#[doc = include_str!("../../../docs/durable-actors.md")]
+struct DurableActors;

@@ -1,13 +1,15 @@
-//! Persisted calls to keyed actors, on three voters with files in three processes.
+//! Calls to keyed actors that persist or are durable, on three voters with files in three processes.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Instant;
 
 use bytes::Bytes;
+use serde::{Deserialize, Serialize};
 use starlings::prelude::*;
 use starlings::{Kind, NodeId};
 
+use super::PATIENCE;
 use super::files::with_voters;
 use super::keyed::until_even;
 use super::tables::VOTERS;
@@ -34,22 +36,39 @@ impl Account {
     }
 }
 
-/// Declares the kind on a node.
+#[derive(Serialize, Deserialize)]
+pub struct Wallet(Balance);
+
+#[actor(name = "benches.wallet", durable = true)]
+impl Wallet {
+    fn init() -> Self {
+        Self((0, vec![1; VALUE_BYTES].into()))
+    }
+    #[call]
+    fn add(&mut self) {
+        self.0.0 += 1;
+    }
+    /// Changes the state too, as a debit would.
+    #[call]
+    fn transfer(&mut self, to: Ref<Self>, cx: &mut Cx<Self>) {
+        self.0.0 += 1;
+        cx.send(&to).add();
+    }
+}
+
+/// Declares the kinds on a node.
 #[remote(name = "benches.declare_accounts")]
 pub async fn declare(node: &Node) -> bool {
     let accounts = Keyed::<Account>::by(drop).into_child("accounts");
-    let supervisor = Supervisor::one_for_one().child(accounts);
+    let wallets = Keyed::<Wallet>::default().into_child("wallets");
+    let supervisor = Supervisor::one_for_one().child(accounts).child(wallets);
     supervisor.start(node).await.is_ok()
 }
 
 /// The first voter leads, the second one runs the actors, and the callers are on the third.
 pub fn measure(keys: u64, count: u64) -> child::Result<f64> {
     with_voters(move |node| async move {
-        let place: NodeId = VOTERS[1].parse()?;
-        let is_declared = node.on(&place).run(declare, ()).await?;
-        check("whether the kind is declared", is_declared, true)?;
-        until_even(&node).await?;
-
+        prepare(&node).await?;
         let (kind, turn) = (node.keyed("accounts"), Arc::new(AtomicU64::new(0)));
         let caller = |each| add(kind.clone(), keys, Arc::clone(&turn), each);
         // Starts all the actors.
@@ -63,6 +82,56 @@ pub fn measure(keys: u64, count: u64) -> child::Result<f64> {
         check("the stored sum", stored, warm_up + acknowledged)?;
         Ok(rate)
     })
+}
+
+/// Like [`measure`] with 1,000 keys. The time of transfers includes the wait until all have arrived.
+pub fn measure_durable(transfers: bool, count: u64) -> child::Result<f64> {
+    const KEYS: u64 = 1000;
+    with_voters(move |node| async move {
+        prepare(&node).await?;
+        let (kind, turn) = (node.keyed::<Wallet>("wallets"), Arc::new(AtomicU64::new(0)));
+        let caller = |transfers: bool, each: u64| {
+            let (kind, turn) = (kind.clone(), Arc::clone(&turn));
+            async move {
+                for _ in 0..each {
+                    let turn = turn.fetch_add(1, Relaxed);
+                    let from = kind.get((turn % KEYS).to_string());
+                    if transfers {
+                        // The receivers of one key differ from round to round.
+                        from.transfer(kind.get(((turn + turn / KEYS) % KEYS).to_string()))
+                            .await?;
+                    } else {
+                        from.add().await?;
+                    }
+                }
+                child::Result::Ok(each)
+            }
+        };
+        let warm_up = by_all(CALLERS, KEYS.next_multiple_of(CALLERS), |each| {
+            caller(false, each)
+        })
+        .await?;
+        let start = Instant::now();
+        let acknowledged = by_all(CALLERS, count, |each| caller(transfers, each)).await?;
+        let expected = warm_up + acknowledged * if transfers { 2 } else { 1 };
+        let states = kind.saved::<Wallet>();
+        loop {
+            let counts = states.range(..).await?.map(|row| row.map(|(_, it)| it.0.0));
+            let stored = counts.sum::<Result<u64, _>>()?;
+            if stored >= expected || start.elapsed() > 10 * PATIENCE {
+                check("the stored sum", stored, expected)?;
+                return Ok(rate(acknowledged, start));
+            }
+        }
+    })
+}
+
+async fn prepare(node: &Node) -> child::Result<()> {
+    let place: NodeId = VOTERS[1].parse()?;
+    let is_declared = node.on(&place).run(declare, ()).await?;
+    check("whether the kinds are declared", is_declared, true)?;
+    until_even(node).await?;
+    Ok(())
 }
 
 /// The callers share one round-robin sequence of keys.

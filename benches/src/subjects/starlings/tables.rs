@@ -47,6 +47,8 @@ pub fn measure(bench: Bench, count: u64) -> child::Result<f64> {
         Bench::TableCommit16 => commit(16, count),
         Bench::Persist => persist::measure(1, count),
         Bench::Persist1000 => persist::measure(1000, count),
+        Bench::Durable1000 => persist::measure_durable(false, count),
+        Bench::DurableTransfers => persist::measure_durable(true, count),
         _ => not_measured(Subject::Starlings, bench),
     }
 }

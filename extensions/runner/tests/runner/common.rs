@@ -85,6 +85,10 @@ impl Service {
         assert!(Command::new("sh").args(["-c", &kill]).status().await.unwrap().success());
     }
 
+    pub(crate) async fn kill(&mut self) {
+        self.child.as_mut().unwrap().kill().await.unwrap();
+    }
+
     /// Waits for the exit, and checks its status and that the log has this text, and no secret.
     pub(crate) async fn exits(&mut self, code: i32, text: &str) {
         let status = timeout(DEADLINE, self.child.as_mut().unwrap().wait()).await;

@@ -3,6 +3,8 @@
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test fails by panicking")]
 
 #[cfg(unix)]
+mod bank;
+#[cfg(unix)]
 mod common;
 #[cfg(unix)]
 mod deployments;

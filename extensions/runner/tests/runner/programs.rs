@@ -45,6 +45,7 @@ async fn program() {
         "stubborn" => {
             shop().tree(tree.child(spec::<Stubborn>(()).shutdown(starlings::Shutdown::Infinity)))
         }
+        "bank" => crate::bank::runner(),
         "jobs" => shop().jobs_in_postgres().tree(
             tree.child(Queue::new("mail").into_child())
                 .child(Worker::of("mail").job(mail).into_child()),
@@ -60,6 +61,7 @@ async fn program() {
 
 async fn serve(program: &str, node: Node, stop: Stop) -> Result<(), Box<dyn std::error::Error>> {
     match program {
+        "bank" => return crate::bank::serve(node, stop).await,
         "done" => return Ok(()),
         "panics" => panic!("out of paper"),
         "deaf" => pending().await,

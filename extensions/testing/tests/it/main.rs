@@ -4,6 +4,7 @@
 
 mod databases;
 mod disks;
+mod durable;
 mod misuse;
 mod networks;
 mod paused_clock;

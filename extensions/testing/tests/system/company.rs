@@ -9,7 +9,9 @@ use starlings_testing::{SimulatedDatabase, World};
 
 use crate::history::History;
 use crate::plan::Plan;
-use crate::{Fallible, accounts, bank, cached, deliveries, jobs, losses, services, topics};
+use crate::{
+    Fallible, accounts, bank, cached, deliveries, jobs, losses, payments, services, topics,
+};
 
 /// The node that has another store than the cluster, or none.
 pub(crate) const MISCONFIGURED: &str = "misconfigured@test";
@@ -103,6 +105,7 @@ impl Company {
             .intensity(1000, Duration::from_secs(1))
             .child(accounts::ledger(self))
             .child(accounts::kind(self))
+            .child(payments::kind(self))
             .child(jobs::children(node, self))
             .child(bank::watcher())
             .child(losses::scribe(&self.history))

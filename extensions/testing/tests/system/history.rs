@@ -27,6 +27,7 @@ pub(crate) enum Action {
     Credit(accounts::Book),
     Read(accounts::Book),
     Transfer { from: u32, to: u32 },
+    Pay { from: u32, to: u32 },
     Count(counters::Counter),
     Audit,
     Lock,

@@ -10,7 +10,7 @@ use crate::accounts::{self, Book};
 use crate::company::{Company, MISCONFIGURED};
 use crate::counters::Counter;
 use crate::history::Action;
-use crate::{bank, cached, counters, jobs, locks, losses, services, topics};
+use crate::{bank, cached, counters, jobs, locks, losses, payments, services, topics};
 
 /// Sends requests to random running nodes, without waiting for the answers, until it is aborted.
 pub(crate) async fn generate(world: World, company: Company) {
@@ -41,7 +41,7 @@ pub(crate) async fn generate(world: World, company: Company) {
 fn draw(world: &World, keys: u32) -> Action {
     let book =
         if world.random(0..5) == 0 { Book::Ledger } else { Book::Account(world.random(0..keys)) };
-    match world.random(0..155) {
+    match world.random(0..185) {
         0..40 => Action::Deposit(book),
         40..55 => Action::Read(book),
         55..60 => Action::Count(Counter::Added),
@@ -58,6 +58,11 @@ fn draw(world: &World, keys: u32) -> Action {
         108..113 => Action::Burst,
         113..128 => Action::Publish,
         128..148 => Action::Credit(book),
+        148..178 => {
+            // Half of the transfers are among a few accounts, so that they meet.
+            let accounts = if world.random(0..2) == 0 { keys } else { payments::ACCOUNTS };
+            Action::Pay { from: world.random(0..accounts), to: world.random(0..accounts) }
+        }
         _ => Action::Remind(world.random(0..keys)),
     }
 }
@@ -73,6 +78,7 @@ fn send(node: &Node, company: &Company, action: Action) {
             Action::Credit(book) => accounts::credit(&client, history, id, book),
             Action::Read(book) => accounts::read(&client, &company, book).await,
             Action::Transfer { from, to } => bank::transfer(&client, id, from, to).await,
+            Action::Pay { from, to } => payments::pay(&client, id, from, to).await,
             Action::Count(counter) => counters::count(&client, history, counter).await,
             Action::Audit => bank::audit(&client, history).await,
             Action::Lock => locks::hold(&client, history).await,

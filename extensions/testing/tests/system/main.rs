@@ -18,6 +18,7 @@ mod jobs;
 mod load;
 mod locks;
 mod losses;
+mod payments;
 mod plan;
 mod services;
 mod topics;
@@ -113,6 +114,7 @@ async fn run(world: World) -> Fallible<()> {
         let nodes = world.nodes();
         accounts::check(&nodes, &company.history).await?;
         bank::check(&nodes, &company.history).await?;
+        payments::check(&nodes, &company.history).await?;
         jobs::check(&nodes, &company).await?;
     }
     println!(
@@ -133,6 +135,7 @@ async fn check(nodes: &[Node], company: &Company) -> Fallible<()> {
     accounts::check(nodes, history).await?;
     bank::check(nodes, history).await?;
     bank::check_watchers(nodes).await?;
+    payments::check(nodes, history).await?;
     counters::check(nodes, history).await?;
     jobs::check(nodes, company).await?;
     locks::check(nodes, history).await?;

@@ -1,0 +1,11 @@
+use starlings_runtime::actor;
+
+struct Counter;
+
+#[actor(name = "counter", durable = true, crate = starlings_runtime)]
+impl Counter {
+    #[call]
+    async fn get(&self) {}
+}
+
+fn main() {}

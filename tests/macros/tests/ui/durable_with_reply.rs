@@ -1,0 +1,11 @@
+use starlings_runtime::actor;
+
+struct Counter;
+
+#[actor(name = "counter", durable = true, crate = starlings_runtime)]
+impl Counter {
+    #[call]
+    fn get(&self, _: Reply<()>) {}
+}
+
+fn main() {}
