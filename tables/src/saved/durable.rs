@@ -32,7 +32,7 @@
 //! | its state, messages or jobs could never fit | `TooLarge`, or `BadMessage` on another node |
 //! | a value cannot be encoded, an address or a job is invalid, or it casts to a durable actor | `BadMessage` |
 //!
-//! Except after a panic, the node reports `RolledBack`, and a cast becomes a dead letter.
+//! Unless the actor exits, the node reports `RolledBack`, and a cast becomes a dead letter.
 //!
 //! # Side effects
 //!
@@ -74,7 +74,7 @@ pub mod generated {
     message = "`{Self}` is not a durable actor",
     note = "write `#[actor(name = \"..\", durable = true)]`"
 )]
-#[doc(alias("durable object", "event sourcing", "persistence"))]
+#[doc(alias("durable object", "persistence"))]
 pub trait Durable: Addressable + Serialize + DeserializeOwned {
     /// What [`DurableCx::send`] returns. It has the actor's casts, and its calls that return nothing.
     type Sender<'a>;
@@ -89,7 +89,7 @@ pub trait Durable: Addressable + Serialize + DeserializeOwned {
     #[doc(hidden)]
     fn sender(to: Sending<'_, Self>) -> Self::Sender<'_>;
 
-    /// Calls the hidden method that runs [`generated::serve`].
+    /// Calls the hidden method that runs `serve`.
     #[doc(hidden)]
     fn request(to: Target, request: Bytes) -> RefCall<Self, Bytes>;
 

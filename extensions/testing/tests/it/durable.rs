@@ -34,6 +34,7 @@ enum Store {
     File,
     Voters,
     Database,
+    DatabaseAndTables,
 }
 
 /// What the handlers of all nodes share with the test.
@@ -122,9 +123,10 @@ fn treasury(node: &Node) -> Ref<Account> {
 fn with_store(builder: NodeBuilder, store: Store, world: &World) -> NodeBuilder {
     let voters = TablesConfig::voters(["a@test", "b@test", "c@test"]);
     match store {
-        Store::File => builder.tables(TablesConfig::alone().stored_in("tables")),
+        Store::File => builder.tables(TablesConfig::voters(["a@test"]).stored_in("tables")),
         Store::Voters => builder.tables(voters.stored_in("tables")),
         Store::Database => builder.store(world.database()),
+        Store::DatabaseAndTables => with_store(builder, Store::File, world).store(world.database()),
     }
 }
 

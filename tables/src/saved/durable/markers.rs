@@ -147,9 +147,9 @@ async fn wake(node: Node, sender: Receiver, kind: String, name: String, key: Str
     match sender.ask(&node, (Namespace::Kind(kind.clone()), key), &Request::Wake { marker }).await {
         Ok(Response::Done) => _ = markers(&Tables::of(&node)).remove(&name).await,
         Err(error) if !node.is_leaving() => {
-            node.report_problem(Problem::error("SenderNotStarted", &kind, &error).described(
-                "an actor that may have undelivered messages cannot be started; this is retried",
-            ))
+            let text =
+                "an actor that may have undelivered messages cannot be started; this is retried";
+            node.report_problem(Problem::error("SenderNotStarted", &kind, &error).described(text));
         }
         Ok(_) | Err(_) => {}
     }

@@ -12,7 +12,7 @@ use super::ledger::{Answer, Receipt};
 use super::turn::{Turn, instance_of};
 use super::wire::{LineId, Message, Request, Response, encode};
 
-/// Answers a [`Request`].
+/// Answers an encoded `Request`.
 pub fn serve<A: Durable>(actor: &mut A, request: &[u8], reply: Reply<Bytes>, cx: &mut Cx<A>) {
     let instance = instance_of(cx);
     let done_if = |is_done: bool| {

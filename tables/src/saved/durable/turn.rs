@@ -225,7 +225,7 @@ pub fn add_change<A: Durable>(
 pub struct Sending<'a, B> {
     instance: Arc<Instance>,
     to: Result<Address, RefError>,
-    receiver: PhantomData<(&'a (), fn() -> B)>,
+    receiver: PhantomData<&'a B>,
 }
 
 impl<'a, B: Durable> Sending<'a, B> {

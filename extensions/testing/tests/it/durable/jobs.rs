@@ -18,10 +18,10 @@ struct Parcel {
 #[actor(name = "test.parcel", durable = true)]
 impl Parcel {
     #[call]
-    fn store(&mut self, queue: String, jobs: usize, cx: &mut Cx<Self>) {
+    fn store(&mut self, queues: Vec<String>, cx: &mut Cx<Self>) {
         self.is_stored = true;
-        cx.enqueue(cx.remind("expire", secs(3600), &()));
-        (0..jobs).for_each(|_| cx.enqueue(cx.node().queue(&queue).add(notify, ())));
+        cx.enqueue(cx.remind("expire", secs(300), &()));
+        queues.iter().for_each(|queue| cx.enqueue(cx.node().queue(queue).add(notify, ())));
     }
 
     #[call]
@@ -40,7 +40,6 @@ fn children() -> Vec<ChildSpec> {
     vec![
         Reminders::new().deliver(|parcel: Ref<Parcel>, it| parcel.expire(it)).into_child(),
         Queue::new("sms").into_child(),
-        Queue::new("small").limit(1).into_child(),
         Worker::of("sms").job(notify).into_child(),
         Keyed::<Parcel>::default().into_child("parcels"),
     ]
@@ -54,22 +53,24 @@ async fn stored(node: &Node) -> Outcome<Vec<(String, bool)>> {
 
 #[test]
 fn jobs_and_reminders_are_stored_with_the_state_or_not_at_all() {
-    seeds(1).max_time(secs(10_000)).run(async |world| {
+    seeds(1).run(async |world| {
         let [node] = start_with(&world, ["a"], Store::File, children).await?;
         let parcel = |key| node.keyed::<Parcel>("parcels").get(key);
-        let store = async |key, queue: &str, jobs| parcel(key).store(queue.to_owned(), jobs).await;
+        let store =
+            async |key, queue: &str, jobs| parcel(key).store(vec![queue.to_owned(); jobs]).await;
         store("left", "sms", 1).await?;
         store("taken", "sms", 1).await?;
         parcel("taken").pick_up().await?;
         assert_eq!(store("bad name", "", 1).await.unwrap_err().kind(), "BadMessage");
         assert_eq!(store("too many", "sms", 600).await.unwrap_err().kind(), "TooLarge");
-        node.queue("small").add(notify, ()).await?;
+        // Only the store can tell that these are too many queues.
+        let refused = parcel("refused").store((0..300).map(|it| it.to_string()).collect()).await;
+        assert_eq!(refused.unwrap_err().kind(), "Down");
         sleep(secs(5)).await;
-        assert_eq!(store("full queue", "small", 1).await.unwrap_err().kind(), "Down");
 
         world.crash(&node);
         let node = world.restart(&node).await?;
-        sleep(secs(3700)).await;
+        sleep(secs(330)).await;
         assert_eq!(stored(&node).await?, [("left".to_owned(), true)]);
         assert_eq!(outside(&node).effects.load(SeqCst), 2);
         Ok(())
@@ -82,7 +83,7 @@ fn many_handlers_with_jobs_never_exceed_one_transaction() {
         let [node] = start_with(&world, ["a"], Store::File, children).await?;
         let parcel = node.keyed::<Parcel>("parcels").get("k");
         let calls =
-            (0..12).map(|_| world.spawn(parcel.store("idle".to_owned(), 400).into_future()));
+            (0..12).map(|_| world.spawn(parcel.store(vec!["idle".to_owned(); 400]).into_future()));
         for call in calls.collect::<Vec<_>>() {
             call.await??;
         }
@@ -93,8 +94,8 @@ fn many_handlers_with_jobs_never_exceed_one_transaction() {
 #[test]
 fn a_job_for_another_store_than_the_state_rolls_the_handler_back() {
     seeds(1).run(async |world| {
-        let [node] = start_with(&world, ["a"], Store::Database, children).await?;
-        let error = node.keyed::<Parcel>("parcels").get("k").store("sms".to_owned(), 1).await;
+        let [node] = start_with(&world, ["a"], Store::DatabaseAndTables, children).await?;
+        let error = node.keyed::<Parcel>("parcels").get("k").store(vec!["sms".to_owned()]).await;
         assert!(error.unwrap_err().to_string().contains("cannot span two stores"));
         assert_eq!(stored(&node).await?, []);
         Ok(())

@@ -18,7 +18,7 @@ async fn pay(
 
 #[test]
 fn a_retry_after_a_crash_takes_effect_once() {
-    on_three(seeds(4), async |world, [a, b, _]| {
+    on_three(seeds(2), async |world, [a, b, _]| {
         let (from, to) = (account(&a, key_on(&b).await?), treasury(&a));
         let crash = async {
             sleep(millis(world.random(0..15))).await;

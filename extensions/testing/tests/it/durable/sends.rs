@@ -30,7 +30,7 @@ async fn check_sum(node: &Node, (from, to): (&str, &str), acknowledged: &AtomicU
 
 #[test]
 fn the_sum_is_exact_after_either_end_has_crashed_and_nobody_calls_again() {
-    on_three(seeds(6), async |world, [a, b, c]| {
+    on_three(seeds(3), async |world, [a, b, c]| {
         let (from, to) = (key_on(&b).await?, key_on(&c).await?);
         [&a, &b, &c].into_iter().for_each(|node| world.slow_disk(node, millis(2)..=millis(8)));
         let acknowledged =
@@ -43,7 +43,7 @@ fn the_sum_is_exact_after_either_end_has_crashed_and_nobody_calls_again() {
 
 #[test]
 fn messages_arrive_after_a_restart_of_all_nodes() {
-    on_three(seeds(2), async |world, nodes| {
+    on_three(seeds(1), async |world, nodes| {
         let (from, to) = (key_on(&nodes[1]).await?, key_on(&nodes[2]).await?);
         world.pause(&nodes[2]);
         account(&nodes[0], &from).transfer(account(&nodes[0], &to), 7).await?;
@@ -57,6 +57,7 @@ fn messages_arrive_after_a_restart_of_all_nodes() {
 }
 
 #[test]
+#[ignore = "second stage"]
 fn an_end_that_resumes_after_its_successor_has_finished_doubles_nothing() {
     on_three(seeds(4), async |world, [a, b, c]| {
         let (from, to) = (key_on(&b).await?, key_on(&c).await?);

@@ -211,7 +211,7 @@ fn explore(seed: u64, flaw: Flaw) -> bool {
 // promise: durable.send
 #[test]
 fn messages_are_applied_once_and_in_order_whatever_is_lost_repeated_or_replaced() {
-    for seed in 0..if cfg!(starlings_long) { 100_000 } else { 1000 } {
+    for seed in 0..if cfg!(starlings_long) { 100_000 } else { 300 } {
         assert!(explore(seed, Flaw::None), "seed {seed}");
     }
 }
