@@ -195,9 +195,9 @@ fn explore(seed: u64, flaw: Flaw) -> bool {
         let (sender, has_faults) = (step % 2, step < 100);
         let owner = model.senders[sender].instances.len() - 1;
         if has_faults {
-            model.step()
+            model.step();
         } else {
-            model.exchange(sender, owner, false)
+            model.exchange(sender, owner, false);
         }
         if !model.is_sound() {
             return false;
