@@ -51,13 +51,14 @@ pub(crate) async fn run<F: Future<Output = ()>>(
     let mut has_work = false;
     let life = AssertUnwindSafe(async {
         let probes = service.start_probes().await?;
+        let address = settings.value("ADVERTISE");
         let top = tokio::select! {
             () = process.stopping() => {
                 let waiting = node.check_working().err().map(tracing::field::display);
                 tracing::info!(waiting, "a signal has ended the start");
                 return Ok(());
             }
-            top = async { migration.await?; runner.start_tree(&node, may_create).await } => top?,
+            top = async { migration.await?; runner.start_tree(&node, address, may_create).await } => top?,
         };
         has_work = true;
         tokio::select! {
@@ -80,7 +81,7 @@ impl Service<'_> {
     async fn start_probes(&self) -> Fallible<Option<Observing>> {
         let Some(address) = self.settings.value("OBSERVER") else { return Ok(None) };
         let is_serving = self.is_serving.subscribe();
-        let check = "the tree has started, and the program awaits `stop`";
+        let check = "the service has started and awaits `stop` (until then, see its log)";
         let observer = Observer::new(address).startup(check, move || *is_serving.borrow());
         let node = self.node.clone();
         let observer = observer.ready("the node works", move || node.check_working().is_ok());

@@ -28,6 +28,10 @@ pub(crate) const TLS_FILES: [&str; 3] = ["TLS_CERT_FILE", "TLS_KEY_FILE", "TLS_C
 /// `CREATE_UNTIL` is a date in UTC, at most a week ahead, and applies to processes that start on or before that day. A voter
 /// whose folder is empty needs it only if no other voter has the tables. The runner reloads the TLS files every 10 s, and
 /// refuses a folder that has another file whose name ends in `.tables`.
+///
+/// A service starts only once its node reaches itself at `ADVERTISE`. Behind NAT, that needs hairpinning, or a host name that
+/// resolves locally to the node. It waits for its peers without a time limit. The strategies `machine:` and `multicast:` do not
+/// find nodes with another cookie, so with them only the lack of a quorum reveals a wrong one.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Settings {
     /// By name without the prefix, in their clean form and with their defaults. `TABLES` is set if the node has any.
@@ -111,6 +115,8 @@ impl Settings {
         let is_mapper = |it: &str| it == "off" || it.parse::<SocketAddr>().is_ok();
         Some(if is_remote && !self.has("LISTEN") {
             "LISTEN must be set for a node that has peers, or a database, for example to 0.0.0.0:4040"
+        } else if self.value("LISTEN").is_some_and(|it| !it.contains(':')) {
+            "LISTEN must be a host and a port, such as 0.0.0.0:4040"
         } else if self.has("LISTEN") && !self.has_cookie() {
             "COOKIE or STARLINGS_COOKIE_FILE must be set for a node that listens"
         } else if self.value("NODE").map_or_else(|| self.has("LISTEN"), is_bad_name) {
@@ -140,7 +146,7 @@ impl Settings {
         } else if self.value("TABLES").is_some_and(|it| !has_database || !is_place(it)) {
             "TABLES must be a folder that begins with `/` or `./`, or `memory`, and is only for use beside a database"
         } else if voters.is_empty() && self.has_peers() && tables.is_some_and(|it| it != "memory") {
-            "VOTERS must list the voters, or each node would keep different data in its folder"
+            "VOTERS must list the voters, or each node would keep different data in its folder; a single node lists itself"
         } else if !voters.is_empty() && has_database && tables.is_none() {
             "VOTERS is set, but the store is a database: copy the voters' data with `copy_all_to` and unset it, \
             or set STARLINGS_TABLES to their folder to use both"
@@ -148,6 +154,8 @@ impl Settings {
             "VOTERS must list each node once, by a name such as shop@h1"
         } else if ![0, 1, 3, 5, 7].contains(&voters.len()) {
             "VOTERS must list 1, 3, 5 or 7 nodes, because a quorum is a majority of them"
+        } else if voters.len() > 1 && tables == Some("memory") {
+            "VOTERS lists several nodes, so the tables must be in a folder: in `memory`, a restart of all would lose them"
         } else if node.is_some_and(|node| is_listed(node) && !voters.contains(&node)) {
             "VOTERS must have this node's name in the same letter case as STARLINGS_NODE"
         } else if !self.has_peers() && voters.iter().any(|voter| Some(*voter) != node) {
