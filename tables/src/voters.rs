@@ -63,7 +63,7 @@ impl Tables {
     /// | all writes, `fetch` and transactions | `get`, `range`, `snapshot` and `fresh` |
     /// | `tx.find` and `tx.find_range` | reading an index outside a transaction, and building or removing one |
     /// | locks and strong names | watches and `changes` |
-    /// | saved state, and `get` and `remove` on it from outside | listing saved states, `rewrite` and `backup` |
+    /// | saved state, and reading, listing and removing it from outside | `rewrite` and `backup` |
     ///
     /// Without a replica, each read of a transaction costs one more round trip and one more run of the closure, so a
     /// range read is far cheaper than many calls to `get`. A transaction can read at most 8 MiB there. The reports

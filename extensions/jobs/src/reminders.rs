@@ -16,9 +16,9 @@ use starlings_runtime::service::{Namespace, ReadBack, decode_kept};
 use starlings_runtime::{
     Addressable, CallError, ChildSpec, Cx, ExitReason, Node, Ref, RefError, Supervisor,
 };
-use starlings_tables::OwnerFence;
+use starlings_tables::{OwnerFence, durable::generated::check_store};
 
-use crate::builder::store_of;
+use crate::builder::{is_in_database, store_of};
 use crate::error::JobError;
 use crate::handle::{Cancel, QueueHandle, system_time};
 use crate::job::JobResult;
@@ -173,6 +173,7 @@ impl Reminders {
 
     /// Returns the child spec. The child fails to start if no actor type is declared, or if the node has a cookie but no list of
     /// voters. With `jobs_in`, it also fails if the tables have reminders that were not [copied](crate::CopyJobs).
+    /// If a declared type is durable, it fails unless saved state and jobs are both in the tables, or both in a database.
     #[must_use]
     pub fn into_child(self) -> ChildSpec {
         let queue = Queue::new(Self::QUEUE).into_child();
@@ -187,10 +188,14 @@ impl Default for Reminders {
     }
 }
 
-fn declare<A: Addressable>(node: &Node) {
+fn declare<A: Addressable>(node: &Node) -> Result<(), ExitReason> {
+    if A::IS_DURABLE {
+        check_store(node, is_in_database(node)).map_err(ExitReason::error)?;
+    }
     node.extension(Declared::default).0.write().insert(A::NAME);
     // An instance that was replaced unawares would judge a reminder by an outdated state, and the reminder would be deleted.
     OwnerFence::require_confirmation::<A>(node);
+    Ok(())
 }
 
 /// Periodic reminders have a function of their own, so that a worker which would end them after one delivery never gets them.

@@ -17,7 +17,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use starlings_runtime::{
-    AnyPid, BoxFuture, ChildSpec, ExitReason, Node, NotProvided, RemoteFunction, Shutdown, spec,
+    AnyPid, BoxFuture, ChildSpec, ExitReason, Node, RemoteFunction, Shutdown, spec,
 };
 
 use crate::endpoint::Source;
@@ -59,8 +59,6 @@ pub(crate) struct Settings {
     source: Source,
     handlers: BTreeMap<String, Handler>,
     has_duplicate_function: bool,
-    /// Each checks that the node provides the `#[local]` parameters of one function.
-    resource_checks: Vec<CheckProvided>,
     slots: usize,
     /// After this time, an attempt continues without occupying a slot.
     pub(crate) slot_time: Duration,
@@ -70,11 +68,11 @@ pub(crate) struct Settings {
     keeper: Option<AnyPid>,
     /// The slots that calls of an earlier dispatcher occupy.
     slots_taken: usize,
-    /// These run whenever the worker starts.
-    pub(crate) on_start: Vec<fn(&Node)>,
+    /// These run whenever the worker starts. Each prepares the node for one function, or says why it cannot run there.
+    pub(crate) on_start: Vec<Prepare>,
 }
 
-type CheckProvided = fn(&Node) -> Result<(), NotProvided>;
+type Prepare = fn(&Node) -> Result<(), ExitReason>;
 
 impl Worker<Queue> {
     /// Declares a worker for the durable queue with this name.
@@ -91,8 +89,7 @@ impl Worker<Queue> {
         F: RemoteFunction<Args: JobArgs, Output: JobResult>,
     {
         let _ = function;
-        self.settings.resource_checks.push(F::check_provided);
-        self.settings.on_start.push(arguments::add_describer::<F>);
+        self.settings.on_start.push(arguments::prepare::<F>);
         self.handler(
             F::NAME,
             Arc::new(|node, job, args| {
@@ -155,7 +152,7 @@ impl Worker<Pool> {
     /// A function that is not `async` runs on tokio's blocking pool, and keeps its slot until it returns.
     pub fn function<F: RemoteFunction>(mut self, function: F) -> Self {
         let _ = function;
-        self.settings.resource_checks.push(F::check_provided);
+        self.settings.on_start.push(|node| Ok(F::check_provided(node)?));
         self.handler(
             F::NAME,
             Arc::new(|node, job, args| {
@@ -189,7 +186,6 @@ impl<Of> Worker<Of> {
             source,
             handlers: BTreeMap::new(),
             has_duplicate_function: false,
-            resource_checks: Vec::new(),
             slots: SLOTS_DEFAULT,
             slot_time: Duration::MAX,
             prefetch: 0,
@@ -275,7 +271,7 @@ impl Settings {
 
     fn check_on(&self, node: &Node) -> Result<(), ExitReason> {
         self.check()?;
-        Ok(self.resource_checks.iter().try_for_each(|check| check(node))?)
+        self.on_start.iter().try_for_each(|prepare| prepare(node))
     }
 
     fn check(&self) -> Result<(), JobError> {

@@ -449,16 +449,14 @@ fn arm(actor: &Actor, method: &Method) -> TokenStream {
             quote!(#message::#variant { #(#args,)* reply: __starlings_reply } => #outcome)
         }
         Kind::Call(_) => {
-            let call = invoke(function);
             let cx = context();
             let answering = actor.options.overflow.is_some().then(|| quote!(#cx.before_answer();));
-            let (begin, reply) = match actor.options.is_durable {
-                true => (Some(durable::begin(actor)), durable::reply(function)),
-                false => (None, quote!(__starlings_reply.send(__starlings_value);)),
+            let (call, reply) = match actor.options.is_durable {
+                true => (durable::turn(actor, function, true), durable::reply()),
+                false => (invoke(function), quote!(__starlings_reply.send(__starlings_value);)),
             };
             quote! {
                 #message::#variant { #(#args,)* reply: __starlings_reply } => {
-                    #begin
                     let __starlings_value = #call;
                     #answering
                     #reply
@@ -472,8 +470,11 @@ fn arm(actor: &Actor, method: &Method) -> TokenStream {
 /// Generates the call of a `#[cast]` or `#[info]` method.
 fn without_reply(actor: &Actor, function: &Function) -> TokenStream {
     let rt = &actor.options.runtime;
-    let outcome = outcome(&quote!(#rt::Outcome::outcome), rt, function);
-    if actor.options.is_durable { durable::turn(actor, function, &outcome) } else { outcome }
+    if !actor.options.is_durable {
+        return outcome(&quote!(#rt::Outcome::outcome), rt, function);
+    }
+    let turn = durable::turn(actor, function, false);
+    quote!({ let _ = #turn; ::core::result::Result::Ok(()) })
 }
 
 fn info(actor: &Actor) -> TokenStream {

@@ -41,7 +41,7 @@ pub(super) struct Casts(Vec<(&'static str, u64)>);
 
 impl Commit {
     pub(super) const fn is_empty(&self) -> bool {
-        self.state.is_none() && self.changes.is_empty()
+        self.state.is_none() && self.changes.is_empty() && self.persisted == 0
     }
 
     pub(super) const fn bytes(&self) -> usize {

@@ -19,25 +19,32 @@
 //!
 //! # Commits and rollbacks
 //!
-//! A handler commits when it returns, even with an `Err`. The `Err` of a call is its reply. That of a cast or an event is logged
-//! and reported as `HandlerFailed`, and the actor continues. One write stores the commits of many handlers, and is retried
-//! through an outage, as with [`persist`](crate::SaveState::persist).
+//! A handler commits when it returns. That includes the `Err` of a call, which is its reply. One write stores the commits of many
+//! handlers, and is retried through an outage, as with [`persist`](crate::SaveState::persist).
 //!
 //! A handler is rolled back in these cases:
 //!
 //! | Cause | A call fails with |
 //! |---|---|
 //! | it panics; the actor exits, unless the message was a durable send or had an idempotency key | `Down` |
+//! | it handles a cast or an event, and returns an `Err` | |
 //! | the outbox has no room for its messages | `Overloaded` |
 //! | its state, messages or jobs could never fit | `TooLarge`, or `BadMessage` on another node |
-//! | a value cannot be encoded, an address or a job is invalid, or it casts to a durable actor | `BadMessage` |
+//! | a value cannot be encoded, an address or a job is invalid, or it casts through a `Ref` or starts a call | `BadMessage` |
 //!
-//! Unless the actor exits, the node reports `RolledBack`, and a cast becomes a dead letter.
+//! Unless the actor exits, the node reports `RolledBack`. A durable send stays in its sender's outbox and is retried, whereas an
+//! ordinary cast becomes a dead letter.
+//!
+//! Calls and durable sends can be retried, so their handlers may send only while the outbox stays within 256 KiB. The handlers of
+//! ordinary casts and events may continue to send until state and outbox have 1 MiB together. Beyond that, they are rolled back too.
 //!
 //! # Side effects
 //!
-//! Replies, events that are published to a topic, tasks, and casts through a `Ref` to other actors follow the commit. A rollback
-//! discards them, and a crash can lose them. Timers, streams, casts to a `Pid`, writes to caches and I/O happen at once.
+//! Replies, events that are published to a topic, and tasks follow the commit, and a crash can lose them. A rollback discards them,
+//! and cancels the handler's timers, streams and `continue_with` events. To reach an actor that is not durable, cast or call within
+//! `cx.task(async move { .. })`.
+//!
+//! Casts to a `Pid`, cancellations of timers and tasks, writes to caches and I/O happen at once, and a rollback does not undo them.
 
 mod book;
 mod client;
@@ -64,9 +71,10 @@ pub mod generated {
     pub use bytes::Bytes;
 
     pub use super::courier::Receiver;
+    pub use super::ledger::{Answer, Receipt};
     pub use super::markers::wake_senders;
     pub use super::serving::serve;
-    pub use super::turn::{Sending, Turn, add_change, load, report_outcome};
+    pub use super::turn::{Sending, add_change, check_store, end_turn, load};
 }
 
 /// A durable actor. `#[actor(name = "..", durable = true)]` implements this trait.
@@ -124,7 +132,7 @@ pub trait DurableCx<A> {
     ///
     /// The message is stored in one write with the sender's state. The receiver applies it exactly once, after the earlier
     /// messages of this sender. If the sender's node is lost, another one continues the delivery within about 5 s of taking
-    /// the key over. Until then the message stays in the sender's outbox, which holds 256 KiB, or several thousand small messages.
+    /// the key over, plus 1 s for every 5,000 senders of the kind. Until then the message stays in the sender's outbox, which holds 256 KiB, or several thousand small messages.
     ///
     /// This returns no error, because a handler that then returned early would commit half of its work. Instead, the handler is
     /// [rolled back](self#commits-and-rollbacks).

@@ -15,7 +15,7 @@ use super::durable::record::{has_ledger, split};
 use super::rows::row_key;
 use crate::catalog::{LIVES, STATES};
 use crate::error::TableError;
-use crate::fetch::{Direction, Wanted};
+use crate::fetch::{Direction, Source, Wanted};
 use crate::proto::keys::{Span, bytes_of, key_of};
 use crate::proto::row::Row;
 use crate::proto::rows::Within;
@@ -120,31 +120,14 @@ impl<T: DeserializeOwned> SavedStates<T> {
         Ok(view.rows.get(STATES, &key).map(|row| (row.value().to_vec(), row.form())))
     }
 
-    /// Like [`first`](Self::first), but it also works on a node without a replica.
-    pub(super) async fn page<'k>(
-        &self,
-        keys: impl RangeBounds<&'k str>,
-        count: usize,
-    ) -> Result<Vec<(String, T)>, TableError> {
-        if self.tables.database().is_some() {
-            return self.first(keys, count).await;
-        }
-        let span = Span::of(&keys).behind(&bytes_of(self.stored_kind()?));
-        let mut wanted = Wanted::default();
-        wanted.add_range(STATES, span.clone(), Direction::Ascending, count);
-        self.tables.catch_up().await?;
-        let rows = self.tables.source(&wanted).await?.view.rows.within(STATES, span);
-        rows.take(count).filter_map(|row| self.pair_of(&row)).collect()
-    }
-
     /// Returns the saved states whose keys or names are within a range, such as `..` or `"a".."n"`.
     ///
     /// The iterator decodes each state when it reaches it, so `take` bounds the work. But from a database, the whole range is
     /// loaded first, and not as one snapshot, so page through a large range with [`first`](Self::first).
     ///
     /// # Errors
-    /// `BadName` if the name of the kind is empty, `NoReplica` on a node without a replica, and `NoQuorum` after 5 s.
-    /// `TooLarge` if the states in a database have more than 64 MiB.
+    /// `BadName` if the name of the kind is empty, and `NoQuorum` after 5 s.
+    /// `TooLarge` if the states in a database have more than 64 MiB, or those that a node without a replica fetches more than 8 MiB.
     pub async fn range<'k>(
         &self,
         keys: impl RangeBounds<&'k str>,
@@ -175,7 +158,20 @@ impl<T: DeserializeOwned> SavedStates<T> {
             Listed::Loaded(in_database::load(database, range).await?.into_iter())
         } else {
             let span = Span::of(&keys).behind(&bytes_of(self.stored_kind()?));
-            Listed::Rows(Box::new(self.tables.fresh_view().await?.rows.within(STATES, span)))
+            self.tables.catch_up().await?;
+            let mut len = count;
+            // A node without a replica fetches more rows if too many of them have only a ledger.
+            loop {
+                let mut wanted = Wanted::default();
+                wanted.add_range(STATES, span.clone(), Direction::Ascending, len);
+                let Source { view, coverage } = self.tables.source(&wanted).await?;
+                let rows = || view.rows.within(STATES, span.clone());
+                let states = rows().filter(|row| split(row.value(), row.form()).state.is_some());
+                if coverage.is_none() || rows().count() < len || states.count() >= count {
+                    break Listed::Rows(Box::new(rows()));
+                }
+                len = len.saturating_mul(2);
+            }
         };
         Ok(SavedRows { states: self.clone(), rows })
     }

@@ -64,11 +64,11 @@ impl State {
         }
     }
 
-    /// Adds a write for which all later replies wait to the open commit.
-    pub(super) fn add_persisted(&mut self, write: StateWrite, changes: Vec<Change>) {
+    /// Adds a write for which all later replies wait to the open commit. The value of a durable actor is left to the writer.
+    pub(super) fn add_persisted(&mut self, write: Option<StateWrite>, changes: Vec<Change>) {
         self.output.on_queued();
         let open = &mut self.writer.open;
-        open.state = Some(write);
+        open.state = write;
         open.changes.extend(changes);
         open.persisted = self.output.persisted();
     }
@@ -110,7 +110,7 @@ impl Instance {
     pub(super) fn enqueue_persisted(self: &Arc<Self>, encoded: Encoded) -> Result<(), TableError> {
         self.add_to_commit(|state| {
             state.check_not_removed()?;
-            state.add_persisted(StateWrite::Save(encoded), Vec::new());
+            state.add_persisted(Some(StateWrite::Save(encoded)), Vec::new());
             state.count_cast();
             Ok(())
         })
@@ -199,8 +199,13 @@ impl Instance {
             let permit = WritePermit::wait(&self.tables, &self.pid, bytes).await;
             // Taken only here, so that commits are also merged during the wait for a permit.
             let mut commit = {
-                let writer = &mut self.state.lock().writer;
+                let State { writer, durable, .. } = &mut *self.state.lock();
                 let mut commit = std::mem::take(&mut writer.waiting);
+                if let Some(book) = durable {
+                    // The book already has the changes of the open commit, so their jobs must be in this write too.
+                    commit.append(std::mem::take(&mut writer.open));
+                    commit.state = Some(book.encode());
+                }
                 writer.tried_casts.append(std::mem::take(&mut commit.casts));
                 commit
             };
@@ -221,9 +226,10 @@ impl Instance {
 
     /// The size of the waiting commit. If there is none, the writer has stopped running.
     fn bytes_to_write(&self) -> Option<usize> {
-        let writer = &mut self.state.lock().writer;
+        let State { writer, durable, .. } = &mut *self.state.lock();
         writer.is_running = !writer.waiting.is_empty();
-        writer.is_running.then(|| writer.waiting.bytes())
+        let bytes = durable.as_ref().map_or(0, |book| book.bytes()).max(writer.waiting.bytes());
+        writer.is_running.then_some(bytes)
     }
 
     /// Writes a commit as a whole. If the store refuses its content, as it does a reminder for a full queue or for another
@@ -259,7 +265,7 @@ impl Instance {
             commit.changes.iter().try_for_each(|change| (change.apply)(tx))
         };
         if self.traits.is_durable {
-            Box::pin(self.write_marker(permit)).await?;
+            return Box::pin(self.commit_with_marker(permit, &mut body)).await;
         }
         self.commit_as_owner(permit, &mut body).await
     }

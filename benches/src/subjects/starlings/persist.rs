@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -108,12 +108,12 @@ pub fn measure_durable(transfers: bool, count: u64) -> child::Result<f64> {
             }
         };
         let warm_up = by_all(CALLERS, KEYS.next_multiple_of(CALLERS), |each| {
-            caller(false, each)
+            caller(transfers, each)
         })
         .await?;
         let start = Instant::now();
         let acknowledged = by_all(CALLERS, count, |each| caller(transfers, each)).await?;
-        let expected = warm_up + acknowledged * if transfers { 2 } else { 1 };
+        let expected = (warm_up + acknowledged) * if transfers { 2 } else { 1 };
         let states = kind.saved::<Wallet>();
         loop {
             let counts = states.range(..).await?.map(|row| row.map(|(_, it)| it.0.0));
@@ -122,6 +122,7 @@ pub fn measure_durable(transfers: bool, count: u64) -> child::Result<f64> {
                 check("the stored sum", stored, expected)?;
                 return Ok(rate(acknowledged, start));
             }
+            tokio::time::sleep(Duration::from_millis(5)).await;
         }
     })
 }

@@ -14,7 +14,7 @@ use serde::de::{
 use serde::{Deserializer, Serialize};
 use serde_json::Value;
 use starlings_runtime::service::{NAMED_FORM, decode_kept};
-use starlings_runtime::{Node, RemoteFunction};
+use starlings_runtime::{ExitReason, Node, RemoteFunction};
 
 use super::{Job, trace};
 use crate::proto::wire::{Payload, truncated};
@@ -167,11 +167,13 @@ struct Describers(RwLock<BTreeMap<&'static str, Describer>>);
 
 type Describer = fn(&Node, &StoredJob) -> Option<String>;
 
-pub(crate) fn add_describer<F: RemoteFunction<Args: JobArgs>>(node: &Node) {
+/// Lets the node describe the jobs of a function, and checks that it provides the function's `#[local]` parameters.
+pub(crate) fn prepare<F: RemoteFunction<Args: JobArgs>>(node: &Node) -> Result<(), ExitReason> {
     node.extension(Describers::default).0.write().insert(F::NAME, |node, job| {
         let args = read::<F>(node, &job.args, trace::split(&job.parameters).0).ok()?;
         Some(with_names(serde_json::to_value(args).ok()?, parameters_of::<F>()))
     });
+    Ok(F::check_provided(node)?)
 }
 
 /// Shows the arguments of a job as JSON, or else as escaped bytes.

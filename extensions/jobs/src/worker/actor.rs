@@ -135,9 +135,6 @@ impl WorkerActor {
             serial: me.serial(),
             is_remote: false,
         };
-        for prepare in &settings.on_start {
-            prepare(&node);
-        }
         // The handlers that a drain waits for may need a pool, so its workers continue until they are stopped.
         if matches!(settings.source, Source::Queue(_)) {
             cx.task(leaving(node));

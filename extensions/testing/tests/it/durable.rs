@@ -51,6 +51,9 @@ struct Account {
     notes: Vec<u64>,
 }
 
+#[derive(Debug)]
+struct Announced;
+
 #[actor(name = "test.account", durable = true)]
 impl Account {
     fn init(balance: i64) -> Self {
@@ -85,6 +88,18 @@ impl Account {
     fn note(&mut self, number: u64, cx: &mut Cx<Self>) {
         self.notes.push(number);
         assert!(number != 13 || !outside(cx.node()).has_bug.load(SeqCst), "an unlucky number");
+    }
+
+    /// Sends the notes 1 and 2 to the treasury, from a cast and from an event.
+    #[cast]
+    fn announce(&self, cx: &mut Cx<Self>) {
+        cx.send(&treasury(cx.node())).note(1);
+        cx.continue_with(Announced);
+    }
+
+    #[info]
+    fn announced(&self, _: Announced, cx: &mut Cx<Self>) {
+        cx.send(&treasury(cx.node())).note(2);
     }
 
     #[call]

@@ -19,6 +19,7 @@ use crate::actor::tasks::{Request, TaskRef};
 use crate::actor::timing::{ActorTimers, Timeout, TimerRef};
 use crate::bond::signal::Signal;
 use crate::life::cell::{ActorCell, ActorRecord, AnyCell};
+use crate::life::effects::{Effects, Scheduled, note_scheduled};
 use crate::life::gate::Gate;
 use crate::life::handoff::{HandOnError, Handoff};
 use crate::life::spawn::{Spawn, Spawning};
@@ -305,6 +306,7 @@ impl<A: Actor> Cx<A> {
     /// Use it in `init` for slow setup that should not delay the spawn.
     pub fn continue_with(&self, event: impl Event) {
         self.common.started().next.lock().push_back(Info::new(event));
+        note_scheduled(Scheduled::Continuation);
     }
 
     /// Sends an event to this actor after a delay, accurate to a millisecond. Modelled on `erlang:send_after/3`.
@@ -375,11 +377,10 @@ impl<A: Actor> Cx<A> {
         &self,
         stream: impl futures_core::Stream<Item: Send + fmt::Debug + 'static> + Send + 'static,
     ) -> TaskRef {
-        self.common.started().tasks.start_stream(
-            &self.common.node,
-            &(Arc::clone(&self.cell) as Arc<dyn AnyCell>),
-            stream,
-        )
+        let cell = Arc::clone(&self.cell) as Arc<dyn AnyCell>;
+        let task = self.common.started().tasks.start_stream(&self.common.node, &cell, stream);
+        note_scheduled(Scheduled::Task(task));
+        task
     }
 
     /// Runs a spawn as a task.
@@ -411,6 +412,18 @@ impl<A: Actor> Cx<A> {
     /// handled the result.
     pub fn cancel_task(&self, task: TaskRef) -> bool {
         self.common.started().tasks.cancel(task)
+    }
+
+    /// Cancels the tasks, streams, timers and events of a handler that is rolled back.
+    #[doc(hidden)]
+    pub fn undo_effects(&self, effects: Effects) {
+        for scheduled in effects.scheduled {
+            match scheduled {
+                Scheduled::Task(task) => _ = self.cancel_task(task),
+                Scheduled::Timer(timer) => _ = self.cancel(timer),
+                Scheduled::Continuation => drop(self.common.started().next.lock().pop_back()),
+            }
+        }
     }
 
     fn timers(&self) -> &Arc<ActorTimers> {

@@ -15,6 +15,7 @@ use tokio::time::Instant;
 
 use crate::actor::info::{Event, Info};
 use crate::life::cell::AnyCell;
+use crate::life::effects::{Scheduled, note_scheduled};
 use crate::life::handoff::Busy;
 use crate::node::Node;
 use crate::node::timers::{TimerAction, TimerKey, saturating_add};
@@ -147,6 +148,7 @@ impl ActorTimers {
 
     fn set(&self, after: Duration, kind: TimerKind) -> TimerRef {
         let timer = TimerRef(self.node.next_ref());
+        note_scheduled(Scheduled::Timer(timer));
         let due = saturating_add(Instant::now(), after);
         let mut set = self.set.lock();
         let key = self.schedule(timer, due);

@@ -1,7 +1,7 @@
 //! Collects the side effects of a durable actor's handler, so that they can follow its commit.
 //!
-//! Such a handler never yields, so a thread-local variable identifies it. The runtime holds tasks and casts through a `Ref`,
-//! and other crates hold their own effects with [`after_commit`].
+//! Such a handler never yields, so a thread-local variable identifies it. The runtime holds tasks, notes timers and
+//! events for a rollback, and refuses calls and casts through a `Ref`. Other crates hold their own effects with [`after_commit`].
 
 use std::cell::{Cell, RefCell};
 use std::fmt;
@@ -10,10 +10,12 @@ use std::marker::PhantomData;
 use tokio::sync::oneshot;
 
 use crate::actor::tasks::TaskRef;
+use crate::actor::timing::TimerRef;
+use crate::error::CastError;
 use crate::node::Node;
 use crate::panics::catch_panic;
 use crate::reason::ExitReason;
-use crate::remote::sender::{current_actor, enter};
+use crate::remote::sender::current_actor;
 
 thread_local! {
     /// The serial of the actor whose effects are held. It has no destructor, and so is cheap to read.
@@ -21,14 +23,22 @@ thread_local! {
     static HELD: RefCell<Effects> = RefCell::default();
 }
 
-/// The side effects of one handler. Dropping them discards them.
+/// The side effects of one handler. After a rollback, pass them to `Cx::undo_effects`.
 #[derive(Default)]
+#[expect(missing_debug_implementations, reason = "it holds closures")]
 pub struct Effects {
-    actions: Vec<Box<dyn FnOnce() + Send>>,
-    /// The tasks that wait for the commit. After a rollback, the actor must cancel them.
-    pub tasks: Vec<TaskRef>,
+    /// What to do after the commit.
+    pub actions: Vec<Box<dyn FnOnce() + Send>>,
+    pub(crate) scheduled: Vec<Scheduled>,
     /// Why the handler must be rolled back.
     pub refusal: Option<String>,
+}
+
+/// A source of events that a handler has started, and that a rollback cancels.
+pub(crate) enum Scheduled {
+    Task(TaskRef),
+    Timer(TimerRef),
+    Continuation,
 }
 
 /// Holds the effects of the actor that this thread is running, until it is dropped.
@@ -57,26 +67,6 @@ impl Drop for HoldingEffects {
     }
 }
 
-impl Effects {
-    /// Whether there is nothing to release.
-    #[must_use]
-    pub fn is_empty(&self) -> bool {
-        self.actions.is_empty()
-    }
-
-    /// Performs the effects as the actor with this serial, so that its casts stay in order.
-    pub fn release(self, actor: u64) {
-        let _entered = enter(actor);
-        self.actions.into_iter().for_each(|action| action());
-    }
-}
-
-impl fmt::Debug for Effects {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_tuple("Effects").field(&self.actions.len()).finish()
-    }
-}
-
 /// Whether this thread is running a handler of a durable actor.
 #[must_use]
 #[inline]
@@ -100,6 +90,20 @@ pub fn refuse_commit(why: &dyn fmt::Display) {
     }
 }
 
+/// Refuses a message that would leave before the commit, and could not be taken back.
+#[cold]
+pub(crate) fn refuse_message() -> CastError {
+    let why = "a handler of a durable actor must not cast through a `Ref` or start a call: write `cx.send(&to).method(..)` for a durable receiver, and `cx.task(async move { .. })` for another";
+    refuse_commit(&why);
+    CastError::BadMessage(why.to_owned())
+}
+
+pub(crate) fn note_scheduled(scheduled: Scheduled) {
+    if holds_effects() {
+        HELD.with_borrow_mut(|held| held.scheduled.push(scheduled));
+    }
+}
+
 /// Runs a handler of this actor type, whose panic must not make the actor exit.
 ///
 /// # Errors
@@ -115,7 +119,7 @@ pub fn catch_handler<T>(
 /// Returns the signal that a new task must wait for, if it has to wait. The signal fails after a rollback.
 pub(crate) fn commit_signal(task: TaskRef) -> Option<oneshot::Receiver<()>> {
     let (committed, signal) = holds_effects().then(oneshot::channel)?;
-    HELD.with_borrow_mut(|held| held.tasks.push(task));
+    note_scheduled(Scheduled::Task(task));
     after_commit(move || _ = committed.send(()));
     Some(signal)
 }

@@ -27,6 +27,7 @@ use tracking::{CalledMethod, Failure, Recorded, Tracking};
 use crate::actor::Actor;
 use crate::error::{CallError, CastError};
 use crate::life::cell::{ActorCell, ActorRecord, AnyCell};
+use crate::life::effects::{holds_effects, refuse_message};
 use crate::message::erased::{AnyMessage, Typed};
 use crate::message::reply::{LocalCaller, Reply};
 use crate::node::timers::{Deadline, Timers};
@@ -139,6 +140,10 @@ impl<A: Actor, R: Send + 'static> Call<A, R> {
     fn send_until(self, deadline: Deadline, is_awaited: bool) -> PendingCall<R> {
         let timeout = self.time_limit();
         let Self { message, pid, answer, caller, decode, recorded, .. } = self;
+        if holds_effects() {
+            let tracking = Tracking::new(CalledMethod::of::<A>(&message), recorded);
+            return PendingCall::unsent(pid.any(), refuse_message(), deadline, tracking);
+        }
         match (pid.into_locality(), answer) {
             (Locality::Local(cell), Some(answer)) => {
                 let tracking = Tracking::local(&cell, &message, recorded, is_awaited);

@@ -178,9 +178,9 @@ pub(crate) fn current_actor() -> Option<u64> {
 }
 
 /// Marks this thread as running the code of an actor, until it is dropped.
-pub(crate) struct Entered(u64);
+struct Entered(u64);
 
-pub(crate) fn enter(serial: u64) -> Entered {
+fn enter(serial: u64) -> Entered {
     Entered(ACTOR.replace(serial))
 }
 

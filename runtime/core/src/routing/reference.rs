@@ -9,7 +9,6 @@ use std::sync::Arc;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::address::{Address, Space, bad_address};
-use super::dead_letters::DeadLetterReason;
 use super::error::RefError;
 use super::locator::{Namespace, Need};
 use super::ref_call::{REF_TIMEOUT_DEFAULT, RefCall};
@@ -17,7 +16,7 @@ use super::router::{Instance, Router};
 use crate::actor::{Actor, Remote};
 use crate::error::CastError;
 use crate::escaped::Escaped;
-use crate::life::effects::{after_commit, holds_effects, refuse_commit};
+use crate::life::effects::{holds_effects, refuse_message};
 use crate::message::call::DecodeReply;
 use crate::message::erased::{ActorType, AnyMessage, Typed};
 use crate::message::reply::Reply;
@@ -130,37 +129,12 @@ impl Target {
     /// Sends a cast. The macro's methods call this.
     ///
     /// # Errors
-    /// `Overloaded`, `BadMessage` or `TooLarge`, or `NoProc` if this node has shut down.
+    /// `Overloaded`, `BadMessage` or `TooLarge`, or `NoProc` if this node has shut down. `BadMessage` in a handler of a durable actor.
     pub fn cast<A: Actor>(&self, message: A::Message) -> Result<(), CastError> {
         if holds_effects() {
-            return self.cast_after_commit(Box::new(Typed::<A>::new(message)), A::IS_DURABLE);
+            return Err(refuse_message());
         }
         self.cast_any(&mut Typed::<A>::new(message))
-    }
-
-    /// Holds a cast that a handler of a durable actor sends.
-    #[cold]
-    fn cast_after_commit(
-        &self,
-        mut message: Box<dyn AnyMessage>,
-        is_to_durable: bool,
-    ) -> Result<(), CastError> {
-        let method = message.method_name();
-        if is_to_durable {
-            let why = format!(
-                "a cast from a durable actor to the durable actor {self} could be lost: write `cx.send(&to).{method}(..)`"
-            );
-            refuse_commit(&why);
-            return Err(CastError::BadMessage(why));
-        }
-        let router = Arc::clone(self.router(message.actor_type()).map_err(|it| bad_address(&it))?);
-        after_commit(move || {
-            if let Err(error) = router.cast(&mut *message) {
-                let reason = DeadLetterReason::BadMessage(error.to_string());
-                router.context.report_dead_letter(&router.key, method, &reason);
-            }
-        });
-        Ok(())
     }
 
     /// Returns the namespace and the key or cluster name, under which the target can be stored.

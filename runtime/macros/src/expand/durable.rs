@@ -24,43 +24,39 @@ pub(super) fn items(actor: &Actor, init: &mut TokenStream) -> TokenStream {
             __starlings_kind: &str,
             __starlings_holds: #rt::service::HoldsKey,
         ) -> ::core::option::Option<#rt::BoxFuture<'static, ()>> {
-            #durable::generated::wake_senders::<Self>(__starlings_node, __starlings_kind, __starlings_holds).into()
+            let __starlings_task = #durable::generated::wake_senders::<Self>(__starlings_node.clone(), __starlings_kind.into(), __starlings_holds);
+            ::core::option::Option::Some(::std::boxed::Box::pin(__starlings_task))
         }
     }
 }
 
-pub(super) fn begin(actor: &Actor) -> TokenStream {
-    let durable = actor.options.durable();
-    quote!(let __starlings_turn = #durable::generated::Turn::begin();)
-}
-
-/// Generates the end of a call's turn.
-pub(super) fn reply(Function { may_change, .. }: &Function) -> TokenStream {
-    let cx = context();
-    quote! {
-        match __starlings_turn.end(self, #cx, #may_change) {
-            ::core::result::Result::Ok(()) => __starlings_reply.send(__starlings_value),
-            ::core::result::Result::Err(__starlings_error) => __starlings_reply.fail(__starlings_error),
-        }
-    }
-}
-
-/// Generates the turn of a cast or an event.
-pub(super) fn turn(actor: &Actor, function: &Function, outcome: &TokenStream) -> TokenStream {
-    let (begin, run, cx) = (begin(actor), reported(actor, function, outcome), context());
+/// Generates a turn, which evaluates to the value of its handler, or else to the reason for the rollback.
+pub(super) fn turn(actor: &Actor, function: &Function, has_caller: bool) -> TokenStream {
+    let (rt, durable, cx) = (&actor.options.runtime, actor.options.durable(), context());
+    let run = if has_caller { invoke(function) } else { without_caller(actor, function) };
+    let receipt = if has_caller { quote!(Reply) } else { quote!(None) };
     let may_change = function.may_change;
     quote!({
-        #begin
-        #run
-        let _ = __starlings_turn.end(self, #cx, #may_change);
-        ::core::result::Result::Ok(())
+        let __starlings_turn = #rt::service::HoldingEffects::begin();
+        let __starlings_value = #run;
+        let __starlings_receipt = ::core::result::Result::Ok(#durable::generated::Receipt::#receipt);
+        #durable::generated::end_turn(__starlings_turn, self, #cx, #may_change, __starlings_receipt).map(|()| __starlings_value)
     })
 }
 
-/// Generates the call of a handler whose `Err` has no caller to go to.
-fn reported(actor: &Actor, function: &Function, outcome: &TokenStream) -> TokenStream {
-    let (durable, cx, name) = (actor.options.durable(), context(), name_of(function));
-    quote!(#durable::generated::report_outcome(#outcome, #name, #cx);)
+/// Generates the reply to a call from the result of its turn.
+pub(super) fn reply() -> TokenStream {
+    quote!(match __starlings_value {
+        ::core::result::Result::Ok(__starlings_value) => __starlings_reply.send(__starlings_value),
+        ::core::result::Result::Err(__starlings_error) => __starlings_reply.fail(__starlings_error),
+    })
+}
+
+/// Generates the call of a handler whose `Err` has no caller to go to, and therefore rolls it back.
+fn without_caller(actor: &Actor, function: &Function) -> TokenStream {
+    let rt = &actor.options.runtime;
+    let outcome = outcome(&quote!(#rt::Outcome::outcome), rt, function);
+    quote!(::core::result::Result::unwrap_or_else(#outcome, |__starlings_error| #rt::service::refuse_commit(&__starlings_error)))
 }
 
 /// Generates the impls of `Durable` and `SendsTo`, and the type that `cx.send` returns.
@@ -133,7 +129,7 @@ fn codecs(actor: &Actor) -> TokenStream {
             let append = codec::wire_call(rt, reply, &quote!(append_evolving(&#call, "", #out)?));
             quote!(#append;)
         } else {
-            reported(actor, function, &outcome(&quote!(#rt::Outcome::outcome), rt, function))
+            without_caller(actor, function)
         };
         applies.push(quote!(#message::#variant { #(#owned,)* .. } => { #run }));
     }

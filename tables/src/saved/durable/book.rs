@@ -1,6 +1,7 @@
 //! What an instance of a durable actor keeps in memory, and how it is passed to the writer.
 //!
-//! Invariant: each commit is the whole state and the whole ledger, taken under the instance's lock between two handlers.
+//! Invariant: each write is the whole state and the whole ledger. The writer takes both under the instance's lock, under which a
+//! handler's changes are added as a whole, together with the jobs of all those handlers.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -52,6 +53,19 @@ impl Book {
     pub(super) fn current(&self) -> &Encoded {
         self.state.as_ref().unwrap_or(&self.first)
     }
+
+    /// An upper bound on the bytes of the next write.
+    pub(in crate::saved) fn bytes(&self) -> usize {
+        self.current().0.len() + self.ledger.sizes.all
+    }
+
+    /// Encodes the value for a write, which stands for all commits so far.
+    pub(in crate::saved) fn encode(&mut self) -> StateWrite {
+        self.marker.is_needed |= !self.ledger.lines.is_empty();
+        self.ledger.measure();
+        let ledger = if self.ledger.is_empty() { Vec::new() } else { encode(&self.ledger) };
+        join(self.state.as_ref(), &ledger).map_or(StateWrite::Remove, StateWrite::Save)
+    }
 }
 
 impl State {
@@ -69,16 +83,6 @@ impl State {
     pub(super) const fn is_all_stored(&self) -> bool {
         self.output.is_durable(self.output.persisted())
     }
-
-    /// Adds the book to the open commit.
-    pub(super) fn add_book(&mut self, changes: Vec<Change>) {
-        let book = self.book();
-        book.is_dirty = false;
-        book.marker.is_needed |= !book.ledger.lines.is_empty();
-        let ledger = if book.ledger.is_empty() { Vec::new() } else { encode(&book.ledger) };
-        let write = join(book.state.as_ref(), &ledger).map_or(StateWrite::Remove, StateWrite::Save);
-        self.add_persisted(write, changes);
-    }
 }
 
 impl Instance {
@@ -94,8 +98,8 @@ impl Instance {
     pub(in crate::saved) fn commit_ledger(self: &Arc<Self>) {
         // After a failure the instance exits, and its output gate fails all replies.
         let _ = self.add_to_commit(|state| {
-            if !state.has_exited && state.durable.as_ref().is_some_and(|book| book.is_dirty) {
-                state.add_book(Vec::new());
+            if !state.has_exited && std::mem::take(&mut state.book().is_dirty) {
+                state.add_persisted(None, Vec::new());
             }
             Ok(())
         });

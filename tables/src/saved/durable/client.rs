@@ -20,7 +20,7 @@ use crate::service::Tables;
 /// The longest request ID in bytes. Each write of the actor includes all IDs that it remembers.
 const REQUEST_ID_BYTES_MAX: usize = 128;
 
-/// The scope of the singletons whose outboxes can be listed, which is the registry's default.
+/// The registry's default scope, which has the names of all singletons.
 const SCOPE: &str = "default";
 
 /// Why an idempotent call, or an operation on undelivered messages, has failed.
@@ -35,8 +35,9 @@ pub enum DurableError {
         "the actor has no room for another request ID, or its outbox is full: retry later, or lower `idempotency_secs`"
     )]
     Full,
-    /// The actor remembers this request ID from a call with another method or other arguments. Nothing has changed.
-    #[error("the request ID was already used for another call: give each request its own ID")]
+    /// The actor remembers this request ID from a call with another method or other arguments. That call has committed, and this one
+    /// has not run. If this was a retry, whose arguments a deployment has changed, do not repeat it with a new ID.
+    #[error("another call with this request ID has committed, so this one was not run")]
     RequestIdReused,
     /// The request is invalid, or its handler has panicked or was rolled back. Nothing has changed.
     #[error("the call was refused or rolled back: {}", Escaped(.0))]
@@ -50,9 +51,8 @@ impl DurableError {
     /// Whether the same call, with the same request ID, may succeed later. This includes timeouts.
     #[must_use]
     pub const fn is_retry_safe(&self) -> bool {
-        use {
-            CallError::BadMessage, CallError::TooLarge, RefError::BadAddress, RefError::Mismatch,
-        };
+        use CallError::{BadMessage, TooLarge};
+        use RefError::{BadAddress, Mismatch};
         match self {
             Self::Call(
                 BadAddress(_) | Mismatch(_) | RefError::Call(BadMessage(_) | TooLarge { .. }),
@@ -71,9 +71,11 @@ pub trait Idempotent<R> {
     ///
     /// The ID and the reply are stored with the actor's state, even if the handler changes nothing. The actor remembers them for
     /// at least ten minutes, or for its `idempotency_secs`; a later retry may run the handler again. An actor with few such calls
-    /// remembers them for longer. With the default, one actor sustains about 7 new IDs a second.
+    /// remembers them for longer. It remembers at most 4,096 IDs, and 256 KiB of IDs and replies. With the default time, one actor
+    /// therefore sustains about 7 new IDs a second if an ID and its reply have 40 bytes together, but only 0.4 if they have 1 KiB.
     ///
-    /// Arguments are compared by their encoding, so retry with clones of a `HashMap`, or use a `BTreeMap`.
+    /// Arguments are compared by their encoding, so retry with clones of a `HashMap`, or use a `BTreeMap`. An argument that is `None`
+    /// counts as absent, so a deployment may add one. A new field within an argument makes a retry fail with `RequestIdReused`.
     ///
     /// # Errors
     /// `Call`, `Full`, `RequestIdReused` or `Failed`.
@@ -161,7 +163,7 @@ impl Undelivered {
 /// Adds a method to `Node` that lists failing durable sends. It is in the prelude.
 pub trait Outboxes {
     /// Returns up to `count` failing messages that the keyed actors of the kind `name` have sent, or else the singleton with that
-    /// name in the default scope. `A` is the type of the senders.
+    /// name. `A` is the type of the senders.
     ///
     /// A message is listed once its receiver has refused it, or has been out of reach for 10 s. This reads the store once for
     /// each running actor that has sent anything, and starts no actor.

@@ -70,13 +70,13 @@ impl Instance {
     }
 
     async fn drive_line(self: Arc<Self>, id: LineId) {
-        let (mut failures, mut failing_since) = (0, None);
+        let (mut failures, mut failing_since, mut margin) = (0, None, 1);
         while let Some((to, request)) = self.next_request(id).await {
             let sent_at = Instant::now();
             let (error, is_refusal) = match self.ask(&to, &request).await {
                 Ok(Response::Applied { through }) => {
                     self.change_ledger(|ledger| ledger.on_applied(id, through));
-                    (failures, failing_since) = (0, None);
+                    (failures, failing_since, margin) = (0, None, 1);
                     continue;
                 }
                 Ok(Response::Done) => {
@@ -86,11 +86,10 @@ impl Instance {
                 }
                 Ok(Response::Stale { floor }) => {
                     // The margin grows to about a minute, so that a sender with a slow clock overtakes a floor that keeps rising.
-                    let stamp =
-                        floor.max(self.wall_clock_ms()).saturating_add(1 << failures.min(16));
+                    let stamp = floor.max(self.wall_clock_ms()).saturating_add(margin);
                     self.change_ledger(|ledger| ledger.raise_stamp(id, stamp));
                     self.commit_ledger();
-                    failures += 1;
+                    margin = (2 * margin).min(1 << 16);
                     continue;
                 }
                 Ok(Response::Refused(why)) => (why, true),

@@ -14,7 +14,8 @@ use starlings_runtime::service::Namespace;
 use super::wire::{LineId, Message, Request, Response};
 use crate::transaction::VALUE_BYTES_MAX;
 
-/// Most bytes of the messages in one outbox. Each write of the actor includes them all.
+/// Most bytes of the messages in one outbox, since each write of the actor includes them all. Casts and events may exceed it, because
+/// nobody would retry them.
 const OUTBOX_BYTES_MAX: usize = 256 << 10;
 
 /// Most senders that one actor remembers at a time. Further ones wait until a line is released.
@@ -42,8 +43,22 @@ pub(super) struct Ledger {
     floor: u64,
     /// Oldest first.
     answers: VecDeque<Answer>,
-    /// When the ages of the answers were updated.
+    /// The time by which answers age. See [`Ledger::age`].
+    clock: u64,
+    /// When that clock was last advanced.
     aged_at: u64,
+    /// For how long an answer is kept.
+    #[serde(skip)]
+    pub(super) retention: u64,
+    #[serde(skip)]
+    pub(super) sizes: Sizes,
+}
+
+/// Upper bounds on the bytes of a ledger. Additions raise them, and only [`Ledger::measure`] lowers them.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(super) struct Sizes {
+    outbox: usize,
+    pub(super) all: usize,
 }
 
 /// The messages for one receiver. Once they are all applied, the line is released and removed.
@@ -71,19 +86,27 @@ pub(super) struct Address {
     pub(super) key: String,
 }
 
+/// The reply to an idempotent call.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Answer {
+pub struct Answer {
     pub(super) request_id: String,
     /// Of the method and its arguments.
     pub(super) digest: u64,
     pub(super) reply: Bytes,
-    pub(super) age: u64,
+    /// By the ledger's clock.
+    pub(super) at: u64,
 }
 
 /// What a commit records about the message that its handler has applied.
-pub(super) enum Receipt {
+#[derive(Debug)]
+pub enum Receipt {
+    /// An ordinary cast or an event, which a rollback loses.
     None,
-    Mark { line: LineId, number: u64 },
+    /// An ordinary call. Nothing is recorded either.
+    Reply,
+    /// A durable send, as its line and its number.
+    Mark(LineId, u64),
+    /// An idempotent call.
     Answer(Answer),
 }
 
@@ -112,6 +135,16 @@ impl Ledger {
         self.lines.is_empty() && self.marks.is_empty() && self.floor == 0 && self.answers.is_empty()
     }
 
+    /// Updates the sizes. This reads the whole ledger, so it is done once for each write, and before a handler is refused.
+    pub(super) fn measure(&mut self) -> Sizes {
+        let outbox: usize =
+            self.lines.values().flat_map(|it| &it.messages).map(Message::bytes).sum();
+        let lines: usize = self.lines.values().map(|line| line.to.line_bytes()).sum();
+        let all = outbox + lines + self.marks.len() * ENTRY_BYTES + self.answers_bytes();
+        self.sizes = Sizes { outbox, all };
+        self.sizes
+    }
+
     /// Adds all that a handler has done, or nothing, and returns the lines that it has opened.
     pub(super) fn record(
         &mut self,
@@ -119,20 +152,24 @@ impl Ledger {
         (sends, receipt): (Vec<(Address, Message)>, Receipt),
         open: &mut dyn FnMut() -> (LineId, u64),
     ) -> Result<Vec<LineId>, CallError> {
-        let sent = sends.iter().map(|(_, message)| message.bytes()).sum();
-        let waiting = self.lines.values().flat_map(|it| &it.messages).map(Message::bytes).sum();
-        check_room(sent, waiting, OUTBOX_BYTES_MAX)?;
+        let sent: usize = sends.iter().map(|(_, message)| message.bytes()).sum();
         let receivers: BTreeSet<_> = sends.iter().map(|(to, _)| to).collect();
         let lines: usize = receivers.into_iter().map(Address::line_bytes).sum();
-        let answer = if let Receipt::Answer(answer) = &receipt { answer.bytes() } else { 0 };
-        let open_lines: usize = self.lines.values().map(|line| line.to.line_bytes()).sum();
-        let held = waiting + open_lines + self.marks.len() * ENTRY_BYTES + self.answers_bytes();
-        check_room(state_bytes + sent + lines + answer + 3 * ENTRY_BYTES, held, VALUE_BYTES_MAX)?;
+        let answer = if let Receipt::Answer(it) = &receipt { it.bytes() } else { ENTRY_BYTES };
+        let added = sent + lines + answer;
+        let check = |held: Sizes| {
+            if sent > 0 && !matches!(receipt, Receipt::None) {
+                check_room(sent, held.outbox, OUTBOX_BYTES_MAX)?;
+            }
+            check_room(state_bytes + added + 3 * ENTRY_BYTES, held.all, VALUE_BYTES_MAX)
+        };
+        check(self.sizes).or_else(|_| check(self.measure()))?;
+        self.sizes = Sizes { outbox: self.sizes.outbox + sent, all: self.sizes.all + added };
 
         match receipt {
-            Receipt::None => {}
-            Receipt::Mark { line, number } => _ = self.marks.insert(line, number),
-            Receipt::Answer(answer) => self.answers.push_back(answer),
+            Receipt::None | Receipt::Reply => {}
+            Receipt::Mark(line, number) => _ = self.marks.insert(line, number),
+            Receipt::Answer(answer) => self.answers.push_back(Answer { at: self.clock, ..answer }),
         }
         let mut opened = Vec::new();
         for (to, message) in sends {
@@ -224,31 +261,26 @@ impl Ledger {
     }
 
     /// Returns the response to an idempotent call, unless its handler must run.
-    ///
-    /// While there is room, the time between two calls counts as at most a tenth of the retention. So an outage or a jump of the
-    /// clock does not expire the IDs that clients are about to retry.
-    pub(super) fn recall(
-        &mut self,
-        id: &str,
-        digest: u64,
-        now: u64,
-        retention: u64,
-    ) -> Option<Response> {
+    pub(super) fn recall(&mut self, id: &str, digest: u64, now: u64) -> Option<Response> {
         if let Some(answer) = self.answers.iter().find(|it| it.request_id == id) {
-            let is_same = answer.digest == digest;
-            return Some(if is_same {
-                Response::Reply(answer.reply.clone())
-            } else {
-                Response::RequestIdReused
-            });
+            let reply = (answer.digest == digest).then(|| answer.reply.clone());
+            return Some(reply.map_or(Response::RequestIdReused, Response::Reply));
         }
+        let is_full = self.has_all_answers();
+        self.age(now, is_full);
+        (is_full && self.has_all_answers()).then_some(Response::Full)
+    }
+
+    /// Advances the ledger's clock, and drops the answers that have expired.
+    ///
+    /// Unless a call needs room, one step counts as at most a tenth of the retention. So an outage or a jump of the clock does not
+    /// expire the IDs that clients are about to retry.
+    pub(super) fn age(&mut self, now: u64, needs_room: bool) {
         let elapsed = now.saturating_sub(std::mem::replace(&mut self.aged_at, now));
-        let elapsed = if self.has_all_answers() { elapsed } else { elapsed.min(retention / 10) };
-        self.answers.retain_mut(|answer| {
-            answer.age = answer.age.saturating_add(elapsed);
-            answer.age <= retention
-        });
-        self.has_all_answers().then_some(Response::Full)
+        let step = if needs_room { elapsed } else { elapsed.min(self.retention / 10) };
+        self.clock = self.clock.saturating_add(step);
+        let oldest = self.clock.saturating_sub(self.retention);
+        self.answers.drain(..self.answers.partition_point(|it| it.at < oldest));
     }
 
     fn has_all_answers(&self) -> bool {

@@ -1,13 +1,15 @@
 //! Markers, by which a keyed actor with an outbox is started again although nobody calls it. A singleton has its supervisor for that.
 //!
-//! A marker is a saved state of its own, which an instance writes before the first commit that has a line. Invariant: if a stored
-//! ledger has lines, the marker of the instance that wrote it exists.
+//! A marker is a saved state of its own, which an instance writes before or with the first commit that has a line. Invariant:
+//! if a stored ledger has lines, the marker of the instance that wrote it exists.
 
 use std::ops::Bound;
+use std::sync::Arc;
 use std::time::Duration;
 
 use starlings_runtime::service::{HoldsKey, Namespace, Problem};
-use starlings_runtime::{AnyPid, BoxFuture, Node};
+use starlings_runtime::{AnyPid, Node};
+use tokio::sync::Semaphore;
 use tokio::time::sleep;
 
 use super::Durable;
@@ -16,6 +18,7 @@ use super::wire::{Request, Response};
 use crate::error::TableError;
 use crate::saved::SavedStates;
 use crate::saved::instance::{Instance, record_of};
+use crate::saved::record::Body;
 use crate::saved::write_queue::WritePermit;
 use crate::service::Tables;
 use crate::store::StateKey;
@@ -24,7 +27,8 @@ use crate::transaction::Tx;
 /// The kind under which markers are stored. The key of one is the kind of its actor, a slash, and its id.
 const KIND: &str = "starlings.senders";
 
-/// How often a host looks for senders without an instance, which is how long their messages may wait after a failover.
+/// The pause between two sweeps, in which a host looks for senders without an instance. Their messages may wait this long after a
+/// failover. A hundredth of it separates the pages of one sweep, so a host reads at most 20 pages a second.
 const SWEEP_INTERVAL: Duration = Duration::from_secs(5);
 
 /// How many markers are read at once, which is also the most senders that one host wakes at a time.
@@ -40,26 +44,21 @@ pub(super) struct Marker {
     is_written: bool,
 }
 
-impl Marker {
-    pub(super) const fn new(id: u64) -> Self {
-        Self { id, is_needed: false, is_written: false }
-    }
-}
-
 fn markers(tables: &Tables) -> SavedStates<Value> {
     tables.keyed_states(KIND)
 }
 
 impl Instance {
-    /// Writes the marker, if the commit that follows needs it.
-    pub(in crate::saved) async fn write_marker(
+    /// Runs a commit, and writes the marker if it needs one: within it on the tables, and before it in a database, whose writes have
+    /// one record each.
+    pub(in crate::saved) async fn commit_with_marker(
         &self,
         permit: &WritePermit,
+        body: Body<'_>,
     ) -> Result<(), TableError> {
-        let marker = self.state.lock().durable.as_ref().map(|book| book.marker);
-        let Some(Marker { id, is_needed: true, is_written: false }) = marker else { return Ok(()) };
-        if self.key.kind.is_empty() {
-            return Ok(());
+        let Marker { id, is_needed, is_written } = self.state.lock().book().marker;
+        if !is_needed || is_written || self.key.kind.is_empty() {
+            return self.commit_as_owner(permit, body).await;
         }
         let key = StateKey { kind: KIND.into(), key: format!("{}/{id}", self.key.kind).into() };
         let record = record_of(&self.tables, &key, &self.pid)?;
@@ -68,8 +67,13 @@ impl Instance {
             record.set_state(tx, Some(&value));
             Ok(())
         };
-        permit.run(record.take_over(&mut |_, _| Ok(()))).await?;
-        permit.run(record.commit(&mut set)).await?;
+        if self.tables.database().is_some() {
+            permit.run(record.take_over(&mut |_, _| Ok(()))).await?;
+            permit.run(record.commit(&mut set)).await?;
+            self.commit_as_owner(permit, body).await?;
+        } else {
+            self.commit_as_owner(permit, &mut |tx| set(tx).and_then(|()| body(tx))).await?;
+        }
         self.state.lock().book().marker.is_written = true;
         Ok(())
     }
@@ -102,39 +106,31 @@ pub(super) async fn next_page(
     let (start, end) = (format!("{kind}/"), format!("{kind}0"));
     let range =
         (Bound::Excluded(start.as_str().max(after.as_str())), Bound::Excluded(end.as_str()));
-    let page = markers(tables).page(range, PAGE_LEN).await?;
+    let page = markers(tables).first(range, PAGE_LEN).await?;
     if let Some((last, _)) = page.last() {
         after.clone_from(last);
     }
     Ok(page)
 }
 
-/// Returns the task with which a host starts the senders of its shards that have no instance.
-#[must_use]
-pub fn wake_senders<A: Durable>(
-    node: &Node,
-    kind: &str,
-    holds: HoldsKey,
-) -> BoxFuture<'static, ()> {
-    Box::pin(drive_sweeps(node.clone(), kind.to_owned(), Receiver::of::<A>(), holds))
-}
-
-async fn drive_sweeps(node: Node, kind: String, sender: Receiver, holds: HoldsKey) {
+/// The task with which a host starts the senders of its shards that have no instance.
+pub async fn wake_senders<A: Durable>(node: Node, kind: String, holds: HoldsKey) {
+    let (slots, mut after) = (Arc::new(Semaphore::new(PAGE_LEN)), String::new());
     loop {
-        sleep(SWEEP_INTERVAL).await;
-        let mut after = String::new();
+        sleep(if after.is_empty() { SWEEP_INTERVAL } else { SWEEP_INTERVAL / 100 }).await;
         // The actors report a store that cannot be read, since they cannot start either.
-        while let Ok(page) = next_page(&Tables::of(&node), &kind, &mut after).await {
-            let is_last = page.len() < PAGE_LEN;
-            let is_due = |(key, pid): &Value| !(pid.is_local() && node.is_alive(pid)) && holds(key);
-            let due = page.into_iter().filter(|(_, value)| is_due(value));
-            let start =
-                |(name, (key, _))| node.run(wake(node.clone(), sender, kind.clone(), name, key));
-            for waking in due.map(start).collect::<Vec<_>>() {
-                let _ = waking.await;
-            }
-            if is_last {
-                break;
+        let page = next_page(&Tables::of(&node), &kind, &mut after).await.unwrap_or_default();
+        if page.len() < PAGE_LEN {
+            after.clear();
+        }
+        for (name, (key, pid)) in page {
+            if !(pid.is_local() && node.is_alive(&pid)) && holds(&key) {
+                let slot = Arc::clone(&slots).acquire_owned().await;
+                let waking = wake(node.clone(), Receiver::of::<A>(), kind.clone(), name, key);
+                node.run(async move {
+                    waking.await;
+                    drop(slot);
+                });
             }
         }
     }

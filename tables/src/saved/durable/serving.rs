@@ -3,13 +3,13 @@
 //! Its replies pass the output gate like any other, so none tells of a change that could still be lost.
 
 use bytes::Bytes;
-use starlings_runtime::service::{catch_handler, encode_with};
+use starlings_runtime::service::{Form, HoldingEffects, NAMED_FORM, catch_handler, encode_with};
 use starlings_runtime::{CallError, Cx, Reply};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::Durable;
 use super::ledger::{Answer, Receipt};
-use super::turn::{Turn, instance_of};
+use super::turn::{end_turn, instance_of};
 use super::wire::{LineId, Message, Request, Response, encode};
 
 /// Answers an encoded `Request`.
@@ -60,7 +60,7 @@ fn deliver<A: Durable>(
     let mark = instance.state.lock().book().ledger.admit(line, stamp)?;
     let mut through = mark;
     for (number, message) in (first..=u64::MAX).zip(messages).filter(|(number, _)| *number > mark) {
-        match apply(actor, cx, message, &mut |_| Receipt::Mark { line, number }) {
+        match apply(actor, cx, message, &mut |_| Receipt::Mark(line, number)) {
             Ok(_) => through = number,
             Err(refusal) if through < first => return Err(refusal),
             // The sender's next request meets the failure again.
@@ -81,13 +81,24 @@ fn call<A: Durable>(
     message: &Message,
 ) -> Result<Bytes, Response> {
     let instance = instance_of(cx);
-    let (digest, now) = (xxh3_64(&encode(message)), instance.wall_clock_ms());
-    let retention = A::IDEMPOTENCY_SECS.saturating_mul(1000);
-    let known = instance.state.lock().book().ledger.recall(&request_id, digest, now, retention);
+    let (digest, now) = (digest(message), instance.wall_clock_ms());
+    let known = instance.state.lock().book().ledger.recall(&request_id, digest, now);
     known.map_or(Ok(()), Err)?;
     apply(actor, cx, message, &mut |reply| {
-        Receipt::Answer(Answer { request_id: request_id.clone(), digest, reply, age: 0 })
+        Receipt::Answer(Answer { request_id: request_id.clone(), digest, reply, at: 0 })
     })
+}
+
+/// Ignores the order of the arguments, and those that are `None`, so that a retry matches after a deployment has added one.
+fn digest(Message { method, arguments }: &Message) -> u64 {
+    // Each argument is its name, its form and its value. `0xC0` is MessagePack's `nil`.
+    let (mut digest, mut rest) = (xxh3_64(method.as_bytes()), &**arguments);
+    while let Ok((argument, next)) = postcard::take_from_bytes::<(&str, Form, &[u8])>(rest) {
+        let is_none = matches!(argument, (_, NAMED_FORM, [0xC0]));
+        digest ^= if is_none { 0 } else { xxh3_64(&encode(&argument)) };
+        rest = next;
+    }
+    digest
 }
 
 /// Runs one turn, and returns its reply. A panic does not make the actor exit, so a poison message uses up no restarts.
@@ -104,11 +115,11 @@ fn apply<A: Durable>(
     }
     let message = node.decode_with(|| A::decode_stored(method, arguments));
     let message = message.map_err(|why| refused(&why))?;
-    let turn = Turn::begin();
+    let turn = HoldingEffects::begin();
     let reply = catch_handler(&node, A::NAME, || encode_with(|out| actor.apply(message, cx, out)));
     let reply = reply.unwrap_or_else(|panic| Err(panic.to_string()));
     let reply = reply.map(Bytes::from).map_err(CallError::BadMessage);
-    match turn.end_with(actor, cx, true, reply.clone().map(receipt)).and(reply) {
+    match end_turn(turn, actor, cx, true, reply.clone().map(receipt)).and(reply) {
         Ok(reply) => Ok(reply),
         Err(CallError::Overloaded) => Err(Response::Full),
         Err(CallError::BadMessage(why)) => Err(refused(&why)),

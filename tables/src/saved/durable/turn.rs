@@ -3,19 +3,17 @@
 use std::marker::PhantomData;
 use std::sync::Arc;
 
-use starlings_runtime::service::{Form, Gate as _};
-use starlings_runtime::service::{
-    HoldingEffects, Problem, encode_with, holds_effects, refuse_commit,
-};
+use starlings_runtime::service::{Form, Gate as _, HoldingEffects, Problem};
+use starlings_runtime::service::{encode_with, holds_effects, refuse_commit};
 use starlings_runtime::{CallError, Cx, ExitReason, Node, Ref, RefError, report_error};
 use tokio::sync::oneshot;
 
 use super::Durable;
 use super::book::{Book, CHANGES_BYTES_MAX, Staged};
 use super::ledger::{Address, Ledger, Receipt};
-use super::markers::Marker;
 use super::record::{Parts, split};
 use super::wire::Message;
+use crate::database::Database;
 use crate::error::TableError;
 use crate::saved::commit::{Casts, Change};
 use crate::saved::instance::Instance;
@@ -41,8 +39,10 @@ pub async fn load<A: Durable>(first: A, cx: &mut Cx<A>) -> Result<A, ExitReason>
     let actor = stored.map_or_else(|| node.read_kept(&first.0, first.1), Ok);
     let actor = actor.map_err(ExitReason::error)?;
     let lines = ledger.lines.keys().copied().collect();
-    let marker = Marker::new(node.platform().random());
-    let book = Book { ledger, state, first, marker, receivers: A::RECEIVERS, ..Book::default() };
+    let mut book = Book { ledger, state, first, receivers: A::RECEIVERS, ..Book::default() };
+    book.marker.id = node.platform().random();
+    book.ledger.retention = A::IDEMPOTENCY_SECS.saturating_mul(1000);
+    book.ledger.measure();
     *instance.state.lock().book() = book;
     instance.start_lines(lines);
     Ok(actor)
@@ -59,60 +59,39 @@ impl Ledger {
     }
 }
 
-/// A running handler. If it panics, nothing of it has reached the writer.
-#[derive(Debug)]
-pub struct Turn(HoldingEffects);
-
-impl Turn {
-    /// Begins a turn.
-    #[must_use]
-    pub fn begin() -> Self {
-        Self(HoldingEffects::begin())
-    }
-
-    /// Commits the turn, or rolls it back.
-    pub fn end<A: Durable>(
-        self,
-        actor: &mut A,
-        cx: &Cx<A>,
-        may_change: bool,
-    ) -> Result<(), CallError> {
-        self.end_with(actor, cx, may_change, Ok(Receipt::None))
-    }
-
-    /// `receipt` is an error if the handler has failed.
-    pub(super) fn end_with<A: Durable>(
-        self,
-        actor: &mut A,
-        cx: &Cx<A>,
-        may_change: bool,
-        receipt: Result<Receipt, CallError>,
-    ) -> Result<(), CallError> {
-        let mut effects = self.0.finish();
-        let instance = instance_of(cx);
-        let staged = std::mem::take(&mut instance.state.lock().book().staged);
-        let clears = staged.clears;
-        let outcome = receipt.and_then(|receipt| {
-            effects.refusal.take().map_or(Ok(()), |why| Err(CallError::BadMessage(why)))?;
-            let state = (may_change && !clears).then(|| instance.encode_strictly(actor));
-            instance.commit_turn(state.transpose().map_err(call_error)?, staged, receipt)
-        });
-        if clears || outcome.is_err() {
-            let (bytes, form) = instance.state.lock().book().current().clone();
-            match cx.node().read_kept(&bytes, form) {
-                Ok(committed) => *actor = committed,
-                Err(why) => cx.stop(ExitReason::error(why)),
-            }
+/// Commits a turn, or rolls it back. `receipt` is an error if the handler has failed. A handler that panics and does not get here has
+/// passed nothing to the writer.
+pub fn end_turn<A: Durable>(
+    turn: HoldingEffects,
+    actor: &mut A,
+    cx: &Cx<A>,
+    may_change: bool,
+    receipt: Result<Receipt, CallError>,
+) -> Result<(), CallError> {
+    let mut effects = turn.finish();
+    let instance = instance_of(cx);
+    let staged = std::mem::take(&mut instance.state.lock().book().staged);
+    let (clears, has_caller) = (staged.clears, !matches!(receipt, Ok(Receipt::None)));
+    let outcome = receipt.and_then(|receipt| {
+        effects.refusal.take().map_or(Ok(()), |why| Err(CallError::BadMessage(why)))?;
+        let state = (may_change && !clears).then(|| instance.encode_strictly(actor));
+        instance.commit_turn(state.transpose().map_err(call_error)?, staged, receipt)
+    });
+    if clears || outcome.is_err() {
+        let (bytes, form) = instance.state.lock().book().current().clone();
+        match cx.node().read_kept(&bytes, form) {
+            Ok(committed) => *actor = committed,
+            Err(why) => cx.stop(ExitReason::error(why)),
         }
-        if let Err(error) = &outcome {
-            effects.tasks.iter().for_each(|task| _ = cx.cancel_task(*task));
-            instance.report_rollback(A::NAME, error);
-        } else if !effects.is_empty() {
-            let serial = instance.pid.serial();
-            instance.hold(Box::new(move |stored| _ = stored.map(|()| effects.release(serial))));
-        }
-        outcome
     }
+    if let Err(error) = &outcome {
+        cx.undo_effects(effects);
+        instance.report_rollback(A::NAME, error, has_caller);
+    } else if !effects.actions.is_empty() {
+        let release = |()| effects.actions.into_iter().for_each(|action| action());
+        instance.hold(Box::new(move |stored| _ = stored.map(release)));
+    }
+    outcome
 }
 
 #[expect(clippy::wildcard_enum_match_arm, reason = "all others are reasons to exit")]
@@ -140,19 +119,21 @@ impl Instance {
             let book = state.book();
             (encoded.filter(|it| it != book.current()), clears && book.state.is_some())
         };
-        if encoded.is_none() && !is_cleared && !has_output && matches!(receipt, Receipt::None) {
+        let has_receipt = !matches!(receipt, Receipt::None | Receipt::Reply);
+        if encoded.is_none() && !is_cleared && !has_output && !has_receipt {
             return Ok(());
         }
         if changes_bytes > CHANGES_BYTES_MAX {
             return Err(CallError::TooLarge { bytes: changes_bytes, bytes_max: CHANGES_BYTES_MAX });
         }
-        let mut opened = Ok(Vec::new());
-        let open = &mut || (self.tables.node().platform().random(), self.wall_clock_ms());
+        let (mut opened, now) = (Ok(Vec::new()), self.wall_clock_ms());
+        let open = &mut || (self.tables.node().platform().random(), now);
         let added = self.add_to_commit(|state| {
             let is_all_stored = state.is_all_stored();
             let book = state.book();
             let bytes =
                 if clears { 0 } else { encoded.as_ref().unwrap_or_else(|| book.current()).0.len() };
+            book.ledger.age(now, false);
             opened = book.ledger.record(bytes, (sends, receipt), open);
             if opened.is_ok() {
                 // Messages and jobs may depend on the first state, which `init` need not return again.
@@ -160,7 +141,8 @@ impl Instance {
                 book.state = encoded.or_else(kept).filter(|_| !clears);
                 book.changes_bytes =
                     changes_bytes + if is_all_stored { 0 } else { book.changes_bytes };
-                state.add_book(changes);
+                book.is_dirty = false;
+                state.add_persisted(None, changes);
                 state.count_cast();
             }
             Ok(())
@@ -169,7 +151,7 @@ impl Instance {
         opened.map(|lines| self.start_lines(lines))
     }
 
-    fn report_rollback(&self, actor: &str, error: &CallError) {
+    fn report_rollback(&self, actor: &str, error: &CallError, has_caller: bool) {
         let node = self.tables.node();
         let mut casts = Casts::default();
         self.state.lock().cast.take().into_iter().for_each(|method| casts.add(method, 1));
@@ -177,18 +159,8 @@ impl Instance {
         let why = if is_full { "the outbox is full".to_owned() } else { error.to_string() };
         self.report_lost_casts(&casts, &why);
         let problem = Problem::error("RolledBack", actor, &why).of(&self.pid);
-        report_error!(node, problem, is_logged: !is_full, "a handler of a durable actor was rolled back",
+        report_error!(node, problem, is_logged: !(is_full && has_caller), "a handler of a durable actor was rolled back",
             node = %node.name(), pid = %self.pid, kind = actor, error = %why);
-    }
-}
-
-/// Reports the `Err` of a cast or an event.
-pub fn report_outcome<A: Durable>(outcome: Result<(), ExitReason>, method: &str, cx: &Cx<A>) {
-    if let Err(error) = outcome {
-        let (node, pid) = (cx.node(), cx.pid());
-        report_error!(node, Problem::error("HandlerFailed", A::NAME, &error).of(pid.any()),
-            "a handler of a durable actor has returned an error that no caller receives; its changes are committed",
-            node = %node.name(), pid = %pid.any(), kind = A::NAME, method, %error);
     }
 }
 
@@ -204,17 +176,19 @@ pub(super) fn in_handler<A: Durable>(cx: &Cx<A>) -> Arc<Instance> {
     instance_of(cx)
 }
 
+/// Checks that a node keeps saved state where its jobs are, so that one commit can have both.
+pub fn check_store(node: &Node, are_jobs_in_database: bool) -> Result<(), TableError> {
+    let is_same = node.find_extension::<Database>().is_some() == are_jobs_in_database;
+    if is_same { Ok(()) } else { Err(TableError::OtherStore) }
+}
+
 /// Adds a change of about `bytes` bytes to the turn. It may run several times.
 pub fn add_change<A: Durable>(
     cx: &Cx<A>,
-    is_in_database: bool,
     bytes: usize,
     change: impl Fn(&mut Tx<'_>) -> Result<(), TableError> + Send + Sync + 'static,
 ) {
     let instance = in_handler(cx);
-    if instance.tables.database().is_some() != is_in_database {
-        return refuse_commit(&TableError::OtherStore);
-    }
     let mut state = instance.state.lock();
     let staged = &mut state.book().staged;
     staged.changes.push(Change { apply: Box::new(change), caller: oneshot::channel().0 });
@@ -222,6 +196,7 @@ pub fn add_change<A: Durable>(
 }
 
 /// The receiver of a durable send. It borrows the context, so that it cannot outlive the handler.
+#[expect(missing_debug_implementations, reason = "only generated code holds it")]
 pub struct Sending<'a, B> {
     instance: Arc<Instance>,
     to: Result<Address, RefError>,
@@ -244,12 +219,6 @@ impl<'a, B: Durable> Sending<'a, B> {
             (Err(error), _) => refuse_commit(error),
             (_, Err(why)) => refuse_commit(&why),
         }
-    }
-}
-
-impl<B> std::fmt::Debug for Sending<'_, B> {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_tuple("Sending").field(&self.to).finish()
     }
 }
 

@@ -25,6 +25,12 @@ impl Parcel {
     }
 
     #[call]
+    fn announce(&mut self, cx: &mut Cx<Self>) {
+        self.is_stored = true;
+        cx.enqueue(cx.node().queue("sms").add(notify, ()));
+    }
+
+    #[call]
     fn pick_up(&mut self, cx: &mut Cx<Self>) {
         cx.dequeue(cx.cancel_reminder("expire"));
         cx.clear_state();
@@ -92,10 +98,14 @@ fn many_handlers_with_jobs_never_exceed_one_transaction() {
 }
 
 #[test]
-fn a_job_for_another_store_than_the_state_rolls_the_handler_back() {
+fn another_store_than_that_of_the_state_is_refused_for_reminders_at_the_start_and_for_jobs_later() {
     seeds(1).run(async |world| {
-        let [node] = start_with(&world, ["a"], Store::DatabaseAndTables, children).await?;
-        let error = node.keyed::<Parcel>("parcels").get("k").store(vec!["sms".to_owned()]).await;
+        let others = || children().split_off(1);
+        let [node] = start_with(&world, ["a"], Store::DatabaseAndTables, others).await?;
+        let reminders = Supervisor::one_for_one().child(children().remove(0));
+        let error = reminders.start(&node).await.unwrap_err();
+        assert!(error.to_string().contains("cannot span two stores"), "{error}");
+        let error = node.keyed::<Parcel>("parcels").get("k").announce().await;
         assert!(error.unwrap_err().to_string().contains("cannot span two stores"));
         assert_eq!(stored(&node).await?, []);
         Ok(())

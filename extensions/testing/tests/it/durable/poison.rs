@@ -78,6 +78,22 @@ fn a_receiver_that_is_down_for_long_fills_the_outbox_and_then_gets_everything() 
     });
 }
 
+#[test]
+fn an_outbox_that_one_receiver_has_filled_loses_no_cast_and_no_event() {
+    on_one(bank, async |_, node| {
+        let (from, to) = (account(&node, "k"), node.keyed::<Account>("absent").get("k"));
+        for count in [1000, 100, 10, 1] {
+            while from.tell(to.clone(), 0, count).await.is_ok() {}
+        }
+        from.announce()?;
+        from.deposit(1).await?;
+        sleep(secs(1)).await;
+        assert_eq!(treasury(&node).notes().await?, [1, 2]);
+        assert_eq!(from.tell(to, 0, 1).await.unwrap_err().kind(), "Overloaded");
+        Ok(())
+    });
+}
+
 /// A later build of [`Account`].
 #[derive(Default, Serialize, Deserialize)]
 struct Changed {

@@ -105,3 +105,20 @@ fn request_ids_outlast_an_outage_expire_in_use_and_are_limited() {
         Ok(())
     });
 }
+
+#[test]
+fn request_ids_expire_although_no_further_call_has_one() {
+    let children = || vec![Keyed::<Brief>::default().into_child("brief")];
+    on_one(children, async |_, node| {
+        let kind = node.keyed::<Brief>("brief");
+        kind.get("k").add(1000).idempotency_key("1").await?;
+        // Only a state without a ledger can be removed from outside.
+        assert!(kind.saved::<Brief>().remove("k").await.is_err());
+        for _ in 0..12 {
+            sleep(secs(1)).await;
+            kind.get("k").add(0).await?;
+        }
+        assert!(kind.saved::<Brief>().remove("k").await?);
+        Ok(())
+    });
+}

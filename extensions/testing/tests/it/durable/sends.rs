@@ -1,5 +1,9 @@
 //! Durable sends take effect once and in order, whatever is killed and when.
 
+use starlings::runtime::service::decode_kept;
+use starlings::store::{StateKey, Store as _};
+use tokio::time::Instant;
+
 use super::*;
 
 /// Makes transfers of 1 for a random time, and returns how many were acknowledged so far.
@@ -144,7 +148,7 @@ fn a_singleton_delivers_what_its_predecessor_has_sent() {
 }
 
 #[test]
-fn a_host_without_a_replica_wakes_its_senders() {
+fn a_host_without_a_replica_wakes_its_senders_and_lists_states() {
     seeds(1).run(async |world| {
         let startup = async |builder: NodeBuilder| {
             let node =
@@ -164,7 +168,56 @@ fn a_host_without_a_replica_wakes_its_senders() {
         world.resume(&c);
         sleep(secs(60)).await;
         assert!(!c.tables().has_replica());
-        check_sum(&a, (&from, &to), &AtomicU64::new(3)).await
+        check_sum(&a, (&from, &to), &AtomicU64::new(3)).await?;
+
+        // The first two rows have only a ledger.
+        for key in ["x", "y"] {
+            account(&a, key).close().idempotency_key("1").await?;
+        }
+        account(&a, "z").deposit(1).await?;
+        let listed = c.tables().keyed_states::<Account>("accounts").first("x".., 1).await?;
+        assert_eq!(listed[0].0, "z");
+        Ok(())
+    });
+}
+
+#[test]
+fn on_the_tables_the_marker_of_a_first_send_costs_no_commit() {
+    seeds(1).run(async |world| {
+        let [node] = start_with(&world, ["a"], Store::File, bank).await?;
+        let from = account(&node, "k");
+        from.deposit(1).await?;
+        world.slow_disk(&node, millis(100)..=millis(100));
+        let start = Instant::now();
+        from.deposit(1).await?;
+        let (one_commit, start) = (start.elapsed(), Instant::now());
+        from.transfer(treasury(&node), 1).await?;
+        assert!(start.elapsed() < one_commit * 5 / 2, "{one_commit:?}, {:?}", start.elapsed());
+        assert_eq!(markers(&node).await?, 1);
+        Ok(())
+    });
+}
+
+#[test]
+fn failed_deliveries_do_not_push_the_floor_of_the_receiver_into_the_future() {
+    /// The state, no lines, no marks, the floor, no answers, and the two clocks.
+    type Record = (Option<(Vec<u8>, u64)>, u8, u8, u64, u8, u64, u64);
+    seeds(1).run(async |world| {
+        let [node] = start_with(&world, ["a"], Store::Database, bank).await?;
+        let to = node.keyed::<Account>("late").get("k");
+        treasury(&node).transfer(to.clone(), 1).await?;
+        sleep(secs(700)).await;
+        let late = Keyed::<Account>::by(|_| 0).into_child("late");
+        Supervisor::one_for_one().child(late).start(&node).await?;
+        // The release of this line raises the floor above the stamp of the treasury's line.
+        account(&node, "k").transfer(to.clone(), 1).await?;
+        starlings::until(secs(120), async || to.balance().await == Ok(2)).await?;
+        sleep(secs(2)).await;
+        let key = StateKey { kind: "late".into(), key: "k".into() };
+        let stored = world.database().load(&key).await?.state.ok_or("no state")?;
+        let (_, _, _, floor, ..) = decode_kept::<Record>(&stored.bytes, 0)?;
+        assert!(millis(floor) <= node.unix_time());
+        Ok(())
     });
 }
 

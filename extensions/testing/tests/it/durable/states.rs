@@ -30,6 +30,19 @@ impl Declared {
     }
 }
 
+/// A later build of [`Declared`].
+#[derive(Default, Serialize, Deserialize)]
+struct Extended(u64);
+
+#[actor(name = "test.counter", durable = true)]
+impl Extended {
+    #[call]
+    fn add(&mut self, step: Option<u64>) -> u64 {
+        self.0 += step.unwrap_or(1);
+        self.0
+    }
+}
+
 /// Starts the only node again, with this child.
 async fn deploy(world: &World, store: Store, has_names: bool, child: ChildSpec) -> Outcome<Node> {
     for node in world.nodes() {
@@ -72,6 +85,22 @@ fn a_state_moves_between_persist_and_a_durable_actor_until_it_has_a_ledger() {
             Ok(())
         });
     }
+}
+
+#[test]
+fn a_retry_gets_the_first_reply_after_a_deployment_has_added_an_argument() {
+    seeds(1).run(async |world| {
+        let child = Keyed::<Declared>::default().into_child("c");
+        let node = deploy(&world, Store::Database, true, child).await?;
+        node.keyed::<Declared>("c").get("k").add().idempotency_key("1").await?;
+        let child = Keyed::<Extended>::default().into_child("c");
+        let node = deploy(&world, Store::Database, true, child).await?;
+        let counter = node.keyed::<Extended>("c").get("k");
+        assert_eq!(counter.add(None).idempotency_key("1").await?, 1);
+        let error = counter.add(Some(2)).idempotency_key("1").await.unwrap_err();
+        assert!(error.to_string().contains("has committed"), "{error}");
+        Ok(())
+    });
 }
 
 #[test]

@@ -9,7 +9,8 @@ enum Ending {
     Ok,
     Err,
     Panic,
-    CastToDurable,
+    CastByRef,
+    CallByPid,
     BadAddress,
     HugeState,
     HugeMessages,
@@ -19,11 +20,15 @@ enum Ending {
 #[derive(Default, Serialize, Deserialize)]
 struct Busy {
     count: u64,
+    events: u64,
     ballast: String,
 }
 
 #[derive(Debug)]
 struct Tick;
+
+#[derive(Debug)]
+struct Worked;
 
 #[actor(name = "test.busy", durable = true, sends_to(Account))]
 impl Busy {
@@ -37,12 +42,16 @@ impl Busy {
         cx.task(async move { shared.effects.fetch_add(1, SeqCst) });
         cx.task_blocking(move || blocking.effects.fetch_add(1, SeqCst));
         node.topic::<u64>("work").unwrap().publish(self.count).unwrap();
-        node.get::<Observer>("observer").observe().unwrap();
+        let observer = node.get::<Observer>("observer");
+        cx.task(async move { observer.observe() });
+        cx.continue_with(Worked);
+        cx.send_after(millis(100), Worked);
         match ending {
             Ending::Ok => {}
             Ending::Err => return Err("declined".to_owned()),
             Ending::Panic => panic!("a failure requested by the test"),
-            Ending::CastToDurable => assert!(to.note(1).is_err()),
+            Ending::CastByRef => assert!(to.note(1).is_err()),
+            Ending::CallByPid => _ = cx.task(cx.pid().count().into_future()),
             Ending::BadAddress => cx.send(&account(&node, "")).deposit(1),
             Ending::HugeState => self.ballast = "x".repeat(1 << 20),
             Ending::HugeMessages => (0..10_000).for_each(|number| cx.send(&to).note(number)),
@@ -70,6 +79,11 @@ impl Busy {
     #[info]
     fn ticked(&mut self, _: Tick) {
         self.count += 100;
+    }
+
+    #[info]
+    fn worked(&mut self, _: Worked) {
+        self.events += 1;
     }
 
     #[call]
@@ -112,14 +126,15 @@ async fn check_commits(node: &Node, count: u64) -> Outcome {
     sleep(secs(2)).await;
     let busy = node.keyed::<Busy>("busy");
     assert_eq!(busy.get("k").count().await?, count);
-    assert_eq!(busy.saved::<Busy>().get("k").await?.map_or(0, |it| it.count), count);
+    let stored = busy.saved::<Busy>().get("k").await?.unwrap_or_default();
+    assert_eq!((stored.count, stored.events), (count, 2 * count));
     assert_eq!(stored_balance(node, "payee").await?, OPENING_BALANCE + i64::try_from(count)?);
     assert_eq!(outside(node).effects.load(SeqCst), 4 * count);
     Ok(())
 }
 
 #[test]
-fn a_handler_commits_whenever_it_returns_even_with_an_error() {
+fn the_error_of_a_call_commits_and_that_of_a_sent_cast_keeps_the_message_stored() {
     on_one(children, async |_, node| {
         count_events(&node)?;
         let [busy, other] = ["k", "other"].map(|key| node.keyed::<Busy>("busy").get(key));
@@ -129,8 +144,11 @@ fn a_handler_commits_whenever_it_returns_even_with_an_error() {
         busy.work_unasked(Ending::Err)?;
         other.relay(busy.clone(), Ending::Err).await?;
         other.relay(busy.clone(), Ending::Ok).await?;
-        check_commits(&node, 5).await?;
-        assert_eq!((problems(&node, "HandlerFailed"), busy.pid().await?), (2, pid));
+        check_commits(&node, 2).await?;
+        let [message] = &*node.undelivered::<Busy>("busy", 10).await? else { panic!() };
+        assert!(message.error.contains("declined") && message.discard().await?);
+        check_commits(&node, 3).await?;
+        assert_eq!(busy.pid().await?, pid);
         Ok(())
     });
 }
@@ -142,7 +160,8 @@ fn a_rollback_leaves_no_state_no_message_and_no_side_effect() {
         let busy = node.keyed::<Busy>("busy").get("k");
         busy.work(Ending::Ok).await??;
         for (ending, kind, text) in [
-            (Ending::CastToDurable, "BadMessage", "cx.send(&to).note(..)"),
+            (Ending::CastByRef, "BadMessage", "cx.send(&to)"),
+            (Ending::CallByPid, "BadMessage", "cx.task(async move"),
             (Ending::BadAddress, "BadMessage", "bad address"),
             (Ending::Save, "BadMessage", "must not load or save"),
             (Ending::HugeState, "TooLarge", ""),
@@ -157,9 +176,9 @@ fn a_rollback_leaves_no_state_no_message_and_no_side_effect() {
             check_commits(&node, 1).await?;
         }
         let mut letters = node.dead_letters();
-        busy.work_unasked(Ending::CastToDurable)?;
+        busy.work_unasked(Ending::Err)?;
         assert_eq!(letters.recv().await?.method, "work_unasked");
-        assert_eq!(problems(&node, "RolledBack"), 6);
+        assert_eq!(problems(&node, "RolledBack"), 7);
         busy.work(Ending::Ok).await??;
         check_commits(&node, 2).await?;
         // The tasks of the rollbacks do not keep the actor busy.

@@ -142,7 +142,7 @@ impl Model {
                     if number > through {
                         applied.push(message.arguments[0]);
                         ledger
-                            .record(0, (vec![], Receipt::Mark { line, number }), &mut || (0, 0))
+                            .record(0, (vec![], Receipt::Mark(line, number)), &mut || (0, 0))
                             .unwrap();
                         through = number;
                     }
@@ -240,37 +240,50 @@ fn a_ledger_that_has_accepted_all_it_can_still_fits_with_an_error_on_every_line(
 }
 
 #[test]
-fn marks_and_request_ids_are_limited() {
+fn a_full_outbox_refuses_only_sends_that_are_retried_until_a_delivery_makes_room() {
     let mut ledger = Ledger::default();
+    let add = |ledger: &mut Ledger, count, receipt| {
+        ledger.record(0, (vec![send(0); count], receipt), &mut || (1, 1)).map(drop)
+    };
+    while add(&mut ledger, 1, Receipt::Reply).is_ok() {}
+    assert_eq!(add(&mut ledger, 1, Receipt::None), Ok(()));
+    assert_eq!(add(&mut ledger, 0, Receipt::Reply), Ok(()));
+    let mark = Receipt::Mark(2, 1);
+    assert_eq!(add(&mut ledger, 1, mark), Err(CallError::Overloaded));
+    ledger.on_applied(1, 2);
+    assert_eq!(add(&mut ledger, 1, Receipt::Reply), Ok(()));
+}
+
+#[test]
+fn marks_and_request_ids_are_limited() {
+    let mut ledger = Ledger { retention: 100, ..Ledger::default() };
     ledger.marks.extend((0..MARKS_MAX as u64).map(|line| (line, 1)));
     assert_eq!((ledger.admit(0, 5), ledger.admit(u64::MAX, 5)), (Ok(1), Err(Response::Full)));
     ledger.release(0, 4);
     assert_eq!(ledger.admit(u64::MAX, 5), Ok(0));
 
     let answer =
-        |id: usize| Answer { request_id: id.to_string(), digest: 0, reply: Bytes::new(), age: 0 };
+        |id: usize| Answer { request_id: id.to_string(), digest: 0, reply: Bytes::new(), at: 0 };
     ledger.answers.extend((0..ANSWERS_MAX).map(answer));
-    assert_eq!(ledger.recall("new", 0, 100, 100), Some(Response::Full));
-    assert_eq!(ledger.recall("7", 0, 101, 100), Some(Response::Reply(Bytes::new())));
-    assert_eq!(ledger.recall("new", 0, 101, 100), None);
+    assert_eq!(ledger.recall("new", 0, 100), Some(Response::Full));
+    assert_eq!(ledger.recall("7", 0, 101), Some(Response::Reply(Bytes::new())));
+    assert_eq!(ledger.recall("new", 0, 101), None);
 }
 
 /// Goal: later builds read what this one stores and sends.
 #[test]
 fn the_bytes_stay_as_they_are() {
     let mut ledger = Ledger::default();
-    ledger
-        .record(0, (vec![send(9)], Receipt::Mark { line: 3, number: 4 }), &mut || (1, 2))
-        .unwrap();
+    ledger.record(0, (vec![send(9)], Receipt::Mark(3, 4)), &mut || (1, 2)).unwrap();
     ledger.answers.push_back(Answer {
         request_id: "i".into(),
         digest: 6,
         reply: vec![7].into(),
-        age: 8,
+        at: 8,
     });
     ledger.release(0, 5);
     let (bytes, form) = join(Some(&(vec![42], 1)), &encode(&ledger)).unwrap();
-    let golden = b"\x01\x01\x2a\x01\x01\x01\x01a\x00\x01k\x01r\x02\x01\x01\x01m\x01\x09\x00\x00\x01\x03\x04\x05\x01\x01i\x06\x01\x07\x08\x00";
+    let golden = b"\x01\x01\x2a\x01\x01\x01\x01a\x00\x01k\x01r\x02\x01\x01\x01m\x01\x09\x00\x00\x01\x03\x04\x05\x01\x01i\x06\x01\x07\x08\x00\x00";
     assert_eq!((&*bytes, form), (&golden[..], 3));
     assert_eq!(split(&bytes, form).state, Some((&[42][..], 1)));
     assert_eq!(join(Some(&(vec![42], 1 << 40)), &[0]).unwrap().1, 2);
