@@ -16,6 +16,7 @@ use super::router::{Instance, Router};
 use crate::actor::{Actor, Remote};
 use crate::error::CastError;
 use crate::escaped::Escaped;
+use crate::life::effects::{holds_effects, refuse_message};
 use crate::message::call::DecodeReply;
 use crate::message::erased::{ActorType, AnyMessage, Typed};
 use crate::message::reply::Reply;
@@ -128,9 +129,32 @@ impl Target {
     /// Sends a cast. The macro's methods call this.
     ///
     /// # Errors
-    /// `Overloaded`, `BadMessage` or `TooLarge`, or `NoProc` if this node has shut down.
+    /// `Overloaded`, `BadMessage` or `TooLarge`, or `NoProc` if this node has shut down. `BadMessage` in a handler of a durable actor.
     pub fn cast<A: Actor>(&self, message: A::Message) -> Result<(), CastError> {
+        if holds_effects() {
+            return Err(refuse_message());
+        }
         self.cast_any(&mut Typed::<A>::new(message))
+    }
+
+    /// Returns the namespace and the key or cluster name, under which the target can be stored.
+    ///
+    /// # Errors
+    /// `BadAddress` if the address is invalid, or works only on this node.
+    pub fn address<A: Actor>(&self) -> Result<(Namespace, String), RefError> {
+        if self.node().is_some() {
+            self.router(ActorType::of::<A>())?;
+        }
+        let (Space::Cluster(namespace), key) = self.parts() else {
+            return Err(RefError::BadAddress(format!("{self} must have a key or a cluster name")));
+        };
+        Ok((namespace.clone(), key.to_owned()))
+    }
+
+    /// Returns the target that has a stored [address](Self::address).
+    #[must_use]
+    pub fn at<A: Remote>(node: &Node, (namespace, key): (Namespace, String)) -> Self {
+        Self::on::<A>(Some(node), Parts { namespace, key })
     }
 
     fn cast_any(&self, message: &mut dyn AnyMessage) -> Result<(), CastError> {
@@ -157,7 +181,9 @@ impl Target {
         router.cast_wait(&mut Typed::<A>::new(message)).await
     }
 
-    pub(crate) fn node(&self) -> Option<&Node> {
+    /// The node from which the target is used, unless it is unbound.
+    #[must_use]
+    pub fn node(&self) -> Option<&Node> {
         match &self.0 {
             Place::Bound(address) | Place::WithoutDeadline(address) => {
                 Some(&address.context().node)

@@ -1,0 +1,237 @@
+//! The start of a durable actor, and its turns. A turn is one run of a handler, which is committed or rolled back as a whole.
+
+use std::marker::PhantomData;
+use std::sync::Arc;
+
+use starlings_runtime::service::{Form, Gate as _, HoldingEffects, Problem};
+use starlings_runtime::service::{encode_with, holds_effects, refuse_commit};
+use starlings_runtime::{CallError, Cx, ExitReason, Node, Ref, RefError, report_error};
+use tokio::sync::oneshot;
+
+use super::Durable;
+use super::book::{Book, CHANGES_BYTES_MAX, Staged};
+use super::ledger::{Address, Ledger, Receipt};
+use super::record::{Parts, split};
+use super::wire::Message;
+use crate::database::Database;
+use crate::error::TableError;
+use crate::saved::commit::{Casts, Change};
+use crate::saved::instance::Instance;
+use crate::transaction::{Encoded, Tx};
+
+/// Makes an instance the owner of its record, and returns the stored state, or else the first one.
+pub async fn load<A: Durable>(first: A, cx: &mut Cx<A>) -> Result<A, ExitReason> {
+    let instance = Instance::of(cx).map_err(ExitReason::error)?;
+    instance.note_loaded_type::<A>();
+    let first = instance.encode_strictly(&{ first }).map_err(ExitReason::error)?;
+    let node = instance.tables.node();
+    let decode = |bytes: &[u8], form: Form| -> Result<(Option<A>, Ledger), String> {
+        let Parts { state, ledger } = split(bytes, form);
+        let state = state.map(|(bytes, form)| node.read_kept(bytes, form)).transpose()?;
+        Ok((state, Ledger::decode(ledger)?))
+    };
+    let loaded = instance.take_over_as(decode).await.map_err(ExitReason::error)?;
+    let (stored, ledger) = loaded.unwrap_or_default();
+    // Encoded again, so that a state from an earlier build does not look changed to the first handler.
+    let state = stored.as_ref().map(|it| instance.encode_strictly(it));
+    let state = state.transpose().map_err(ExitReason::error)?;
+    // The first state is decoded too, so that it is the same as after a rollback.
+    let actor = stored.map_or_else(|| node.read_kept(&first.0, first.1), Ok);
+    let actor = actor.map_err(ExitReason::error)?;
+    let lines = ledger.lines.keys().copied().collect();
+    let mut book = Book { ledger, state, first, receivers: A::RECEIVERS, ..Book::default() };
+    book.marker.id = node.platform().random();
+    book.ledger.retention = A::IDEMPOTENCY_SECS.saturating_mul(1000);
+    book.ledger.measure();
+    *instance.state.lock().book() = book;
+    instance.start_lines(lines);
+    Ok(actor)
+}
+
+impl Ledger {
+    pub(super) fn decode(bytes: &[u8]) -> Result<Self, String> {
+        let damaged = |error| format!("the outbox beside the state cannot be read: {error}");
+        if bytes.is_empty() {
+            Ok(Self::default())
+        } else {
+            postcard::from_bytes(bytes).map_err(damaged)
+        }
+    }
+}
+
+/// Commits a turn, or rolls it back. `receipt` is an error if the handler has failed. A handler that panics and does not get here has
+/// passed nothing to the writer.
+pub fn end_turn<A: Durable>(
+    turn: HoldingEffects,
+    actor: &mut A,
+    cx: &Cx<A>,
+    may_change: bool,
+    receipt: Result<Receipt, CallError>,
+) -> Result<(), CallError> {
+    let mut effects = turn.finish();
+    let instance = instance_of(cx);
+    let staged = std::mem::take(&mut instance.state.lock().book().staged);
+    let (clears, has_caller) = (staged.clears, !matches!(receipt, Ok(Receipt::None)));
+    let outcome = receipt.and_then(|receipt| {
+        effects.refusal.take().map_or(Ok(()), |why| Err(CallError::BadMessage(why)))?;
+        let state = (may_change && !clears).then(|| instance.encode_strictly(actor));
+        instance.commit_turn(state.transpose().map_err(call_error)?, staged, receipt)
+    });
+    if clears || outcome.is_err() {
+        let (bytes, form) = instance.state.lock().book().current().clone();
+        match cx.node().read_kept(&bytes, form) {
+            Ok(committed) => *actor = committed,
+            Err(why) => cx.stop(ExitReason::error(why)),
+        }
+    }
+    if let Err(error) = &outcome {
+        cx.undo_effects(effects);
+        instance.report_rollback(A::NAME, error, has_caller);
+    } else if !effects.actions.is_empty() {
+        let release = |()| effects.actions.into_iter().for_each(|action| action());
+        instance.hold(Box::new(move |stored| _ = stored.map(release)));
+    }
+    outcome
+}
+
+#[expect(clippy::wildcard_enum_match_arm, reason = "all others are reasons to exit")]
+fn call_error(error: TableError) -> CallError {
+    match error {
+        TableError::TooLarge { size, size_max, .. } => {
+            CallError::TooLarge { bytes: size, bytes_max: size_max }
+        }
+        TableError::BadValue(why) => CallError::BadMessage(why),
+        error => CallError::Down(ExitReason::error(error)),
+    }
+}
+
+impl Instance {
+    /// `encoded` is the state, unless the handler cannot have changed it.
+    fn commit_turn(
+        self: &Arc<Self>,
+        encoded: Option<Encoded>,
+        Staged { sends, changes, changes_bytes, clears }: Staged,
+        receipt: Receipt,
+    ) -> Result<(), CallError> {
+        let has_output = !sends.is_empty() || !changes.is_empty();
+        let (encoded, is_cleared) = {
+            let mut state = self.state.lock();
+            let book = state.book();
+            (encoded.filter(|it| it != book.current()), clears && book.state.is_some())
+        };
+        let has_receipt = !matches!(receipt, Receipt::None | Receipt::Reply);
+        if encoded.is_none() && !is_cleared && !has_output && !has_receipt {
+            return Ok(());
+        }
+        if changes_bytes > CHANGES_BYTES_MAX {
+            return Err(CallError::TooLarge { bytes: changes_bytes, bytes_max: CHANGES_BYTES_MAX });
+        }
+        let (mut opened, now) = (Ok(Vec::new()), self.wall_clock_ms());
+        let open = &mut || (self.tables.node().platform().random(), now);
+        let added = self.add_to_commit(|state| {
+            let is_all_stored = state.is_all_stored();
+            let book = state.book();
+            let bytes =
+                if clears { 0 } else { encoded.as_ref().unwrap_or_else(|| book.current()).0.len() };
+            book.ledger.age(now, false);
+            opened = book.ledger.record(bytes, (sends, receipt), open);
+            if opened.is_ok() {
+                // Messages and jobs may depend on the first state, which `init` need not return again.
+                let kept = || book.state.take().or_else(|| has_output.then(|| book.first.clone()));
+                book.state = encoded.or_else(kept).filter(|_| !clears);
+                book.changes_bytes =
+                    changes_bytes + if is_all_stored { 0 } else { book.changes_bytes };
+                book.is_dirty = false;
+                state.add_persisted(None, changes);
+                state.count_cast();
+            }
+            Ok(())
+        });
+        added.map_err(call_error)?;
+        opened.map(|lines| self.start_lines(lines))
+    }
+
+    fn report_rollback(&self, actor: &str, error: &CallError, has_caller: bool) {
+        let node = self.tables.node();
+        let mut casts = Casts::default();
+        self.state.lock().cast.take().into_iter().for_each(|method| casts.add(method, 1));
+        let is_full = *error == CallError::Overloaded;
+        let why = if is_full { "the outbox is full".to_owned() } else { error.to_string() };
+        self.report_lost_casts(&casts, &why);
+        let problem = Problem::error("RolledBack", actor, &why).of(&self.pid);
+        report_error!(node, problem, is_logged: !(is_full && has_caller), "a handler of a durable actor was rolled back",
+            node = %node.name(), pid = %self.pid, kind = actor, error = %why);
+    }
+}
+
+pub(super) fn instance_of<A: Durable>(cx: &Cx<A>) -> Arc<Instance> {
+    cx.gate().unwrap_or_else(|| unreachable!("`load` has set the gate"))
+}
+
+pub(super) fn in_handler<A: Durable>(cx: &Cx<A>) -> Arc<Instance> {
+    assert!(
+        holds_effects(),
+        "`init` must not send, enqueue or clear the state: do that in a handler"
+    );
+    instance_of(cx)
+}
+
+/// Checks that a node keeps saved state where its jobs are, so that one commit can have both.
+pub fn check_store(node: &Node, are_jobs_in_database: bool) -> Result<(), TableError> {
+    let is_same = node.find_extension::<Database>().is_some() == are_jobs_in_database;
+    if is_same { Ok(()) } else { Err(TableError::OtherStore) }
+}
+
+/// Adds a change of about `bytes` bytes to the turn. It may run several times.
+pub fn add_change<A: Durable>(
+    cx: &Cx<A>,
+    bytes: usize,
+    change: impl Fn(&mut Tx<'_>) -> Result<(), TableError> + Send + Sync + 'static,
+) {
+    let instance = in_handler(cx);
+    let mut state = instance.state.lock();
+    let staged = &mut state.book().staged;
+    staged.changes.push(Change { apply: Box::new(change), caller: oneshot::channel().0 });
+    staged.changes_bytes += bytes;
+}
+
+/// The receiver of a durable send. It borrows the context, so that it cannot outlive the handler.
+#[expect(missing_debug_implementations, reason = "only generated code holds it")]
+pub struct Sending<'a, B> {
+    instance: Arc<Instance>,
+    to: Result<Address, RefError>,
+    receiver: PhantomData<&'a B>,
+}
+
+impl<'a, B: Durable> Sending<'a, B> {
+    pub(super) fn new<A: Durable>(cx: &'a Cx<A>, to: &Ref<B>) -> Self {
+        let to = (**to).as_ref().address::<B>();
+        let to = to.map(|(namespace, key)| Address { actor: B::NAME.to_owned(), namespace, key });
+        Self { instance: in_handler(cx), to, receiver: PhantomData }
+    }
+
+    /// Adds a message to the turn.
+    pub fn push(&self, message: &B::Message) {
+        match (&self.to, encode_message::<B>(self.instance.tables.node(), message)) {
+            (Ok(to), Ok(message)) => {
+                self.instance.state.lock().book().staged.sends.push((to.clone(), message));
+            }
+            (Err(error), _) => refuse_commit(error),
+            (_, Err(why)) => refuse_commit(&why),
+        }
+    }
+}
+
+/// Encodes a message, and checks that it can be decoded.
+pub(super) fn encode_message<A: Durable>(
+    node: &Node,
+    message: &A::Message,
+) -> Result<Message, String> {
+    let method = A::METHOD_NAMES.get(A::method_index(message)).copied().unwrap_or_default();
+    let checked =
+        |bytes: Vec<u8>| node.decode_with(|| A::decode_stored(method, &bytes)).map(|_| bytes);
+    let arguments = encode_with(|out| A::encode_stored(message, out)).and_then(checked);
+    let arguments =
+        arguments.map_err(|why| format!("the arguments of `{method}` cannot be stored: {why}"))?;
+    Ok(Message { method: method.to_owned(), arguments: arguments.into() })
+}
