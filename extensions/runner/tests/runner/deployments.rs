@@ -163,7 +163,7 @@ async fn a_dead_voter_is_replaced_from_an_attached_shell() {
     let mut cluster = Cluster::new();
     let (hosts, old, new) =
         (cluster.hosts(), NAMES.join(","), "a@localhost,b@localhost,d@localhost");
-    let variables = [("DISCOVER", &*hosts), ("VOTERS", &old), ("STORE", "./data"), SHORT_GRACE];
+    let variables = [("DISCOVER", &*hosts), ("VOTERS", &old), ("STORE", "./data")];
     cluster.start_all(&variables).await;
     assert_eq!(add(&cluster.services[0]).await, "1");
     // Dropping a service kills it.
