@@ -381,11 +381,7 @@ impl Open {
         let file = &self.file;
         let path = file.path().display();
         let bytes_before = file.len().ok();
-        let compact = || match missing {
-            0 => space::compact(&mut database, file, row_bytes),
-            _ => Ok(database.compact()?),
-        };
-        match disk::caught(compact) {
+        match disk::caught(|| space::compact(&mut database, file, row_bytes, missing)) {
             Ok(has_compacted) => {
                 self.database = Some(database);
                 if has_compacted {

@@ -181,6 +181,7 @@ pub enum HaltReason {
     ///
     /// If the later group was a mistake, stop its nodes, connect all halted nodes, and call `reform` on one of them. No
     /// acknowledged write of their group is lost if they include a quorum. Then restart the other nodes without their files.
+    /// The reformed node reports `TablesHalted` until its next restart.
     #[error(
         "this node's Raft group was replaced by `reform` or a restore: to join the new group, move the tables file away and restart the node; to keep this node's data instead, stop the new group and run `reform` here"
     )]

@@ -29,6 +29,13 @@ pub trait Store: fmt::Debug + Send + Sync + 'static {
     /// Names the database in reports and logs. The text must not contain a password.
     fn name(&self) -> String;
 
+    /// Whether [`write`](Store::write) can commit this attachment. A durable actor asks before it accepts a job. With the default, only
+    /// the write can refuse it.
+    fn accepts(&self, attachment: &Attachment) -> bool {
+        let _ = attachment;
+        true
+    }
+
     /// Returns a state and its owner.
     fn load<'a>(&'a self, key: &'a StateKey) -> Answer<'a, Loaded>;
 

@@ -2,7 +2,7 @@
 
 use starlings_runtime::Cx;
 use starlings_runtime::service::{after_commit, refuse_commit};
-use starlings_tables::durable::{Durable, generated::add_change, generated::check_store};
+use starlings_tables::durable::{Durable, generated::add_change};
 
 use crate::builder::is_in_database;
 use crate::error::JobError;
@@ -15,12 +15,12 @@ const CHANGE_BYTES: usize = 1 << 10;
 
 /// Adds methods to the context of a durable actor that commit jobs and reminders together with its state.
 ///
-/// The jobs must be in the same store as the state: both in the tables, or both in Postgres. If only one of them is in a database,
+/// The jobs must be in the same store as the state: both in the tables, or both in one Postgres. Otherwise
 /// [`Reminders`](crate::Reminders) for a durable actor refuses to start, and a handler that enqueues is rolled back. It is also rolled
-/// back if a job is invalid, or if it makes more than about 500 changes or 512 KiB.
+/// back if a job is invalid, if its queue is full, or if the handler makes more than about 500 changes or 512 KiB.
 ///
-/// If the store refuses the commit, as it does for a full queue, neither the job nor the state is stored. The actor then exits, and
-/// the calls whose replies were waiting fail with `Down`.
+/// A queue may become full just before the commit, and a node without a replica learns of that only from the commit. Then neither
+/// the job nor the state is stored. The actor exits, and the calls whose replies were waiting fail with `Down`.
 ///
 /// # Panics
 /// Both methods panic in `init`.
@@ -46,7 +46,6 @@ impl<A: Durable> Enqueue for Cx<A> {
 
 fn add<A: Durable>(cx: &Cx<A>, queue: &QueueHandle, change: Change) -> Result<(), JobError> {
     let (node, name) = (cx.node().clone(), queue.name().to_owned());
-    check_store(&node, is_in_database(&node))?;
     let store = queue.checked_store(&node)?.clone();
     let bytes = if let Change::Add(job) = &change { job.spec.args.bytes.len() } else { 0 };
     let apply = move |tx: &mut starlings_tables::Tx<'_>| store.change_within(tx, &change).map(drop);

@@ -16,9 +16,9 @@ use starlings_runtime::service::{Namespace, ReadBack, decode_kept};
 use starlings_runtime::{
     Addressable, CallError, ChildSpec, Cx, ExitReason, Node, Ref, RefError, Supervisor,
 };
-use starlings_tables::{OwnerFence, durable::generated::check_store};
+use starlings_tables::{OwnerFence, Tables};
 
-use crate::builder::{is_in_database, store_of};
+use crate::builder::store_of;
 use crate::error::JobError;
 use crate::handle::{Cancel, QueueHandle, system_time};
 use crate::job::JobResult;
@@ -30,7 +30,7 @@ use crate::proto::postponement::Cause;
 use crate::proto::wire::{Failure, Outcome, Payload, truncated};
 use crate::proto::{Micros, micros};
 use crate::queue::Queue;
-use crate::store::{OnKeyTaken, encode};
+use crate::store::{Change, OnKeyTaken, encode};
 use crate::worker::{Handler, Worker, outcome_of};
 
 /// How many reminders one node delivers at once.
@@ -190,7 +190,9 @@ impl Default for Reminders {
 
 fn declare<A: Addressable>(node: &Node) -> Result<(), ExitReason> {
     if A::IS_DURABLE {
-        check_store(node, is_in_database(node)).map_err(ExitReason::error)?;
+        let (store, change) = (store_of(node).queue(Reminders::QUEUE), Change::SetPaused(false));
+        let tried = Tables::of(node).rehearse(&|tx| store.change_within(tx, &change).map(drop));
+        tried.map_err(ExitReason::error)?;
     }
     node.extension(Declared::default).0.write().insert(A::NAME);
     // An instance that was replaced unawares would judge a reminder by an outdated state, and the reminder would be deleted.

@@ -68,35 +68,36 @@ pub(crate) enum Failure {
 }
 
 impl Connection {
-    /// Tries each host, beginning with the one that has worked last.
+    /// Tries each address of each host, beginning with the one that has worked last.
     pub(crate) async fn open(settings: &Settings) -> Result<Self, DatabaseError> {
         let (hosts, first) = (&settings.hosts, settings.failed_count.load(Ordering::Relaxed));
         let (_, tls) = tls::connector(&settings.info).map_err(DatabaseError::Misconfigured)?;
         let password = settings.password().map_err(DatabaseError::Misconfigured)?;
+        let late = || format!("no answer within {:?}", settings.connect_timeout);
         let mut causes = Vec::new();
         let mut is_of_settings = false;
         let rotated = hosts.iter().cycle().skip(first % hosts.len()).take(hosts.len());
         for (turn, host) in (first..).zip(rotated) {
-            let attempts = async {
-                let addresses = addresses_of(host, turn / hosts.len()).await;
-                for mut config in addresses.map_err(|error| causes.push(error.to_string())).ok()? {
-                    if let Some(password) = &password {
-                        config.password(password);
-                    }
-                    match config.connect(tls.clone()).await {
-                        Ok((client, driver)) => return Some((client, Box::pin(driver))),
-                        Err(error) => {
-                            is_of_settings |= needs_other_settings(&error);
-                            causes.push(describe(&error));
-                        }
-                    }
+            let addresses = addresses_of(host, turn / hosts.len());
+            let addresses = timeout(settings.connect_timeout, addresses).await;
+            let addresses = addresses.unwrap_or_else(|_| Err(std::io::Error::other(late())));
+            let addresses = addresses.map_err(|error| causes.push(error.to_string()));
+            for (skipped, mut config) in addresses.into_iter().flatten().enumerate() {
+                if let Some(password) = &password {
+                    config.password(password);
                 }
-                None
-            };
-            match timeout(settings.connect_timeout, attempts).await {
-                Ok(Some((client, driver))) => return Ok(Self { client, driver, clock: None }),
-                Ok(None) => {}
-                Err(_) => causes.push(format!("no answer within {:?}", settings.connect_timeout)),
+                match timeout(settings.connect_timeout, config.connect(tls.clone())).await {
+                    Ok(Ok((client, driver))) => {
+                        let turn = turn + skipped * hosts.len();
+                        settings.failed_count.fetch_max(turn, Ordering::Relaxed);
+                        return Ok(Self { client, driver: Box::pin(driver), clock: None });
+                    }
+                    Ok(Err(error)) => {
+                        is_of_settings |= needs_other_settings(&error);
+                        causes.push(describe(&error));
+                    }
+                    Err(_) => causes.push(late()),
+                }
             }
             // The caller may give up before the next host has answered.
             settings.failed_count.fetch_max(turn + 1, Ordering::Relaxed);
@@ -172,7 +173,7 @@ impl Connection {
 
 /// Returns a `Config` for each address of a host, because the driver would report only the error of the last address.
 ///
-/// Each round begins with another address. Otherwise every round would time out on a first address that does not answer.
+/// `round` selects the first address, so that only one login waits for an address that does not answer.
 async fn addresses_of(host: &Config, round: usize) -> std::io::Result<Vec<Config>> {
     let ([Host::Tcp(name)], []) = (host.get_hosts(), host.get_hostaddrs()) else {
         return Ok(vec![host.clone()]);

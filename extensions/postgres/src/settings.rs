@@ -28,7 +28,7 @@ pub(crate) struct Settings {
     pub(crate) hosts: Vec<Config>,
     /// How many hosts have failed, which selects the host and the address to try first.
     pub(crate) failed_count: AtomicUsize,
-    /// The time limit for the whole handshake with one host.
+    /// The time limit for the whole handshake with one address.
     pub(crate) connect_timeout: Duration,
     pub(crate) pool_size: usize,
     /// The hosts and the database, without the user and the password.

@@ -60,6 +60,10 @@ impl Store for Postgres {
         })
     }
 
+    fn accepts(&self, attachment: &Attachment) -> bool {
+        self.json_of(attachment).is_ok()
+    }
+
     fn write<'a>(&'a self, write: &'a StateWrite) -> Answer<'a, Option<u64>> {
         Box::pin(async move {
             let (change, state) = match &write.change {
@@ -140,7 +144,13 @@ impl Store for Postgres {
                 (&renewal.next_claim.cast_signed(), Type::INT8),
             ];
             let has_others = self.inner.pool.shrink();
-            let rows = match self.inner.lease_pool.query(text, parameters).await {
+            // If the server has one place left, the pool that all operations can share must get it.
+            let pool = if renewal.is_new && !has_others {
+                &self.inner.pool
+            } else {
+                &self.inner.lease_pool
+            };
+            let rows = match pool.query(text, parameters).await {
                 // The node's other connections may have taken the last places in the server.
                 Err(Failure::Other(DatabaseError::Unavailable(_))) if has_others => {
                     self.inner.pool.query(text, parameters).await

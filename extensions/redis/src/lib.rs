@@ -50,7 +50,7 @@ use settings::Settings;
 ///
 /// # Durability
 ///
-/// A node reads the settings every second. On Valkey, and on Redis 7.2 or later, each save also confirms its sync with `WAITAOF`.
+/// A node reads the settings every second. On Redis from 7.4 and Valkey from 8.0, each save also confirms its sync with `WAITAOF`.
 ///
 /// After `CONFIG SET appendonly yes`, saves wait until Redis has rewritten its file once. Without `WAITAOF`, a starting node
 /// cannot recognize that rewrite, so it waits for any that is running on Redis 6.2, or on a server that has run `CONFIG SET`.

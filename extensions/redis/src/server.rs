@@ -55,6 +55,9 @@ impl Server {
         let has_replicas = fields
             .iter()
             .any(|(name, it)| name.starts_with("slave") && it.contains("state=online"));
+        // Version 7.2 answers `WAITAOF` only at its next timer tick, up to 100 ms after the sync.
+        let version = fields.get("valkey_version").copied().unwrap_or(field("redis_version"));
+        let has_waitaof = has_waitaof && !version.starts_with("7.2.");
         Self {
             run_id: field("run_id").to_owned(),
             eviction_policy: field("maxmemory_policy").to_owned(),
@@ -153,6 +156,14 @@ mod tests {
         for policy in [Some("everysec"), Some("no"), None] {
             assert!(matches!(check("", policy, true), Err(DatabaseError::Misconfigured(_))));
         }
+    }
+
+    #[test]
+    fn waitaof_is_not_used_where_it_waits_for_a_timer() {
+        let is_used = |info| Server::parse(info, &BTreeMap::new(), true).has_waitaof;
+        assert!(!is_used("redis_version:7.2.11"));
+        assert!(is_used("redis_version:7.4.0"));
+        assert!(is_used("redis_version:7.2.4\nvalkey_version:8.0.1"));
     }
 
     #[test]

@@ -35,6 +35,10 @@ impl Store for Redis {
         Box::pin(async move { self.on_states("take over", arguments).await.map(loaded_of) })
     }
 
+    fn accepts(&self, _: &starlings_tables::store::Attachment) -> bool {
+        false
+    }
+
     fn write<'a>(&'a self, write: &'a StateWrite) -> Answer<'a, Option<u64>> {
         Box::pin(async move {
             if !write.attachments.is_empty() {

@@ -174,7 +174,7 @@ impl Wanted {
 }
 
 impl Source {
-    pub(super) fn empty_excerpt(group: Group, index: u64) -> Self {
+    pub(crate) fn empty_excerpt(group: Group, index: u64) -> Self {
         Self {
             view: Arc::new(View { rows: Rows::default(), index, group }),
             coverage: Some(Coverage::default()),

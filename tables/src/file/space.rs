@@ -107,20 +107,24 @@ pub(super) fn is_rewrite_cheaper(before: &Rows, after: &Rows) -> bool {
     removed_cost > cost(unchanged_len, unchanged_bytes)
 }
 
-/// Compacts the file if most of it is free, and returns whether it did. Each step of a compaction is a transaction, so a
-/// failure loses nothing.
+/// Compacts the file if most of it is free, or as much as the reserve is missing, and returns whether it did. Each step of a
+/// compaction is a transaction, so a failure loses nothing.
 pub(super) fn compact(
     database: &mut Database,
     file: &Kept,
     row_bytes: u64,
+    missing_bytes: u64,
 ) -> Result<bool, Failure> {
     let file_bytes = file.len()?;
-    if !is_mostly_free(file_bytes, row_bytes) {
+    if missing_bytes == 0 && !is_mostly_free(file_bytes, row_bytes) {
         return Ok(false);
     }
     // The pages that a transaction has freed count as used until the next commit.
     begin(database)?.commit()?;
     let Usage { used_bytes, futile } = usage(database)?;
+    if missing_bytes > 0 {
+        return Ok(used_bytes + missing_bytes <= file_bytes && database.compact()?);
+    }
     let was_futile = futile.is_some_and(|it| it.applies_to(used_bytes, file_bytes));
     if was_futile || !is_mostly_free(file_bytes, used_bytes) {
         return Ok(false);

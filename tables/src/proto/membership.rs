@@ -281,11 +281,11 @@ impl Membership {
         self.related().any(|(_, it)| it.standing.group == Some(group) && !it.standing.has_halted)
     }
 
-    /// Whether a connected node has the rows of a group that replaces this one.
-    pub(super) fn is_superseded(&self, own: Group) -> bool {
+    /// A connected node that has the rows of a group that replaces this one.
+    pub(super) fn successor_of(&self, own: Group) -> Option<&NodeId> {
         let groups = self.peers.values().flatten().filter_map(|hello| hello.standing.group);
-        let mut successors = groups.filter(|group| group.supersedes(own));
-        self.own_roster.is_some() && successors.any(|it| self.node_with_rows_of(it).is_some())
+        let mut successors = groups.filter(|it| self.own_roster.is_some() && it.supersedes(own));
+        successors.find_map(|it| self.node_with_rows_of(it))
     }
 
     /// A connected node that has rows of this group.

@@ -349,7 +349,7 @@ impl State {
         let group = self.group();
         self.follow_reform(now, outbox);
         let is_over = |raft: &mut RaftNode| {
-            !raft.replica.is_blank() && self.membership.is_superseded(raft.group)
+            !raft.replica.is_blank() && self.membership.successor_of(raft.group).is_some()
         };
         if let Some(RaftNode { group, replica, .. }) = self.raft.take_if(is_over) {
             // Without its role and its leader, the member tells the others where its log ends, which a reform compares.
@@ -495,7 +495,7 @@ impl Machine for State {
             }
             Input::Down(peer) => {
                 self.fragments.on_down(peer);
-                if self.membership.present().any(|(_, node)| *node == peer.node) {
+                if self.membership.survivors().any(|(node, ..)| *node == peer.node) {
                     self.member_lost_at = Some(now);
                 }
                 if self.leader().is_some_and(|leader| is_of(leader, &peer.node)) {

@@ -30,17 +30,18 @@
 //! | it handles a cast or an event, and returns an `Err` | |
 //! | the outbox has no room for its messages | `Overloaded` |
 //! | its state, messages or jobs could never fit | `TooLarge`, or `BadMessage` on another node |
-//! | a value cannot be encoded, an address or a job is invalid, or it casts through a `Ref` or starts a call | `BadMessage` |
+//! | a value cannot be encoded, an address or a job is invalid, a queue is full, or it casts through a `Ref` or starts a call | `BadMessage` |
 //!
 //! Unless the actor exits, the node reports `RolledBack`. A durable send stays in its sender's outbox and is retried, whereas an
 //! ordinary cast becomes a dead letter.
 //!
-//! Calls and durable sends can be retried, so their handlers may send only while the outbox stays within 256 KiB. The handlers of
-//! ordinary casts and events may continue to send until state and outbox have 1 MiB together. Beyond that, they are rolled back too.
+//! The handler of a call may send while the outbox stays within 256 KiB, and that of a durable send up to 512 KiB. Both can be retried.
+//! The handlers of ordinary casts and events may send until state and outbox have 1 MiB together, and are then rolled back too.
 //!
 //! # Side effects
 //!
-//! Replies, events that are published to a topic, and tasks follow the commit, and a crash can lose them. A rollback discards them,
+//! Replies, events that are published to a topic, and tasks follow the commit. A crash can lose them, and any exit of the actor, such as
+//! for a move to another node, cancels its tasks. A rollback discards them,
 //! and cancels the handler's timers, streams and `continue_with` events. To reach an actor that is not durable, cast or call within
 //! `cx.task(async move { .. })`.
 //!
@@ -74,7 +75,7 @@ pub mod generated {
     pub use super::ledger::{Answer, Receipt};
     pub use super::markers::wake_senders;
     pub use super::serving::serve;
-    pub use super::turn::{Sending, add_change, check_store, end_turn, load};
+    pub use super::turn::{Sending, add_change, end_turn, load};
 }
 
 /// A durable actor. `#[actor(name = "..", durable = true)]` implements this trait.

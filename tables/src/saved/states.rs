@@ -11,7 +11,7 @@ use serde::de::DeserializeOwned;
 use starlings_runtime::BoxFuture;
 use starlings_runtime::service::Form;
 
-use super::durable::record::{has_ledger, split};
+use super::durable::record::{has_ledger, join, split};
 use super::rows::row_key;
 use crate::catalog::{LIVES, STATES};
 use crate::error::TableError;
@@ -187,9 +187,10 @@ impl<T: DeserializeOwned> SavedStates<T> {
     /// [`max_staleness`](crate::SaveState::max_staleness) describes the bound. So reset a singleton that is in use
     /// through a method of its own that calls `remove_saved`.
     ///
+    /// A durable actor keeps its outbox and still recognizes repeats, as after [`clear_state`](crate::durable::DurableCx::clear_state).
+    ///
     /// # Errors
-    /// `BadName` if the name of the kind is empty, and the errors of [`Tables::transaction`]. `BadValue` for a durable actor that
-    /// has an outbox or remembers messages: let it call [`clear_state`](crate::durable::DurableCx::clear_state) instead.
+    /// `BadName` if the name of the kind is empty, and the errors of [`Tables::transaction`].
     ///
     /// # Cancel safety
     /// A removal that is dropped may still be committed.
@@ -210,12 +211,17 @@ impl<T: DeserializeOwned> SavedStates<T> {
         let removal = self.tables.transaction(|tx| {
             // Depends only on the owner row, so that it conflicts with another removal but not with the saves of a busy actor.
             tx.row(&LIVES.into(), row.clone());
-            let form = tx.peek(STATES, &row).map(|row| row.form());
-            check_removable(form)?;
+            let mut stored = tx.peek(STATES, &row);
+            if stored.as_ref().is_some_and(|it| has_ledger(it.form())) {
+                // The ledger stays, so it must be the latest one.
+                stored = tx.row(&STATES.into(), row.clone());
+            }
+            let parts = stored.as_ref().map(|it| split(it.value(), it.form()));
+            let rest = parts.as_ref().and_then(|it| join(None, it.ledger));
             // Even without a state, the owner may have its first save in flight.
             tx.write(&LIVES.into(), row.clone(), None);
-            tx.write(&STATES.into(), row.clone(), None);
-            Ok(form.is_some())
+            tx.write(&STATES.into(), row.clone(), rest);
+            Ok(parts.is_some_and(|it| it.state.is_some()))
         });
         removal.await
     }
@@ -253,12 +259,6 @@ impl<T: DeserializeOwned> SavedStates<T> {
         let state = self.tables.node().read_kept(bytes, form);
         Some(state.map_err(|why| TableError::BadValue(why).about(subject)).map(|it| (key, it)))
     }
-}
-
-/// Without its ledger, a durable actor would lose the messages in its outbox, and apply those of others twice.
-fn check_removable(form: Option<Form>) -> Result<(), TableError> {
-    let why = "the state of a durable actor that has sent, received or had an idempotent call must be removed by its `clear_state`";
-    if form.is_some_and(has_ledger) { Err(TableError::BadValue(why.to_owned())) } else { Ok(()) }
 }
 
 impl<T: DeserializeOwned> Iterator for SavedRows<T> {

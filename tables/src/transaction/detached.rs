@@ -1,12 +1,8 @@
 //! The transactions of an actor whose state is in a database. They only collect changes, and cannot use the tables.
 
-use std::sync::Arc;
-
 use super::Tx;
 use crate::error::{TableError, counted};
-use crate::fetch::{Coverage, Source};
-use crate::proto::View;
-use crate::proto::rows::Rows;
+use crate::fetch::Source;
 use crate::proto::wire::Group;
 use crate::service::Tables;
 use crate::store::{Attachment, StateChange};
@@ -25,9 +21,7 @@ impl Tables {
         &self,
         body: impl FnOnce(&mut Tx<'_>) -> Result<T, TableError>,
     ) -> Result<(T, Detached), TableError> {
-        let view =
-            View { rows: Rows::default(), index: 0, group: Group { family: 0, began: 0, salt: 0 } };
-        let source = Source { view: Arc::new(view), coverage: Some(Coverage::default()) };
+        let source = no_rows();
         let mut tx = Tx::new(self, &source);
         tx.detached = Some(Detached::default());
         let outcome = body(&mut tx);
@@ -36,6 +30,28 @@ impl Tables {
         }
         Ok((outcome?, tx.detached.unwrap_or_default()))
     }
+
+    /// Tries a change without committing it, and returns the error with which the commit of an actor's state would refuse it, as far
+    /// as this node can tell at once.
+    #[doc(hidden)]
+    pub fn rehearse(
+        &self,
+        change: &dyn Fn(&mut Tx<'_>) -> Result<(), TableError>,
+    ) -> Result<(), TableError> {
+        if let Some(database) = self.database() {
+            let ((), detached) = self.run_detached(change)?;
+            let is_accepted = detached.attachments.iter().all(|it| database.store.accepts(it));
+            return if is_accepted { Ok(()) } else { Err(TableError::OtherStore) };
+        }
+        let view = self.shared().view.load_full();
+        let source = view.map_or_else(no_rows, |view| Source { view, coverage: None });
+        let mut tx = Tx::new(self, &source);
+        change(&mut tx).or_else(|error| if tx.missed.is_empty() { Err(error) } else { Ok(()) })
+    }
+}
+
+fn no_rows() -> Source {
+    Source::empty_excerpt(Group { family: 0, began: 0, salt: 0 }, 0)
 }
 
 impl Tx<'_> {

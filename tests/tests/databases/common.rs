@@ -2,11 +2,14 @@
 
 use std::time::Duration;
 
+use redis::aio::MultiplexedConnection;
 use starlings::inspection::{Cell, Query};
 use starlings::prelude::*;
 use starlings::store::Store;
 use starlings_jobs::prelude::*;
 use starlings_postgres::Postgres;
+
+use crate::servers::Process;
 
 pub(crate) type Fallible<T = ()> = Result<T, Box<dyn std::error::Error>>;
 
@@ -92,6 +95,15 @@ pub(crate) fn tally(node: &Node, key: &str) -> Ref<Tally> {
 
 pub(crate) async fn stored(node: &Node, key: &str) -> Option<u64> {
     node.tables().keyed_states("tallies").get(key).await.unwrap()
+}
+
+/// A connection to Redis that waits as long as the tests do.
+pub(crate) async fn admin_of(server: &Process) -> MultiplexedConnection {
+    let client = redis::Client::open(format!("redis://{}", server.address)).unwrap();
+    let config = redis::AsyncConnectionConfig::new()
+        .set_connection_timeout(Some(DEADLINE))
+        .set_response_timeout(Some(DEADLINE));
+    client.get_multiplexed_async_connection_with_config(&config).await.unwrap()
 }
 
 /// A cell in the first row of a report.

@@ -15,7 +15,7 @@ use crate::servers::{PASSWORD, PostgresServer, Process, url};
 #[remote(name = "test.waiting")]
 async fn waiting(_job: Job) {}
 
-/// The pool has taken the only place in the server before the node starts, so the renewals must share it too.
+/// The first renewal takes the only place in the server.
 #[tokio::test(flavor = "multi_thread")]
 async fn at_the_connection_limit_all_operations_share_the_open_connections() -> Fallible {
     let Some(server) = PostgresServer::start().await else { return Ok(()) };
@@ -26,8 +26,8 @@ async fn at_the_connection_limit_all_operations_share_the_open_connections() -> 
     );
     server.client().await.batch_execute(&script).await?;
     let pg = Postgres::new(&format!("{}?user=shop", url(server.address)))?;
-    until(DEADLINE, async || pg.held_keys(1).await.is_ok()).await?;
     let node = node_with_jobs("a@test", &pg).await;
+    tokio::time::timeout(DEADLINE, node.tables().ready()).await??;
     let add = async |_| node.queue("mail").add(waiting, ()).await;
     for outcome in join_all((0..50).map(add)).await {
         outcome?;

@@ -2,14 +2,15 @@
 
 use std::time::Duration;
 
-use redis::aio::MultiplexedConnection;
 use starlings::prelude::*;
 use starlings::store::{DatabaseError, StateKey, Store};
 use starlings::until;
 use starlings_jobs::prelude::*;
 use starlings_redis::Redis;
 
-use crate::common::{DEADLINE, Fallible, Log, node_with, node_with_jobs, serve_tallies, tally};
+use crate::common::{
+    DEADLINE, Fallible, Log, admin_of, node_with, node_with_jobs, serve_tallies, tally,
+};
 use crate::servers::{PASSWORD, PostgresServer, Process};
 
 #[remote(name = "test.durable")]
@@ -21,14 +22,6 @@ fn key(key: &str) -> StateKey {
 
 fn store_of(server: &Process) -> Redis {
     Redis::new(&format!("redis://{}", server.address)).unwrap()
-}
-
-async fn admin_of(server: &Process) -> MultiplexedConnection {
-    let client = redis::Client::open(format!("redis://{}", server.address)).unwrap();
-    let config = redis::AsyncConnectionConfig::new()
-        .set_connection_timeout(Some(DEADLINE))
-        .set_response_timeout(Some(DEADLINE));
-    client.get_multiplexed_async_connection_with_config(&config).await.unwrap()
 }
 
 async fn command(server: &Process, words: &str) -> redis::RedisResult<redis::Value> {
@@ -92,9 +85,10 @@ async fn a_postgres_whose_data_is_lost_is_refused_until_the_program_migrates_it(
         let running = server.store();
         until_written(&running, "a").await?;
         client.batch_execute(loss).await?;
-        assert!(server.store().is_new().await?);
+        let fresh = server.store();
+        until(DEADLINE, async || matches!(fresh.is_new().await, Ok(true))).await?;
         until_fails_with(&running, "`migrate`").await?;
-        server.store().migrate().await?;
+        until(DEADLINE, async || fresh.migrate().await.is_ok()).await?;
         assert!(running.load(&key("a")).await.is_err());
         assert!(running.take_over(&key("b"), None, 1).await.is_err());
         until_fails_with(&running, "has lost the data").await?;
@@ -189,6 +183,7 @@ async fn a_redis_that_loads_its_file_is_an_outage() -> Fallible {
     until_written(&store, "a").await?;
     // The server answers once for every 1,024 commands that it loads, and needs more than 75 s for all of them.
     let mut writes = redis::pipe();
+    writes.cmd("CONFIG").arg(("SET", "appendfsync", "no"));
     for number in 0..300_000 {
         writes.cmd("SET").arg((number, 1));
     }

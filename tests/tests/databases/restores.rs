@@ -7,7 +7,7 @@ use starlings::store::{StateKey, Store as _};
 use starlings::until;
 use starlings_redis::Redis;
 
-use crate::common::{DEADLINE, Fallible, node_with, serve_tallies, stored, tally};
+use crate::common::{DEADLINE, Fallible, admin_of, node_with, serve_tallies, stored, tally};
 use crate::servers::{PostgresServer, Process, url};
 
 #[tokio::test(flavor = "multi_thread")]
@@ -45,7 +45,7 @@ async fn a_full_redis_still_renews_leases_and_loads_and_removes_states() -> Fall
         tally(&before, key).add(7).await??;
     }
     before.shutdown().await;
-    let mut admin = redis::Client::open(&*url)?.get_multiplexed_async_connection().await?;
+    let mut admin = admin_of(&server).await;
     redis::cmd("CONFIG").arg(("SET", "maxmemory", 1)).exec_async(&mut admin).await?;
 
     let node = node_with("after@test", Redis::new(&url)?).await;
@@ -64,7 +64,7 @@ async fn redis_is_not_durable_until_it_has_written_its_first_append_only_file() 
         return Ok(());
     };
     let url = format!("redis://{}", server.address);
-    let mut admin = redis::Client::open(&*url)?.get_multiplexed_async_connection().await?;
+    let mut admin = admin_of(&server).await;
     redis::cmd("SET").arg(("key", 1)).exec_async(&mut admin).await?;
     let key = StateKey { kind: "kind".into(), key: "key".into() };
     let fails_with = async |store: &Redis, cause: &str| {
@@ -87,7 +87,7 @@ async fn a_redis_that_has_started_with_its_append_only_file_saves_during_a_rewri
     let options = "--appendonly yes --appendfsync always --rdb-key-save-delay 600000000";
     let Some(server) = Process::redis(options).await else { return Ok(()) };
     let url = format!("redis://{}", server.address);
-    let mut admin = redis::Client::open(&*url)?.get_multiplexed_async_connection().await?;
+    let mut admin = admin_of(&server).await;
     redis::cmd("SET").arg(("key", 1)).exec_async(&mut admin).await?;
     redis::cmd("BGREWRITEAOF").exec_async(&mut admin).await?;
     let node = node_with("a@test", Redis::new(&url)?).await;

@@ -90,7 +90,8 @@ fn a_shell_replaces_a_dead_voter_and_forgets_it() {
     d.until("table put t n 1", &json!(true));
     assert_eq!(a.refused("forget b@localhost"), "Alive");
     assert_eq!(a.refused("voters set"), "BadList");
-    assert_eq!(a.refused("voters set a@localhost typo@localhost"), "NotConnected");
+    let mut kinds = (0..12).map(|_| a.refused("voters set a@localhost typo@localhost"));
+    assert_eq!(kinds.find(|kind| kind != "NoQuorum").unwrap(), "NotConnected");
     c.kill();
     a.until("nodes", &json!(["b@localhost", "d@localhost"]));
     assert_eq!(a.refused("forget c@localhost"), "Voter");

@@ -11,6 +11,7 @@ use starlings::pipe::MemoryNetwork;
 use starlings::prelude::*;
 use starlings::tables::NoQuorumCause::DiskFull;
 use starlings::until;
+use starlings_jobs::prelude::*;
 use tempfile::tempdir;
 
 use crate::common::{DEADLINE, LIST, assert_fails, connect, until_all_voters_up};
@@ -166,6 +167,25 @@ async fn a_node_without_a_file_does_not_overfill_the_voters() {
     until(DEADLINE, async || d.tables().drop_table("log").await.is_ok()).await.unwrap();
     until_rows_can_be_added(&d).await;
     until_all_voters_up(&nodes).await;
+}
+
+#[remote(name = "test.clean_up")]
+async fn clean_up(_job: Job, node: &Node) -> Result<(), TableError> {
+    node.tables().drop_table("log").await.map(drop)
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_queue_gets_a_dispatcher_on_a_full_disk() {
+    let Some(folder) = volumes("a_queue_gets_a_dispatcher_on_a_full_disk") else { return };
+    let node = alone_in(&folder.join("a/tables")).await.unwrap();
+    log(&node).await;
+    node.queue("chores").add(clean_up, ()).await.unwrap();
+    fill(&node, 0).await;
+    let (queue, worker) = (Queue::new("chores"), Worker::of("chores").job(clean_up));
+    let tree = Supervisor::one_for_one().child(queue.into_child()).child(worker.into_child());
+    tree.start(&node).await.unwrap();
+    until(DEADLINE, async || node.open_table::<u64, u64>("more").await.is_ok()).await.unwrap();
+    until_rows_can_be_added(&node).await;
 }
 
 /// Sequence: other files leave no room for a reserve on two voters, and an actor on the third then grows its state.

@@ -201,6 +201,27 @@ fn halted_voters_compare_their_logs_and_only_one_of_them_reforms() {
     });
 }
 
+/// Sequence: an old voter returns after a reform and halts, and the new group then loses its quorum.
+#[test]
+fn a_halted_voter_is_not_reformed_beside_a_survivor_of_the_later_group() {
+    simulate(async |world| {
+        let [stale, dead, survivor] = three_voters(&world).await;
+        put(&survivor, 1, 1).await;
+        world.kill(&dead);
+        cut_off(&world, &stale).await;
+        until(DEADLINE, async || survivor.tables().reform().await.is_ok()).await.unwrap();
+        let new = start(&world, "d", LIST).await;
+        committed_rows(&new).await;
+        survivor.tables().set_voters([survivor.name().as_str(), "d@h"]).await.unwrap();
+        heal(&world).await;
+        until(DEADLINE, async || is_superseded(&stale)).await.unwrap();
+        world.kill(&new);
+        sleep(DEADLINE).await;
+        assert_fails!(stale.tables().reform().await, TableError::Reform(ReformError::Behind(_)));
+        assert!(!is_superseded(&survivor));
+    });
+}
+
 #[test]
 fn a_superseded_quorum_stays_halted_across_restarts_until_it_is_reformed() {
     simulate(async |world| {

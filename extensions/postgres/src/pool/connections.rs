@@ -1,7 +1,8 @@
 //! The open connections of a pool.
 //!
-//! Callers wait in order for any connection, whether it is returned or new. One task at a time logs in, with a backoff. A failed
-//! login fails the callers only if no connection is open, so a server that is at its connection limit only makes them wait.
+//! Callers wait in order for any connection, whether it is returned or new. While the server accepts logins, one is made for each
+//! caller that waits; otherwise one at a time, with a backoff. A failed login fails the callers only if no connection is open, so a
+//! server that is at its connection limit only makes them wait.
 //!
 //! Invariant: a new connection first ends the statements that have timed out, so their backends cannot pile up in the server.
 
@@ -12,6 +13,7 @@ use parking_lot::Mutex;
 use starlings_runtime::service::backoff_delay;
 use starlings_tables::store::DatabaseError;
 use tokio::sync::{Notify, OwnedMutexGuard};
+use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until};
 
 use super::{RETRY_PAUSE_MAX, RETRY_PAUSE_MIN};
@@ -32,6 +34,8 @@ pub(super) struct Connections {
     failure: Arc<tokio::sync::Mutex<Option<FailedLogin>>>,
     /// Each open connection has a clone.
     open: Arc<()>,
+    /// Each caller that waits has a clone.
+    waiting: Arc<()>,
 }
 
 pub(super) struct Pooled {
@@ -55,6 +59,7 @@ impl Connections {
         settings: &Arc<Settings>,
         began: Instant,
     ) -> Result<Pooled, DatabaseError> {
+        let _waiting = Arc::clone(&self.waiting);
         let _turn = self.turn.lock().await;
         loop {
             if let Some(pooled) = self.idle.lock().pop() {
@@ -105,22 +110,31 @@ impl Connections {
             sleep_until(began + pause).await;
         }
         let began = Instant::now();
-        let outcome = async {
-            let mut connection = Connection::open(&settings).await?;
-            connection.end_abandoned_statements().await?;
-            connection.refresh(&settings).await?;
-            self.put(Pooled { connection, used_at: began, _open: Arc::clone(&self.open) });
-            Ok(())
-        };
-        let error = match outcome.await {
-            // The caller's own statement has not been sent.
-            Err(DatabaseError::Unanswered(why)) => Some(DatabaseError::Unavailable(why)),
-            outcome => outcome.err(),
-        };
+        let is_accepting = failure.is_none() && self.has_any();
+        let count = if is_accepting { Arc::strong_count(&self.waiting) - 1 } else { 1 };
+        let open_one = |_| Arc::clone(&self).open_one(Arc::clone(&settings));
+        let mut logins: JoinSet<_> = (0..count).map(open_one).collect();
+        let mut error = None;
+        while let Some(outcome) = logins.join_next().await {
+            error = match outcome {
+                // The caller's own statement has not been sent.
+                Ok(Err(DatabaseError::Unanswered(why))) => Some(DatabaseError::Unavailable(why)),
+                Ok(Err(error)) => Some(error),
+                _ => error,
+            };
+        }
         *failure = error.map(|error| FailedLogin { error, began, earlier_count });
         // No caller gets this error.
         if let Some(it) = failure.as_ref().filter(|_| earlier_count == 0 && self.has_any()) {
             tracing::warn!(error = %it.error, "cannot open another connection to PostgreSQL");
         }
+    }
+
+    async fn open_one(self: Arc<Self>, settings: Arc<Settings>) -> Result<(), DatabaseError> {
+        let mut connection = Connection::open(&settings).await?;
+        connection.end_abandoned_statements().await?;
+        connection.refresh(&settings).await?;
+        self.put(Pooled { connection, used_at: Instant::now(), _open: Arc::clone(&self.open) });
+        Ok(())
     }
 }

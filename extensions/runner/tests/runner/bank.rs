@@ -117,8 +117,14 @@ async fn each_transfer_happens_once(store: &[(&str, &str)]) {
     tokio::join!(join_all((0..8).map(|_| client())), kills);
 
     let expected = Ok(format!("{:?}", expected.borrow()));
-    let _ = until(2 * DEADLINE, async || request(targets[0], "GET /").await == expected).await;
-    assert_eq!(request(targets[0], "GET /").await, expected, "{}", services[0].log());
+    let is_exact =
+        until(2 * DEADLINE, async || request(targets[0], "GET /").await == expected).await;
+    assert!(
+        is_exact.is_ok(),
+        "{:?}\n{expected:?}\n{}",
+        request(targets[0], "GET /").await,
+        services[0].log()
+    );
 }
 
 // promise: durable.call

@@ -54,6 +54,9 @@ struct Account {
 #[derive(Debug)]
 struct Announced;
 
+#[derive(Debug)]
+struct Continued;
+
 #[actor(name = "test.account", durable = true)]
 impl Account {
     fn init(balance: i64) -> Self {
@@ -88,6 +91,30 @@ impl Account {
     fn note(&mut self, number: u64, cx: &mut Cx<Self>) {
         self.notes.push(number);
         assert!(number != 13 || !outside(cx.node()).has_bug.load(SeqCst), "an unlucky number");
+    }
+
+    /// Asks `to` to send each of these notes back.
+    #[call]
+    fn ask(&self, to: Ref<Self>, first: u64, count: u64, cx: &mut Cx<Self>) {
+        let own = account(cx.node(), cx.key());
+        (first..first + count).for_each(|number| cx.send(&to).tell(own.clone(), number, 3));
+    }
+
+    /// Sends two notes that each continue with an event.
+    #[call]
+    fn tell_twice(&self, to: Ref<Self>, cx: &mut Cx<Self>) {
+        [1, 2].into_iter().for_each(|number| cx.send(&to).note_and_continue(number));
+    }
+
+    #[cast]
+    fn note_and_continue(&mut self, number: u64, cx: &mut Cx<Self>) {
+        self.notes.push(number);
+        cx.continue_with(Continued);
+    }
+
+    #[info]
+    fn continued(&mut self, _: Continued) {
+        self.notes.push(0);
     }
 
     /// Sends the notes 1 and 2 to the treasury, from a cast and from an event.

@@ -414,6 +414,12 @@ impl<A: Actor> Cx<A> {
         self.common.started().tasks.cancel(task)
     }
 
+    /// Whether an event must be handled before the next message.
+    #[doc(hidden)]
+    pub fn has_next_event(&mut self) -> bool {
+        self.common.has_next()
+    }
+
     /// Cancels the tasks, streams, timers and events of a handler that is rolled back.
     #[doc(hidden)]
     pub fn undo_effects(&self, effects: Effects) {

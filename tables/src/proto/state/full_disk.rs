@@ -48,11 +48,15 @@ impl State {
 
 /// The program's rows and saved states are measured in bytes. The other built-in rows are only counted, so that jobs can be
 /// run but not added. Locks and the owners of states end with their holders, and do not count. Nor does the roster, because new
-/// voters are a way out of a full disk.
+/// voters are a way out of a full disk, or a queue's two rows of metadata, without which it gets no dispatcher.
 fn adds_data(transaction: &Transaction<'_>, rows: &Rows) -> bool {
     let (mut bytes, mut count) = (0, 0);
     let writes = transaction.change.writes.iter();
-    for write in writes.filter(|it| !it.is_owned && ![LIVES, ROSTER].contains(&it.table)) {
+    let is_free = |table: &str| {
+        [LIVES, ROSTER].contains(&table)
+            || (table.starts_with("starlings.") && table.ends_with("\tmeta"))
+    };
+    for write in writes.filter(|it| !it.is_owned && !is_free(it.table)) {
         let values = [write.value, rows.get(write.table, write.key).map(|row| row.value())];
         let is_measured = write.table == STATES || !write.table.starts_with("starlings.");
         let size = |value: &[u8]| if is_measured { write.key.len() + value.len() } else { 1 };

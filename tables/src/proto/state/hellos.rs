@@ -59,13 +59,15 @@ impl State {
         }
     }
 
-    /// Whether this node's file is a copy that it has opened under another name, and a peer has the original.
+    /// Whether this node's file is a copy that it has opened under another name, and a peer has the original. A peer without
+    /// a leader may only be a replica that has missed the rename.
     fn is_copy_of(&self, peer: &Standing) -> bool {
         let is_renamed_from = |(own, other): (Group, Group)| {
             own.salt == self.id && own != other && other == Group { salt: other.salt, ..own }
         };
         (peer.id == self.id && !is_of(self.id, &self.me.node))
-            || self.group().zip(peer.group).is_some_and(is_renamed_from)
+            || (peer.stalled_at.is_none()
+                && self.group().zip(peer.group).is_some_and(is_renamed_from))
     }
 
     /// Tells the others where this node stands, if that has changed or is due. A paused member repeats what it said last.

@@ -113,7 +113,8 @@ impl State {
         if raft.replica.is_blank() && !is_only {
             return Err(ReformError::NoRows);
         }
-        match self.membership.ahead_of(raft.replica.log.last()) {
+        let successor = self.membership.successor_of(raft.group);
+        match successor.or_else(|| self.membership.ahead_of(raft.replica.log.last())) {
             Some(node) => Err(ReformError::Behind(node.clone())),
             None => Ok(()),
         }

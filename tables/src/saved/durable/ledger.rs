@@ -14,8 +14,8 @@ use starlings_runtime::service::Namespace;
 use super::wire::{LineId, Message, Request, Response};
 use crate::transaction::VALUE_BYTES_MAX;
 
-/// Most bytes of the messages in one outbox, since each write of the actor includes them all. Casts and events may exceed it, because
-/// nobody would retry them.
+/// Most bytes of the messages with which calls may fill an outbox, since each write of the actor includes them all. Deliveries may
+/// use twice as many, so that two full outboxes can answer each other. Casts and events have no limit, because nobody would retry them.
 const OUTBOX_BYTES_MAX: usize = 256 << 10;
 
 /// Most senders that one actor remembers at a time. Further ones wait until a line is released.
@@ -158,8 +158,13 @@ impl Ledger {
         let answer = if let Receipt::Answer(it) = &receipt { it.bytes() } else { ENTRY_BYTES };
         let added = sent + lines + answer;
         let check = |held: Sizes| {
-            if sent > 0 && !matches!(receipt, Receipt::None) {
-                check_room(sent, held.outbox, OUTBOX_BYTES_MAX)?;
+            match receipt {
+                _ if sent == 0 => {}
+                Receipt::None => {}
+                Receipt::Mark(..) => check_room(sent, held.outbox, 2 * OUTBOX_BYTES_MAX)?,
+                Receipt::Reply | Receipt::Answer(_) => {
+                    check_room(sent, held.outbox, OUTBOX_BYTES_MAX)?
+                }
             }
             check_room(state_bytes + added + 3 * ENTRY_BYTES, held.all, VALUE_BYTES_MAX)
         };
@@ -248,8 +253,8 @@ impl Ledger {
     pub(super) fn admit(&self, line: LineId, stamp: u64) -> Result<u64, Response> {
         match self.marks.get(&line) {
             Some(mark) => Ok(*mark),
-            None if stamp <= self.floor => Err(Response::Stale { floor: self.floor }),
             None if self.marks.len() >= MARKS_MAX => Err(Response::Full),
+            None if stamp <= self.floor => Err(Response::Stale { floor: self.floor }),
             None => Ok(0),
         }
     }

@@ -66,7 +66,7 @@ fn deliver<A: Durable>(
             // The sender's next request meets the failure again.
             Err(_) => break,
         }
-        if instance.state.lock().is_full() {
+        if cx.has_next_event() || instance.state.lock().is_full() {
             break;
         }
     }

@@ -13,7 +13,6 @@ use super::book::{Book, CHANGES_BYTES_MAX, Staged};
 use super::ledger::{Address, Ledger, Receipt};
 use super::record::{Parts, split};
 use super::wire::Message;
-use crate::database::Database;
 use crate::error::TableError;
 use crate::saved::commit::{Casts, Change};
 use crate::saved::instance::Instance;
@@ -176,19 +175,18 @@ pub(super) fn in_handler<A: Durable>(cx: &Cx<A>) -> Arc<Instance> {
     instance_of(cx)
 }
 
-/// Checks that a node keeps saved state where its jobs are, so that one commit can have both.
-pub fn check_store(node: &Node, are_jobs_in_database: bool) -> Result<(), TableError> {
-    let is_same = node.find_extension::<Database>().is_some() == are_jobs_in_database;
-    if is_same { Ok(()) } else { Err(TableError::OtherStore) }
-}
-
 /// Adds a change of about `bytes` bytes to the turn. It may run several times.
+///
+/// It is tried at once, because a refusal by the store would fail the commits of other handlers too.
 pub fn add_change<A: Durable>(
     cx: &Cx<A>,
     bytes: usize,
     change: impl Fn(&mut Tx<'_>) -> Result<(), TableError> + Send + Sync + 'static,
 ) {
     let instance = in_handler(cx);
+    if let Err(error) = instance.tables.rehearse(&change) {
+        return refuse_commit(&error);
+    }
     let mut state = instance.state.lock();
     let staged = &mut state.book().staged;
     staged.changes.push(Change { apply: Box::new(change), caller: oneshot::channel().0 });

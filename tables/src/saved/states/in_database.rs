@@ -4,7 +4,7 @@ use std::ops::{Bound, RangeBounds};
 
 use serde::de::DeserializeOwned;
 
-use super::{SavedStates, check_removable, split};
+use super::{SavedStates, join, split};
 use crate::database::{Database, PAGE_MAX, Purpose, first_write};
 use crate::error::{TableError, counted};
 use crate::store::{StateChange, StateKey, StateRange, StoredState};
@@ -21,25 +21,28 @@ impl<T: DeserializeOwned> SavedStates<T> {
         key: &str,
     ) -> Result<bool, TableError> {
         let key = self.key_of(key)?;
-        let removal_by = |owner| first_write(&key, owner, StateChange::Remove);
         let mut operation = database.begin();
         loop {
             let loaded = operation.load(&key).await?;
             if loaded.owner.is_none() {
                 // The load may show a removal that is not durable yet. No state has this random owner, so the write changes
                 // nothing, but it waits until that removal is durable.
-                let write = removal_by(self.tables.node().platform().random());
+                let write =
+                    first_write(&key, self.tables.node().platform().random(), StateChange::Remove);
                 operation.insist(Purpose::Write, || database.store.write(&write)).await?;
                 return Ok(false);
             }
-            check_removable(loaded.state.as_ref().map(|it| it.form))?;
             let (owner, loaded) =
                 operation.try_take_over(self.tables.node(), &key, loaded.owner).await?;
             if loaded.owner == Some(owner) {
-                check_removable(loaded.state.as_ref().map(|it| it.form))?;
-                match operation.write(&removal_by(owner)).await {
+                let parts = loaded.state.as_ref().map(|it| split(&it.bytes, it.form));
+                let change = match parts.as_ref().and_then(|it| join(None, it.ledger)) {
+                    Some((bytes, form)) => StateChange::Save(StoredState { bytes, form }),
+                    None => StateChange::Remove,
+                };
+                match operation.write(&first_write(&key, owner, change)).await {
                     Err(TableError::Replaced) => {}
-                    outcome => return outcome.map(|()| loaded.state.is_some()),
+                    outcome => return outcome.map(|()| parts.is_some_and(|it| it.state.is_some())),
                 }
             }
         }

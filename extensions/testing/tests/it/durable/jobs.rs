@@ -111,3 +111,22 @@ fn another_store_than_that_of_the_state_is_refused_for_reminders_at_the_start_an
         Ok(())
     });
 }
+
+/// Method: the tables have as many queues as they can hold, so they refuse a job for a further one, as they do for a full queue.
+#[test]
+fn a_job_that_the_store_would_refuse_rolls_back_only_its_own_handler() {
+    seeds(1).run(async |world| {
+        let [node] = start_with(&world, ["a"], Store::File, children).await?;
+        let mut count = 0;
+        while node.queue(&count.to_string()).add(notify, ()).await.is_ok() {
+            count += 1;
+        }
+        let parcel = node.keyed::<Parcel>("parcels").get("k");
+        let (good, bad) =
+            tokio::join!(biased; parcel.announce(), parcel.store(vec!["new".to_owned()]));
+        good?;
+        assert_eq!(bad.unwrap_err().kind(), "BadMessage");
+        assert_eq!(stored(&node).await?, [("k".to_owned(), false)]);
+        Ok(())
+    });
+}

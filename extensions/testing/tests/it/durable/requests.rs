@@ -112,13 +112,12 @@ fn request_ids_expire_although_no_further_call_has_one() {
     on_one(children, async |_, node| {
         let kind = node.keyed::<Brief>("brief");
         kind.get("k").add(1000).idempotency_key("1").await?;
-        // Only a state without a ledger can be removed from outside.
-        assert!(kind.saved::<Brief>().remove("k").await.is_err());
         for _ in 0..12 {
             sleep(secs(1)).await;
             kind.get("k").add(0).await?;
         }
-        assert!(kind.saved::<Brief>().remove("k").await?);
+        // The ID is new again, so other arguments are no conflict.
+        kind.get("k").add(1).idempotency_key("1").await?;
         Ok(())
     });
 }

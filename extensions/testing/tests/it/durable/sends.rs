@@ -238,3 +238,32 @@ fn more_senders_than_one_receiver_can_remember_all_get_through() {
         Ok(())
     });
 }
+
+#[test]
+fn the_event_of_continue_with_precedes_the_next_message_of_a_delivery() {
+    on_one(bank, async |_, node| {
+        account(&node, "a").tell_twice(account(&node, "b")).await?;
+        sleep(secs(1)).await;
+        assert_eq!(account(&node, "b").notes().await?, [1, 0, 2, 0]);
+        Ok(())
+    });
+}
+
+/// Sequence: calls fill an actor's outbox with messages to itself, whose handlers send too.
+#[test]
+fn an_outbox_that_calls_have_filled_can_still_answer_messages() {
+    on_one(bank, async |world, node| {
+        let own = account(&node, "k");
+        let ask = |count| world.spawn(own.ask(own.clone(), 100, count).into_future());
+        let counts = (0..13).rev().map(|power| 1_u64 << power);
+        let calls: Vec<_> = counts.map(|count| (count, ask(count))).collect();
+        let mut asked = 0;
+        for (count, call) in calls {
+            asked += call.await?.map_or(0, |()| count);
+        }
+        sleep(secs(60)).await;
+        assert!((1000..8191).contains(&asked), "{asked}");
+        assert_eq!(own.notes().await?.len() as u64, 3 * asked);
+        Ok(())
+    });
+}

@@ -129,9 +129,13 @@ fn a_cleared_state_is_not_listed_and_its_actor_still_recognizes_repeats() {
         }
         account(&node, "d").deposit(1).await?;
         assert_eq!(keys().await?, "ab");
-        assert!(states.remove("a").await.unwrap_err().to_string().contains("clear_state"));
+        account(&node, "e").deposit(1).idempotency_key("1").await?;
+        assert!(states.remove("e").await? && !states.remove("e").await?);
+        account(&node, "e").deposit(1).idempotency_key("1").await?;
         for key in ["a", "d"] {
             account(&node, key).close().await?;
+        }
+        for key in ["a", "d", "e"] {
             assert_eq!(account(&node, key).balance().await?, OPENING_BALANCE);
             assert_eq!(states.get(key).await?, None);
         }
@@ -151,22 +155,25 @@ fn a_cleared_state_is_not_listed_and_its_actor_still_recognizes_repeats() {
 fn a_removal_that_races_the_first_send_never_deletes_an_outbox() {
     on_three(seeds(1), async |world, [a, _, c]| {
         let states = c.tables().keyed_states::<Account>("accounts");
+        let (late, mut sent_count) = (a.keyed::<Account>("late").get("k"), 0);
         for key in (0..40).map(|key| key.to_string()) {
             account(&a, &key).deposit(1).await?;
             let sending = async {
                 sleep(millis(world.random(0..4))).await;
-                account(&a, &key).transfer(treasury(&a), 1).await
+                account(&a, &key).transfer(late.clone(), 1).await
             };
             let removal = async {
                 sleep(millis(world.random(0..16))).await;
                 states.remove(&key).await
             };
             let (sent, _) = tokio::join!(biased; sending, removal);
-            if let Ok(balance) = sent {
-                assert_eq!(stored_balance(&a, &key).await?, balance);
-                assert!(states.get(&key).await?.is_some());
-            }
+            sent_count += i64::from(sent.is_ok());
         }
+        let late_kind = Keyed::<Account>::by(|_| 0).into_child("late");
+        Supervisor::one_for_one().child(late_kind).start(&a).await?;
+        sleep(secs(90)).await;
+        assert!(sent_count > 0);
+        assert_eq!(late.balance().await?, sent_count);
         Ok(())
     });
 }
