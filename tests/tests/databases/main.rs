@@ -9,6 +9,7 @@ mod common;
 mod conformance;
 mod connections;
 mod durability;
+mod durable_actors;
 mod failover;
 mod formats;
 mod jobs;

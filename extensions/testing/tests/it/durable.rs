@@ -93,11 +93,13 @@ impl Account {
         assert!(number != 13 || !outside(cx.node()).has_bug.load(SeqCst), "an unlucky number");
     }
 
-    /// Asks `to` to send each of these notes back.
+    /// Sends a text to itself this many times, and then notes its length.
     #[call]
-    fn ask(&self, to: Ref<Self>, first: u64, count: u64, cx: &mut Cx<Self>) {
-        let own = account(cx.node(), cx.key());
-        (first..first + count).for_each(|number| cx.send(&to).tell(own.clone(), number, 3));
+    fn relay(&mut self, text: String, hops: u8, cx: &mut Cx<Self>) {
+        match hops.checked_sub(1) {
+            Some(hops) => cx.send(&account(cx.node(), cx.key())).relay(text, hops),
+            None => self.notes.push(text.len() as u64),
+        }
     }
 
     /// Sends two notes that each continue with an event.

@@ -254,16 +254,13 @@ fn the_event_of_continue_with_precedes_the_next_message_of_a_delivery() {
 fn an_outbox_that_calls_have_filled_can_still_answer_messages() {
     on_one(bank, async |world, node| {
         let own = account(&node, "k");
-        let ask = |count| world.spawn(own.ask(own.clone(), 100, count).into_future());
-        let counts = (0..13).rev().map(|power| 1_u64 << power);
-        let calls: Vec<_> = counts.map(|count| (count, ask(count))).collect();
-        let mut asked = 0;
-        for (count, call) in calls {
-            asked += call.await?.map_or(0, |()| count);
+        let relay = |_| world.spawn(own.relay("x".repeat(60_000), 2).into_future());
+        let mut accepted = 0;
+        for call in (0..5).map(relay).collect::<Vec<_>>() {
+            accepted += usize::from(call.await?.is_ok());
         }
-        sleep(secs(60)).await;
-        assert!((1000..8191).contains(&asked), "{asked}");
-        assert_eq!(own.notes().await?.len() as u64, 3 * asked);
+        sleep(secs(5)).await;
+        assert_eq!((accepted, own.notes().await?), (4, vec![60_000; 4]));
         Ok(())
     });
 }

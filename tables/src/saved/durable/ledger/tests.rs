@@ -248,9 +248,10 @@ fn a_full_outbox_refuses_only_sends_that_are_retried_until_a_delivery_makes_room
     while add(&mut ledger, 1, Receipt::Reply).is_ok() {}
     assert_eq!(add(&mut ledger, 1, Receipt::None), Ok(()));
     assert_eq!(add(&mut ledger, 0, Receipt::Reply), Ok(()));
-    let mark = Receipt::Mark(2, 1);
-    assert_eq!(add(&mut ledger, 1, mark), Err(CallError::Overloaded));
-    ledger.on_applied(1, 2);
+    assert_eq!(add(&mut ledger, 1, Receipt::Mark(2, 1)), Ok(()));
+    assert_eq!(add(&mut ledger, 9000, Receipt::Mark(2, 2)), Ok(()));
+    assert_eq!(add(&mut ledger, 2000, Receipt::Mark(2, 3)), Err(CallError::Overloaded));
+    ledger.on_applied(1, 9003);
     assert_eq!(add(&mut ledger, 1, Receipt::Reply), Ok(()));
 }
 

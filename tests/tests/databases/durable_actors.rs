@@ -1,0 +1,108 @@
+//! Durable actors whose state is in a database.
+
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use starlings::prelude::*;
+use starlings::until;
+use starlings_jobs::prelude::*;
+use starlings_redis::Redis;
+
+use crate::common::{DEADLINE, Fallible, node_with, node_with_jobs};
+use crate::servers::{PostgresServer, Process};
+
+#[derive(Default, Serialize, Deserialize)]
+struct Purse(i64);
+
+#[actor(name = "test.purse", durable = true)]
+impl Purse {
+    #[call]
+    fn pay(&mut self, to: Ref<Self>, cx: &mut Cx<Self>) {
+        self.0 -= 1;
+        cx.send(&to).receive();
+    }
+
+    #[cast]
+    fn receive(&mut self) {
+        self.0 += 1;
+    }
+
+    /// Debits now, and pays when a reminder is due.
+    #[call]
+    fn pay_later(&mut self, to: String, cx: &mut Cx<Self>) {
+        self.0 -= 1;
+        cx.enqueue(cx.remind("pay", Duration::from_millis(1), &to));
+    }
+
+    #[call]
+    fn due(&self, reminder: Reminder, cx: &mut Cx<Self>) {
+        cx.send(&purse(cx.node(), &reminder.read::<String>().unwrap())).receive();
+    }
+}
+
+fn purse(node: &Node, key: &str) -> Ref<Purse> {
+    node.keyed("purses").get(key)
+}
+
+fn purses() -> Supervisor {
+    Supervisor::one_for_one().child(Keyed::<Purse>::default().into_child("purses"))
+}
+
+fn reminders() -> Supervisor {
+    let reminders = Reminders::new().deliver(|purse: Ref<Purse>, it| purse.due(it));
+    Supervisor::one_for_one().child(reminders.into_child())
+}
+
+async fn until_stored(node: &Node, key: &str, is_right: impl Fn(i64) -> bool) -> Fallible {
+    let states = node.keyed::<Purse>("purses").saved::<Purse>();
+    let is_stored = async || matches!(states.get(key).await, Ok(Some(it)) if is_right(it.0));
+    Ok(until(DEADLINE, is_stored).await?)
+}
+
+/// The receiver's kind starts only on a second node, which is never asked to start the sender.
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "second stage"]
+async fn on_redis_a_send_and_a_request_id_outlast_the_node() -> Fallible {
+    let Some(server) = Process::durable_redis().await else { return Ok(()) };
+    let store = Redis::new(&format!("redis://{}", server.address))?;
+    let pay = async |node: &Node| {
+        let to = || node.keyed::<Purse>("late").get("b");
+        let attempt = async || purse(node, "a").pay(to()).idempotency_key("1").await.is_ok();
+        until(DEADLINE, attempt).await
+    };
+    let first = node_with("first@test", store.clone()).await;
+    purses().start(&first).await?;
+    pay(&first).await?;
+    first.shutdown().await;
+
+    let second = node_with("second@test", store).await;
+    purses().child(Keyed::<Purse>::default().into_child("late")).start(&second).await?;
+    let late = second.keyed::<Purse>("late").saved::<Purse>();
+    until(DEADLINE, async || matches!(late.get("b").await, Ok(Some(Purse(1))))).await?;
+    pay(&second).await?;
+    until_stored(&second, "a", |balance| balance == -1).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn on_postgres_a_reminder_commits_with_the_state() -> Fallible {
+    let Some(server) = PostgresServer::start().await else { return Ok(()) };
+    let node = node_with_jobs("a@test", &server.store()).await;
+    purses().start(&node).await?;
+    reminders().start(&node).await?;
+    let pay = async || purse(&node, "a").pay_later("b".into()).idempotency_key("1").await.is_ok();
+    until(DEADLINE, pay).await?;
+    // A reminder is delivered at least once.
+    until_stored(&node, "b", |balance| balance >= 1).await?;
+    until_stored(&node, "a", |balance| balance == -1).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn reminders_in_postgres_refuse_to_start_for_a_state_in_redis() -> Fallible {
+    let Some(postgres) = PostgresServer::start().await else { return Ok(()) };
+    let Some(redis) = Process::durable_redis().await else { return Ok(()) };
+    let builder = Node::builder("a@test").store(Redis::new(&format!("redis://{}", redis.address))?);
+    let node = builder.jobs_in(postgres.store()).start().await?;
+    let error = reminders().start(&node).await.unwrap_err();
+    assert!(error.to_string().contains("cannot span two stores"), "{error}");
+    Ok(())
+}
