@@ -21,13 +21,21 @@ const EMPTY: &str = "the database has no data of Starlings: correct STARLINGS_ST
 /// Completes when the database has the schema of this build.
 pub(crate) type Migration = BoxFuture<'static, Fallible>;
 
+/// What the runner needs from its database.
+pub(crate) struct Usage<'a> {
+    /// The name of the service, which names the cluster in discovery.
+    pub(crate) service: &'a str,
+    /// Whether the jobs are stored in the database, if it is Postgres.
+    pub(crate) has_jobs: bool,
+    /// Whether the node may start on a database that has no data of Starlings.
+    pub(crate) may_create: bool,
+}
+
 /// Makes the database the node's store, and its discovery strategy if it has no other.
 pub(crate) async fn apply(
     builder: NodeBuilder,
     settings: &Settings,
-    service: &str,
-    has_jobs: bool,
-    may_create: bool,
+    Usage { service, has_jobs, may_create }: Usage<'_>,
 ) -> Fallible<(NodeBuilder, Migration)> {
     let url = settings.value("STORE").unwrap_or_default();
     let cluster = settings.meets_in_database().then_some(service).into_iter();

@@ -6,7 +6,7 @@ use starlings_core::nodes::{NodeBuilder, StartNodeError};
 use starlings_core::prelude::*;
 use starlings_tables::NoTables;
 
-use crate::database::{self, Migration};
+use crate::database::{self, Migration, Usage};
 use crate::{Fallible, Runner, Settings, settings::TLS_FILES};
 
 /// The name of the tables file within its folder. It is the same for all nodes, so that a node finds and refuses the
@@ -34,9 +34,8 @@ pub(crate) async fn start_node(
             builder.tables(voters.stored_in(file).bootstrap(may_create))
         }
     };
-    let (builder, migration) =
-        database::apply(builder, settings, &runner.name, runner.has_jobs_in_postgres, may_create)
-            .await?;
+    let usage = Usage { service: &runner.name, has_jobs: runner.has_jobs_in_postgres, may_create };
+    let (builder, migration) = database::apply(builder, settings, usage).await?;
     match builder.start().await {
         Err(StartNodeError::Tables(why)) => Err(format!("{why}; {OWN_FOLDER}").into()),
         started => Ok((started?, migration)),
