@@ -13,6 +13,12 @@ use crate::service::{TABLES, Tables};
 #[derive(Default)]
 struct Dissenter(Mutex<Option<NodeId>>);
 
+/// Whether a peer has the same database, or the same Raft group, as this node.
+struct Vote {
+    peer: NodeId,
+    is_same: bool,
+}
+
 /// Asks every connected peer, and fails unless a majority, counting this node, has its database, and a majority has its Raft group.
 ///
 /// A peer that has no store at all does not count. Nor does one that cannot reach its database count against
@@ -40,8 +46,8 @@ pub(crate) async fn check_shared(tables: &Tables) -> Result<(), Box<dyn Error + 
             false if own.is_some() => (!has_list).then_some(true),
             true | false => Some(false),
         };
-        databases.extend(is_same_database.map(|is_same| (is_same, peer.node.clone())));
-        groups.extend(is_same_group.map(|is_same| (is_same, peer.node)));
+        databases.extend(is_same_database.map(|is_same| Vote { peer: peer.node.clone(), is_same }));
+        groups.extend(is_same_group.map(|is_same| Vote { peer: peer.node, is_same }));
     }
     let dissenter = node.extension(Dissenter::default);
     let mut dissenter = dissenter.0.lock();
@@ -52,6 +58,6 @@ pub(crate) async fn check_shared(tables: &Tables) -> Result<(), Box<dyn Error + 
 }
 
 /// Returns a peer that disagrees with this node, if more than half of them do.
-fn outvoting(votes: &[(bool, NodeId)]) -> Option<NodeId> {
-    votes.iter().filter(|(is_same, _)| !is_same).nth(votes.len() / 2).map(|(_, peer)| peer.clone())
+fn outvoting(votes: &[Vote]) -> Option<NodeId> {
+    votes.iter().filter(|it| !it.is_same).nth(votes.len() / 2).map(|it| it.peer.clone())
 }
