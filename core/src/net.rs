@@ -19,6 +19,7 @@ use starlings_runtime::{
 use starlings_transport::{Pipe, StartError, Transport, TransportConfig, reconnect};
 
 use self::discovery::DiscoveryConfig;
+use self::joining::{KnownPeer, KnownPeers};
 use crate::builder::StartNodeError;
 
 /// A peer that was configured on the builder.
@@ -65,8 +66,11 @@ impl Network {
                 transport.learn(peer.node, peer.address)?;
             }
         }
-        let named = kept.iter().map(|peer| (peer.address.clone(), Some(peer.node.clone())));
-        node.extension(|| joining::KnownPeers(seeds.map(|it| (it, None)).chain(named).collect()));
+        let seeds = seeds.map(|address| KnownPeer { address, node: None });
+        let named = kept
+            .iter()
+            .map(|it| KnownPeer { address: it.address.clone(), node: Some(it.node.clone()) });
+        node.extension(|| KnownPeers(seeds.chain(named).collect()));
         let discovery = discovery.into_children(node, &transport, advertise.as_ref())?;
         let mut children = Vec::new();
         if full_mesh {

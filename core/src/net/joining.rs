@@ -1,13 +1,20 @@
 //! Whether a starting node has joined the peers that it knows of.
 
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 
 use starlings_runtime::{Escaped, Node, NodeId};
 
 use crate::working::{NotWorking, NotWorkingKind};
 
-/// The gossip seeds and the peers that were passed to `keep_connected`, in the form in which discovery reports its own.
-pub(super) struct KnownPeers(pub(super) Vec<(String, Option<NodeId>)>);
+/// The gossip seeds and the peers that were passed to `keep_connected`.
+pub(super) struct KnownPeers(pub(super) Vec<KnownPeer>);
+
+#[derive(Clone)]
+pub(super) struct KnownPeer {
+    pub(super) address: String,
+    /// The node at the address, if it is known.
+    pub(super) node: Option<NodeId>,
+}
 
 /// Fails if the node has joined no peer, although it knows of one or cannot tell.
 ///
@@ -16,10 +23,16 @@ pub(super) struct KnownPeers(pub(super) Vec<(String, Option<NodeId>)>);
 pub(crate) fn check(node: &Node, is_strict: bool) -> Result<(), NotWorking> {
     let Some(transport) = super::transport(node) else { return Ok(()) };
     let (kept, strategies) = (node.find_extension::<KnownPeers>(), super::discovery::report(node));
-    let found = strategies.iter().map(|it| &it.places).chain(kept.as_deref().map(|it| &it.0));
-    let others = found.flatten().filter(|(_, name)| name.as_ref() != Some(node.name())).cloned();
-    let (connected, missing): (BTreeMap<_, _>, _) = others
-        .partition(|(_, name)| name.as_ref().and_then(|it| node.connected_instance(it)).is_some());
+    let found = strategies.iter().flat_map(|it| &it.places).cloned();
+    let found = found.map(|(address, node)| KnownPeer { address, node });
+    let (mut connected, mut missing) = (BTreeSet::new(), BTreeSet::new());
+    for peer in found.chain(kept.iter().flat_map(|it| &it.0).cloned()) {
+        match &peer.node {
+            Some(name) if name == node.name() => continue,
+            Some(name) if node.connected_instance(name).is_some() => connected.insert(peer.address),
+            Some(_) | None => missing.insert(peer.address),
+        };
+    }
     // `nodes` omits hidden sessions.
     let joined = connected.len().max(node.nodes().len());
     let refusal = |address: &String| {
@@ -30,8 +43,8 @@ pub(crate) fn check(node: &Node, is_strict: bool) -> Result<(), NotWorking> {
     if !is_strict && (joined > 0 || !transport.members().is_empty()) {
         return Ok(());
     }
-    let refusal = missing.keys().filter_map(refusal).nth(joined);
-    let silent = missing.keys().next().map(|address| format!("no peer answers at {address}"));
+    let refusal = missing.iter().filter_map(refusal).nth(joined);
+    let silent = missing.first().map(|address| format!("no peer answers at {address}"));
     let why = silent.or_else(|| strategies.iter().find_map(|it| it.error.clone()));
     let alone = why.filter(|_| joined == 0).map(|why| {
         NotWorkingKind::Alone.because(format_args!(
