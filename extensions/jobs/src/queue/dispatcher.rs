@@ -80,13 +80,27 @@ pub(crate) struct Dispatcher {
 struct TakenOver(Result<Option<Legacy>, TableError>);
 
 /// All that a dispatcher loads at its takeover.
-type Legacy = (Inheritance, Option<Ordering>, Vec<(AttemptId, Key)>);
+#[derive(Debug)]
+struct Legacy {
+    inheritance: Inheritance,
+    ordering: Option<Ordering>,
+    /// The keys of the running attempts.
+    keys: Vec<(AttemptId, Key)>,
+}
 
 #[derive(Debug)]
-struct Committed(Result<(Stepped, Vec<Resumption>), TableError>, Vec<(JobId, Checked)>);
+struct Committed {
+    result: Result<(Stepped, Vec<Resumption>), TableError>,
+    /// The results of the checks that came before the step.
+    checks: Vec<(JobId, Checked)>,
+}
 
-/// A returned attempt, with its job's options if the store has resumed it.
-type Resumption = (Returned, Option<Options>);
+#[derive(Debug)]
+struct Resumption {
+    returned: Returned,
+    /// The options of the job, if the store has resumed the attempt.
+    options: Option<Options>,
+}
 
 #[derive(Debug)]
 struct RowsChanged;
@@ -164,7 +178,7 @@ impl Dispatcher {
 
     #[info]
     fn taken_over(&mut self, done: TaskDone<TakenOver>, cx: &mut Cx<Self>) -> Result<()> {
-        let (Inheritance { head, attempts }, ordering, keys) = done
+        let Legacy { inheritance: Inheritance { head, attempts }, ordering, keys } = done
             .result?
             .0
             .map_err(|error| self.resign(&error, cx.node()))?
@@ -189,11 +203,11 @@ impl Dispatcher {
 
     #[info]
     fn committed(&mut self, done: TaskDone<Committed>, cx: &mut Cx<Self>) -> Result<()> {
-        let Committed(stepped, checks) = done.result?;
-        let (mut stepped, resumptions) = stepped.map_err(|error| self.resign(&error, cx.node()))?;
+        let Committed { result, checks } = done.result?;
+        let (mut stepped, resumptions) = result.map_err(|error| self.resign(&error, cx.node()))?;
         let now = self.workers.now();
-        for (returned, options) in resumptions {
-            self.settle(returned, options);
+        for resumption in resumptions {
+            self.settle(resumption);
         }
         let has_claimed = !stepped.claims.is_empty();
         if let Some(Ordering { lines, .. }) = &mut self.ordering {
@@ -313,7 +327,7 @@ impl Dispatcher {
         self.workers.roster.take_turn(key?.coalescing()?, attempt, Cause::KeyBusy)
     }
 
-    fn settle(&mut self, returned: Returned, options: Option<Options>) {
+    fn settle(&mut self, Resumption { returned, options }: Resumption) {
         let (now, attempt) = (self.workers.now(), returned.attempt);
         if let Some(Options { key, timeout_ms, .. }) = options {
             self.workers.roster.inherit(now, &returned.worker, attempt, timeout_ms);
@@ -350,7 +364,7 @@ impl Dispatcher {
                 let checks = to_check.iter().map(|(due, job)| check(&*store, *job, time.min(*due)));
                 let checks =
                     to_check.iter().map(|(_, job)| *job).zip(join_all(checks).await).collect();
-                Committed(commit(&*store, &step, returned).await, checks)
+                Committed { result: commit(&*store, &step, returned).await, checks }
             });
         }
         self.workers.deliver();
@@ -441,7 +455,7 @@ async fn take_over(
             }
         }
     };
-    Ok(Some((Inheritance { head, ..inheritance }, ordering, keys)))
+    Ok(Some(Legacy { inheritance: Inheritance { head, ..inheritance }, ordering, keys }))
 }
 
 /// A step that only renews the lease.
@@ -478,7 +492,7 @@ async fn commit(
             Some(lost) => store.resume(head, job, &lost, &it.worker).await?,
             None => None,
         };
-        Ok((it, options))
+        Ok(Resumption { returned: it, options })
     };
     try_join_all(returned.into_iter().map(resume)).await.map(|all| (stepped, all))
 }
