@@ -17,6 +17,9 @@ mod formats;
 mod gateway;
 mod limits;
 mod listing;
+#[expect(unreachable_pub, reason = "the tests of other packages export it")]
+#[path = "../../../../tests/src/logging.rs"]
+mod logging;
 mod parameters;
 mod pools;
 mod prefetch;

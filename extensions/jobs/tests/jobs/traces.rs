@@ -8,9 +8,9 @@ use starlings::actors::TraceContext;
 use starlings::prelude::*;
 use starlings_jobs::JobFilter;
 use starlings_jobs::prelude::*;
-use tracing::subscriber::NoSubscriber;
 
 use crate::common::{Fallible, QUEUE, secs, serve, simulate};
+use crate::logging::log_to;
 
 const ID: &str = "11112222333344445555666677778888";
 
@@ -36,9 +36,7 @@ fn is_continued(context: Option<TraceContext>) -> bool {
 
 /// Runs a test on one node, with traces enabled.
 fn with_traces(test: impl AsyncFn(Node) -> Fallible) {
-    // While only one subscriber exists, a span that another thread reaches first is disabled for all threads.
-    std::mem::forget(tracing::Dispatch::new(NoSubscriber::default()));
-    let _enabled = tracing::subscriber::set_default(tracing_subscriber::registry());
+    let _enabled = log_to(tracing_subscriber::registry());
     simulate(async |world| {
         let startup = async |builder: NodeBuilder| -> Fallible<Node> {
             let tables = TablesConfig::voters(["a@test"]).stored_in("tables");

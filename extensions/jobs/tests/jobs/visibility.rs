@@ -9,6 +9,7 @@ use tokio::time::sleep;
 
 use crate::common::Task::{Fail, Succeed};
 use crate::common::{Cluster, Fallible, QUEUE, secs, serve, simulate, work};
+use crate::logging::log_to;
 
 #[derive(Clone, Default)]
 struct Lines(Arc<Mutex<Vec<u8>>>);
@@ -28,9 +29,7 @@ async fn each_failure_is_a_problem_but_few_are_logged() -> Fallible {
     let lines = Lines::default();
     let writer = lines.clone();
     let subscriber = tracing_subscriber::fmt().with_writer(move || writer.clone()).finish();
-    // While only one subscriber exists, an event that another thread reaches first is disabled for all threads.
-    let _second = tracing::Dispatch::new(tracing::subscriber::NoSubscriber::default());
-    let _logging = tracing::subscriber::set_default(subscriber);
+    let _logging = log_to(subscriber);
     let node = Node::builder("shop@localhost").start().await?;
     serve(&node, Worker::of(QUEUE).job(work)).await?;
     for label in 0..200 {
