@@ -14,10 +14,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use parking_lot::Mutex;
-use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use starlings_replication::Driver;
-use starlings_replication::proto::batch::{self, Batch, Need};
+use starlings_replication::proto::batch::{Batch, Need};
 use starlings_runtime::{CallError, NodeId, NodeInstance, Reply};
 use tokio::sync::mpsc;
 use tokio::time::timeout;
@@ -27,6 +26,7 @@ use super::{BackupSummary, blocking};
 use crate::effects::Shared;
 use crate::error::TableError;
 use crate::proto::State;
+use crate::reform::read;
 use crate::service::Tables;
 
 /// The message number of a [`Question`] and of its [`Answer`].
@@ -111,7 +111,7 @@ impl Tables {
     async fn ask_for_chunk(&self, node: &NodeId, question: Question) -> Answer {
         let failed = |kind, message| Err(RemoteBackupError::new(kind, message));
         match self.driver().ask(node, Batch::of(BACKUP, Need::Required, &question)).await {
-            Ok(answer) => read(&answer).unwrap_or_else(|| {
+            Ok(answer) => read(BACKUP, &answer).unwrap_or_else(|| {
                 failed(
                     "NotSupported",
                     format!("{node} runs a release that has no online backups: upgrade that node"),
@@ -135,7 +135,9 @@ pub(crate) fn on_question(
     question: &[u8],
     reply: Reply<Bytes>,
 ) -> Option<Reply<Bytes>> {
-    let Some(Question { export: id, is_first }) = read(question) else { return Some(reply) };
+    let Some(Question { export: id, is_first }) = read(BACKUP, question) else {
+        return Some(reply);
+    };
     let node = driver.node();
     let exports = node.extension(Exports::default);
     if is_first && let Some(questions) = exports.begin(from, id) {
@@ -211,12 +213,6 @@ async fn drive_export(
 
 fn answer(reply: Reply<Bytes>, answer: &Answer) {
     reply.send(Batch::of(BACKUP, Need::Required, answer));
-}
-
-fn read<T: DeserializeOwned>(bytes: &[u8]) -> Option<T> {
-    let messages = batch::read(bytes).ok()?;
-    let (body, _) = messages.iter().find(|message| message.number == BACKUP)?.read()?;
-    Some(body)
 }
 
 #[cfg(test)]
