@@ -9,6 +9,11 @@ pub(crate) use starlings_tests::simulate;
 
 use crate::common::{DEADLINE, LIST, connect, leader_first, until_all_voters_up};
 
+/// Configures a node that has this list of voters and a file.
+pub(crate) fn on_disk(list: &[&str]) -> TablesConfig {
+    TablesConfig::voters(list).stored_in("tables")
+}
+
 /// Starts the node `NAME@h`, and waits until it is connected to the running nodes.
 pub(crate) async fn start(world: &World, name: &str, config: impl Into<TablesConfig>) -> Node {
     let (name, config) = (format!("{name}@h"), config.into());

@@ -13,14 +13,10 @@ use starlings_testing::World;
 use tokio::time::{Instant, sleep};
 
 use crate::common::{DEADLINE, LIST, assert_fails, committed_rows, numbers, put};
-use crate::simulated::{simulate, start, three_voters, three_voters_with};
+use crate::simulated::{on_disk, simulate, start, three_voters, three_voters_with};
 
 const NEW_LIST: [&str; 3] = ["a@h", "b@h", "d@h"];
 const SECOND: Duration = Duration::from_secs(1);
-
-fn on_disk(list: &[&str]) -> TablesConfig {
-    TablesConfig::voters(list).stored_in("tables")
-}
 
 fn voting(node: &Node) -> Vec<String> {
     let voters = node.tables().voters().members.into_iter().filter(|it| it.votes);

@@ -9,7 +9,7 @@ use starlings_testing::{DatabaseFault, SimulatedDatabase, World};
 use tokio::time::sleep;
 
 use crate::common::{DEADLINE, LIST, committed_rows, numbers, put};
-use crate::simulated::{cut_off, heal, simulate, start, three_voters, three_voters_with};
+use crate::simulated::{cut_off, heal, on_disk, simulate, start, three_voters, three_voters_with};
 
 async fn until_working(node: &Node) {
     let waited = until(DEADLINE, async || node.check_working().is_ok()).await;
@@ -27,10 +27,6 @@ async fn start_on(world: &World, name: &str, store: SimulatedDatabase) -> Node {
     let started = world.start([name], async move |it| it.store(store.clone()).start().await);
     let [node] = started.await.unwrap();
     node
-}
-
-fn on_disk(list: &[&str]) -> TablesConfig {
-    TablesConfig::voters(list).stored_in("tables")
 }
 
 // promise: node.working: A rolling restart that waits for `check_working` keeps the quorum and every row.
