@@ -184,10 +184,32 @@ async fn a_saved_cart_survives_the_loss_of_its_node_and_of_all_nodes() {
     shops[2].eventually("/cart/alice/milk", r#"["tea", "jam", "#).await;
 }
 
+#[tokio::test]
+async fn an_order_is_placed_once_and_returns_its_tea_when_it_expires() {
+    let project = Project::with_voters(env!("CARGO_BIN_EXE_step7"));
+    let mut shops = project.start_voters().await;
+    shops[0].eventually("/order/17/5/first", "placed").await;
+    shops[1].eventually("/order/17/5/first", "placed").await;
+    shops[1].eventually("/order/17/5/second", "already ").await;
+    shops[2].eventually("/order/18/500/first", "placed").await;
+
+    shops.remove(0);
+    // A repeated request ID would get its first reply, so each poll has a new one.
+    let requests = Cell::new(0);
+    for (order, reply) in [(18, "already Declined\n"), (17, "already Expired\n")] {
+        let has_ended = async || {
+            let request = requests.replace(requests.get() + 1);
+            shops[0].post(&format!("/order/{order}/5/{request}")).unwrap() == reply
+        };
+        until(DEADLINE, has_ended).await.unwrap();
+    }
+    shops[1].eventually("/buy/0", "100 left").await;
+}
+
 #[cfg(unix)]
 #[tokio::test]
 async fn no_request_fails_during_a_rolling_restart() {
-    let project = Project::with_voters(env!("CARGO_BIN_EXE_step7"));
+    let project = Project::with_voters(env!("CARGO_BIN_EXE_step8"));
     let mut shops = project.start_voters().await;
     let items = Cell::new(0);
     let add_item = |shop: &Shop| {
