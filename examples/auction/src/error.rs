@@ -5,8 +5,7 @@ use starlings::caches::CacheError;
 use starlings::prelude::*;
 use starlings_pubsub::TopicError;
 
-/// The error of an auction's actor, which may be sent to another node. The change may have been saved after `Store`, but
-/// not after any other error.
+/// The error of an auction's actor, which may be sent to another node. The auction has not changed.
 #[derive(Debug, Serialize, Deserialize, thiserror::Error)]
 pub enum AuctionError {
     #[error("there is no such auction")]
@@ -17,8 +16,6 @@ pub enum AuctionError {
     Closed,
     #[error("a bid must be higher than {0}")]
     TooLow(u32),
-    #[error("the auction may not have been saved: {0}")]
-    Store(#[from] TableError),
     #[error("a bid must be higher than {0}; if this bid was placed earlier, it has been outbid")]
     BelowHistory(u32),
 }

@@ -45,8 +45,8 @@ impl House {
             .name("house")
             .child(reminders.into_child())
             .child(Queue::new(mail::QUEUE).into_child())
-            .child(Keyed::<MailLog>::by(|_name| ()).shards(SHARDS).into_child(mail::MAIL_LOGS))
-            .child(Keyed::<Auction>::by(|id| id).shards(SHARDS).into_child(auction::KIND))
+            .child(Keyed::<MailLog>::default().shards(SHARDS).into_child(mail::MAIL_LOGS))
+            .child(Keyed::<Auction>::default().shards(SHARDS).into_child(auction::KIND))
             .child(Worker::of(mail::QUEUE).job(mail_winner).into_child())
     }
 

@@ -40,27 +40,22 @@ async fn send(node: &Node, job: JobId, win: Win) -> Result<(), Error> {
         to: Accounts::open(node).await?.email(&bid.bidder).await?,
         text: format!("You have won {title} ({auction}) for €{}.", bid.amount),
     };
-    Ok(node.keyed::<MailLog>(MAIL_LOGS).get(&bid.bidder).deliver(mail).await??)
+    Ok(node.keyed::<MailLog>(MAIL_LOGS).get(&bid.bidder).deliver(mail).await?)
 }
 
 /// The mail that was sent to one account, newest first.
+#[derive(Default, Serialize, Deserialize)]
 pub struct MailLog(Vec<Mail>);
 
-#[actor(name = "auction.mail_log")]
+#[actor(name = "auction.mail_log", durable = true)]
 impl MailLog {
-    async fn init(cx: &mut Cx<Self>) -> Result<Self, TableError> {
-        Ok(Self(cx.saved().await?.unwrap_or_default()))
-    }
-
-    /// `persist` holds back this reply and all later ones until the state is saved.
+    /// Looks for the key in the state, because a job may be retried long after an actor has forgotten a request ID.
     #[call]
-    fn deliver(&mut self, mail: Mail, cx: &mut Cx<Self>) -> Result<(), TableError> {
-        if self.0.iter().any(|known| known.idempotency_key == mail.idempotency_key) {
-            return Ok(());
+    fn deliver(&mut self, mail: Mail) {
+        if self.0.iter().all(|known| known.idempotency_key != mail.idempotency_key) {
+            self.0.insert(0, mail);
+            self.0.truncate(MAILS_KEPT);
         }
-        self.0.insert(0, mail);
-        self.0.truncate(MAILS_KEPT);
-        cx.persist(&self.0)
     }
 
     #[call]

@@ -5,6 +5,7 @@
 
 use std::time::Duration;
 
+use serde::{Deserialize, Serialize};
 use starlings::prelude::*;
 
 use crate::error::Error;
@@ -18,23 +19,20 @@ const MISMATCH: &str = "the data folder and the database do not belong together:
 const RETRY_DELAY: Duration = Duration::from_secs(2);
 
 /// Writes the id, because only an actor can save a state.
+#[derive(Default, Serialize, Deserialize)]
 pub struct Pairing(Option<u64>);
 
-#[actor(name = "auction.pairing")]
+#[actor(name = "auction.pairing", durable = true)]
 impl Pairing {
-    async fn init(cx: &mut Cx<Self>) -> Result<Self, TableError> {
-        Ok(Self(cx.saved().await?))
-    }
-
     #[call]
-    fn save_if_absent(&mut self, id: u64, cx: &mut Cx<Self>) -> Result<(), TableError> {
-        cx.persist(&*self.0.get_or_insert(id))
+    fn save_if_absent(&mut self, id: u64) {
+        self.0.get_or_insert(id);
     }
 }
 
 /// Waits until both stores have answered, and fails if they do not belong together.
 pub async fn check(node: &Node) -> anyhow::Result<()> {
-    let child = Keyed::<Pairing>::by(|_key| ()).shards(1).into_child(PAIRING);
+    let child = Keyed::<Pairing>::default().shards(1).into_child(PAIRING);
     Supervisor::one_for_one().child(child).start(node).await?;
     loop {
         match ids_match(node).await {
@@ -59,7 +57,7 @@ async fn ids_match(node: &Node) -> Result<bool, Error> {
     let id = choosing.await?;
     let kind = node.keyed::<Pairing>(PAIRING);
     if table.fetch(COPIED).await?.is_none() {
-        kind.get(PAIRING).save_if_absent(id).await??;
+        kind.get(PAIRING).save_if_absent(id).await?;
     }
     if kind.saved::<u64>().get(PAIRING).await? != Some(id) {
         return Ok(false);

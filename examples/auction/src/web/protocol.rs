@@ -50,7 +50,7 @@ impl FromRequestParts<House> for User {
 
 impl IntoResponse for Error {
     fn into_response(self) -> Response {
-        use AuctionError::{BelowHistory, Closed, Exists, NotFound, Store, TooLow};
+        use AuctionError::{BelowHistory, Closed, Exists, NotFound, TooLow};
         let status = match self {
             Self::BadText(..) | Self::BadName | Self::BadToken => StatusCode::BAD_REQUEST,
             Self::BadId | Self::EarlyId | Self::BadDuration => StatusCode::BAD_REQUEST,
@@ -61,11 +61,7 @@ impl IntoResponse for Error {
             Self::Auction(BelowHistory(_)) => StatusCode::GONE,
             Self::RateLimited | Self::TooManyFeeds => StatusCode::TOO_MANY_REQUESTS,
             Self::Full(_) => StatusCode::SERVICE_UNAVAILABLE,
-            Self::Auction(Store(_))
-            | Self::Call(_)
-            | Self::Store(_)
-            | Self::Cache(_)
-            | Self::Topic(_) => {
+            Self::Call(_) | Self::Store(_) | Self::Cache(_) | Self::Topic(_) => {
                 eprintln!("a request has failed: {self}");
                 return (StatusCode::SERVICE_UNAVAILABLE, UNAVAILABLE).into_response();
             }

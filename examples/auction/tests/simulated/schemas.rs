@@ -3,8 +3,8 @@
 use auction::accounts::{ACCOUNTS, Account, TOKENS};
 use auction::auction::{Auction, KIND};
 use auction::house::House;
-use auction::lot::{Lot, View};
-use auction::mail::{MAIL_LOGS, Mail, MailLog, QUEUE, Win};
+use auction::lot::View;
+use auction::mail::{MAIL_LOGS, MailLog, QUEUE, Win};
 use auction::pairing::{PAIRING, Pairing};
 use starlings_testing::Schemas;
 
@@ -16,11 +16,11 @@ fn upgrades_are_safe() {
         .actor::<MailLog>()
         .actor::<Pairing>()
         .table::<String, u64>(PAIRING)
-        .saved::<u64>(PAIRING)
+        .saved::<Pairing>(PAIRING)
         .table::<String, Account>(ACCOUNTS)
         .table::<Vec<u8>, String>(TOKENS)
-        .saved::<Lot>(KIND)
-        .saved::<Vec<Mail>>(MAIL_LOGS)
+        .saved::<Auction>(KIND)
+        .saved::<MailLog>(MAIL_LOGS)
         .stored::<Win>(QUEUE)
         .stored::<View>("topic of an auction")
         .check("schemas.lock");
