@@ -206,13 +206,14 @@ fn halted_voters_compare_their_logs_and_only_one_of_them_reforms() {
 fn a_halted_voter_is_not_reformed_beside_a_survivor_of_the_later_group() {
     simulate(async |world| {
         let [stale, dead, survivor] = three_voters(&world).await;
-        put(&survivor, 1, 1).await;
+        let new = start(&world, "d", LIST).await;
+        put(&new, 1, 1).await;
+        committed_rows(&survivor).await;
         world.kill(&dead);
         cut_off(&world, &stale).await;
         until(DEADLINE, async || survivor.tables().reform().await.is_ok()).await.unwrap();
-        let new = start(&world, "d", LIST).await;
-        committed_rows(&new).await;
-        survivor.tables().set_voters([survivor.name().as_str(), "d@h"]).await.unwrap();
+        let list = [survivor.name().as_str(), "d@h"];
+        until(DEADLINE, async || survivor.tables().set_voters(list).await.is_ok()).await.unwrap();
         heal(&world).await;
         until(DEADLINE, async || is_superseded(&stale)).await.unwrap();
         world.kill(&new);

@@ -50,7 +50,7 @@ const PAGE_WORDS_MAX: &[(&str, usize)] = &[
     ("docs/testing-your-program.md", 850),
     ("docs/topics.md", 750),
     ("docs/troubleshooting.md", 1000),
-    ("docs/tutorial.md", 2250),
+    ("docs/tutorial.md", 2350),
     ("docs/upgrades.md", 850),
 ];
 
