@@ -298,7 +298,16 @@ fn redis_locks(redis: &RedisServer) -> Result<f64> {
             redis,
             prefix,
             LUA_LOCKS,
-            &[operation, run_id.trim(), "1", "claim", "holder", "key", "", ""],
+            &[
+                operation,
+                run_id.trim(),
+                "1",
+                "claim",
+                "holder",
+                "key",
+                "",
+                "",
+            ],
         )
     };
     let acquisitions = rate_of("acquire")?;

@@ -311,7 +311,7 @@ const DURABLE: &[Subject] = &[Starlings, Etcd];
 const LOCAL: &[Subject] = &[Starlings, Tokio, Ractor, Kameo, Erlang];
 const REMOTE: &[Subject] = &[Starlings, Tokio, RactorCluster, KameoRemote, Erlang];
 
-pub static WORKLOADS: [Workload; 64] = [
+pub static WORKLOADS: [Workload; 66] = [
     Workload {
         bench: Bench::LocalCast,
         name: "local_cast",

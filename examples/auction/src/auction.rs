@@ -90,7 +90,7 @@ impl Auction {
         self.0.as_ref().ok_or(AuctionError::NotFound).inspect_err(|_| cx.passivate())
     }
 
-    fn publish(&self, cx: &Cx<Self>) -> Result<View, AuctionError> {
+    fn publish(&self, cx: &mut Cx<Self>) -> Result<View, AuctionError> {
         let view = self.view(cx)?;
         // The change is stored even if the node is too far into its shutdown to publish. Watchers then reload it.
         let _ = cx.node().topic(&cx.key()).and_then(|topic| topic.publish(view.clone()));

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use starlings::prelude::*;
-use starlings::until;
+use starlings::{SupervisorSpec, until};
 use starlings_jobs::prelude::*;
 use starlings_redis::Redis;
 
@@ -44,11 +44,11 @@ fn purse(node: &Node, key: &str) -> Ref<Purse> {
     node.keyed("purses").get(key)
 }
 
-fn purses() -> Supervisor {
+fn purses() -> SupervisorSpec {
     Supervisor::one_for_one().child(Keyed::<Purse>::default().into_child("purses"))
 }
 
-fn reminders() -> Supervisor {
+fn reminders() -> SupervisorSpec {
     let reminders = Reminders::new().deliver(|purse: Ref<Purse>, it| purse.due(it));
     Supervisor::one_for_one().child(reminders.into_child())
 }
