@@ -15,8 +15,8 @@ const PASSIVATION_WAIT_MAX: Duration = Duration::from_secs(5);
 pub trait KindExt {
     /// Returns the saved states of this kind's actors, to read, list or remove them without starting the actors.
     ///
-    /// `T` is the type that the actors pass to [`saved`](starlings_tables::SaveState::saved). [`SavedStates`] has an
-    /// example.
+    /// `T` is the durable actor itself, or the type that an actor passes to [`saved`](starlings_tables::SaveState::saved).
+    /// [`SavedStates`] has an example.
     #[must_use]
     fn saved<T: DeserializeOwned>(&self) -> SavedStates<T>;
 }

@@ -21,6 +21,7 @@
 //! | `durable` | durable actors, which commit after each handler, and their outboxes |
 //! | `states` | access from outside the actors |
 
+mod abandoned;
 mod actor_tx;
 mod commit;
 mod custody;

@@ -56,7 +56,8 @@ impl Server {
             .iter()
             .any(|(name, it)| name.starts_with("slave") && it.contains("state=online"));
         // Version 7.2 answers `WAITAOF` only at its next timer tick, up to 100 ms after the sync.
-        let version = fields.get("valkey_version").copied().unwrap_or(field("redis_version"));
+        let version =
+            fields.get("valkey_version").copied().unwrap_or_else(|| field("redis_version"));
         let has_waitaof = has_waitaof && !version.starts_with("7.2.");
         Self {
             run_id: field("run_id").to_owned(),

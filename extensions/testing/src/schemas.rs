@@ -157,7 +157,7 @@ impl Schemas {
         self
     }
 
-    /// Like [`Schemas::stored`], for persistent actor state (`save`) that is never cached or handed on.
+    /// Like [`Schemas::stored`], for saved state that is never cached or handed on, such as the struct of a durable actor.
     ///
     /// Without `named_values`, saved state falls back to the named encoding for types that need it, such as tagged enums.
     /// Caches and handoffs cannot do that, so `stored` refuses those types.

@@ -147,3 +147,37 @@ async fn a_running_handler_cannot_write_a_removed_state_back() {
         assert!(stored(&node).await.is_empty());
     }
 }
+
+#[test]
+fn only_the_owner_rows_of_lost_actors_without_a_state_are_removed() {
+    simulate(async |world| {
+        let config = TablesConfig::alone().stored_in("tables");
+        let read = async |node: &Node, key: &str| {
+            node.keyed::<Journal>("carts").via(key).call(|it| it.entries()).await.unwrap()
+        };
+        let node = crate::simulated::start(&world, "a", config).await;
+        supervise(&node, keyed("carts")).await;
+        add(&node, "carts", "saved", 1).await;
+        read(&node, "lost").await;
+        world.kill(&node);
+        let node = world.restart(&node).await.unwrap();
+        supervise(&node, keyed("carts")).await;
+        read(&node, "running").await;
+        assert_eq!(node.tables().remove_abandoned_owners().await.unwrap(), 1);
+        assert_eq!(count_owner_rows(&node).await, 2);
+        add(&node, "carts", "running", 2).await;
+        assert_eq!(read(&node, "saved").await, [1]);
+    });
+}
+
+#[test]
+fn the_owner_rows_of_a_member_that_is_cut_off_are_kept() {
+    simulate(async |world| {
+        let [leader, _, apart] = three_voters(&world).await;
+        let (journal, _) = start(&apart).await;
+        journal.entries().await.unwrap();
+        cut_off(&world, &apart).await;
+        assert_eq!(count_owner_rows(&leader).await, 1);
+        assert_eq!(leader.tables().remove_abandoned_owners().await.unwrap(), 0);
+    });
+}

@@ -163,7 +163,7 @@ impl Ledger {
                 Receipt::None => {}
                 Receipt::Mark(..) => check_room(sent, held.outbox, 2 * OUTBOX_BYTES_MAX)?,
                 Receipt::Reply | Receipt::Answer(_) => {
-                    check_room(sent, held.outbox, OUTBOX_BYTES_MAX)?
+                    check_room(sent, held.outbox, OUTBOX_BYTES_MAX)?;
                 }
             }
             check_room(state_bytes + added + 3 * ENTRY_BYTES, held.all, VALUE_BYTES_MAX)
