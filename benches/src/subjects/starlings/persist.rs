@@ -95,13 +95,14 @@ pub fn measure_durable(transfers: bool, count: u64) -> child::Result<f64> {
             async move {
                 for _ in 0..each {
                     let turn = turn.fetch_add(1, Relaxed);
-                    let from = kind.get((turn % KEYS).to_string());
+                    let key = (turn % KEYS).to_string();
                     if transfers {
                         // The receivers of one key differ from round to round.
-                        from.transfer(kind.get(((turn + turn / KEYS) % KEYS).to_string()))
-                            .await?;
+                        let to = kind.get(((turn + turn / KEYS) % KEYS).to_string());
+                        kind.get(key).transfer(to).await?;
                     } else {
-                        from.add().await?;
+                        // The same route as in `add`, so that only the commits differ.
+                        kind.via(key).call(|wallet| wallet.add()).await?;
                     }
                 }
                 child::Result::Ok(each)
