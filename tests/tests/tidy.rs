@@ -218,6 +218,25 @@ fn proto_is_pure() {
     report(&complaints);
 }
 
+/// Otherwise tokio picks among the ready branches at random, and a seed does not repeat.
+#[test]
+fn selects_that_run_in_a_world_are_biased() {
+    let needs_the_system =
+        ["transport/", "discovery/", "observer/", "extensions/runner/", "extensions/conformance/"];
+    let mut complaints = Vec::new();
+    for (path, text) in sources(LIBRARIES) {
+        if path.contains("tests") || needs_the_system.iter().any(|it| path.starts_with(it)) {
+            continue;
+        }
+        for ((number, line), (_, next)) in code_lines(&text).zip(code_lines(&text).skip(1)) {
+            if line.contains("select! {") && !line.contains("biased;") && next.trim() != "biased;" {
+                complaints.push(format!("{path}:{number}: add `biased;`"));
+            }
+        }
+    }
+    report(&complaints);
+}
+
 /// An error that is only logged would be missing from the metrics and from the observer's page.
 #[test]
 fn errors_are_logged_only_through_report_error() {

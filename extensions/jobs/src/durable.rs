@@ -17,7 +17,8 @@ const CHANGE_BYTES: usize = 1 << 10;
 ///
 /// The jobs must be in the same store as the state: both in the tables, or both in one Postgres. Otherwise
 /// [`Reminders`](crate::Reminders) for a durable actor refuses to start, and a handler that enqueues is rolled back. It is also rolled
-/// back if a job is invalid, if its queue is full, or if the handler makes more than about 500 changes or 512 KiB.
+/// back if a job is invalid, if its queue is full, or if the handler enqueues and dequeues more than about 500 jobs, or
+/// 512 KiB of arguments.
 ///
 /// A queue may become full just before the commit, and a node without a replica learns of that only from the commit. Then neither
 /// the job nor the state is stored. The actor exits, and the calls whose replies were waiting fail with `Down`.

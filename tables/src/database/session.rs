@@ -98,10 +98,11 @@ impl Database {
                 sleep(pause).await;
             };
             tokio::select! {
-                () = renewal => {}
+                biased;
                 () = self.lease_ended(tables) => {
                     self.abandon_session(tables);
                 }
+                () = renewal => {}
             }
         }
     }

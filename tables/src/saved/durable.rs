@@ -14,8 +14,8 @@
 //! resources from `cx.node().provided()`. To check changes of the type, add `Schemas::saved` to the schema lock.
 //!
 //! An actor that has used [`SaveState`](crate::SaveState) finds its state if the struct serializes like the type that was saved.
-//! For example, `struct Counter(u64)` reads a `u64`. In a durable actor, the methods of that trait fail, except `max_staleness`,
-//! whose default is 2 s: without its store, the actor handles no message.
+//! For example, `struct Counter(u64)` reads a `u64`. Of that trait, only `max_staleness` works in a durable actor. By default,
+//! the actor stops handling messages 2 s after it has lost its store.
 //!
 //! # Commits and rollbacks
 //!
@@ -24,7 +24,7 @@
 //!
 //! A handler is rolled back in these cases:
 //!
-//! | Cause | A call fails with |
+//! | Cause | The error of a call without an idempotency key |
 //! |---|---|
 //! | it panics; the actor exits, unless the message was a durable send or had an idempotency key | `Down` |
 //! | it handles a cast or an event, and returns an `Err` | |
@@ -35,7 +35,7 @@
 //! Unless the actor exits, the node reports `RolledBack`. A durable send stays in its sender's outbox and is retried, whereas an
 //! ordinary cast becomes a dead letter.
 //!
-//! The handler of a call may send while the outbox stays within 256 KiB, and that of a durable send up to 512 KiB. Both can be retried.
+//! A call's handler may fill the outbox to 256 KiB, and a durable send's handler to 512 KiB. Beyond that, the call or send must be retried.
 //! The handlers of ordinary casts and events may send until state and outbox have 1 MiB together, and are then rolled back too.
 //!
 //! # Side effects
@@ -133,7 +133,8 @@ pub trait DurableCx<A> {
     ///
     /// The message is stored in one write with the sender's state. The receiver applies it exactly once, after the earlier
     /// messages of this sender. If the sender's node is lost, another one continues the delivery within about 5 s of taking
-    /// the key over, plus 1 s for every 5,000 senders of the kind. Until then the message stays in the sender's outbox, which holds 256 KiB, or several thousand small messages.
+    /// the key over, plus 1 s for every 5,000 senders of the kind. Undelivered messages stay in the sender's outbox, which calls can fill
+    /// to 256 KiB, or several thousand small messages.
     ///
     /// This returns no error, because a handler that then returned early would commit half of its work. Instead, the handler is
     /// [rolled back](self#commits-and-rollbacks).

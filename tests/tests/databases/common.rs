@@ -115,18 +115,14 @@ pub(crate) async fn cell(node: &Node, report: &str, column: &str) -> Option<Cell
 pub(crate) struct Log {
     file: tempfile::NamedTempFile,
     _default: tracing::subscriber::DefaultGuard,
-    /// With only one subscriber, tracing disables an event for good if a thread without it gets there first.
-    _second: tracing::Dispatch,
 }
 
 impl Log {
     pub(crate) fn capture() -> Self {
         let file = tempfile::NamedTempFile::new().unwrap();
-        let log =
-            || tracing_subscriber::fmt().with_max_level(tracing::Level::WARN).with_ansi(false);
-        let second = tracing::Dispatch::new(log().finish());
-        let subscriber = log().with_writer(file.reopen().unwrap()).finish();
-        Self { file, _default: tracing::subscriber::set_default(subscriber), _second: second }
+        let log = tracing_subscriber::fmt().with_max_level(tracing::Level::WARN).with_ansi(false);
+        let subscriber = log.with_writer(file.reopen().unwrap()).finish();
+        Self { file, _default: starlings_tests::log_to(subscriber) }
     }
 
     pub(crate) fn text(&self) -> String {

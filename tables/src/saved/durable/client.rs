@@ -27,7 +27,7 @@ const SCOPE: &str = "default";
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum DurableError {
-    /// The call has failed. If [`is_retry_safe`](Self::is_retry_safe) holds, it may have been committed.
+    /// The call has failed, but may have committed. That includes `BadMessage`, if the reply cannot be decoded.
     #[error(transparent)]
     Call(#[from] RefError),
     /// The actor remembers 4,096 request IDs or 256 KiB of replies, or its outbox is full. Nothing has changed.
@@ -36,8 +36,10 @@ pub enum DurableError {
     )]
     Full,
     /// The actor remembers this request ID from a call with another method or other arguments. That call has committed, and this one
-    /// has not run. If this was a retry, whose arguments a deployment has changed, do not repeat it with a new ID.
-    #[error("another call with this request ID has committed, so this one was not run")]
+    /// has not run. If a deployment has changed the arguments of a retry, do not use a new ID, or the call takes effect twice.
+    #[error(
+        "the call was not run, because its request ID has committed with another method or other arguments"
+    )]
     RequestIdReused,
     /// The request is invalid, or its handler has panicked or was rolled back. Nothing has changed.
     #[error("the call was refused or rolled back: {}", Escaped(.0))]
@@ -48,7 +50,7 @@ pub enum DurableError {
 }
 
 impl DurableError {
-    /// Whether the same call, with the same request ID, may succeed later. This includes timeouts.
+    /// Whether a retry with the same request ID may succeed. Unlike for [`RefError::is_retry_safe`], this includes timeouts.
     #[must_use]
     pub const fn is_retry_safe(&self) -> bool {
         use CallError::{BadMessage, TooLarge};
