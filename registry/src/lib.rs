@@ -30,7 +30,7 @@ pub use {Claim as Claiming, TooManyFacts as Full};
 use starlings_runtime::Node;
 
 /// The scope that every node runs.
-pub const DEFAULT_SCOPE: &str = "default";
+pub const DEFAULT_SCOPE: &str = starlings_runtime::service::Namespace::DEFAULT_SCOPE;
 
 /// Adds methods to `Node` that return its process groups and cluster names.
 pub trait Registry {

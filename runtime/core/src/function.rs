@@ -40,6 +40,10 @@ use crate::remote::wire::MethodKey;
 /// # Source
 /// Modelled on OTP's `erpc:call/5`, but a function is identified by its name and schema instead of its module, function
 /// and arity.
+#[diagnostic::on_unimplemented(
+    message = "`{Self}` is not a remote function",
+    note = "write `#[remote(name = \"..\")]` above the function"
+)]
 pub trait RemoteFunction: Send + Sync + 'static {
     /// The function's stable name in the cluster. Functions and spawnable types share one namespace.
     const NAME: &'static str;

@@ -36,6 +36,7 @@
 //! ordinary cast becomes a dead letter.
 //!
 //! A call's handler may fill the outbox to 256 KiB, and a durable send's handler to 512 KiB. Beyond that, the call or send must be retried.
+//! So two actors that send each other requests block each other once both owe 512 KiB of answers, and report `Undelivered`.
 //! The handlers of ordinary casts and events may send until state and outbox have 1 MiB together, and are then rolled back too.
 //!
 //! # Side effects

@@ -27,16 +27,19 @@ impl Purse {
         self.0 += 1;
     }
 
-    /// Debits now, and pays when a reminder is due.
+    /// Adds a coin, and passes it on when a reminder is due.
     #[call]
     fn pay_later(&mut self, to: String, cx: &mut Cx<Self>) {
-        self.0 -= 1;
+        self.0 += 1;
         cx.enqueue(cx.remind("pay", Duration::from_millis(1), &to));
     }
 
     #[call]
-    fn due(&self, reminder: Reminder, cx: &mut Cx<Self>) {
-        cx.send(&purse(cx.node(), &reminder.read::<String>().unwrap())).receive();
+    fn due(&mut self, reminder: Reminder, cx: &mut Cx<Self>) {
+        // The reminder may arrive twice.
+        if self.0 > 0 {
+            self.pay(purse(cx.node(), &reminder.read::<String>().unwrap()), cx);
+        }
     }
 }
 
@@ -53,9 +56,9 @@ fn reminders() -> SupervisorSpec {
     Supervisor::one_for_one().child(reminders.into_child())
 }
 
-async fn until_stored(node: &Node, key: &str, is_right: impl Fn(i64) -> bool) -> Fallible {
+async fn until_stored(node: &Node, key: &str, balance: i64) -> Fallible {
     let states = node.keyed::<Purse>("purses").saved::<Purse>();
-    let is_stored = async || matches!(states.get(key).await, Ok(Some(it)) if is_right(it.0));
+    let is_stored = async || matches!(states.get(key).await, Ok(Some(it)) if it.0 == balance);
     Ok(until(DEADLINE, is_stored).await?)
 }
 
@@ -80,7 +83,7 @@ async fn on_redis_a_send_and_a_request_id_outlast_the_node() -> Fallible {
     let late = second.keyed::<Purse>("late").saved::<Purse>();
     until(DEADLINE, async || matches!(late.get("b").await, Ok(Some(Purse(1))))).await?;
     pay(&second).await?;
-    until_stored(&second, "a", |balance| balance == -1).await
+    until_stored(&second, "a", -1).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -91,9 +94,8 @@ async fn on_postgres_a_reminder_commits_with_the_state() -> Fallible {
     reminders().start(&node).await?;
     let pay = async || purse(&node, "a").pay_later("b".into()).idempotency_key("1").await.is_ok();
     until(DEADLINE, pay).await?;
-    // A reminder is delivered at least once.
-    until_stored(&node, "b", |balance| balance >= 1).await?;
-    until_stored(&node, "a", |balance| balance == -1).await
+    until_stored(&node, "b", 1).await?;
+    until_stored(&node, "a", 0).await
 }
 
 #[tokio::test(flavor = "multi_thread")]

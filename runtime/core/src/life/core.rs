@@ -20,6 +20,7 @@ use crate::life::spawn::Options;
 use crate::panics::send_answer;
 use crate::pid::AnyPid;
 use crate::proto::bonds::{Bonds, ExitNotifications};
+use crate::proto::supervision::Restart;
 use crate::reason::ExitReason;
 use crate::remote::carrier::LaneKey;
 use crate::supervisor::handover::LentSlot;
@@ -145,7 +146,7 @@ impl Core {
                 || options.is_stopped_by_owner
                 || options.handoff.is_some(),
             will_be_restarted: options.handoff.is_some()
-                || (options.supervised && !options.is_temporary),
+                || (options.supervised && options.restart != Restart::Temporary),
             is_exempt_from_drain: false.into(),
             closing: Closing::default(),
             parent: options.parent.as_ref().filter(|_| options.link).cloned(),

@@ -35,7 +35,7 @@ use crate::node::actors::Started;
 use crate::node::registry::OnConflict;
 use crate::node::timers::Timed;
 use crate::pid::{AnyPid, Pid};
-use crate::proto::supervision::Shutdown;
+use crate::proto::supervision::{Restart, Shutdown};
 use crate::remote::carrier::BoxFuture;
 use crate::supervisor::Supervisor;
 use crate::supervisor::handover::LentSlot;
@@ -70,8 +70,8 @@ pub(crate) struct Options {
     pub(crate) capacity: Option<usize>,
     /// Whether a supervisor stops the actor, in which case the node's shutdown leaves that to the supervisor.
     pub(crate) supervised: bool,
-    /// Whether that supervisor never restarts it.
-    pub(crate) is_temporary: bool,
+    /// When that supervisor restarts it.
+    pub(crate) restart: Restart,
     /// The shutdown time of a supervisor's child, which the child's node enforces if the supervisor is gone.
     pub(crate) shutdown: Option<Shutdown>,
     /// Whether the start has already waited for an exiting actor to free its name.
@@ -102,7 +102,7 @@ impl Unset for Options {
         apart: false,
         capacity: None,
         supervised: false,
-        is_temporary: false,
+        restart: Restart::Permanent,
         shutdown: None,
         has_waited_for_name: false,
         is_stopped_by_owner: false,

@@ -28,6 +28,11 @@ pub enum Namespace {
     Scope(String),
 }
 
+impl Namespace {
+    /// The scope that every node runs, which has the names of all singletons.
+    pub const DEFAULT_SCOPE: &str = "default";
+}
+
 /// Finds the instances of the addresses in one [`Namespace`].
 pub trait Locator: Send + Sync + fmt::Debug {
     /// Checks that an address is valid.

@@ -95,7 +95,7 @@ pub fn spec_once<A: Actor>(args: A::Args) -> ChildSpec {
     let start = move |start: ChildStart| -> BoxFuture<'static, _> {
         let args = args.lock().take();
         if let Some(args) = args {
-            return start.node.spawn::<A>(args).with_options(start.options).start_untyped();
+            return start_child(start.node.spawn::<A>(args), start.options);
         }
         let used = SpawnError::BadArguments("a child from `spec_once` can start only once".into());
         let error =
@@ -122,14 +122,23 @@ where
     ChildSpec { encode: Some(Arc::new(move || EncodedArgs::of::<A>(sent.clone()))), ..spec }
 }
 
+fn start_child<A: Actor>(
+    spawn: Spawn<A>,
+    options: LazyBox<Options>,
+) -> BoxFuture<'static, Result<AnyPid, SpawnError>> {
+    if A::IS_DURABLE && options.restart != Restart::Permanent {
+        let why = "a durable actor must be a permanent child, because nobody would deliver its sends once it has finished";
+        return Box::pin(std::future::ready(Err(SpawnError::BadArguments(why.to_owned()))));
+    }
+    spawn.with_options(options).start_untyped()
+}
+
 impl ChildSpec {
     pub(super) fn of<A: Actor>(
         placement: Option<Placement>,
         spawn: impl Fn(&ChildStart) -> Spawn<A> + Send + Sync + 'static,
     ) -> Self {
-        let start = move |child_start: ChildStart| {
-            spawn(&child_start).with_options(child_start.options).start_untyped()
-        };
+        let start = move |start: ChildStart| start_child(spawn(&start), start.options);
         let spec = Self::new(type_name::<A>().into(), placement, Arc::new(start));
         spec.start_timeout(default_timeout::<A>())
     }
@@ -165,7 +174,7 @@ impl ChildSpec {
         self
     }
 
-    /// Sets when the child is restarted.
+    /// Sets when the child is restarted. A durable actor must be permanent, or it does not start.
     #[must_use]
     pub fn restart(mut self, restart: Restart) -> Self {
         self.restart = restart;
@@ -375,7 +384,7 @@ impl ChildSpec {
             parent: Some(supervisor),
             link: true,
             supervised: true,
-            is_temporary: self.restart == Restart::Temporary,
+            restart: self.restart,
             shutdown: Some(self.shutdown),
             names,
             timeout,

@@ -20,9 +20,6 @@ use crate::service::Tables;
 /// The longest request ID in bytes. Each write of the actor includes all IDs that it remembers.
 const REQUEST_ID_BYTES_MAX: usize = 128;
 
-/// The registry's default scope, which has the names of all singletons.
-const SCOPE: &str = "default";
-
 /// Why an idempotent call, or an operation on undelivered messages, has failed.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
@@ -188,7 +185,8 @@ impl Outboxes for Node {
         let tables = Tables::of(self);
         // A sender may have several markers.
         let mut found = BTreeMap::new();
-        let mut senders = vec![(Namespace::Scope(SCOPE.to_owned()), name.to_owned())];
+        let mut senders =
+            vec![(Namespace::Scope(Namespace::DEFAULT_SCOPE.to_owned()), name.to_owned())];
         let mut after = String::new();
         while !senders.is_empty() && found.len() < count {
             for address in senders {

@@ -148,6 +148,18 @@ fn a_singleton_delivers_what_its_predecessor_has_sent() {
 }
 
 #[test]
+fn a_singleton_that_could_finish_before_its_delivery_is_refused() {
+    on_one(Vec::new, async |_, node| {
+        let treasury = || spec::<Account>(0).cluster_name("treasury");
+        for child in [treasury().transient(), treasury().temporary()] {
+            let error = Supervisor::one_for_one().child(child).start(&node).await.unwrap_err();
+            assert!(error.to_string().contains("must be a permanent child"), "{error}");
+        }
+        Ok(())
+    });
+}
+
+#[test]
 fn a_host_without_a_replica_wakes_its_senders_and_lists_states() {
     seeds(1).run(async |world| {
         let startup = async |builder: NodeBuilder| {
