@@ -32,7 +32,7 @@ ready() ->
 %% The other node: lives until its standard input is closed.
 serve() ->
     io:format("ready~n"),
-    eof = io:get_line(""),
+    _ = io:get_line(""),
     halt(0).
 
 loop(Sum) ->

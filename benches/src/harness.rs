@@ -17,8 +17,8 @@ use crate::workload::{Bench, Workload};
 const ROUNDS: usize = 5;
 const ROUNDS_QUICK: usize = 3;
 
-/// A measurement that takes longer is killed and counts as failed. This is far above any observed duration.
-const MEASUREMENT_MAX: Duration = Duration::from_secs(120);
+/// A measurement that takes longer is killed and counts as failed. The longest, `cache_wait_10m`, takes two minutes.
+const MEASUREMENT_MAX: Duration = Duration::from_secs(300);
 
 /// How often the harness polls whether a measurement has finished.
 const LOOK_EVERY: Duration = Duration::from_millis(10);
