@@ -5,12 +5,12 @@
 mod json;
 mod server;
 
-use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
 use serde::Serialize;
+use starlings_runtime::ordered::OrdMap;
 use starlings_runtime::{BoxFuture, Node, NodeId, Origin, Remote, StartChildError, spec};
 
 #[doc(hidden)]
@@ -53,8 +53,8 @@ type Answer = Result<String, Refusal>;
 #[derive(Default)]
 #[must_use = "the commands are not available until `serve` is called"]
 pub struct Commands {
-    commands: BTreeMap<String, Command>,
-    types: BTreeMap<&'static str, Type>,
+    commands: OrdMap<String, Command>,
+    types: OrdMap<&'static str, Type>,
     rule: Option<Box<Rule>>,
 }
 

@@ -4,13 +4,13 @@
 //! A node that shares facts connects to all other members, since any of them may look those facts up. A node without
 //! names, group members or caches of its own adds no session.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::future::poll_fn;
 use std::sync::Arc;
 use std::task::Poll;
 use std::time::Duration;
 
 use starlings_replication::Services;
+use starlings_runtime::ordered::{OrdMap, OrdSet};
 use starlings_runtime::{ChildSpec, Cx, Node, NodeInstance, Timeout, actor, spec};
 use starlings_transport::{Transport, reconnect};
 
@@ -57,7 +57,7 @@ pub async fn meet_members(node: &Node, transport: &Transport) {
 #[derive(Debug)]
 struct Contacts {
     transport: Arc<Transport>,
-    followed: BTreeSet<NodeInstance>,
+    followed: OrdSet<NodeInstance>,
     polls: u32,
     timeout: Option<Timeout>,
 }
@@ -69,7 +69,7 @@ struct Elapsed;
 #[actor(built_in = true, crate = starlings_runtime)]
 impl Contacts {
     fn init(transport: Arc<Transport>, cx: &mut Cx<Self>) -> Self {
-        let mut contacts = Self { transport, followed: BTreeSet::new(), polls: 0, timeout: None };
+        let mut contacts = Self { transport, followed: OrdSet::new(), polls: 0, timeout: None };
         contacts.poll(cx);
         contacts
     }
@@ -84,7 +84,7 @@ impl Contacts {
     fn poll(&mut self, cx: &Cx<Self>) {
         let shares = Services::of(cx.node()).are_shared();
         let members = if shares { self.transport.members() } else { Vec::new() };
-        let members: BTreeMap<_, _> = members.into_iter().collect();
+        let members: OrdMap<_, _> = members.into_iter().collect();
         // Unfollow first, because the new members may include a later incarnation of the same node.
         for member in self.followed.iter().filter(|member| !members.contains_key(member)) {
             self.transport.unfollow(&member.node);

@@ -1,11 +1,11 @@
 //! Polls the discovery strategies, and connects to the nodes that they find.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use starlings_runtime::ordered::{OrdMap, OrdSet};
 use starlings_runtime::{
     Backoff, ChildSpec, Cx, DownReason, NodeEvent, NodeId, TaskDone, TaskRef, Timeout, actor, spec,
 };
@@ -124,10 +124,10 @@ type PollResult = Result<Polled, DiscoveryError>;
 #[derive(Debug)]
 struct Finder {
     discovery: Arc<Discovery>,
-    polls: BTreeMap<TaskRef, usize>,
-    probes: BTreeMap<TaskRef, String>,
+    polls: OrdMap<TaskRef, usize>,
+    probes: OrdMap<TaskRef, String>,
     /// The addresses that had been found when gossip was last given seeds.
-    joined: BTreeSet<String>,
+    joined: OrdSet<String>,
     timeout: Option<Timeout>,
 }
 
@@ -229,7 +229,7 @@ impl Finder {
 
     /// Passes newly found addresses to gossip as seeds, since reaching one member is enough to join.
     fn join(&mut self) {
-        let found: BTreeSet<_> = {
+        let found: OrdSet<_> = {
             let state = self.discovery.state.lock();
             let nodes = state.sources().iter().flat_map(|source| &source.places);
             nodes.map(|found| found.address.clone()).collect()

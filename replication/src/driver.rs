@@ -10,7 +10,6 @@
 mod phase;
 mod service;
 
-use std::collections::BTreeSet;
 use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -18,6 +17,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use parking_lot::Mutex;
+use starlings_runtime::ordered::OrdSet;
 use starlings_runtime::service::Platform;
 use starlings_runtime::{Alarm, AnyPid, CallError, ChildSpec, Node, NodeId, NodeInstance, Reply};
 
@@ -133,7 +133,7 @@ pub struct Driver<M: Machine, S: Effects<M>> {
 }
 
 #[derive(Debug, Default)]
-struct Followed(Mutex<BTreeSet<u64>>);
+struct Followed(Mutex<OrdSet<u64>>);
 
 impl Followed {
     fn insert(&self, serial: u64) -> bool {

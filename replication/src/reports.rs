@@ -3,12 +3,12 @@
 //! Each part of a node adds its reports with [`Reports::add`]. They are produced on the service thread in tasks of their
 //! own, so a slow report delays no other, and neither does a program that blocks its threads.
 
-use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use parking_lot::RwLock;
+use starlings_runtime::ordered::OrdMap;
 use starlings_runtime::service::Platform;
 use starlings_runtime::{
     BoxFuture, CALL_TIMEOUT_DEFAULT, CallError, ChildSpec, ExitReason, Node, NodeId, NodeInstance,
@@ -37,7 +37,7 @@ pub struct Reports(Arc<Driver<(), Sources>>);
 
 #[derive(Debug)]
 struct Sources {
-    by_name: RwLock<BTreeMap<String, Source>>,
+    by_name: RwLock<OrdMap<String, Source>>,
     permits: Arc<Semaphore>,
 }
 

@@ -3,10 +3,10 @@
 //! A scope is created on first use, and lives as long as the node. It runs while its server ([`Scoped::child`]) does. Two
 //! nodes share a scope if both run it.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
+use starlings_runtime::ordered::OrdMap;
 use starlings_runtime::{AnyPid, ChildSpec, Node};
 
 use crate::proto::Machine;
@@ -62,7 +62,7 @@ pub trait Scoped<M: Machine>: Effects<M> {
 }
 
 /// The scopes of one service on one node.
-struct Scopes<M: Machine, E: Effects<M>>(Mutex<BTreeMap<String, Arc<Driver<M, E>>>>);
+struct Scopes<M: Machine, E: Effects<M>>(Mutex<OrdMap<String, Arc<Driver<M, E>>>>);
 
 impl<M: Machine, E: Effects<M>> Scopes<M, E> {
     fn of(node: &Node) -> Arc<Self> {

@@ -1,6 +1,5 @@
 //! What the events of the machine do on its node: readers get rows, callers their answers, and the file its saves.
 
-use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -9,6 +8,7 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 use starlings_replication::proto::batch;
 use starlings_replication::{Driver, Effects};
+use starlings_runtime::ordered::OrdMap;
 use starlings_runtime::service::{Lasting, Problem, Topic};
 use starlings_runtime::{Node, NodeId, NodeInstance, report_error};
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
@@ -45,7 +45,7 @@ pub(crate) struct Shared {
     /// The latest rows; none before the copy has once been up to date.
     pub(crate) view: ArcSwapOption<View>,
     /// The callers of writes, by their numbers.
-    pub(crate) writers: Mutex<BTreeMap<u64, Writer>>,
+    pub(crate) writers: Mutex<OrdMap<u64, Writer>>,
     pub(crate) write_window: WriteWindow,
     /// The callers of fresh reads, by their tickets, in order.
     pub(crate) readers: Mutex<std::collections::VecDeque<(u64, oneshot::Sender<bool>)>>,

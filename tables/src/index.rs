@@ -3,7 +3,7 @@
 //! The function of an index is code of the program, so each node that writes has to have it. One that lacks it is refused.
 
 use std::borrow::Borrow;
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::VecDeque;
 use std::fmt;
 use std::marker::PhantomData;
 use std::ops::RangeBounds;
@@ -13,6 +13,7 @@ use parking_lot::{Mutex, RwLock};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use starlings_runtime::Node;
+use starlings_runtime::ordered::{OrdMap, OrdSet};
 use starlings_runtime::service::Form;
 
 use crate::catalog::{CATALOG, Description, IndexDescription, check_keys, check_name, index_table};
@@ -56,11 +57,11 @@ pub(crate) struct Declared {
     /// The name of the catalog, made once.
     pub(crate) catalog: Arc<str>,
     /// By the table of its rows: the kind of its keys, and its function.
-    functions: RwLock<BTreeMap<Arc<str>, (String, KeyOf)>>,
+    functions: RwLock<OrdMap<Arc<str>, (String, KeyOf)>>,
     /// For each dropped table whose indexes are declared, the beginning of their names; the earliest first.
     dropped: Mutex<VecDeque<String>>,
     /// See [`LONG_ROWS_MAX`].
-    long_rows: Mutex<BTreeSet<&'static str>>,
+    long_rows: Mutex<OrdSet<&'static str>>,
 }
 
 impl<K: TableKey, V: Serialize + DeserializeOwned + 'static> Table<K, V> {

@@ -4,7 +4,6 @@
 mod claim;
 mod in_database;
 
-use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
@@ -12,6 +11,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
+use starlings_runtime::ordered::OrdMap;
 use starlings_runtime::{Alarm, AnyPid, Escaped, Node};
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
@@ -103,11 +103,11 @@ pub(crate) struct Holder {
 #[derive(Debug, Default)]
 pub(crate) struct Holders {
     /// Each with its first key, once it is granted.
-    by_number: Mutex<BTreeMap<u64, (watch::Sender<Hold>, String)>>,
+    by_number: Mutex<OrdMap<u64, (watch::Sender<Hold>, String)>>,
     /// The lease of the session.
     lease: Mutex<Lease>,
     /// The strong names that actors of this node have.
-    names: Mutex<BTreeMap<Vec<u8>, Weak<Granted>>>,
+    names: Mutex<OrdMap<Vec<u8>, Weak<Granted>>>,
 }
 
 impl Tables {

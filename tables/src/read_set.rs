@@ -1,7 +1,8 @@
 //! What a transaction has read of its snapshot: that is compared when it is applied.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
+
+use starlings_runtime::ordered::OrdSet;
 
 use crate::proto::keys::Span;
 use crate::proto::rows::Rows;
@@ -18,7 +19,7 @@ pub(crate) struct ReadSet {
     /// Each with its table, and the number of its rows.
     spans: Vec<(Arc<str>, Span, usize)>,
     /// The tables that count as read whole.
-    tables: BTreeSet<Arc<str>>,
+    tables: OrdSet<Arc<str>>,
     compared: usize,
 }
 

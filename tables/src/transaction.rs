@@ -6,13 +6,13 @@ mod running;
 mod turns;
 
 use std::borrow::Borrow;
-use std::collections::BTreeMap;
 use std::fmt;
 use std::ops::RangeBounds;
 use std::sync::Arc;
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use starlings_runtime::ordered::OrdMap;
 use starlings_runtime::service::Form;
 
 use crate::catalog::{CATALOG, Description, TABLES_MAX};
@@ -81,7 +81,7 @@ pub struct Tx<'a> {
     /// The reads that the excerpt did not cover. If there are any, the run is discarded.
     missed: Wanted,
     reads: ReadSet,
-    writes: BTreeMap<Place, Option<Encoded>>,
+    writes: OrdMap<Place, Option<Encoded>>,
     /// An encoded [`Command`].
     command: Option<Vec<u8>>,
     /// The row that the command adds to.
@@ -107,7 +107,7 @@ impl<'a> Tx<'a> {
             coverage: source.coverage.as_ref(),
             missed: Wanted::default(),
             reads: ReadSet::default(),
-            writes: BTreeMap::new(),
+            writes: OrdMap::new(),
             command: None,
             added_to: None,
             overlay: None,

@@ -2,11 +2,11 @@
 //!
 //! Only the first of a line is woken, and asks the group. So a grant costs the same however many wait.
 
-use std::collections::BTreeMap;
 use std::pin::pin;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
+use starlings_runtime::ordered::OrdMap;
 use tokio::sync::futures::Notified;
 use tokio::sync::{MutexGuard, Notify};
 
@@ -19,7 +19,7 @@ type Key = (&'static str, Vec<u8>);
 
 /// Each line, and how many stand in it.
 #[derive(Debug, Default)]
-pub(crate) struct Waiters(Mutex<BTreeMap<Key, (Arc<Line>, usize)>>);
+pub(crate) struct Waiters(Mutex<OrdMap<Key, (Arc<Line>, usize)>>);
 
 #[derive(Debug, Default)]
 struct Line {

@@ -2,7 +2,6 @@
 
 mod changes;
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::ops::RangeBounds;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -12,6 +11,7 @@ use arc_swap::ArcSwapOption;
 use parking_lot::Mutex;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use starlings_runtime::ordered::{OrdMap, OrdSet};
 use starlings_runtime::{AnyPid, Node};
 
 use crate::error::{TableError, counted};
@@ -83,9 +83,9 @@ pub(crate) struct Watches(Mutex<Watching>);
 struct Watching {
     /// How many were made.
     count: u64,
-    by_table: BTreeMap<Arc<str>, BTreeMap<TableWatch, Watch>>,
+    by_table: OrdMap<Arc<str>, OrdMap<TableWatch, Watch>>,
     /// The live actors that have ever watched. The end of each is asked for once, since that cannot be taken back.
-    actors: BTreeSet<AnyPid>,
+    actors: OrdSet<AnyPid>,
     streams: Weak<Streams>,
 }
 

@@ -3,12 +3,12 @@
 //! [`Places`] decides which handshake is evicted; this module runs the handshakes and aborts the evicted ones. Each
 //! listener has one [`Arrivals`], and so does each pipe listener that has a handshake of its own.
 
-use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
 use parking_lot::Mutex;
 use starlings_runtime::BoxFuture;
+use starlings_runtime::ordered::OrdMap;
 use starlings_runtime::service::Platform;
 use tokio::task::{AbortHandle, JoinSet};
 
@@ -31,7 +31,7 @@ pub struct Arrivals<T> {
 #[derive(Debug)]
 struct Shared {
     places: Places,
-    tasks: BTreeMap<u64, AbortHandle>,
+    tasks: OrdMap<u64, AbortHandle>,
     places_max: usize,
 }
 
@@ -46,7 +46,7 @@ impl<T: Send + 'static> Arrivals<T> {
     /// Creates a set that runs at most `places_max` handshakes at once.
     pub fn new(places_max: usize) -> Self {
         let places = Places::new(places_max);
-        let shared = Shared { places, tasks: BTreeMap::new(), places_max };
+        let shared = Shared { places, tasks: OrdMap::new(), places_max };
         let shared = Arc::new(Mutex::new(shared));
         Self { tasks: JoinSet::new(), shared, clock: Clock::start(), platform: None }
     }

@@ -1,7 +1,6 @@
 //! Counts rejected incoming connections, and rate-limits their log lines. The first rejection of each kind is logged at
 //! once; after that, one line per minute reports how many more there were.
 
-use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::io;
 use std::sync::Arc;
@@ -10,6 +9,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use starlings_runtime::Escaped;
+use starlings_runtime::ordered::OrdMap;
 
 /// How often the number of further rejections is logged.
 pub(crate) const REPORT_INTERVAL: Duration = Duration::from_secs(60);
@@ -35,7 +35,7 @@ pub struct Refusals(Arc<Shared>);
 struct Shared {
     count: Arc<AtomicU64>,
     /// For each kind seen in this interval or the previous one, the number of rejections that have not been logged yet.
-    unlogged: Mutex<BTreeMap<String, u64>>,
+    unlogged: Mutex<OrdMap<String, u64>>,
 }
 
 impl Refusals {
@@ -92,7 +92,7 @@ impl Refusals {
 
     /// Takes the counts to log for this interval. A kind that did not recur is forgotten, so its next occurrence is
     /// logged at once.
-    fn take_unlogged(&self) -> BTreeMap<String, u64> {
+    fn take_unlogged(&self) -> OrdMap<String, u64> {
         let mut unlogged = self.0.unlogged.lock();
         unlogged.retain(|_, more| *more > 0);
         let counts = unlogged.clone();
@@ -115,7 +115,7 @@ mod tests {
         assert_eq!(refusals.take_unlogged(), [("cookie".to_owned(), 999)].into());
         assert!(refusals.is_first("silent") && !refusals.is_first("cookie"));
         assert_eq!(refusals.take_unlogged(), [("cookie".to_owned(), 1)].into());
-        assert_eq!(refusals.take_unlogged(), BTreeMap::new());
+        assert_eq!(refusals.take_unlogged(), OrdMap::new());
         assert!(refusals.is_first("cookie"));
         (0..2 * KINDS_MAX).for_each(|kind| _ = refusals.is_first(&kind.to_string()));
         assert_eq!(refusals.0.unlogged.lock().len(), KINDS_MAX);

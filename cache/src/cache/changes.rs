@@ -6,7 +6,6 @@
 //!
 //! A stream whose queue was ever full may have missed changes when it ends, so its last item is a snapshot.
 
-use std::collections::BTreeMap;
 use std::fmt;
 use std::future::poll_fn;
 use std::pin::Pin;
@@ -16,6 +15,7 @@ use std::task::{Context, Poll};
 
 use futures_core::Stream;
 use parking_lot::Mutex;
+use starlings_runtime::ordered::OrdMap;
 use starlings_runtime::service::RequestEnd;
 use starlings_runtime::{AnyPid, ExitReason, Node, actor};
 use tokio::sync::mpsc;
@@ -72,7 +72,7 @@ struct LastSnapshot {
 
 /// The sending ends of the streams of one cache, by the serial of their subscriber.
 #[derive(Debug, Default)]
-pub(super) struct Streams(Mutex<BTreeMap<u64, Queue>>);
+pub(super) struct Streams(Mutex<OrdMap<u64, Queue>>);
 
 #[derive(Debug)]
 struct Queue {

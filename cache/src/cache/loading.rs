@@ -1,7 +1,6 @@
 //! Read-through loading of missing values, with one load shared by all callers on a node.
 
 use std::any::Any;
-use std::collections::BTreeMap;
 use std::error::Error;
 use std::fmt;
 use std::future::Future;
@@ -11,6 +10,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use starlings_runtime::ordered::OrdMap;
 use tokio::sync::watch;
 use tokio::task::coop::consume_budget;
 
@@ -24,7 +24,7 @@ use crate::proto::state::{Outbox, Put, State};
 
 /// The latest load in progress for each key.
 #[derive(Default)]
-pub(super) struct Loads(Mutex<BTreeMap<String, (Load, watch::Receiver<Outcome>)>>);
+pub(super) struct Loads(Mutex<OrdMap<String, (Load, watch::Receiver<Outcome>)>>);
 
 /// The result of a load, or `None` while it is in progress.
 type Outcome = Option<Result<CacheEntry, Arc<dyn Any + Send + Sync>>>;

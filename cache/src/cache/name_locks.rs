@@ -1,16 +1,16 @@
 //! Runs operations on one cache name in the order of their calls. Operations on different names do not wait for each other.
 
-use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 use std::task::{Context, Poll, Waker};
 
 use parking_lot::Mutex;
+use starlings_runtime::ordered::OrdMap;
 use tokio::sync::OwnedMutexGuard;
 use tokio::task::coop::unconstrained;
 
 /// One queue for each name on which an operation is running or waiting.
 #[derive(Debug, Default, Clone)]
-pub(super) struct NameLocks(Arc<Mutex<BTreeMap<String, Weak<Queue>>>>);
+pub(super) struct NameLocks(Arc<Mutex<OrdMap<String, Weak<Queue>>>>);
 
 /// Exclusive access to one name, until it is dropped.
 #[derive(Debug)]

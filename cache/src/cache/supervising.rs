@@ -11,11 +11,12 @@
 //! stopped, any number of times: reads and writes continue, and replication and saving catch up afterwards. The supervisor
 //! never gives up, because one failing cache would then stop the actors of all others; delays limit the restarts instead.
 
-use std::collections::BTreeMap;
+use std::sync::OnceLock;
 use std::time::Duration;
 
 use parking_lot::Mutex;
 use starlings_replication::{Service, detached_child};
+use starlings_runtime::ordered::OrdMap;
 use starlings_runtime::service::{Lasting, Problem};
 use starlings_runtime::{
     Backoff, ChildError, ChildSpec, Cx, ExitReason, Node, Pid, StartChildError, Supervisor,
@@ -43,9 +44,11 @@ const ENDING_MAX: Duration = Duration::from_secs(5);
 /// The caches whose actors should be running, including those that are being opened or closed.
 #[derive(Debug, Default)]
 struct Supervised {
-    caches: Mutex<BTreeMap<String, OpenCache>>,
+    caches: Mutex<OrdMap<String, OpenCache>>,
     /// Held only while actors start or stop, so that a server can be restarted while its cache is closing.
     name_locks: NameLocks,
+    /// Set when the first cache is opened, so that the linker leaves the cache out of a program that opens none.
+    restore: OnceLock<fn(&Node, String)>,
 }
 
 /// The supervisor of the servers of open caches, a child of the supervisor of the node's own services.
@@ -60,6 +63,7 @@ pub fn children() -> ChildSpec {
 /// Starts the actors of a cache, and keeps them running until [`stop`]. After an error, none of them runs.
 pub(super) async fn start(node: &Node, open: &OpenCache) -> Result<(), CacheError> {
     let supervised = node.extension(Supervised::default);
+    supervised.restore.get_or_init(|| |node, name| drop(node.run(restore(node.clone(), name))));
     let name = open.cache.name();
     let guard = supervised.name_locks.join(name).await;
     supervised.caches.lock().insert(name.to_owned(), open.clone());
@@ -159,8 +163,8 @@ impl Custodian {
         let node = cx.node();
         let supervised = node.extension(Supervised::default);
         let names: Vec<_> = supervised.caches.lock().keys().cloned().collect();
-        for name in names {
-            node.run(restore(node.clone(), name));
+        if let Some(restore) = supervised.restore.get() {
+            names.into_iter().for_each(|name| restore(node, name));
         }
         Self
     }

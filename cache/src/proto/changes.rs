@@ -3,8 +3,7 @@
 //! Invariant: the file, the changes that a save has taken, and these changes together equal what the replica holds. So
 //! there are never more changes than writes on disk and in memory, however long saves keep failing.
 
-use std::collections::BTreeMap;
-use std::collections::btree_map::Entry as Slot;
+use starlings_runtime::ordered::{Entry as Slot, OrdMap};
 
 use super::entry::{Dot, Entry};
 
@@ -18,7 +17,7 @@ pub struct Change {
 }
 
 #[derive(Debug, Default)]
-pub(super) struct Changes(BTreeMap<Dot, Change>);
+pub(super) struct Changes(OrdMap<Dot, Change>);
 
 impl Changes {
     pub(super) fn len(&self) -> usize {
@@ -44,12 +43,12 @@ impl Changes {
     }
 
     /// Takes the changes in order to save them.
-    pub(super) fn take(&mut self) -> BTreeMap<Dot, Change> {
+    pub(super) fn take(&mut self) -> OrdMap<Dot, Change> {
         std::mem::take(&mut self.0)
     }
 
     /// Takes back the changes of a save that may or may not have reached the disk.
-    pub(super) fn keep(&mut self, mut taken: BTreeMap<Dot, Change>) {
+    pub(super) fn keep(&mut self, mut taken: OrdMap<Dot, Change>) {
         for change in taken.values_mut() {
             change.is_stored = true;
         }
@@ -60,9 +59,9 @@ impl Changes {
 /// Merges the changes of a failed save with those that were made later.
 #[must_use]
 pub fn with_later(
-    mut changes: BTreeMap<Dot, Change>,
-    later: BTreeMap<Dot, Change>,
-) -> BTreeMap<Dot, Change> {
+    mut changes: OrdMap<Dot, Change>,
+    later: OrdMap<Dot, Change>,
+) -> OrdMap<Dot, Change> {
     if changes.is_empty() {
         return later;
     }

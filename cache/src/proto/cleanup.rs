@@ -1,9 +1,9 @@
 //! Periodically forgets the peers that have been away for too long, and retires the replicas of which nothing remains.
 
-use std::collections::BTreeSet;
 use std::time::Duration;
 
 use starlings_replication::proto::readers::RETRY_MIN;
+use starlings_runtime::ordered::OrdSet;
 
 use super::peers::Peers;
 use super::replicas::{Replica, Replicas};
@@ -79,7 +79,7 @@ impl Cleanup {
 
 /// The indices of the replicas that are connected, or are referred to by something other than their own writes and
 /// operations.
-fn named(store: &Store, peers: &Peers) -> BTreeSet<u32> {
+fn named(store: &Store, peers: &Peers) -> OrdSet<u32> {
     let replicas = store.replicas();
     let news = |(local_index, number): &(u32, u64)| *number > replicas.seen(*local_index);
     let news = peers.all().flat_map(|peer| peer.seen().iter()).filter(news);

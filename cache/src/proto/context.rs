@@ -4,9 +4,10 @@
 //! arrive as an operation, although it may be held already. If it is removed before it arrives, the removal is remembered
 //! until then.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
+
+use starlings_runtime::ordered::OrdMap;
 
 use super::entry::{Dot, Share};
 use super::missing::Missing;
@@ -37,9 +38,9 @@ pub(super) struct CausalContext {
     /// The operations that had been seen when writes were found to be missing, here or by the peers that reported them. A
     /// replica that has seen as much can tell which of those writes remain.
     missing_since: Vector,
-    gone: BTreeMap<Dot, Gone>,
+    gone: OrdMap<Dot, Gone>,
     /// For the hash of each removed key, the numbers up to which its writes are removed. Some of them may still arrive.
-    removed: BTreeMap<u64, Arc<Vector>>,
+    removed: OrdMap<u64, Arc<Vector>>,
     /// Whether the replica evicts entries, in which case missing writes are not fetched again.
     is_bounded: bool,
 }

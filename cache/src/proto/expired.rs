@@ -1,7 +1,7 @@
 //! The stamps of expired writes that are ahead of this replica's clock. Other replicas may hold those writes a moment
 //! longer, so a new write to the same key must be stamped above them.
 
-use std::collections::{BTreeMap, BTreeSet};
+use starlings_runtime::ordered::{OrdMap, OrdSet};
 
 use super::clock::{Clock, Stamp};
 
@@ -12,8 +12,8 @@ const EXPIRED_MAX: usize = 1 << 12;
 /// One stamp for each hash of a key.
 #[derive(Debug, Default)]
 pub(super) struct Expired {
-    by_hash: BTreeMap<u64, Stamp>,
-    by_stamp: BTreeSet<(Stamp, u64)>,
+    by_hash: OrdMap<u64, Stamp>,
+    by_stamp: OrdSet<(Stamp, u64)>,
 }
 
 impl Expired {

@@ -4,7 +4,7 @@
 //! is therefore not stored if one arrived during the load, whatever has become of that write. Once stored, and until all
 //! replicas have it, the value is removed by any concurrent removal of its key.
 
-use std::collections::BTreeMap;
+use starlings_runtime::ordered::OrdMap;
 
 use super::clock::Stamp;
 use super::entry::Dot;
@@ -27,11 +27,11 @@ pub struct Load {
 pub(super) struct Loads {
     begun: u64,
     /// The stamp at which each load began, so that any later write is newer. Outdated loads are removed from this map.
-    loading: BTreeMap<Load, Stamp>,
+    loading: OrdMap<Load, Stamp>,
     /// The latest loaded write of each hash, until all replicas have it.
-    loaded: BTreeMap<u64, Dot>,
+    loaded: OrdMap<u64, Dot>,
     /// The hashes by the numbers of these writes.
-    hashes: BTreeMap<u64, u64>,
+    hashes: OrdMap<u64, u64>,
     /// See [`Loads::settle`].
     settling: Option<(u64, Vector)>,
 }

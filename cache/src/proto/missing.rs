@@ -4,9 +4,10 @@
 //! assume that a write was removed just because it does not hold it. The second kind searches for a replica that has
 //! everything.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 use std::sync::Arc;
+
+use starlings_runtime::ordered::{OrdMap, OrdSet};
 
 use super::entry::Dot;
 use super::seen::Vector;
@@ -25,15 +26,15 @@ pub(super) type Range = (u32, u64, u64);
 #[derive(Debug, Clone)]
 pub(super) struct Missing {
     /// The missing writes that are tracked individually, by the hash of their key.
-    exact: BTreeSet<(u64, Dot)>,
+    exact: OrdSet<(u64, Dot)>,
     exact_max: usize,
     /// For each replica, the range of numbers (exclusive start, inclusive end) in which a write that is not held may be
     /// either missing or removed.
-    unsure: BTreeMap<u32, (u64, u64)>,
+    unsure: OrdMap<u32, (u64, u64)>,
     /// The ends of the unsure ranges, for operations that remove the writes in them.
     until: Arc<Vector>,
     /// The parts of the hash space that were recovered, and to which the unsure ranges do not apply.
-    found: BTreeSet<usize>,
+    found: OrdSet<usize>,
 }
 
 impl Default for Missing {

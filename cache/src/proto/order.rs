@@ -12,10 +12,11 @@
 
 use std::borrow::Borrow;
 use std::cmp::Ordering;
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::VecDeque;
 use std::ops::Bound as End;
 
 use parking_lot::{Mutex, RwLock};
+use starlings_runtime::ordered::OrdSet;
 
 use super::entry::Entry;
 
@@ -32,7 +33,7 @@ pub(super) struct Order {
 #[derive(Debug, Default)]
 struct Sorted {
     /// `None` while they are being sorted.
-    entries: Option<BTreeSet<ByKey>>,
+    entries: Option<OrdSet<ByKey>>,
     /// The changes that are not in `entries` yet. It is empty once the index is ready.
     queued: VecDeque<Change>,
 }
@@ -126,7 +127,7 @@ fn is_empty(start: End<&[u8]>, end: End<&[u8]>) -> bool {
     }
 }
 
-fn apply_change(entries: &mut BTreeSet<ByKey>, change: Change) {
+fn apply_change(entries: &mut OrdSet<ByKey>, change: Change) {
     match change {
         Change::Put(entry) => drop(entries.replace(ByKey(entry))),
         Change::Removed(entry) => drop(entries.remove(entry.key())),

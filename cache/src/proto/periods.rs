@@ -7,8 +7,10 @@
 //! Invariant: a replica holds no live share of a period that it remembers as ended. Its next count therefore cannot inherit
 //! the last milliseconds of that period, and begins a whole new one.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::VecDeque;
 use std::time::Duration;
+
+use starlings_runtime::ordered::OrdSet;
 
 use super::entry::{Dot, Entry, Period, millis_up};
 use super::table::hash;
@@ -34,7 +36,7 @@ pub(super) struct Member {
 
 /// An index of the live shares of all counters.
 #[derive(Debug, Default)]
-pub(super) struct Members(BTreeSet<Member>);
+pub(super) struct Members(OrdSet<Member>);
 
 /// One period of one counter.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -46,7 +48,7 @@ struct CounterPeriod {
 /// The periods that have ended on this replica lately.
 #[derive(Debug, Default)]
 pub(super) struct Ended {
-    periods: BTreeSet<CounterPeriod>,
+    periods: OrdSet<CounterPeriod>,
     /// The same, oldest first, each with the time when it ended.
     order: VecDeque<(Duration, CounterPeriod)>,
 }

@@ -3,8 +3,9 @@
 //! A saved state is what the replica held and knew at one moment. A restored replica therefore catches up like one that
 //! was disconnected.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
+
+use starlings_runtime::ordered::OrdMap;
 
 use super::changes::{Change, Changes};
 use super::context::{CausalContext, Gone};
@@ -17,7 +18,7 @@ use super::store::Store;
 #[derive(Debug, Clone, Default)]
 pub struct Unsaved {
     /// Writes that were made, changed or removed.
-    pub writes: BTreeMap<Dot, Change>,
+    pub writes: OrdMap<Dot, Change>,
     /// All replicas by index, each with the number of its operations that were seen. Free indices are `None`.
     pub replicas: Vec<Option<(ReplicaId, u64)>>,
     /// The retired replicas, and their last numbers.

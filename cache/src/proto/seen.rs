@@ -1,7 +1,8 @@
 //! Version vectors: the operation of each replica up to which something is known.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
+
+use starlings_runtime::ordered::OrdMap;
 
 use super::entry::Dot;
 use super::table::{PARTS, part_of};
@@ -76,7 +77,7 @@ fn is_seen(part: &Vector, seen: impl Fn(u32) -> u64) -> bool {
 /// A full sync arrives part by part, and may be interrupted. The parts that have arrived still count, and the next sync,
 /// from any peer, delivers the rest.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Ahead(BTreeMap<usize, Arc<Vector>>);
+pub(super) struct Ahead(OrdMap<usize, Arc<Vector>>);
 
 impl Ahead {
     /// Whether a write counts as seen in the part that its key is in.

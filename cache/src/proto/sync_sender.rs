@@ -1,6 +1,5 @@
 //! The sending side of a full sync; see `sync_receiver.rs`. It reads the replica's writes, and changes none of them.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -9,6 +8,7 @@ use starlings_replication::proto::Output;
 use starlings_replication::proto::batch::{Batch, Message, Need};
 use starlings_replication::proto::readers::{Have as Cursor, Readers};
 use starlings_runtime::NodeInstance;
+use starlings_runtime::ordered::{OrdMap, OrdSet};
 
 use super::content::Content;
 use super::context::{CausalContext, Gone};
@@ -30,7 +30,7 @@ use super::wire::{
 pub(super) struct OutgoingSyncs {
     /// The number of the latest answer.
     answered: u64,
-    by_peer: BTreeMap<NodeInstance, OutgoingSync>,
+    by_peer: OrdMap<NodeInstance, OutgoingSync>,
 }
 
 /// The parts of a replica's state that sending a full sync may access.
@@ -54,13 +54,13 @@ struct OutgoingSync {
     /// What this replica had seen at that time, and, for each part, the removals of writes that had not arrived yet.
     seen: Vector,
     ahead: Ahead,
-    gone: BTreeMap<usize, Vec<(Dot, Gone)>>,
-    removed: BTreeMap<usize, Vec<(u64, Arc<Vector>)>>,
+    gone: OrdMap<usize, Vec<(Dot, Gone)>>,
+    removed: OrdMap<usize, Vec<(u64, Arc<Vector>)>>,
     /// The retired replicas, and their last numbers.
     past: Vec<(ReplicaId, u64)>,
     /// The writes that were missing when the sync began and have been recovered since, by the hash of their key. The sync
     /// may already have passed them.
-    found: BTreeSet<(u64, Dot)>,
+    found: OrdSet<(u64, Dot)>,
     /// The hashes of the keys that are sent next.
     list: Option<List>,
     /// The maximum number of parts in one message. The receiver examines all its writes in them while its cache is
@@ -87,8 +87,8 @@ fn parts_at_once(keys: u64) -> usize {
 }
 
 /// Groups items by the part of the hash space that their key is in.
-fn by_part<T>(all: impl Iterator<Item = T>, hash: impl Fn(&T) -> u64) -> BTreeMap<usize, Vec<T>> {
-    let mut parts = BTreeMap::<_, Vec<T>>::new();
+fn by_part<T>(all: impl Iterator<Item = T>, hash: impl Fn(&T) -> u64) -> OrdMap<usize, Vec<T>> {
+    let mut parts = OrdMap::<_, Vec<T>>::new();
     for item in all {
         parts.entry(part_of(hash(&item))).or_default().push(item);
     }
@@ -98,7 +98,7 @@ fn by_part<T>(all: impl Iterator<Item = T>, hash: impl Fn(&T) -> u64) -> BTreeMa
 impl OutgoingSyncs {
     /// Creates the state without a sync in progress. Answers are numbered after `first`.
     pub(super) const fn new(first: u64) -> Self {
-        Self { answered: first, by_peer: BTreeMap::new() }
+        Self { answered: first, by_peer: OrdMap::new() }
     }
 
     pub(super) const fn sender<'a>(&'a mut self, store: &'a mut Store) -> Sender<'a> {
@@ -179,7 +179,7 @@ impl Sender<'_> {
             gone: by_part(self.context.gone(), |(_, gone)| gone.hash),
             removed: by_part(self.context.removed(), |(hash, _)| *hash),
             past: self.context.replicas.past().map(|(id, number)| (id.clone(), number)).collect(),
-            found: BTreeSet::new(),
+            found: OrdSet::new(),
             list: None,
             parts: parts_at_once(more.keys),
             readers: Readers::default(),

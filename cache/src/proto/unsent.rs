@@ -1,6 +1,6 @@
 //! Entries that are due for eviction, but are held until other replicas have received them.
 
-use std::collections::BTreeMap;
+use starlings_runtime::ordered::OrdMap;
 
 use super::entry::Dot;
 
@@ -11,7 +11,7 @@ pub(super) const UNSENT_BYTES: usize = 64 << 20;
 #[derive(Debug, Default)]
 pub(super) struct Unsent {
     /// By the index of the replica that made the write, and then by operation number.
-    all: BTreeMap<u32, BTreeMap<u64, (u64, usize)>>,
+    all: OrdMap<u32, OrdMap<u64, (u64, usize)>>,
     len: usize,
     bytes: usize,
 }
@@ -33,7 +33,7 @@ impl Unsent {
         len_max: usize,
         bytes_max: usize,
     ) -> Option<(u64, bool)> {
-        let is_sent = |(local_index, numbers): (&u32, &BTreeMap<u64, _>)| {
+        let is_sent = |(local_index, numbers): (&u32, &OrdMap<u64, _>)| {
             numbers.first_key_value().is_some_and(|(first, _)| *first <= floor(*local_index))
         };
         let sent = self.all.iter().find(|it| is_sent(*it)).map(|(local_index, _)| *local_index);

@@ -1,11 +1,11 @@
 //! Which actors watch which keys.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
 use starlings_replication::proto::subscriptions::{Subscriptions, TooMany};
 use starlings_runtime::AnyPid;
+use starlings_runtime::ordered::{OrdMap, OrdSet};
 
 use super::entry::Entry;
 
@@ -23,11 +23,11 @@ pub enum Keys {
 pub(super) struct Watches {
     all: Subscriptions<Keys>,
     /// The lengths of the prefixes that are or were watched.
-    sizes: BTreeSet<usize>,
+    sizes: OrdSet<usize>,
     /// The watches whose snapshots are being collected, each with the changes buffered in the meantime.
-    held: BTreeMap<u64, Changes>,
+    held: OrdMap<u64, Changes>,
     /// The backoff of each watch that was sent a snapshot.
-    pauses: BTreeMap<u64, Pause>,
+    pauses: OrdMap<u64, Pause>,
     /// When the lagging subscribers were last checked.
     checked_at: Duration,
 }
@@ -47,7 +47,7 @@ const PAUSE_MIN: Duration = Duration::from_millis(100);
 const PAUSE_MAX: Duration = Duration::from_secs(60);
 
 /// The latest entries of keys that have changed.
-pub(crate) type Changes = BTreeMap<Arc<[u8]>, Option<Entry>>;
+pub(crate) type Changes = OrdMap<Arc<[u8]>, Option<Entry>>;
 
 impl Watches {
     pub(super) fn add(&mut self, keys: Keys, subscriber: AnyPid) -> Result<u64, TooMany> {

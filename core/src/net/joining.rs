@@ -1,7 +1,6 @@
 //! Whether a starting node has joined the peers that it knows of.
 
-use std::collections::BTreeSet;
-
+use starlings_runtime::ordered::OrdSet;
 use starlings_runtime::{Escaped, Node, NodeId};
 
 use crate::working::{NotWorking, NotWorkingKind};
@@ -25,7 +24,7 @@ pub(crate) fn check(node: &Node, is_strict: bool) -> Result<(), NotWorking> {
     let (kept, strategies) = (node.find_extension::<KnownPeers>(), super::discovery::report(node));
     let found = strategies.iter().flat_map(|it| &it.places).cloned();
     let found = found.map(|(address, node)| KnownPeer { address, node });
-    let (mut connected, mut missing) = (BTreeSet::new(), BTreeSet::new());
+    let (mut connected, mut missing) = (OrdSet::new(), OrdSet::new());
     for peer in found.chain(kept.iter().flat_map(|it| &it.0).cloned()) {
         match &peer.node {
             Some(name) if name == node.name() => continue,

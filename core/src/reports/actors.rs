@@ -3,13 +3,14 @@
 //! An actor's message rate is therefore known only from the second sample on. So is the time that it has spent on its
 //! current message, unless that handler is being timed.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::HashMap;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use parking_lot::Mutex;
 use starlings_replication::{Cell, Reports, Rows};
 use starlings_runtime::Node;
+use starlings_runtime::ordered::OrdMap;
 use starlings_runtime::service::Seen;
 use tokio::time::Instant;
 
@@ -136,7 +137,7 @@ fn actor_row(seen: &Seen<'_>, activity: Activity) -> Option<Vec<Cell>> {
 }
 
 fn types(sampler: &Arc<Sampler>, node: &Node, rows: &mut Rows) {
-    let mut types: BTreeMap<&str, Sums> = BTreeMap::new();
+    let mut types: OrdMap<&str, Sums> = OrdMap::new();
     sampler.sample(node, |seen, activity| {
         let sums = types.entry(seen.type_name).or_default();
         sums.actors += 1;

@@ -1,8 +1,7 @@
 //! The reports `events` and `totals`, which show the node's journal.
 
-use std::collections::BTreeMap;
-
 use starlings_replication::{Reports, home};
+use starlings_runtime::ordered::OrdMap;
 use starlings_runtime::service::{Details, Entry};
 
 use super::text_cell;
@@ -33,7 +32,7 @@ pub(super) fn add(reports: &Reports) {
     });
     reports.add("totals", TOTALS, async |node, mut rows| {
         let counts = node.journal().counts().into_iter();
-        let mut totals: BTreeMap<_, _> =
+        let mut totals: OrdMap<_, _> =
             counts.map(|(topic, kind, count)| ((topic, kind), count)).collect();
         for problem in node.problems() {
             *totals.entry((problem.topic, problem.kind)).or_default() += problem.count;

@@ -3,13 +3,13 @@
 //! Anybody may register anything, because clients verify the proofs. Old connections are evicted for new ones in the
 //! same way as handshakes (see [`starlings_transport::arrivals`]), unless they have proven a name.
 
-use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
 use starlings_runtime::Incarnation;
+use starlings_runtime::ordered::OrdMap;
 use starlings_transport::Seal;
 use starlings_transport::arrivals::{Arrivals, Place};
 use starlings_transport::proto::places::Room;
@@ -46,7 +46,7 @@ pub(super) fn names_max() -> usize {
 #[derive(Debug)]
 pub(super) struct Server {
     seal: Seal,
-    names: Mutex<BTreeMap<u64, Registration>>,
+    names: Mutex<OrdMap<u64, Registration>>,
     lists: Semaphore,
 }
 
@@ -147,7 +147,7 @@ impl Server {
     /// credible entry.
     fn named(&self) -> Vec<NamedNode> {
         let names = self.names.lock();
-        let mut likeliest = BTreeMap::new();
+        let mut likeliest = OrdMap::new();
         for registration in names.values() {
             let NamedNode { cluster, node, .. } = &registration.entry.named;
             let likelihood = |registration: &Registration| {

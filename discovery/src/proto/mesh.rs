@@ -30,10 +30,10 @@
 //! anti-entropy of "Epidemic algorithms for replicated database maintenance" (Demers et al., 1987).
 
 use core::net::{IpAddr, SocketAddr};
-use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use std::time::Duration;
 
+use starlings_runtime::ordered::{OrdMap, OrdSet};
 use starlings_runtime::service::backoff_delay;
 use starlings_runtime::{NodeId, NodeInstance};
 
@@ -105,9 +105,9 @@ pub(crate) struct State {
     /// host at which it sees this node.
     any_port: Option<u16>,
     /// The reported hosts that have already been output.
-    seen_at: BTreeSet<IpAddr>,
+    seen_at: OrdSet<IpAddr>,
     /// Visible peers with a session that is up. Bounded by the nodes that know the cookie.
-    peers: BTreeMap<NodeId, Peer>,
+    peers: OrdMap<NodeId, Peer>,
     /// The peer that was last asked for everything that it knows.
     asked: NodeId,
     ask_at: Duration,
@@ -146,7 +146,7 @@ enum Met {
 impl State {
     pub(crate) fn new(me: NodeId, address: Option<String>) -> Self {
         // Each node starts with the peer that follows its own name, so that they do not all ask the same peer.
-        let peers = BTreeMap::new();
+        let peers = OrdMap::new();
         let asked = me.clone();
         let (any_port, seen_at) = Default::default();
         let ask_at = Duration::MAX;

@@ -8,7 +8,6 @@
 //! A datagram is accepted only if its tag proves knowledge of the cookie. A replayed datagram has an old sequence
 //! number and is ignored. The handshake later proves which node is at an address.
 
-use std::collections::BTreeMap;
 use std::io;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, SocketAddrV4};
 use std::sync::Arc;
@@ -16,6 +15,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use socket2::{Domain, Protocol, SockRef, Socket, Type};
+use starlings_runtime::ordered::OrdMap;
 use starlings_runtime::{BoxFuture, Incarnation, NodeId, NodeInstance};
 use starlings_transport::Seal;
 use tokio::net::UdpSocket;
@@ -153,7 +153,7 @@ struct Listener {
     /// (`igmp_max_memberships`), but delivers datagrams from every interface on which any socket has joined.
     holders: Vec<Socket>,
     group: SocketAddrV4,
-    heard: BTreeMap<NodeId, Heard>,
+    heard: OrdMap<NodeId, Heard>,
     number: u64,
     answered: Option<Instant>,
 }

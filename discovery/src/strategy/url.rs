@@ -1,7 +1,8 @@
 //! Parses discovery strategies from configuration strings.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
+
+use starlings_runtime::ordered::OrdMap;
 
 use super::{DiscoveryStrategy, Dns, Hosts, Machine, Multicast};
 
@@ -92,9 +93,9 @@ use kubernetes as rancher;
 pub(super) fn options<'a>(
     text: &'a str,
     known: &[&str],
-) -> Result<(&'a str, BTreeMap<&'a str, &'a str>), String> {
+) -> Result<(&'a str, OrdMap<&'a str, &'a str>), String> {
     let (text, all) = text.split_once('?').unwrap_or((text, ""));
-    let mut options = BTreeMap::new();
+    let mut options = OrdMap::new();
     for option in all.split('&').filter(|option| !option.is_empty()) {
         let (name, value) = option.split_once('=').unwrap_or((option, ""));
         if !known.contains(&name) {

@@ -1,9 +1,10 @@
 //! The dispatcher's side of the sessions with workers: the [`Roster`], the calls that wait for answers, and the monitors.
 //! Queues and pools share it.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::time::Duration;
 
+use starlings_runtime::ordered::OrdMap;
 use starlings_runtime::{Actor, AnyPid, Cx, Down, ExitReason, Node, Reply, Timeout};
 use tokio::time::Instant;
 
@@ -26,10 +27,10 @@ pub(crate) struct Tick;
 pub(crate) struct Workers {
     pub(crate) roster: Roster,
     started_at: Instant,
-    polls: BTreeMap<WorkerId, Poll>,
+    polls: OrdMap<WorkerId, Poll>,
     unconfirmed: VecDeque<Unconfirmed>,
     /// The monitored actors, each with the sessions that end with it.
-    links: BTreeMap<AnyPid, BTreeMap<WorkerId, u64>>,
+    links: OrdMap<AnyPid, OrdMap<WorkerId, u64>>,
     pub(crate) listing: Listing,
     _next_tick: Timeout,
 }
@@ -58,9 +59,9 @@ impl Workers {
                 Roster::default()
             },
             started_at: Instant::now(),
-            polls: BTreeMap::new(),
+            polls: OrdMap::new(),
             unconfirmed: VecDeque::new(),
-            links: BTreeMap::new(),
+            links: OrdMap::new(),
             listing: Listing::new(cx.node(), source, cx.pid().any()),
             _next_tick: cx.timeout(TICK, Tick),
         }

@@ -3,11 +3,11 @@
 //! Every occurrence is counted as a problem. The log has one line for each subject at growing intervals, so its size does not depend
 //! on the number of failures.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Once;
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use starlings_runtime::ordered::{OrdMap, OrdSet};
 use starlings_runtime::service::Problem;
 use starlings_runtime::{Escaped, Node};
 use tokio::time::{Instant, timeout};
@@ -33,7 +33,7 @@ const UNSERVED_MAX: usize = 16;
 
 /// The subjects that were logged recently.
 #[derive(Default)]
-struct Logged(Mutex<BTreeMap<String, LogPause>>);
+struct Logged(Mutex<OrdMap<String, LogPause>>);
 
 struct LogPause {
     first_line_at: Instant,
@@ -79,9 +79,9 @@ pub(crate) fn report_failure(node: &Node, queue: &str, function: &str, job: JobI
 /// Makes the node look for work that no node can do, until it shuts down.
 pub(crate) fn watch_for_unserved_work(node: &Node) {
     let drive = |node: Node| async move {
-        let mut earlier = BTreeSet::new();
+        let mut earlier = OrdSet::new();
         while timeout(INTERVAL, leaving(node.clone())).await.is_err() {
-            let mut found = BTreeSet::new();
+            let mut found = OrdSet::new();
             for queue in store_of(&node).summaries(0).await.unwrap_or_default() {
                 found.extend(unserved_work(&node, &queue).await);
             }

@@ -2,7 +2,6 @@
 
 pub(crate) mod ordering;
 
-use std::collections::BTreeSet;
 use std::fmt::Display;
 use std::future::IntoFuture;
 use std::sync::Arc;
@@ -12,6 +11,7 @@ use parking_lot::RwLock;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use starlings_registry::DEFAULT_SCOPE;
+use starlings_runtime::ordered::OrdSet;
 use starlings_runtime::service::{Namespace, ReadBack, decode_kept};
 use starlings_runtime::{
     Addressable, CallError, ChildSpec, Cx, ExitReason, Node, Ref, RefError, Supervisor,
@@ -118,7 +118,7 @@ pub struct Reminders {
 
 /// The actor types whose reminders this node delivers.
 #[derive(Default)]
-struct Declared(RwLock<BTreeSet<&'static str>>);
+struct Declared(RwLock<OrdSet<&'static str>>);
 
 impl Reminders {
     /// The name of the queue that holds all reminders. Use it to inspect, retry or pause them.

@@ -3,12 +3,12 @@
 //! The first two are read from the store, so they also show a queue that nobody dispatches. The others show what the
 //! dispatchers on this node have published.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
 use starlings_replication::{Cell, Reports, Rows};
+use starlings_runtime::ordered::{OrdMap, OrdSet};
 use starlings_runtime::{AnyPid, ExitReason, Node};
 
 use crate::builder::store_of;
@@ -47,7 +47,7 @@ pub(crate) struct Summary {
 
 /// The summaries of a node's dispatchers, by their sources and serials.
 #[derive(Debug, Default)]
-struct Summaries(Mutex<BTreeMap<(Source, u64), Summary>>);
+struct Summaries(Mutex<OrdMap<(Source, u64), Summary>>);
 
 /// The place of one dispatcher in the reports, until this is dropped.
 #[derive(Debug)]
@@ -95,8 +95,7 @@ pub(crate) fn served_functions(node: &Node, queue: &Source) -> Option<Vec<String
     let summaries = node.extension(Summaries::default);
     let summaries = summaries.0.lock();
     let (_, summary) = summaries.iter().rfind(|((source, _), _)| source == queue)?;
-    let functions: BTreeSet<_> =
-        summary.workers.iter().flat_map(|it| it.functions.iter()).collect();
+    let functions: OrdSet<_> = summary.workers.iter().flat_map(|it| it.functions.iter()).collect();
     Some(functions.into_iter().cloned().collect())
 }
 

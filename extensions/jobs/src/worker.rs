@@ -10,12 +10,12 @@ mod actor;
 mod attempts;
 mod keeper;
 
-use std::collections::BTreeMap;
 use std::fmt;
 use std::marker::PhantomData;
 use std::sync::Arc;
 use std::time::Duration;
 
+use starlings_runtime::ordered::OrdMap;
 use starlings_runtime::{
     AnyPid, BoxFuture, ChildSpec, ExitReason, Node, RemoteFunction, Shutdown, spec,
 };
@@ -57,7 +57,7 @@ pub struct Worker<Of = Queue> {
 #[derive(Clone)]
 pub(crate) struct Settings {
     source: Source,
-    handlers: BTreeMap<String, Handler>,
+    handlers: OrdMap<String, Handler>,
     has_duplicate_function: bool,
     slots: usize,
     /// After this time, an attempt continues without occupying a slot.
@@ -184,7 +184,7 @@ impl<Of> Worker<Of> {
     fn new(source: Source) -> Self {
         let settings = Settings {
             source,
-            handlers: BTreeMap::new(),
+            handlers: OrdMap::new(),
             has_duplicate_function: false,
             slots: SLOTS_DEFAULT,
             slot_time: Duration::MAX,

@@ -2,9 +2,8 @@
 //!
 //! No error of this file quotes a part of the string that could be a password.
 
-use std::collections::BTreeMap;
-
 use percent_encoding::percent_decode_str;
+use starlings_runtime::ordered::OrdMap;
 use starlings_transport::text;
 
 const FORM: &str = "it must begin with `postgres://`, or have the form `host=… user=…`";
@@ -20,7 +19,7 @@ type Pairs = Vec<(String, Vec<u8>)>;
 /// The parameters of a connection string. The last value of each wins.
 #[derive(Default)]
 pub(crate) struct Conninfo {
-    pub(crate) values: BTreeMap<String, String>,
+    pub(crate) values: OrdMap<String, String>,
     pub(crate) password: Option<Vec<u8>>,
     /// Whether a `host` has replaced an earlier one.
     pub(crate) replaces_host: bool,

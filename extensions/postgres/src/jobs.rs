@@ -13,7 +13,6 @@ mod snapshot;
 mod step;
 
 use std::borrow::Borrow;
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
@@ -23,6 +22,7 @@ use starlings_jobs::store::{
     Step, Stepped, StoredJob, Takeover, Target, WorkerId,
 };
 use starlings_jobs::{Cancel, Job, JobError, JobId, NewJob};
+use starlings_runtime::ordered::OrdSet;
 use starlings_runtime::service::backoff_delay;
 use starlings_tables::store::DatabaseError;
 use starlings_tables::{TableError, Tx};
@@ -329,7 +329,7 @@ impl QueueStore for Queue {
             let mut attempts =
                 rows.iter().map(inherited).collect::<Result<Vec<_>, TableError>>()?;
             let deferred = self.load_deferred().await?;
-            let ended: BTreeSet<_> = deferred.iter().map(|it| it.attempt).collect();
+            let ended: OrdSet<_> = deferred.iter().map(|it| it.attempt).collect();
             attempts.retain(|it| !ended.contains(&it.attempt));
             *self.memory.lock() = Memory::new(get(&run, "server_run")?, deferred);
             Ok(Some(Inheritance { head, attempts }))

@@ -1,9 +1,8 @@
 //! The reports `topics` and `presence`.
 
-use std::collections::BTreeMap;
-
 use starlings_replication::{Reports, Rows};
 use starlings_runtime::Node;
+use starlings_runtime::ordered::OrdMap;
 
 use crate::hub::{Hub, Kind};
 use crate::{presence, starting, topic};
@@ -33,7 +32,7 @@ fn topics(node: &Node, rows: &mut Rows) {
 fn entries(node: &Node, rows: &mut Rows) {
     let Some(driver) = starting::find::<_, presence::Delivery>(node) else { return };
     let usage = Hub::of(node).usage(Kind::Presence);
-    let mut counts: BTreeMap<_, _> = usage.keys().map(|topic| (topic.clone(), [0, 0])).collect();
+    let mut counts: OrdMap<_, _> = usage.keys().map(|topic| (topic.clone(), [0, 0])).collect();
     driver.read(|state| {
         state.visit_counts(|topic, all, local| {
             counts.insert(topic.clone(), [all, local]);

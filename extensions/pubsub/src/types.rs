@@ -1,17 +1,17 @@
 //! Which type each topic has on one node, for as long as a handle to the topic exists.
 
 use std::any::{TypeId, type_name};
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
+use starlings_runtime::ordered::OrdMap;
 
 use crate::TopicError;
 use crate::proto::name::Name;
 
 /// The types of the topics that are in use.
 #[derive(Debug, Default)]
-pub(crate) struct Types(Mutex<BTreeMap<Name, Used>>);
+pub(crate) struct Types(Mutex<OrdMap<Name, Used>>);
 
 #[derive(Debug)]
 struct Used {

@@ -1,9 +1,8 @@
 //! The URL of a server. No error or warning of this file quotes a part of it that could be a password.
 
-use std::collections::BTreeMap;
-
 use parking_lot::Mutex;
 use redis::{Client, ConnectionAddr, ConnectionInfo, IntoConnectionInfo as _};
+use starlings_runtime::ordered::OrdMap;
 use starlings_transport::text;
 
 const FORM: &str = "it must have the form `redis://[user:password@]host[:port][/database]`";
@@ -16,7 +15,7 @@ pub(crate) struct Settings {
     pub(crate) password: Mutex<Option<String>>,
     info: ConnectionInfo,
     /// The parameters that name a file.
-    paths: BTreeMap<String, String>,
+    paths: OrdMap<String, String>,
 }
 
 impl Settings {
@@ -37,7 +36,7 @@ impl Settings {
             return Err("parameters must follow a `?`, and be separated by `&`".into());
         }
         let is_tls = matches!(info.addr(), ConnectionAddr::TcpTls { .. });
-        let (mut paths, mut follows_password) = (BTreeMap::new(), false);
+        let (mut paths, mut follows_password) = (OrdMap::new(), false);
         for (key, value) in url.query_pairs().filter(|(_, value)| !value.is_empty()) {
             let is_of_tls = is_tls && ["sslrootcert", "sslcert", "sslkey"].contains(&&*key);
             let is_of_socket =

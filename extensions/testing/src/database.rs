@@ -5,7 +5,6 @@
 
 mod server;
 
-use std::collections::BTreeMap;
 use std::fmt;
 use std::ops::RangeInclusive;
 use std::sync::{Arc, OnceLock};
@@ -19,6 +18,7 @@ use starlings::store::{
     StateKey, StateRange, StateWrite, Store, StoredState,
 };
 use starlings::tables::TableError;
+use starlings_runtime::ordered::OrdMap;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep};
 
@@ -65,9 +65,9 @@ pub(crate) struct Databases(Arc<Mutex<State>>);
 struct State {
     random: Random,
     servers: Vec<Server>,
-    faults: BTreeMap<NodeId, DatabaseFault>,
+    faults: OrdMap<NodeId, DatabaseFault>,
     /// By the time of arrival, and then in the order of sending.
-    in_flight: BTreeMap<(Instant, u64), Request>,
+    in_flight: OrdMap<(Instant, u64), Request>,
     request_count: u64,
 }
 
@@ -82,8 +82,8 @@ impl Databases {
         Self(Arc::new(Mutex::new(State {
             random,
             servers: vec![Server::new(0)],
-            faults: BTreeMap::new(),
-            in_flight: BTreeMap::new(),
+            faults: OrdMap::new(),
+            in_flight: OrdMap::new(),
             request_count: 0,
         })))
     }

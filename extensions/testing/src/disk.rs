@@ -2,7 +2,6 @@
 //!
 //! A save waits for its latency before it writes, because a commit of redb is a single poll, within which no time can pass.
 
-use std::collections::BTreeMap;
 use std::io;
 use std::ops::RangeInclusive;
 use std::path::PathBuf;
@@ -11,6 +10,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use rand::RngExt as _;
+use starlings_runtime::ordered::OrdMap;
 
 use crate::random::{Random, whole_millis};
 use crate::scheduler::ProcessId;
@@ -26,7 +26,7 @@ pub(crate) const LATENCY_DEFAULT: RangeInclusive<Duration> =
 pub(crate) struct Disk {
     random: Random,
     pub(crate) latency: RangeInclusive<Duration>,
-    pub(crate) files: BTreeMap<PathBuf, Arc<Mutex<File>>>,
+    pub(crate) files: OrdMap<PathBuf, Arc<Mutex<File>>>,
 }
 
 #[derive(Debug, Default)]
@@ -47,7 +47,7 @@ pub(crate) enum Change {
 
 impl Disk {
     pub(crate) const fn new(random: Random) -> Self {
-        Self { random, latency: LATENCY_DEFAULT, files: BTreeMap::new() }
+        Self { random, latency: LATENCY_DEFAULT, files: OrdMap::new() }
     }
 
     pub(crate) fn draw_latency(&mut self) -> Duration {
@@ -137,7 +137,7 @@ mod tests {
 
     #[test]
     fn a_loss_of_power_keeps_synced_writes_and_keeps_drops_or_tears_the_others() {
-        let mut outcomes = BTreeSet::new();
+        let mut outcomes = OrdSet::new();
         for seed in 0..50 {
             let mut file = File::default();
             file.change(Change::Write { offset: 0, bytes: vec![1; 10] });

@@ -1,10 +1,11 @@
 //! The record of a run: which task was polled when. Two runs with one seed must have the same record.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::fmt::{self, Write as _};
 use std::sync::Arc;
 use std::time::Duration;
 
+use starlings_runtime::ordered::OrdMap;
 use starlings_runtime::service::TaskOrigin;
 
 /// The first polls of a run that are kept, at 16 bytes each. Later ones only enter the digest.
@@ -72,7 +73,7 @@ impl Record {
 
     /// Lists the tasks that ran most often at the end, one on each line.
     pub(crate) fn busiest_tasks(&self) -> String {
-        let mut counts = BTreeMap::<_, usize>::new();
+        let mut counts = OrdMap::<_, usize>::new();
         for name in self.recent.iter().filter_map(|task| self.names.get(*task)) {
             *counts.entry(name).or_default() += 1;
         }

@@ -22,7 +22,6 @@ mod samples;
 mod stored;
 mod type_names;
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 use std::path::Path;
 
@@ -34,6 +33,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use starlings::NodeBuilder;
 use starlings::tables::TableKey;
+use starlings_runtime::ordered::{OrdMap, OrdSet};
 use starlings_runtime::service::Interface;
 use starlings_runtime::{DuplicateType, Remote, RemoteFunction};
 use stored::Store;
@@ -92,7 +92,7 @@ const VARIABLE: &str = "STARLINGS_SCHEMAS";
 #[must_use = "nothing is compared until `check` is called"]
 pub struct Schemas {
     interfaces: Vec<Interface>,
-    jobs: BTreeMap<&'static str, Interface>,
+    jobs: OrdMap<&'static str, Interface>,
     /// Set if the builder has two types with one name.
     duplicate: Option<DuplicateType>,
     has_named_values: bool,
@@ -116,7 +116,7 @@ impl Schemas {
         let duplicate = builder.add_types_to(&mut parts).err();
         Self {
             interfaces: parts.interfaces(),
-            jobs: BTreeMap::new(),
+            jobs: OrdMap::new(),
             duplicate,
             has_named_values: builder.has_named_values(),
             stores: Vec::new(),
@@ -233,7 +233,7 @@ impl Schemas {
     fn compare_with(&self, locked: Vec<Part>) -> Result<Comparison, SchemaError> {
         self.check_names()?;
         self.check_samples_are_used()?;
-        let mut locked: BTreeMap<_, _> =
+        let mut locked: OrdMap<_, _> =
             locked.into_iter().map(|entry| (entry.label.clone(), entry)).collect();
         let mut changes = Vec::new();
         let mut entries = Vec::new();
@@ -266,7 +266,7 @@ impl Schemas {
         if let Some(duplicate) = &self.duplicate {
             return Err(SchemaError::DuplicateName(duplicate.to_string()));
         }
-        let mut types = BTreeMap::new();
+        let mut types = OrdMap::new();
         for Interface { name, rust_name, .. } in &self.interfaces {
             if let Some(first) = types.insert(name, rust_name) {
                 return Err(SchemaError::DuplicateName(format!(
@@ -274,7 +274,7 @@ impl Schemas {
                 )));
             }
         }
-        let mut labels = BTreeSet::new();
+        let mut labels = OrdSet::new();
         self.stores.iter().find(|store| !labels.insert(&store.label)).map_or(Ok(()), |store| {
             Err(SchemaError::DuplicateName(format!(
                 "`{}` is declared twice: remove or rename one of them",
@@ -292,7 +292,7 @@ impl Schemas {
         let signatures = operations.filter_map(|operation| operation.signature);
         let shapes = signatures.flat_map(|it| it.args.iter().chain(&it.tails).chain([&it.reply]));
         let shapes = shapes.chain(self.stores.iter().map(|store| &store.values.shape));
-        let used: BTreeSet<_> = shapes.map(|shape| shape.type_name()).collect();
+        let used: OrdSet<_> = shapes.map(|shape| shape.type_name()).collect();
         let unused = self.samples.iter().find(|sample| !used.contains(sample.type_name));
         unused.map_or(Ok(()), |it| Err(SchemaError::UnusedSample { type_name: it.type_name }))
     }

@@ -4,7 +4,6 @@ mod faults;
 mod starting;
 
 use std::cell::{Cell, RefCell};
-use std::collections::BTreeMap;
 use std::fmt::{self, Write as _};
 use std::panic::Location;
 use std::rc::Rc;
@@ -14,6 +13,7 @@ use std::time::{Duration, SystemTime};
 use rand::RngExt as _;
 use rand::distr::uniform::{SampleRange, SampleUniform};
 use starlings::{Node, NodeId};
+use starlings_runtime::ordered::OrdMap;
 use starlings_runtime::service::TaskOrigin;
 use starting::Startup;
 use tokio::task::JoinHandle;
@@ -64,7 +64,7 @@ struct Inner {
     test_random: RefCell<Random>,
     /// The stream from which machines and processes get theirs, and from which faults are drawn.
     random: RefCell<Random>,
-    members: RefCell<BTreeMap<NodeId, Member>>,
+    members: RefCell<OrdMap<NodeId, Member>>,
 
     /// The tasks that need not be `Send`, and have not ended. tokio does not count them as tasks of its runtime.
     local_tasks: Rc<()>,

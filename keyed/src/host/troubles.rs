@@ -1,10 +1,10 @@
 //! Counts the failures of one keyed actor type on this node, and logs each sort at most once every 10 s.
 
-use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::time::Duration;
 
 use starlings_registry::Key;
+use starlings_runtime::ordered::OrdMap;
 use starlings_runtime::service::Problem;
 use starlings_runtime::{Escaped, Node};
 use tokio::time::Instant;
@@ -27,7 +27,7 @@ pub(super) enum Trouble {
 #[derive(Debug)]
 pub(super) struct Troubles {
     kind: Key,
-    all: BTreeMap<Trouble, Occurrences>,
+    all: OrdMap<Trouble, Occurrences>,
 }
 
 #[derive(Debug, Default)]
@@ -70,7 +70,7 @@ impl Trouble {
 
 impl Troubles {
     pub(super) fn new(kind: Key) -> Self {
-        Self { kind, all: BTreeMap::new() }
+        Self { kind, all: OrdMap::new() }
     }
 
     pub(super) fn count(&self, trouble: Trouble) -> u64 {

@@ -3,13 +3,13 @@
 //! All nodes compute the same list from the same counts, so no two of them give a shard for the same place.
 
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
 use std::iter::repeat_n;
 
 use starlings_runtime::NodeId;
+use starlings_runtime::ordered::OrdMap;
 
 /// From which node to which one a shard moves, for each that does. Afterwards the counts differ by one at most.
-pub(super) fn moves<'a>(counts: &BTreeMap<&'a NodeId, usize>) -> Vec<(&'a NodeId, &'a NodeId)> {
+pub(super) fn moves<'a>(counts: &OrdMap<&'a NodeId, usize>) -> Vec<(&'a NodeId, &'a NodeId)> {
     let mut nodes: Vec<_> = counts.iter().map(|(node, count)| (*node, *count)).collect();
     // Those that have most keep what does not divide.
     nodes.sort_by_key(|(_, count)| Reverse(*count));
@@ -31,7 +31,7 @@ mod tests {
         let nodes: Vec<NodeId> = ["a@h", "b@h", "c@h"].map(|it| it.parse().unwrap()).into();
         for all in 0..1000_usize {
             let has = [all % 10, all / 10 % 10, all / 100];
-            let mut counts: BTreeMap<_, _> = nodes.iter().zip(has).collect();
+            let mut counts: OrdMap<_, _> = nodes.iter().zip(has).collect();
             let moves = moves(&counts);
             for (from, to) in &moves {
                 assert!(moves.iter().all(|(_, taker)| taker != from), "{has:?}");

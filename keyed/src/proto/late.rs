@@ -11,18 +11,18 @@
 //!
 //! Invariant: a shard opens only with the notes of all connected nodes, whatever has become of its earlier owners.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use starlings_registry::proto::names::{self, Value};
 use starlings_registry::{Key, Metadata};
 use starlings_runtime::AnyPid;
+use starlings_runtime::ordered::OrdMap;
 
 use super::wire::{Name, Told, metadata};
 
 /// The latest note about each late actor, by the name of its shard and its key.
 #[derive(Debug, Default)]
-pub(super) struct LateActors(BTreeMap<Key, BTreeMap<String, Value>>);
+pub(super) struct LateActors(OrdMap<Key, OrdMap<String, Value>>);
 
 /// What the late actors read and change beside themselves.
 pub(super) struct Context<'a> {

@@ -3,12 +3,12 @@
 //! A node is queried only on demand, with at most one request in flight for each query. The more an answer cost, the
 //! longer it is cached. Ten browsers therefore cost as much as one, and observing a large node does not slow it down.
 
-use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use parking_lot::Mutex;
 use starlings_core::inspection::{Query, Report, ReportError, Reports};
+use starlings_core::runtime::ordered::OrdMap;
 use starlings_core::{CallError, Node, NodeExt as _, NodeId};
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout, timeout_at};
@@ -35,7 +35,7 @@ pub(crate) struct Answers {
     /// Obtained at start-up, because a node that has shut down would create a new instance.
     reports: Reports,
     is_outside: bool,
-    slots: Mutex<BTreeMap<(NodeId, Query), Slot>>,
+    slots: Mutex<OrdMap<(NodeId, Query), Slot>>,
 }
 
 #[derive(Debug)]

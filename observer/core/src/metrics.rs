@@ -6,7 +6,6 @@ mod catalog;
 mod timings;
 
 use std::borrow::Cow;
-use std::collections::BTreeMap;
 use std::fmt;
 use std::time::Duration;
 
@@ -15,6 +14,7 @@ use prometheus_client::encoding::{DescriptorEncoder, NoLabelSet, prometheus_text
 use prometheus_client::metrics::MetricType;
 use prometheus_client::registry::Registry;
 use starlings_core::inspection::{Cell, Escaped, Query, Report, ReportError};
+use starlings_core::runtime::ordered::OrdMap;
 
 use self::catalog::Aggregation::{By, Greatest, Labelled, Sum, Topic, Unless};
 use self::catalog::{KINDS, METRICS, Metric};
@@ -33,18 +33,18 @@ const WAIT_MAX: Duration = Duration::from_secs(6);
 /// What one scrape has read.
 #[derive(Debug)]
 struct Scrape {
-    reports: BTreeMap<&'static str, Report>,
+    reports: OrdMap<&'static str, Report>,
     failed: u32,
     blocked: Duration,
 }
 
 pub(crate) async fn text(answers: &Answers, health: &Health) -> String {
     let me = answers.node().name();
-    let mut asked = BTreeMap::new();
+    let mut asked = OrdMap::new();
     for report in METRICS.iter().map(|metric| metric.report).chain([timings::REPORT]) {
         asked.entry(report).or_insert_with(|| answers.ask(me, Query::new(report).limit(ROWS_MAX)));
     }
-    let mut reports = BTreeMap::new();
+    let mut reports = OrdMap::new();
     let mut failed = 0;
     for (name, asked) in asked {
         match asked.within(WAIT_MAX).await.last.map(|answer| answer.report.clone()) {
@@ -154,7 +154,7 @@ impl Metric {
             }
         };
         sums.sort_by(|(_, one), (_, other)| other.unwrap_or(0.0).total_cmp(&one.unwrap_or(0.0)));
-        let mut series: BTreeMap<&str, f64> = BTreeMap::new();
+        let mut series: OrdMap<&str, f64> = OrdMap::new();
         for (at, (text, value)) in sums.into_iter().enumerate() {
             *series.entry(if at < LABEL_VALUES_MAX { text } else { "other" }).or_default() +=
                 value.unwrap_or(0.0);

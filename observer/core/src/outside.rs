@@ -3,11 +3,11 @@
 //! The observer is a hidden node, and hidden nodes take no part in the mesh. So it remembers the nodes that it has
 //! heard of, and redials them itself.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use parking_lot::Mutex;
 use starlings_core::inspection::{Query, peers_in};
+use starlings_core::runtime::ordered::OrdMap;
 use starlings_core::{DownReason, NodeEvent, NodeExt as _, NodeId};
 use tokio::sync::broadcast::error::RecvError;
 use tokio::task::JoinSet;
@@ -29,7 +29,7 @@ const FORGET_AFTER: Duration = Duration::from_secs(60 * 60);
 
 /// The nodes that the observer has heard of, and that have not shut down.
 #[derive(Debug, Default)]
-pub(crate) struct Outside(Mutex<BTreeMap<NodeId, KnownNode>>);
+pub(crate) struct Outside(Mutex<OrdMap<NodeId, KnownNode>>);
 
 #[derive(Debug)]
 struct KnownNode {
@@ -41,7 +41,7 @@ struct KnownNode {
 
 impl Outside {
     /// Returns the known nodes that are not connected, each with the reason.
-    pub(crate) fn unreached(&self, connected: &[NodeId]) -> BTreeMap<String, String> {
+    pub(crate) fn unreached(&self, connected: &[NodeId]) -> OrdMap<String, String> {
         let heard = self.0.lock();
         let missing = heard.iter().filter(|(peer, _)| !connected.contains(peer));
         missing.filter_map(|(peer, it)| Some((peer.to_string(), it.last_error.clone()?))).collect()

@@ -1,10 +1,10 @@
 //! State handoff between the owners of a name: from the exiting actor to the registry, and from there to its successor.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use starlings_runtime::ordered::OrdMap;
 use starlings_runtime::service::Problem;
 use starlings_runtime::service::{Handoff, Recipient};
 use starlings_runtime::{AnyPid, DeadLetterReason, Escaped, Node, OnConflict};
@@ -21,7 +21,7 @@ const VALUES_WAIT_MAX: Duration = Duration::from_secs(3);
 
 /// The handoffs of the running actors that were started with a name, keyed by name and serial.
 #[derive(Debug, Default)]
-pub(super) struct Successors(Mutex<BTreeMap<(Key, u64), Arc<Handoff>>>);
+pub(super) struct Successors(Mutex<OrdMap<(Key, u64), Arc<Handoff>>>);
 
 impl Successors {
     /// Handles the state machine's pending [`News`] about handoff values.

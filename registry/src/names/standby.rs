@@ -4,11 +4,11 @@
 //! standing. The supervisors themselves decide the order of candidates, and which of them takes the name.
 
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
+use starlings_runtime::ordered::OrdMap;
 use starlings_runtime::service::{Standing, Turns};
 use starlings_runtime::{AnyPid, Candidacy, Node, NodeInstance};
 
@@ -99,7 +99,7 @@ type OnChange = dyn Fn() + Send + Sync;
 
 /// The callbacks of local candidates, which are called when a name changes its owner.
 #[derive(Default)]
-pub(super) struct Watchers(Mutex<BTreeMap<Key, Vec<Arc<OnChange>>>>);
+pub(super) struct Watchers(Mutex<OrdMap<Key, Vec<Arc<OnChange>>>>);
 
 impl Watchers {
     pub(super) fn notify(&self, name: &Key) {

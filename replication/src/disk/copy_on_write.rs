@@ -3,12 +3,12 @@
 //! `redb` writes to a file when it opens it, and writes a lot when it repairs it. A damaged file must stay as it was
 //! found, so the database is first opened on this backend.
 
-use std::collections::BTreeMap;
 use std::io::{Error, ErrorKind, Result};
 use std::ops::Bound;
 
 use parking_lot::Mutex;
 use redb::{BackendError, StorageBackend};
+use starlings_runtime::ordered::OrdMap;
 
 use super::kept::Kept;
 
@@ -26,7 +26,7 @@ struct Written {
     len: u64,
     /// The length of the part of the file that is still visible. The rest was truncated by `set_len`.
     file_len: u64,
-    blocks: BTreeMap<u64, Vec<u8>>,
+    blocks: OrdMap<u64, Vec<u8>>,
 }
 
 impl CopyOnWrite {
@@ -34,7 +34,7 @@ impl CopyOnWrite {
         let len = file.len()?;
         Ok(Self {
             file,
-            written: Mutex::new(Written { len, file_len: len, blocks: BTreeMap::new() }),
+            written: Mutex::new(Written { len, file_len: len, blocks: OrdMap::new() }),
         })
     }
 

@@ -3,9 +3,9 @@
 //! Each node publishes its own list as facts. Scopes of groups and names can be opened and closed during a session, so
 //! the list is the first thing that a session carries rather than part of its handshake.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
+use starlings_runtime::ordered::OrdMap;
 use starlings_runtime::{AnyPid, NodeInstance};
 
 use super::facts::{Changed, Facts, TooManyFacts};
@@ -27,14 +27,14 @@ pub struct Event {
 pub struct Directory {
     facts: Facts<String, u32>,
     /// For each service, the other nodes that run it.
-    shared: BTreeMap<String, BTreeMap<NodeInstance, (AnyPid, u32)>>,
+    shared: OrdMap<String, OrdMap<NodeInstance, (AnyPid, u32)>>,
 }
 
 impl Directory {
     /// Creates the directory of a node without services. `me` is any pid of that node.
     #[must_use]
     pub fn new(me: AnyPid) -> Self {
-        Self { facts: Facts::new(me), shared: BTreeMap::new() }
+        Self { facts: Facts::new(me), shared: OrdMap::new() }
     }
 
     /// Records that this node runs a service.
@@ -76,7 +76,7 @@ impl Directory {
     /// The connected nodes that run a service.
     #[must_use]
     pub fn nodes_of(&self, service: &str) -> Vec<NodeInstance> {
-        self.shared.get(service).into_iter().flat_map(BTreeMap::keys).cloned().collect()
+        self.shared.get(service).into_iter().flat_map(OrdMap::keys).cloned().collect()
     }
 
     fn report(
@@ -85,7 +85,7 @@ impl Directory {
         version: impl Fn(u32) -> Option<u32>,
         outbox: &mut Vec<Output<Event>>,
     ) {
-        for (home, theirs) in self.shared.get(service).into_iter().flat_map(BTreeMap::values) {
+        for (home, theirs) in self.shared.get(service).into_iter().flat_map(OrdMap::values) {
             let service = service.to_owned();
             let home = home.clone();
             let version = version(*theirs);

@@ -3,11 +3,12 @@
 //! A reader gets batches within a window, and acknowledges them. After a loss or a refusal, sending resumes from the last
 //! number that the reader is known to have.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use starlings_runtime::NodeInstance;
+use starlings_runtime::ordered::OrdMap;
 use starlings_runtime::service::backoff_delay;
 
 /// The size in bytes above which nothing more is added to a batch. 32 KiB is half the size at which a message counts as
@@ -38,7 +39,7 @@ pub struct Have {
 
 /// The readers of one stream.
 #[derive(Debug, Default)]
-pub struct Readers(BTreeMap<NodeInstance, Reader>);
+pub struct Readers(OrdMap<NodeInstance, Reader>);
 
 #[derive(Debug, Default)]
 struct Reader {
@@ -166,8 +167,8 @@ impl Readers {
         now: Duration,
         floor: u64,
         last: u64,
-    ) -> BTreeMap<Option<u64>, Vec<NodeInstance>> {
-        let mut by_position: BTreeMap<_, Vec<_>> = BTreeMap::new();
+    ) -> OrdMap<Option<u64>, Vec<NodeInstance>> {
+        let mut by_position: OrdMap<_, Vec<_>> = OrdMap::new();
         for (node, reader) in &mut self.0 {
             if !reader.in_flight.is_empty() && reader.retry_at <= now {
                 reader.rewind();

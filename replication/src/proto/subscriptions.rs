@@ -3,10 +3,10 @@
 //! A subscriber that is too slow gets no changes for a while, and then a new snapshot. The driver detects slow
 //! subscribers, and this module keeps track of them.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use starlings_runtime::AnyPid;
+use starlings_runtime::ordered::{OrdMap, OrdSet};
 
 /// The maximum number of subscriptions to one service on one node; further ones are refused. 64 Ki allows one for each of
 /// many actors, and still exposes a leak.
@@ -25,12 +25,12 @@ pub struct TooMany;
 #[derive(Debug)]
 pub struct Subscriptions<T> {
     last_number: u64,
-    all: BTreeMap<u64, Subscription<T>>,
+    all: OrdMap<u64, Subscription<T>>,
     /// Indexed by topic. `None` holds the subscriptions to all topics.
-    by_topic: BTreeMap<Option<T>, BTreeSet<u64>>,
+    by_topic: OrdMap<Option<T>, OrdSet<u64>>,
     /// By the serial of the local subscriber.
-    by_subscriber: BTreeMap<u64, BTreeSet<u64>>,
-    lagging: BTreeSet<u64>,
+    by_subscriber: OrdMap<u64, OrdSet<u64>>,
+    lagging: OrdSet<u64>,
     /// When to check next whether the lagging subscribers have room again.
     poll_at: Duration,
 }
@@ -136,7 +136,7 @@ impl<T: Ord + Clone> Subscriptions<T> {
     }
 }
 
-fn take_from<K: Ord>(index: &mut BTreeMap<K, BTreeSet<u64>>, key: &K, number: u64) {
+fn take_from<K: Ord>(index: &mut OrdMap<K, OrdSet<u64>>, key: &K, number: u64) {
     if let Some(numbers) = index.get_mut(key) {
         numbers.remove(&number);
         if numbers.is_empty() {

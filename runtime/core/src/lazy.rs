@@ -1,5 +1,6 @@
 //! Storage for what few actors have, so that the others neither hold nor drop it.
 
+use std::mem::ManuallyDrop;
 use std::ops::{Deref, DerefMut};
 
 use crate::reason::ExitReason;
@@ -12,7 +13,7 @@ pub(crate) trait Unset: Default + 'static {
 
 /// A box that is allocated when its value is first borrowed mutably. Until then, it holds the default value.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct LazyBox<T>(Option<Box<T>>);
+pub(crate) struct LazyBox<T>(Outlined<Box<T>>);
 
 impl<T> LazyBox<T> {
     /// Borrows the value mutably if it is allocated.
@@ -22,14 +23,14 @@ impl<T> LazyBox<T> {
     }
 
     #[inline]
-    pub(crate) const fn is_set(&self) -> bool {
+    pub(crate) fn is_set(&self) -> bool {
         self.0.is_some()
     }
 }
 
 impl<T> From<T> for LazyBox<T> {
     fn from(value: T) -> Self {
-        Self(Some(Box::new(value)))
+        Self(Some(Box::new(value)).into())
     }
 }
 
@@ -87,5 +88,62 @@ impl SmallReason {
     #[inline]
     pub(crate) fn to_reason(&self) -> ExitReason {
         (**self).clone()
+    }
+}
+
+/// An `Option` whose content is dropped by one function.
+///
+/// In a release build, rustc copies the drop glue of a type, and that of all its fields, into each codegen unit that drops
+/// it. This wrapper ends that recursion: its own glue is a test and a call.
+#[derive(Debug, Clone)]
+pub(crate) struct Outlined<T>(ManuallyDrop<Option<T>>);
+
+impl<T> Outlined<T> {
+    #[inline(never)]
+    fn clear(&mut self) {
+        *self.0 = None;
+    }
+}
+
+impl<T> Drop for Outlined<T> {
+    #[inline]
+    fn drop(&mut self) {
+        if self.0.is_some() {
+            self.clear();
+        }
+    }
+}
+
+impl<T> Default for Outlined<T> {
+    #[inline]
+    fn default() -> Self {
+        Self::NONE
+    }
+}
+
+impl<T> Outlined<T> {
+    pub(crate) const NONE: Self = Self(ManuallyDrop::new(None));
+}
+
+impl<T> From<Option<T>> for Outlined<T> {
+    #[inline]
+    fn from(value: Option<T>) -> Self {
+        Self(ManuallyDrop::new(value))
+    }
+}
+
+impl<T> Deref for Outlined<T> {
+    type Target = Option<T>;
+
+    #[inline]
+    fn deref(&self) -> &Option<T> {
+        &self.0
+    }
+}
+
+impl<T> DerefMut for Outlined<T> {
+    #[inline]
+    fn deref_mut(&mut self) -> &mut Option<T> {
+        &mut self.0
     }
 }

@@ -11,13 +11,13 @@
 //! `named_values`, a value that earlier releases could read is encoded to the same bytes as in those releases.
 
 use std::any::type_name;
-use std::collections::BTreeSet;
 
 use parking_lot::Mutex;
 use serde::Serialize;
 use serde::de::{DeserializeOwned, DeserializeSeed};
 
 use crate::node::Node;
+use crate::ordered::OrdSet;
 use crate::panics::catch_panic;
 use crate::remote::decoding::{Source, decode_from, decode_value};
 use crate::remote::envelope::Envelope;
@@ -210,7 +210,7 @@ struct Writer<'a> {
 
 /// The types for which a node has logged a warning. The set is bounded, because a program has a fixed number of types.
 #[derive(Default)]
-struct Warned(Mutex<BTreeSet<&'static str>>);
+struct Warned(Mutex<OrdSet<&'static str>>);
 
 impl Writer<'_> {
     fn prefer_named(&self) -> Result<(Vec<u8>, Form), StoreError> {

@@ -6,7 +6,6 @@
 //!
 //! The asker writes the file, because the node may have no writable volume, and a peer should not choose paths on it.
 
-use std::collections::BTreeMap;
 use std::path::Path;
 use std::pin::pin;
 use std::sync::Arc;
@@ -17,6 +16,7 @@ use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use starlings_replication::Driver;
 use starlings_replication::proto::batch::{Batch, Need};
+use starlings_runtime::ordered::OrdMap;
 use starlings_runtime::{CallError, NodeId, NodeInstance, Reply};
 use tokio::sync::mpsc;
 use tokio::time::timeout;
@@ -65,7 +65,7 @@ type Answer = Result<Bytes, RemoteBackupError>;
 
 /// The exports of a node, at most one for each asker.
 #[derive(Debug, Default)]
-struct Exports(Mutex<BTreeMap<NodeInstance, Export>>);
+struct Exports(Mutex<OrdMap<NodeInstance, Export>>);
 
 #[derive(Debug)]
 struct Export {

@@ -3,13 +3,13 @@
 //! The database records the [`Stage`] of the move. A copy only adds states to a database that has no others, so it can be
 //! repeated from the start. It writes nothing to the tables, so the program can continue on them after a rehearsal.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use starlings_replication::proto::batch;
 use starlings_runtime::Node;
+use starlings_runtime::ordered::{OrdMap, OrdSet};
 use starlings_runtime::service::Problem;
 use tokio::sync::OnceCell;
 use tokio::time::timeout;
@@ -42,7 +42,7 @@ enum Stage {
 
 /// The kinds for which [`Tables::check_moved`] has succeeded.
 #[derive(Default)]
-struct Accepted(Mutex<BTreeMap<Arc<str>, Arc<OnceCell<()>>>>);
+struct Accepted(Mutex<OrdMap<Arc<str>, Arc<OnceCell<()>>>>);
 
 impl Tables {
     /// Like [`copy_states_only_to`](Self::copy_states_only_to), but refuses to leave jobs or reminders behind. To take those
@@ -86,11 +86,11 @@ impl Tables {
     ) -> Result<u64, TableError> {
         let view = self.fresh_view().await?;
         let rows = |table| view.rows.within(table, Span::default()).map(|row| (key_in(&row), row));
-        let [mut missing, kept] = [STATES, KEPT].map(|it| rows(it).collect::<BTreeMap<_, _>>());
+        let [mut missing, kept] = [STATES, KEPT].map(|it| rows(it).collect::<OrdMap<_, _>>());
         if missing.is_empty() && kept.is_empty() && queue_with_jobs(&view).is_none() {
             return rest.await;
         }
-        let kinds: BTreeSet<_> = missing.keys().map(|key| Arc::clone(&key.kind)).collect();
+        let kinds: OrdSet<_> = missing.keys().map(|key| Arc::clone(&key.kind)).collect();
         for kind in kinds {
             let is_copied = |key: &str, state: &StoredState| {
                 let key = StateKey { kind: Arc::clone(&kind), key: key.into() };

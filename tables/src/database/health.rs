@@ -1,8 +1,8 @@
 //! The failures of a node's operations on its store, and what they mean for its readiness.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
+use starlings_runtime::ordered::OrdMap;
 use starlings_runtime::{Escaped, Node};
 use tokio::time::Instant;
 
@@ -32,7 +32,7 @@ pub(super) struct Health {
     /// Whether any renewal has succeeded.
     was_reached: bool,
     /// The purposes whose latest operation has failed.
-    failing: BTreeMap<Purpose, Failing>,
+    failing: OrdMap<Purpose, Failing>,
     /// Whether the log's latest word is that the database fails.
     has_warned: bool,
     answered_at: Option<Instant>,

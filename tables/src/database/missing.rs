@@ -6,9 +6,8 @@
 //!
 //! A node is asked only until it has answered, since its store cannot change while it runs.
 
-use std::collections::BTreeMap;
-
 use parking_lot::Mutex;
+use starlings_runtime::ordered::OrdMap;
 use starlings_runtime::service::{Lasting, Problem};
 use starlings_runtime::{Node, NodeInstance};
 
@@ -19,7 +18,7 @@ use crate::service::Tables;
 /// Whether each peer that has answered has a store.
 #[derive(Default)]
 struct Answers {
-    has_store: Mutex<BTreeMap<NodeInstance, bool>>,
+    has_store: Mutex<OrdMap<NodeInstance, bool>>,
     /// The peer that the latest error has named. This is locked while the peers are being asked.
     reported: tokio::sync::Mutex<Option<NodeInstance>>,
 }

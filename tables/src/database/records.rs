@@ -1,11 +1,11 @@
 //! Reads and changes states of a [`Store`] that no actor owns: the copies of a move, and the states of reserved kinds.
 
-use std::collections::BTreeMap;
 use std::future::poll_fn;
 use std::sync::Arc;
 use std::task::Poll;
 
 use starlings_runtime::Node;
+use starlings_runtime::ordered::OrdMap;
 use tokio::time::sleep;
 
 use crate::retries::retry_pause;
@@ -85,7 +85,7 @@ pub(super) fn update<'a>(
 
 /// Runs an update for each item, several at once, until one fails.
 pub(super) async fn run_all<'a, K: Ord, V>(
-    mut items: BTreeMap<K, V>,
+    mut items: OrdMap<K, V>,
     update: impl Fn((K, V)) -> Answer<'a, ()>,
 ) -> Result<(), DatabaseError> {
     let mut next = move || items.pop_first().map(&update);

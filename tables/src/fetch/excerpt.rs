@@ -1,11 +1,11 @@
 //! Which rows a guest wants, and which keys the rows that it has received cover.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use starlings_replication::proto::batch;
+use starlings_runtime::ordered::{OrdMap, OrdSet};
 
 use super::{FETCH_BYTES_MAX, Fetched, Source};
 use crate::catalog::{CATALOG, INDEX_TABLES, index_tables};
@@ -27,7 +27,7 @@ pub(crate) enum Direction {
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(crate) struct Wanted {
     /// By table.
-    keys: BTreeMap<String, BTreeSet<Vec<u8>>>,
+    keys: OrdMap<String, OrdSet<Vec<u8>>>,
     ranges: Vec<WantedRange>,
 }
 
@@ -43,7 +43,7 @@ struct WantedRange {
 /// The keys for which an excerpt shows the row, or that there is none.
 #[derive(Default)]
 pub(crate) struct Coverage {
-    keys: BTreeMap<String, BTreeSet<Vec<u8>>>,
+    keys: OrdMap<String, OrdSet<Vec<u8>>>,
     spans: Vec<(String, Span)>,
     /// The number of the program's tables.
     pub(crate) tables: usize,

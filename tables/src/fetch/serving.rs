@@ -1,6 +1,5 @@
 //! Answers the questions of guests from this node's replica.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -9,6 +8,7 @@ use parking_lot::Mutex;
 use starlings_replication::Driver;
 use starlings_replication::proto::batch::{Batch, Message, Need};
 use starlings_runtime::Reply;
+use starlings_runtime::ordered::OrdMap;
 use tokio::sync::Semaphore;
 use tokio::time::{sleep, timeout};
 
@@ -34,7 +34,7 @@ const SNAPSHOTS_MAX: usize = 4096;
 pub(crate) struct Serving {
     removal_waits: Arc<Semaphore>,
     /// By index. While there are any, a task removes the unused ones.
-    snapshots: Mutex<BTreeMap<u64, Kept>>,
+    snapshots: Mutex<OrdMap<u64, Kept>>,
 }
 
 #[derive(Debug)]

@@ -10,14 +10,13 @@
 //! Numbers are little-endian, and the other values are postcard. `about` may also have a note of [`space`], which readers can
 //! ignore, as they can the tables of [`discarded`].
 
-use std::collections::BTreeMap;
-
 use redb::{
     Database, ReadableDatabase as _, ReadableTable as _, TableDefinition, WriteTransaction,
 };
 use serde::de::DeserializeOwned;
 use starlings_replication::disk::{Failure, Refusal};
 use starlings_runtime::NodeId;
+use starlings_runtime::ordered::OrdMap;
 
 use super::layout::{self, Format};
 use super::removals::Removals;
@@ -44,7 +43,7 @@ pub(super) struct Contents {
     pub(super) node: String,
     pub(super) identity: Identity,
     pub(super) snapshot: Snapshot,
-    pub(super) entries: BTreeMap<u64, Entry>,
+    pub(super) entries: OrdMap<u64, Entry>,
     pub(super) wal_seed: Option<Seed>,
 }
 
@@ -93,7 +92,7 @@ pub(super) fn read(database: &Database) -> Result<Option<Contents>, Refusal> {
         let malformed = || Refusal::Damaged("a row is malformed".into());
         snapshot.add(key.value().0, &Row::decode(row.value()).ok_or_else(malformed)?);
     }
-    let mut entries = BTreeMap::new();
+    let mut entries = OrdMap::new();
     for entry in reading.open_table(LOG)?.iter()? {
         let (index, entry) = entry?;
         entries.insert(index.value(), decode(entry.value())?);

@@ -1,9 +1,8 @@
 //! A tables file in memory, for the fuzz targets. Its header and write-ahead logs are real, and a map replaces its database.
 
-use std::collections::BTreeMap;
-
 use redb::StorageBackend as _;
 use starlings_replication::disk::Kept;
+use starlings_runtime::ordered::OrdMap;
 
 use super::backlog::{Backlog, Checkpoint};
 use super::layout::{self, Layout, WAL_BYTES};
@@ -17,7 +16,7 @@ pub struct Contents {
     /// The number of saves.
     pub saves: u64,
     /// The Raft log, by index.
-    pub entries: BTreeMap<u64, Entry>,
+    pub entries: OrdMap<u64, Entry>,
 }
 
 /// An open file. Its methods panic if the code under test fails, since memory has no I/O errors.

@@ -11,11 +11,11 @@
 //! invalid record before the mark is damaged, and one after it is taken for an interrupted write.
 
 use std::borrow::Cow;
-use std::collections::BTreeMap;
 
 use redb::StorageBackend as _;
 use serde::{Deserialize, Serialize};
 use starlings_replication::disk::{Failure, Refusal};
+use starlings_runtime::ordered::OrdMap;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::layout::{WAL_BYTES, WalParts, unreadable};
@@ -120,7 +120,7 @@ impl EncodedRecord {
 pub(super) struct Changes {
     /// The database's entries from this index on are obsolete.
     first_replaced: Option<u64>,
-    entries: BTreeMap<u64, Entry>,
+    entries: OrdMap<u64, Entry>,
 }
 
 impl Changes {
@@ -154,7 +154,7 @@ impl Changes {
         self.entries.range(index.saturating_add(1)..).map(|(index, entry)| (*index, entry))
     }
 
-    pub(super) fn apply_to(&self, entries: &mut BTreeMap<u64, Entry>) {
+    pub(super) fn apply_to(&self, entries: &mut OrdMap<u64, Entry>) {
         if let Some(first) = self.first_replaced {
             entries.split_off(&first);
         }

@@ -1,9 +1,9 @@
 //! The node as a user of its group: its requests, its reads, and the rows that it holds under its lease.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
+use starlings_runtime::ordered::OrdMap;
 
 use super::reads::Reads;
 use super::requests::{Answer, Content, Requests};
@@ -34,7 +34,7 @@ pub(super) struct Applied<'a> {
 pub(super) struct Client {
     requests: Requests,
     reads: Reads,
-    holders: BTreeMap<u64, Holder>,
+    holders: OrdMap<u64, Holder>,
     /// Until when the rows of the session are this node's for certain.
     lease: Duration,
     /// The leader and its term.
@@ -51,7 +51,7 @@ impl Client {
     pub(super) fn new(is_alone: bool, mut random: Random) -> Self {
         let requests = Requests::new(random.next());
         let reads = Reads::new(random.next());
-        let holders = BTreeMap::new();
+        let holders = OrdMap::new();
         let lease = Duration::ZERO;
         Self {
             requests,

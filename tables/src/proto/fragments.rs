@@ -3,12 +3,11 @@
 //! A message above 64 KiB would leave the service lane, and wait for the program's threads, with all later ones behind it.
 //! Fragments arrive in order. If one is lost, so is its message, which the protocol sends again like any other.
 
-use std::collections::BTreeMap;
-
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use starlings_replication::proto::batch::{Batch, Need};
 use starlings_runtime::NodeInstance;
+use starlings_runtime::ordered::OrdMap;
 
 use super::Sizes;
 use super::wire::FRAGMENT;
@@ -30,7 +29,7 @@ pub(super) struct Fragment {
 pub(super) struct Fragments {
     sent: u64,
     /// For each sender, the message that is arriving and its bytes so far.
-    incoming: BTreeMap<NodeInstance, (u64, Vec<u8>)>,
+    incoming: OrdMap<NodeInstance, (u64, Vec<u8>)>,
 }
 
 impl Fragments {

@@ -4,8 +4,9 @@
 //! [`Report`] when its sessions change, and when the entry that one of its reads waits for is applied. A lost report is
 //! replaced when the guest repeats its request.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
+
+use starlings_runtime::ordered::{OrdMap, OrdSet};
 
 use super::SESSION_TIME;
 use super::replica::Replica;
@@ -14,9 +15,9 @@ use super::wire::{MemberId, Report, Session, Sessions};
 #[derive(Debug, Default)]
 pub(super) struct GuestReports {
     /// When each guest was last heard from. Bounded by the connected nodes.
-    guests: BTreeMap<MemberId, Duration>,
+    guests: OrdMap<MemberId, Duration>,
     /// The guests that get a report once an entry is applied, by the index of that entry.
-    due: BTreeSet<(u64, MemberId)>,
+    due: OrdSet<(u64, MemberId)>,
 }
 
 impl GuestReports {
@@ -39,7 +40,7 @@ impl GuestReports {
 
     /// Takes the reports that are due.
     pub(super) fn take(&mut self, replica: &Replica) -> Vec<(MemberId, Report)> {
-        let mut guests = BTreeSet::new();
+        let mut guests = OrdSet::new();
         while self.due.first().is_some_and(|(index, _)| *index <= replica.last_applied()) {
             guests.extend(self.due.pop_first().map(|(_, guest)| guest));
         }

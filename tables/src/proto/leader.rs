@@ -4,11 +4,12 @@
 //! While an entry is uncommitted, a few small operations wait and share the next entry. Larger amounts are appended at once,
 //! so that one save takes all that has gathered.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::time::Duration;
 
 use bytes::Bytes;
 use starlings_replication::proto::batch::{self, Batch};
+use starlings_runtime::ordered::OrdMap;
 
 use super::client::Client;
 use super::guest_reports::GuestReports;
@@ -40,7 +41,7 @@ const SLOWER_FACTOR: u32 = 4;
 #[derive(Debug)]
 pub(super) struct LeaderState {
     pub(super) term: u64,
-    followers: BTreeMap<MemberId, Progress>,
+    followers: OrdMap<MemberId, Progress>,
     proposals: ProposalQueue,
     reservations: Reservations,
     guests: GuestReports,
@@ -49,7 +50,7 @@ pub(super) struct LeaderState {
     round: u64,
     reads: VecDeque<PendingRead>,
     /// When each session was last renewed, or first seen in this term.
-    renewed: BTreeMap<u64, Duration>,
+    renewed: OrdMap<u64, Duration>,
     heartbeat_at: Duration,
     /// Whether sessions and the configuration must be reviewed before the next entry.
     is_review_due: bool,
@@ -94,14 +95,14 @@ impl LeaderState {
     pub(super) fn new(now: Duration, term: u64) -> Self {
         Self {
             term,
-            followers: BTreeMap::new(),
+            followers: OrdMap::new(),
             proposals: ProposalQueue::default(),
             reservations: Reservations::default(),
             guests: GuestReports::default(),
             disk: Disk::KeepsUp,
             round: 0,
             reads: VecDeque::new(),
-            renewed: BTreeMap::new(),
+            renewed: OrdMap::new(),
             heartbeat_at: now + HEARTBEAT,
             is_review_due: true,
             transfers: 0,

@@ -4,8 +4,7 @@
 //! Two nodes are *related* if their lists of voters share a name. Only related nodes can be in one group. A list that the
 //! [`Roster`] replaces counts as the roster's list.
 
-use std::collections::{BTreeMap, BTreeSet};
-
+use starlings_runtime::ordered::{OrdMap, OrdSet};
 use starlings_runtime::{NodeId, NodeInstance};
 
 use super::roster::Roster;
@@ -54,17 +53,17 @@ pub(super) struct Membership {
     pub(super) roster: Roster,
     group: Option<Group>,
     /// The connected nodes that run tables, and the last that each has said.
-    peers: BTreeMap<NodeInstance, Option<Hello>>,
+    peers: OrdMap<NodeInstance, Option<Hello>>,
     /// Those of them that are in this node's group or may join it, by their ids.
-    present: BTreeMap<MemberId, NodeInstance>,
-    marks: BTreeMap<MemberId, Mark>,
+    present: OrdMap<MemberId, NodeInstance>,
+    marks: OrdMap<MemberId, Mark>,
     /// The tail of the last hello of each connected node.
-    tails: BTreeMap<NodeInstance, HelloTail>,
+    tails: OrdMap<NodeInstance, HelloTail>,
     /// The nodes of members whose latest incarnation has announced its shutdown, whether it is still connected or not. Each
     /// has the ids that were known by then, some of which may be of earlier incarnations.
-    shutdowns: BTreeMap<NodeInstance, Vec<MemberId>>,
+    shutdowns: OrdMap<NodeInstance, Vec<MemberId>>,
     /// The connected nodes whose last hello has a [`Leadership`].
-    leading: BTreeSet<NodeInstance>,
+    leading: OrdSet<NodeInstance>,
     copies_max: usize,
 }
 
@@ -78,12 +77,12 @@ impl Membership {
             own_roster: Some(Roster::default()),
             roster: Roster::default(),
             group: None,
-            peers: BTreeMap::new(),
-            present: BTreeMap::new(),
-            marks: BTreeMap::new(),
-            tails: BTreeMap::new(),
-            shutdowns: BTreeMap::new(),
-            leading: BTreeSet::new(),
+            peers: OrdMap::new(),
+            present: OrdMap::new(),
+            marks: OrdMap::new(),
+            tails: OrdMap::new(),
+            shutdowns: OrdMap::new(),
+            leading: OrdSet::new(),
             copies_max: COPIES_MAX,
         }
     }

@@ -3,11 +3,12 @@
 //! Nodes send a request again each second until they have its outcome. If each copy went into the log, a leader that is
 //! slow for a while would fall behind for good.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::VecDeque;
 use std::time::Duration;
 
 use bytes::Bytes;
 use starlings_replication::proto::batch::{self, Batch, Message, Need};
+use starlings_runtime::ordered::OrdSet;
 
 use super::reservations::Reservations;
 use super::wire::{Op, Sessions};
@@ -42,7 +43,7 @@ pub(super) struct ProposalQueue {
     parked: Vec<(Duration, Queued)>,
     parked_bytes: usize,
     /// The keys of the queued operations, and of those in entries that are not applied yet.
-    keys: BTreeSet<Key>,
+    keys: OrdSet<Key>,
     /// The latter, each with the index of its entry.
     proposed: VecDeque<(u64, Key)>,
 }

@@ -4,11 +4,11 @@
 //! it. So a request is sent again to each new leader, and whenever its answer is late. One that its caller has given up
 //! is sent as a `Cancel`, until its outcome is known.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
 use starlings_replication::proto::batch::{Batch, MESSAGES_MAX};
+use starlings_runtime::ordered::OrdMap;
 
 use super::window::Window;
 use super::wire::{MemberId, Op, Outcome, Request, Session, Sessions};
@@ -98,7 +98,7 @@ pub(super) struct Requests {
     /// When the beginning, or the end, of the session was last sent.
     control_sent_at: Option<Duration>,
     numbers: u64,
-    pending: BTreeMap<u64, Pending>,
+    pending: OrdMap<u64, Pending>,
     /// How many of them are releases: as many as there were locks, and no reason to refuse a write.
     releases: usize,
     bytes: usize,
@@ -116,7 +116,7 @@ pub(super) struct Requests {
 
 impl Requests {
     pub(super) const fn new(token: u64) -> Self {
-        let pending = BTreeMap::new();
+        let pending = OrdMap::new();
         Self {
             token,
             session: None,

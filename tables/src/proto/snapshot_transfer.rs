@@ -7,11 +7,12 @@
 //!
 //! The records are cut into pieces anywhere. A window of pieces is in flight at a time, and is sent again if none arrives.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::fmt;
 use std::time::Duration;
 
 use starlings_replication::proto::batch;
+use starlings_runtime::ordered::OrdMap;
 
 use super::row::Row;
 use super::store::Snapshot;
@@ -119,7 +120,7 @@ pub(super) struct SnapshotReceiver {
     transfer: Transfer,
     count: u64,
     /// Pieces that have overtaken another one, by their numbers.
-    early: BTreeMap<u64, Piece>,
+    early: OrdMap<u64, Piece>,
     /// The beginning of a record whose end is in a later piece.
     bytes: Vec<u8>,
     snapshot: Option<Snapshot>,

@@ -6,8 +6,9 @@
 //!
 //! Only the speed depends on what readers do: a node that a snapshot still uses is copied, as in any tree.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
+
+use starlings_runtime::ordered::OrdMap;
 
 use super::row::Row;
 use super::tree::{Item as _, Revisions, Tree};
@@ -26,7 +27,7 @@ const MISSED_CAPACITY: usize = 64;
 /// [`Spares::retire`] first.
 #[derive(Debug, Default)]
 pub(super) struct Spares {
-    by_table: BTreeMap<Arc<str>, Spare>,
+    by_table: OrdMap<Arc<str>, Spare>,
     /// An upper bound on the memory of the missed writes. It is reset only when all spares catch up.
     lag_bytes: usize,
     /// The large spares of emptied tables, which wait to be dropped on another thread.

@@ -1,9 +1,8 @@
 //! The state machine: what the entries of the log make of rows and sessions. The same on all copies.
 
-use std::collections::{BTreeMap, BTreeSet};
-
 use bytes::Bytes;
 use starlings_replication::proto::batch;
+use starlings_runtime::ordered::{OrdMap, OrdSet};
 use starlings_runtime::service::{Form, NAMED_FORM, decode_kept, encode_named};
 
 use super::keys::Span;
@@ -30,7 +29,7 @@ pub struct Store {
     spares: Spares,
     sessions: Sessions,
     /// The rows that have an owner: it, the table and the key.
-    owned: BTreeSet<(Owner, String, Vec<u8>)>,
+    owned: OrdSet<(Owner, String, Vec<u8>)>,
     journal: Journal,
 }
 
@@ -94,7 +93,7 @@ impl Store {
     /// The store that a snapshot was made of.
     #[must_use]
     pub fn restore(Snapshot { head, rows }: Snapshot) -> Self {
-        let mut owned = BTreeSet::new();
+        let mut owned = OrdSet::new();
         for table in rows.tables() {
             let entry = |row: Row| Some((row.owner()?, table.name.to_string(), row.key().to_vec()));
             owned.extend(table.rows.from(&[]).filter_map(entry));
@@ -168,7 +167,7 @@ impl Store {
                 self.journal.note_member(member);
                 if self.sessions.open.values().all(|session| session.token != token) {
                     self.sessions.begun += 1;
-                    let session = Session { token, member, floor: 0, outcomes: BTreeMap::new() };
+                    let session = Session { token, member, floor: 0, outcomes: OrdMap::new() };
                     self.sessions.open.insert(self.sessions.begun, session);
                 }
             }

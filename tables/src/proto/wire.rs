@@ -1,11 +1,10 @@
 //! What nodes send each other, and what the log and the file hold. All of it is frozen, and only grows at its end.
 
-use std::collections::BTreeMap;
-
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use starlings_replication::proto::batch::{self, Batch, Message, Need};
 use starlings_runtime::NodeId;
+use starlings_runtime::ordered::OrdMap;
 use starlings_runtime::service::Form;
 
 use super::roster::Roster;
@@ -333,7 +332,7 @@ pub struct Sessions {
     /// How many have begun: each has the count of its time as its number.
     pub begun: u64,
     /// Those that go on.
-    pub open: BTreeMap<u64, Session>,
+    pub open: OrdMap<u64, Session>,
     /// The latest that have ended, oldest first, for nodes that have yet to learn their outcomes.
     pub ended: Vec<Session>,
 }
@@ -348,7 +347,7 @@ pub struct Session {
     /// Its node has the outcomes of all requests with lower numbers.
     pub floor: u64,
     /// What became of the others.
-    pub outcomes: BTreeMap<u64, Outcome>,
+    pub outcomes: OrdMap<u64, Outcome>,
 }
 
 /// What became of a request.

@@ -15,13 +15,13 @@ mod host_list;
 mod sides;
 mod stores;
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::mem::replace;
 use std::pin::pin;
 use std::sync::Arc;
 
 use parking_lot::{Mutex, RwLock};
 use serde::{Deserialize, Serialize};
+use starlings_runtime::ordered::{OrdMap, OrdSet};
 use starlings_runtime::service::{AskGate, Problem, Recipient, registry_of};
 use starlings_runtime::{AnyPid, Escaped, Node};
 use tokio::sync::Notify;
@@ -44,7 +44,7 @@ pub(super) enum SavedType {
 
 /// The types whose state this node has been asked to load.
 #[derive(Default)]
-struct Custodies(RwLock<BTreeMap<SavedType, Arc<Custody>>>);
+struct Custodies(RwLock<OrdMap<SavedType, Arc<Custody>>>);
 
 pub(super) struct Custody {
     of: SavedType,
@@ -174,7 +174,7 @@ impl Custody {
     /// Asks the other hosts about their stores, unless all are known to share this node's and it works.
     async fn drive_questions(self: &Arc<Self>, node: &Node) {
         while !node.is_released() && !self.forget_if_unused(node) {
-            let hosts: BTreeSet<_> =
+            let hosts: OrdSet<_> =
                 self.of.other_hosts(node).iter().map(|it| it.instance().clone()).collect();
             let status = || {
                 let role = self.inner.lock().role;

@@ -1,11 +1,11 @@
 //! What reminders need of saved state: commits that only the owner can make, and actor types that only answer as owners.
 
 use std::any::TypeId;
-use std::collections::BTreeSet;
 use std::fmt;
 use std::sync::Arc;
 
 use parking_lot::{Mutex, RwLock};
+use starlings_runtime::ordered::OrdSet;
 use starlings_runtime::{Actor, Cx, Node};
 use tokio::time::Instant;
 
@@ -22,7 +22,7 @@ pub struct OwnerFence(Arc<Instance>);
 
 /// The actor types whose instances wait for a confirmation of their ownership by default.
 #[derive(Default)]
-struct ConfirmedTypes(RwLock<BTreeSet<TypeId>>);
+struct ConfirmedTypes(RwLock<OrdSet<TypeId>>);
 
 impl OwnerFence {
     /// Returns `None` if the instance has not used saved state.

@@ -1,9 +1,8 @@
 //! Removes all rows of a table, or the table itself, in one operation of the log.
 
-use std::collections::BTreeSet;
-
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use starlings_runtime::ordered::OrdSet;
 
 use super::Table;
 use crate::catalog::{CATALOG, Description, INDEX_TABLES, check_name, index_table, index_tables};
@@ -63,7 +62,7 @@ impl Tables {
             let catalog = CATALOG.into();
             let Some(row) = tx.row(&catalog, name.as_bytes().to_vec()) else { return Ok(false) };
             let indexes = Description::decode(Some(&row))?.map(|it| it.indexes).unwrap_or_default();
-            let mut indexes: BTreeSet<_> =
+            let mut indexes: OrdSet<_> =
                 indexes.iter().map(|index| index_table(name, index.name)).collect();
             // Indexes that were removed earlier have left their tables behind.
             indexes.extend(tx.peek(INDEX_TABLES, name.as_bytes()).map_or_else(

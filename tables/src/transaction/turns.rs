@@ -3,12 +3,12 @@
 //! A row has a line only while a transaction that has lost a race for it, or an `update` of it, is running. A write
 //! that has not read the row joins no line. Once the line has had a conflict, it waits for the transaction whose turn it is.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use parking_lot::{Mutex, RwLock};
+use starlings_runtime::ordered::OrdMap;
 use tokio::sync::{OwnedSemaphorePermit, watch};
 use tokio::time::timeout;
 
@@ -30,7 +30,7 @@ pub(crate) struct Contested {
 }
 
 #[derive(Debug, Default)]
-pub(crate) struct Turns(RwLock<BTreeMap<Contested, Arc<Line>>>);
+pub(crate) struct Turns(RwLock<OrdMap<Contested, Arc<Line>>>);
 
 #[derive(Debug)]
 struct Line {

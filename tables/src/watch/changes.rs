@@ -3,7 +3,7 @@
 //! A stream has no queue that writers fill. It keeps the rows that it has last reported on, and compares them with the
 //! latest ones when it is polled. A writer only wakes it, so a slow reader gets fewer changes, and never falls behind.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::fmt;
 use std::future::poll_fn;
 use std::ops::RangeBounds;
@@ -15,6 +15,7 @@ use futures_core::{FusedStream, Stream};
 use parking_lot::Mutex;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use starlings_runtime::ordered::OrdMap;
 use starlings_runtime::service::RequestEnd;
 use tokio::sync::mpsc;
 use tokio::task::coop::poll_proceed;
@@ -90,10 +91,10 @@ struct Pending {
 /// Wakes the streams of a node, by table. It is an extension of the node, so the streams end when the node drops its
 /// services.
 #[derive(Default)]
-pub(super) struct Streams(Mutex<BTreeMap<Arc<str>, Senders>>);
+pub(super) struct Streams(Mutex<OrdMap<Arc<str>, Senders>>);
 
 /// The senders of one table, by [`Wakeups::number`].
-type Senders = BTreeMap<u64, mpsc::Sender<()>>;
+type Senders = OrdMap<u64, mpsc::Sender<()>>;
 
 impl<K: TableKey, V: Serialize + DeserializeOwned> Table<K, V> {
     /// Returns a snapshot, and a [`Stream`] of the changes within a range after that snapshot. It is the form of

@@ -1,9 +1,9 @@
 //! Resolves addresses from text to socket addresses.
 
-use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use starlings_runtime::ordered::OrdMap;
 use tokio::net::{UdpSocket, lookup_host};
 use tokio::task::JoinSet;
 
@@ -32,7 +32,7 @@ const LOOKUP_RETRY_AFTER: Duration = Duration::from_secs(5);
 /// Sends to numeric addresses at once, and to names once they are looked up.
 pub(super) struct Resolver {
     clock: Clock,
-    cache: BTreeMap<Address, (Vec<SocketAddr>, Duration)>,
+    cache: OrdMap<Address, (Vec<SocketAddr>, Duration)>,
     lookups: JoinSet<Option<Resolved>>,
 }
 
@@ -47,7 +47,7 @@ struct Resolved {
 
 impl Resolver {
     pub(super) fn new(clock: Clock) -> Self {
-        Self { clock, cache: BTreeMap::new(), lookups: JoinSet::new() }
+        Self { clock, cache: OrdMap::new(), lookups: JoinSet::new() }
     }
 
     pub(super) fn send(&mut self, socket: &UdpSocket, to: Address, bytes: Vec<u8>) {

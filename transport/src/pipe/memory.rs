@@ -1,6 +1,5 @@
 //! A network within the process, with faults on demand for tests. Addresses have the form `memory:NAME`.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::pin::Pin;
 use std::sync::{Arc, Weak};
@@ -8,6 +7,7 @@ use std::task::{Context, Poll, Waker};
 
 use parking_lot::Mutex;
 use starlings_runtime::BoxFuture;
+use starlings_runtime::ordered::{OrdMap, OrdSet};
 use tokio::io::{AsyncRead, AsyncWrite, DuplexStream, ReadBuf};
 use tokio::sync::mpsc;
 
@@ -27,12 +27,12 @@ pub struct MemoryNetwork(Arc<Mutex<Network>>);
 
 #[derive(Debug, Default)]
 struct Network {
-    listeners: BTreeMap<String, mpsc::Sender<Connection>>,
+    listeners: OrdMap<String, mpsc::Sender<Connection>>,
     wires: Vec<Weak<Wire>>,
     /// Pairs that cannot dial each other, the lesser name first.
-    partitioned: BTreeSet<(String, String)>,
+    partitioned: OrdSet<(String, String)>,
     /// Names at which dials get no answer.
-    black_holes: BTreeSet<String>,
+    black_holes: OrdSet<String>,
 }
 
 /// The pipe of one node in a [`MemoryNetwork`].

@@ -21,11 +21,12 @@
 //! bytes of a long one that the kernel has buffered, which takes seconds on a slow network. With a placeholder on the
 //! user lane, the receiver would have to hold back all later messages, so the sender could fill the receiver's memory.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::VecDeque;
 use std::fmt;
 use std::ops::Range;
 use std::sync::Arc;
 
+use starlings_runtime::ordered::{OrdMap, OrdSet};
 use starlings_runtime::{Envelope, append_bytes};
 
 use crate::wire::{After, Fragment, FragmentStart};
@@ -78,23 +79,23 @@ pub const REFUSED_MAX: usize = 1024;
 /// The sending side: all streams of one session.
 #[derive(Debug, Default)]
 pub struct Outgoing {
-    streams: BTreeMap<u64, Stream>,
+    streams: OrdMap<u64, Stream>,
     /// Keys of the streams that have something to send, in round-robin order.
     round_robin: VecDeque<u64>,
     /// The messages that are sent, but not confirmed: the key of each, and whether it is a cast.
-    unconfirmed: BTreeMap<u32, (u64, bool)>,
+    unconfirmed: OrdMap<u32, (u64, bool)>,
     /// The casts that are not confirmed, whether or not they are sent.
     casts: u64,
     next_message: u32,
     /// The keys of messages that are partly sent.
-    open: BTreeSet<u64>,
+    open: OrdSet<u64>,
     open_bytes: usize,
     /// Bytes that are not sent yet.
     bytes: usize,
     /// Bytes that wait behind the first message of their key.
     behind: usize,
     /// The keys of messages that were refused, until there is room for them.
-    refused: BTreeSet<u64>,
+    refused: OrdSet<u64>,
 }
 
 #[derive(Debug, Default)]
@@ -340,7 +341,7 @@ impl Stream {
 /// The receiving side.
 #[derive(Debug, Default)]
 pub struct Incoming {
-    open: BTreeMap<u32, PartialMessage>,
+    open: OrdMap<u32, PartialMessage>,
     open_bytes: usize,
 }
 

@@ -21,9 +21,9 @@
 //! Source: the Erlang distribution handshake (`ok_simultaneous`, `nok`).
 
 use std::cmp::Ordering;
-use std::collections::BTreeMap;
 use std::time::Duration;
 
+use starlings_runtime::ordered::OrdMap;
 use starlings_runtime::{DownReason, Incarnation, NodeId, NodeInstance};
 
 use super::book::ADDRESSES_MAX;
@@ -45,9 +45,9 @@ pub struct State {
     /// How long an accepted dial may take until all its lanes have joined.
     join_timeout: Duration,
     /// No entry is empty. Incoming dials add entries only up to [`PEERS_MAX`].
-    peers: BTreeMap<NodeId, Peer>,
+    peers: OrdMap<NodeId, Peer>,
     /// The id of the last session with each node that currently has none.
-    ended: BTreeMap<NodeId, u64>,
+    ended: OrdMap<NodeId, u64>,
     is_stopping: bool,
 }
 
@@ -77,8 +77,8 @@ impl State {
     /// `join_timeout` is abandoned.
     #[must_use]
     pub fn new(me: NodeId, join_timeout: Duration) -> Self {
-        let peers = BTreeMap::new();
-        let ended = BTreeMap::new();
+        let peers = OrdMap::new();
+        let ended = OrdMap::new();
         Self { me, join_timeout, peers, ended, is_stopping: false }
     }
 

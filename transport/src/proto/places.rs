@@ -14,8 +14,9 @@
 //! Invariant: the number of held places never exceeds the limit. This module does not close connections or time out
 //! handshakes.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
+
+use starlings_runtime::ordered::{OrdMap, OrdSet};
 
 #[cfg(test)]
 mod tests;
@@ -34,9 +35,9 @@ pub const SPARED_OF_MANY: Duration = Duration::from_millis(20);
 pub struct Places {
     places_max: usize,
     /// Held places, in the order in which they were taken.
-    held: BTreeMap<u64, Held>,
+    held: OrdMap<u64, Held>,
     /// The places of unauthenticated diallers, by source.
-    sources: BTreeMap<String, BTreeSet<u64>>,
+    sources: OrdMap<String, OrdSet<u64>>,
     entered: u64,
 }
 
@@ -70,7 +71,7 @@ impl Places {
     /// Creates this many places, all of them free.
     #[must_use]
     pub const fn new(places_max: usize) -> Self {
-        Self { places_max, held: BTreeMap::new(), sources: BTreeMap::new(), entered: 0 }
+        Self { places_max, held: OrdMap::new(), sources: OrdMap::new(), entered: 0 }
     }
 
     /// How many places are held.
@@ -140,7 +141,7 @@ impl Places {
 
     /// Returns the earliest time at which a place may be evicted, and the number of that place.
     fn next_eviction(&self) -> Option<(Duration, u64)> {
-        let oldest = |of: &BTreeSet<u64>| Some((of.len(), std::cmp::Reverse(*of.first()?)));
+        let oldest = |of: &OrdSet<u64>| Some((of.len(), std::cmp::Reverse(*of.first()?)));
         let (len, oldest) = self.sources.values().filter_map(oldest).max()?;
         let spared = if len > 1 { SPARED_OF_MANY } else { SPARED };
         Some((self.held.get(&oldest.0)?.since + spared, oldest.0))

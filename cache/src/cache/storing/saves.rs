@@ -3,10 +3,10 @@
 //! A save is incremental, so it must go into the file that has the earlier saves. Each save therefore writes a random
 //! mark. If the last mark is not found when the database is reopened, the file is a different one, and is left unchanged.
 
-use std::collections::BTreeMap;
 use std::sync::atomic::Ordering::Relaxed;
 
 use starlings_replication::disk::{self, Failure, Kept};
+use starlings_runtime::ordered::OrdMap;
 
 use super::file::{self, Store};
 use crate::cache::Cache;
@@ -26,12 +26,12 @@ pub(super) struct Saves {
     /// The mark of a later save that reported failure, but may have reached the disk.
     failed_mark: Option<u64>,
     /// The changes that the failed save was to write.
-    failed_writes: BTreeMap<Dot, Change>,
+    failed_writes: OrdMap<Dot, Change>,
 }
 
 impl Saves {
     pub(super) const fn new(file: Kept, mark: u64) -> Self {
-        Self { file, store: None, mark, failed_mark: None, failed_writes: BTreeMap::new() }
+        Self { file, store: None, mark, failed_mark: None, failed_writes: OrdMap::new() }
     }
 
     /// Whether the file is still at its path. This blocks.

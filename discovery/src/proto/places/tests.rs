@@ -26,10 +26,10 @@ struct World {
     state: State,
     /// The node at each address, if one is up.
     there: Vec<Option<u64>>,
-    connected: BTreeSet<u64>,
-    left: BTreeMap<u64, Duration>,
+    connected: OrdSet<u64>,
+    left: OrdMap<u64, Duration>,
     /// How many times each address was probed.
-    asked: BTreeMap<String, usize>,
+    asked: OrdMap<String, usize>,
     is_calm: bool,
 }
 
@@ -128,9 +128,9 @@ fn all_who_are_there_are_found() {
             random: Random(seed),
             state: State::new(id(0), 2),
             there,
-            connected: BTreeSet::new(),
-            left: BTreeMap::new(),
-            asked: BTreeMap::new(),
+            connected: OrdSet::new(),
+            left: OrdMap::new(),
+            asked: OrdMap::new(),
             is_calm: false,
         };
         for _ in 0..200 {
@@ -140,8 +140,7 @@ fn all_who_are_there_are_found() {
         }
         world.is_calm = true;
         world.run(100 * SECOND);
-        let up: BTreeSet<u64> =
-            world.there.iter().flatten().copied().filter(|it| *it > 0).collect();
+        let up: OrdSet<u64> = world.there.iter().flatten().copied().filter(|it| *it > 0).collect();
         assert_eq!(world.connected, up, "seed {seed}");
         assert!(world.state.is_settled());
     }

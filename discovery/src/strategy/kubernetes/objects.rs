@@ -1,8 +1,7 @@
 //! Pods and endpoint slices as the API server returns them, and the addresses that they contain.
 
-use std::collections::{BTreeMap, BTreeSet};
-
 use serde::Deserialize;
+use starlings_runtime::ordered::{OrdMap, OrdSet};
 
 use crate::proto::places::DiscoveredNode;
 use crate::strategy::DiscoveryError;
@@ -99,7 +98,7 @@ struct Port {
 /// The hosts of an object, and the ports that it names.
 #[derive(Debug, PartialEq, Eq)]
 struct Hosts {
-    hosts: BTreeSet<String>,
+    hosts: OrdSet<String>,
     ports: Vec<Port>,
 }
 
@@ -107,7 +106,7 @@ struct Hosts {
 #[derive(Debug, Default)]
 pub(super) struct Objects {
     version: String,
-    objects: BTreeMap<String, Hosts>,
+    objects: OrdMap<String, Hosts>,
 }
 
 impl Objects {

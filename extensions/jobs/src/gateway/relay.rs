@@ -1,9 +1,8 @@
 //! The actor on the outer node. It trusts nothing in a request: it checks the sizes, and replaces the worker's id.
 
-use std::collections::{BTreeMap, BTreeSet};
-
 use futures_util::FutureExt as _;
 use futures_util::future::join_all;
+use starlings_runtime::ordered::{OrdMap, OrdSet};
 use starlings_runtime::{
     AnyPid, CallError, Cx, Down, ExitReason, Node, Origin, Reply, Result, TaskDone, Timeout, actor,
 };
@@ -26,13 +25,13 @@ const ATTEMPTS_MAX: usize = 4 * SLOTS_MAX;
 pub(crate) struct Relay {
     inner: Node,
     owner: AnyPid,
-    allowed: BTreeSet<Source>,
+    allowed: OrdSet<Source>,
     /// By the worker's pid.
-    sessions: BTreeMap<AnyPid, Session>,
+    sessions: OrdMap<AnyPid, Session>,
     calls: usize,
     is_closing: bool,
     /// The sessions that were disconnected with attempts, until their leases end.
-    awaited: BTreeMap<AnyPid, Session>,
+    awaited: OrdMap<AnyPid, Session>,
 }
 
 #[derive(Debug)]
@@ -41,7 +40,7 @@ struct Session {
     number: u64,
     endpoint: Endpoint,
     /// The attempts whose outcomes the dispatcher has not acknowledged. The inner node's drain waits for those of a pool.
-    attempts: BTreeMap<AttemptId, Option<DrainHold>>,
+    attempts: OrdMap<AttemptId, Option<DrainHold>>,
     /// Runs from the moment at which the worker or the dispatcher was lost.
     lease: Option<Timeout>,
 }
@@ -66,15 +65,15 @@ struct Answered {
 
 #[actor(name = "starlings.gateway", spawnable = false, capacity = 65_536, built_in = true, crate = starlings_runtime)]
 impl Relay {
-    fn init(inner: Node, owner: AnyPid, allowed: BTreeSet<Source>) -> Self {
+    fn init(inner: Node, owner: AnyPid, allowed: OrdSet<Source>) -> Self {
         Self {
             inner,
             owner,
             allowed,
-            sessions: BTreeMap::new(),
+            sessions: OrdMap::new(),
             calls: 0,
             is_closing: false,
-            awaited: BTreeMap::new(),
+            awaited: OrdMap::new(),
         }
     }
 
@@ -250,7 +249,7 @@ impl Relay {
             worker: request.worker.clone(),
             number: request.session,
             endpoint: endpoint.clone(),
-            attempts: BTreeMap::new(),
+            attempts: OrdMap::new(),
             lease: None,
         };
         session.add_attempts(attach.attempts.iter().copied(), &self.inner);

@@ -3,7 +3,6 @@
 //! The arguments are stored as `()`, a bare value or a tuple, which every release reads. Their names are stored beside them,
 //! separated by commas. A job of release 0.1.3 has no names.
 
-use std::collections::BTreeMap;
 use std::fmt;
 use std::marker::PhantomData;
 
@@ -13,6 +12,7 @@ use serde::de::{
 };
 use serde::{Deserializer, Serialize};
 use serde_json::Value;
+use starlings_runtime::ordered::OrdMap;
 use starlings_runtime::service::{NAMED_FORM, decode_kept};
 use starlings_runtime::{ExitReason, Node, RemoteFunction};
 
@@ -163,7 +163,7 @@ impl<'de, A: JobArgs> de::Visitor<'de> for &Rearranged<A> {
 
 /// How to show the arguments of each function that a worker of this node has. Positional values cannot be read without their types.
 #[derive(Default)]
-struct Describers(RwLock<BTreeMap<&'static str, Describer>>);
+struct Describers(RwLock<OrdMap<&'static str, Describer>>);
 
 type Describer = fn(&Node, &StoredJob) -> Option<String>;
 

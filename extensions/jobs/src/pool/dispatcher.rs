@@ -4,10 +4,10 @@
 //! Invariant: a call goes to a second worker only if the first one is known not to have begun it.
 
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use starlings_registry::Registry as _;
+use starlings_runtime::ordered::{OrdMap, OrdSet};
 use starlings_runtime::{
     AnyPid, CallError, Cx, Down, ExitReason, Reply, Result, Timeout, TraceContext, actor,
 };
@@ -38,10 +38,10 @@ pub(crate) struct PoolDispatcher {
     /// Distinguishes the ids of this dispatcher from those of its predecessors.
     salt: u64,
     call_count: u64,
-    calls: BTreeMap<JobId, Call>,
+    calls: OrdMap<JobId, Call>,
     bytes: usize,
     /// The calls that no worker has, by their functions.
-    waiting: BTreeMap<String, BTreeSet<JobId>>,
+    waiting: OrdMap<String, OrdSet<JobId>>,
     group: String,
     /// The singleton, while it runs on this node.
     elected: Option<AnyPid>,
@@ -92,9 +92,9 @@ impl PoolDispatcher {
             workers: Workers::new(source, cx),
             salt: cx.node().platform().random(),
             call_count: 0,
-            calls: BTreeMap::new(),
+            calls: OrdMap::new(),
             bytes: 0,
-            waiting: BTreeMap::new(),
+            waiting: OrdMap::new(),
             stop_reason: None,
         })
     }
@@ -180,7 +180,7 @@ impl PoolDispatcher {
 
     #[info]
     fn ticked(&mut self, _tick: Tick, cx: &mut Cx<Self>) {
-        self.workers.on_tick(Some(self.waiting.values().map(BTreeSet::len).sum()), cx);
+        self.workers.on_tick(Some(self.waiting.values().map(OrdSet::len).sum()), cx);
         if self.elected.is_none() && self.calls.is_empty() {
             self.workers.listing.clear();
         }

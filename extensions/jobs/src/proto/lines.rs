@@ -7,9 +7,10 @@
 //!
 //! Invariant: a line is not empty, and has either a running attempt or a check that is scheduled or under way.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
+
+use starlings_runtime::ordered::{OrdMap, OrdSet};
 
 use super::Micros;
 use super::id::JobId;
@@ -45,16 +46,16 @@ pub(crate) enum Checked {
 
 #[derive(Debug, Default)]
 pub(crate) struct Lines {
-    by_actor: BTreeMap<Actor, Line>,
-    places: BTreeMap<JobId, Place>,
-    checks: BTreeSet<(Duration, Actor)>,
+    by_actor: OrdMap<Actor, Line>,
+    places: OrdMap<JobId, Place>,
+    checks: OrdSet<(Duration, Actor)>,
 }
 
 #[derive(Debug, Default)]
 struct Line {
-    jobs: BTreeSet<(Micros, JobId)>,
+    jobs: OrdSet<(Micros, JobId)>,
     /// It has more than one only after a takeover.
-    running: BTreeSet<JobId>,
+    running: OrdSet<JobId>,
     check_at: Option<Duration>,
 }
 

@@ -1,9 +1,10 @@
 //! Chooses the jobs that start next, and their workers.
 
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
+use std::collections::BinaryHeap;
 use std::sync::Arc;
 
+use starlings_runtime::ordered::{OrdMap, OrdSet};
 use starlings_runtime::service::splitmix64;
 
 use super::Micros;
@@ -15,7 +16,7 @@ use super::wire::WorkerId;
 #[derive(Debug, Clone)]
 pub(crate) struct Offer {
     pub(crate) worker: WorkerId,
-    pub(crate) functions: Arc<BTreeSet<String>>,
+    pub(crate) functions: Arc<OrdSet<String>>,
     pub(crate) free: usize,
     /// Whether the jobs would wait in the worker, because these slots are for prefetching.
     pub(crate) is_prefetch: bool,
@@ -60,7 +61,7 @@ pub(crate) fn pick<'a>(
     mut lanes_of: impl FnMut(&str) -> Vec<Lane<'a>>,
 ) -> Vec<Pick> {
     let mut free: Vec<_> = offers.iter().map(|offer| offer.free).collect();
-    let mut eligible: BTreeMap<&str, Eligible> = BTreeMap::new();
+    let mut eligible: OrdMap<&str, Eligible> = OrdMap::new();
     for (index, offer) in offers.iter().enumerate() {
         for function in offer.functions.iter() {
             let Eligible { immediate, prefetching } = eligible.entry(function).or_default();

@@ -6,11 +6,12 @@
 //!   [`LEASE`], or when its timeout has been exceeded by as much. The dispatcher of the reminders ends leases early.
 //! - An attempt that a worker has, but the roster has not, is stopped only after the store has refused to resume it.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use starlings_runtime::ordered::{OrdMap, OrdSet};
 
 use super::id::JobId;
 use super::picking::Offer;
@@ -38,8 +39,8 @@ pub(crate) const MESSAGE_BYTES: usize = 4 << 20;
 pub(crate) struct Roster {
     /// Set for a pool. Another dispatcher may have acknowledged an outcome, so a worker that lacks an attempt may have run it.
     is_unfenced: bool,
-    workers: BTreeMap<WorkerId, Worker>,
-    attempts: BTreeMap<AttemptId, Attempt>,
+    workers: OrdMap<WorkerId, Worker>,
+    attempts: OrdMap<AttemptId, Attempt>,
     /// The attempts whose outcomes the dispatcher has yet to record, the oldest first.
     ended: VecDeque<Ended>,
     ended_count: u64,
@@ -47,9 +48,9 @@ pub(crate) struct Roster {
     returned: VecDeque<Returned>,
     /// The attempts that exclude each other, by a coalescing key or, for suspects, by their node. Those that have ended do not
     /// count, and are removed lazily.
-    turns: BTreeMap<String, Vec<AttemptId>>,
+    turns: OrdMap<String, Vec<AttemptId>>,
     /// The workers that may have orders to fetch.
-    with_orders: BTreeSet<WorkerId>,
+    with_orders: OrdSet<WorkerId>,
     totals: Totals,
 }
 
@@ -59,14 +60,14 @@ struct Worker {
     /// Set while the worker is disconnected.
     lease_ends_at: Option<Duration>,
     polled_at: Duration,
-    functions: Arc<BTreeSet<String>>,
+    functions: Arc<OrdSet<String>>,
     slots: usize,
     /// How many jobs it takes beyond its slots.
     prefetch: usize,
     /// Whether its node or its gateway shuts down.
     is_leaving: bool,
     /// The attempts that occupy its slots, including stale ones that are being killed.
-    held: BTreeSet<AttemptId>,
+    held: OrdSet<AttemptId>,
     reads_names: bool,
     /// What it has not fetched yet.
     orders: Orders,
@@ -122,7 +123,7 @@ pub(crate) struct WorkerSummary {
     pub(crate) is_connected: bool,
     pub(crate) slots: usize,
     pub(crate) running: usize,
-    pub(crate) functions: Arc<BTreeSet<String>>,
+    pub(crate) functions: Arc<OrdSet<String>>,
 }
 
 /// Requests of workers.
@@ -151,7 +152,7 @@ impl Roster {
             }
             Some(_) | None => {}
         }
-        let held: BTreeSet<_> = attempts.into_iter().collect();
+        let held: OrdSet<_> = attempts.into_iter().collect();
         let mut kill = Vec::new();
         self.returned.retain(|it| it.worker != *id || it.has_succeeded);
         for &attempt in &held {
@@ -270,7 +271,7 @@ impl Roster {
     }
 
     /// Takes the workers that have got orders since the last call.
-    pub(crate) fn take_with_orders(&mut self) -> BTreeSet<WorkerId> {
+    pub(crate) fn take_with_orders(&mut self) -> OrdSet<WorkerId> {
         std::mem::take(&mut self.with_orders)
     }
 }

@@ -2,10 +2,11 @@
 //!
 //! Invariant: an outcome exists only once the attempt's task has ended.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
+use starlings_runtime::ordered::{OrdMap, OrdSet};
 use starlings_runtime::service::CapturedTrace;
 use starlings_runtime::{Actor, Cx, Node, TaskDone, TaskRef};
 use tokio::sync::oneshot;
@@ -36,10 +37,10 @@ const PREFETCH_HORIZON: Duration = Duration::from_millis(250);
 pub(super) struct Attempts {
     /// The attempts that wait for a slot, the oldest first.
     prefetched: VecDeque<Prefetched>,
-    running: BTreeMap<AttemptId, Running>,
+    running: OrdMap<AttemptId, Running>,
     /// The running attempts that have exceeded the `slot_time`.
-    without_slot: BTreeSet<AttemptId>,
-    by_task: BTreeMap<TaskRef, AttemptId>,
+    without_slot: OrdSet<AttemptId>,
+    by_task: OrdMap<TaskRef, AttemptId>,
     /// The oldest first.
     outcomes: VecDeque<(AttemptId, Outcome)>,
     last_run: Option<LastRun>,

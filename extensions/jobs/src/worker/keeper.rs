@@ -3,8 +3,7 @@
 //!
 //! Invariant: an actor that holds calls attaches only to the dispatcher that gave them.
 
-use std::collections::BTreeMap;
-
+use starlings_runtime::ordered::OrdMap;
 use starlings_runtime::{AnyPid, Cx, Down, ExitReason, Result, actor};
 
 use super::Settings;
@@ -28,7 +27,7 @@ pub(super) struct Keeper {
     /// The actor that takes new calls.
     current: Option<AnyPid>,
     /// The other actors, with the numbers of their running calls.
-    finishing: BTreeMap<AnyPid, usize>,
+    finishing: OrdMap<AnyPid, usize>,
     stop_reason: Option<ExitReason>,
 }
 
@@ -39,7 +38,7 @@ impl Keeper {
         settings.keeper = Some(cx.pid().into());
         intercept_stop(cx);
         let mut keeper =
-            Self { settings, current: None, finishing: BTreeMap::new(), stop_reason: None };
+            Self { settings, current: None, finishing: OrdMap::new(), stop_reason: None };
         keeper.update(cx).await.map(|()| keeper)
     }
 

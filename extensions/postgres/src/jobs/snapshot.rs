@@ -1,11 +1,12 @@
 //! What a step reads of a queue with one statement: the server's clock, the controls, and the first due jobs.
 
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, HashMap, HashSet};
+use std::collections::{HashMap, HashSet};
 use std::time::Duration;
 
 use starlings_jobs::JobId;
 use starlings_jobs::store::{Claim, Controls, DEAD_TIME, Head, Pick, Plan, Ready, Step, WorkerId};
+use starlings_runtime::ordered::OrdMap;
 use starlings_tables::TableError;
 use tokio::time::Instant;
 use tokio_postgres::Row;
@@ -31,7 +32,7 @@ pub(super) struct Snapshot {
     pub(super) cancelled: Vec<JobId>,
     /// Where the locked jobs at the front of each lane end, if that has changed.
     pub(super) locked: Option<String>,
-    by_function: BTreeMap<String, DueJobs>,
+    by_function: OrdMap<String, DueJobs>,
 }
 
 /// The first due jobs of one function.
@@ -63,7 +64,7 @@ impl Snapshot {
     /// Reads up to the wanted number of due jobs for each function and priority.
     pub(super) async fn read(
         queue: &Queue,
-        wanted: BTreeMap<&str, usize>,
+        wanted: OrdMap<&str, usize>,
         locked: Option<&str>,
     ) -> Result<Self, TableError> {
         let functions: Vec<_> = wanted.keys().collect();
@@ -129,14 +130,14 @@ impl Snapshot {
     }
 
     /// The commit claims a number of jobs instead of particular ones, so it can pass over rows that are locked.
-    pub(super) fn shares<'a>(&'a self, plan: &'a Plan) -> BTreeMap<Share<'a>, i32> {
+    pub(super) fn shares<'a>(&'a self, plan: &'a Plan) -> OrdMap<Share<'a>, i32> {
         let mut by_id = HashMap::new();
         for (function, DueJobs { jobs, .. }) in &self.by_function {
             let candidates = jobs.iter().take(plan.picks.len());
             by_id.extend(candidates.map(|job| (job.ready.job, (function.as_str(), job))));
         }
-        let mut shares = BTreeMap::new();
-        let mut firsts = BTreeMap::new();
+        let mut shares = OrdMap::new();
+        let mut firsts = OrdMap::new();
         let mut bytes = 0;
         for Pick { job, worker } in &plan.picks {
             if let Some(&(function, job)) = by_id.get(job).filter(|_| bytes < Plan::ARGUMENT_BYTES)

@@ -1,13 +1,14 @@
 //! A step of a dispatcher. One statement reads the queue and another commits, while a third deletes the jobs that have
 //! succeeded. Only failures and cron jobs need their rows to be read. In a backlog, several steps can share one snapshot.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::VecDeque;
 use std::time::Duration;
 
 use serde_json::Value;
 use starlings_jobs::store::{
     AttemptId, Claim, ClaimedJob, DEAD_MAX, Ended, Head, Key, Phase, Plan, Step, Stepped, WorkerId,
 };
+use starlings_runtime::ordered::{OrdMap, OrdSet};
 use starlings_tables::TableError;
 use tokio::time::Instant;
 use tokio_postgres::Row;
@@ -57,7 +58,7 @@ pub(super) struct Memory {
 }
 
 /// The attempts whose outcomes a commit could not apply.
-type Unapplied = BTreeSet<AttemptId>;
+type Unapplied = OrdSet<AttemptId>;
 
 struct Commit<'a> {
     /// The commit fails unless the queue still has this head.
@@ -65,7 +66,7 @@ struct Commit<'a> {
     /// The new head for no claim, for one claim, and so on, as far as they differ.
     heads: Vec<Head>,
     outcomes: Vec<Value>,
-    shares: BTreeMap<Share<'a>, i32>,
+    shares: OrdMap<Share<'a>, i32>,
     deletes_dead_jobs: bool,
 }
 
@@ -111,7 +112,7 @@ impl Queue {
                 before: &stepped.head,
                 heads: vec![stepped.head.clone()],
                 outcomes,
-                shares: BTreeMap::new(),
+                shares: OrdMap::new(),
                 deletes_dead_jobs: !stepped.died.is_empty(),
             };
             unapplied.extend(collect(step, &self.commit(step, &commit).await?, &mut stepped)?);
@@ -164,7 +165,7 @@ impl Queue {
             "select id from starlings.delete_succeeded_jobs($1, $2) id where (select {DURABLY})"
         );
         let rows = self.postgres.write(text, parameters).await?;
-        let left = rows.iter().map(id_in).collect::<Result<BTreeSet<_>, _>>()?;
+        let left = rows.iter().map(id_in).collect::<Result<OrdSet<_>, _>>()?;
         succeeded.retain(|it| left.contains(&it.attempt.job));
         Ok(succeeded)
     }
@@ -278,7 +279,7 @@ impl Queue {
             &format!("select {STATUS_COLUMNS}, {OPTIONS_COLUMNS}, has_key, revision from starlings.jobs where id = any ($1)"),
             &[(&id_array(ended.iter().map(|it| it.attempt)), Type::BYTEA_ARRAY)],
         ).await?;
-        let by_attempt: BTreeMap<_, _> = ended.iter().map(|it| (it.attempt, *it)).collect();
+        let by_attempt: OrdMap<_, _> = ended.iter().map(|it| (it.attempt, *it)).collect();
         let mut outcomes = Vec::new();
         for row in &rows {
             let (job, before, options) = (id_in(row)?, status_in(row)?, options_in(row)?);

@@ -4,18 +4,18 @@
 //! a conflict they keep it until they are done, because they would otherwise each hold a connection just to run into the server's
 //! lock timeout. A statement that has met a conflict itself joins the line once more and then keeps its turn, so it cannot starve.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use starlings_runtime::ordered::OrdMap;
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
 use tokio_postgres::error::DbError;
 
 /// The lines that are not empty.
 #[derive(Default)]
-pub(super) struct Lines(Mutex<BTreeMap<Vec<u8>, Occupied>>);
+pub(super) struct Lines(Mutex<OrdMap<Vec<u8>, Occupied>>);
 
 struct Occupied {
     line: Arc<Line>,

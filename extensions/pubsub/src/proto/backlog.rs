@@ -6,7 +6,9 @@
 //! Invariant: the events of a topic leave in order, and a dropped one is represented by an item that leaves after the topic's
 //! earlier events and before its later ones.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
+
+use starlings_runtime::ordered::OrdMap;
 
 use super::name::Name;
 use super::wire::{Encoded, Item};
@@ -30,15 +32,15 @@ pub(crate) struct Source {
 #[derive(Debug, Default)]
 pub(crate) struct Backlog {
     /// By finish time and topic.
-    events: BTreeMap<(u64, Name), Waiting>,
+    events: OrdMap<(u64, Name), Waiting>,
     /// The topics that have waiting events.
-    flows: BTreeMap<Name, Flow>,
+    flows: OrdMap<Name, Flow>,
     /// The size of `events` and `flows`.
     bytes: usize,
     /// The finish time of the event that was sent last.
     clock: u64,
     /// The dropped events of the topics that have no flow.
-    counts: BTreeMap<Name, u64>,
+    counts: OrdMap<Name, u64>,
     counts_bytes: usize,
     has_uncounted: bool,
 }

@@ -3,8 +3,9 @@
 //! The arrival of any other is a gap, because it or an earlier incarnation may have published while it was cut off. Knowing
 //! less, after a late first use of topics or at the limit, therefore causes more gaps and never fewer.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 
+use starlings_runtime::ordered::OrdMap;
 use starlings_runtime::{Incarnation, NodeId, NodeInstance};
 
 /// The maximum number of departed nodes that are remembered. It is far more than a cluster has, and matters only if names
@@ -13,7 +14,7 @@ const DEPARTED_NODES_MAX: usize = 4096;
 
 #[derive(Debug, Default)]
 pub(crate) struct KnownNodes {
-    connected: BTreeMap<NodeId, Incarnation>,
+    connected: OrdMap<NodeId, Incarnation>,
     /// Oldest first.
     departed: VecDeque<NodeInstance>,
 }

@@ -5,7 +5,6 @@
 //!
 //! Invariant: a topic's baseline, with the next diff applied, equals its current entries.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -13,6 +12,7 @@ use starlings_replication::Holding;
 use starlings_replication::proto::facts::{Changed, Facts, Home, TooManyFacts};
 use starlings_replication::proto::tree::{Item, Tree};
 use starlings_replication::proto::{Input, Machine, Output};
+use starlings_runtime::ordered::{OrdMap, OrdSet};
 use starlings_runtime::{AnyPid, NodeInstance};
 
 use super::name::Name;
@@ -56,18 +56,18 @@ pub(crate) struct State {
     facts: Facts<EntryKey, EntryValue>,
     last_serial: u64,
     /// The topics that have entries.
-    topics: BTreeMap<Name, Entries>,
+    topics: OrdMap<Name, Entries>,
     /// The topics that have readers, each with its entries as of its latest diff.
-    watched: BTreeMap<Name, Records>,
+    watched: OrdMap<Name, Records>,
     /// The watched topics that have changed since their latest diff.
-    changed: BTreeSet<Name>,
+    changed: OrdSet<Name>,
     diffs_at: Duration,
 }
 
 #[derive(Debug, Default)]
 struct Entries {
     /// The serial comes first, because it is cheaper to compare than the node.
-    by_id: BTreeMap<(u64, NodeInstance), Arc<Record>>,
+    by_id: OrdMap<(u64, NodeInstance), Arc<Record>>,
     sorted: Records,
     /// How many of them this node tracks.
     local_len: usize,

@@ -5,9 +5,10 @@
 //!
 //! Invariant: a numbered item never changes, and `Closed` is the last one.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::VecDeque;
 
 use starlings_replication::proto::readers::BATCH_BYTES;
+use starlings_runtime::ordered::{OrdMap, OrdSet};
 
 use super::backlog::{Backlog, COUNTS_BYTES, ITEM_BYTES, Source, count_bytes};
 use super::name::Name;
@@ -18,7 +19,7 @@ use super::wire::{Encoded, Item};
 pub(crate) const QUEUE_BYTES_MAX: usize = 16 << 20;
 
 /// The number of events that were dropped, for each topic.
-pub(crate) type Losses = BTreeMap<Source, u64>;
+pub(crate) type Losses = OrdMap<Source, u64>;
 
 #[derive(Debug)]
 pub(crate) struct Queue {
@@ -73,7 +74,7 @@ impl Queue {
     }
 
     /// Extends the barrier to the events of these topics that are in the queue.
-    pub(crate) fn set_barrier(&mut self, topics: &BTreeSet<&Name>) {
+    pub(crate) fn set_barrier(&mut self, topics: &OrdSet<&Name>) {
         let is_meant =
             |it: &Item| matches!(it, Item::Event { topic, .. } if topics.contains(topic));
         if self.items.iter().any(is_meant) {

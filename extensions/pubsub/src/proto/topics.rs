@@ -5,13 +5,13 @@
 //! Invariant: after [`State::stop_waiting`] for a topic, each event of a peer either arrives, or is covered by a gap
 //! that is reported before the peer's next event.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use starlings_replication::Holding;
 use starlings_replication::proto::batch::Message;
 use starlings_replication::proto::facts::{Facts, TooManyFacts};
 use starlings_replication::proto::{Input, Machine, Output};
+use starlings_runtime::ordered::{OrdMap, OrdSet};
 use starlings_runtime::{AnyPid, NodeId, NodeInstance};
 
 use super::backlog::Source;
@@ -50,8 +50,8 @@ type Outbox = Vec<Output<Event>>;
 pub(crate) struct State {
     facts: Facts<Name, ()>,
     /// For each subscribed topic, the position of its fact in this node's feed.
-    positions: BTreeMap<Name, u64>,
-    peers: BTreeMap<NodeInstance, Peer>,
+    positions: OrdMap<Name, u64>,
+    peers: OrdMap<NodeInstance, Peer>,
     known: KnownNodes,
     last_epoch: u64,
     has_published: bool,
@@ -66,7 +66,7 @@ struct Peer {
     has_closed: bool,
     /// The subscriptions that are ready although the peer has not acknowledged them, by position. The peer's events for
     /// them are discarded until then, so that none overtakes the gap.
-    late: BTreeMap<u64, Name>,
+    late: OrdMap<u64, Name>,
 }
 
 impl State {
@@ -154,8 +154,8 @@ impl State {
     }
 
     /// The number of other nodes that are known to subscribe to each topic.
-    pub(crate) fn remote_subscriptions(&self) -> BTreeMap<Name, usize> {
-        let mut counts = BTreeMap::new();
+    pub(crate) fn remote_subscriptions(&self) -> OrdMap<Name, usize> {
+        let mut counts = OrdMap::new();
         for topic in self.peers.keys().flat_map(|peer| self.facts.keys_of(peer, ..)) {
             *counts.entry(topic.clone()).or_default() += 1;
         }
@@ -180,7 +180,7 @@ impl State {
         if self.is_leaving {
             link.queue.close();
         }
-        let peer = Peer { home, link, has_closed: false, late: BTreeMap::new() };
+        let peer = Peer { home, link, has_closed: false, late: OrdMap::new() };
         self.peers.insert(peer.home.instance().clone(), peer);
     }
 
@@ -285,7 +285,7 @@ impl State {
                 let before = self.facts.home(from).cloned();
                 let was_sent_all = self.facts.lacks(from);
                 let changes = self.facts.changes(now, &Input::Received { from, message }, outbox);
-                let added: BTreeSet<_> =
+                let added: OrdSet<_> =
                     changes.iter().filter(|it| it.value.is_some()).map(|it| &it.key).collect();
                 if !added.is_empty() {
                     // A new subscriber may be waiting in `ready`.

@@ -1,21 +1,20 @@
 //! The contents of a simulated database. Each method is one operation of [`Store`](starlings::store::Store).
 
-use std::collections::BTreeMap;
-
 use starlings::store::{
     Acquired, Claim, DatabaseError, HeldKey, Loaded, LockSpace, Renewal, Renewed, SESSION_TIME,
     StateChange, StateKey, StateRange, StoredState,
 };
 use starlings::tables::Token;
+use starlings_runtime::ordered::OrdMap;
 use tokio::time::Instant;
 
 pub(super) struct Server {
     index: usize,
     /// When the current request has arrived.
     now: Instant,
-    states: BTreeMap<StateKey, Record>,
+    states: OrdMap<StateKey, Record>,
     /// When each session expires.
-    sessions: BTreeMap<u64, Instant>,
+    sessions: OrdMap<u64, Instant>,
     pub(super) held: Vec<HeldKey>,
     /// The latest token. Its epoch counts the starts of the server.
     token: Token,
@@ -35,8 +34,8 @@ impl Server {
         Self {
             index,
             now: Instant::now(),
-            states: BTreeMap::new(),
-            sessions: BTreeMap::new(),
+            states: OrdMap::new(),
+            sessions: OrdMap::new(),
             held: Vec::new(),
             token: Token { epoch: 1, version: 0 },
             grants_from: Instant::now(),

@@ -4,7 +4,7 @@
 //! sample, which later builds must read. What the type has accepted becomes its [`rules`], which stand in
 //! for this build when it is the old one.
 
-use std::collections::BTreeSet;
+use starlings_runtime::ordered::OrdSet;
 
 use super::describer::{Encoding, FLATTENED};
 use super::part::{MAP_KEY, MAP_VALUE, Part, escaped};
@@ -20,7 +20,7 @@ pub(super) struct Edges<'a> {
     values: &'a StoredType,
     writer: &'a Writer,
     /// The paths of the sites that earlier samples have had.
-    visited: BTreeSet<Vec<String>>,
+    visited: OrdSet<Vec<String>>,
     pub(super) samples: Vec<Encoded>,
     pub(super) rules: Part,
 }

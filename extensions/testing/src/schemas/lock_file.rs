@@ -1,10 +1,11 @@
 //! The text of the lock file: a header, and then the entries as indented lines.
 
-use std::collections::BTreeSet;
 use std::fmt::Write as _;
 use std::fs;
 use std::io::ErrorKind;
 use std::path::Path;
+
+use starlings_runtime::ordered::OrdSet;
 
 use super::part::Part;
 use super::{SchemaError, messages, stored};
@@ -116,7 +117,7 @@ fn parse_line(line: &str) -> Option<Part> {
 }
 
 fn validate(entries: Vec<Numbered>) -> Result<Vec<Part>, Fault> {
-    let mut labels = BTreeSet::new();
+    let mut labels = OrdSet::new();
     for Numbered { line, entry } in &entries {
         let problem = match entry.label.split(' ').next() {
             _ if !labels.insert(&entry.label) => Some("occurs twice"),

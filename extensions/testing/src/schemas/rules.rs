@@ -4,7 +4,7 @@
 //! The rules are a tree of parts with the shape of the type. The value of a part lists what was accepted there, so
 //! whatever was not tried counts as refused.
 
-use std::collections::BTreeSet;
+use starlings_runtime::ordered::OrdSet;
 
 use super::Verdict;
 use super::describer::FLATTENED;
@@ -175,11 +175,11 @@ pub(super) fn has_opaque_part(rules: &Part) -> bool {
     rules.all().into_iter().any(|it| Rule::Opaque.holds_at(it))
 }
 
-fn variants(rules: &Part) -> BTreeSet<&str> {
+fn variants(rules: &Part) -> OrdSet<&str> {
     words(rules).into_iter().filter_map(|word| word.strip_prefix(VARIANT)).collect()
 }
 
-fn words(rules: &Part) -> BTreeSet<&str> {
+fn words(rules: &Part) -> OrdSet<&str> {
     rules.value.iter().flat_map(|value| value.split(SEPARATOR)).collect()
 }
 

@@ -4,7 +4,7 @@
 //! same bytes: a failure breaks the upgrade, and another value is judged by `reading`. The entry also has the `rules` of the
 //! last accepted build, which show whether that build can read what a later one writes.
 
-use std::collections::BTreeSet;
+use starlings_runtime::ordered::OrdSet;
 
 use super::describer::Encoding;
 use super::difference::{Extent, differences};
@@ -372,7 +372,7 @@ fn type_of(samples: &[Recorded]) -> Part {
     Part::type_of(&samples.iter().map(|sample| &sample.value).collect::<Vec<_>>())
 }
 
-fn variants_of(samples: &[Recorded]) -> BTreeSet<Variant<'_>> {
+fn variants_of(samples: &[Recorded]) -> OrdSet<Variant<'_>> {
     let parts = samples.iter().flat_map(|sample| sample.value.all());
     parts
         .filter_map(|it| {

@@ -4,8 +4,7 @@
 //! its own commits to that copy. A fetch never overlaps a write of this host, so it cannot bring a released key back.
 //! During a partition a shard has two hosts, so the records are also fetched again whenever a node connects.
 
-use std::collections::{BTreeMap, BTreeSet};
-
+use starlings_runtime::ordered::{OrdMap, OrdSet};
 use starlings_runtime::service::{KeptChange, KeptRecords};
 use starlings_runtime::{AnyPid, Cx, Node};
 use tokio::time::sleep;
@@ -16,11 +15,11 @@ use crate::proto::Shard;
 
 #[derive(Default)]
 pub(super) struct Fetched {
-    by_shard: BTreeMap<Shard, KeptRecords>,
+    by_shard: OrdMap<Shard, KeptRecords>,
     /// The shards that need no new fetch: one has succeeded or is in flight, and no node has connected since it began.
-    up_to_date: BTreeSet<Shard>,
+    up_to_date: OrdSet<Shard>,
     /// Set while a fetch is in flight: the shards that have been open since it began.
-    in_flight: Option<BTreeSet<Shard>>,
+    in_flight: Option<OrdSet<Shard>>,
 }
 
 /// The result of a fetch: `None` if it failed.
@@ -88,7 +87,7 @@ impl Host {
         let is_open = |shard: &Shard| self.table.stage(*shard) == Stage::Open;
         by_shard.retain(|shard, _| is_open(shard));
         let open = (0..self.rules.shape.slots).filter(is_open);
-        let missing: BTreeSet<_> = open.filter(|shard| up_to_date.insert(*shard)).collect();
+        let missing: OrdSet<_> = open.filter(|shard| up_to_date.insert(*shard)).collect();
         if missing.is_empty() {
             return false;
         }
@@ -109,7 +108,7 @@ impl Host {
     pub(in crate::host) fn on_records_fetched(&mut self, fetched: RecordsFetched, cx: &Cx<Self>) {
         let shards = self.keeping.fetched.in_flight.clone().unwrap_or_default();
         if let RecordsFetched(Some(KeptRecords { mark, by_key })) = fetched {
-            let empty = KeptRecords { mark, by_key: BTreeMap::new() };
+            let empty = KeptRecords { mark, by_key: Default::default() };
             self.keeping.fetched.by_shard.extend(shards.iter().map(|it| (*it, empty.clone())));
             for (key, change) in by_key {
                 let shard = self.shard_of(&key);

@@ -1,11 +1,11 @@
 //! The histograms of handlers, calls and saves, and their failures, from the report `timings`.
 
-use std::collections::BTreeMap;
 use std::fmt;
 
 use prometheus_client::encoding::{DescriptorEncoder, NoLabelSet};
 use prometheus_client::metrics::MetricType;
 use starlings_core::inspection::{Cell, Report};
+use starlings_core::runtime::ordered::OrdMap;
 
 use super::{label_value, number};
 
@@ -101,14 +101,14 @@ pub(super) fn encode(encoder: &mut DescriptorEncoder<'_>, report: &Report) -> fm
     Ok(())
 }
 
-fn read(report: &Report, operation: &str, buckets: &[String]) -> BTreeMap<Labels, Figures> {
+fn read(report: &Report, operation: &str, buckets: &[String]) -> OrdMap<Labels, Figures> {
     let text = |row, column| match report.cell(row, column) {
         Some(Cell::Text(text)) => Some(text.as_str()),
         Some(_) | None => None,
     };
     let value = |row, column: &str| report.cell(row, column).and_then(number).unwrap_or(0.0);
     let rows = (0..report.rows.len()).filter(|row| text(*row, "operation") == Some(operation));
-    let mut series: BTreeMap<Labels, Figures> = BTreeMap::new();
+    let mut series: OrdMap<Labels, Figures> = OrdMap::new();
     for (place, row) in rows.enumerate() {
         let label = |column| {
             let text = text(row, column)?;

@@ -1,10 +1,10 @@
 //! The members of a group at one moment.
 
-use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
 use starlings_replication::proto::facts::Home;
+use starlings_runtime::ordered::OrdMap;
 use starlings_runtime::{AnyPid, NodeInstance};
 
 use super::serials::Serials;
@@ -24,7 +24,7 @@ struct Part {
     home: Arc<Home>,
     serials: Serials,
     /// The metadata of the members whose metadata is not empty.
-    metadata: Arc<BTreeMap<u64, Metadata>>,
+    metadata: Arc<OrdMap<u64, Metadata>>,
 }
 
 impl Members {

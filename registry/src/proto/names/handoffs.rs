@@ -18,13 +18,14 @@
 //! - **A lost receiver.** Its batch stays assigned to it until the name has another owner. Only then can a value be
 //!   delivered twice. A backlog is dropped instead, because a cast must not be handled twice.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use starlings_replication::proto::batch::{Batch, Need};
 use starlings_replication::proto::facts::Home;
+use starlings_runtime::ordered::{OrdMap, OrdSet};
 use starlings_runtime::service::{CAST_WAIT_MAX, Encoded, backoff_delay};
 use starlings_runtime::{NodeId, NodeInstance};
 
@@ -97,23 +98,23 @@ struct InFlight {
 
 #[derive(Debug, Default)]
 pub(super) struct Handoffs {
-    queues: BTreeMap<Key, ValueQueue>,
+    queues: OrdMap<Key, ValueQueue>,
     /// The names of the queues, oldest first. The next field is the total size of all queues.
-    ages: BTreeMap<u64, Key>,
+    ages: OrdMap<u64, Key>,
     bytes: usize,
     /// When each queued backlog whose name has no owner is overdue; `None` until the next [`Handoffs::take_overdue`]
     /// brings the time. An entry is removed with its backlog, and when the name gets an owner.
-    overdue_at: BTreeMap<Key, Option<Duration>>,
+    overdue_at: OrdMap<Key, Option<Duration>>,
     /// The connected nodes, each with the names of the queues that are routed to it.
-    peers: BTreeMap<NodeInstance, BTreeSet<Key>>,
-    in_flight: BTreeMap<NodeInstance, InFlight>,
+    peers: OrdMap<NodeInstance, OrdSet<Key>>,
+    in_flight: OrdMap<NodeInstance, InFlight>,
     /// The last number that was assigned to a queue or a batch.
     number: u64,
     acknowledged: u64,
     /// The number and arrival time of each sender's last batch.
-    senders: BTreeMap<NodeInstance, (u64, Duration)>,
+    senders: OrdMap<NodeInstance, (u64, Duration)>,
     /// When the acknowledgement of each sender's last batch is due.
-    acks_due: BTreeMap<NodeInstance, Duration>,
+    acks_due: OrdMap<NodeInstance, Duration>,
     /// The other nodes on which values wait.
     holders: Publishers,
     is_leaving: bool,
@@ -315,10 +316,10 @@ impl Handoffs {
 
     /// Builds the next batch for a node.
     fn next_batch(&mut self, peer: &NodeInstance) -> InFlight {
-        let mut by_name = BTreeMap::new();
+        let mut by_name = OrdMap::new();
         let mut bytes = 0;
         while bytes < BATCH_BYTES
-            && let Some(name) = self.peers.get(peer).and_then(BTreeSet::first).cloned()
+            && let Some(name) = self.peers.get(peer).and_then(OrdSet::first).cloned()
         {
             let values = self.take_some(&name, BATCH_BYTES - bytes);
             bytes += values.iter().map(Value::weight).sum::<usize>();
@@ -387,13 +388,13 @@ impl Handoffs {
         from: &NodeInstance,
         Values { number, by_name }: Values,
         is_own: impl Fn(&Key) -> bool,
-    ) -> BTreeMap<Key, Vec<Value>> {
+    ) -> OrdMap<Key, Vec<Value>> {
         if self.senders.get(from).is_some_and(|(last, _)| number <= *last) {
             self.acks_due.entry(from.clone()).or_insert(now);
-            return BTreeMap::new();
+            return OrdMap::new();
         }
         if self.is_leaving {
-            return BTreeMap::new();
+            return OrdMap::new();
         }
         let wait = if by_name.keys().all(is_own) { Duration::ZERO } else { ACK_WAIT };
         self.acks_due.insert(from.clone(), now + wait);

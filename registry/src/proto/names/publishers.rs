@@ -1,16 +1,16 @@
 //! Which other nodes publish a fact under a key.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use starlings_replication::proto::facts::Home;
 use starlings_runtime::NodeInstance;
+use starlings_runtime::ordered::OrdMap;
 
 use crate::key::Key;
 
 /// The publishing nodes of each key.
 #[derive(Debug, Default)]
-pub(super) struct Publishers(BTreeMap<Key, Vec<Arc<Home>>>);
+pub(super) struct Publishers(OrdMap<Key, Vec<Arc<Home>>>);
 
 impl Publishers {
     /// Records whether a node publishes the fact.

@@ -1,9 +1,8 @@
 //! Tracks the total size of one node's facts.
 
-use std::collections::BTreeMap;
-
 use postcard::ser_flavors::Size;
 use serde::Serialize;
+use starlings_runtime::ordered::OrdMap;
 
 /// Facts whose encoded key and value have at most this many bytes are limited only by their number. Typical facts
 /// therefore take no memory here, and a node that has reached its limit with large facts can still publish the age of its
@@ -13,13 +12,13 @@ const SMALL_BYTES_MAX: usize = 128;
 /// The sizes of the facts that are not small.
 #[derive(Debug)]
 pub(super) struct Weights<K> {
-    large: BTreeMap<K, usize>,
+    large: OrdMap<K, usize>,
     bytes: usize,
 }
 
 impl<K> Default for Weights<K> {
     fn default() -> Self {
-        Self { large: BTreeMap::new(), bytes: 0 }
+        Self { large: OrdMap::new(), bytes: 0 }
     }
 }
 

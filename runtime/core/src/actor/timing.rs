@@ -5,7 +5,6 @@
 //! sees the event of a cancelled timer, even if the notice was already in the mailbox, and a slow actor has at most one
 //! notice waiting for each periodic timer.
 
-use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -19,6 +18,7 @@ use crate::life::effects::{Scheduled, note_scheduled};
 use crate::life::handoff::Busy;
 use crate::node::Node;
 use crate::node::timers::{TimerAction, TimerKey, saturating_add};
+use crate::ordered::OrdMap;
 use crate::panics::discard;
 
 /// The shortest period of a periodic timer. A shorter period is rounded up to this value.
@@ -56,7 +56,7 @@ impl fmt::Debug for Timeout {
 pub(crate) struct ActorTimers {
     node: Node,
     cell: Arc<dyn AnyCell>,
-    set: Mutex<BTreeMap<TimerRef, Timer>>,
+    set: Mutex<OrdMap<TimerRef, Timer>>,
 }
 
 struct Timer {

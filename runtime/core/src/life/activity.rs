@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 
+use crate::lazy::Outlined;
 use crate::life::awaiting::Wait;
 use crate::life::turn;
 use crate::node::timings::{GOLDEN_STEP, MethodTimings, Sample, TypeTimings};
@@ -33,7 +34,7 @@ pub(crate) struct Activity {
     /// The address of the data of the waker of the actor's task, or 0 before that task runs.
     waker: AtomicUsize,
     /// Allocated on first use, because most actors of a large node never need it.
-    details: Mutex<Option<Box<Details>>>,
+    details: Mutex<Outlined<Box<Details>>>,
 }
 
 #[derive(Debug, Default)]

@@ -10,6 +10,7 @@ use crate::actor::context::{Common, Cx};
 use crate::actor::info::{Exit, Info};
 use crate::actor::{Actor, Result};
 use crate::error::{CallError, SpawnError};
+use crate::lazy::Outlined;
 use crate::life::backlog::{self, Inherit, SessionLost};
 use crate::life::cell::{ActorCell, ActorRecord};
 use crate::life::draining::{CheckDrained, DrainMarker};
@@ -232,7 +233,7 @@ fn serve<'a, A: Actor>(
 ) -> impl Future<Output = Result<Infallible>> + Send + 'a {
     // Avoid separate references to the fields of these values, because each would be stored in every actor's task.
     let mut counter = MessageCounter { cell: cx.cell(), node, reported: 0 };
-    let mut taken = TakenMessages { cx, batch: Queue::default(), postponed: None };
+    let mut taken = TakenMessages { cx, batch: Queue::default(), postponed: Outlined::NONE };
     if taken.cx.handoff().is_some_and(Handoff::has_backlog) {
         taken.batch.push_back(Item::Info(Info::new(Inherit)));
     }
@@ -364,7 +365,7 @@ fn on_gate(
 }
 
 /// `None` until a message is postponed, because most actors have no guards, and this is stored in every actor's task.
-type AnyPostponed = Option<Box<Postponed>>;
+type AnyPostponed = Outlined<Box<Postponed>>;
 
 /// What an actor's loop does next.
 enum Next<M> {
@@ -533,7 +534,7 @@ fn next_from_batch<A: Actor>(
 ) -> Next<A::Message> {
     match batch.pop_front() {
         Some(Item::Info(info)) if info.is::<Inherit>() => {
-            if let Some(postponed) = postponed {
+            if let Some(postponed) = &mut **postponed {
                 postponed.note_inherited();
             }
             if let Some(handoff) = cx.handoff() {
@@ -543,7 +544,7 @@ fn next_from_batch<A: Actor>(
             Next::Nothing
         }
         Some(Item::Info(info)) if info.is::<SessionLost>() => {
-            if let Some(postponed) = postponed
+            if let Some(postponed) = &mut **postponed
                 && let Ok(marker) = info.downcast()
             {
                 postponed.keep_marker(marker);
@@ -573,7 +574,7 @@ fn take_priority_item<A: Actor>(
     if let Some(info) = cx.common.take_next(cell) {
         return Some(Item::Info(info));
     }
-    let Some(postponed) = postponed else { return None };
+    let Some(postponed) = &mut **postponed else { return None };
     Some(Typed::<A>::restore(postponed.take_ready(&|method| actor.admits(method), &cell.mailbox)?))
 }
 

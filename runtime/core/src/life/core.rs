@@ -12,6 +12,7 @@ use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
 use crate::actor::tasks::TasksStopped;
+use crate::lazy::Outlined;
 use crate::lazy::{LazyBox, SmallReason, Unset};
 use crate::life::closing::Closing;
 use crate::life::handoff::{Busy, Handoff};
@@ -45,9 +46,9 @@ pub(crate) struct Core {
 /// which case its other side is notified, or refused after the exit.
 struct Lifecycle {
     /// `None` for most actors, because the table would account for about 5% of an actor's memory and time.
-    bonds: Option<Box<Bonds>>,
+    bonds: Outlined<Box<Bonds>>,
     /// Signals about links that wait to be sent; `None` if there are none.
-    outgoing: Option<Box<Outgoing>>,
+    outgoing: Outlined<Box<Outgoing>>,
     exit_state: ExitState,
     /// Set while the actor runs, unless it was killed.
     kill: Option<KillSwitch>,
@@ -127,8 +128,8 @@ enum NotifyAt {
 impl Core {
     pub(crate) fn new(pid: AnyPid, type_name: fn() -> &'static str, options: &Options) -> Self {
         let mut lifecycle = Lifecycle {
-            bonds: None,
-            outgoing: None,
+            bonds: Outlined::NONE,
+            outgoing: Outlined::NONE,
             exit_state: ExitState::Running,
             kill: None,
             is_torn_down: false,

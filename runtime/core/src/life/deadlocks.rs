@@ -6,7 +6,6 @@
 //! A wait may belong to a future that the actor has polled and then stored. So a suspect wait is first woken, and is
 //! reported only if it has been polled by the next check. Cycles are not broken.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -18,6 +17,7 @@ use crate::life::cell::AnyCell;
 use crate::node::Node;
 use crate::node::inspect::key_of;
 use crate::node::problems::Problem;
+use crate::ordered::OrdMap;
 use crate::pid::AnyPid;
 
 /// The time between two checks. A cycle is reported at its third check, well before a call's default timeout.
@@ -46,7 +46,7 @@ struct Watch {
     /// The serials of the listed actors, or `None` while no task checks them.
     listed: Mutex<Option<Vec<u64>>>,
     /// When each subject was last logged.
-    logged: Mutex<BTreeMap<String, Instant>>,
+    logged: Mutex<OrdMap<String, Instant>>,
 }
 
 /// An actor with those of its waits that an earlier check has seen too.
@@ -93,7 +93,7 @@ impl Watch {
     /// Checks the listed actors. Returns `false` if none is left.
     fn check(&self, node: &Node) -> bool {
         let mut serials = self.listed.lock().replace(Vec::new()).unwrap_or_default();
-        let mut waiters = BTreeMap::new();
+        let mut waiters = OrdMap::new();
         serials.retain(|serial| {
             let Some(cell) = node.cell(*serial) else { return false };
             let Some(waits) = cell.activity().and_then(|it| it.waits_or_unlist()) else {
@@ -163,9 +163,9 @@ impl Check {
 }
 
 /// Returns cycles that share no actor, by a depth-first search.
-fn cycles<'a>(node: &Node, waiters: &'a BTreeMap<u64, Waiter>) -> Vec<Vec<Step<'a>>> {
+fn cycles<'a>(node: &Node, waiters: &'a OrdMap<u64, Waiter>) -> Vec<Vec<Step<'a>>> {
     let keyed = |(serial, waiter): (&u64, &Waiter)| Some((key_of(&*waiter.cell)?, *serial));
-    let by_key: BTreeMap<_, _> = waiters.iter().filter_map(keyed).collect();
+    let by_key: OrdMap<_, _> = waiters.iter().filter_map(keyed).collect();
     let blocker_of = |wait: &Wait| {
         let serial = match &wait.callee {
             Callee::Local(cell) => Some(cell.core().pid())
@@ -177,12 +177,12 @@ fn cycles<'a>(node: &Node, waiters: &'a BTreeMap<u64, Waiter>) -> Vec<Vec<Step<'
         serial.filter(|it| waiters.get(it).is_some_and(|it| depends_on(node, wait, &*it.cell)))
     };
     // The waits that are still to be followed. An actor is removed when it leaves the path.
-    let mut unseen: BTreeMap<_, _> =
+    let mut unseen: OrdMap<_, _> =
         waiters.iter().map(|(serial, it)| (*serial, (&*it.cell, it.waits.iter()))).collect();
     let mut cycles = Vec::new();
     while let Some(mut at) = unseen.keys().next().copied() {
         let mut path: Vec<(u64, Step<'a>)> = Vec::new();
-        let mut positions = BTreeMap::new();
+        let mut positions = OrdMap::new();
         loop {
             if let Some((cell, waits)) = unseen.get_mut(&at)
                 && let Some((next, check)) = waits.find_map(|it| Some((blocker_of(&it.wait)?, it)))

@@ -9,7 +9,6 @@
 //!
 //! Invariant: the waits cannot form a cycle, because only parents wait, and a parent is older than its children.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -22,6 +21,7 @@ use crate::life::core::Core;
 use crate::life::spawn::names::{ClusterName, SpawnNames};
 use crate::node::Node;
 use crate::node::shutdown::SHUTDOWN_GRACE;
+use crate::ordered::OrdSet;
 use crate::pid::AnyPid;
 use crate::proto::supervision::{KILL_TIME, Shutdown};
 use crate::reason::ExitReason;
@@ -33,7 +33,7 @@ use crate::supervisor::is_supervisor;
 
 /// The local actors whose parents run on one other node, as pairs of the parent's serial and the child's.
 #[derive(Debug, Default)]
-pub(crate) struct RemoteChildren(Mutex<BTreeSet<(u64, u64)>>);
+pub(crate) struct RemoteChildren(Mutex<OrdSet<(u64, u64)>>);
 
 impl AnyPid {
     /// Whether a remote child exited for this reason because its node is shutting down. That node says so ahead of the exit.

@@ -1,6 +1,7 @@
 //! A queue of messages that an actor may never handle.
 
 use std::collections::VecDeque;
+use std::mem::ManuallyDrop;
 
 use crate::panics::discard;
 
@@ -19,9 +20,9 @@ const BLOCK_SLOTS_MIN: usize = 16;
 #[repr(C)]
 pub(crate) struct Queue<T> {
     /// The last block, to which items are appended. It comes first in memory, because a push touches nothing else.
-    tail: VecDeque<T>,
+    tail: ManuallyDrop<VecDeque<T>>,
     /// The blocks before it. Hardly any queue has them, and each actor has two queues.
-    earlier: Option<Box<Earlier<T>>>,
+    earlier: ManuallyDrop<Option<Box<Earlier<T>>>>,
 }
 
 #[derive(Debug)]
@@ -36,7 +37,7 @@ struct Earlier<T> {
 
 impl<T> Default for Queue<T> {
     fn default() -> Self {
-        Self { tail: VecDeque::new(), earlier: None }
+        Self { tail: ManuallyDrop::new(VecDeque::new()), earlier: ManuallyDrop::new(None) }
     }
 }
 
@@ -65,15 +66,15 @@ impl<T> Queue<T> {
     }
 
     pub(crate) fn push_front(&mut self, item: T) {
-        self.earlier.as_mut().map_or(&mut self.tail, |it| &mut it.head).push_front(item);
+        self.earlier.as_mut().map_or(&mut *self.tail, |it| &mut it.head).push_front(item);
     }
 
     #[inline]
     pub(crate) fn pop_front(&mut self) -> Option<T> {
-        let block = match &mut self.earlier {
+        let block = match &mut *self.earlier {
             Some(earlier) if !earlier.head.is_empty() => &mut earlier.head,
             Some(earlier) => earlier.advance_head(&mut self.tail),
-            None => &mut self.tail,
+            None => &mut *self.tail,
         };
         block.pop_front()
     }
@@ -91,7 +92,7 @@ impl<T> Queue<T> {
     }
 
     pub(crate) fn len(&self) -> usize {
-        match &self.earlier {
+        match &*self.earlier {
             Some(earlier) => earlier.head.len() + earlier.between_len + self.tail.len(),
             None => self.tail.len(),
         }
@@ -106,6 +107,7 @@ impl<T> Queue<T> {
 
     /// Makes room in the last block, or appends a new one.
     #[cold]
+    #[inline(never)]
     fn grow(&mut self) {
         let slots = self.tail.capacity();
         if slots < Self::BLOCK_SLOTS {
@@ -120,14 +122,16 @@ impl<T> Queue<T> {
         let mut block = if head.is_empty() { std::mem::take(head) } else { VecDeque::new() };
         block.reserve_exact(Self::BLOCK_SLOTS);
         *between_len += self.tail.len();
-        between.push_back(std::mem::replace(&mut self.tail, block));
+        between.push_back(std::mem::replace(&mut *self.tail, block));
     }
 
-    #[cold]
+    #[inline(never)]
     fn discard_all(&mut self) {
         while let Some(item) = self.pop_front() {
             discard(item);
         }
+        *self.tail = VecDeque::new();
+        *self.earlier = None;
     }
 }
 
@@ -165,7 +169,7 @@ impl<T> FromIterator<T> for Queue<T> {
 impl<T> Drop for Queue<T> {
     #[inline]
     fn drop(&mut self) {
-        if !self.tail.is_empty() || self.earlier.is_some() {
+        if self.tail.capacity() > 0 || self.earlier.is_some() {
             self.discard_all();
         }
     }

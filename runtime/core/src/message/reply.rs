@@ -4,6 +4,7 @@ mod caller;
 mod untyped;
 
 use std::fmt;
+use std::mem::ManuallyDrop;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -40,7 +41,8 @@ const STANDSTILL_MIN: Duration = Duration::from_millis(100);
 /// running. Modelled on OTP's `gen_server:reply/2`.
 #[must_use = "a caller is waiting for this reply"]
 pub struct Reply<R> {
-    to: Option<Destination<R>>,
+    /// `Drop` empties it, so that the destinations stay out of the drop glue of each message.
+    to: ManuallyDrop<Option<Destination<R>>>,
 }
 
 enum Destination<R> {
@@ -115,7 +117,7 @@ impl<R> Reply<R> {
     #[must_use]
     #[inline]
     pub fn is_given_up(&self) -> bool {
-        match &self.to {
+        match &*self.to {
             Some(Destination::Local(sender)) => sender.is_closed(),
             Some(Destination::Remote(remote_call)) => remote_call.0.0.is_given_up(),
             // A queued call is never `Deferred`, so a cancellation cannot make an actor skip it.
@@ -133,7 +135,7 @@ impl<R> Reply<R> {
     pub(crate) fn refuse(mut self) {
         match self.to.take() {
             Some(Destination::Deferred(deferred)) => deferred.reply.refuse(),
-            to => Self { to }.fail(CallError::NoProc),
+            to => Self::leading_to(to).fail(CallError::NoProc),
         }
     }
 
@@ -156,8 +158,8 @@ impl<R> Reply<R> {
     }
 
     pub(crate) fn mark_deferred(&mut self, pending: Arc<PendingReplies>, busy: Option<Busy>) {
-        let reply = Self { to: self.to.take() };
-        self.to = Some(Destination::Deferred(Box::new(Deferred {
+        let reply = Self::leading_to(self.to.take());
+        *self.to = Some(Destination::Deferred(Box::new(Deferred {
             reply,
             _busy: busy,
             _pending: pending,
@@ -179,7 +181,7 @@ impl<R> Reply<R> {
     /// Creates a placeholder for a message that will only be encoded. The answer comes back through the session
     /// instead.
     pub(crate) fn nowhere() -> Self {
-        Self { to: None }
+        Self::leading_to(None)
     }
 
     /// Creates the reply handle for a call from another node. `encode` appends the reply to an envelope.
@@ -188,13 +190,13 @@ impl<R> Reply<R> {
         to: ReplyTo,
         encode: fn(&R, &mut Envelope) -> Result<(), postcard::Error>,
     ) -> Self {
-        Self { to: to.0.map(|remote| Destination::Remote(Box::new((remote, encode)))) }
+        Self::leading_to(to.0.map(|remote| Destination::Remote(Box::new((remote, encode)))))
     }
 
     /// Creates a reply handle, and the receiver of its answer.
     pub(crate) fn pair() -> (Self, oneshot::Receiver<Answer<R>>) {
         let (sender, receiver) = oneshot::channel();
-        (Self { to: Some(Destination::Local(sender)) }, receiver)
+        (Self::leading_to(Some(Destination::Local(sender))), receiver)
     }
 }
 
@@ -206,8 +208,23 @@ impl<R: Serialize + 'static> Reply<R> {
 }
 
 impl<R> Drop for Reply<R> {
-    /// Wakes the caller if the reply was not sent.
+    #[inline]
     fn drop(&mut self) {
+        if self.to.is_some() {
+            self.drop_unsent();
+        }
+    }
+}
+
+impl<R> Reply<R> {
+    const fn leading_to(to: Option<Destination<R>>) -> Self {
+        Self { to: ManuallyDrop::new(to) }
+    }
+
+    /// Wakes the caller.
+    #[cold]
+    #[inline(never)]
+    fn drop_unsent(&mut self) {
         if let Some(Destination::Local(sender)) = self.to.take() {
             discard(sender);
         }

@@ -7,7 +7,6 @@
 //! standby accepts calls until it moves, because the work that the node waits for may depend on it. Children on other
 //! nodes leave their groups at once, and are drained when their supervisors stop them.
 
-use std::collections::BTreeSet;
 use std::future::pending;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -23,6 +22,7 @@ use crate::actor::info::Info;
 use crate::life::cell::AnyCell;
 use crate::life::draining::DrainMarker;
 use crate::message::call::CALL_TIMEOUT_DEFAULT;
+use crate::ordered::OrdSet;
 use crate::pid::AnyPid;
 use crate::remote::carrier::LaneKey;
 use crate::remote::peer::Peer;
@@ -138,7 +138,7 @@ impl Node {
             let is_on_peer = |parent: &AnyPid| parent.instance() == peer.instance();
             let bonded = peer.bonded_serials().into_iter().filter_map(|serial| node.cell(serial));
             let children = bonded.filter(|cell| cell.core().parent().is_some_and(is_on_peer));
-            let children: BTreeSet<_> = children.map(|cell| cell.core().pid().serial()).collect();
+            let children: OrdSet<_> = children.map(|cell| cell.core().pid().serial()).collect();
             if let Some(registry) = node.registry().filter(|_| !children.is_empty()) {
                 registry.withdraw(&node, &|pid| pid.is_local() && children.contains(&pid.serial()));
             }

@@ -1,10 +1,9 @@
 //! The local names of one node: `register`, `whereis`, `unregister`. Cluster names are in the registry crate.
 
-use std::collections::{BTreeMap, BTreeSet};
-
 use dashmap::DashMap;
 use parking_lot::Mutex;
 
+use crate::ordered::{OrdMap, OrdSet};
 use crate::pid::AnyPid;
 
 /// The maximum length of a local name, in bytes. Longer names are refused.
@@ -32,7 +31,7 @@ pub enum RegisterError {
 #[derive(Debug, Default)]
 pub(crate) struct NameTable {
     pids: DashMap<String, AnyPid, foldhash::fast::RandomState>,
-    held: Mutex<BTreeMap<u64, BTreeSet<String>>>,
+    held: Mutex<OrdMap<u64, OrdSet<String>>>,
     pub(super) changes: tokio::sync::Notify,
 }
 
@@ -84,7 +83,7 @@ impl NameTable {
     /// Returns all names and their actors, sorted by name.
     pub(crate) fn list(&self) -> Vec<(String, AnyPid)> {
         let held = self.held.lock();
-        let names: BTreeSet<&String> = held.values().flatten().collect();
+        let names: OrdSet<&String> = held.values().flatten().collect();
         names.into_iter().filter_map(|name| Some((name.clone(), self.find(name)?))).collect()
     }
 }

@@ -3,7 +3,6 @@
 //! A phase runs the runtime's own step, and then the registered ones in the order of their names. A shutdown has at most one
 //! deadline, and [`work_time`] is the one rule by which a step shares the time that is left with the steps after it.
 
-use std::collections::BTreeMap;
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU8, Ordering};
 use std::time::Duration;
@@ -12,6 +11,7 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::Node;
+use crate::ordered::OrdMap;
 use crate::remote::carrier::BoxFuture;
 
 /// The phases of a shutdown, in order. Those before [`Phase::Actors`] are the drain, which runs only if the node has a drain
@@ -57,7 +57,7 @@ type Step = fn(Node) -> BoxFuture<'static, ()>;
 
 /// The registered steps. They are an extension, so none begins after the node has released its resources.
 #[derive(Default)]
-struct Steps(Mutex<BTreeMap<(Phase, &'static str), Step>>);
+struct Steps(Mutex<OrdMap<(Phase, &'static str), Step>>);
 
 /// How far the shutdown has progressed.
 #[derive(Default)]

@@ -9,7 +9,6 @@ mod open_call;
 #[cfg(test)]
 mod tests;
 
-use std::collections::BTreeMap;
 use std::fmt;
 use std::time::Duration;
 
@@ -21,6 +20,7 @@ use tokio::time::Instant;
 use crate::identity::NodeInstance;
 use crate::node::Node;
 use crate::node::journal::{Details, Topic, format_truncated};
+use crate::ordered::OrdMap;
 use crate::pid::AnyPid;
 
 /// The number of subjects that are counted separately for one kind. Beyond it, a subject that has been quiet for a
@@ -84,7 +84,7 @@ pub struct ProblemSummary {
 
 /// The problems of one node, by topic and kind.
 #[derive(Debug, Default)]
-pub(crate) struct Problems(Mutex<BTreeMap<(Topic, &'static str), Vec<Subject>>>);
+pub(crate) struct Problems(Mutex<OrdMap<(Topic, &'static str), Vec<Subject>>>);
 
 #[derive(Debug)]
 struct Subject {

@@ -1,13 +1,13 @@
 //! The values that a node provides to the `#[local]` parameters of actors, functions and jobs, one for each type.
 
 use std::any::{Any, TypeId, type_name};
-use std::collections::BTreeMap;
 use std::fmt;
 
 use super::Node;
+use crate::ordered::OrdMap;
 
 #[derive(Default)]
-pub(super) struct Resources(BTreeMap<TypeId, Resource>);
+pub(super) struct Resources(OrdMap<TypeId, Resource>);
 
 struct Resource {
     type_name: &'static str,

@@ -12,9 +12,6 @@ mod exits;
 mod family;
 mod loss;
 
-use std::collections::btree_map::Entry;
-use std::collections::{BTreeMap, BTreeSet};
-
 use exits::PendingExits;
 pub(crate) use exits::QueuedExit;
 pub(crate) use family::Children;
@@ -25,6 +22,7 @@ pub(crate) use loss::LostMonitors;
 use crate::actor::info::{Down, Exit, MonitorRef};
 use crate::bond::signal::Signal;
 use crate::identity::NodeInstance;
+use crate::ordered::{Entry, OrdMap, OrdSet};
 use crate::pid::AnyPid;
 use crate::reason::ExitReason;
 use crate::remote::limits::{BOND, Permit};
@@ -36,16 +34,16 @@ const BONDED_SWEEP_MIN: usize = 64;
 /// The bonds of one actor.
 #[derive(Debug, Default)]
 pub(crate) struct Bonds {
-    links: BTreeMap<AnyPid, Link>,
+    links: OrdMap<AnyPid, Link>,
     /// The monitors on this actor. The key includes the watcher's pid, because a ref is unique only on the watcher's
     /// node.
-    watchers: BTreeMap<(AnyPid, MonitorRef), Permit<BOND>>,
+    watchers: OrdMap<(AnyPid, MonitorRef), Permit<BOND>>,
     /// The monitors that this actor has on others.
-    monitors: BTreeMap<MonitorRef, MonitorEntry>,
+    monitors: OrdMap<MonitorRef, MonitorEntry>,
     /// How many session losses this actor has seen. The count identifies each loss.
     loss_count: u64,
     /// One pid for each `Peer` that lists this actor as bonded, in order to notify it when the session is lost.
-    bonded: BTreeMap<NodeInstance, AnyPid>,
+    bonded: OrdMap<NodeInstance, AnyPid>,
     /// The size of `bonded` after the last sweep.
     bonded_after_sweep: usize,
     on_exit: OnExit,
@@ -156,9 +154,10 @@ impl Bonds {
         let mut stale = Vec::new();
         if self.bonded.len() >= BONDED_SWEEP_MIN.max(2 * self.bonded_after_sweep) {
             let mut bonded = std::mem::take(&mut self.bonded);
-            let in_use: BTreeSet<_> = self.bonded_nodes().collect();
+            let in_use: OrdSet<_> = self.bonded_nodes().collect();
             let removed = bonded.extract_if(.., |node, _| !in_use.contains(node));
             stale.extend(removed.map(|(_, pid)| pid));
+            drop(in_use);
             self.bonded_after_sweep = bonded.len();
             self.bonded = bonded;
         }

@@ -4,12 +4,12 @@
 //! envelopes belong to the next session. To tell the two apart, each peer counts epochs. A link or monitor belongs to
 //! the epoch in which its request was sent, and the loss of a session breaks only those of its own and earlier epochs.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use crate::node::Node;
 use crate::node::problems::Loss;
+use crate::ordered::OrdSet;
 use crate::reason::{DownReason, ExitReason};
 use crate::remote::peer::Peer;
 use crate::remote::route::Route;
@@ -139,7 +139,7 @@ impl Peer {
     }
 
     /// Returns the serials of the local actors that have or had a link or monitor to an actor of this peer.
-    pub(crate) fn bonded_serials(&self) -> BTreeSet<u64> {
+    pub(crate) fn bonded_serials(&self) -> OrdSet<u64> {
         self.bonded.lock().clone()
     }
 

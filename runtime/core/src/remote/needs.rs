@@ -1,6 +1,5 @@
 //! Whether a session with another node is needed, or may be closed because it is idle.
 
-use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -9,13 +8,14 @@ use parking_lot::Mutex;
 
 use crate::identity::{NodeId, NodeInstance};
 use crate::node::Node;
+use crate::ordered::OrdMap;
 use crate::remote::peer::Peer;
 
 /// The reasons to keep a session open, apart from the calls, links and monitors of actors.
 #[derive(Default)]
 pub(crate) struct Needs {
     /// The number of [`Hold`]s for each node.
-    holds: Mutex<BTreeMap<NodeId, usize>>,
+    holds: Mutex<OrdMap<NodeId, usize>>,
     services: Mutex<Vec<Arc<Service>>>,
 }
 

@@ -12,7 +12,6 @@
 //! are never paused. A single method can be paused too, under a key of its own, if its guard has postponed too many
 //! messages.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -22,6 +21,7 @@ use tokio::sync::Notify;
 use crate::life::cell::AnyCell;
 use crate::message::mailbox::Verdict;
 use crate::node::Node;
+use crate::ordered::OrdSet;
 use crate::reason::DownReason;
 use crate::remote::carrier::LaneKey;
 use crate::remote::peer::Peer;
@@ -81,7 +81,7 @@ impl Peer {
 pub(crate) struct Pauses {
     /// Whether any receiver is paused, so that senders to other receivers need no lock.
     any: AtomicBool,
-    keys: Mutex<BTreeSet<ReceiverKey>>,
+    keys: Mutex<OrdSet<ReceiverKey>>,
     resumed: Notify,
 }
 

@@ -2,7 +2,6 @@
 //!
 //! All supervisors of a node share this record, so it outlives the restart of a branch.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -10,6 +9,7 @@ use tokio::time::Instant;
 
 use crate::identity::{NodeId, NodeInstance};
 use crate::node::Node;
+use crate::ordered::OrdMap;
 
 /// The longest time for which a failed start is held against a node. A node that is still broken costs one attempt in this
 /// time.
@@ -17,7 +17,7 @@ const HELD_MAX: Duration = Duration::from_secs(30);
 
 /// The last failed start of each actor type on each node. A node that has restarted has a clean record.
 #[derive(Debug, Default)]
-struct Failures(Mutex<BTreeMap<String, BTreeMap<NodeInstance, Failure>>>);
+struct Failures(Mutex<OrdMap<String, OrdMap<NodeInstance, Failure>>>);
 
 #[derive(Debug, Clone, Copy)]
 struct Failure {

@@ -5,10 +5,9 @@
 //! in the list. If one of them clears the challenge, the node is cut off. Otherwise it replaces the list with its own side.
 //! Source: the membership table of Orleans.
 
-use std::collections::BTreeSet;
-
 use serde::{Deserialize, Serialize};
 use starlings_runtime::NodeId;
+use starlings_runtime::ordered::OrdSet;
 
 /// For how many rounds a challenge must stay unanswered, and a host must stay lost before it is removed from the list. A node
 /// that is being cut off loses its peers within this time of each other.
@@ -18,7 +17,7 @@ const ROUNDS_MIN: u32 = 3;
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub(super) struct HostList {
     version: u64,
-    hosts: BTreeSet<NodeId>,
+    hosts: OrdSet<NodeId>,
     is_challenged: bool,
 }
 
@@ -33,7 +32,7 @@ pub(super) enum Presence {
 /// What a node sees of the cluster.
 pub(super) struct Sight<'a> {
     /// The connected hosts of the type, and the node itself.
-    pub(super) hosts: BTreeSet<NodeId>,
+    pub(super) hosts: OrdSet<NodeId>,
     pub(super) presence: &'a (dyn Fn(&NodeId) -> Presence + Sync),
     /// Whether it knows the shards and names of all connected nodes.
     pub(super) is_informed: bool,
@@ -54,7 +53,7 @@ pub(super) struct Side {
     list: HostList,
     phase: Phase,
     /// The listed hosts that are lost, and for how many rounds it has been these.
-    lost: BTreeSet<NodeId>,
+    lost: OrdSet<NodeId>,
     lost_rounds: u32,
     /// For how many rounds the list has had the same challenge.
     challenged_rounds: u32,
@@ -86,7 +85,7 @@ impl HostList {
         lost > 1 && lost > self.with(presence, Presence::Connected).count()
     }
 
-    fn next(&self, hosts: BTreeSet<NodeId>, is_challenged: bool) -> Self {
+    fn next(&self, hosts: OrdSet<NodeId>, is_challenged: bool) -> Self {
         Self { version: self.version.wrapping_add(1), hosts, is_challenged }
     }
 }
@@ -118,16 +117,16 @@ impl Side {
 
     /// The hosts that a node of the majority lists. While all are well, one that leaves empties the list, since it cannot know
     /// whether the others leave too. Those that stay fill it again.
-    fn wanted_hosts(&self, sight: &Sight<'_>, is_settled: bool) -> BTreeSet<NodeId> {
+    fn wanted_hosts(&self, sight: &Sight<'_>, is_settled: bool) -> OrdSet<NodeId> {
         let stays = |host: &&NodeId| match (sight.presence)(host) {
             Presence::Connected => true,
             Presence::Lost => !is_settled,
             Presence::Departed => false,
         };
-        let hosts: BTreeSet<_> =
+        let hosts: OrdSet<_> =
             self.list.hosts.iter().filter(stays).chain(&sight.hosts).cloned().collect();
         let is_needless = hosts.len() == 1 || (sight.is_leaving && self.lost.is_empty());
-        if is_needless { BTreeSet::new() } else { hosts }
+        if is_needless { OrdSet::new() } else { hosts }
     }
 
     /// Notices the loss of a majority, without waiting for the store.

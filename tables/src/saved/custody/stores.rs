@@ -5,9 +5,9 @@
 //! id are not compared again.
 
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
+use starlings_runtime::ordered::{OrdMap, OrdSet};
 use starlings_runtime::{Incarnation, NodeId, NodeInstance};
 
 /// In how many rounds in a row this node must lack the store while another host has it. After an outage of all nodes, they
@@ -44,7 +44,7 @@ pub(super) enum Role {
 }
 
 /// The answers of one round. `None` stands for a node of release 0.1.3, which is taken to have the same store.
-pub(super) type Answers = BTreeMap<NodeInstance, Option<Status>>;
+pub(super) type Answers = OrdMap<NodeInstance, Option<Status>>;
 
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(super) enum StoreVerdict {
@@ -61,7 +61,7 @@ pub(super) enum StoreVerdict {
 #[derive(Debug, Default)]
 pub(super) struct Stores {
     /// The hosts that are known to have this node's store.
-    sharing: BTreeSet<NodeInstance>,
+    sharing: OrdSet<NodeInstance>,
     home: Home,
     lost_rounds: u32,
     /// A host that had the store in the latest round, while this node did not.
@@ -150,7 +150,7 @@ impl Stores {
         }
     }
 
-    pub(super) fn must_ask(&self, own: &Status, hosts: &BTreeSet<NodeInstance>) -> bool {
+    pub(super) fn must_ask(&self, own: &Status, hosts: &OrdSet<NodeInstance>) -> bool {
         !own.is_up || !matches!(self.home, Home::Here) || !hosts.is_subset(&self.sharing)
     }
 
@@ -159,7 +159,7 @@ impl Stores {
         &mut self,
         me: &NodeInstance,
         own: &Status,
-        hosts: &BTreeSet<NodeInstance>,
+        hosts: &OrdSet<NodeInstance>,
         answers: &Answers,
     ) -> Option<NodeId> {
         self.sharing.retain(|host| hosts.contains(host));
@@ -198,7 +198,7 @@ impl Stores {
         None
     }
 
-    fn on_no_senior(&mut self, hosts: &BTreeSet<NodeInstance>) -> Option<NodeId> {
+    fn on_no_senior(&mut self, hosts: &OrdSet<NodeInstance>) -> Option<NodeId> {
         let lost = match &self.home {
             Home::Elsewhere { host, .. } if self.sharing.contains(host) => None,
             Home::Elsewhere { host, is_durable } if *is_durable || hosts.contains(host) => {

@@ -1,9 +1,8 @@
 //! What a program does with durable actors from outside: idempotent calls, and the repair of undelivered messages.
 
-use std::collections::BTreeMap;
-
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use starlings_runtime::ordered::OrdMap;
 use starlings_runtime::service::Namespace;
 use starlings_runtime::{BoxFuture, CallError, Escaped, Node, RefCall, RefError, Travels};
 
@@ -184,7 +183,7 @@ impl Outboxes for Node {
     ) -> Result<Vec<Undelivered>, DurableError> {
         let tables = Tables::of(self);
         // A sender may have several markers.
-        let mut found = BTreeMap::new();
+        let mut found = OrdMap::new();
         let mut senders =
             vec![(Namespace::Scope(Namespace::DEFAULT_SCOPE.to_owned()), name.to_owned())];
         let mut after = String::new();

@@ -4,11 +4,12 @@
 //! Invariant: once a message is applied, its receiver has either a mark that covers it, or a floor that is at least the stamp of
 //! every copy. `docs/contributing/protocol/durable.md` says why.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::VecDeque;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use starlings_runtime::CallError;
+use starlings_runtime::ordered::{OrdMap, OrdSet};
 use starlings_runtime::service::Namespace;
 
 use super::wire::{LineId, Message, Request, Response};
@@ -36,9 +37,9 @@ const ENTRY_BYTES: usize = 24;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Ledger {
-    pub(super) lines: BTreeMap<LineId, Line>,
+    pub(super) lines: OrdMap<LineId, Line>,
     /// For each line to this actor, the number of the last message that was applied.
-    marks: BTreeMap<LineId, u64>,
+    marks: OrdMap<LineId, u64>,
     /// The highest stamp of a line that was released.
     floor: u64,
     /// Oldest first.
@@ -153,7 +154,7 @@ impl Ledger {
         open: &mut dyn FnMut() -> (LineId, u64),
     ) -> Result<Vec<LineId>, CallError> {
         let sent: usize = sends.iter().map(|(_, message)| message.bytes()).sum();
-        let receivers: BTreeSet<_> = sends.iter().map(|(to, _)| to).collect();
+        let receivers: OrdSet<_> = sends.iter().map(|(to, _)| to).collect();
         let lines: usize = receivers.into_iter().map(Address::line_bytes).sum();
         let answer = if let Receipt::Answer(it) = &receipt { it.bytes() } else { ENTRY_BYTES };
         let added = sent + lines + answer;

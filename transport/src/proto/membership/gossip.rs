@@ -1,8 +1,7 @@
 //! The queue of updates to gossip. Updates that have been sent least often go first.
 
-use std::collections::BTreeMap;
-
 use starlings_runtime::NodeId;
+use starlings_runtime::ordered::OrdMap;
 
 use super::config::retransmits;
 use super::wire::{self, Update};
@@ -20,8 +19,8 @@ type Rank = (u32, u64);
 
 #[derive(Debug, Default)]
 pub(super) struct UpdateQueue {
-    by_rank: BTreeMap<Rank, (Subject, Vec<u8>)>,
-    ranks: BTreeMap<Subject, Rank>,
+    by_rank: OrdMap<Rank, (Subject, Vec<u8>)>,
+    ranks: OrdMap<Subject, Rank>,
     added: u64,
 }
 

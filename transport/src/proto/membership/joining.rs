@@ -1,9 +1,9 @@
 //! Decides when a node that starts has learned the members of its cluster from its seeds.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use starlings_runtime::NodeId;
+use starlings_runtime::ordered::OrdMap;
 
 /// The number of probe intervals for which a node waits for its seeds. It asks once in each, so one datagram may be lost.
 const INTERVALS: u32 = 2;
@@ -15,13 +15,13 @@ pub(super) struct Joining {
     /// The number of seeds that are asked at once.
     asked: usize,
     /// The digests of the tables of the members that have answered.
-    answers: BTreeMap<NodeId, u64>,
+    answers: OrdMap<NodeId, u64>,
 }
 
 impl Joining {
     pub(super) fn new(now: Duration, probe_interval: Duration, asked: usize) -> Self {
         let until = now.saturating_add(probe_interval.saturating_mul(INTERVALS));
-        Self { until, asked, answers: BTreeMap::new() }
+        Self { until, asked, answers: OrdMap::new() }
     }
 
     pub(super) fn on_answer(&mut self, from: &NodeId, digest: u64) {

@@ -1,9 +1,9 @@
 //! The membership table: the other members that are up, and those that are down or have left.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use std::time::Duration;
 
+use starlings_runtime::ordered::{OrdMap, OrdSet};
 use starlings_runtime::{Incarnation, NodeId, NodeInstance};
 
 use super::random::Random;
@@ -74,12 +74,12 @@ impl Member {
 
 #[derive(Debug, Default)]
 pub(super) struct Members {
-    table: BTreeMap<NodeId, Member>,
+    table: OrdMap<NodeId, Member>,
     /// The members that are up, in the order in which they are probed.
     ring: Vec<NodeId>,
     next: usize,
     /// Members of the ring whose last probe has failed, and that have sent nothing since.
-    silent: BTreeSet<NodeId>,
+    silent: OrdSet<NodeId>,
     /// The number of members that are not up.
     down: usize,
 }

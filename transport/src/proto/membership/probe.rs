@@ -1,8 +1,8 @@
 //! Probes: direct pings, indirect pings through other members, and pings on behalf of other members.
 
-use std::collections::BTreeSet;
 use std::time::Duration;
 
+use starlings_runtime::ordered::OrdSet;
 use starlings_runtime::{NodeId, NodeInstance};
 
 use super::State;
@@ -26,9 +26,9 @@ pub(super) struct Probe {
     /// When other members are asked to ping; `None` once they are.
     indirect_at: Option<Duration>,
     /// The members that were asked.
-    asked: BTreeSet<NodeId>,
+    asked: OrdSet<NodeId>,
     /// The members that were asked but have not acknowledged the request.
-    silent: BTreeSet<NodeId>,
+    silent: OrdSet<NodeId>,
     /// Whether the target has sent anything, even if it was not the answer.
     is_heard: bool,
 }
@@ -78,8 +78,8 @@ impl State {
             let number = self.new_ping_number();
             let indirect_at = Some(now + self.health.scale(self.config.probe_timeout));
             let member = target.member.clone();
-            let asked = BTreeSet::new();
-            let silent = BTreeSet::new();
+            let asked = OrdSet::new();
+            let silent = OrdSet::new();
             let is_heard = false;
             self.probe =
                 Some(Probe { number, target: member, indirect_at, asked, silent, is_heard });

@@ -1,10 +1,10 @@
 //! Anti-entropy and recovery: joining a cluster, finding members that were cut off, and repairing updates that gossip
 //! missed.
 
-use std::collections::BTreeSet;
 use std::time::Duration;
 
 use starlings_runtime::NodeId;
+use starlings_runtime::ordered::OrdSet;
 
 use super::State;
 use super::TAG_BYTES;
@@ -51,7 +51,7 @@ impl State {
             // Choose at random, so that the nodes of a starting cluster do not all keep the same seeds, which may be
             // down.
             let (mut dropped, present): (Vec<_>, Vec<_>) = {
-                let members: BTreeSet<_> = self.members.up().map(|(_, up)| &up.address).collect();
+                let members: OrdSet<_> = self.members.up().map(|(_, up)| &up.address).collect();
                 self.seeds.iter().cloned().partition(|seed| !members.contains(seed))
             };
             self.random.shuffle(&mut dropped);

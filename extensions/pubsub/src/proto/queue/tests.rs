@@ -74,7 +74,7 @@ fn under_overload_each_gap_is_exact_and_in_place_and_a_quiet_topic_has_none() {
     let payload = Bytes::from(vec![0; 1 << 20]);
     for seed in 0..20 {
         let (mut queue, mut random, mut losses) = (opened(), seed, Losses::new());
-        let (mut items, mut published) = (Vec::new(), BTreeMap::<Name, u64>::new());
+        let (mut items, mut published) = (Vec::new(), OrdMap::<Name, u64>::new());
         for step in 0..3000 {
             let mut draw = |below| usize::try_from(splitmix64(&mut random) % below).unwrap();
             let (source, size) = match step % 100 {
@@ -94,7 +94,7 @@ fn under_overload_each_gap_is_exact_and_in_place_and_a_quiet_topic_has_none() {
         items.extend(drain(&mut queue));
         assert!(items.pop() == Some(Item::Closed) && bytes(&queue) == 0, "seed {seed}");
 
-        let (mut passed, mut reported) = (BTreeMap::new(), Losses::new());
+        let (mut passed, mut reported) = (OrdMap::new(), Losses::new());
         for item in items {
             match item {
                 Item::Event { topic, event } => {

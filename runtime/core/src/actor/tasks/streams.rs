@@ -4,7 +4,6 @@
 //! and queues the marker again. A busy actor would then take only one item for each pass through its mailbox, so it queues a
 //! batch of markers: one for each message that it has handled since the previous batch. The mailbox never holds an item.
 
-use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
@@ -19,6 +18,7 @@ use super::{TaskDone, TaskRef, Tasks};
 use crate::actor::info::Info;
 use crate::life::cell::AnyCell;
 use crate::node::Node;
+use crate::ordered::OrdMap;
 use crate::panics::catch_panic;
 
 /// The most items that an actor takes from a stream in one batch.
@@ -29,7 +29,7 @@ const BATCH_TIME_MAX: Duration = Duration::from_millis(10);
 
 /// The streams of one actor.
 #[derive(Default)]
-pub(super) struct Streams(Mutex<BTreeMap<TaskRef, Attached>>);
+pub(super) struct Streams(Mutex<OrdMap<TaskRef, Attached>>);
 
 type PollItem = dyn FnMut(&mut Context<'_>) -> Poll<Option<Info>> + Send;
 

@@ -87,7 +87,7 @@ impl Core {
                     return;
                 };
                 let Some(next) = outgoing.queue.pop_front() else {
-                    lifecycle.outgoing = None;
+                    *lifecycle.outgoing = None;
                     return;
                 };
                 outgoing.sending = true;
@@ -164,7 +164,7 @@ impl Lifecycle {
         }
         let mut waiting = self.outgoing.iter().flat_map(|outgoing| &outgoing.queue);
         let is_last = !waiting.any(|later| later.to == *to && later.signal.replaces(signal));
-        Ok(match &mut self.bonds {
+        Ok(match &mut *self.bonds {
             Some(bonds) if is_last => {
                 // Read the current epoch while holding the lifecycle lock. A thread that reports a later session loss
                 // needs the same lock, so it sees the epoch that is recorded here.
@@ -176,7 +176,7 @@ impl Lifecycle {
 
     fn queue(&mut self, signals: impl IntoIterator<Item = (AnyPid, Signal)>) {
         for (to, signal) in signals {
-            if let Some(bonds) = &mut self.bonds {
+            if let Some(bonds) = &mut *self.bonds {
                 bonds.on_signal_queued(&to, &signal);
             }
             let epoch = to.home().epoch();

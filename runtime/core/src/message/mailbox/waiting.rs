@@ -7,7 +7,6 @@
 //! its future can be kept without being polled. It is then overtaken when the actor handles the next message. An actor
 //! that has no messages left waits for the woken senders: as with tokio's channels, waiting futures must be polled.
 
-use std::collections::BTreeMap;
 use std::future::poll_fn;
 use std::task::{Poll, Waker};
 
@@ -17,12 +16,13 @@ use super::sync::Ordering;
 use super::{AnyMailbox, AnyQueue, Refused};
 use crate::message::erased::AnyMessage;
 use crate::message::trace::TraceContext;
+use crate::ordered::OrdMap;
 use crate::panics::wake;
 
 /// A wait list. It holds senders on this node, numbered in order of arrival, and sessions that were told to pause.
 #[derive(Debug, Default)]
 pub(super) struct WaitList {
-    wakers: BTreeMap<u64, Waker>,
+    wakers: OrdMap<u64, Waker>,
     /// How many senders have ever waited.
     count: u64,
     /// How many senders were woken, and have neither claimed the room nor given up.
@@ -32,7 +32,7 @@ pub(super) struct WaitList {
 
 impl WaitList {
     pub(super) const EMPTY: Self =
-        Self { wakers: BTreeMap::new(), count: 0, woken: 0, paused: Vec::new() };
+        Self { wakers: OrdMap::new(), count: 0, woken: 0, paused: Vec::new() };
 
     #[inline]
     pub(super) fn is_empty(&self) -> bool {

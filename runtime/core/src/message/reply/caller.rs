@@ -38,12 +38,12 @@ impl<R> Reply<R> {
     /// Returns the state through which the caller of a local call informs this reply.
     pub(crate) fn attach_caller(&mut self) -> Arc<LocalCaller> {
         // `take_return` looks only at the outermost destination.
-        if let Some(Destination::Returnable(returnable)) = &mut self.to {
+        if let Some(Destination::Returnable(returnable)) = &mut *self.to {
             return returnable.0.attach_caller();
         }
         let caller = Arc::default();
-        let reply = Self { to: self.to.take() };
-        self.to = Some(Destination::Attached(Box::new((reply, Arc::clone(&caller)))));
+        let reply = Self::leading_to(self.to.take());
+        *self.to = Some(Destination::Attached(Box::new((reply, Arc::clone(&caller)))));
         caller
     }
 
@@ -89,7 +89,7 @@ impl<R> Reply<R> {
         let mut caller: Option<&LocalCaller> = None;
         let mut reply = self;
         loop {
-            reply = match &mut reply.to {
+            reply = match &mut *reply.to {
                 Some(Destination::Local(sender)) => {
                     let Some(LocalCaller { on_cancel, .. }) = caller else {
                         break sender.closed().await;

@@ -54,7 +54,7 @@ impl ReturnSlot {
 
 impl<R> Reply<R> {
     pub(crate) fn returnable(self, slot: ReturnSlot) -> Self {
-        Self { to: Some(Destination::Returnable(Box::new((self, slot)))) }
+        Self::leading_to(Some(Destination::Returnable(Box::new((self, slot)))))
     }
 }
 
@@ -72,8 +72,8 @@ impl<R: Send + 'static> AnyReply for Reply<R> {
     }
 
     fn hold_behind(&mut self, gate: Arc<dyn Gate>) {
-        let reply = Self { to: self.to.take() };
-        self.to = Some(Destination::Held(Box::new(Held { reply, gate, pass })));
+        let reply = Self::leading_to(self.to.take());
+        *self.to = Some(Destination::Held(Box::new(Held { reply, gate, pass })));
     }
 }
 

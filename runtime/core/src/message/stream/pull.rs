@@ -11,7 +11,7 @@
 //!
 //! The reader sends the next `Pull` when it takes a batch. A stream lasts only as long as its session.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -24,6 +24,7 @@ use tokio::sync::Notify;
 use super::{End, SendItemError};
 use crate::error::{CallError, CastError};
 use crate::message::reply::{RemoteCall, Reply};
+use crate::ordered::OrdMap;
 use crate::remote::answer::AnswerCell;
 use crate::remote::carrier::{LaneKey, Urgency};
 use crate::remote::decoding;
@@ -42,7 +43,7 @@ pub(super) type TakeItem<T> = fn(&mut &[u8]) -> Result<T, postcard::Error>;
 
 /// The open streams from this node to one peer.
 #[derive(Default)]
-pub(crate) struct Sources(Mutex<BTreeMap<CallRef, Arc<Source>>>);
+pub(crate) struct Sources(Mutex<OrdMap<CallRef, Arc<Source>>>);
 
 /// The actor's end of a stream.
 pub(super) struct Source {

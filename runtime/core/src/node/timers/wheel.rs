@@ -1,8 +1,8 @@
 //! Timers ordered by their due time. This module is pure: time is passed in as ticks.
 
-use std::collections::BTreeMap;
-
 use slab::Slab;
+
+use crate::ordered::OrdMap;
 
 /// Timers grouped by the tick at which they are due. The cost of setting or cancelling one does not depend on how many
 /// share its tick.
@@ -11,7 +11,7 @@ use slab::Slab;
 /// passed. After that, no timer ever gets the same key. Ticks without timers are removed.
 #[derive(Debug)]
 pub(super) struct Wheel<T> {
-    ticks: BTreeMap<u64, Slab<T>>,
+    ticks: OrdMap<u64, Slab<T>>,
     /// Every tick up to this one has been taken.
     passed: u64,
     /// The tick that the timer task sleeps until, or `None` if no timer is pending.
@@ -28,7 +28,7 @@ pub(crate) struct TimerKey {
 
 impl<T> Default for Wheel<T> {
     fn default() -> Self {
-        Self { ticks: BTreeMap::new(), passed: 0, awaited: None, len: 0 }
+        Self { ticks: OrdMap::new(), passed: 0, awaited: None, len: 0 }
     }
 }
 

@@ -7,21 +7,20 @@
 //! The exit of a supervised child is held back here, from the end of the child's `init` until the report of the start
 //! is in its supervisor's mailbox. A supervisor therefore never sees a child's exit before its start.
 
-use std::collections::{BTreeMap, BTreeSet};
-
 use crate::actor::info::Exit;
+use crate::ordered::{OrdMap, OrdSet};
 use crate::pid::AnyPid;
 
 /// The exits of linked actors that one actor has not handled yet.
 #[derive(Debug, Default)]
 pub(super) struct PendingExits {
     /// The exits in the mailbox.
-    queued: BTreeSet<(AnyPid, u64)>,
+    queued: OrdSet<(AnyPid, u64)>,
     /// The number of the latest exit.
     latest: u64,
     /// The children whose exits are held back, each with its exit if that has arrived. There is one entry for each
     /// start that has not been reported yet.
-    held: BTreeMap<AnyPid, Option<Exit>>,
+    held: OrdMap<AnyPid, Option<Exit>>,
 }
 
 /// The exit of a linked actor, as it is put in the mailbox. When the actor reads it, [`PendingExits::take`] tells whether it

@@ -1,9 +1,8 @@
 //! What an actor knows as the parent of the actors that it spawned with a link, and as the child of its own parent.
 //! `life::family` explains how it is used.
 
-use std::collections::BTreeSet;
-
 use crate::identity::NodeInstance;
+use crate::ordered::OrdSet;
 use crate::proto::supervision::Shutdown;
 
 #[derive(Debug, Default)]
@@ -19,7 +18,7 @@ pub(crate) struct Family {
 #[derive(Debug, Default)]
 pub(crate) struct Children {
     /// The serials of the children on the actor's own node.
-    pub(crate) local: BTreeSet<u64>,
+    pub(crate) local: OrdSet<u64>,
     /// The other nodes on which the actor has spawned children. Each of those nodes knows which are still there.
     pub(crate) nodes: Vec<NodeInstance>,
 }

@@ -1,11 +1,11 @@
 //! The settings of supervisors and their children, and the validation of those settings.
 
-use std::collections::BTreeSet;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
 use super::backoff::Backoff;
+use crate::ordered::OrdSet;
 
 /// Whether a supervisor restarts a child that has exited.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -141,7 +141,7 @@ impl Rules {
     /// Validates the supervisor's settings and its initial children.
     pub(crate) fn check_all(&self, children: &[&ChildRules]) -> Result<(), SpecError> {
         self.check()?;
-        let mut ids = BTreeSet::new();
+        let mut ids = OrdSet::new();
         for child in children {
             self.check_child(child)?;
             if self.strategy == Strategy::Dynamic {

@@ -4,11 +4,11 @@
 //! It keeps one entry for each child, and needs only one timer however many children are stopping. The driver monitors
 //! a child before it asks the child to stop, and reports the child's exit.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use super::children::ChildKey;
 use super::rules::Shutdown;
+use crate::ordered::{OrdMap, OrdSet};
 use crate::pid::AnyPid;
 
 /// How long to wait for a killed child to exit. A child that never awaits cannot be killed, and must not keep its
@@ -45,9 +45,9 @@ pub(crate) enum StopOutput {
 /// The children that one supervisor is stopping.
 #[derive(Debug, Default)]
 pub(crate) struct Stops {
-    pending: BTreeMap<AnyPid, PendingStop>,
+    pending: OrdMap<AnyPid, PendingStop>,
     /// The deadline of each child, except those with `Shutdown::Infinity`.
-    due: BTreeSet<(Duration, AnyPid)>,
+    due: OrdSet<(Duration, AnyPid)>,
 }
 
 #[derive(Debug)]

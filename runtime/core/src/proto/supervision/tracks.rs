@@ -4,11 +4,12 @@
 //! Under `OneForAll` and `RestForOne`, all children share one track. Otherwise each child has its own track, so that a
 //! slow child does not delay the others.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::time::Duration;
 
 use super::children::ChildKey;
 use super::rules::ChildRules;
+use crate::ordered::OrdMap;
 use crate::pid::AnyPid;
 
 /// The most requests that may wait for children to start or stop. Further requests are refused with `Busy`. With a
@@ -105,7 +106,7 @@ impl Track {
 /// The tracks that have an operation in progress.
 #[derive(Debug)]
 pub(super) struct Tracks {
-    busy: BTreeMap<TrackKey, Track>,
+    busy: OrdMap<TrackKey, Track>,
     last_sequence: u64,
     requests_waiting: usize,
     requests_max: usize,
@@ -114,7 +115,7 @@ pub(super) struct Tracks {
 impl Tracks {
     /// `requests_max` limits the number of waiting requests across all tracks.
     pub(super) fn new(requests_max: usize) -> Self {
-        Self { busy: BTreeMap::new(), last_sequence: 0, requests_waiting: 0, requests_max }
+        Self { busy: OrdMap::new(), last_sequence: 0, requests_waiting: 0, requests_max }
     }
 
     /// Returns the next sequence number. These numbers put queued work in chronological order.

@@ -12,12 +12,12 @@
 //!
 //! This is our own design. The order is that of rendezvous hashing.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 use super::{Backoff, standby};
+use crate::ordered::{OrdMap, OrdSet};
 use crate::pid::AnyPid;
 
 /// How long a candidate waits for each candidate ahead of it. Nodes may detect a silent peer up to 2 s apart.
@@ -76,8 +76,8 @@ pub enum Sight {
 /// The election state of one supervisor, for each child for whose name it is a candidate.
 #[derive(Debug)]
 pub struct Turns<K> {
-    turns: BTreeMap<K, Turn>,
-    checks: BTreeSet<(Duration, K)>,
+    turns: OrdMap<K, Turn>,
+    checks: OrdSet<(Duration, K)>,
 }
 
 #[derive(Debug)]
@@ -93,7 +93,7 @@ struct Turn {
 
 impl<K> Default for Turns<K> {
     fn default() -> Self {
-        Self { turns: BTreeMap::new(), checks: BTreeSet::new() }
+        Self { turns: OrdMap::new(), checks: OrdSet::new() }
     }
 }
 

@@ -1,12 +1,11 @@
 //! The hash of a type over all its fields and variants. Each of them is reached by a separate run of `Deserialize`.
 
-use std::collections::BTreeMap;
-
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::Shape;
 use super::samples::Samples;
 use super::tracer::{Attempt, Found, Step, Tracer};
+use crate::ordered::OrdMap;
 use crate::panics::catch_panic;
 
 /// The number of times that a type's `Deserialize` may run for one digest. A type needs one run for each field and
@@ -51,7 +50,7 @@ pub(super) trait Summary: Clone {
 }
 
 pub(super) fn summarize<S: Summary>(shape: &Shape) -> S {
-    let mut walk = Walk { shape, path: Vec::new(), named: BTreeMap::new(), attempts: 0 };
+    let mut walk = Walk { shape, path: Vec::new(), named: OrdMap::new(), attempts: 0 };
     walk.digest(&mut Samples::default()).unwrap_or_else(S::absent)
 }
 
@@ -77,7 +76,7 @@ struct Walk<'a, S> {
     path: Vec<Step>,
     /// The named types seen so far, by visitor and word. Inside itself, a recursive type is represented by its word
     /// alone.
-    named: BTreeMap<(&'static str, String), S>,
+    named: OrdMap<(&'static str, String), S>,
     attempts: usize,
 }
 

@@ -75,6 +75,17 @@ pub(crate) fn take_argument<T: DeserializeOwned + 'static>(bytes: &mut &[u8]) ->
     if TypeId::of::<T>() != TypeId::of::<Bytes>() {
         return by_name::take(bytes);
     }
+    take_positional(bytes)
+}
+
+/// Like [`take_argument`], for a type that is never sent with field names.
+#[inline]
+pub(crate) fn take_positional<T: DeserializeOwned + 'static>(
+    bytes: &mut &[u8],
+) -> Result<T, Error> {
+    if TypeId::of::<T>() != TypeId::of::<Bytes>() {
+        return take_fixed(bytes);
+    }
     let mut taken = Some(owned(take_fixed(bytes)?));
     let taken: &mut dyn Any = &mut taken;
     taken.downcast_mut().and_then(Option::take).ok_or(Error::DeserializeBadEncoding)

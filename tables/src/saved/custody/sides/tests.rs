@@ -23,7 +23,7 @@ impl Cluster {
     fn step(&mut self, at: usize) {
         let Some(own) = self.nodes[at].1 else { return };
         let near = self.nodes.iter().filter(|it| it.1 == Some(own));
-        let hosts: BTreeSet<_> = near.map(|it| it.0.clone()).collect();
+        let hosts: OrdSet<_> = near.map(|it| it.0.clone()).collect();
         let presence =
             |it: &NodeId| if hosts.contains(it) { Presence::Connected } else { Presence::Lost };
         let sight = Sight {

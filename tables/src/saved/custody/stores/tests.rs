@@ -93,7 +93,7 @@ fn only_a_node_that_alone_lacks_the_store_gives_up() {
 fn a_new_host_waits_for_a_silent_one_but_not_for_an_idle_one_without_its_store() {
     let [up, down] = [Some("1"), None].map(|id| status(StoreKind::Database, id, Role::Idle));
     let mut stores = Stores::default();
-    stores.on_round(&node(5), &up, &BTreeSet::from([node(1)]), &Answers::new());
+    stores.on_round(&node(5), &up, &OrdSet::from([node(1)]), &Answers::new());
     assert_eq!(stores.verdict(), StoreVerdict::Unknown);
     round(&mut stores, &up, &[(1, &down)]);
     assert_eq!(stores.verdict(), StoreVerdict::Shared);

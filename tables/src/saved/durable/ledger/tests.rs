@@ -177,7 +177,7 @@ impl Model {
             };
             sent.starts_with(&arrived) && sent[arrived.len()..].iter().all(waits)
         };
-        applied.iter().collect::<BTreeSet<_>>().len() == applied.len()
+        applied.iter().collect::<OrdSet<_>>().len() == applied.len()
             && applied
                 .iter()
                 .all(|it| self.senders.iter().any(|sender| sender.stored.1.contains(it)))

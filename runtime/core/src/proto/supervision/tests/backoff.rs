@@ -42,7 +42,7 @@ fn delays_double_up_to_the_maximum_and_begin_again_after_a_time_up() {
 fn jitter_shortens_delays_by_its_part_at_most() {
     let mut run = Run::new(Strategy::OneForOne, 1000);
     let key = run.running(delayed(0.5), 1);
-    let mut seen = BTreeSet::new();
+    let mut seen = OrdSet::new();
     for serial in 1..=100 {
         run.now += 20 * SECOND;
         let delay = crash(&mut run, serial);

@@ -30,7 +30,6 @@
 //! name of a variant is the one at its index, and one pass decodes the value and checks it. Otherwise further passes
 //! find out which names select which variant, once for each type.
 
-use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash, Hasher as _};
 use std::sync::Arc;
 
@@ -38,6 +37,7 @@ use parking_lot::RwLock;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::Form;
+use crate::ordered::OrdMap;
 use crate::remote::wire::Refused;
 
 /// The number of combinations of names that are tried for one value. A value with more combinations of aliases is read
@@ -140,7 +140,7 @@ enum Task {
     ByName { sum: u64 },
     /// Selects each variant by its index, and collects the distinct variants, keyed by the address of their enum's name
     /// list and by their index.
-    ByIndex(BTreeMap<(usize, u32), Found>),
+    ByIndex(OrdMap<(usize, u32), Found>),
     /// Stops at the variant with this ordinal, and finds out which variant `name` selects there.
     Probe { number: u64, name: &'static str, selected: Option<u64> },
 }
@@ -271,7 +271,7 @@ pub(super) fn read_checked<T>(
         return value;
     }
     drop(value);
-    let mut by_index = Pass::new(stored, Task::ByIndex(BTreeMap::new()));
+    let mut by_index = Pass::new(stored, Task::ByIndex(OrdMap::new()));
     let value = read(&mut by_index)?;
     check(by_index, type_name, &|pass| drop(read(pass)))?;
     Ok(value)
@@ -345,7 +345,7 @@ impl Names {
         stored: Stored,
         read: &dyn Fn(&mut Pass),
     ) -> Arc<Self> {
-        static KNOWN: RwLock<BTreeMap<VariantKey, Arc<Names>>> = RwLock::new(BTreeMap::new());
+        static KNOWN: RwLock<OrdMap<VariantKey, Arc<Names>>> = RwLock::new(OrdMap::new());
         let VariantSite { variants, index, .. } = variant.site;
         let key = VariantKey {
             variants_address: variants.as_ptr().addr(),
