@@ -105,7 +105,6 @@ pub trait Effects<M: Machine>: Send + Sync + fmt::Debug + Sized + 'static {
 pub struct Closed;
 
 /// A service of one node.
-#[derive(Debug)]
 pub struct Driver<M: Machine, S: Effects<M>> {
     node: Node,
     effects: S,
@@ -130,6 +129,13 @@ pub struct Driver<M: Machine, S: Effects<M>> {
     /// The serials of the local actors whose exits are passed to the machine.
     followed: Followed,
     reported: Reported,
+}
+
+/// Shows only the name, because the state of a service can be huge.
+impl<M: Machine, S: Effects<M>> fmt::Debug for Driver<M, S> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Driver").field("name", &self.name).finish_non_exhaustive()
+    }
 }
 
 #[derive(Debug, Default)]

@@ -31,6 +31,8 @@
 //! must have the same host as that node. `--discover` needs the feature `dns` for SRV records, and `kubernetes` for that
 //! strategy.
 
+#![cfg_attr(not(test), warn(clippy::disallowed_types))]
+
 mod args;
 mod backups;
 mod commands;

@@ -1,11 +1,14 @@
 //! The record of the keys that `Kind::keep` keeps running, from which they are started after a restart of all nodes.
 
+#![expect(clippy::disallowed_types, reason = "`KeptStore` has std's maps")]
+
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
+use starlings_runtime::ordered::OrdMap;
 use starlings_runtime::service::{
     Form, KeptChange, KeptMark, KeptRecords, KeptStore, OnKeptChanged,
 };
@@ -28,7 +31,7 @@ const PAGE_MAX: usize = 4096;
 
 /// The hosts of keyed actors on this node, by kind.
 #[derive(Default)]
-pub(crate) struct KeptSubscribers(Mutex<BTreeMap<String, OnKeptChanged>>);
+pub(crate) struct KeptSubscribers(Mutex<OrdMap<String, OnKeptChanged>>);
 
 /// Implements the interface, so that it is no part of the API of [`Tables`].
 pub(crate) struct KeptKeys(pub(crate) Tables);
@@ -116,7 +119,7 @@ impl KeptSubscribers {
         if self.0.lock().is_empty() {
             return;
         }
-        let mut by_kind = BTreeMap::<String, Vec<String>>::new();
+        let mut by_kind = OrdMap::<String, Vec<String>>::new();
         after.changes_in(KEPT, before, |row: &Row, _| {
             if let Some((kind, key)) = key_of::<(String, String)>(row.key()) {
                 by_kind.entry(kind).or_default().push(key);

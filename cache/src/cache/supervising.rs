@@ -63,7 +63,7 @@ pub fn children() -> ChildSpec {
 /// Starts the actors of a cache, and keeps them running until [`stop`]. After an error, none of them runs.
 pub(super) async fn start(node: &Node, open: &OpenCache) -> Result<(), CacheError> {
     let supervised = node.extension(Supervised::default);
-    supervised.restore.get_or_init(|| |node, name| drop(node.run(restore(node.clone(), name))));
+    supervised.restore.get_or_init(|| spawn_restore);
     let name = open.cache.name();
     let guard = supervised.name_locks.join(name).await;
     supervised.caches.lock().insert(name.to_owned(), open.clone());
@@ -135,6 +135,10 @@ async fn start_children(node: &Node, open: &OpenCache) -> Result<(), CacheError>
     Ok(())
 }
 
+fn spawn_restore(node: &Node, name: String) {
+    node.run(restore(node.clone(), name));
+}
+
 /// Gives the actors of a cache to a supervisor that has been restarted.
 async fn restore(node: Node, name: String) {
     let supervised = node.extension(Supervised::default);
@@ -164,7 +168,9 @@ impl Custodian {
         let supervised = node.extension(Supervised::default);
         let names: Vec<_> = supervised.caches.lock().keys().cloned().collect();
         if let Some(restore) = supervised.restore.get() {
-            names.into_iter().for_each(|name| restore(node, name));
+            for name in names {
+                restore(node, name);
+            }
         }
         Self
     }

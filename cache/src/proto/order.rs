@@ -10,13 +10,17 @@
 //! Invariant: a change is queued after it was made. So a change made before queueing began is already in the table when
 //! the table is read, and all others are queued in the order in which they were made.
 
+#![expect(
+    clippy::disallowed_types,
+    reason = "the index can have many millions of keys, and is built from unsorted ones"
+)]
+
 use std::borrow::Borrow;
 use std::cmp::Ordering;
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::ops::Bound as End;
 
 use parking_lot::{Mutex, RwLock};
-use starlings_runtime::ordered::OrdSet;
 
 use super::entry::Entry;
 
@@ -33,7 +37,7 @@ pub(super) struct Order {
 #[derive(Debug, Default)]
 struct Sorted {
     /// `None` while they are being sorted.
-    entries: Option<OrdSet<ByKey>>,
+    entries: Option<BTreeSet<ByKey>>,
     /// The changes that are not in `entries` yet. It is empty once the index is ready.
     queued: VecDeque<Change>,
 }
@@ -127,7 +131,7 @@ fn is_empty(start: End<&[u8]>, end: End<&[u8]>) -> bool {
     }
 }
 
-fn apply_change(entries: &mut OrdSet<ByKey>, change: Change) {
+fn apply_change(entries: &mut BTreeSet<ByKey>, change: Change) {
     match change {
         Change::Put(entry) => drop(entries.replace(ByKey(entry))),
         Change::Removed(entry) => drop(entries.remove(entry.key())),

@@ -308,7 +308,7 @@ impl fmt::Debug for Settings {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Worker")
             .field("source", &self.source)
-            .field("functions", &self.handlers.keys())
+            .field("functions", &Vec::from_iter(self.handlers.keys()))
             .field("slots", &self.slots)
             .field("prefetch", &self.prefetch)
             .finish_non_exhaustive()

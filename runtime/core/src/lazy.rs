@@ -99,6 +99,8 @@ impl SmallReason {
 pub(crate) struct Outlined<T>(ManuallyDrop<Option<T>>);
 
 impl<T> Outlined<T> {
+    pub(crate) const NONE: Self = Self(ManuallyDrop::new(None));
+
     #[inline(never)]
     fn clear(&mut self) {
         *self.0 = None;
@@ -119,10 +121,6 @@ impl<T> Default for Outlined<T> {
     fn default() -> Self {
         Self::NONE
     }
-}
-
-impl<T> Outlined<T> {
-    pub(crate) const NONE: Self = Self(ManuallyDrop::new(None));
 }
 
 impl<T> From<Option<T>> for Outlined<T> {

@@ -1,10 +1,10 @@
 //! The diagnostic commands `top` and `why`, which combine several reports.
 
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use starlings::inspection::{Cell, Query, Report};
+use starlings::runtime::ordered::{OrdMap, OrdSet};
 use starlings::{Node, NodeExt as _, NodeId};
 use tokio::task::JoinSet;
 
@@ -49,7 +49,7 @@ pub(super) async fn top(session: &mut Session, mut words: Words<'_>) -> Outcome 
         "waits_for",
     ];
     let mut top = with_columns(&columns);
-    let mut pids = BTreeSet::new();
+    let mut pids = OrdSet::new();
     for rank_column in RANK_COLUMNS {
         let actors = sample(rank_column).await?;
         let cell = |row, column| actors.cell(row, column).cloned().unwrap_or(Cell::Empty);
@@ -105,15 +105,15 @@ pub(super) async fn why(session: &mut Session, mut words: Words<'_>) -> Outcome 
 
 /// Returns the nodes to query: the node in question, and all that this shell or the attached node is connected to.
 /// Addresses come from the attached node.
-async fn witnesses(session: &Session, about: &NodeId) -> BTreeMap<NodeId, Option<String>> {
+async fn witnesses(session: &Session, about: &NodeId) -> OrdMap<NodeId, Option<String>> {
     let node = &session.node;
-    let mut all: BTreeSet<_> =
+    let mut all: OrdSet<_> =
         [node.nodes(), vec![about.clone(), node.name().clone()]].concat().into_iter().collect();
     if session.is_hidden {
         all.remove(node.name());
         all.extend(node.hidden_nodes().into_iter().chain(session.attached_to.clone()));
     }
-    let mut all: BTreeMap<_, _> = all.into_iter().map(|witness| (witness, None)).collect();
+    let mut all: OrdMap<_, _> = all.into_iter().map(|witness| (witness, None)).collect();
     if let Some(there) = &session.attached_to {
         let peers = tokio::time::timeout(WHY_WAIT_MAX, crate::session::peers_of(node, there)).await;
         all.extend(peers.unwrap_or_default());

@@ -5,6 +5,8 @@
 //! and a release is written to the tables too if they have a record of its key. If the database refuses states, because it
 //! serves only locks, the tables are the only record.
 
+#![expect(clippy::disallowed_types, reason = "`KeptStore` has std's maps")]
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -69,7 +71,7 @@ impl KeptInDatabase {
 
     async fn apply(&self, kind: &str, changes: BTreeMap<Arc<str>, KeptChange>) -> Option<()> {
         let Self { node, database, .. } = self;
-        let updates = records::run_all(changes, |(key, change)| {
+        let updates = records::run_all(changes.into_iter().collect(), |(key, change)| {
             let update = merge(&*database.store, node, StateKey { kind: kind.into(), key }, change);
             Box::pin(database.once(Purpose::Write, update))
         });

@@ -4,12 +4,13 @@
 //! `progress`. The core counts the leader's own entries as saved, so it must never hear that a follower has an entry that the
 //! leader has not saved.
 
-use std::collections::VecDeque;
+#![expect(clippy::disallowed_types, reason = "`noraft` has std's sets")]
+
+use std::collections::{BTreeSet, VecDeque};
 
 use noraft::{
     ClusterConfig, LogEntries, LogEntry, LogIndex, LogPosition, Message, Node as Raft, NodeId, Term,
 };
-use starlings_runtime::ordered::OrdSet;
 
 use super::wire::{Append, Body, Config, Entry, Head, MemberId, Position};
 
@@ -377,7 +378,7 @@ impl From<&Config> for ClusterConfig {
 
 impl From<&ClusterConfig> for Config {
     fn from(config: &ClusterConfig) -> Self {
-        let list = |ids: &OrdSet<NodeId>| ids.iter().map(|id| id.get()).collect();
+        let list = |ids: &BTreeSet<NodeId>| ids.iter().map(|id| id.get()).collect();
         let voters = list(&config.voters);
         let new_voters = list(&config.new_voters);
         Self { voters, new_voters, learners: list(&config.non_voters) }

@@ -1,5 +1,7 @@
 //! One step of a dispatcher, and the decisions that it takes on what the store has read.
 
+#![expect(clippy::disallowed_types, reason = "the public API has std's maps")]
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 

@@ -130,5 +130,7 @@ fn validate(entries: Vec<Numbered>) -> Result<Vec<Part>, Fault> {
             return Err(Fault { line: *line, reason: format!("`{}` {problem}", entry.label) });
         }
     }
+    drop(labels);
+
     Ok(entries.into_iter().map(|numbered| numbered.entry).collect())
 }

@@ -125,6 +125,7 @@ impl<T> Queue<T> {
         between.push_back(std::mem::replace(&mut *self.tail, block));
     }
 
+    /// Also frees the blocks. They are `ManuallyDrop`, so that this code is not copied into the drop glue of each owner.
     #[inline(never)]
     fn discard_all(&mut self) {
         while let Some(item) = self.pop_front() {

@@ -1,6 +1,8 @@
 //! The interface through which keyed actors record their kept keys in the tables or a database, without depending on
 //! the tables crate.
 
+#![expect(clippy::disallowed_types, reason = "the public API has std's maps")]
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;

@@ -153,6 +153,11 @@ impl RoundTrip {
     }
 }
 
+/// Whether the samples show that all values of a type survive the round trip.
+pub(crate) fn always_survives<T: Serialize + DeserializeOwned + 'static>() -> bool {
+    matches!(Constructors::of::<T>().verdict(), Verdict::Always)
+}
+
 /// Encodes a value. Fails with the reason if the value would not survive the round trip.
 pub(crate) fn encode<T: Serialize + DeserializeOwned + 'static>(
     trip: Option<&RoundTrip>,

@@ -12,6 +12,7 @@ use starlings_cache::proto::state::{
 use starlings_cache::proto::table::PARTS;
 use starlings_cache::proto::{Change, Limit, Load, ReplicaId, with_later};
 use starlings_replication::proto::{Input as KitInput, Machine as _, Output as KitOutput, batch};
+use starlings_runtime::ordered::OrdMap;
 use starlings_runtime::service::decode_kept;
 use starlings_runtime::{AnyPid, NodeInstance};
 
@@ -155,7 +156,7 @@ struct Disk {
     head: Option<Unsaved>,
     /// After a failed save, whether it reached the disk anyway. `owed` has the changes of that save.
     failed: Option<bool>,
-    owed: BTreeMap<Dot, Change>,
+    owed: OrdMap<Dot, Change>,
 }
 
 impl Disk {
@@ -172,7 +173,7 @@ impl Disk {
     /// Restores a replica from the file. Returns `None` if nothing was saved.
     fn load(&mut self, me: &AnyPid, start: u64, now: Duration) -> Option<State> {
         let mut cache = State::restored(self.head.clone()?, me.instance().clone(), start);
-        (self.failed, self.owed) = (None, BTreeMap::new());
+        (self.failed, self.owed) = (None, OrdMap::new());
         for (dot, entry) in &self.writes {
             let (stamp, form, dot) = (entry.stamp().0, entry.form(), *dot);
             let left = entry.end().map(|end| end.saturating_sub(now));

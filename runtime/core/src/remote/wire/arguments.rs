@@ -80,7 +80,7 @@ pub(crate) fn take_argument<T: DeserializeOwned + 'static>(bytes: &mut &[u8]) ->
 
 /// Like [`take_argument`], for a type that is never sent with field names.
 #[inline]
-pub(crate) fn take_positional<T: DeserializeOwned + 'static>(
+pub(super) fn take_positional<T: DeserializeOwned + 'static>(
     bytes: &mut &[u8],
 ) -> Result<T, Error> {
     if TypeId::of::<T>() != TypeId::of::<Bytes>() {
