@@ -20,7 +20,7 @@ use crate::proto::mesh::{Input, Output, State};
 /// The local name of the server, the same on all nodes.
 const MESH: &str = "starlings.mesh";
 
-/// The version of the service. Release 0.1.3 waits for [`Message::Listed`] only from a peer with version 2 or later.
+/// The version of the service. Version 2 has added [`Message::Listed`].
 const VERSION: u32 = 2;
 
 /// An effect of the mesh that is not a message.

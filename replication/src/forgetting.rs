@@ -25,7 +25,7 @@ pub enum ForgetError {
     /// The node is a voter of the tables.
     #[error("the node is a voter of the tables: remove it with `set_voters` first")]
     Voter,
-    /// The given node runs an earlier release.
+    /// The answer of the given node cannot be read. Nodes of supported releases do not cause this.
     #[error("{0} runs a release that cannot forget a node: upgrade it first")]
     NotUpgraded(NodeId),
     /// The given node has not answered within 5 s, or was lost.

@@ -26,7 +26,7 @@ pub(crate) const HOSTS: &str = "starlings.hosts";
 /// By kind and key: the keyed actors that are kept running, each with the time of its `keep`, and the recent releases.
 pub(crate) const KEPT: &str = "starlings.kept";
 
-/// Not stored. A guest that fetches the name of a table from it gets [`index_tables`]; release 0.1.3 answers with no row.
+/// Not stored. A guest that fetches the name of a table from it gets [`index_tables`].
 pub(crate) const INDEX_TABLES: &str = "starlings.index";
 
 /// Most tables that a program may have. Each snapshot begins with a list of all of them.

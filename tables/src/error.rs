@@ -164,8 +164,7 @@ pub enum TableError {
         "this node has no replica of the tables, because the Raft group is full: read with `fetch` or in a transaction, or use a node that has a replica"
     )]
     NoReplica,
-    /// Only a node of release 0.1.3 fails with this error. The text names a replica that runs an earlier release, or that
-    /// the node has not been connected to since it started.
+    /// No longer returned, because a node refuses peers that are too old for an operation. The text names such a replica.
     #[error(
         "this operation needs release 0.1.3 or later on every replica, but {} runs an earlier release or has not been reached: upgrade or start that node",
         Escaped(.0)

@@ -17,7 +17,7 @@ const EXPRESSION_BYTES_MAX: usize = 1024;
 /// The values of the fields of an expression, from the seconds to the year.
 const FIELDS: [RangeInclusive<u16>; 7] = [0..=59, 0..=59, 0..=23, 1..=31, 1..=12, 0..=6, 1..=5000];
 
-/// Writes `5/15` as `5-59/15`, which dispatchers of 0.1.3 can parse too. Warns of a step that never repeats.
+/// Writes `5/15` as `5-59/15`, which is the form that stored schedules have. Warns of a step that never repeats.
 fn with_range(item: &str, values: &RangeInclusive<u16>) -> String {
     let Some((start, step)) = item.split_once('/') else { return item.to_owned() };
     if step.parse().is_ok_and(|step: usize| step > values.len()) {

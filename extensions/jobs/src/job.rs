@@ -117,7 +117,7 @@ impl Job {
     /// ends, whatever the function returns, unless it panics.
     ///
     /// The job keeps its id and its key, and a cron job stays in the same run. A job that was cancelled, replaced or finished does
-    /// not run again. A dispatcher of release 0.1.3 ignores the delay, and waits for up to 15 s.
+    /// not run again.
     #[doc(alias("postpone", "reschedule"))]
     pub fn snooze(&self, delay: Duration) {
         self.shared.state.lock().wish = Some(Wish::Snooze(delay));
@@ -126,7 +126,7 @@ impl Job {
     /// Makes the job dead without further retries, with `why` as its error. Return after this call, as after
     /// [`snooze`](Self::snooze).
     ///
-    /// A cron job gives up only its current run. A dispatcher of release 0.1.3 counts an ordinary failure.
+    /// A cron job gives up only its current run.
     #[doc(alias("discard", "cancel"))]
     pub fn give_up(&self, why: impl Display) {
         self.shared.state.lock().wish = Some(Wish::GiveUp(format!("{why:#}")));

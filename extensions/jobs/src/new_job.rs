@@ -70,7 +70,7 @@ impl Due {
 /// It keeps its id and counts its attempts from 1, so a service that uses them as an idempotency key may see a duplicate.
 ///
 /// Its attempts belong to the [trace](TraceContext) in which it is added, unless it is a cron job or a periodic reminder.
-/// The trace is lost with a dispatcher or a worker of 0.1.3, and in schema 4 of Postgres.
+/// The trace is lost in schema 4 of Postgres.
 ///
 /// After an error that is not safe to retry, the job may have been added. A `unique` key does not make the retry
 /// idempotent, because a job that has succeeded leaves no trace. With tables, settle the outcome first. With any store,
@@ -190,8 +190,8 @@ impl NewJob {
     /// separate from those of `unique` and `replace`, so cancel such a job by its id.
     ///
     /// The waiting job tries to start after delays that double from 1 s to 15 s. Each try uses an attempt number and counts
-    /// towards the queue's `rate`, but is no failure. Two jobs overlap only if the first one's worker is lost, or while a node of
-    /// 0.1.3 dispatches the queue. A job store that cannot do this refuses the job with `BadSetting`.
+    /// towards the queue's `rate`, but is no failure. Two jobs overlap only if the first one's worker is lost.
+    /// A job store that cannot do this refuses the job with `BadSetting`.
     #[doc(alias("serialize", "mutex", "until_executing"))]
     pub fn coalesce(self, key: impl Into<String>) -> Self {
         let store = self.queue.checked_store(self.queue.node());

@@ -86,7 +86,7 @@ pub trait QueueStore: fmt::Debug + Send + Sync {
         Box::pin(tokio::time::sleep(HEAD_POLL))
     }
 
-    /// Raises [`Controls::requests`], and returns its new value. A dispatcher of 0.1.3 renews its lease only then.
+    /// Raises [`Controls::requests`], and returns its new value. A candidate calls this before it treats a lease as expired.
     fn probe_dispatcher(&self) -> Answer<'_, u64>;
 
     /// Replaces the head by [`Takeover::head_after`]. Returns `None` if that refuses, or if the head has changed meanwhile.
@@ -144,8 +144,7 @@ pub struct Head {
     pub(crate) serial: u64,
     /// The value of [`Controls::requests`] that the dispatcher has acted on.
     pub(crate) answered: u64,
-    /// A renewal of the lease adds a nanosecond. Candidates of 0.1.3 would misread a change of any other field, and could not
-    /// replace a head that has a new one.
+    /// A renewal of the lease adds a nanosecond. Renewals have no field of their own, because the encoding of a head is frozen.
     pub(crate) bucket_full_at: crate::proto::rate::FullAt,
     /// Whether its node shuts down, so that a candidate that stays should take over.
     pub(crate) is_leaving: bool,

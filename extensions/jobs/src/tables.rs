@@ -55,7 +55,7 @@ pub(crate) struct QueueRows {
     dead: ReservedTable,
 }
 
-/// A row of `specs`. Release 0.1.3 writes no names, and ignores them.
+/// A row of `specs`. The rows that release 0.1.3 wrote have no names.
 #[derive(serde::Deserialize)]
 struct SpecRow {
     spec: Spec,

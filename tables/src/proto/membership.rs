@@ -47,8 +47,8 @@ pub(super) struct Membership {
     list: Vec<NodeId>,
     /// Whether `list` has changed since that was last logged.
     pub(super) is_list_changed: bool,
-    /// The roster in this node's replica. `None` makes a simulated node act like release 0.1.3.
-    pub(super) own_roster: Option<Roster>,
+    /// The roster in this node's replica.
+    pub(super) own_roster: Roster,
     /// The latest roster among that one and those of the connected nodes.
     pub(super) roster: Roster,
     group: Option<Group>,
@@ -74,7 +74,7 @@ impl Membership {
             configured: list.clone(),
             list,
             is_list_changed: false,
-            own_roster: Some(Roster::default()),
+            own_roster: Roster::default(),
             roster: Roster::default(),
             group: None,
             peers: OrdMap::new(),
@@ -140,7 +140,7 @@ impl Membership {
     }
 
     pub(super) fn set_own_roster(&mut self, roster: Roster) {
-        self.own_roster = self.own_roster.as_ref().and(Some(roster));
+        self.own_roster = roster;
         self.update_present();
     }
 
@@ -283,7 +283,7 @@ impl Membership {
     /// A connected node that has the rows of a group that replaces this one.
     pub(super) fn successor_of(&self, own: Group) -> Option<&NodeId> {
         let groups = self.peers.values().flatten().filter_map(|hello| hello.standing.group);
-        let mut successors = groups.filter(|it| self.own_roster.is_some() && it.supersedes(own));
+        let mut successors = groups.filter(|it| it.supersedes(own));
         successors.find_map(|it| self.node_with_rows_of(it))
     }
 
@@ -366,7 +366,7 @@ impl Membership {
 
     /// Takes the latest roster of this node's group or of a successor. A node without a group takes one that replaces its list.
     fn update_roster(&mut self) {
-        let Some(own) = &self.own_roster else { return };
+        let own = &self.own_roster;
         let announced = self.tails.iter().filter_map(|(peer, tail)| {
             let (group, roster) = (self.hello(peer)?.standing.group?, tail.roster.as_ref()?);
             let applies = self.group.map_or_else(

@@ -20,7 +20,7 @@ use super::wire::{Body, Entry, Group, MemberId, Route};
 const WAITING_MAX: usize = 1024;
 
 /// The vote that a member saves, in a new term, when its group is superseded. No member has this id, so the file needs no
-/// new field, and release 0.1.3 sees a vote that has no effect.
+/// new field.
 pub(super) const SUPERSEDED_VOTE: Option<MemberId> = Some(0);
 
 /// Who a member is. Frozen: files have it.

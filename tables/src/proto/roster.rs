@@ -1,6 +1,6 @@
 //! The list of voters that `set_voters` has written to the log, and the lists that it replaces.
 //!
-//! The roster is an ordinary row, so release 0.1.3 stores it without understanding it. A node that was started with a replaced
+//! The roster is an ordinary row. A node that was started with a replaced
 //! list acts as if it had the roster's list. Any other list counts as it is, so a new list still takes effect through restarts.
 
 use serde::{Deserialize, Serialize};

@@ -199,12 +199,6 @@ impl State {
         self.membership.set_copies_max(count);
     }
 
-    /// Makes this node ignore rosters and later groups, so that a simulation has members of release 0.1.3.
-    #[doc(hidden)]
-    pub fn act_as_previous_release(&mut self) {
-        self.membership.own_roster = None;
-    }
-
     /// Requests an [`Event::Read`], and returns its ticket.
     pub fn read(&mut self, now: Duration) -> u64 {
         self.client.read(now)

@@ -24,8 +24,7 @@ pub const GUEST: u32 = 7;
 /// The number of an [`Op::Write`] whose [`Change`] is followed by a [`Command`].
 pub const COMMAND_OP: u32 = 6;
 
-/// The highest number of an [`Op`] that this build knows. Release 0.1.3 sends commands and fragments only to a
-/// node that announces at least [`COMMAND_OP`].
+/// The highest number of an [`Op`] that this build knows.
 pub const OP_MAX: u32 = COMMAND_OP;
 
 /// One memory of one node: the hash of the node's name, and 32 random bits.
@@ -46,8 +45,8 @@ pub struct Group {
 }
 
 impl Group {
-    /// Whether `reform` or a restore has made this group to replace another. A random salt, which is all that release 0.1.3
-    /// gives a group, begins a new lineage.
+    /// Whether `reform` or a restore has made this group to replace another. A random salt, as in the files that release 0.1.3
+    /// wrote, begins a new lineage.
     pub(super) fn supersedes(self, other: Self) -> bool {
         (self.began, self.salt) > (other.began, other.salt) && self.lineage() == other.lineage()
     }
@@ -149,7 +148,7 @@ pub(super) struct HelloTail {
     pub(super) sees_restarted_voter: bool,
     pub(super) leadership: Option<Leadership>,
     pub(super) is_guest: bool,
-    /// The roster in its replica, which follows the tail in the message. Release 0.1.3 sends none.
+    /// The roster in its replica, which follows the tail in the message. It is encoded as an `Option`, but always sent.
     #[serde(skip)]
     pub(super) roster: Option<Roster>,
     /// These follow the roster.
@@ -157,7 +156,7 @@ pub(super) struct HelloTail {
     pub(super) flags: HelloFlags,
 }
 
-/// The end of a hello. Release 0.1.3 omits it.
+/// The end of a hello.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct HelloFlags {
     pub(super) has_full_disk: bool,
@@ -172,7 +171,7 @@ pub(super) struct HelloFlags {
 pub(super) struct Leadership {
     pub(super) term: u64,
     pub(super) config: Config,
-    /// All members. Release 0.1.3 sends a [`COMMAND_OP`] only if each member is listed here or has told it so.
+    /// All members. No node reads this field, but it is part of the encoding.
     pub(super) upgraded: Vec<MemberId>,
     /// Whether the group has no room for another replica.
     pub(super) is_full: bool,

@@ -1,15 +1,16 @@
 //! One of three nodes that `tests/databases/upgrade.rs` upgrades: `ledger-node NUMBER HOST STORE`, where the store is a folder or
 //! a Postgres URL. `.ci/upgrade` also builds this file against the previous release.
 //!
-//! Each number is entered in a ledger by a call, a reminder or a job, or it names a kept key. The node reads the commands
-//! `load FIRST` and `list`, and shuts down at the end of its input. It prints `accepted N`, and `found N` for each entry that it
-//! lists and each kept key that starts.
+//! Each number is entered in a ledger by a call, a reminder or a job, or in an account by a durable send, or it names a kept key.
+//! The node reads the commands `load FIRST` and `list`, and shuts down at the end of its input. It prints `accepted N`, and
+//! `found N` for each entry that it lists and each kept key that starts.
 
 use std::collections::BTreeSet;
 use std::error::Error;
 use std::path::Path;
 use std::time::Duration;
 
+use serde::{Deserialize, Serialize};
 use starlings::prelude::*;
 use starlings_jobs::prelude::*;
 use starlings_postgres::Postgres;
@@ -18,7 +19,7 @@ use tokio::io::{AsyncBufReadExt as _, BufReader};
 type Failure = Box<dyn Error + Send + Sync>;
 
 const LEDGERS: u64 = 31;
-const CLIENTS: u64 = 4;
+const CLIENTS: u64 = 5;
 
 /// Long enough for reminders and jobs to be waiting at each restart.
 const DELAY: Duration = Duration::from_secs(3);
@@ -61,6 +62,31 @@ fn ledger(node: &Node, number: u64) -> Ref<Ledger> {
     node.keyed("ledgers").get((number % LEDGERS).to_string())
 }
 
+#[derive(Default, Serialize, Deserialize)]
+struct Account(BTreeSet<u64>);
+
+#[actor(name = "test.account", durable = true)]
+impl Account {
+    #[call]
+    fn transfer(&mut self, to: Ref<Account>, number: u64, cx: &mut Cx<Self>) {
+        cx.send(&to).deposit(number);
+    }
+
+    #[call]
+    fn deposit(&mut self, number: u64) {
+        self.0.insert(number);
+    }
+
+    #[call]
+    fn deposits(&self) -> BTreeSet<u64> {
+        self.0.clone()
+    }
+}
+
+fn account(node: &Node, number: u64) -> Ref<Account> {
+    node.keyed("accounts").get((number % LEDGERS).to_string())
+}
+
 #[remote(name = "test.enter")]
 async fn enter(_job: Job, number: u64, node: &Node) -> Result<(), String> {
     let answer = ledger(node, number).enter(number).await;
@@ -72,6 +98,11 @@ async fn submit(node: &Node, number: u64) -> Result<(), Failure> {
         0 => ledger(node, number).enter(number).await??,
         1 => ledger(node, number).enter_later(number).await??,
         2 => drop(node.queue("entries").add(enter, number).after(DELAY).await?),
+        3 => {
+            let (from, to) = (account(node, number), account(node, number + 1));
+            let request_id = number.to_string();
+            from.transfer(to, number).idempotency_key(request_id.as_str()).await?;
+        }
         _ => node.keyed::<Ledger>("ledgers").keep(&format!("kept-{number}")).await?,
     }
     Ok(())
@@ -110,6 +141,7 @@ async fn start(number: u16, host: &str, store: &str) -> Result<Node, Failure> {
         .child(Queue::new("entries").into_child())
         .child(Reminders::new().deliver(|ledger: Ref<Ledger>, it| ledger.due(it)).into_child())
         .child(Keyed::<Ledger>::by(|key| key).into_child("ledgers"))
+        .child(Keyed::<Account>::default().into_child("accounts"))
         .child(Worker::of("entries").job(enter).into_child())
         .start(&node)
         .await?;
@@ -131,7 +163,9 @@ async fn main() -> Result<(), Failure> {
             continue;
         }
         for key in 0..LEDGERS {
-            for number in ledger(&node, key).entries().await.unwrap_or_default() {
+            let entries = ledger(&node, key).entries().await.unwrap_or_default();
+            let deposits = account(&node, key).deposits().await.unwrap_or_default();
+            for number in entries.union(&deposits) {
                 println!("found {number}");
             }
         }

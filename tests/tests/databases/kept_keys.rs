@@ -91,7 +91,7 @@ fn keeps_and_releases_survive_a_kill_of_all_nodes_and_an_outage_of_the_database(
     });
 }
 
-/// A node of 0.1.3 records its kept keys in the tables, whether or not it has a database.
+/// Release 0.1.3 recorded kept keys in the tables, even on a node with a database.
 #[test]
 fn keys_that_the_tables_have_recorded_stay_kept_until_they_are_released() {
     World::seeds(1).run(async |world| {
@@ -132,7 +132,6 @@ fn a_copy_merges_the_kept_keys_with_those_that_the_database_has() {
     });
 }
 
-/// A host of 0.1.3 with a database and no tables behaves like the host without a store.
 #[test]
 fn a_release_through_a_host_that_records_nothing_reaches_the_database() {
     World::seeds(1).run(async |world| {

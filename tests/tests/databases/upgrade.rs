@@ -1,4 +1,5 @@
-//! A cluster of the previous release with saved state, reminders, jobs and kept keys is upgraded node by node under load.
+//! A cluster of the previous release with saved state, durable actors, reminders, jobs and kept keys is upgraded node by
+//! node under load.
 //!
 //! `.ci/upgrade` builds the node of that release, names it in `STARLINGS_PREVIOUS_LEDGER`, and turns on the feature `upgrade`.
 
@@ -8,14 +9,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use serde::{Deserialize, Serialize};
-use starlings::prelude::*;
 use starlings::until;
 use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::process::{Child, Command};
 use tokio::time::{Instant, sleep};
 
-use crate::common::node_with;
 use crate::servers::{PostgresServer, url};
 
 const CURRENT: &str = env!("CARGO_BIN_EXE_ledger-node");
@@ -55,15 +53,15 @@ impl Cluster {
         node
     }
 
-    /// Starts the clients of a node, and waits until each of the four has had 50 numbers accepted.
+    /// Starts the clients of a node, and waits until each of the five has had 50 numbers accepted.
     async fn load(&mut self, node: &mut Child) {
         let first = self.load_count * RANGE;
         self.load_count += 1;
         tell(node, &format!("load {first}\n")).await;
         let count = |client| {
-            self.numbers.lock().accepted.range(first..).filter(|it| *it % 4 == client).count()
+            self.numbers.lock().accepted.range(first..).filter(|it| *it % 5 == client).count()
         };
-        until(DEADLINE, async || (0..4).all(|client| count(client) >= 50)).await.unwrap();
+        until(DEADLINE, async || (0..5).all(|client| count(client) >= 50)).await.unwrap();
     }
 }
 
@@ -118,41 +116,4 @@ async fn an_upgrade_on_files_loses_nothing() {
 async fn an_upgrade_on_postgres_loses_nothing() {
     let server = PostgresServer::start_empty().await.unwrap();
     upgrade("127.0.14.2", url(server.address)).await;
-}
-
-/// The ledger of `ledger-node`, as a durable actor.
-#[derive(Default, Serialize, Deserialize)]
-struct Ledger(BTreeSet<u64>);
-
-#[actor(name = "test.ledger", durable = true)]
-impl Ledger {
-    /// Returns whether the number is new.
-    #[call]
-    fn enter(&mut self, number: u64) -> bool {
-        self.0.insert(number)
-    }
-}
-
-/// Sequence: the first ledger remembers a request ID, and the previous release then enters numbers in all ledgers.
-#[tokio::test(flavor = "multi_thread")]
-async fn the_previous_release_leaves_the_record_of_a_durable_actor_as_it_is() {
-    let server = PostgresServer::start().await.unwrap();
-    let enter_once = async || {
-        let node = node_with("new@test", server.store()).await;
-        let ledgers = Keyed::<Ledger>::default().into_child("ledgers");
-        Supervisor::one_for_one().child(ledgers).start(&node).await.unwrap();
-        let kind = node.keyed::<Ledger>("ledgers");
-        let enter = async || kind.get("0").enter(u64::MAX).idempotency_key("1").await;
-        until(DEADLINE, async || enter().await.is_ok_and(|is_new| is_new)).await.unwrap();
-        let stored = kind.saved::<Ledger>().get("0").await.unwrap().unwrap();
-        node.shutdown().await;
-        assert_eq!(stored.0, [u64::MAX].into());
-    };
-    enter_once().await;
-    let (host, store) = ("127.0.14.3", url(server.address));
-    let mut cluster = Cluster { host, store, numbers: Arc::default(), load_count: 0 };
-    let mut node = cluster.start(0, &std::env::var("STARLINGS_PREVIOUS_LEDGER").unwrap());
-    cluster.load(&mut node).await;
-    node.kill().await.unwrap();
-    enter_once().await;
 }

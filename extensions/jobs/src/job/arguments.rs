@@ -1,7 +1,7 @@
 //! How the stored arguments of a job are matched with the parameters of its function, and how they are shown.
 //!
 //! The arguments are stored as `()`, a bare value or a tuple, which every release reads. Their names are stored beside them,
-//! separated by commas. A job of release 0.1.3 has no names.
+//! separated by commas. A job that release 0.1.3 stored has no names.
 
 use std::fmt;
 use std::marker::PhantomData;
@@ -27,7 +27,7 @@ use crate::store::StoredJob;
 /// an argument must be an `Option`, and is `None`. Leading underscores are not part of a name.
 ///
 /// So removing one parameter and adding another in its place counts as a renaming, and adding it elsewhere fails the attempt.
-/// Arguments are matched by position alone if release 0.1.3 adds, dispatches or runs the job, or if its store does not keep
+/// Arguments are matched by position alone if release 0.1.3 stored the job, or if its store does not keep
 /// [their names](crate::store::Addition::parameters), as in schema 4 of Postgres.
 #[diagnostic::on_unimplemented(
     message = "a function with the parameters `{Self}` cannot be a job",

@@ -1,7 +1,6 @@
 //! How the trace context of a job or a pool's call reaches its worker.
 //!
-//! It follows the names of the arguments, after a separator. Stores keep that text without reading it, and it never
-//! reaches a dispatcher or a worker of 0.1.3.
+//! It follows the names of the arguments, after a separator. Stores keep that text without reading it.
 
 use starlings_runtime::TraceContext;
 

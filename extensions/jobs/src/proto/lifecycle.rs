@@ -29,7 +29,7 @@ const LOST: &str = "lost its worker (";
 /// After this many lost workers in a row, a job is a suspect. With 1, the jobs of any crashed node would recover one by one.
 const FREE_LOSSES: u32 = 2;
 
-/// Begins a [`Key::Unique`] that coalesces. A dispatcher of 0.1.3 could not decode a new variant.
+/// Begins a [`Key::Unique`] that coalesces. Keys are stored with this prefix, so it must not change.
 pub(crate) const COALESCING: &str = "\0coalesce\0";
 
 /// Which jobs start first. A job starts only if no job of a higher priority is due for its worker.

@@ -68,7 +68,7 @@ pub(crate) enum Body {
     Poll,
     /// Answered when the outcomes are recorded.
     Report(Report),
-    /// Sent by a gateway of 0.1.3 that shuts down. It has no effect, because the lease covers a gateway's restart.
+    /// Never sent, and without effect. It stays because the variants are part of the schema that nodes compare.
     Interrupt,
 }
 
@@ -147,7 +147,7 @@ pub(crate) enum Failure {
 
 impl AttemptId {
     /// In [`Orders::kill`], this id says that the attempt is of a [suspect](super::lifecycle::is_suspect). No attempt has the
-    /// number 0, so a worker of 0.1.3 ignores it.
+    /// number 0, so the mark stops none.
     pub(crate) const fn suspect_mark(self) -> Self {
         Self { number: 0, ..self }
     }

@@ -285,7 +285,7 @@ impl Election {
     async fn expiry_of(&self, head: &Head) {
         let was_connected = self.is_connected_to(head);
         sleep(HEAD_LEASE / 2).await;
-        // A dispatcher of 0.1.3 renews only on request. The write also stretches the lease while the store is slow or down.
+        // This write stretches the lease while the store is slow or down.
         while self.store.probe_dispatcher().await.is_err() {
             sleep(RETRY_PAUSE).await;
         }

@@ -65,7 +65,6 @@ fn a_store_may_read_ahead_only_if_all_workers_that_want_jobs_prefetch() {
     assert!(!step(Vec::new()).allows_read_ahead());
 }
 
-/// A candidate of 0.1.3 takes a dispatcher for alive if `answered` has reached its request.
 #[test]
 fn a_renewal_answers_no_request_and_refuses_the_takeover_of_an_expired_head() {
     let head = Head::decode(HEAD).unwrap();

@@ -197,8 +197,7 @@ impl Model {
     fn request(&mut self, need: Need) {
         let caller = self.unanswered.last().map_or(0, |last| last + 1);
         self.unanswered.push(caller);
-        let accepts_settling = need == Need::Mailbox;
-        self.report(Event::Requested(Request { caller, need, accepts_settling }));
+        self.report(Event::Requested(Request { caller, need }));
         assert!(need == Need::Started || !self.unanswered.contains(&caller), "a cast has to wait");
     }
 
@@ -249,6 +248,8 @@ impl Model {
     }
 
     fn report(&mut self, event: Event<u64, u8, u64>) {
+        // To cover both cases, a stopping instance has settled for a caller that awaits the start, but not for others.
+        let awaits_start = matches!(event, Event::Requested(Request { need: Need::Started, .. }));
         let mut cx = Context {
             now: self.now,
             is_open: self.stage == Stage::Open,
@@ -256,7 +257,7 @@ impl Model {
             has_backlog: self.has_backlog(),
             is_full: false,
             is_window_free: self.is_window_free,
-            is_settling: true,
+            is_settling: !awaits_start,
             is_connected: self.is_connected,
             outbox: Vec::new(),
         };

@@ -20,8 +20,7 @@ use crate::reason::ExitReason;
 use crate::remote::wire::Header;
 use crate::supervisor::report_drained;
 
-/// The reason in a second drain signal, which tells the actor to stop waiting for its pending replies. Older releases
-/// act only on the first signal.
+/// The reason in a second drain signal, which tells the actor to stop waiting for its pending replies.
 pub(crate) const SKIP_PENDING_REPLIES: ExitReason = ExitReason::Killed;
 
 /// A drain marker. It is dropped when the actor has finished the work that preceded it, or has exited.

@@ -102,14 +102,14 @@ impl Node {
     }
 
     /// Sends a request that a peer answers when certain actors have exited. The result also completes if the peer is not
-    /// connected, runs an earlier release, or stops answering.
+    /// connected, or stops answering.
     fn ask_to_wait(
         &self,
         peer: Arc<Peer>,
         lane: LaneKey,
         header: impl FnOnce(CallRef) -> Header,
     ) -> impl Future<Output = ()> {
-        let answer = peer.awaits_children().then(|| peer.ask(self, lane, header));
+        let answer = peer.has_session().then(|| peer.ask(self, lane, header));
         async move {
             let Some(mut answer) = answer else { return };
             // Heartbeats continue while a program blocks all its threads, so they do not show that an answer will come.

@@ -269,8 +269,7 @@ impl<A: Actor> Spawn<A> {
     /// Adds the child to a process group in the default scope. The child joins on its own node, before the spawn
     /// completes. If the child cannot join the group, the spawn fails with `BadArguments`, and there is no child.
     ///
-    /// Call this once for each group. A node of release 0.1.3 or earlier takes only one group and one name: a spawn
-    /// there with more fails with `BadArguments`.
+    /// Call this once for each group.
     pub fn group(mut self, group: impl Into<String>) -> Self {
         self.options.names.join((None, group.into()));
         self

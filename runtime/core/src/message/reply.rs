@@ -113,7 +113,7 @@ impl<R> Reply<R> {
     /// [forwarded](Self::forward) call is gone, the call is still handled, and only its handler sees `true` here.
     ///
     /// An actor that is written by hand sees those last two cases after it has passed the `Reply` to
-    /// [`Cx::defer`](crate::Cx::defer). A node of release 0.1.3 or earlier does not report them.
+    /// [`Cx::defer`](crate::Cx::defer).
     #[must_use]
     #[inline]
     pub fn is_given_up(&self) -> bool {
@@ -367,8 +367,7 @@ impl RemoteReply {
         let back = &self.0;
         let lane = LaneKey::of_sender();
         *back.state.lock() = ReplyState::Sent;
-        let is_understood = || back.peer.session().is_some_and(|it| it.schemas.knows_0_1_4);
-        if failed.is_misleading() && is_understood() {
+        if failed.is_misleading() {
             let header = Header::HandlerError { call: back.call, error: failed.error };
             let _ = back.peer.answer(lane, &header, &mut |_| Ok(()));
         } else {

@@ -49,7 +49,7 @@ pub enum DeadLetterReason {
     /// - A cast above 8 MiB cannot be passed on: send it as a call, or in parts.
     /// - If the waiting casts exceed 256 MiB, or the actor keeps crashing on them, fix the crash or send less.
     /// - The actor type needs a `name`. One that is written by hand must implement `is_call` and set `HANDS_OFF_CASTS`.
-    /// - The next owner of a name must be started with `cluster_name`, on a node of 0.1.3 or later.
+    /// - The next owner of a name must be started with `cluster_name`.
     /// - If the actor was killed, or its node shut down before a confirmation, allow more time in `shutdown_within`.
     /// - If another instance took over after a partition or a pause, use calls for messages that must not be lost.
     /// - If the next instance's build cannot decode the cast, make the builds agree on the method.

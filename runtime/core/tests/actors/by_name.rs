@@ -85,16 +85,16 @@ async fn other_values_keep_their_bytes_unless_they_look_like_one_with_names() {
 }
 
 #[tokio::test]
-async fn an_earlier_release_is_sent_no_such_value() {
+async fn a_node_without_the_feature_is_sent_no_such_value() {
     let (a, b) = (node("a@h"), host());
     let _bridge = Bridge::without(".named-values", &a, &b);
     let spawned = a.on(b.name()).spawn::<Echo>(Value::Null).await;
     assert!(
-        matches!(spawned, Err(SpawnError::BadArguments(it)) if it.contains("b@h runs release"))
+        matches!(spawned, Err(SpawnError::BadArguments(it)) if it.contains("b@h was built without"))
     );
     let echo = a.pid::<Echo>(b.spawn::<Echo>(Value::Null).await.unwrap().any());
     let error = echo.note(Receipt { note: None, count: 1 }).unwrap_err();
-    assert!(error.to_string().contains("b@h runs release 0.1.3"), "{error}");
+    assert!(error.to_string().contains("b@h was built without"), "{error}");
     assert_eq!(echo.raw([1; 32]).await, Ok([1; 32]));
 }
 

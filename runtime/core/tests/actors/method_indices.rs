@@ -171,52 +171,35 @@ fn greeting_of(flags: &[&str]) -> Vec<u8> {
     [varint(flags.len() as u64), strings.flatten().collect(), vec![0]].concat()
 }
 
-const FLAGS_0_1_2: [&str; 3] = [".notices", ".traced-requests", ".wide-traces"];
 const FLAGS_0_1_3: [&str; 4] = [".notices", ".returns", ".traced-requests", ".wide-traces"];
+const FLAGS_0_1_4: [&str; 5] =
+    [".notices", ".release-0.1.4", ".returns", ".traced-requests", ".wide-traces"];
 
 /// Goal: the flags alone decide. The checks, which depend on the protocol version, make no difference.
 #[tokio::test]
 async fn the_previous_release_is_accepted_and_those_before_it_are_refused() {
     let (a, b) = (node("a@h"), node("b@h"));
     for checks in [&[][..], &[0]] {
-        for flags in [&[][..], &[".traced-requests"], &FLAGS_0_1_2] {
+        for flags in [&[][..], &[".traced-requests"], &FLAGS_0_1_3] {
             let greeting = [&greeting_of(flags), checks].concat();
             let info = SessionInfo { peer: b.instance().clone(), hidden: false, greeting };
             let refused = a.ingress().session_up(info, Arc::<Kept>::default()).unwrap_err();
-            assert!(refused.0.starts_with("b@h runs Starlings 0.1.2 or earlier"), "{refused}");
+            assert!(refused.0.starts_with("b@h runs Starlings 0.1.3 or earlier"), "{refused}");
             assert!(a.nodes().is_empty());
         }
-        let (session, _) = session_with(&a, &b, [&greeting_of(&FLAGS_0_1_3), checks].concat());
+        let (session, _) = session_with(&a, &b, [&greeting_of(&FLAGS_0_1_4), checks].concat());
         assert_eq!(a.types_of(b.name()), Some(Vec::new()));
         session.down(DownReason::Closed);
     }
 }
 
-/// Goal: an older node would take the encoded names for one local name, so the spawn is refused before it is sent.
 #[tokio::test]
-async fn an_older_peer_is_not_sent_a_second_name_or_group() {
-    let (a, b) = (node("a@h"), node("b@h"));
-    let (_session, kept) = session_with(&a, &b, greeting_of(&FLAGS_0_1_3));
-    let spawn = || a.on(b.name()).spawn::<Counter>(0);
-    for spawn in [spawn().group("one").group("two"), spawn().name("one").cluster_name("two")] {
-        let refused = spawn.await.unwrap_err().to_string();
-        assert!(refused.contains("b@h runs an older release"), "{refused}");
-    }
-    assert!(kept.0.lock().is_empty());
-}
-
-/// Goal: an older node would close the session at a cancellation.
-#[tokio::test]
-async fn only_peers_that_support_them_are_sent_cancellations() {
+async fn a_dropped_call_is_followed_by_its_cancellation() {
     let (a, b) = (node("a@h"), node("b@h"));
     let counter = b.spawn::<Counter>(0).await.unwrap();
-    let older = greeting_of(&FLAGS_0_1_3);
-    for (greeting, kinds) in [(older, &[2][..]), (b.ingress().greeting(), &[2, 33])] {
-        let (session, kept) = session_with(&a, &b, greeting);
-        drop(a.pid::<Counter>(counter.any()).get().into_future());
-        assert_eq!(kept.0.lock().iter().map(|it| it[0]).collect::<Vec<_>>(), kinds);
-        session.down(DownReason::Closed);
-    }
+    let (_session, kept) = session(&a, &b);
+    drop(a.pid::<Counter>(counter.any()).get().into_future());
+    assert_eq!(kept.0.lock().iter().map(|it| it[0]).collect::<Vec<_>>(), [2, 33]);
 }
 
 #[tokio::test]
@@ -231,21 +214,16 @@ async fn a_long_trace_id_is_sent_whole() {
     assert!(kept.0.lock()[0].starts_with(&[24, 7, 172, 2]), "{:?}", kept.0.lock());
 }
 
-/// Goal: an older node would close the session at the flags, but must get the trace id.
 #[tokio::test]
-async fn only_peers_that_support_them_are_sent_the_flags_of_a_trace() {
+async fn the_flags_of_a_trace_are_sent() {
     let (a, b) = (node("a@h"), node("b@h"));
     let _listening = Log::default().listen_at(Level::TRACE);
     let header = "00-0000000000000007000000000000012c-0000000000000009-00";
     let context: TraceContext = header.parse().unwrap();
     let counter = b.spawn::<Counter>(0).await.unwrap();
-    let older = greeting_of(&FLAGS_0_1_3);
-    for (greeting, start) in [(older, &[24, 7][..]), (b.ingress().greeting(), &[39, 0, 7])] {
-        let (session, kept) = session_with(&a, &b, greeting);
-        context.run(async { a.pid::<Counter>(counter.any()).add(1) }).await.unwrap();
-        assert!(kept.0.lock()[0].starts_with(&[start, &[172, 2]].concat()), "{kept:?}");
-        session.down(DownReason::Closed);
-    }
+    let (_session, kept) = session(&a, &b);
+    context.run(async { a.pid::<Counter>(counter.any()).add(1) }).await.unwrap();
+    assert!(kept.0.lock()[0].starts_with(&[39, 0, 7, 172, 2]), "{kept:?}");
 }
 
 /// As in `docs/contributing/protocol/envelopes.md`.

@@ -159,7 +159,7 @@ impl State {
             let hello =
                 Hello { serial, asks, list, standing, op_max: OP_MAX, opened: self.opened, marks };
             let tail = &self.last_hello.tail;
-            let message = (hello, tail, &self.membership.own_roster, tail.flags);
+            let message = (hello, tail, Some(&self.membership.own_roster), tail.flags);
             outbox.push(Output::Send { to, bytes: Batch::of(HELLO, Need::Required, &message) });
         }
     }

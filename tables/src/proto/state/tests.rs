@@ -324,13 +324,13 @@ fn the_full_disks_of_other_voters_refuse_writes_only_if_no_quorum_has_room() {
     }
 }
 
-/// Sequence: the group is restored, and the restored group is reformed. Release 0.1.3 would give both a random salt.
+/// Sequence: the group is restored, and the restored group is reformed. A group with a random salt is of another lineage.
 #[test]
 fn a_member_halts_only_beside_a_later_group_of_its_lineage() {
     let restored = Group { family: 2, began: 2, salt: GROUP.successor_salt(7) };
     let reformed = Group { began: 3, salt: restored.successor_salt(8), ..restored };
-    let of_previous_release = Group { began: 3, salt: 9, ..GROUP };
-    for (group, halts) in [(restored, true), (reformed, true), (of_previous_release, false)] {
+    let unrelated = Group { began: 3, salt: 9, ..GROUP };
+    for (group, halts) in [(restored, true), (reformed, true), (unrelated, false)] {
         let mut voter = Restarted::new();
         voter.announce(B, 2, Standing { id: 5, group: Some(group), ..Standing::default() });
         assert_eq!(voter.state.is_superseded(), halts, "{group:?}");

@@ -20,13 +20,10 @@ impl State {
     /// Returns the roster that makes the nodes of a sorted list the voters. It must be written only if the row is still `current`.
     ///
     /// # Errors
-    /// `NotConnected`, `NotUpgraded` or `InProgress`.
+    /// `NotConnected` or `InProgress`.
     pub fn plan_voters(&self, current: &Roster, list: &[NodeId]) -> Result<Roster, VotersError> {
         if let Some(node) = self.missing_from(list) {
             return Err(VotersError::NotConnected(node.clone()));
-        }
-        if let Some(node) = self.membership.node_with_tail(|tail| tail.roster.is_none()) {
-            return Err(VotersError::NotUpgraded(node.clone()));
         }
         // A change that has lost one of its nodes may be replaced, or nothing could end it. The leader's list counts, because
         // this node may still follow a roster that restarts with a new list have made obsolete.

@@ -43,7 +43,8 @@ pub(super) enum Role {
     Excluded,
 }
 
-/// The answers of one round. `None` stands for a node of release 0.1.3, which is taken to have the same store.
+/// The answers of one round. `None` stands for a host that does not run the service, or whose answer cannot be read.
+/// Such a host is taken to have the same store.
 pub(super) type Answers = OrdMap<NodeInstance, Option<Status>>;
 
 #[derive(Debug, Clone, PartialEq, Eq, Default)]

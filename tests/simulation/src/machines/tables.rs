@@ -64,8 +64,6 @@ pub enum Command {
     Count(u64),
     /// Lowers the number of replicas.
     LimitReplicas(usize),
-    /// Makes the node act like release 0.1.3.
-    ActAsPreviousRelease,
     /// Submits a change of the voters, unless it is refused.
     SetVoters(Vec<usize>),
     /// Makes every save take this much longer.
@@ -144,7 +142,6 @@ pub struct Node {
     slow_save: Duration,
     slow_saves: Duration,
     has_file: bool,
-    is_old: bool,
     /// The pending commands, by the state machine's number.
     commands: BTreeSet<u64>,
     paused: Option<(Duration, Vec<InputOf<Self>>)>,
@@ -245,10 +242,6 @@ impl Node {
             Command::LimitReplicas(count) => {
                 self.state.iter_mut().for_each(|it| it.limit_replicas(count));
             }
-            Command::ActAsPreviousRelease => {
-                self.is_old = true;
-                self.state.iter_mut().for_each(State::act_as_previous_release);
-            }
             Command::SetVoters(list) => {
                 let planned = self.set_voters(now, &list).map(Event::VotersPlanned);
                 outputs.extend(planned.map(Output::Event));
@@ -348,7 +341,7 @@ impl Node {
         list: &[usize],
     ) -> Option<Result<(), proto::VotersError>> {
         let local = self.local(now);
-        let View { rows, index, .. } = self.view.as_ref().filter(|_| !self.is_old)?;
+        let View { rows, index, .. } = self.view.as_ref()?;
         let state = self.state.as_mut()?;
         let row = rows.get(ROSTER, &[]);
         let roster = match state.plan_voters(&Roster::read(row), &names(list)) {
@@ -630,7 +623,6 @@ impl Machine for Node {
             slow_save,
             slow_saves: Duration::ZERO,
             has_file: false,
-            is_old: false,
             commands: BTreeSet::new(),
             paused,
             view,

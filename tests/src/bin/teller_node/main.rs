@@ -3,10 +3,9 @@
 //! Usage: `teller-node NAME FILE PEER ADDRESS [--named-values]`. It prints its own address, and then serves the requests
 //! on its standard input concurrently. It shuts down gracefully on SIGTERM.
 //!
-//! `.ci/upgrade` also builds it against the previous release, so newer API belongs behind the feature `named-values`.
+//! `.ci/upgrade` also builds it against the previous release, so it must use no newer API.
 
 mod commit;
-#[cfg(feature = "named-values")]
 mod conversion;
 mod ledger;
 mod lists;
@@ -27,7 +26,6 @@ impl List {
         self.elements.push(element);
     }
 
-    #[cfg(feature = "named-values")]
     const fn has_added_field(&self) -> bool {
         false
     }

@@ -1,7 +1,6 @@
 //! The next release of `teller-node`, in which the stored type has one more field. All other code is shared.
 
 mod commit;
-#[cfg(feature = "named-values")]
 mod conversion;
 mod ledger;
 mod lists;
@@ -25,7 +24,6 @@ impl List {
         self.elements.push(element);
     }
 
-    #[cfg(feature = "named-values")]
     fn has_added_field(&self) -> bool {
         self.newest.is_some() && self.newest.as_ref() == self.elements.last()
     }

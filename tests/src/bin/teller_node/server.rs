@@ -53,7 +53,6 @@ async fn start() -> Result<Node, Box<dyn Error>> {
         .tables(TablesConfig::voters(TELLERS).stored_in(file));
     let builder = match flags {
         [] => builder,
-        #[cfg(feature = "named-values")]
         [flag] if flag == "--named-values" => builder.named_values(),
         _ => return Err(format!("unknown flags: {flags:?}").into()),
     };
@@ -94,20 +93,12 @@ impl Server {
             Ask::Sign(token) => return locking.sign(node, Some(token)).await,
             Ask::SignUnfenced(_) => return locking.sign(node, None).await,
             Ask::Unlock(token) => locking.unlock(token).await?,
-            #[cfg(feature = "named-values")]
             Ask::Rewrite => crate::conversion::rewrite(node).await?,
-            #[cfg(feature = "named-values")]
             Ask::Census => crate::conversion::census(node).await?,
-            #[cfg(feature = "named-values")]
             Ask::SetVoters(list) => node.tables().set_voters(list).await.map(|()| Answer::Done)?,
-            #[cfg(feature = "named-values")]
             Ask::Forget(name) => {
                 let gone = name.parse().map_err(|_| TableError::BadName)?;
                 answer_of(node.forget_node(&gone).await)
-            }
-            #[cfg(not(feature = "named-values"))]
-            Ask::Rewrite | Ask::Census | Ask::SetVoters(_) | Ask::Forget(_) => {
-                Answer::Refused("NoNamedValues".to_owned())
             }
             Ask::KeepConnected { peer, address } => {
                 let peer = peer.parse().map_err(|_| TableError::BadName)?;

@@ -70,7 +70,6 @@ async fn spawn_encoded(
     };
     let (name, group) = options.names.encode().ok_or_else(stays)?;
     let peer = node.reach(on).await.map_err(|_| SpawnError::NoConnection(on.clone()))?;
-    options.names.check_with(&peer)?;
     let call = node.next_call();
     let request = SpawnRequest {
         call,
@@ -87,7 +86,7 @@ async fn spawn_encoded(
     if parent.is_some_and(|parent| !node.adopt_on(parent, &peer)) && options.supervised {
         return Err(SpawnError::ShuttingDown);
     }
-    let header = match options.shutdown.filter(|_| peer.awaits_children()) {
+    let header = match options.shutdown {
         Some(shutdown) => Header::SpawnChild(Box::new(request), shutdown),
         None => Header::Spawn(Box::new(request)),
     };

@@ -1,8 +1,6 @@
 //! The names and process groups that a spawn gives its actor, and their form on the wire.
 
-use crate::error::SpawnError;
 use crate::node::registry::{GroupName, OnConflict};
-use crate::remote::peer::Peer;
 use crate::remote::wire;
 
 /// What an actor can be found by. It has its names before its `init` runs, and joins its groups afterwards.
@@ -51,23 +49,8 @@ impl SpawnNames {
     }
 
     /// Whether the names fit into [`SentNames`] without [`SEVERAL`].
-    pub(crate) fn is_plain(&self) -> bool {
+    fn is_plain(&self) -> bool {
         self.groups.len() <= 1 && (self.local.is_none() || self.cluster.is_none())
-    }
-
-    /// Refuses names that a connected peer would misread.
-    pub(crate) fn check_with(&self, peer: &Peer) -> Result<(), SpawnError> {
-        if self.is_plain() {
-            return Ok(());
-        }
-        let node = &peer.instance().node;
-        let session = peer.session().ok_or_else(|| SpawnError::NoConnection(node.clone()))?;
-        if session.schemas.knows_0_1_4 {
-            return Ok(());
-        }
-        Err(SpawnError::BadArguments(format!(
-            "{node} runs an older release, which does not support a second group, or a local name beside a cluster name"
-        )))
     }
 
     /// Returns the wire form, or `None` if there is a strong name.

@@ -14,7 +14,7 @@ use crate::life::cell::AnyCell;
 use crate::reason::ExitReason;
 
 /// The timeout that marks a call as having no deadline, also on the wire. It is longer than a job may run, and so odd that
-/// no program sets it. A node of 0.1.3 takes it for an ordinary timeout.
+/// no program sets it.
 pub(crate) const NO_DEADLINE: Duration = Duration::from_millis(40 * 24 * 60 * 60 * 1000 + 1);
 
 /// An event that no handler sees. An actor that exits drops its replies too, but never takes this event, so the caller then

@@ -22,7 +22,7 @@ const RANDOM: u8 = 2;
 /// An id that a node generates has 64 bits, and is padded with leading zeros. An id from outside the cluster keeps all
 /// 128 bits, even on other nodes.
 ///
-/// The flags `sampled` and `random` travel with messages and jobs, except through a node of 0.1.3. They take no part in
+/// The flags `sampled` and `random` travel with messages and jobs. They take no part in
 /// comparisons or in the serde form, which decodes as sampled. To send or store a context yourself, use its text.
 /// `tracestate` and baggage do not travel.
 ///
@@ -137,8 +137,8 @@ impl TraceContext {
     }
 
     /// Returns the shortest header that carries this context.
-    pub(crate) fn into_header(self, accepts_flags: bool) -> Header {
-        if accepts_flags && self.flags() != SAMPLED {
+    pub(crate) fn into_header(self) -> Header {
+        if self.flags() != SAMPLED {
             return Header::TracedFlagged { flags: self.flags(), context: self };
         }
         if self.upper != 0 { Header::TracedWide(self) } else { Header::Traced(self.place) }

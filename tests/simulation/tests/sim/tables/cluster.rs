@@ -1,7 +1,7 @@
 //! A simulated cluster with tables, and the actions of its operator.
 
 use std::cell::RefCell;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -24,8 +24,6 @@ pub(super) struct Cluster {
     pub(super) list: Vec<usize>,
     /// Whether the quorum may be lost, and the Raft group reformed.
     pub(super) may_lose_quorum: bool,
-    /// The nodes that start as release 0.1.3.
-    pub(super) old: BTreeSet<usize>,
     /// The list of voters that each node last started with.
     lists: BTreeMap<usize, Vec<usize>>,
     /// The limit on replicas that nodes start with, if it is lower than usual.
@@ -76,18 +74,7 @@ impl Cluster {
         world.check(TablesSerial::new(may_lose_quorum));
         world.check(Record(Rc::clone(&events)));
         let (list, lists) = ((0..voters).collect(), BTreeMap::new());
-        let old = BTreeSet::new();
-        Self {
-            world,
-            disk,
-            list,
-            may_lose_quorum,
-            old,
-            lists,
-            replicas_max: None,
-            numbers: 0,
-            events,
-        }
+        Self { world, disk, list, may_lose_quorum, lists, replicas_max: None, numbers: 0, events }
     }
 
     pub(super) fn started(mut self, replicas_max: Option<usize>) -> Self {
@@ -151,9 +138,6 @@ impl Cluster {
             self.world.restart(node);
             self.lists.insert(node, self.list.clone());
             self.world.command(node, Command::Boot(self.list.clone(), disk));
-            if self.old.contains(&node) {
-                self.world.command(node, Command::ActAsPreviousRelease);
-            }
             if let Some(count) = self.replicas_max {
                 self.world.command(node, Command::LimitReplicas(count));
             }
@@ -297,11 +281,7 @@ impl Cluster {
         self.world.stop_reordering();
         self.world.run_for(secs(15));
         for node in 0..len {
-            if self.old.remove(&node) || self.lists[&node] != self.list {
-                // A node without a file must not go before the previous one votes again.
-                if self.disk == Disk::None && self.lists[&node] == self.list {
-                    self.until(secs(45), Self::is_whole);
-                }
+            if self.lists[&node] != self.list {
                 self.restart_gracefully(node);
                 self.world.run_for(secs(6));
             }

@@ -1,4 +1,4 @@
-//! `set_voters` under faults, in clusters that have members of release 0.1.3.
+//! `set_voters` under faults.
 
 use std::time::Duration;
 
@@ -10,22 +10,19 @@ use super::cases::settled;
 use super::cluster::{Cluster, secs};
 use super::{ROUNDS, inject, random_conditions, work};
 
-/// Goal: whatever the faults and the releases, no promise breaks, and the last committed list becomes the voters although
+/// Goal: whatever the faults, no promise breaks, and the last committed list becomes the voters although
 /// most nodes keep their first list.
 #[test]
 fn tables_keep_their_promises_while_the_voters_change() {
     let seeds = seeds(200);
     let runs = run_all(&seeds, run);
-    let (changes, refusals) = runs.iter().fold((0, 0), |sum, it| (sum.0 + it.0, sum.1 + it.1));
-    assert!(seeds.len() < 100 || (changes > seeds.len() && refusals > 0));
-    say!(
-        "voters: {} seeds, {changes} changes, {refusals} refused for 0.1.3, 0 violations",
-        runs.len()
-    );
+    let changes: usize = runs.iter().sum();
+    assert!(seeds.len() < 100 || changes > seeds.len());
+    say!("voters: {} seeds, {changes} changes, 0 violations", runs.len());
 }
 
-/// Returns how many changes were submitted, and how many were refused because of an old member.
-fn run(seed: u64) -> (usize, usize) {
+/// Returns how many changes were submitted.
+fn run(seed: u64) -> usize {
     let mut random = Random::new(seed ^ 0x707e5);
     let conditions = random_conditions(&mut random);
     let disk = if random.chance(600) { Disk::Kept } else { Disk::None };
@@ -34,9 +31,7 @@ fn run(seed: u64) -> (usize, usize) {
     let len = 4 + random.index(3);
     let voters = voters_min + random.index(2);
     let label = "tables_keep_their_promises_while_the_voters_change";
-    let mut cluster = Cluster::stopped(label, seed, (len, voters), conditions, disk, false);
-    let has_old = random.chance(500);
-    cluster.old = (0..len).filter(|_| has_old && random.chance(400)).collect();
+    let cluster = Cluster::stopped(label, seed, (len, voters), conditions, disk, false);
     let mut cluster = cluster.started(random.chance(300).then(|| voters + random.index(2)));
     let rates: [u32; 8] = [60, 40, 80, 60, 25, 30, 30, 30].map(|most| {
         if random.chance(500) { u32::try_from(random.below(most)).unwrap() } else { 0 }
@@ -50,7 +45,7 @@ fn run(seed: u64) -> (usize, usize) {
                 inject(&mut cluster, fault, &mut random);
             }
         }
-        operate(&mut cluster, voters_min, has_old, &mut random);
+        operate(&mut cluster, voters_min, &mut random);
         if random.chance(70) {
             cluster.world.heal();
         }
@@ -61,26 +56,16 @@ fn run(seed: u64) -> (usize, usize) {
         cluster.world.run_for(random.between(Duration::ZERO, Duration::from_millis(span)));
     }
     cluster.come_to_rest();
-    (
-        cluster.count(|it| *it == Event::VotersPlanned(Ok(()))),
-        cluster.count(|it| matches!(it, Event::VotersPlanned(Err(VotersError::NotUpgraded(_))))),
-    )
+    cluster.count(|it| *it == Event::VotersPlanned(Ok(())))
 }
 
-/// Perhaps sets random voters, upgrades or downgrades a node, updates the configured list, or cuts the power.
-fn operate(cluster: &mut Cluster, voters_min: usize, has_old: bool, random: &mut Random) {
+/// Perhaps sets random voters, updates the configured list, or cuts the power.
+fn operate(cluster: &mut Cluster, voters_min: usize, random: &mut Random) {
     let (len, disk) = (cluster.world.len(), cluster.disk);
     let node = random.index(len);
     let list: Vec<_> = (0..len).filter(|_| random.chance(550)).collect();
     match random.below(100) {
         0..20 if list.len() >= voters_min => drop(set_voters(cluster, node, &list)),
-        20..35 if has_old && (disk == Disk::Kept || cluster.may_forget()) => {
-            let has_changed =
-                cluster.old.remove(&node) || (random.chance(100) && cluster.old.insert(node));
-            if has_changed {
-                cluster.restart_gracefully(node);
-            }
-        }
         35 if disk == Disk::Kept => cluster.list = cluster.voters(),
         36 if disk == Disk::Kept => (0..len).for_each(|node| cluster.crash(node)),
         _ => {}
@@ -128,25 +113,6 @@ fn new_voters_find_each_other_with_the_first_list_and_the_latest() {
         cluster.start(4, Disk::Kept);
         cluster.expect("one leads", secs(30), |it| it.leader().is_some());
         cluster.write(3);
-    });
-}
-
-#[test]
-fn a_member_of_the_previous_release_refuses_the_change_and_keeps_working() {
-    case("a_member_of_the_previous_release", |cluster| {
-        cluster.old.insert(5);
-        cluster.restart_gracefully(5);
-        cluster.expect("it is back", secs(30), Cluster::is_whole);
-        (0..6).for_each(|node| cluster.write(node));
-        let refused = VotersError::NotUpgraded("n5@sim".parse().unwrap());
-        assert_eq!(set_voters(cluster, 0, &[0, 1, 3]), Some(Err(refused)));
-        // While it is down, nobody knows its release.
-        cluster.crash(5);
-        cluster.world.run_for(secs(10));
-        assert_eq!(set_voters(cluster, 0, &[0, 1, 3]), Some(Ok(())));
-        cluster.start(5, Disk::Kept);
-        cluster.expect("it follows", secs(30), |it| it.voters() == [0, 1, 3] && it.is_whole());
-        cluster.write(5);
     });
 }
 
