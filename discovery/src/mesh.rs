@@ -2,6 +2,13 @@
 //!
 //! `proto::mesh` decides which messages are sent. The mesh tracks sessions instead of the service directory, because a
 //! session may be lost before the peer has announced its services, and must then be re-established.
+//!
+//! Lost messages are repaired by asking again. Remembering what each peer was not told would take more state, and not
+//! help against a failed dial. The messages are casts, because new kinds of frames would need a new version of the
+//! transport.
+//!
+//! A node that listens on all interfaces gives each peer its port at the host at which that peer sees it. A peer that
+//! sees a loopback address is told what the others see.
 
 use std::net::SocketAddr;
 use std::sync::{Arc, Weak};

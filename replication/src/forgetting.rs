@@ -2,6 +2,9 @@
 //!
 //! One node coordinates: it first asks each node whether it objects, and then tells each to forget. Nothing is stored, so this
 //! needs no tables, and a forgotten node that returns joins like a new one.
+//!
+//! Caches and redialling also exist in clusters without tables, and what they keep about a dead node is only in memory
+//! and expires within a day. A record would outlive that, and would need a rule for a node that returns under its name.
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};

@@ -3,6 +3,8 @@
 //! All rows of one fetch come from one snapshot, which includes every write that the guest knows to be committed. A
 //! transaction runs on such an excerpt as it would on a replica, and the group validates its reads in the same way. The leader keeps
 //! the snapshot for a short time, so that a transaction whose next key depends on a row can fetch more from the same one.
+//!
+//! Fetching from any member would spread the load, but each fetch would wait for that member to catch up.
 
 mod excerpt;
 mod serving;

@@ -5,6 +5,11 @@
 //! A *full* checkpoint makes a save itself. It is needed if the save depends on its snapshot, if it fits into no log, or if it is
 //! the first since the start or since a failure.
 //!
+//! Saves wait for the syncs of a background checkpoint, because both are in one file, and for its end if the other log
+//! fills up. A large checkpoint syncs the file about every 4 MiB, so that it delays other saves on the same disk only
+//! briefly. A full checkpoint raises the seed by two. In format 2, every checkpoint is a full one, and raises the seed
+//! by one.
+//!
 //! | file | holds |
 //! |---|---|
 //! | `layout` | the formats, and where the parts lie |

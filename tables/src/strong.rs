@@ -1,4 +1,7 @@
 //! Strong names: locks that an actor holds, and that others find it by.
+//!
+//! Without a quorum, a claim fails with `NameTaken`, because standbys retry on that error, and older nodes could not
+//! decode a new variant.
 
 use std::time::Duration;
 

@@ -1,4 +1,6 @@
 //! One table, with the types of its keys and values: reads from this node's copy, and single writes.
+//!
+//! Reads fail until a replica has once been up to date, because a node that has just started would show an empty table.
 
 mod atomic;
 mod clearing;

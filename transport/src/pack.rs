@@ -175,7 +175,6 @@ mod tests {
         assert_eq!(batch, ours);
     }
 
-    /// The example of `docs/contributing/protocol/session.md`.
     #[test]
     fn packed_envelopes_have_golden_bytes() {
         let mut body = Vec::new();

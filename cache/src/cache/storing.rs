@@ -2,6 +2,8 @@
 //!
 //! Invariant: a change is in the file, in the state, or in the save that is under way. A save that fails or panics therefore
 //! loses nothing. [`Cache::saved`] and the last save do not depend on the actor.
+//!
+//! Files use `redb`, because SQLite and RocksDB need a C compiler.
 
 mod file;
 mod saves;

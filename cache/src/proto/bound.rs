@@ -1,5 +1,11 @@
 //! Chooses the entries that a size-limited cache keeps, favouring those that are read repeatedly. Other replicas are not
 //! told of an eviction.
+//!
+//! Replicated eviction would let the smallest node decide for all. The price is that `get_or_load` on a node with a
+//! size limit loads a key that another node may have.
+//!
+//! `quick_cache` divides its limit among the cores and refuses larger values, and `moka` queues its reads and writes,
+//! so the eviction policy is our own.
 
 mod policy;
 

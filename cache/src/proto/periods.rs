@@ -3,9 +3,14 @@
 //! A period is the lifetime of a counter, from the count that begins it until its time to live is over. Each share names
 //! its period. Expiry is sent as the remaining time, so the shares of one period expire at slightly different moments on
 //! a replica. The first to expire ends the period on that replica for all of them.
+//! That is never earlier than its end on the replica that began it, or that began a period which merged with it.
 //!
 //! Invariant: a replica holds no live share of a period that it remembers as ended. Its next count therefore cannot inherit
 //! the last milliseconds of that period, and begins a whole new one.
+//!
+//! A count joins the live period with the lowest identity, and takes the earliest end that it knows for that period or
+//! for its own share. Shares of earlier builds expire one by one, and a count joins them only if no period of the key
+//! is live or has ended lately.
 
 use std::collections::VecDeque;
 use std::time::Duration;

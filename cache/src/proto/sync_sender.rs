@@ -1,4 +1,7 @@
 //! The sending side of a full sync; see `sync_receiver.rs`. It reads the replica's writes, and changes none of them.
+//!
+//! A sync lists every write. Comparing buckets of dots would need more ranges than a large new replica can keep, and
+//! twice the traffic after a partition.
 
 use std::sync::Arc;
 use std::time::Duration;

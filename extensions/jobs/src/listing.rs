@@ -1,4 +1,7 @@
 //! The paged list of a queue's jobs, for programs and as the report `jobs`.
+//!
+//! Jobs are listed by descending due time. With one order for all states, dead jobs need no list of their own, and the
+//! indexes of the tables give a page without a scan.
 
 use std::future::IntoFuture;
 use std::time::Duration;

@@ -2,6 +2,10 @@
 //!
 //! Every occurrence is counted as a problem. The log has one line for each subject at growing intervals, so its size does not depend
 //! on the number of failures.
+//!
+//! A failed attempt is not among the node's errors, which raise an alert at their first occurrence, because retries are
+//! normal. Work that no node can do is an error, and every node that uses a queue looks for it once a minute, since a
+//! misspelt queue has no dispatcher that could.
 
 use std::sync::Once;
 use std::time::Duration;

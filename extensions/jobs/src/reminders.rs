@@ -1,4 +1,14 @@
 //! Reminders: timers of keyed actors and singletons that outlive the actor. Each is a job that calls the actor.
+//!
+//! The reply acknowledges the reminder, and is held until the actor's state is durable. An event has no reply and does
+//! not cross nodes, so it would need a second way of delivery. A handler that writes nothing acknowledges too, so
+//! actors with reminders confirm by default that they own their state. Confirming only before a reminder would keep
+//! their other calls available without a quorum, but would need a flag in each call. The call has no deadline, because
+//! a reminder that timed out would starve behind a busy mailbox, or run again although it was handled.
+//!
+//! On the actor's node, a delivery is exempt from the capacity of the mailbox, and on another node it waits until that
+//! node's senders are resumed. It waits at most 10 s for the casts that `Ref`s on its own node have queued for the
+//! actor.
 
 pub(crate) mod ordering;
 

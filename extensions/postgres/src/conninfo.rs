@@ -1,6 +1,10 @@
 //! The two forms of a connection string that libpq reads: a URL, and `name=value` pairs.
 //!
 //! No error of this file quotes a part of the string that could be a password.
+//!
+//! The driver adds a second `host` where libpq replaces the first, so the crate parses the string itself, and builds
+//! the driver's settings and the store's name from the result. Several `host` parameters of a URL still form a list,
+//! because programs rely on their failover.
 
 use percent_encoding::percent_decode_str;
 use starlings_runtime::ordered::OrdMap;

@@ -2,6 +2,10 @@
 //!
 //! Each statement runs in a task of its own, so a caller that stops polling holds no connection. A connection is used again only
 //! after a complete answer, so no statement queues behind one that hangs.
+//!
+//! A pool must wait for any connection, report a wrong password at once, drop all idle connections in a failover, and
+//! be created outside a runtime. Adapting a general pool to that would leave most of this code. The program pushes a
+//! new password, or names a file, because a callback would need its own time limit and errors.
 
 mod connections;
 mod lines;

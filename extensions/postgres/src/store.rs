@@ -1,4 +1,7 @@
 //! Saved state and locks. Each operation is one statement; `migrations/1.sql` has the functions.
+//!
+//! Settings can be hidden, or change between two readings, so each write asks for a synchronous commit. The request is
+//! part of the statement, because a pooler keeps no session settings, and a trigger would need a migration.
 
 use starlings_tables::store::{
     Acquired, Answer, Attachment, Claim, ClaimId, DatabaseError, HeldKey, Loaded, LockSpace,

@@ -2,6 +2,10 @@
 //!
 //! `WAITAOF` blocks its connection until the writes are synced. So the writes have a connection of their own, and those that are waiting
 //! go in one pipeline with one `WAITAOF` at its end, which costs one round trip and one sync for all of them.
+//!
+//! The price is that a write can wait one round trip for the pipeline in flight; a second pipeline made the batches
+//! smaller, and cost up to half of the throughput. Redis 7.2 gets no `WAITAOF`, because a quiet server answers it only
+//! at its next timer tick: a save took 93 ms instead of 4 ms on 7.2.11.
 
 use std::sync::Arc;
 

@@ -1,4 +1,7 @@
 //! The URL of a server. No error or warning of this file quotes a part of it that could be a password.
+//!
+//! A parameter that released builds ignore gets a warning, because obeying Redis's `db` would move a program away from
+//! its data.
 
 use parking_lot::Mutex;
 use redis::{Client, ConnectionAddr, ConnectionInfo, IntoConnectionInfo as _};

@@ -1,4 +1,7 @@
 //! Saved state and locks. Each operation is one run of a script.
+//!
+//! After a failover of Redis, the old primary refuses locks and the promoted one grants them, because clients are sent
+//! to the latter. The price is that a primary whose replica was merely removed needs one command from an operator.
 
 use std::sync::Arc;
 

@@ -2,6 +2,13 @@
 //!
 //! Readiness is a latch: `ready` waits until the node has joined a peer and reached its database, and from then on fails only
 //! for the node's own faults. So a partition neither restarts a pod nor takes one out of service.
+//!
+//! The readiness probe asks `starlings-core` about the tables. If the observer had a feature for them, a program could
+//! have tables and forget their check.
+//!
+//! The kind of a database's error is guessed from its text, so it does not decide whether the database was reached. The
+//! observer's probe needs no quorum, and gives up on silent peers after 30 s, since existing StatefulSets start one pod
+//! at a time. A closed connection or an HTTP error is silence, because proxies answer so for a node that is down.
 
 use std::fmt;
 use std::sync::Arc;

@@ -1,4 +1,7 @@
 //! State handoff between the owners of a name: from the exiting actor to the registry, and from there to its successor.
+//!
+//! Values are always sent to the owner of the name. This one rule serves a move, a conflict and a failed start, whereas
+//! fetching would need a rule for each.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -7,6 +7,10 @@
 //! **Failed syncs.** The system may mark pages as clean although it could not write them. Reads still return them, and later
 //! syncs succeed without them. A compaction commits in one phase, so a database that is opened again would accept such a
 //! commit, and build on pages that the disk lacks. So all that a failed sync covered is written again before the next sync.
+//!
+//! A stored hash of the rows would miss the log and the caches, would notice damage only after the intact rows in
+//! memory are gone, and would be outdated by a rollback. Halting after a failed sync would leave the same page cache to
+//! the next process.
 
 use std::io::{Error, ErrorKind, Result};
 use std::num::NonZeroU64;

@@ -2,6 +2,8 @@
 //!
 //! Each change gives the nodes that it touches new revisions. Clones that receive the same changes with the same revisions
 //! can therefore be compared quickly, even if they share no nodes. The double buffering of the tables relies on that.
+//!
+//! The tree is our own, because `rpds` is slower, and `imbl` is under the MPL; presence uses it too.
 
 #![expect(clippy::indexing_slicing, reason = "indices come from a search in the same node")]
 

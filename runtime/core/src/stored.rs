@@ -9,6 +9,13 @@
 //!
 //! Invariants: a value that is encoded with a [`ReadBack`] of its own type can be decoded as that type. Without
 //! `named_values`, a value that earlier releases could read is encoded to the same bytes as in those releases.
+//!
+//! Stored bytes cannot tell a removed variant from a renamed one, so rows and saved states refuse both. Caches and
+//! handoffs accept both, because their writers cannot know whether an enum is read under other names than it is
+//! written. Unknown fields are not kept when a row is rewritten, because removed fields would come back.
+//!
+//! Without `named_values`, `save` accepts a type that was not passed to `saved`, because an existing program may try
+//! its new type only after the old one has failed.
 
 use std::any::type_name;
 

@@ -2,6 +2,8 @@
 //!
 //! A macro sees those attributes unevaluated. So the block is emitted twice, once for each value of one condition, and with
 //! `#[actor]` on it again. The compiler discards one copy and expands the other, until no condition is left.
+//!
+//! Copying each condition instead would affect every generated item, and the numbering of the methods.
 
 use proc_macro2::{TokenStream, TokenTree};
 use quote::quote;

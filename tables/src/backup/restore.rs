@@ -1,4 +1,10 @@
 //! Makes the tables file of a new Raft group from a backup.
+//!
+//! A restore keeps the roster unless it is for another cluster, since the configured lists may still name a dead voter.
+//!
+//! The new log begins at the wall clock. A fixed jump would give two restores of one backup the same versions.
+//! Microseconds outrun any log that is saved to a disk, and stay below 2⁵³, so a version still fits a JSON number. As
+//! for fencing tokens, the clock must not have been set back.
 
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};

@@ -2,6 +2,10 @@
 //!
 //! The database records the [`Stage`] of the move. A copy only adds states to a database that has no others, so it can be
 //! repeated from the start. It writes nothing to the tables, so the program can continue on them after a rehearsal.
+//!
+//! A digest of the tables' states shows whether they have changed since the copy. Each node with a replica compares it
+//! before it loads a state, and before a queue's first election. The price is that each start after a copy needs a
+//! quorum of the tables, if the node still has them, and that dead jobs stay behind, since `Change` cannot add one.
 
 use std::sync::Arc;
 

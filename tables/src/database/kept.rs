@@ -4,6 +4,10 @@
 //! have recorded keys in the tables even on a node with a database. So a fetch also carries the records of the tables over,
 //! and a release is written to the tables too if they have a record of its key. If the database refuses states, because it
 //! serves only locks, the tables are the only record.
+//!
+//! A host cannot tell whether its peers record in the same database, so every host records each release that it sees.
+//! Outdated files of the tables can bring a released key back. Each change costs three requests, and a release one more
+//! on each other host.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

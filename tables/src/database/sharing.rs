@@ -1,4 +1,7 @@
 //! Whether a starting node has the database and the Raft group of its peers.
+//!
+//! The example Deployment discovers through DNS, since a node that looks for peers in a wrong database finds none to
+//! compare with.
 
 use std::error::Error;
 

@@ -3,6 +3,11 @@
 //! A write that finds the disk full empties the reserve, and is repeated. The disk then counts as full until the reserve fits
 //! again. Meanwhile the node refuses writes that add data, so the freed space remains for the writes that are already
 //! under way, for removals and for restarts. An empty reserve is the only record of this, so it outlasts a restart.
+//!
+//! A quota would need a setting, and would not help when other files fill the volume. The reserve is a file of its own,
+//! so the format of the tables file is unchanged, and earlier releases ignore it. Writes are refused where they are
+//! submitted, because refusing them in the log would need a new outcome on all replicas. One full follower does not
+//! stop a quorum that has room, so that follower uses up its reserve and then waits, as after any failed save.
 
 use std::fs::File;
 use std::io;

@@ -9,6 +9,9 @@
 //!
 //! Invariant: the [`Mark`] in the file's header claims only what is synced, and is written before a save is reported. So an
 //! invalid record before the mark is damaged, and one after it is taken for an interrupted write.
+//!
+//! The logs exist because a commit of `redb` syncs twice, which made a single writer slower than on etcd. With only one
+//! log, a busy writer waits for checkpoints for half of the time.
 
 use std::borrow::Cow;
 

@@ -5,6 +5,11 @@
 //! that have acknowledged its departure, since any other may be leaving too, or may have failed.
 //!
 //! A lost connection says nothing about a voter, so it never ends the wait for a quorum.
+//!
+//! A voter does not wait for a quorum if all other voters have announced their shutdown, or if no quorum can return. An
+//! announcement stops counting when the configuration gains a new id with that name. A voter counts as unable to return
+//! only while its node is connected under another id. The leader of a group that loses its quorum first sends its whole
+//! log to the members that stay.
 
 use super::membership::Membership;
 use super::raft_node::RaftNode;

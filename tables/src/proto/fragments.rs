@@ -2,6 +2,9 @@
 //!
 //! A message above 64 KiB would leave the service lane, and wait for the program's threads, with all later ones behind it.
 //! Fragments arrive in order. If one is lost, so is its message, which the protocol sends again like any other.
+//!
+//! Connections queue the tables' messages instead of refusing them, because windows already bound them, and a refused
+//! fragment would lose a whole transaction.
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};

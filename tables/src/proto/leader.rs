@@ -3,6 +3,9 @@
 //!
 //! While an entry is uncommitted, a few small operations wait and share the next entry. Larger amounts are appended at once,
 //! so that one save takes all that has gathered.
+//!
+//! While a listed node is too far behind to vote, the leader appends only half of what that node acknowledges, plus
+//! 256 KiB a second.
 
 use std::collections::VecDeque;
 use std::time::Duration;

@@ -3,6 +3,13 @@
 //!
 //! Two nodes are *related* if their lists of voters share a name. Only related nodes can be in one group. A list that the
 //! [`Roster`] replaces counts as the roster's list.
+//!
+//! A member is *blank* if it has had no operation. A blank member without a leader forgets its group if all listed
+//! nodes are blank and no majority of its voters is connected, or if one has operations of another group. A blank
+//! leader forgets it at once in the latter case.
+//!
+//! A member is ignored if others have heard of more saves, from an earlier start, than its file had when it was opened.
+//! This detects most outdated copies of a file, but not all.
 
 use starlings_runtime::ordered::{OrdMap, OrdSet};
 use starlings_runtime::{NodeId, NodeInstance};

@@ -3,6 +3,9 @@
 //! The leader answers with an index, once a majority has confirmed it after the question came. When this copy has
 //! applied that entry, it has all that was acknowledged before the question was sent. If the session is still open then,
 //! no leader ends it within [`SESSION_TIME`](super::SESSION_TIME) of that moment.
+//!
+//! In a group of three, a follower commits by itself, which saves a message. A linearizable read therefore waits for
+//! the leader's last entry, and not for its commit index.
 
 use std::collections::VecDeque;
 use std::time::Duration;

@@ -1,4 +1,7 @@
 //! One replica of the tables: its log, and the state machine that the committed entries are applied to.
+//!
+//! A restarted member applies its log up to the last configuration but one, which is committed, so it knows the roster
+//! of its voters before any election.
 
 use super::log::{Diverged, HardState, Log};
 use super::rows::Rows;

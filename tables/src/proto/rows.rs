@@ -3,6 +3,8 @@
 //! **The rule.** A read is a range of keys and the number of rows that it held. It still holds if the range has as many
 //! rows, and none was written after the moment of the read. A row that was removed and put again is newer, and one that
 //! came and went has changed nothing. So the rule needs no history.
+//!
+//! A read of a whole table that does not exist holds only if no table has been dropped since.
 
 use std::sync::Arc;
 

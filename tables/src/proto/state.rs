@@ -1,4 +1,8 @@
 //! The machine of one node: which group it is in, and the order in which its parts take their steps.
+//!
+//! Members recognize a voter by the name in its id. So if the only member of a group starts with a list under another
+//! name, it moves its rows to a new id and a group with another salt. It halts if it meets the group with the former
+//! salt, because its file is then a copy.
 
 mod full_disk;
 mod guest;

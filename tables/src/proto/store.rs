@@ -1,4 +1,6 @@
 //! The state machine: what the entries of the log make of rows and sessions. The same on all copies.
+//!
+//! A replica that meets a required operation of a later build halts.
 
 use bytes::Bytes;
 use starlings_replication::proto::batch;

@@ -230,7 +230,7 @@ pub struct Route {
 
 /// A message between members.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[expect(missing_docs, reason = "`docs/contributing/protocol/tables.md` has the fields")]
+#[expect(missing_docs, reason = "the comment of each variant explains its fields")]
 pub enum Body {
     /// Would the receiver vote for the sender in this term?
     PreVote { number: u64, term: u64, last: Position },

@@ -3,6 +3,9 @@
 //! Requests can arrive late. So a takeover names the owner that it replaces, each attempt names a new owner, and each write has a
 //! number. A late takeover then neither replaces a later instance nor makes an outdated one the owner again, and a late write never
 //! overtakes a later one.
+//!
+//! A save that stays unanswered fails with `Forgotten` and not with `Unknown`, because the caller has no way to learn
+//! its outcome.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};

@@ -3,6 +3,8 @@
 //!
 //! A confirmation counts from when its request was sent. So if an instance is confirmed at time `t`, no other instance
 //! had a save acknowledged before `t`.
+//!
+//! The instance checks instead of watching the owner row, because a watch misses a node that is cut off.
 
 use std::time::Duration;
 

@@ -1,5 +1,8 @@
 //! The driver's side of closing idle sessions: it finds out whether the session is needed, and holds envelopes back
 //! while the close is negotiated. `proto::session` decides which messages the two ends exchange.
+//!
+//! An end needs a session for links, monitors, unanswered calls, paused receivers, unconfirmed long messages and holds.
+//! It also needs it while it keeps the peer connected, and if it could not open the session again.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;

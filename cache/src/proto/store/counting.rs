@@ -1,4 +1,8 @@
 //! Counters, which consist of one share for each replica that has added to them.
+//!
+//! The shares of departed replicas stay until the counter expires, because two replicas could merge the same share in a
+//! partition, and count it twice. `update` adds the difference, because replacing the counter would make `increment`
+//! fail on all nodes. Periods are not aligned to the wall clock, so that they do not depend on the nodes' clocks.
 
 use std::time::Duration;
 

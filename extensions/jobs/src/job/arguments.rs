@@ -2,6 +2,11 @@
 //!
 //! The arguments are stored as `()`, a bare value or a tuple, which every release reads. Their names are stored beside them,
 //! separated by commas. A job that release 0.1.3 stored has no names.
+//!
+//! An argument whose name is gone falls back to its position, because renaming a parameter has always been safe. The
+//! schema lock cannot know whether every job has names, so it reports a moved parameter as `Misread`. Putting hashes of
+//! the names in the job's id would need no support from stores, but hashes can collide, and a cron job keeps its id
+//! when it is declared again.
 
 use std::fmt;
 use std::marker::PhantomData;

@@ -1,6 +1,10 @@
 //! The state that a job's function shares with its worker, and the end of an attempt.
 //!
 //! Invariant: an attempt has an outcome only once its blocking work has returned, or can no longer begin.
+//!
+//! A slot is held for the work passed to `Job::blocking`, and not for every clone of the `Job`, because programs keep
+//! clones in actors. A synchronous job that finishes late without having seen its cancellation keeps its result, since
+//! its work is complete.
 
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::Arc;

@@ -2,6 +2,9 @@
 //! runs on its node, and outlives that singleton to finish the calls that are running.
 //!
 //! Invariant: a call goes to a second worker only if the first one is known not to have begun it.
+//!
+//! After a handover, the dispatcher answers the poll of a busy worker with `Moved`. It is not fenced, so a call counts
+//! as lost if a worker has fetched it and does not hold it any more.
 
 use std::cmp::Reverse;
 use std::time::Duration;

@@ -7,6 +7,11 @@
 //! ```
 //!
 //! The types of this file are stored, so fields and variants may only be added at the end, with a new format.
+//!
+//! An ordinary crash and a job that kills its process look the same, except that the job does it every time. A job that
+//! has lost two workers in a row is therefore a *suspect*, and only its further losses count as failures. The price is
+//! that such a job kills two more workers than its `max_failures`. A job with `max_failures(1)` is charged at once,
+//! because programs rely on it not being retried.
 
 use std::time::Duration;
 

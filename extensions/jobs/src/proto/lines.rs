@@ -6,6 +6,11 @@
 //! Any node may delete a waiting job, so the first job of a line is *checked* in the store before it is woken.
 //!
 //! Invariant: a line is not empty, and has either a running attempt or a check that is scheduled or under way.
+//!
+//! The lines are not stored. Entries in the actor's record would need a new stored format in every store. A worker
+//! could find an actor's jobs by the prefix of their keys, but those sort by name, so each delivery would read all of
+//! them. The price of keeping them in memory is that a reminder which has to wait is claimed twice and woken once, and
+//! that a takeover scans the queue.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,4 +1,7 @@
 //! Chooses the jobs that start next, and their workers.
+//!
+//! Slots are drawn at random. Tracking the health of workers would need a threshold, and could not tell a broken worker
+//! from a batch of bad jobs. While all healthy workers are full, a broken one still gets every job that is due.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;

@@ -2,6 +2,9 @@
 //!
 //! The schema of outcomes must not change, so they carry the wish in their texts. A dispatcher that knows no wishes sees a
 //! postponement or an ordinary failure.
+//!
+//! A job snoozes or gives up through a method of its `Job`. A special error would not pass through every error type,
+//! whereas a method works with any return type, and needs no second attribute beside `#[remote]`.
 
 use std::time::Duration;
 

@@ -3,6 +3,9 @@
 //! The head is a lease, which the dispatcher renews by changing it. A candidate takes over when the head stands still or was
 //! released. What it knows of the dispatcher's node only shortens the wait, since the two need not be connected.
 //! A node that shuts down stays a candidate until its `Queue` child is stopped, since its workers have outcomes to report.
+//!
+//! A monitor could not replace the lease: it says whether a dispatcher exists, but not whether it works. A lease costs
+//! an idle queue one write every 2 s, and a failover after a kill takes up to 3 s.
 
 use std::future::pending;
 use std::pin::pin;

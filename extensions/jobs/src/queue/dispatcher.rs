@@ -3,6 +3,18 @@
 //!
 //! Invariant: a worker gets a job, or an acknowledgement, only after the step for it has committed. If a step fails in any way,
 //! the dispatcher exits, and its successor reloads the running jobs from the store.
+//!
+//! The dispatcher keeps the jobs of a coalescing key apart, and loads the keys of the running jobs at a takeover. It
+//! knows all running attempts, so one implementation serves every store, and nothing new is stored.
+//!
+//! A worker may attach with an attempt that the dispatcher does not know, or report the success of one. The dispatcher
+//! then commits a step without claims or acknowledgements, and reads the job. If the job still names that attempt and
+//! was lost, a transaction that checks the head *resumes* it: the job is running again, without the error. Otherwise,
+//! or if the queue's `limit` is exceeded, the worker is told to stop the attempt. An error or a panic of a resumed
+//! attempt counts as a loss, because `tx.finish` fails while an attempt is given up.
+//!
+//! The dispatcher gives one suspect at a time to a node, and postpones the others by 5 to 10 s. Because a node may
+//! serve several queues, its workers do the same.
 
 use std::pin::pin;
 use std::sync::Arc;

@@ -1,4 +1,10 @@
 //! What the dispatcher of the reminders reads and writes for its [lines](crate::proto::lines).
+//!
+//! The dispatcher postpones the reminders behind the first of a line, so they occupy no slot, and can be cancelled,
+//! replaced and paused like any waiting job. Before a step, the dispatcher reads the status of the first job of each
+//! line that has become idle, and again every 20 s while the line stays idle. If that job has only waited for its turn,
+//! the dispatcher makes it due as `retry` does, with its own due time in the tables and with the current time in
+//! Postgres, and if it is gone, the next job is checked.
 
 use std::time::Duration;
 

@@ -2,6 +2,9 @@
 //! whose calls are still running. They share the worker's slots.
 //!
 //! Invariant: an actor that holds calls attaches only to the dispatcher that gave them.
+//!
+//! A worker that has lost its session cannot tell whether the pool has moved, so it finishes its calls as if it had,
+//! and opens a second session for new ones.
 
 use starlings_runtime::ordered::OrdMap;
 use starlings_runtime::{AnyPid, Cx, Down, ExitReason, Result, actor};

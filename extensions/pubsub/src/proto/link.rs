@@ -4,6 +4,12 @@
 //! epoch when it learns of a new session, and every message names both epochs.
 //!
 //! Invariant: an end accepts the items of one pair of epochs exactly once and in order, and no items of any other pair.
+//!
+//! Items are acknowledged, because numbers alone would not reveal the loss of the last batch. All topics share one link
+//! to a peer, because a link for each would need its own window and limit. The price of fairness on that link is that
+//! there is no order between topics.
+//!
+//! The window lets a link carry about 600 to 1,000 events for each round trip.
 
 use std::cmp::Ordering;
 use std::time::Duration;

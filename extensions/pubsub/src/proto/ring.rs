@@ -1,6 +1,9 @@
 //! The bounded buffer that all local readers of one topic share. A reader is only a cursor.
 //!
 //! Invariant: a reader gets each item that was pushed after it joined, in order, or a gap that covers the item.
+//!
+//! Cursors count events, so their difference is the number of discarded ones. The ring remembers the latest discarded
+//! `Node`, which no count can replace.
 
 use std::collections::VecDeque;
 

@@ -17,6 +17,9 @@
 //! - **Duplication.** A node ignores a batch whose number is not above the last one from that sender.
 //! - **A lost receiver.** Its batch stays assigned to it until the name has another owner. Only then can a value be
 //!   delivered twice. A backlog is dropped instead, because a cast must not be handled twice.
+//!
+//! A node that has begun its goodbye takes no more batches, and waits until an owner has the values that it has
+//! received.
 
 use std::collections::VecDeque;
 use std::sync::Arc;

@@ -1,5 +1,8 @@
 //! The keeper: a ractor supervisor for one ractor actor. It receives that actor's exit reason, and passes it on to the
 //! [`Hosted`](super::Hosted).
+//!
+//! With the proxy and the keeper, one ractor actor takes three tasks. In return, pids, links and names know nothing of
+//! ractor.
 
 use ractor::{Actor, ActorCell, ActorProcessingErr, ActorRef, ActorStatus, SupervisionEvent};
 

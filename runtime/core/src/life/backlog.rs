@@ -12,6 +12,10 @@
 //! - A cast is in one mailbox, in one backlog, or reported as a dead letter.
 //! - An instance that has lost its name, its shard or its saved state leaves no stale casts.
 //! - An instance inherits no stale cast after it has begun a message from its own mailbox.
+//!
+//! Without a lost session, losing a cast is worse than handling it late, so the other casts of a losing instance go to
+//! the winner. Making senders wait for those casts would need a request for each name, and a wait for the loser's
+//! handler. The stale casts of all senders are dropped, because recording the sender would cost every message.
 
 use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 use std::sync::Arc;

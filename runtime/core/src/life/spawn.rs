@@ -1,4 +1,7 @@
 //! Spawns actors on this node or on another, and sets up their link, monitor and name in the same step.
+//!
+//! A local spawner polls `init` first, unless it may have to give the start up, or is itself in `init`. A second task
+//! costs a fifth of a spawn, but nested polls would use up the stack.
 
 mod at_once;
 pub(crate) mod encoded;

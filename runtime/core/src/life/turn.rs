@@ -4,6 +4,10 @@
 //! handler of a [slow](HANDLER_SLOW) method, and otherwise only after every [`MESSAGES_PER_CHECK`] messages.
 //!
 //! The clock is tokio's. Where it is paused, as in a simulation, only tokio's cooperative budget ends a turn, so runs repeat.
+//!
+//! A count of messages is fair only if all handlers are equally short, so an actor steps aside after 100 µs. Yielding
+//! makes tokio poll timers sooner, but starves an actor beside tasks that are always ready, so an actor whose yield was
+//! long requeues itself for its next turns.
 
 use std::cell::Cell;
 use std::future::poll_fn;

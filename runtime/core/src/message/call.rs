@@ -2,6 +2,10 @@
 //!
 //! [`Call`] is what a `#[call]` method of a pid returns. Await it, or set its `timeout` first, or `send` it
 //! now and await the [`PendingCall`] later. [`Reply`] is the callee's side.
+//!
+//! A call to the calling actor fails with `BadMessage`, because older nodes could not decode a new variant of
+//! `CallError`. The call fails only when the actor's own task awaits it, because a handler may poll it among others
+//! without needing its answer, as in a quorum write.
 
 mod failed;
 mod forward;

@@ -9,6 +9,9 @@
 //! With the feature `opentelemetry`, a message that is sent within a trace carries its context at any level. Only the
 //! level `TRACE` begins traces, gives the library's own actors spans, and follows their starts and events. Otherwise
 //! a request would pass its trace on to their loops, such as the reader of a session, which never end.
+//!
+//! The format is our own: `tracing` has no context that travels, and a span in each message would cost a fifth of a
+//! cast even without a subscriber.
 
 use std::cell::Cell;
 use std::fmt;

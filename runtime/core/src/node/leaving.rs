@@ -6,6 +6,14 @@
 //! Ordinary actors keep running through all of them, so dependencies between them do not matter. A singleton with a
 //! standby accepts calls until it moves, because the work that the node waits for may depend on it. Children on other
 //! nodes leave their groups at once, and are drained when their supervisors stop them.
+//!
+//! A refused call is retried only until its timeout, so a node must not refuse for as long as a job can take. The drain
+//! therefore waits for jobs before it refuses calls. That wait ends one call timeout before the drain does, so that the
+//! calls accepted meanwhile can finish; ending it halfway would waste half of a long drain. A worker's `shutdown` time
+//! may exceed the drain time, so the limit for all waits for jobs is the longest drain that the deadline allows.
+//!
+//! Keyed actors move first, because a moving actor may need a singleton on that node. A pool also moves before the wait
+//! for jobs, since it would keep starting calls.
 
 use std::future::pending;
 use std::sync::Arc;

@@ -2,6 +2,8 @@
 //!
 //! The runtime drops only its own tasks. Without this module, actors on other threads would keep running, and the
 //! node's services would keep the node alive, along with its files, ports and threads.
+//!
+//! Weak references to the node would cost every operation, and would not end actors on other threads.
 
 use std::sync::{Arc, Weak};
 

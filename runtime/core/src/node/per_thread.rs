@@ -2,6 +2,9 @@
 //!
 //! A cache line that all threads write moves between their cores for each write. Every actor refers to its node, to its
 //! node's [`Peer`] and to the timings of its type. So it refers to them through a handle of the thread that spawned it.
+//!
+//! Only the counter of serials and the sharded table of actors are shared: pids are ordered by their creation, and a
+//! shutdown relies on that order.
 
 use std::cell::Cell;
 use std::num::NonZero;

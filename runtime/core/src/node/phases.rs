@@ -2,6 +2,8 @@
 //!
 //! A phase runs the runtime's own step, and then the registered ones in the order of their names. A shutdown has at most one
 //! deadline, and [`work_time`] is the one rule by which a step shares the time that is left with the steps after it.
+//!
+//! `Node::at_stop` is not a phase: it concerns one actor, which a supervisor can stop at any time.
 
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU8, Ordering};

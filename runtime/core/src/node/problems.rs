@@ -3,6 +3,9 @@
 //! A reported [`Problem`] is counted by its kind and subject, and becomes an event in the journal. The report `problems`
 //! lists the counts. The metrics and the observer's findings are built from that report without knowing the kinds, so a
 //! new kind needs no change anywhere else.
+//!
+//! A `tracing` layer would see every error too, but the program owns the subscriber, may filter events, and may run
+//! several nodes.
 
 mod losses;
 mod open_call;

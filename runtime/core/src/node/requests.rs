@@ -2,6 +2,9 @@
 //!
 //! A stream ends unless its reader belongs to the node: an actor, its task, a job, or a `Node::task`. Where it was opened does
 //! not matter, because actors and handlers pass streams to each other.
+//!
+//! An HTTP server stops before the node, but waits for its streaming responses, whose streams would end only with the
+//! node. The stream of a streaming call is not ended, since its reader could not tell that from a complete reply.
 
 use std::pin::Pin;
 use std::sync::Arc;

@@ -4,6 +4,8 @@
 //! measures every operation at first, and halves that share after each 256 samples. A sample counts for all the operations
 //! that it represents, so the totals are unbiased estimates. Reading a timing resets the share, which keeps the figures of
 //! infrequent operations exact. Failures are never sampled.
+//!
+//! Each method has its own sampling rate, because a fixed share shows nothing of a method that runs once a minute.
 
 #[cfg(test)]
 mod tests;

@@ -3,6 +3,8 @@
 //! Actors are notified of a loss one after another. Some of them send again before the rest are notified, and those
 //! envelopes belong to the next session. To tell the two apart, each peer counts epochs. A link or monitor belongs to
 //! the epoch in which its request was sent, and the loss of a session breaks only those of its own and earlier epochs.
+//!
+//! Epochs are local, because an identity on the wire would cost every link.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;

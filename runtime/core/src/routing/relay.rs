@@ -3,6 +3,8 @@
 //!
 //! The instance replies directly to the caller. If the host cannot pass the call on, it answers `NoProc`, and the
 //! caller falls back to the ordinary path, which reports the cause.
+//!
+//! A host relays only the first call to a key, because all traffic would otherwise pass through one mailbox.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,4 +1,7 @@
 //! State that a child keeps across a local restart (`set_local_restart_state`).
+//!
+//! The supervisor holds the value, so it survives a kill and needs no encoding, whereas a table such as ETS would need
+//! another owner and agreed keys. The price is that a state which made a child crash may do so again.
 
 use std::any::Any;
 use std::fmt;

@@ -1,4 +1,7 @@
 //! Hellos: what a node tells the others about itself, and what it concludes from theirs.
+//!
+//! A hello announces the highest operation that its sender knows, so that a release can withhold a new one until every
+//! member understands it. An entry that upgrades the group would instead take every cluster past a point of no return.
 
 use std::time::Duration;
 

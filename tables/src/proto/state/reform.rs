@@ -8,6 +8,12 @@
 //! its caller has abandoned therefore hinders no later one.
 //!
 //! A broken connection is no acknowledgement. After a member has disconnected, a claim waits 5 s for it to return.
+//!
+//! `reform` and a restore are an operator's decision that the old group is over, so the later group wins even against a
+//! quorum. The new group inherits a lineage in its salt, so nothing more is stored, and a second recovery still
+//! supersedes the first group. A reform without any voter and a restore for another cluster begin a new lineage,
+//! because they say nothing about the old quorum. A superseded member saves its halt, or the old quorum would serve
+//! again after a restart. After a mistake, the operator stops the later group and reforms the earlier one.
 
 use std::time::Duration;
 

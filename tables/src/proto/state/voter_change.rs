@@ -2,6 +2,9 @@
 //!
 //! A change only writes a [`Roster`]. The leader then reconfigures the group as it does for nodes that were started with the
 //! new list, so these checks protect the operator from a change that would not complete, and safety does not depend on them.
+//!
+//! The change takes one commit, because while a voter is dead, each restart with a new list would cost the quorum.
+//! Every node of the new list must be connected, which refuses typing errors as well as lists without a quorum.
 
 use starlings_runtime::NodeId;
 

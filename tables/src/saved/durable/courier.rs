@@ -1,6 +1,10 @@
 //! Delivers the outbox of an instance, with one task for each line. The tasks do not keep the actor from being passivated.
 //!
 //! Invariant: a request carries only messages and stamps that are stored, and a line is released only once it is stored as empty.
+//!
+//! A durable actor lists the types to which it sends. A new instance knows only the name of a stored message's actor
+//! type, and a call needs the Rust type. The compiler checks `sends_to`, whereas a registry on the node could lack a
+//! type after a restart.
 
 use std::sync::Arc;
 use std::time::Duration;

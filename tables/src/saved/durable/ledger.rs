@@ -3,6 +3,10 @@
 //!
 //! Invariant: once a message is applied, its receiver has either a mark that covers it, or a floor that is at least the stamp of
 //! every copy. `docs/contributing/protocol/durable.md` says why.
+//!
+//! Marks that expire by time would apply a message twice after a long outage, and marks that stay would grow with the
+//! number of senders. A release removes the mark and raises one floor, which refuses late copies whatever the clocks
+//! do. The floor stays for ever, so an actor that has received a send keeps a small record after `clear_state`.
 
 use std::collections::VecDeque;
 

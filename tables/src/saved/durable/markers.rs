@@ -2,6 +2,9 @@
 //!
 //! A marker is a saved state of its own, which an instance writes before or with the first commit that has a line. Invariant:
 //! if a stored ledger has lines, the marker of the instance that wrote it exists.
+//!
+//! A transient or temporary singleton could finish with messages that nobody delivers, so its supervisor refuses to
+//! start it.
 
 use std::ops::Bound;
 use std::sync::Arc;

@@ -1,6 +1,9 @@
 //! The stored value of a durable actor: its state, and its [ledger](super::ledger) unless that is empty.
 //!
 //! Without a ledger, the value is what `persist` writes. With one, it has a form of its own, which earlier releases refuse to load.
+//!
+//! A wrapper would not do: an earlier build could read it as a struct whose fields all have defaults, and overwrite the
+//! outbox.
 
 use serde_bytes::Bytes;
 use starlings_runtime::service::{Form, NAMED_FORM};

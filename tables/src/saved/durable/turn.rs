@@ -1,4 +1,9 @@
 //! The start of a durable actor, and its turns. A turn is one run of a handler, which is committed or rolled back as a whole.
+//!
+//! Nobody receives the `Err` of a cast, so a commit would consume a durable send whose sender has already been debited.
+//! It rolls the handler back instead, and the message stays in its outbox; a receiver that declines a message must
+//! return `Ok` and send an answer. `cx.send` and `cx.enqueue` return no error, because `self.balance -= n; send()?` in
+//! a call would commit the debit alone. If they fail, they roll the handler back too.
 
 use std::marker::PhantomData;
 use std::sync::Arc;

@@ -1,4 +1,7 @@
 //! Maintains this member's view of the others: updates, suspicions, refutations and verdicts.
+//!
+//! A member that hears from no other one needs no second accuser. It reaches its verdicts after half a minute among
+//! three members, and after hours among a thousand.
 
 use std::time::Duration;
 

@@ -3,6 +3,8 @@
 //! A stream has no task of its own. Its waker puts a marker into the mailbox, and at that marker the actor polls one item
 //! and queues the marker again. A busy actor would then take only one item for each pass through its mailbox, so it queues a
 //! batch of markers: one for each message that it has handled since the previous batch. The mailbox never holds an item.
+//!
+//! `cx.stream` is a Cargo feature, because local actors do not otherwise need `futures-core`.
 
 use std::fmt;
 use std::sync::atomic::{AtomicBool, Ordering};

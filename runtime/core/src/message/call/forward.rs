@@ -1,4 +1,8 @@
 //! Forwarding: answers one call with the outcome of another.
+//!
+//! A forwarded call is a second call, so it works wherever the three actors run. A direct answer to the first caller
+//! would save a hop, but would need a session between two nodes that may have none. The price is that the first call
+//! fails with `NoConnection` if the node in between is lost.
 
 use std::future::poll_fn;
 use std::pin::{Pin, pin};

@@ -2,6 +2,8 @@
 //!
 //! Only that method is full: its messages are refused or wait, and other nodes pause only their messages to it.
 //! Messages for other methods still find room, since one of them may satisfy the guard.
+//!
+//! Stopping the actor, as Akka's stash does, would lose its state to a passing overload.
 
 use std::future::poll_fn;
 use std::task::Poll;

@@ -1,4 +1,10 @@
 //! Streaming calls: the actor's side, and the decision how a stream has ended.
+//!
+//! A method's error ends its stream, and not the actor. `send` fails whenever the reader leaves, and methods pass that
+//! error on with `?`. If the error stopped the actor, as that of a cast does, any reader could crash a service by
+//! dropping its stream. An owned `Items` completes its stream only with `finish`, because a timeout, a failed cast or a
+//! task that panics drops it too. A method that borrows `&Items` cannot lose it in those ways, so the macro finishes
+//! that stream when the method returns without an error.
 
 use std::fmt;
 use std::sync::Arc;

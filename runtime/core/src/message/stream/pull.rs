@@ -10,6 +10,9 @@
 //! ```
 //!
 //! The reader sends the next `Pull` when it takes a batch. A stream lasts only as long as its session.
+//!
+//! Pulls bound each stream but not their sum, so a full lane refuses a batch as it refuses a cast, and the batch is
+//! sent again later.
 
 use std::collections::VecDeque;
 use std::pin::pin;

@@ -5,6 +5,10 @@
 //!
 //! Invariant: every context that Starlings enters for a handler or a task is attached too, so OpenTelemetry's is the
 //! innermost one.
+//!
+//! The bridge is a feature of the runtime. A hook in another crate would need a line in the program, or a static that
+//! every send reads. With the bridge, only messages within a span are traced, and at the level `INFO`, because an
+//! exporter that enabled `TRACE` would also get the node's own traffic.
 
 use opentelemetry::trace::{SpanContext, TraceContextExt as _, TraceState};
 use opentelemetry::{Context, ContextGuard, TraceFlags};

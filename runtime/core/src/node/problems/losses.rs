@@ -1,6 +1,10 @@
 //! The ways in which a message can be lost.
 //!
 //! The sender of a cast is told only of `SendQueueFull`, and of `MailboxFull` on its own node.
+//!
+//! An exiting actor's discarded messages are those accepted minus those begun, so a new way to exit cannot forget them.
+//! A cast to an exited actor is attributed by its method's key, so the library's own casts never count as the program's
+//! losses.
 
 use std::fmt;
 

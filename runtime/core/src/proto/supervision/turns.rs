@@ -10,6 +10,8 @@
 //! Invariant: if the candidates see the same set of candidates, and see the name become free less than one turn apart,
 //! only one of them starts the child. If two do start it, the name registry resolves the conflict.
 //!
+//! Standbys take turns, because a claim that all nodes must confirm stalls at one cut link.
+//!
 //! This is our own design. The order is that of rendezvous hashing.
 
 use std::time::Duration;

@@ -3,6 +3,13 @@
 //! - A *marked* value is one that postcard cannot carry. It stands where its postcard form would, as [`MARK`] followed by a
 //!   byte string. Its method keeps its key.
 //! - An *evolving* message is one of an actor with `evolve`. It is a list of [`Evolving`] values in any order.
+//!
+//! The marker is part of the payload. A flag in the header would be lost, because payloads are also stored and passed
+//! on without their header.
+//!
+//! The marker is too long for a varint, so only raw bytes and floats can begin like it; a value that does is marked
+//! too. The sender refuses a value that would not survive the named encoding either, and a marked value for a peer
+//! whose greeting lacks `.named-values`.
 
 use postcard::Error;
 use serde::de::DeserializeOwned;

@@ -5,6 +5,9 @@
 //! So the form is stored beside the value, and compared with the way in which the value is read. The size of an integer
 //! does not matter, except for single bytes. The names of structs and fields do not matter either, so a program may
 //! write a `UserRef<'_>` and read a `User`. The names of variants do matter.
+//!
+//! Positional values carry only a digest of their variants, because older nodes refuse trailing bytes, and the 40 free
+//! bits of a form hold no more.
 
 mod reader;
 mod variants;
