@@ -3,7 +3,7 @@
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test fails by panicking")]
 
 #[expect(unreachable_pub, reason = "the tests of other packages export it")]
-#[path = "../../tests/src/ports.rs"]
+#[path = "../../tests/fixtures/src/ports.rs"]
 mod ports;
 #[path = "command_line/program.rs"]
 mod program;

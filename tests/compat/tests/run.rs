@@ -1,6 +1,6 @@
 //! Runs each program as its users did: it must end by itself, and without an error.
 
-#[path = "../../src/skipping.rs"]
+#[path = "../../fixtures/src/skipping.rs"]
 mod skipping;
 
 use std::io::{Read as _, pipe};

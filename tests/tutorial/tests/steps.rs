@@ -2,7 +2,7 @@
 //!
 //! Step 3 is only compiled, because its port is fixed; step 4 serves the same route.
 
-#[path = "../../src/ports.rs"]
+#[path = "../../fixtures/src/ports.rs"]
 mod ports;
 
 use std::cell::{Cell, RefCell};

@@ -12,7 +12,7 @@ extern crate self as starlings_tests;
 mod browser;
 #[path = "../../../../tests/tests/observer/http.rs"]
 mod http;
-#[path = "../../../../tests/src/ports.rs"]
+#[path = "../../../../tests/fixtures/src/ports.rs"]
 mod ports;
 #[expect(dead_code, reason = "the observer's tests use the rest")]
 #[path = "../../../../tests/tests/observer/programs.rs"]
@@ -20,7 +20,7 @@ mod programs;
 #[expect(dead_code, reason = "the tests of the databases use the rest")]
 #[path = "../../../../tests/tests/databases/servers.rs"]
 mod servers;
-#[path = "../../../../tests/src/skipping.rs"]
+#[path = "../../../../tests/fixtures/src/skipping.rs"]
 mod skipping;
 
 mod client;

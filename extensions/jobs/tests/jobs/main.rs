@@ -18,7 +18,7 @@ mod gateway;
 mod limits;
 mod listing;
 #[expect(unreachable_pub, reason = "the tests of other packages export it")]
-#[path = "../../../../tests/src/logging.rs"]
+#[path = "../../../../tests/fixtures/src/logging.rs"]
 mod logging;
 mod parameters;
 mod pools;

@@ -33,7 +33,7 @@ mod link_races;
 mod link_threads;
 mod links;
 #[expect(unreachable_pub, reason = "the tests of other packages export it")]
-#[path = "../../../../tests/src/logging.rs"]
+#[path = "../../../../tests/fixtures/src/logging.rs"]
 mod logging;
 mod logs;
 mod lost_casts;
