@@ -355,6 +355,7 @@ mod tests {
     use starlings_transport::Cookie;
 
     use super::*;
+    use crate::testing::DEADLINE;
 
     fn here(name: &str, cookie: &[u8]) -> LocalNode {
         let node = NodeInstance {
@@ -365,20 +366,22 @@ mod tests {
         LocalNode::new(node, Some(format!("127.0.0.1:{}", name.len())), seal, None)
     }
 
-    fn group() -> Multicast {
-        let free = std::net::UdpSocket::bind("0.0.0.0:0").unwrap().local_addr().unwrap();
-        Multicast::new(SocketAddrV4::new(*GROUP.ip(), free.port())).unwrap()
+    /// Returns a group with a port of its own, and the socket that reserves the port.
+    fn group() -> (SocketAddrV4, UdpSocket) {
+        let reserved = socket(Domain::IPV4, (Ipv4Addr::UNSPECIFIED, 0).into()).unwrap();
+        (SocketAddrV4::new(*GROUP.ip(), reserved.local_addr().unwrap().port()), reserved)
     }
 
     /// Goal: nodes with the same cookie find each other within a second, and ignore other nodes.
     #[tokio::test]
+    #[ignore = "second tier"]
     async fn nodes_with_one_cookie_hear_each_other() {
-        let group = group();
+        let (group, _reserved) = group();
         let discovered = |name: &str| DiscoveredNode {
             address: format!("127.0.0.1:{}", name.len()),
             node: Some(format!("{name}@h").parse().unwrap()),
         };
-        let [a, b, stranger] = [(); 3].map(|()| Multicast::new(group.group).unwrap());
+        let [a, b, stranger] = [(); 3].map(|()| Multicast::new(group).unwrap());
         let one = here("a", b"secret");
         let other = here("bb", b"secret");
         assert_eq!(a.look(&one).await, Ok(Vec::new()));
@@ -386,7 +389,7 @@ mod tests {
             while by.look(here).await != Ok(vec![discovered(found)]) {}
         };
         let both = async { tokio::join!(finds(&a, &one, "bb"), finds(&b, &other, "a")) };
-        tokio::time::timeout(Duration::from_secs(30), both).await.unwrap();
+        tokio::time::timeout(DEADLINE, both).await.unwrap();
         let asks = here("ccc", b"other");
         let (first, second) = tokio::join!(a.look(&one), stranger.look(&asks));
         assert_eq!((first, second), (Ok(vec![discovered("bb")]), Ok(Vec::new())));
@@ -394,8 +397,10 @@ mod tests {
 
     /// Goal: a datagram that is truncated, altered, replayed or from another cluster is ignored.
     #[tokio::test]
+    #[ignore = "second tier"]
     async fn datagrams_that_prove_nothing_are_dropped() {
-        let mut listener = Listener::open(group().group).unwrap();
+        let (group, _reserved) = group();
+        let mut listener = Listener::open(group).unwrap();
         let me = "a@h".parse().unwrap();
         let from = "10.0.0.2:4367".parse().unwrap();
         let other = here("bb", b"secret");

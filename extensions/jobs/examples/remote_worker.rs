@@ -1,8 +1,8 @@
 //! A job queue in one terminal, and a worker in another. The worker is not a member of the cluster: it dials a gateway.
 //!
 //! ```sh
-//! cargo run -p starlings-jobs --example remote_worker -- queue 127.0.0.1:4300
-//! cargo run -p starlings-jobs --example remote_worker -- worker 127.0.0.1:4300
+//! cargo run -p starlings-jobs --features starlings/websocket --example remote_worker -- queue 127.0.0.1:4300
+//! cargo run -p starlings-jobs --features starlings/websocket --example remote_worker -- worker 127.0.0.1:4300
 //! ```
 //!
 //! The queue exits when its ten jobs are done. If you stop the worker halfway and start it again, it continues.

@@ -53,7 +53,7 @@ fn look(groups: &Groups, monitor: MonitorId) {
 /// for the copy.
 // promise: group.monitor: A monitor of a group, or of a scope (a separate namespace of groups), receives the current
 // members, and then each change once.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_full_subscriber_is_made_no_snapshot() {
     let node = node();
     let begun = Arc::new(Notify::new());

@@ -76,7 +76,7 @@ fn a_busy_machine_holds_up_nobody_who_must_not_wait() {
 }
 
 /// Sequence: a waiter asks whether the service is ready while a reader holds the lock. Nothing changes afterwards.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_waiter_that_finds_the_machine_busy_asks_again() {
     let node = NodeParts::new(instance("a@h")).start();
     let driver = Driver::new(&node, "calm".to_owned(), 1, Calm, Quiet);

@@ -12,6 +12,7 @@ use bytes::Bytes;
 use starlings::pipe::MemoryNetwork;
 use starlings::prelude::*;
 use starlings::until;
+use starlings_fixtures::DEADLINE;
 use starlings_replication::proto::batch;
 use starlings_replication::{Services, ask};
 use starlings_runtime::{NodeInstance, decode};
@@ -20,8 +21,6 @@ mod player;
 mod recorder;
 
 use player::{DIRECTORY, GROUPS, NAMES, Player};
-
-const DEADLINE: Duration = Duration::from_secs(20);
 
 /// The group in which both the recorded node and the current node have members.
 const WORKERS: &str = "workers";

@@ -6,13 +6,11 @@ use starlings::prelude::*;
 use starlings::store::{DatabaseError, Store};
 use starlings::until;
 use starlings_conformance::{Link, Relay};
+use starlings_fixtures::{DEADLINE, Fallible};
 use starlings_postgres::Postgres;
 use starlings_redis::Redis;
 
-use crate::common::{
-    DEADLINE, Fallible, Log, Tally, TallyMethods as _, cell, node_with, serve_tallies, stored,
-    tally,
-};
+use crate::common::{Log, Tally, TallyMethods as _, cell, node_with, serve_tallies, stored, tally};
 use crate::servers::{PASSWORD, PostgresServer, Process, free_address, url};
 
 #[track_caller]
@@ -99,7 +97,6 @@ async fn a_wrong_password_database_or_schema_is_reported_at_once() -> Fallible {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "second stage"]
 async fn a_standby_or_a_missing_server_is_an_outage_that_is_safe_to_retry() -> Fallible {
     let Some(primary) = PostgresServer::start().await else { return Ok(()) };
     let standby = primary.standby(primary.address).await;

@@ -6,11 +6,11 @@ use std::process::Stdio;
 use std::time::Duration;
 
 use starlings::until;
+use starlings_fixtures::DEADLINE;
 use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader, Lines};
 use tokio::process::{Child, ChildStdout, Command};
 use tokio::time::sleep;
 
-use crate::common::DEADLINE;
 use crate::servers::{PostgresServer, url};
 
 const CUSTOMERS: u32 = 100;
@@ -38,7 +38,6 @@ impl Shop {
 
 // promise: store.saved: A state that was acknowledged survives the loss of any number of nodes.
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "second stage"]
 async fn twenty_processes_lose_no_acknowledged_item_when_they_are_killed() {
     let Some(server) = PostgresServer::start_empty().await else { return };
     let url = url(server.address);

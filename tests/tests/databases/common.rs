@@ -6,14 +6,11 @@ use redis::aio::MultiplexedConnection;
 use starlings::inspection::{Cell, Query};
 use starlings::prelude::*;
 use starlings::store::Store;
+use starlings_fixtures::{DEADLINE, log_to};
 use starlings_jobs::prelude::*;
 use starlings_postgres::Postgres;
 
 use crate::servers::Process;
-
-pub(crate) type Fallible<T = ()> = Result<T, Box<dyn std::error::Error>>;
-
-pub(crate) const DEADLINE: Duration = Duration::from_secs(60);
 
 pub(crate) struct Tally(u64);
 
@@ -122,7 +119,7 @@ impl Log {
         let file = tempfile::NamedTempFile::new().unwrap();
         let log = tracing_subscriber::fmt().with_max_level(tracing::Level::WARN).with_ansi(false);
         let subscriber = log.with_writer(file.reopen().unwrap()).finish();
-        Self { file, _default: starlings_tests::log_to(subscriber) }
+        Self { file, _default: log_to(subscriber) }
     }
 
     pub(crate) fn text(&self) -> String {

@@ -9,12 +9,12 @@ use starlings::NodeBuilder;
 use starlings::prelude::*;
 use starlings::store::{StateKey, Store};
 use starlings_conformance::{Fixture, Link, Relay, run};
+use starlings_fixtures::Fallible;
 use starlings_jobs::prelude::*;
 use starlings_postgres::Postgres;
 use starlings_redis::Redis;
 use starlings_testing::World;
 
-use crate::common::Fallible;
 use crate::servers::{PostgresServer, Process, url};
 
 enum Server {
@@ -74,7 +74,6 @@ impl Fixture for Database {
 /// The nodes also migrate the schema at the same time.
 // promise: store.same: This includes jobs, and holds across network failures and restarts of the server.
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "second stage"]
 async fn postgres_conforms_with_and_without_pgbouncer() {
     let check = async |is_pooled| {
         let server = PostgresServer::start_empty().await?;
@@ -144,7 +143,6 @@ impl Fixture for Tables {
 }
 
 #[test]
-#[ignore = "second stage"]
 fn the_tables_conform() {
     World::seeds(1).allow_nondeterminism().run(async |world| {
         let [voter] = world.start(["voter"], start_with_tables).await?;

@@ -5,11 +5,12 @@ use starlings::prelude::*;
 use starlings::store::{DatabaseError, Store};
 use starlings::until;
 use starlings_conformance::{Link, Relay};
+use starlings_fixtures::{DEADLINE, Fallible};
 use starlings_jobs::prelude::*;
 use starlings_postgres::Postgres;
 use starlings_redis::Redis;
 
-use crate::common::{DEADLINE, Fallible, Log, cell, node_with_jobs};
+use crate::common::{Log, cell, node_with_jobs};
 use crate::servers::{PASSWORD, PostgresServer, Process, url};
 
 #[remote(name = "test.waiting")]
@@ -36,7 +37,6 @@ async fn at_the_connection_limit_all_operations_share_the_open_connections() -> 
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "second stage"]
 async fn connections_that_are_not_needed_are_closed() -> Fallible {
     let Some(server) = PostgresServer::start().await else { return Ok(()) };
     let (pg, mut client) = (server.store(), server.client().await);

@@ -5,12 +5,11 @@ use std::time::Duration;
 use starlings::prelude::*;
 use starlings::store::{DatabaseError, StateKey, Store};
 use starlings::until;
+use starlings_fixtures::{DEADLINE, Fallible};
 use starlings_jobs::prelude::*;
 use starlings_redis::Redis;
 
-use crate::common::{
-    DEADLINE, Fallible, Log, admin_of, node_with, node_with_jobs, serve_tallies, tally,
-};
+use crate::common::{Log, admin_of, node_with, node_with_jobs, serve_tallies, tally};
 use crate::servers::{PASSWORD, PostgresServer, Process};
 
 #[remote(name = "test.durable")]
@@ -103,7 +102,6 @@ async fn a_postgres_whose_data_is_lost_is_refused_until_the_program_migrates_it(
 }
 
 #[tokio::test]
-#[ignore = "second stage"]
 async fn locks_and_jobs_continue_in_a_postgres_that_is_created_anew() -> Fallible {
     let Some(server) = PostgresServer::start().await else { return Ok(()) };
     let (log, client) = (Log::capture(), server.client().await);
@@ -198,7 +196,6 @@ async fn a_redis_that_loads_its_file_is_an_outage() -> Fallible {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "second stage"]
 async fn after_a_failover_of_redis_only_the_promoted_server_grants_locks() -> Fallible {
     let Some(old) = Process::redis("--repl-diskless-sync-delay 0").await else { return Ok(()) };
     let options = format!("--replicaof 127.0.0.1 {}", old.address.port());

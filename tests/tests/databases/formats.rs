@@ -4,13 +4,12 @@ use std::time::Duration;
 
 use starlings::prelude::*;
 use starlings::until;
+use starlings_fixtures::{DEADLINE, Fallible};
 use starlings_jobs::prelude::*;
 use starlings_postgres::Postgres;
 use starlings_redis::Redis;
 
-use crate::common::{
-    DEADLINE, Fallible, node_with, node_with_jobs, serve_reminders, serve_tallies, stored, tally,
-};
+use crate::common::{node_with, node_with_jobs, serve_reminders, serve_tallies, stored, tally};
 use crate::servers::{PostgresServer, Process};
 
 /// The rows of `schema-1.sql` are from a node with the count 7 for the key `a\0b`, a reminder that adds 5 to it, and a paused queue

@@ -4,13 +4,12 @@ use std::sync::atomic::{AtomicU32, Ordering};
 
 use starlings::prelude::*;
 use starlings::until;
+use starlings_fixtures::{DEADLINE, Fallible};
 use starlings_jobs::prelude::*;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
-use crate::common::{
-    DEADLINE, Fallible, cell, node_with_jobs, serve_reminders, serve_tallies, tally,
-};
+use crate::common::{cell, node_with_jobs, serve_reminders, serve_tallies, tally};
 use crate::servers::PostgresServer;
 
 #[remote(name = "test.count_run")]
@@ -20,7 +19,6 @@ fn count_run(_job: Job, node: &Node) {
 
 /// The second job has the id and the attempt number of the first, whose outcome the same step may still be recording.
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "second stage"]
 async fn a_job_that_is_added_again_right_after_it_has_succeeded_runs_again() -> Fallible {
     const CALLERS: u32 = 6;
     const ROUNDS: u32 = 150;

@@ -6,10 +6,9 @@ use std::time::Duration;
 
 use starlings::NodeBuilder;
 use starlings::prelude::*;
+use starlings_fixtures::Fallible;
 use starlings_testing::{DatabaseFault, World};
 use tokio::time::sleep;
-
-type Fallible<T = ()> = Result<T, Box<dyn std::error::Error>>;
 
 /// The keys whose actors have started since the last deployment.
 type Started = Arc<Mutex<BTreeSet<String>>>;

@@ -20,6 +20,7 @@ mod moving;
 mod operating;
 mod restores;
 mod servers;
+mod simulated;
 mod tls;
 mod transactions;
 #[cfg(feature = "upgrade")]

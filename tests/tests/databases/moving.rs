@@ -3,13 +3,12 @@
 use std::time::Duration;
 
 use starlings::prelude::*;
+use starlings_fixtures::Fallible;
 
 use starlings::NodeBuilder;
 use starlings_jobs::prelude::*;
 use starlings_testing::{SimulatedDatabase, World};
 use tokio::time::timeout;
-
-type Fallible<T = ()> = Result<T, Box<dyn std::error::Error>>;
 
 const MINUTE: Duration = Duration::from_secs(60);
 

@@ -3,9 +3,10 @@
 use starlings::inspection::Cell;
 use starlings::prelude::*;
 use starlings::until;
+use starlings_fixtures::{DEADLINE, Fallible};
 use starlings_redis::Redis;
 
-use crate::common::{DEADLINE, Fallible, cell, listening, node_with, serve_tallies, stored, tally};
+use crate::common::{cell, listening, node_with, serve_tallies, stored, tally};
 use crate::servers::{PostgresServer, Process, url};
 
 #[tokio::test(flavor = "multi_thread")]

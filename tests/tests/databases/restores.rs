@@ -5,13 +5,13 @@ use std::time::Duration;
 use starlings::prelude::*;
 use starlings::store::{StateKey, Store as _};
 use starlings::until;
+use starlings_fixtures::{DEADLINE, Fallible};
 use starlings_redis::Redis;
 
-use crate::common::{DEADLINE, Fallible, admin_of, node_with, serve_tallies, stored, tally};
+use crate::common::{admin_of, node_with, serve_tallies, stored, tally};
 use crate::servers::{PostgresServer, Process, url};
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "second stage"]
 async fn tokens_still_rise_after_a_restore_of_only_the_data() -> Fallible {
     let Some(server) = PostgresServer::start().await else { return Ok(()) };
     let (database, before) = (url(server.address), node_with("before@test", server.store()).await);

@@ -5,15 +5,13 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
+pub(crate) use free_address;
 use parking_lot::Mutex;
 use starlings::until;
+use starlings_fixtures::{DEADLINE, free_address, skip};
 use starlings_postgres::Postgres;
-pub(crate) use starlings_tests::free_address;
-use starlings_tests::skip;
 use tempfile::TempDir;
 use tokio_postgres::{Client, NoTls};
-
-use crate::common::DEADLINE;
 
 pub(crate) const PASSWORD: &str = "s3cret";
 

@@ -4,10 +4,11 @@ use std::process::Command;
 
 use rcgen::{CertificateParams, DnType, KeyPair};
 use starlings::prelude::*;
+use starlings_fixtures::{DEADLINE, Fallible};
 use starlings_postgres::Postgres;
 use starlings_redis::Redis;
 
-use crate::common::{DEADLINE, Fallible, node_with, serve_tallies, stored, tally};
+use crate::common::{node_with, serve_tallies, stored, tally};
 use crate::servers::{PostgresServer, Process, free_address, url};
 
 /// Tells a copy of this program which server to use.

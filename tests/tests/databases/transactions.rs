@@ -5,6 +5,7 @@ use std::time::Duration;
 use starlings::inspection::Cell;
 use starlings::prelude::*;
 use starlings::until;
+use starlings_fixtures::{DEADLINE, Fallible};
 use starlings_jobs::prelude::*;
 use starlings_postgres::{Postgres, Sql};
 use tokio::sync::mpsc::{Receiver, Sender, channel};
@@ -12,8 +13,7 @@ use tokio::time::timeout;
 use tokio_postgres::Transaction;
 
 use crate::common::{
-    DEADLINE, Fallible, cell, listening, node_with_jobs, serve_reminders, serve_tallies, stored,
-    tally,
+    cell, listening, node_with_jobs, serve_reminders, serve_tallies, stored, tally,
 };
 use crate::servers::PostgresServer;
 
@@ -85,7 +85,6 @@ async fn a_job_is_added_and_finished_with_the_programs_own_transaction() -> Fall
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "second stage"]
 async fn a_holder_that_is_paused_in_its_transaction_delays_its_successor_only_for_a_while()
 -> Fallible {
     let Some(server) = PostgresServer::start().await else { return Ok(()) };

@@ -1,11 +1,5 @@
 //! The program as people and scripts run it.
 
-#![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test fails by panicking")]
-
-#[expect(unreachable_pub, reason = "the tests of other packages export it")]
-#[path = "../../tests/fixtures/src/ports.rs"]
-mod ports;
-#[path = "command_line/program.rs"]
 mod program;
 
 use std::process::Stdio;
@@ -13,6 +7,7 @@ use std::process::Stdio;
 use serde_json::json;
 use starlings::commands::Commands;
 use starlings::prelude::*;
+use starlings_fixtures::{DEADLINE, Idle, free_address};
 
 use program::{COOKIE, Home, Log, Running, json_of, run};
 
@@ -77,7 +72,7 @@ fn errors_and_the_greeting_go_to_standard_error_except_in_json() {
 #[test]
 fn connect_takes_an_address_alone_and_keeps_trying() {
     let home = Home::new();
-    let address = ports::free_address().to_string();
+    let address = free_address().to_string();
     let (status, _, err) = run(home.starlings(&["attach", &address, "top"]));
     assert!(status == 1 && err.contains(&format!("no node answers at {address}")), "{err}");
 
@@ -94,7 +89,7 @@ fn connect_takes_an_address_alone_and_keeps_trying() {
 #[test]
 fn a_node_that_names_lists_is_attached_to_by_its_name() {
     let home = Home::new();
-    let mapper = ports::free_address().to_string();
+    let mapper = free_address().to_string();
     let mut shop = home.shell("shop@h1", "");
     shop.env("STARLINGS_NAMES", &mapper);
     let _shop = Running::start(shop);
@@ -176,15 +171,6 @@ fn an_attached_shell_shows_where_keyed_actors_run() {
     assert_eq!(placed("nothing"), json!(null));
 }
 
-struct Idle;
-
-#[actor]
-impl Idle {
-    fn init() -> Self {
-        Self
-    }
-}
-
 async fn shop() -> Node {
     let builder = Node::builder("shop@h1").listen("127.0.0.1:0").cookie(COOKIE);
     builder.port_mapper(None).start().await.unwrap()
@@ -228,7 +214,7 @@ async fn the_node_logs_kill_and_exit_with_the_name_of_the_shell() {
         attach(&shop, line).await;
         let logged = format!("peer=me@h signal={command} pid=");
         let is_logged = async || log.text().contains(&logged);
-        let waited = starlings::until(std::time::Duration::from_secs(30), is_logged).await;
+        let waited = starlings::until(DEADLINE, is_logged).await;
         assert!(waited.is_ok(), "{}", log.text());
     }
 }

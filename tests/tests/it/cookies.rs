@@ -4,8 +4,7 @@ use std::net::SocketAddr;
 
 use starlings::prelude::*;
 use starlings::until;
-
-use crate::shell::DEADLINE;
+use starlings_fixtures::{DEADLINE, free_address};
 
 const OLD: &str = "the cookie that was";
 const NEW: &str = "the cookie that will be";
@@ -25,7 +24,7 @@ async fn are_one(nodes: &[Node]) {
 /// Goal: three rolling restarts rotate a cluster's cookie without splitting the cluster.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_cluster_changes_its_cookie_and_stays_one() {
-    let names = starlings_tests::free_address();
+    let names = free_address();
     let mut nodes = Vec::new();
     for name in ["a@localhost", "b@localhost", "c@localhost"] {
         nodes.push(start(name, names, &[OLD]).await);

@@ -8,18 +8,18 @@ use starlings::discovery::{
 };
 use starlings::prelude::*;
 use starlings::until;
+use starlings_fixtures::{DEADLINE, free_address, skip};
 use tokio::time::Instant;
 
 use crate::binary::starlings;
-use crate::shell::{COOKIE, DEADLINE, Shell};
+use crate::shell::{COOKIE, Shell};
 
 mod dns;
 mod kubernetes;
-mod readiness;
 
 /// A port that nobody listens on.
 fn free() -> String {
-    starlings_tests::free_address().to_string()
+    free_address().to_string()
 }
 
 fn start(name: &str, options: &[&str], names: &str) -> Shell {
@@ -241,7 +241,7 @@ fn ip(words: &str) -> Result<(), String> {
 fn nodes_in_containers_become_one_mesh() {
     let containers = match Containers::start() {
         Ok(containers) => containers,
-        Err(why) => return starlings_tests::skip(format!("no network namespaces here: {why}")),
+        Err(why) => return skip(format!("no network namespaces here: {why}")),
     };
     for url in ["hosts:10.214.0.1:4040", "multicast:"] {
         let [mut first, mut second, mut third] =
@@ -254,12 +254,11 @@ fn nodes_in_containers_become_one_mesh() {
 
 /// Sequence: two hosts have 45 container networks each, and the network between the hosts is created last.
 #[test]
-#[ignore = "second stage"]
 fn multicast_is_heard_on_more_than_twenty_interfaces() {
     let name = |at| format!("starlings-{}-many-{at}", std::process::id());
     let hosts = Containers(vec![name(0), name(1)]);
     if let Err(why) = hosts.0.iter().try_for_each(|host| ip(&format!("netns add {host}"))) {
-        return starlings_tests::skip(format!("no network namespaces here: {why}"));
+        return skip(format!("no network namespaces here: {why}"));
     }
     let run = |at: usize, words: &str| ip(&format!("-n {} {words}", name(at))).unwrap();
     for (at, net) in (0..2).flat_map(|at| (0..45).map(move |net| (at, net))) {

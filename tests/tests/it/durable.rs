@@ -8,9 +8,8 @@ use starlings::caches::{Cache, Confirm};
 use starlings::pipe::MemoryNetwork;
 use starlings::prelude::*;
 use starlings::{CacheError, until};
-
-use crate::network::{connect, node, start};
-use crate::shell::DEADLINE;
+use starlings_fixtures::memory::start;
+use starlings_fixtures::{DEADLINE, connect, memory};
 
 async fn open(node: &Node, file: &std::path::Path) -> Result<Cache, CacheError> {
     node.open_cache("c").stored_in(file).await
@@ -43,7 +42,7 @@ async fn a_node_comes_back_with_its_entries_and_gets_what_changed() {
     there.put("later", &1).unwrap();
 
     // A new node stands in for the restarted process.
-    let a = node(&network, "a").full_mesh(false).start().await.unwrap();
+    let a = memory::builder(&network, "a").full_mesh(false).start().await.unwrap();
     let here = open(&a, &file).await.unwrap();
     assert_eq!((here.get("key-7"), here.get("key-1")), (Ok(Some(7)), Ok(Some(1))));
     assert_eq!((here.contains("short"), here.get("visits")), (false, Ok(Some(3_i64))));

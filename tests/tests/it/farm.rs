@@ -5,8 +5,9 @@ use std::io::{BufRead as _, BufReader};
 use std::process::{Child, Command, Stdio};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
 
+use starlings_fixtures::DEADLINE;
+
 use crate::binary::example;
-use crate::shell::DEADLINE;
 
 const HOSTS: [&str; 3] = ["farm-a@localhost", "farm-b@localhost", "farm-c@localhost"];
 

@@ -8,12 +8,12 @@ use std::time::Duration;
 
 use starlings::pipe::MemoryNetwork;
 use starlings::prelude::*;
+use starlings_fixtures::memory::{cluster, start};
+use starlings_fixtures::{connect, on_all};
 use starlings_replication::proto::facts::Facts;
 use starlings_replication::proto::{Input, Machine, Output};
 use starlings_replication::{Driver, Effects, Holding, Reports};
 use starlings_runtime::{NodeInstance, StartChildError};
-
-use crate::network::{cluster, connect, on_all, start};
 
 /// How many times a flag was set, and whether it is on. The greater setting wins. This is a wire type, and must not
 /// change.

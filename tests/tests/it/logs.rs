@@ -4,10 +4,11 @@ use std::fs::{self, File};
 use std::path::PathBuf;
 use std::process::Stdio;
 
+use starlings_fixtures::DEADLINE;
 use tempfile::TempDir;
 use tokio::time::Instant;
 
-use crate::shell::{COOKIE, DEADLINE, Shell};
+use crate::shell::{COOKIE, Shell};
 
 /// A node with its log.
 struct Logged {

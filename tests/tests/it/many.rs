@@ -7,7 +7,6 @@ use crate::shell::Shell;
 /// Goal: when a node with ten thousand remotely monitored actors is killed, each monitor fires once, with `NoConnection`.
 // promise: monitor.once
 #[test]
-#[ignore = "second stage"]
 fn ten_thousand_monitors_fire_once_each_when_their_node_is_killed() {
     const COUNT: usize = 10_000;
     /// The number of commands in flight, which is too few to fill the pipes.

@@ -19,7 +19,6 @@ fn three() -> (Shell, Shell, Shell) {
 /// outside those threads, because messages from one session wake only one thread and would leave the others idle.
 // promise: node.blocked
 #[test]
-#[ignore = "second stage"]
 fn a_node_whose_threads_are_all_blocked_stays_connected() {
     let (mut a, mut b) = Shell::pair();
     let mut c = Shell::start("c@localhost");

@@ -3,6 +3,7 @@
 use std::process::Command;
 
 use serde_json::{Value, json};
+use starlings_fixtures::DEADLINE;
 
 use crate::binary::example;
 use crate::shell::Shell;
@@ -18,7 +19,6 @@ fn carts(args: &[&str]) {
 // promise: keyed.even: Once the cluster is stable, all nodes that run a keyed actor type (a *kind*) have the same
 // number of its shards, give or take one.
 #[test]
-#[ignore = "second stage"]
 fn no_call_fails_and_no_item_is_lost_while_the_nodes_of_the_carts_are_rolled() {
     carts(&[]);
 }
@@ -31,7 +31,7 @@ fn the_carts_of_a_node_that_is_killed_answer_on_the_others() {
 
 /// Repeats the command `placed` until its result satisfies `fits`.
 fn placed(shell: &mut Shell, name: &str, fits: impl Fn(&Value) -> bool) -> Value {
-    let deadline = tokio::time::Instant::now() + crate::shell::DEADLINE;
+    let deadline = tokio::time::Instant::now() + DEADLINE;
     loop {
         let placed = shell.ok(&format!("placed {name}"));
         if fits(&placed) {

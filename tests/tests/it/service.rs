@@ -4,10 +4,10 @@ use std::io::{BufRead as _, BufReader};
 use std::process::{Child, Command, Stdio};
 use std::sync::mpsc::{Receiver, channel};
 
+use starlings_fixtures::{DEADLINE, free_address};
 use tokio::time::Instant;
 
 use crate::binary::example;
-use crate::shell::DEADLINE;
 
 struct Shop {
     process: Child,
@@ -61,7 +61,7 @@ impl Drop for Shop {
 }
 
 fn free_port() -> u16 {
-    starlings_tests::free_address().port()
+    free_address().port()
 }
 
 /// Goal: the example behaves as documented.

@@ -3,15 +3,12 @@
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::process::{Child, ChildStdin, Command, Stdio};
 use std::sync::mpsc::{Receiver, sync_channel};
-use std::time::Duration;
 
 use serde_json::Value;
+use starlings_fixtures::DEADLINE;
 use tokio::time::Instant;
 
 use crate::binary::starlings;
-
-/// How long anything may take before a test fails. Far above what it takes on a busy machine.
-pub(crate) const DEADLINE: Duration = Duration::from_secs(60);
 
 /// The cookie of all nodes, except those that a test expects to be refused.
 pub(crate) const COOKIE: &str = "the cookie of the tests";

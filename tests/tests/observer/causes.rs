@@ -3,13 +3,14 @@
 use std::time::Duration;
 
 use serde_json::json;
+use starlings::pipe::MemoryNetwork;
 use starlings::prelude::*;
+use starlings_fixtures::{DEADLINE, memory};
 use starlings_observer::Observer;
 use tokio::runtime::Runtime;
 
-use crate::DEADLINE;
 use crate::browser::Browser;
-use crate::diagnosed::{KIND, Till, TillMethods as _, host_tills, key_on, two_nodes};
+use crate::diagnosed::{KIND, Till, TillMethods as _, host_tills, key_on};
 use crate::shop::Shop;
 
 fn open(runtime: &Runtime, node: &Node) -> Option<Browser> {
@@ -19,7 +20,7 @@ fn open(runtime: &Runtime, node: &Node) -> Option<Browser> {
 /// Runs a test on two nodes that host tills, once the page shows a healthy cluster.
 fn with_tills(test: impl FnOnce(&Browser, &Runtime, [Node; 2])) {
     let runtime = Runtime::new().unwrap();
-    let nodes = runtime.block_on(two_nodes());
+    let nodes = runtime.block_on(memory::cluster(&MemoryNetwork::default(), ["a", "b"]));
     runtime.block_on(host_tills(&nodes));
     let Some(page) = open(&runtime, &nodes[0]) else { return };
     page.shows("#findings", &["No message was lost"]);
@@ -28,7 +29,6 @@ fn with_tills(test: impl FnOnce(&Browser, &Runtime, [Node; 2])) {
 }
 
 #[test]
-#[ignore = "second stage"]
 fn a_call_cycle_over_two_nodes_is_named_with_its_keys_and_methods() {
     with_tills(|page, runtime, [a, b]| {
         let [on_a, on_b] = [&a, &b].map(|node| runtime.block_on(key_on(node)));
@@ -49,7 +49,6 @@ fn a_call_cycle_over_two_nodes_is_named_with_its_keys_and_methods() {
 }
 
 #[test]
-#[ignore = "second stage"]
 fn a_hot_key_is_named_and_stays_text() {
     with_tills(|page, runtime, [a, _b]| {
         let hot = "<img src=x onerror=window.hit=1>\n";
@@ -70,7 +69,6 @@ fn a_hot_key_is_named_and_stays_text() {
 }
 
 #[test]
-#[ignore = "second stage"]
 fn lost_messages_and_timeouts_are_warnings() {
     with_tills(|page, runtime, [a, b]| {
         runtime.block_on(async {
@@ -89,7 +87,6 @@ fn lost_messages_and_timeouts_are_warnings() {
 }
 
 #[test]
-#[ignore = "second stage"]
 fn a_supervised_failure_does_not_hide_keyed_actors_that_fail_alike() {
     with_tills(|page, runtime, [a, _b]| {
         runtime.block_on(async {
@@ -134,7 +131,6 @@ fn tables_that_cannot_be_saved_are_a_finding_with_the_cause() {
 }
 
 #[test]
-#[ignore = "second stage"]
 fn a_lost_node_can_be_dismissed_and_restored() {
     let [a, _b, c] = Shop::three();
     let Some(page) = Browser::open(&a.url) else { return };
@@ -163,13 +159,11 @@ fn a_report_that_fails_is_not_shown_as_a_passed_check() {
 }
 
 #[test]
-#[ignore = "second stage"]
 fn two_raft_groups_are_one_finding_and_a_listed_voter_that_is_absent_is_another() {
     let runtime = Runtime::new().unwrap();
-    let network = starlings::pipe::MemoryNetwork::default();
+    let network = MemoryNetwork::default();
     let start = |name: &str, voters: &[&str]| {
-        let builder = Node::builder(&format!("{name}@h")).cookie("it").pipe(network.pipe(name));
-        let builder = builder.listen(format!("memory:{name}")).port_mapper(None);
+        let builder = memory::builder(&network, name);
         let folder = tempfile::tempdir().unwrap();
         let file = folder.path().join("rows");
         // Each node creates a Raft group of its own, and then restarts with the longer list.

@@ -9,11 +9,12 @@ use std::time::Duration;
 use serde_json::Value;
 use starlings::inspection::Reports;
 use starlings::prelude::*;
+use starlings_fixtures::{DEADLINE, alone};
 use starlings_observer::{Observer, ObserverError};
 
 use crate::http::{get, send};
 use crate::shop::Shop;
-use crate::{DEADLINE, until};
+use crate::until;
 
 const TOKEN: &str = "a-token-of-the-tests";
 
@@ -57,7 +58,6 @@ fn a_foreign_host_a_wrong_token_and_a_change_are_refused() {
 }
 
 #[test]
-#[ignore = "second stage"]
 fn a_thousand_slow_readers_keep_out_no_probe_and_hold_few_files() {
     let shop = Shop::start("shop@a", None);
     let files = || {
@@ -92,7 +92,7 @@ fn a_thousand_slow_readers_keep_out_no_probe_and_hold_few_files() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn many_browsers_cost_what_one_does_and_an_expensive_report_is_made_rarely() {
-    let node = Node::builder("a@h").start().await.unwrap();
+    let node = alone().await;
     let made = Arc::new(AtomicU32::new(0));
     let count = Arc::clone(&made);
     Reports::of(&node).add_blocking("dear", &["count"], move |_, rows| {
@@ -112,7 +112,7 @@ async fn many_browsers_cost_what_one_does_and_an_expensive_report_is_made_rarely
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_report_that_hangs_holds_two_threads() {
-    let node = Node::builder("a@h").start().await.unwrap();
+    let node = alone().await;
     let (begun, lock) = (Arc::new(AtomicU32::new(0)), Arc::new(std::sync::Mutex::new(())));
     let (count, waited) = (Arc::clone(&begun), Arc::clone(&lock));
     Reports::of(&node).add_blocking("hangs", &[], move |_, _| {
@@ -158,7 +158,7 @@ fn of_very_many_actors_few_rows_leave_the_node() {
 
 #[tokio::test]
 async fn an_observer_that_cannot_start_says_why_and_one_that_runs_ends_with_its_node() {
-    let node = Node::builder("a@h").start().await.unwrap();
+    let node = alone().await;
     let short = Observer::new("127.0.0.1:0").token("secret").start(&node).await;
     assert!(matches!(short, Err(ObserverError::BadToken)));
     let address = Observer::new("127.0.0.1:0").start(&node).await.unwrap().address().to_string();

@@ -3,7 +3,7 @@
 use std::io::{self, BufRead as _, BufReader, Read as _, Write as _};
 use std::net::TcpStream;
 
-use crate::DEADLINE;
+use starlings_fixtures::DEADLINE;
 
 /// Returns the status and body of a plain `GET`. The status is 0 if there is no response.
 pub(crate) fn get(address: &str, path: &str) -> (u16, String) {

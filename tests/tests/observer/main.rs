@@ -11,6 +11,8 @@
 mod attach;
 mod browser;
 mod causes;
+#[expect(dead_code, reason = "the logic tests use the rest")]
+#[path = "../../logic/tests/logic/diagnosed.rs"]
 mod diagnosed;
 mod guards;
 mod http;
@@ -25,7 +27,6 @@ mod questions;
 mod readiness;
 mod shop;
 mod timings;
-mod waits;
 
-use programs::{DEADLINE, has, until};
+use programs::{has, until};
 use starlings_tests::binary;

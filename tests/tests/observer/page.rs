@@ -7,13 +7,14 @@ use std::time::Duration;
 use serde_json::json;
 use starlings::pipe::MemoryNetwork;
 use starlings::prelude::*;
+use starlings_fixtures::DEADLINE;
 use starlings_observer::Observer;
 
 use crate::browser::Browser;
 use crate::programs::Process;
 use crate::prometheus::value;
 use crate::shop::{Shop, shell};
-use crate::{DEADLINE, until};
+use crate::until;
 
 const MARKUP: &str = "</script><img src=x onerror=window.hit=1>$&";
 const TABS: [(&str, &str); 12] = [
@@ -34,7 +35,6 @@ const TABS: [(&str, &str); 12] = [
 // promise: observer.text: Names and exit reasons are shown as text, never interpreted as HTML, both on the page and in
 // its saved file.
 #[test]
-#[ignore = "second stage"]
 fn a_name_that_is_a_script_stays_text_also_in_the_saved_file() {
     let shop = Shop::start("shop@a", None);
     shop.ok(&format!("make name {}", json!(MARKUP)));
@@ -71,7 +71,6 @@ fn a_name_that_is_a_script_stays_text_also_in_the_saved_file() {
 }
 
 #[test]
-#[ignore = "second stage"]
 fn a_node_that_is_paused_is_silent_and_holds_up_no_other() {
     let [a, b, _c] = Shop::three();
     let Some(page) = Browser::open(&a.url) else { return };
@@ -88,7 +87,6 @@ fn a_node_that_is_paused_is_silent_and_holds_up_no_other() {
 }
 
 #[test]
-#[ignore = "second stage"]
 fn a_wrong_token_is_told_and_a_hidden_tab_asks_nothing() {
     let shop = Shop::start("shop@a", None);
     let Some(page) = Browser::open(&format!("http://{}/#token=wrong", shop.observer())) else {
@@ -109,7 +107,6 @@ fn a_wrong_token_is_told_and_a_hidden_tab_asks_nothing() {
 }
 
 #[test]
-#[ignore = "second stage"]
 fn observe_finds_all_nodes_by_one_and_sees_both_sides_of_a_partition() {
     let [a, b, c] = Shop::three();
     let (_observe, url) = observe(&[&a]);
@@ -132,7 +129,6 @@ fn observe_finds_all_nodes_by_one_and_sees_both_sides_of_a_partition() {
 }
 
 #[test]
-#[ignore = "second stage"]
 fn observe_finds_the_other_nodes_while_a_page_keeps_their_sessions_cached() {
     let a = Shop::start("shop@a", None);
     let (_observe, url) = observe(&[&a]);
@@ -143,7 +139,6 @@ fn observe_finds_the_other_nodes_while_a_page_keeps_their_sessions_cached() {
 }
 
 #[test]
-#[ignore = "second stage"]
 fn parts_that_have_started_apart_are_not_whole() {
     let (a, x) = (Shop::start("shop@a", None), Shop::start("shop@x", None));
     let _b = Shop::start("shop@b", Some(&a));
@@ -157,7 +152,6 @@ fn parts_that_have_started_apart_are_not_whole() {
 }
 
 #[test]
-#[ignore = "second stage"]
 fn observe_finds_the_others_again_without_the_node_that_it_was_given() {
     let [a, b, c] = Shop::three();
     let (_observe, url) = observe(&[&a]);
@@ -174,7 +168,6 @@ fn observe_finds_the_others_again_without_the_node_that_it_was_given() {
 }
 
 #[test]
-#[ignore = "second stage"]
 fn observe_drops_a_node_that_is_forgotten() {
     let [a, _b, c] = Shop::three();
     let (_observe, url) = observe(&[&a]);
@@ -206,7 +199,6 @@ fn observe(shops: &[&Shop]) -> (Process, String) {
 
 /// Takes the README's screenshot: `STARLINGS_PICTURES=$PWD/docs/pictures cargo test --test observer at_work -- --ignored`.
 #[test]
-#[ignore = "second stage"]
 fn a_shop_at_work_has_its_picture_taken() {
     let [a, b, c] = Shop::three();
     let Some(page) = Browser::open(&a.url) else { return };
@@ -226,7 +218,6 @@ fn a_shop_at_work_has_its_picture_taken() {
 
 /// Set `STARLINGS_NODES=100` to test the largest cluster that the page is designed for.
 #[test]
-#[ignore = "second stage"]
 fn many_nodes_are_a_matrix_in_which_a_partition_shows() {
     let len = std::env::var("STARLINGS_NODES").map_or(16, |len| len.parse().unwrap());
     let (runtime, network) = (tokio::runtime::Runtime::new().unwrap(), MemoryNetwork::default());
@@ -287,7 +278,6 @@ impl Cart {
 }
 
 #[test]
-#[ignore = "second stage"]
 fn keyed_actors_that_panic_and_a_voter_that_has_left_are_findings_and_idle_ones_are_not() {
     let (runtime, network) = (tokio::runtime::Runtime::new().unwrap(), MemoryNetwork::default());
     let (node, observing) = runtime.block_on(async {

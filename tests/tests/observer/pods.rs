@@ -11,6 +11,8 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use std::{io, thread};
 
+use starlings_fixtures::free_address;
+
 use crate::http::get;
 use crate::programs::Process;
 use crate::until;
@@ -152,8 +154,7 @@ impl Pods {
     fn start(&mut self, pod: usize, create_until: &str) -> Arc<Status> {
         let others = (0..3).filter(|other| *other != pod);
         let places: Vec<_> = others.map(|other| &*self.cables[pod][other].address).collect();
-        let [listen, observer, http] =
-            [(); 3].map(|()| starlings_tests::free_address().to_string());
+        let [listen, observer, http] = [(); 3].map(|()| free_address().to_string());
         std::fs::create_dir_all(self.folder.path().join(pod.to_string())).unwrap();
         let variables = [
             ("NODE", &*spec("STARLINGS_NODE", "value").replace("$(POD)", &format!("shop-{pod}"))),
@@ -263,7 +264,6 @@ fn no_request_fails_while_the_pods_are_rolled() {
 // promise: observer.partition: No health probe fails because a node is cut off from its peers, unless the nodes
 // disagree about their store.
 #[test]
-#[ignore = "second stage"]
 fn no_pod_is_restarted_or_taken_out_while_one_is_cut_off() {
     let pods = Pods::new();
     for other in 0..2 {

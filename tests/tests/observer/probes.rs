@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicU8, Ordering};
 use std::time::Duration;
 
 use starlings::prelude::*;
+use starlings_fixtures::alone;
 use starlings_observer::Observer;
 
 use crate::http::get;
@@ -17,7 +18,7 @@ fn statuses(address: &str) -> [u16; 3] {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn checks_of_the_program_decide_even_if_they_panic_or_hang() {
-    let node = Node::builder("a@h").start().await.unwrap();
+    let node = alone().await;
     let stage = Arc::new(AtomicU8::new(0));
     let (of_startup, of_ready) = (Arc::clone(&stage), Arc::clone(&stage));
     let observer = Observer::new("127.0.0.1:0")
@@ -83,7 +84,7 @@ fn a_node_is_ready_once_it_has_what_its_peers_share() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn probes_that_overlap_share_one_call_of_a_check() {
-    let node = Node::builder("a@h").start().await.unwrap();
+    let node = alone().await;
     let check = || {
         std::thread::park_timeout(Duration::from_millis(100));
         true

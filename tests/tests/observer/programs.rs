@@ -5,10 +5,8 @@ use std::io::{BufRead as _, BufReader};
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
+use starlings_fixtures::{DEADLINE, skip};
 use tokio::time::Instant;
-
-/// How long anything may take before a test fails. Far above what it takes on a busy machine.
-pub(crate) const DEADLINE: Duration = Duration::from_secs(60);
 
 /// Polls `look` until its result satisfies `fits`, and returns that result.
 #[track_caller]
@@ -28,7 +26,7 @@ pub(crate) fn until<T: Debug>(mut look: impl FnMut() -> T, fits: impl Fn(&T) -> 
 pub(crate) fn has(program: &str) -> bool {
     let is_there = Command::new(program).arg("--version").output().is_ok();
     if !is_there {
-        starlings_tests::skip(format!("there is no {program}"));
+        skip(format!("there is no {program}"));
     }
     is_there
 }

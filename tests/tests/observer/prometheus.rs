@@ -8,6 +8,7 @@ use std::process::{Command, Stdio};
 
 use serde_json::Value;
 use starlings::prelude::*;
+use starlings_fixtures::free_address;
 use starlings_observer::Observer;
 
 use crate::diagnosed::{KIND, Till, host_tills};
@@ -54,7 +55,7 @@ fn counts_follow_what_happens_and_outlive_their_sessions() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn prometheus_takes_the_metrics_the_rules_and_the_queries_of_the_dashboard() {
     // No server listens there, so the store is down.
-    let closed = starlings_tests::free_address();
+    let closed = free_address();
     let store = starlings_postgres::Postgres::new(&format!("postgres://{closed}/shop")).unwrap();
     let node = Node::builder("a@h").store(store).start().await.unwrap();
     for name in

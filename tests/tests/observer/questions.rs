@@ -14,7 +14,6 @@ fn asked(test: impl FnOnce(&Browser, [Shop; 3])) {
 }
 
 #[test]
-#[ignore = "second stage"]
 fn which_mailbox_is_longest_and_which_message_oldest() {
     asked(|page, [_a, b, _c]| {
         b.ok("make backlog 5000");
@@ -37,7 +36,6 @@ fn who_is_stuck() {
 }
 
 #[test]
-#[ignore = "second stage"]
 fn who_restarts_again_and_again_and_why() {
     asked(|page, [_a, b, _c]| {
         (0..4).for_each(|_| b.fail_prices("no rate for CHF"));
@@ -55,7 +53,6 @@ fn who_restarts_again_and_again_and_why() {
 // promise: observer.blocked: The page can show a node whose program blocks all its threads, including the node that
 // serves the page.
 #[test]
-#[ignore = "second stage"]
 fn which_node_lags_even_if_it_is_the_one_that_serves_the_page() {
     asked(|page, [a, b, _c]| {
         // On a busy machine, any node may lag for a moment.
@@ -70,7 +67,6 @@ fn which_node_lags_even_if_it_is_the_one_that_serves_the_page() {
 }
 
 #[test]
-#[ignore = "second stage"]
 fn what_fills_the_memory() {
     asked(|page, [_a, b, _c]| {
         b.ok("make cache 2000");
@@ -82,7 +78,6 @@ fn what_fills_the_memory() {
 }
 
 #[test]
-#[ignore = "second stage"]
 fn why_did_the_node_leave() {
     asked(|page, [a, _b, c]| {
         drop(c);
@@ -99,7 +94,6 @@ fn why_did_the_node_leave() {
 }
 
 #[test]
-#[ignore = "second stage"]
 fn who_holds_this_name() {
     asked(|page, [a, _b, _c]| {
         page.search("head");
@@ -114,7 +108,6 @@ fn who_holds_this_name() {
 }
 
 #[test]
-#[ignore = "second stage"]
 fn where_are_messages_lost() {
     asked(|page, [_a, _b, c]| {
         c.ok("make drops");
@@ -126,7 +119,6 @@ fn where_are_messages_lost() {
 }
 
 #[test]
-#[ignore = "second stage"]
 fn which_session_is_backed_up() {
     asked(|page, [_a, b, _c]| {
         b.ok("make flood shop@c");

@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
+use starlings::pipe::MemoryNetwork;
 use starlings::prelude::*;
+use starlings_fixtures::{DEADLINE, alone, memory};
 use starlings_observer::Observer;
 
 use crate::diagnosed::{KIND, Till, TillMethods as _, host_tills, row_where, text};
@@ -14,7 +16,7 @@ async fn metrics(node: &Node) -> String {
 
 #[tokio::test]
 async fn handlers_and_calls_are_timed_by_type_and_method() {
-    let node = Node::builder("a@h").start().await.unwrap();
+    let node = alone().await;
     let till = node.spawn::<Till>(()).await.unwrap();
     for _ in 0..3 {
         till.count(Duration::from_millis(30)).await.unwrap();
@@ -41,7 +43,7 @@ async fn handlers_and_calls_are_timed_by_type_and_method() {
 
 #[tokio::test]
 async fn keys_and_reasons_add_no_series() {
-    let node = Node::builder("a@h").start().await.unwrap();
+    let node = alone().await;
     host_tills(std::slice::from_ref(&node)).await;
     let crash = async |keys: std::ops::Range<u64>| {
         for key in keys.clone() {
@@ -75,13 +77,12 @@ impl Safe {
 #[tokio::test]
 async fn the_tables_show_their_term_their_file_their_followers_and_their_saves() {
     let folder = tempfile::tempdir().unwrap();
-    let network = starlings::pipe::MemoryNetwork::default();
+    let network = MemoryNetwork::default();
     let mut nodes = Vec::new();
     for name in ["a", "b", "c"] {
         let tables =
             TablesConfig::voters(["a@h", "b@h", "c@h"]).stored_in(folder.path().join(name));
-        let builder = Node::builder(&format!("{name}@h")).cookie("it").pipe(network.pipe(name));
-        let node = builder.listen(format!("memory:{name}")).tables(tables).start().await.unwrap();
+        let node = memory::builder(&network, name).tables(tables).start().await.unwrap();
         node.connect_to("a@h").at("memory:a").await.ok();
         nodes.push(node);
     }
@@ -107,7 +108,7 @@ async fn the_tables_show_their_term_their_file_their_followers_and_their_saves()
 
 #[tokio::test]
 async fn a_block_that_has_ended_between_two_reports_is_still_shown_as_lag() {
-    let [a, _b] = crate::diagnosed::two_nodes().await;
+    let [a, _b] = memory::cluster(&MemoryNetwork::default(), ["a", "b"]).await;
     let reports = starlings::inspection::Reports::of(&a);
     // The report is made on another thread, while this one, the program's only thread, is blocked.
     let blocked = std::thread::spawn(move || {
@@ -116,7 +117,7 @@ async fn a_block_that_has_ended_between_two_reports_is_still_shown_as_lag() {
             reports.make("node".into()).await.unwrap();
             tokio::time::interval_at(
                 tokio::time::Instant::now() + Duration::from_millis(400),
-                crate::DEADLINE,
+                DEADLINE,
             )
             .tick()
             .await;

@@ -9,10 +9,12 @@ use starlings::pipe::MemoryNetwork;
 use starlings::prelude::*;
 use starlings::tables::HaltReason;
 use starlings::until;
+use starlings_fixtures::DEADLINE;
+use starlings_fixtures::memory::{start_tables, stored, three_voters};
+use starlings_fixtures::rows::{add, committed_rows, put};
+use starlings_fixtures::voters::{LIST, leader_first, numbers};
 
 use crate::binary::starlings;
-use crate::common::{DEADLINE, LIST, add, committed_rows, leader_first, numbers, put};
-use crate::in_process::{start, stored, three_voters};
 use crate::shell::{COOKIE, Shell};
 
 /// Runs the program with `--json`, and returns its last answer.
@@ -69,8 +71,8 @@ async fn a_restore_keeps_the_voters_and_halts_the_old_group_unless_it_is_for_ano
         members.filter_map(|it| Some(it.node?.to_string())).collect::<Vec<_>>()
     };
     stored(new.path(), "drill").restore_from_other_cluster("a@h", &backup).await.unwrap();
-    let drill = start(&network, "a", stored(new.path(), "drill"), &[]).await;
-    let b = start(&network, "b", stored(old.path(), "b"), &[&drill]).await;
+    let drill = start_tables(&network, "a", stored(new.path(), "drill"), &[]).await;
+    let b = start_tables(&network, "b", stored(old.path(), "b"), &[&drill]).await;
     let sees_split = async || {
         let problems = b.report(b.name(), Query::new("problems")).await;
         format!("{problems:?}").contains("TablesSplit")
@@ -82,8 +84,8 @@ async fn a_restore_keeps_the_voters_and_halts_the_old_group_unless_it_is_for_ano
     drill.shutdown().await;
 
     stored(new.path(), "a").restore("a@h", &backup).await.unwrap();
-    let a = start(&network, "a", stored(new.path(), "a"), &[&b]).await;
-    let c = start(&network, "c", stored(old.path(), "c"), &[&a, &b]).await;
+    let a = start_tables(&network, "a", stored(new.path(), "a"), &[&b]).await;
+    let c = start_tables(&network, "c", stored(old.path(), "c"), &[&a, &b]).await;
     for node in [b, c] {
         let ready = || node.tables().check_ready();
         let has_halted =

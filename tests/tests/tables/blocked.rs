@@ -5,11 +5,12 @@ use std::time::Duration;
 
 use starlings::pipe::MemoryNetwork;
 use starlings::prelude::*;
+use starlings_fixtures::memory::{self, stored};
+use starlings_fixtures::rows::add;
+use starlings_fixtures::voters::{leader_first, numbers, until_all_voters_up};
+use starlings_fixtures::{DEADLINE, assert_fails};
 use tokio::runtime::Builder;
 use tokio::time::{Instant, sleep};
-
-use crate::common::{DEADLINE, add, assert_fails, leader_first, numbers, until_all_voters_up};
-use crate::in_process::{self, stored};
 
 /// Longer than a client session lasts without a renewal.
 const BLOCKED_FOR: Duration = Duration::from_secs(12);
@@ -22,7 +23,7 @@ fn a_leader_whose_program_blocks_all_threads_leads_on_and_keeps_its_lock() {
         (tempfile::tempdir().unwrap(), MemoryNetwork::default(), Vec::new());
     for (runtime, name) in runtimes.iter().zip(["a", "b", "c"]) {
         let peers = Vec::from_iter(&nodes);
-        nodes.push(runtime.block_on(in_process::start(
+        nodes.push(runtime.block_on(memory::start_tables(
             &network,
             name,
             stored(folder.path(), name),

@@ -1,23 +1,16 @@
-//! Tables that are stored on disk.
+//! Tables that are stored in real files.
 
 use std::path::Path;
 
 use starlings::pipe::MemoryNetwork;
 use starlings::prelude::*;
-use starlings::tables::{HaltReason, NoQuorumCause, ReformError, VALUE_BYTES_MAX};
+use starlings::tables::{HaltReason, VALUE_BYTES_MAX};
 use starlings::{StartNodeError, until};
+use starlings_fixtures::memory::{self, stored};
+use starlings_fixtures::rows::{committed_rows, put};
+use starlings_fixtures::voters::{numbers, until_all_voters_up};
+use starlings_fixtures::{DEADLINE, assert_fails};
 use tempfile::tempdir;
-
-use crate::common::{
-    DEADLINE, LIST, assert_fails, committed_rows, numbers, put, until_all_voters_up,
-};
-use crate::in_process::{self, stored};
-use crate::simulated::{simulate, start, three_voters_with};
-
-/// A voter of [`LIST`] with a file on its simulated disk.
-fn voter_in(file: &str) -> TablesConfig {
-    TablesConfig::voters(LIST).stored_in(file)
-}
 
 pub(crate) async fn alone_in(file: &Path) -> Result<Node, StartNodeError> {
     Node::builder("a@h").tables(TablesConfig::alone().stored_in(file)).start().await
@@ -39,47 +32,6 @@ async fn a_node_on_its_own_finds_its_rows_and_none_of_its_locks() {
     assert!(tokens.is_sorted_by(|one, next| one < next));
 }
 
-// promise: table.stored
-#[test]
-fn two_of_three_files_have_all_that_was_acknowledged() {
-    simulate(async |world| {
-        let [a, b, c] = three_voters_with(&world, voter_in("tables")).await;
-        world.crash(&c);
-        put(&a, 1, 1).await;
-        world.crash(&a);
-        world.crash(&b);
-        let c = world.restart(&c).await.unwrap();
-        world.restart(&b).await.unwrap();
-        assert_eq!(committed_rows(&c).await, [(1, 1)]);
-    });
-}
-
-// promise: table.stored
-#[test]
-fn one_node_grows_to_three_which_save_its_snapshot() {
-    simulate(async |world| {
-        let b = start(&world, "b", TablesConfig::alone().stored_in("tables")).await;
-        let big = b.open_table::<u8, String>("big").await.unwrap();
-        for key in 0..3 {
-            big.put(&key, &"x".repeat(VALUE_BYTES_MAX - 3)).await.unwrap();
-        }
-        b.shutdown().await;
-        let b = start(&world, "b", voter_in("tables")).await;
-        put(&b, 1, 1).await;
-        let a = start(&world, "a", voter_in("tables")).await;
-        let c = start(&world, "c", voter_in("tables")).await;
-        until_all_voters_up(&world.nodes()).await;
-        for node in [&b, &a, &c] {
-            node.shutdown().await;
-        }
-        world.restart(&a).await.unwrap();
-        let c = world.restart(&c).await.unwrap();
-        assert_eq!(committed_rows(&c).await, [(1, 1)]);
-        let there = c.open_table::<u8, String>("big").await.unwrap();
-        assert_eq!(there.snapshot().unwrap().stats(), big.snapshot().unwrap().stats());
-    });
-}
-
 #[tokio::test(flavor = "multi_thread")]
 async fn what_takes_the_time_of_an_election() {
     tokio::join!(a_backup_halts(), all_go_back_to_a_backup());
@@ -89,7 +41,7 @@ async fn what_takes_the_time_of_an_election() {
 async fn all_go_back_to_a_backup() {
     let (folder, restored, network) =
         (tempdir().unwrap(), tempdir().unwrap(), MemoryNetwork::default());
-    let [a, b, c] = in_process::three_voters(&network, |name| stored(folder.path(), name)).await;
+    let [a, b, c] = memory::three_voters(&network, |name| stored(folder.path(), name)).await;
     put(&b, 1, 1).await;
     b.shutdown().await;
     std::fs::copy(folder.path().join("b"), restored.path().join("b")).unwrap();
@@ -97,10 +49,10 @@ async fn all_go_back_to_a_backup() {
     let token = a.lock(["x"]).await.unwrap().token();
     a.shutdown().await;
     c.shutdown().await;
-    let b = in_process::start(&network, "b", stored(restored.path(), "b"), &[]).await;
+    let b = memory::start_tables(&network, "b", stored(restored.path(), "b"), &[]).await;
     until(DEADLINE, async || b.tables().reform().await.is_ok()).await.unwrap();
-    let a = in_process::start(&network, "a", stored(restored.path(), "a"), &[&b]).await;
-    let c = in_process::start(&network, "c", stored(restored.path(), "c"), &[&a, &b]).await;
+    let a = memory::start_tables(&network, "a", stored(restored.path(), "a"), &[&b]).await;
+    let c = memory::start_tables(&network, "c", stored(restored.path(), "c"), &[&a, &b]).await;
     until_all_voters_up(&[a.clone(), b, c]).await;
     assert_eq!(committed_rows(&a).await, [(1, 1)]);
     assert!(a.lock(["x"]).await.unwrap().token() > token);
@@ -109,9 +61,9 @@ async fn all_go_back_to_a_backup() {
 async fn a_backup_halts() {
     let (folder, network) = (tempdir().unwrap(), MemoryNetwork::default());
     let (file, backup) = (folder.path().join("c"), folder.path().join("backup"));
-    let [a, b, c] = in_process::three_voters(&network, |name| stored(folder.path(), name)).await;
+    let [a, b, c] = memory::three_voters(&network, |name| stored(folder.path(), name)).await;
     let restart =
-        async || in_process::start(&network, "c", stored(folder.path(), "c"), &[&a, &b]).await;
+        async || memory::start_tables(&network, "c", stored(folder.path(), "c"), &[&a, &b]).await;
     c.shutdown().await;
     std::fs::copy(&file, &backup).unwrap();
     let c = restart().await;
@@ -128,46 +80,6 @@ async fn a_backup_halts() {
     let c = restart().await;
     assert_eq!(committed_rows(&c).await, [(1, 1)]);
     until_all_voters_up(&[a, b, c]).await;
-}
-
-#[test]
-fn a_reformed_group_is_saved() {
-    simulate(async |world| {
-        let [a, b, c] = three_voters_with(&world, voter_in("tables")).await;
-        put(&c, 1, 1).await;
-        for node in [&a, &b] {
-            world.crash(node);
-            world.wipe_disk(node);
-        }
-        until(DEADLINE, async || c.tables().reform().await.is_ok()).await.unwrap();
-        c.shutdown().await;
-        for node in [&c, &b, &a] {
-            world.restart(node).await.unwrap();
-        }
-        until_all_voters_up(&world.nodes()).await;
-        assert_eq!(committed_rows(&world.nodes()[0]).await, [(1, 1)]);
-    });
-}
-
-#[test]
-fn a_file_of_another_group_is_named() {
-    simulate(async |world| {
-        let theirs = three_voters_with(&world, voter_in("theirs")).await;
-        put(&world.nodes()[2], 7, 7).await;
-        world.nodes()[2].shutdown().await;
-        theirs.iter().for_each(|node| world.kill(node));
-        let ours = three_voters_with(&world, voter_in("ours")).await;
-        put(&world.nodes()[0], 1, 1).await;
-        world.nodes()[2].shutdown().await;
-        let c = start(&world, "c", voter_in("theirs")).await;
-        let table = numbers(&c).await;
-        assert_fails!(table.get(&7), TableError::NoQuorum(NoQuorumCause::OtherGroup(_)));
-        assert_eq!(committed_rows(&world.nodes()[0]).await, [(1, 1)]);
-        c.shutdown().await;
-        ours.iter().for_each(|node| world.kill(node));
-        three_voters_with(&world, voter_in("theirs")).await;
-        assert_eq!(committed_rows(&world.nodes()[2]).await, [(7, 7)]);
-    });
 }
 
 /// Goal: an unusable file is refused with an error that names it, and is left unchanged.
@@ -239,21 +151,6 @@ async fn fill(file: &Path) {
     put(&node, 0, count.into()).await;
 }
 
-#[test]
-fn a_voter_that_is_started_without_its_list_is_told_so_and_cannot_reform() {
-    simulate(async |world| {
-        three_voters_with(&world, voter_in("tables")).await;
-        put(&world.nodes()[2], 1, 1).await;
-        world.nodes()[2].shutdown().await;
-        let c = start(&world, "c", TablesConfig::alone().stored_in("tables")).await;
-        assert_fails!(
-            numbers(&c).await.put(&2, &2).await,
-            TableError::NoQuorum(NoQuorumCause::ListsDiffer(_))
-        );
-        assert_fails!(c.tables().reform().await, TableError::Reform(ReformError::NotLost));
-    });
-}
-
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_on_its_own_goes_back_to_a_backup_and_its_tokens_rise() {
     let folder = tempdir().unwrap();
@@ -307,11 +204,11 @@ async fn a_node_that_was_renamed_while_it_ran_on_its_own_grows_to_three() {
     let (folder, network) = (tempdir().unwrap(), MemoryNetwork::default());
     for (name, key) in [("first", 1), ("a", 2)] {
         let config = TablesConfig::alone().stored_in(folder.path().join("a"));
-        let node = in_process::start(&network, name, config, &[]).await;
+        let node = memory::start_tables(&network, name, config, &[]).await;
         put(&node, key, 1).await;
         node.shutdown().await;
     }
-    let [a, b, _c] = in_process::three_voters(&network, |name| stored(folder.path(), name)).await;
+    let [a, b, _c] = memory::three_voters(&network, |name| stored(folder.path(), name)).await;
     tokio::time::timeout(DEADLINE, b.tables().all_voters_ready()).await.unwrap().unwrap();
     a.shutdown().await;
     assert_eq!(committed_rows(&b).await, [(1, 1), (2, 1)]);
@@ -324,15 +221,15 @@ async fn a_node_that_was_renamed_while_it_ran_on_its_own_grows_to_three() {
 async fn a_node_with_the_copy_of_a_file_halts_when_it_meets_the_owner() {
     let (folder, network) = (tempdir().unwrap(), MemoryNetwork::default());
     let [own, copy] = ["a", "b"].map(|name| folder.path().join(name));
-    let a = in_process::start(&network, "a", TablesConfig::alone().stored_in(&own), &[]).await;
+    let a = memory::start_tables(&network, "a", TablesConfig::alone().stored_in(&own), &[]).await;
     put(&a, 1, 1).await;
     a.shutdown().await;
     std::fs::copy(&own, &copy).unwrap();
-    let b = in_process::start(&network, "b", TablesConfig::alone().stored_in(&copy), &[]).await;
+    let b = memory::start_tables(&network, "b", TablesConfig::alone().stored_in(&copy), &[]).await;
     committed_rows(&b).await;
     b.shutdown().await;
-    let a = in_process::start(&network, "a", stored(folder.path(), "a"), &[]).await;
-    let b = in_process::start(&network, "b", stored(folder.path(), "b"), &[&a]).await;
+    let a = memory::start_tables(&network, "a", stored(folder.path(), "a"), &[]).await;
+    let b = memory::start_tables(&network, "b", stored(folder.path(), "b"), &[&a]).await;
     let has_halted =
         async || matches!(b.tables().ready().await, Err(TableError::Halted(HaltReason::Twin)));
     until(DEADLINE, has_halted).await.unwrap();

@@ -5,9 +5,8 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use starlings::prelude::*;
 use starlings::until;
-
-use crate::common::{DEADLINE, assert_fails};
-use crate::in_process::stored;
+use starlings_fixtures::memory::stored;
+use starlings_fixtures::{DEADLINE, assert_fails};
 
 /// The file of `c@h`, one of three voters, while it held a lock. Its snapshot has the rows with the keys of round 0, and
 /// its log those of round 1 and two changes of the voters.

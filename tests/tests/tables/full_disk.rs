@@ -11,14 +11,13 @@ use starlings::pipe::MemoryNetwork;
 use starlings::prelude::*;
 use starlings::tables::NoQuorumCause::DiskFull;
 use starlings::until;
+use starlings_fixtures::voters::{LIST, until_all_voters_up};
+use starlings_fixtures::{DEADLINE, assert_fails, memory, reconnect, secs};
 use starlings_jobs::prelude::*;
 use tempfile::tempdir;
 
-use crate::common::{DEADLINE, LIST, assert_fails, connect, until_all_voters_up};
 use crate::files::alone_in;
-use crate::in_process;
 use crate::journal::JournalMethods as _;
-use crate::ledger::SECOND;
 
 /// The environment variable that passes the folder of the volumes to the child process.
 const VOLUMES: &str = "STARLINGS_VOLUMES";
@@ -37,7 +36,7 @@ fn volumes(test: &str) -> Option<PathBuf> {
         child.current_dir(folder.path()).env(VOLUMES, folder.path()).output()
     };
     if !run("true").is_ok_and(|output| output.status.success()) {
-        starlings_tests::skip("`unshare` cannot mount a volume");
+        starlings_fixtures::skip("`unshare` cannot mount a volume");
         return None;
     }
     let output = run("exec \"$0\" --exact \"full_disk::$1\"").unwrap();
@@ -48,10 +47,10 @@ fn volumes(test: &str) -> Option<PathBuf> {
 
 /// Starts a node that has no threads of its own, so that the clock can be paused.
 async fn start(network: &MemoryNetwork, name: &str, config: TablesConfig, peers: &[Node]) -> Node {
-    let builder = in_process::builder(network, name).without_own_threads();
+    let builder = memory::builder(network, name).full_mesh(false).without_own_threads();
     let node = builder.tables(config).start().await.unwrap();
     for peer in peers {
-        connect(&node, peer).await;
+        reconnect(&node, peer).await;
     }
     node
 }
@@ -201,7 +200,7 @@ async fn a_state_that_cannot_grow_names_the_full_disk_and_is_saved_once_there_is
 
     // The paused clock advances only if the retries of the persisted state pause.
     journal.push(2).unwrap();
-    tokio::time::sleep(3 * SECOND).await;
+    tokio::time::sleep(secs(3)).await;
     let problems = nodes[2].report(nodes[2].name(), Query::new("problems")).await.unwrap();
     assert!(format!("{problems:?}").contains("is full"), "{problems:?}");
     others.iter().for_each(|path| std::fs::remove_file(path).unwrap());

@@ -69,7 +69,6 @@ async fn all_nodes_killed_at_once_lose_nothing_that_was_acknowledged() {
 // instance on the majority side of a partition can be replaced, by one that waits in `saved` on the minority side until
 // the partition heals.
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "second stage"]
 async fn histories_under_faults_satisfy_the_outside_checkers() {
     let began = Instant::now();
     let run = Run::start(&Program::current(), &Workload::ALL).await;

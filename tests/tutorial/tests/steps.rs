@@ -2,9 +2,6 @@
 //!
 //! Step 3 is only compiled, because its port is fixed; step 4 serves the same route.
 
-#[path = "../../fixtures/src/ports.rs"]
-mod ports;
-
 use std::cell::{Cell, RefCell};
 use std::io::{self, Read as _, Write as _};
 use std::net::TcpStream;
@@ -12,6 +9,7 @@ use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
 use starlings::until;
+use starlings_fixtures::free_address;
 use tempfile::TempDir;
 
 const PAGE: &str = include_str!("../../../docs/tutorial.md");
@@ -40,7 +38,7 @@ impl Project {
         Self {
             program,
             folder: TempDir::new().unwrap(),
-            names_port: ports::free_address().port(),
+            names_port: free_address().port(),
             has_voters: false,
         }
     }
@@ -50,7 +48,7 @@ impl Project {
     }
 
     async fn start(&self, name: &'static str) -> Shop {
-        let port = ports::free_address().port();
+        let port = free_address().port();
         let mut command = Command::new(self.program);
         if self.has_voters {
             std::fs::create_dir_all(self.folder.path().join(name)).unwrap();

@@ -36,7 +36,7 @@ fn frames_have_their_bytes() {
     assert_eq!(goodbye, [6, 0, 0, 0, 2, 0, 0, 0, 3, 0]);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn frames_come_out_whole_however_they_arrive() {
     let large = vec![7; FRAME_BYTES_MAX];
     let bodies: [&[u8]; 4] = [b"a", b"", &large, b"bcd"];
@@ -83,7 +83,7 @@ async fn cut_directly(bytes: &[u8], piece: usize) -> Vec<(u32, Vec<u8>)> {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_begun_frame_can_be_read_to_another_place() {
     let bodies = [0, 1, 5, 5000, 13, 2, 20_000, 0, 0, 3000].map(|length| vec![7; length]);
     let expected: Vec<_> = (0..).zip(bodies).collect();
@@ -94,7 +94,7 @@ async fn a_begun_frame_can_be_read_to_another_place() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn truncated_frame_does_not_come_out() {
     let bytes = frame(0, FrameKind::Envelopes, b"abc");
     for cut_at in 0..bytes.len() {
@@ -102,7 +102,7 @@ async fn truncated_frame_does_not_come_out() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn frame_that_is_too_large_is_refused_by_its_length_alone() {
     let length = u32::try_from(FRAME_BYTES_MAX + 6).unwrap();
     let mut frames = Frames::default();
@@ -111,7 +111,7 @@ async fn frame_that_is_too_large_is_refused_by_its_length_alone() {
     assert!(frames.bytes.capacity() <= READ_BYTES);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn announced_length_alone_costs_no_memory() {
     let length = u32::try_from(FRAME_BYTES_MAX).unwrap();
     let mut frames = Frames::default();
@@ -123,7 +123,7 @@ async fn announced_length_alone_costs_no_memory() {
     assert!(frames.bytes.capacity() <= READ_BYTES);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn malformed_headers_are_refused() {
     let mut unknown = frame(0, FrameKind::Envelopes, b"");
     unknown[8] = 9;
@@ -131,7 +131,7 @@ async fn malformed_headers_are_refused() {
     assert_eq!(cut(&[4, 0, 0, 0, 0], 64).await, Err(FrameError::TooShort(4)));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn buffer_shrinks_after_a_large_frame() {
     let mut bytes = frame(0, FrameKind::Envelopes, &vec![1; FRAME_BYTES_MAX]);
     bytes.extend(frame(1, FrameKind::Envelopes, b"x"));

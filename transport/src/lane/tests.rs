@@ -80,7 +80,7 @@ fn number_of_a_frame_is_given_out_only_when_all_before_is_taken() {
     assert_eq!(lane.next_seq(), None, "nothing comes after the goodbye");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn soft_limit_refuses_until_the_writer_has_taken_what_waits() {
     let lane = Lane::default();
     assert_eq!(fill(&lane, Urgency::Refusable), AppendError::Overloaded);
@@ -109,7 +109,7 @@ fn hard_limit_overflows_and_counts_what_is_being_written() {
     append(&lane, Urgency::Forced, ENVELOPE_BYTES_MAX).unwrap();
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn finished_lane_is_written_to_its_end_and_closed_one_is_not() {
     let closed = || Err(AppendError::Closed);
     let lane = Lane::default();

@@ -170,8 +170,8 @@ mod tests {
         assert_eq!(came, [0, 1]);
     }
 
-    #[tokio::test]
-    async fn a_socket_of_ipv6_sends_to_names_with_ipv4_only() {
+    #[test]
+    fn a_socket_of_ipv6_sends_to_names_with_ipv4_only() {
         let address = |text: &str| text.parse::<SocketAddr>().unwrap();
         let v4 = address("127.0.0.1:7");
         let v6 = address("[::1]:7");

@@ -9,7 +9,6 @@ use tokio::time::{sleep, timeout};
 
 use super::{Membership, MembershipConfig, MembershipError, drive_membership};
 use crate::cookie::Cookie;
-use crate::pipe::MemoryNetwork;
 use crate::proto::membership::{Address, Config, DATAGRAM_BYTES_MAX, Input, Output, State};
 use crate::testing::{DEADLINE, Event, FakeRuntime, Net, Node};
 use starlings_runtime::NodeId;
@@ -70,7 +69,7 @@ impl Member {
                 sleep(Duration::from_millis(5)).await;
             }
         };
-        if timeout(2 * DEADLINE, met).await.is_err() {
+        if timeout(DEADLINE, met).await.is_err() {
             panic!("{}: {what} never comes, but {:?}", self.node.id(), self.membership.members());
         }
     }
@@ -98,6 +97,7 @@ impl Member {
 /// open.
 // promise: node.crash: With gossip, all nodes of the cluster learn of a crashed node within about 20 s.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "second tier"]
 async fn crash_of_one_of_eight_is_seen_by_all_others() {
     let mut members = Member::cluster(8).await;
     let victim = members.pop().unwrap();
@@ -119,6 +119,7 @@ async fn crash_of_one_of_eight_is_seen_by_all_others() {
 
 /// Goal: if only datagrams are lost, a member that has a session with the peer does not declare the peer down.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "second tier"]
 async fn member_that_is_heard_by_a_session_answers_by_that() {
     let mut members = Member::cluster(2).await;
     let b = members.pop().unwrap();
@@ -133,6 +134,7 @@ async fn member_that_is_heard_by_a_session_answers_by_that() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "second tier"]
 async fn restart_supersedes_the_previous_incarnation() {
     let mut members = Member::cluster(4).await;
     let seeds = [members[0].node.address.clone()];
@@ -166,6 +168,7 @@ async fn restart_supersedes_the_previous_incarnation() {
 /// Sequence: a member of the cluster gossips that a later incarnation of another node is up, or has left, although that
 /// incarnation never existed.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "second tier"]
 async fn second_hand_report_of_a_later_incarnation_ends_no_session() {
     let mut members = Member::cluster(2).await;
     let b = members.pop().unwrap();
@@ -200,6 +203,7 @@ async fn second_hand_report_of_a_later_incarnation_ends_no_session() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "second tier"]
 async fn shutdown_is_a_leave_and_no_crash() {
     let mut members = Member::cluster(5).await;
     let leaver = members.pop().unwrap();
@@ -213,6 +217,7 @@ async fn shutdown_is_a_leave_and_no_crash() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "second tier"]
 async fn driver_that_is_dropped_is_followed_by_another() {
     let mut members = Member::cluster(3).await;
     let member = members.pop().unwrap();
@@ -224,6 +229,7 @@ async fn driver_that_is_dropped_is_followed_by_another() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "second tier"]
 async fn garbage_datagrams_are_counted_and_change_nothing() {
     let members = Member::cluster(2).await;
     let socket = UdpSocket::bind("127.0.0.1:0").await.unwrap();
@@ -237,6 +243,7 @@ async fn garbage_datagrams_are_counted_and_change_nothing() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "second tier"]
 async fn other_cookie_is_not_heard() {
     let members = Member::cluster(2).await;
     let stranger = Node::start(&Net::Tcp, "stranger").await;
@@ -258,7 +265,7 @@ async fn configs_that_cannot_work_are_refused() {
     let deaf = Node::start_as(&Net::Tcp, "deaf", 1, |config, _| config.listen = None).await;
     let refused = open(&deaf, fast(&[])).await;
     assert!(matches!(refused, Err(MembershipError::NotListening)));
-    let piped = Node::start(&Net::Memory(MemoryNetwork::default()), "piped").await;
+    let piped = Node::start(&Net::memory(), "piped").await;
     let refused = open(&piped, fast(&[])).await;
     assert!(matches!(refused, Err(MembershipError::NoDatagrams(_))), "{refused:?}");
     let everywhere = |config: &mut crate::TransportConfig| {

@@ -12,13 +12,11 @@ use tokio::time::timeout;
 
 use self::cases::{Case, cases};
 use super::{Connection, DialError, MemoryNetwork, Pipe, PipeListener, is_unspecified};
+use crate::testing::DEADLINE;
 
 #[cfg(feature = "tls")]
 pub(super) mod authority;
 pub(super) mod cases;
-
-/// How long a test waits for something before it fails. TLS without optimization is slow.
-const DEADLINE: Duration = Duration::from_secs(60);
 
 async fn within<T>(what: &Case, future: impl Future<Output = T>) -> T {
     timeout(DEADLINE, future).await.unwrap_or_else(|_| panic!("{what:?}: it does not end"))
@@ -64,6 +62,7 @@ async fn bytes_arrive_in_order_both_ways() {
 
 /// Goal: large amounts of data go both ways at once, on separate tasks, and all of it arrives.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "second tier"]
 async fn both_ways_at_once_everything_arrives() {
     for case in cases() {
         let (one, other) = connected(&case).await;
@@ -89,6 +88,7 @@ async fn both_ways_at_once_everything_arrives() {
 
 /// Goal: a writer blocks if the other end does not read, and continues once it does.
 #[tokio::test]
+#[ignore = "second tier"]
 async fn writer_waits_for_a_reader_that_is_behind() {
     const BYTES: usize = 32 << 20;
     for case in cases() {
@@ -250,6 +250,7 @@ async fn stalled_handshakes_keep_nobody_out() {
 }
 
 #[tokio::test]
+#[ignore = "second tier"]
 async fn nobody_listening_is_unreachable() {
     for case in cases() {
         let listener = case.pipe.listen(&case.address).await.unwrap();
@@ -283,7 +284,7 @@ async fn what_is_not_an_address_is_refused() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn memory_network_parts_heals_and_silences() {
     let network = MemoryNetwork::default();
     let a = network.pipe("a");

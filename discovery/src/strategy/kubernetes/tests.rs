@@ -21,6 +21,7 @@ use tokio_rustls::TlsAcceptor;
 use super::*;
 use crate::strategy::parse;
 use crate::strategy::tests::here;
+use crate::testing::DEADLINE;
 
 /// The state of the mock server.
 #[derive(Default)]
@@ -223,7 +224,7 @@ async fn until(strategy: &Arc<dyn DiscoveryStrategy>, wanted: &[&str]) {
     let wanted: BTreeSet<_> = wanted.iter().map(|it| (*it).to_owned()).collect();
     let looks =
         async { while strategy.look(&here()).await.map(addresses).as_ref() != Ok(&wanted) {} };
-    timeout(Duration::from_secs(60), looks).await.unwrap();
+    timeout(DEADLINE, looks).await.unwrap();
 }
 
 fn addresses(places: Vec<DiscoveredNode>) -> BTreeSet<String> {

@@ -15,13 +15,11 @@ use crate::until;
 const PAUSE: Duration = Duration::from_secs(10);
 
 #[test]
-#[ignore = "second stage"]
 fn nothing_is_lost_or_repeated_on_embedded_storage() {
     run(None);
 }
 
 #[tokio::test]
-#[ignore = "second stage"]
 async fn nothing_is_lost_or_repeated_in_postgres() {
     let Some(server) = PostgresServer::start_empty().await else { return };
     let auctions = run(Some(servers::url(server.address)));

@@ -45,7 +45,6 @@ fn a_port_in_use_stops_all_nodes_with_an_error() {
 }
 
 #[tokio::test]
-#[ignore = "second stage"]
 async fn postgres_is_not_revealed_and_is_refused_with_another_folder() {
     let Some(server) = PostgresServer::start_empty().await else { return };
     let url = Some(servers::url(server.address));

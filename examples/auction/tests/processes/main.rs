@@ -4,24 +4,21 @@
 
 #![cfg(unix)]
 
-// The shared helpers call `skip` and `free_address` of `starlings_tests`.
-extern crate self as starlings_tests;
+// The shared helpers use `DEADLINE`, `skip` and `free_address` of `starlings_fixtures`.
+extern crate self as starlings_fixtures;
 
 #[expect(dead_code, reason = "the observer's tests use the rest")]
 #[path = "../../../../tests/tests/observer/browser.rs"]
 mod browser;
 #[path = "../../../../tests/tests/observer/http.rs"]
 mod http;
-#[path = "../../../../tests/fixtures/src/ports.rs"]
-mod ports;
 #[expect(dead_code, reason = "the observer's tests use the rest")]
 #[path = "../../../../tests/tests/observer/programs.rs"]
 mod programs;
 #[expect(dead_code, reason = "the tests of the databases use the rest")]
 #[path = "../../../../tests/tests/databases/servers.rs"]
 mod servers;
-#[path = "../../../../tests/fixtures/src/skipping.rs"]
-mod skipping;
+#[expect(dead_code, reason = "other tests use the rest")]
 
 mod client;
 mod cluster;
@@ -32,6 +29,6 @@ mod page;
 mod requests;
 mod tab;
 
-use ports::free_address;
-use programs::{self as common, DEADLINE, has, until};
-use skipping::skip;
+use programs::{has, until};
+use starlings_fixtures::{DEADLINE, free_address};
+use time::DEADLINE;

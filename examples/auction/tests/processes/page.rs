@@ -14,7 +14,6 @@ const NAMES: [&str; 3] = ["Ada", "Bob", "Cleo"];
 
 /// Takes the README's screenshot: `STARLINGS_PICTURES=$PWD/docs/pictures cargo test -p auction two_tabs -- --ignored`.
 #[test]
-#[ignore = "second stage"]
 fn two_tabs_see_each_other_and_their_bids_while_the_node_of_the_auction_is_killed() {
     let Some(browser) = Browser::open("about:blank") else { return };
     let mut cluster = Cluster::new(None);

@@ -41,7 +41,6 @@ fn bad_requests_are_refused_and_change_nothing() {
 }
 
 #[test]
-#[ignore = "second stage"]
 fn a_client_that_never_reads_holds_up_no_bid_no_watcher_and_no_shutdown() {
     let mut cluster = Cluster::new(None);
     cluster.start();

@@ -19,7 +19,6 @@ async fn next_view(feed: &mut Feed) -> View {
 }
 
 #[test]
-#[ignore = "second stage"]
 fn a_feed_that_is_not_read_delays_no_other_and_later_skips_to_the_latest_bid() {
     // More than the 1,024 events by which a subscriber may fall behind.
     const BIDS: u32 = 1_100;
@@ -43,7 +42,6 @@ fn a_feed_that_is_not_read_delays_no_other_and_later_skips_to_the_latest_bid() {
 }
 
 #[test]
-#[ignore = "second stage"]
 fn a_full_node_refuses_a_watcher_until_another_leaves() {
     World::seeds(1).run(async |world| {
         let [a, ..] = start_with_vase(&world, 10 * MINUTE).await?;

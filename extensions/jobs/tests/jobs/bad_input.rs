@@ -4,10 +4,11 @@ use std::time::Duration;
 
 use starlings::NodeBuilder;
 use starlings::prelude::*;
+use starlings_fixtures::{Fallible, secs};
 use starlings_jobs::prelude::*;
 
 use crate::common::Task::Succeed;
-use crate::common::{Fallible, QUEUE, secs, simulate, work};
+use crate::common::{QUEUE, simulate, work};
 
 #[remote(name = "test.large")]
 fn large(_job: Job, _text: String) -> Result<(), String> {
@@ -113,7 +114,7 @@ async fn reject(_job: Job, _body: String) -> Result<(), String> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "second stage"]
+#[ignore = "second tier"]
 async fn dead_jobs_make_room_for_new_ones() -> Fallible {
     let node = Node::builder("a@h").start().await?;
     let worker = Worker::of(QUEUE).job(reject).into_child();

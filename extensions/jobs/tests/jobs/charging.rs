@@ -5,13 +5,14 @@ use std::time::Duration;
 
 use starlings::prelude::*;
 use starlings::until;
+use starlings_fixtures::{Fallible, secs};
 use starlings_jobs::JobState;
 use starlings_jobs::prelude::*;
 use tokio::sync::RwLock;
 use tokio::time::{Instant, advance, sleep};
 
 use crate::common::Task::Sleep;
-use crate::common::{Cluster, DAY, Fallible, Log, QUEUE, secs, simulate, work};
+use crate::common::{Cluster, DAY, Log, QUEUE, simulate, work};
 use crate::failover::isolate;
 
 #[remote(name = "test.mail")]

@@ -1,9 +1,10 @@
 //! Keys that allow one running and one waiting job.
 
+use starlings_fixtures::secs;
 use tokio::time::sleep;
 
 use crate::common::Task::{Fail, Sleep, Succeed};
-use crate::common::{Cluster, DAY, most_at_once, secs, simulate};
+use crate::common::{Cluster, DAY, most_at_once, simulate};
 
 // promise: job.coalesce: Jobs with one `coalesce` key do not overlap unless a worker is lost, and the latest one runs last.
 #[test]

@@ -1,6 +1,5 @@
 //! A cluster with one queue, and a job that records its attempts.
 
-use std::error::Error;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
@@ -9,20 +8,15 @@ use serde::{Deserialize, Serialize};
 use starlings::inspection::{Cell, Query};
 use starlings::prelude::*;
 use starlings::{NodeBuilder, until};
+use starlings_fixtures::{Fallible, secs};
 use starlings_jobs::prelude::*;
 use starlings_jobs::{JobInfo, NewJob, QueueHandle};
 use starlings_testing::World;
 use tokio::time::{Instant, sleep};
 
-pub(crate) type Fallible<T = ()> = Result<T, Box<dyn Error>>;
-
 pub(crate) const QUEUE: &str = "work";
 pub(crate) const VOTERS: [&str; 3] = ["a@test", "b@test", "c@test"];
 pub(crate) const DAY: Duration = secs(24 * 60 * 60);
-
-pub(crate) const fn secs(count: u64) -> Duration {
-    Duration::from_secs(count)
-}
 
 /// Runs a test with one seed, or with those that `STARLINGS_SEEDS` selects.
 #[track_caller]

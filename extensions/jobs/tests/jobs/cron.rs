@@ -3,11 +3,12 @@
 use std::time::SystemTime;
 
 use starlings::prelude::*;
+use starlings_fixtures::secs;
 use starlings_jobs::prelude::*;
 use tokio::time::sleep;
 
 use crate::common::Task::{Fail, Sleep, Succeed};
-use crate::common::{Cluster, DAY, Log, QUEUE, secs, simulate};
+use crate::common::{Cluster, DAY, Log, QUEUE, simulate};
 
 const EVERY_20_S: &str = "*/20 * * * * *";
 

@@ -5,11 +5,12 @@ use std::time::{Duration, SystemTime};
 use starlings::inspection::{Cell, Query};
 use starlings::prelude::*;
 use starlings::{NodeBuilder, until};
+use starlings_fixtures::{Fallible, secs};
 use starlings_jobs::prelude::*;
 use starlings_testing::World;
 use tokio::time::sleep;
 
-use crate::common::{DAY, Fallible, Log, VOTERS, secs, simulate, tables};
+use crate::common::{DAY, Log, VOTERS, simulate, tables};
 
 /// Has a deadline until it has expired.
 struct Cart(Option<SystemTime>);
@@ -198,7 +199,7 @@ fn an_instance_that_was_replaced_during_a_partition_consumes_no_reminder() {
 }
 
 #[test]
-#[ignore = "second stage"]
+#[ignore = "second tier"]
 fn many_reminders_of_one_slow_actor_arrive_once_and_hold_up_others_only_briefly() {
     simulate(async |world| {
         let log = Log::default();

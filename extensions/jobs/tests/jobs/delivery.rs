@@ -6,12 +6,13 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use starlings::prelude::*;
 use starlings::{NodeBuilder, until};
+use starlings_fixtures::{Fallible, secs};
 use starlings_jobs::prelude::*;
 use starlings_jobs::{JobInfo, JobState, QueueHandle};
 use starlings_testing::World;
 use tokio::time::sleep;
 
-use crate::common::{DAY, Fallible, Log, Task, VOTERS, most_at_once, secs, simulate, tables};
+use crate::common::{DAY, Log, Task, VOTERS, most_at_once, simulate, tables};
 
 /// The number of reminders that one actor has in the test of a long line.
 const LINE_LEN: u32 = if cfg!(starlings_long) { 5000 } else { 60 };
@@ -200,7 +201,7 @@ fn a_long_line_of_slow_reminders_arrives_once_in_order_and_holds_up_no_other_act
 }
 
 #[test]
-#[ignore = "second stage"]
+#[ignore = "second tier"]
 fn a_reminder_waits_in_a_mailbox_for_longer_than_a_job_may_run_unless_its_call_has_a_timeout() {
     for timeout in [None, Some(secs(5))] {
         simulate(async |world| {
@@ -472,7 +473,7 @@ fn a_woken_reminder_does_not_wait_behind_the_later_reminders_of_other_actors() {
 }
 
 #[test]
-#[ignore = "second stage"]
+#[ignore = "second tier"]
 fn a_failing_init_is_retried_ever_more_rarely_but_within_two_minutes() {
     simulate(async |world| {
         let shop = Shop::start(&world, None).await?;

@@ -2,12 +2,13 @@
 
 use starlings::prelude::*;
 use starlings::until;
+use starlings_fixtures::secs;
 use starlings_jobs::prelude::*;
 use starlings_testing::World;
 use tokio::time::{Instant, sleep};
 
 use crate::common::Task::{Sleep, Succeed};
-use crate::common::{Cluster, DAY, QUEUE, secs, simulate, work};
+use crate::common::{Cluster, DAY, QUEUE, simulate, work};
 
 /// See graphile/worker#222 and oban-bg/oban#603.
 // promise: job.lease: A job is taken from a worker only after the worker has exited or was disconnected for 15 s, or
@@ -33,7 +34,7 @@ fn the_jobs_of_a_killed_worker_restart_after_its_lease() {
 // promise: job.failover: A running job continues while its queue moves to another node, and does not run again because
 // of that.
 #[test]
-#[ignore = "second stage"]
+#[ignore = "second tier"]
 fn a_long_job_runs_once_however_its_dispatcher_is_lost() {
     simulate(async |world| {
         let cluster = Cluster::start(&world).await?;

@@ -3,10 +3,11 @@
 use std::collections::BTreeSet;
 
 use starlings::prelude::*;
+use starlings_fixtures::{Fallible, secs};
 use starlings_jobs::JobState;
 use starlings_jobs::prelude::*;
 
-use crate::common::{Fallible, Log, secs};
+use crate::common::Log;
 
 /// A backup of `shop@localhost`, with both queues paused. In the queue `mail`, job 1 was running, 2 is waiting with a key and a
 /// high priority, 3 is dead, 4 is a cron job, and 5 is delayed for a century. The key `alice` of the kind `carts` has a reminder
@@ -35,6 +36,7 @@ impl Cart {
 }
 
 #[tokio::test]
+#[ignore = "second tier"]
 async fn format_1_is_read() -> Fallible {
     let folder = tempfile::tempdir()?;
     let tables = TablesConfig::voters(["shop@localhost"]).stored_in(folder.path().join("tables"));

@@ -1,23 +1,24 @@
-//! Workers outside the cluster, over real WebSocket connections.
+//! Workers outside the cluster, on a network in memory. `tests/tests/it/gateway.rs` tests them over WebSocket.
 
 use std::time::Duration;
 
-use starlings::inspection::{Cell, Query};
-use starlings::pipe::WebSocketPipe;
+use starlings::pipe::MemoryNetwork;
 use starlings::prelude::*;
 use starlings::{NodeBuilder, until};
+use starlings_fixtures::{Counter, CounterMessage, CounterMethods as _, DEADLINE, Fallible, secs};
 use starlings_jobs::prelude::*;
 
 use crate::common::Task::{Sleep, Succeed};
-use crate::common::{Fallible, Log, QUEUE, secs, work};
+use crate::common::{Log, QUEUE, work};
 
 #[remote(name = "test.host")]
 fn host(node: &Node) -> String {
     node.name().to_string()
 }
 
-fn outside(name: &str) -> NodeBuilder {
-    Node::builder(name).cookie("the cookie of the workers").pipe(WebSocketPipe::new())
+fn outside(network: &MemoryNetwork, name: &str) -> NodeBuilder {
+    let builder = Node::builder(name).cookie("the cookie of the workers").port_mapper(None);
+    builder.pipe(network.pipe(name)).without_own_threads()
 }
 
 struct Site {
@@ -36,7 +37,8 @@ async fn start() -> Fallible<Site> {
 /// Like `start`, with a gateway that waits this long for running jobs.
 async fn start_with_shutdown(time: Duration) -> Fallible<Site> {
     let inner = Node::builder("shop@h1").start().await?;
-    let outer = outside("gate@h1").hidden().listen("ws://127.0.0.1:0/jobs").start().await?;
+    let network = MemoryNetwork::default();
+    let outer = outside(&network, "gate@h1").hidden().listen("memory:gate@h1").start().await?;
     Supervisor::one_for_one()
         .child(Queue::new(QUEUE).into_child())
         .child(Queue::new("secret").into_child())
@@ -46,7 +48,8 @@ async fn start_with_shutdown(time: Duration) -> Fallible<Site> {
     let gateway =
         Gateway::on(outer.clone()).queues([QUEUE]).pools(["hosts"]).shutdown(time).into_child();
     let gateway = Supervisor::one_for_one().child(gateway).start(&inner).await?;
-    let remote = outside("far@h2").hidden().keep_connected("gate@h1", outer.address().unwrap());
+    let remote =
+        outside(&network, "far@h2").hidden().keep_connected("gate@h1", outer.address().unwrap());
     let site = Site { inner, remote: remote.start().await?, outer, gateway, log: Log::default() };
     site.log.install(&site.remote);
     Ok(site)
@@ -57,7 +60,7 @@ fn worker(queue: &str) -> ChildSpec {
 }
 
 // promise: job.gateway: A gateway gives its workers only the jobs of the queues and pools that it lists.
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn a_remote_worker_gets_the_jobs_of_the_listed_queues_and_pools_only() -> Fallible {
     let Site { inner, remote, log, .. } = start().await?;
     let secret = inner.queue("secret").add(work, (0, Succeed)).await?;
@@ -67,7 +70,7 @@ async fn a_remote_worker_gets_the_jobs_of_the_listed_queues_and_pools_only() -> 
     assert_eq!(inner.pool("hosts").run(host, ()).await?, "far@h2");
     for label in 1..=3 {
         let id = inner.queue(QUEUE).add(work, (label, Succeed)).await?;
-        until(secs(30), async || inner.queue(QUEUE).status(id).await.unwrap().is_none()).await?;
+        until(DEADLINE, async || inner.queue(QUEUE).status(id).await.unwrap().is_none()).await?;
     }
     assert_eq!(log.labels(), [1, 2, 3]);
     assert_eq!(inner.queue("secret").status(secret).await?.unwrap().attempts, 0);
@@ -75,37 +78,19 @@ async fn a_remote_worker_gets_the_jobs_of_the_listed_queues_and_pools_only() -> 
     Ok(())
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn a_job_continues_while_the_connection_is_cut_and_restored() -> Fallible {
     let Site { inner, remote, outer, log, .. } = start().await?;
     Supervisor::one_for_one().child(worker(QUEUE)).start(&remote).await?;
     let id = inner.queue(QUEUE).add(work, (1, Sleep(secs(1)))).await?;
     log.until(1).await;
     assert!(outer.disconnect(remote.name()));
-    until(secs(30), async || inner.queue(QUEUE).status(id).await.unwrap().is_none()).await?;
+    until(DEADLINE, async || inner.queue(QUEUE).status(id).await.unwrap().is_none()).await?;
     assert_eq!(log.labels(), [1]);
     Ok(())
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn a_thousand_workers_attach_at_once() -> Fallible {
-    let Site { inner, remote, log, .. } = start().await?;
-    let with_worker =
-        |all: starlings::SupervisorSpec, number| all.child(worker(QUEUE).id(format!("w{number}")));
-    (0..1000).fold(Supervisor::one_for_one(), with_worker).start(&remote).await?;
-    let workers = async || {
-        let report = inner.report(inner.name(), Query::new("dispatchers").filter(QUEUE)).await;
-        report.unwrap().cell(0, "workers").cloned()
-    };
-    until(secs(60), async || workers().await == Some(Cell::Count(1000))).await?;
-    for label in 0..100 {
-        inner.queue(QUEUE).add(work, (label, Succeed)).await?;
-    }
-    assert_eq!(log.until(100).await.len(), 100);
-    Ok(())
-}
-
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn a_gateway_that_stops_lets_running_jobs_finish() -> Fallible {
     let Site { inner, remote, log, gateway, .. } = start_with_shutdown(secs(30)).await?;
     Supervisor::one_for_one().child(worker(QUEUE)).start(&remote).await?;
@@ -117,7 +102,7 @@ async fn a_gateway_that_stops_lets_running_jobs_finish() -> Fallible {
     Ok(())
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn a_job_that_outlasts_its_gateway_continues_through_the_next_one() -> Fallible {
     let Site { inner, remote, log, gateway, outer } = start().await?;
     Supervisor::one_for_one().child(worker(QUEUE)).start(&remote).await?;
@@ -135,31 +120,15 @@ async fn a_job_that_outlasts_its_gateway_continues_through_the_next_one() -> Fal
     Ok(())
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn an_outer_node_that_workers_could_join_is_refused() -> Fallible {
     let inner = Node::builder("shop@h1").start().await?;
-    let outer = outside("gate@h1").listen("ws://127.0.0.1:0/jobs").start().await?;
+    let network = MemoryNetwork::default();
+    let outer = outside(&network, "gate@h1").listen("memory:gate@h1").start().await?;
     let gateway = Gateway::on(outer).queues([QUEUE]).into_child();
     let error = Supervisor::one_for_one().child(gateway).start(&inner).await.unwrap_err();
     assert!(error.to_string().contains("must be hidden"), "{error}");
     Ok(())
-}
-
-struct Tally(u32);
-
-#[actor(name = "test.tally")]
-impl Tally {
-    fn init() -> Self {
-        Self(0)
-    }
-    #[cast]
-    fn add(&mut self) {
-        self.0 += 1;
-    }
-    #[call]
-    fn count(&self) -> u32 {
-        self.0
-    }
 }
 
 fn counted(node: &Node, kind: &str) -> u64 {
@@ -167,7 +136,7 @@ fn counted(node: &Node, kind: &str) -> u64 {
 }
 
 // promise: job.gateway.admission: The outer node of a gateway admits only the requests of workers, and those for the program's own actors and functions.
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn the_outer_node_admits_only_calls_to_its_relay() -> Fallible {
     let Site { inner, remote, outer, .. } = start().await?;
     let of_pool = Worker::of_pool("hosts").function(host).through("gate@h1").into_child();
@@ -178,19 +147,19 @@ async fn the_outer_node_admits_only_calls_to_its_relay() -> Fallible {
     let top = Supervisor::one_for_one().start(&outer).await?;
     outer.register("top", &top)?;
     let relay = outer.whereis("starlings.gateway").unwrap();
-    let (gate, seen) = (remote.on(outer.name()), remote.pid::<Tally>(top.any()));
-    assert_eq!(seen.count().await, Err(CallError::NoProc));
+    let (gate, seen) = (remote.on(outer.name()), remote.pid::<Counter>(top.any()));
+    assert_eq!(seen.get().await, Err(CallError::NoProc));
     assert_eq!(gate.whereis("top").await, Err(CallError::NoProc));
-    assert!(matches!(gate.spawn::<Tally>(()).await, Err(SpawnError::NotAllowed(_))));
+    assert!(matches!(gate.spawn::<Counter>(0).await, Err(SpawnError::NotAllowed(_))));
     assert!(matches!(gate.run(host, ()).await, Err(starlings::spawning::RunError::NotAllowed(_))));
     assert_eq!(remote.monitor(&seen).await.reason, ExitReason::NoProc);
-    seen.add()?;
-    gate.cast_named::<Tally>("top", TallyMessage::Add {})?;
+    seen.add(1)?;
+    gate.cast_named::<Counter>("top", CounterMessage::Add { amount: 1 })?;
     for pid in [top.any(), &relay] {
         remote.stop(pid, ExitReason::Shutdown);
         remote.kill(pid);
     }
-    until(secs(30), async || counted(&outer, "NotAdmitted") == 11).await?;
+    until(DEADLINE, async || counted(&outer, "NotAdmitted") == 11).await?;
     assert!(remote.report(outer.name(), "actors").await.is_err());
     assert!(outer.is_alive(top.any()));
     assert_eq!(inner.pool("hosts").run(host, ()).await?, "far@h2");
@@ -198,25 +167,27 @@ async fn the_outer_node_admits_only_calls_to_its_relay() -> Fallible {
     Ok(())
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn what_the_program_has_put_on_the_outer_node_stays_reachable() -> Fallible {
     let inner = Node::builder("shop@h1").start().await?;
-    let outer = outside("gate@h1").hidden().spawnable::<Tally>().function(host);
-    let outer = outer.listen("ws://127.0.0.1:0/jobs").start().await?;
+    let network = MemoryNetwork::default();
+    let outer = outside(&network, "gate@h1").hidden().spawnable::<Counter>().function(host);
+    let outer = outer.listen("memory:gate@h1").start().await?;
     let gateway = Gateway::on(outer.clone()).queues([QUEUE]).into_child();
     Supervisor::one_for_one().child(gateway).start(&inner).await?;
-    let remote = outside("far@h2").hidden().keep_connected("gate@h1", outer.address().unwrap());
+    let remote =
+        outside(&network, "far@h2").hidden().keep_connected("gate@h1", outer.address().unwrap());
     let remote = remote.start().await?;
-    until(secs(30), async || !remote.hidden_nodes().is_empty()).await?;
+    until(DEADLINE, async || !remote.hidden_nodes().is_empty()).await?;
     let gate = remote.on(outer.name());
     assert_eq!(gate.run(host, ()).await?, "gate@h1");
-    assert_eq!(gate.whereis("tally").await, Ok(None));
-    outer.register("tally", &outer.spawn::<Tally>(()).await?)?;
-    for tally in [gate.named::<Tally>("tally").await?, gate.spawn::<Tally>(()).await?] {
-        tally.add()?;
-        assert_eq!(tally.count().await, Ok(1));
-        remote.stop(&tally, ExitReason::Shutdown);
-        remote.monitor(&tally).await;
+    assert_eq!(gate.whereis("counter").await, Ok(None));
+    outer.register("counter", &outer.spawn::<Counter>(0).await?)?;
+    for counter in [gate.named::<Counter>("counter").await?, gate.spawn::<Counter>(0).await?] {
+        counter.add(1)?;
+        assert_eq!(counter.get().await, Ok(1));
+        remote.stop(&counter, ExitReason::Shutdown);
+        remote.monitor(&counter).await;
     }
     assert_eq!(counted(&outer, "NotAdmitted"), 0);
     Ok(())
@@ -227,23 +198,23 @@ struct Parent;
 #[actor]
 impl Parent {
     async fn init(gate: NodeId, cx: &mut Cx<Self>) -> Self {
-        let child = cx.node().on(&gate).spawn::<Tally>(()).from(cx).linked().await;
+        let child = cx.node().on(&gate).spawn::<Counter>(0).from(cx).linked().await;
         assert!(matches!(child, Err(SpawnError::NotAllowed(_))));
         Self
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn an_actor_whose_child_was_refused_by_the_outer_node_can_exit() -> Fallible {
     let Site { remote, outer, inner: _inner, .. } = start().await?;
-    until(secs(30), async || !remote.hidden_nodes().is_empty()).await?;
+    until(DEADLINE, async || !remote.hidden_nodes().is_empty()).await?;
     let parent = remote.spawn::<Parent>(outer.name().clone()).await?;
     remote.stop(&parent, ExitReason::Shutdown);
-    tokio::time::timeout(secs(30), remote.monitor(&parent)).await?;
+    tokio::time::timeout(DEADLINE, remote.monitor(&parent)).await?;
     Ok(())
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn a_cookie_that_both_nodes_of_a_gateway_accept_is_reported() -> Fallible {
     let [cluster, workers, old] = ["cluster", "workers", "old"].map(|it| it.repeat(8));
     for (accepted, count) in [(&workers, 0), (&cluster, 1), (&old, 1)] {
@@ -251,6 +222,7 @@ async fn a_cookie_that_both_nodes_of_a_gateway_accept_is_reported() -> Fallible 
             Node::builder(name)
                 .cookies(cookies.map(String::as_str))
                 .port_mapper(None)
+                .without_own_threads()
                 .hidden()
                 .start()
         };

@@ -1,10 +1,11 @@
 //! Limits on concurrency and rate.
 
+use starlings_fixtures::secs;
 use starlings_jobs::prelude::*;
 use tokio::time::sleep;
 
 use crate::common::Task::{Sleep, Succeed};
-use crate::common::{Cluster, DAY, QUEUE, most_at_once, secs, simulate};
+use crate::common::{Cluster, DAY, QUEUE, most_at_once, simulate};
 
 // promise: job.limits: A queue's `limit` and `rate` hold in the whole cluster, also through a failover. Attempts whose
 // lease has ended do not count.

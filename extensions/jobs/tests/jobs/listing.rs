@@ -2,12 +2,13 @@
 
 use starlings::inspection::{Cell, Query};
 use starlings::prelude::*;
+use starlings_fixtures::{Fallible, secs};
 use starlings_jobs::JobFilter;
 use starlings_jobs::prelude::*;
 use tokio::time::sleep;
 
 use crate::common::Task::{Fail, Sleep, Succeed};
-use crate::common::{Cluster, DAY, Fallible, QUEUE, secs, serve, simulate, work};
+use crate::common::{Cluster, DAY, QUEUE, serve, simulate, work};
 
 #[remote(name = "test.other")]
 async fn other(_job: Job, _text: String) {}

@@ -1,4 +1,4 @@
-//! Queues, pools, gateways and reminders on real nodes, which run in a simulated world unless a test needs sockets or files.
+//! Queues, pools, gateways and reminders on whole nodes, which run in virtual time unless a test needs threads or files.
 //!
 //! A reference such as `oban-bg/oban#603` names the GitHub issue of another system whose situation the test replays.
 
@@ -17,9 +17,6 @@ mod formats;
 mod gateway;
 mod limits;
 mod listing;
-#[expect(unreachable_pub, reason = "the tests of other packages export it")]
-#[path = "../../../../tests/fixtures/src/logging.rs"]
-mod logging;
 mod parameters;
 mod pools;
 mod prefetch;

@@ -4,12 +4,13 @@ use std::time::Duration;
 
 use starlings::NodeBuilder;
 use starlings::prelude::*;
+use starlings_fixtures::{Fallible, secs};
 use starlings_jobs::PoolError;
 use starlings_jobs::prelude::*;
 use starlings_testing::World;
 use tokio::time::{Instant, sleep};
 
-use crate::common::{Fallible, Log, secs, simulate};
+use crate::common::{Log, simulate};
 
 const POOL: &str = "images";
 

@@ -4,12 +4,13 @@ use std::time::Duration;
 
 use starlings::inspection::Cell;
 use starlings::prelude::*;
+use starlings_fixtures::{Fallible, secs};
 use starlings_jobs::prelude::*;
 use starlings_testing::World;
 use tokio::time::{Instant, sleep};
 
 use crate::common::Task::{Sleep, Succeed};
-use crate::common::{Cluster, Fallible, QUEUE, most_at_once, secs, simulate, work};
+use crate::common::{Cluster, QUEUE, most_at_once, simulate, work};
 
 const fn millis(count: u64) -> Duration {
     Duration::from_millis(count)

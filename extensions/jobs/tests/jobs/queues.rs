@@ -4,12 +4,13 @@ use std::time::Duration;
 
 use starlings::prelude::*;
 use starlings::until;
+use starlings_fixtures::{Fallible, secs};
 use starlings_jobs::JobState;
 use starlings_jobs::prelude::*;
 use tokio::time::{Instant, sleep};
 
 use crate::common::Task::{Sleep, Succeed};
-use crate::common::{Cluster, DAY, Fallible, Log, QUEUE, secs, simulate, work};
+use crate::common::{Cluster, DAY, Log, QUEUE, simulate, work};
 
 #[tokio::test(start_paused = true)]
 async fn a_single_node_needs_no_configuration() -> Fallible {

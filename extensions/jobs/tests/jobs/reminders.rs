@@ -5,11 +5,12 @@ use std::time::Duration;
 
 use starlings::prelude::*;
 use starlings::{NodeBuilder, until};
+use starlings_fixtures::{Fallible, secs};
 use starlings_jobs::prelude::*;
 use starlings_testing::World;
 use tokio::time::sleep;
 
-use crate::common::{Fallible, Log, VOTERS, secs, simulate, tables};
+use crate::common::{Log, VOTERS, simulate, tables};
 
 /// The number of reminders in the test of many. `STARLINGS_REMINDERS` overrides it.
 const MANY: u32 = if cfg!(starlings_long) { 100_000 } else { 300 };
@@ -149,7 +150,7 @@ fn a_failed_handler_gets_the_reminder_again() {
 }
 
 #[test]
-#[ignore = "second stage"]
+#[ignore = "second tier"]
 fn a_reminder_without_a_host_waits_without_failures_and_delays_no_other() {
     simulate(async |world| {
         let log = Log::default();
@@ -181,7 +182,7 @@ fn a_reminder_without_a_host_waits_without_failures_and_delays_no_other() {
 /// all nodes are down. See dotnet/orleans#4989 and dotnet/orleans#8867.
 // promise: reminder.once: This holds even after passivation, a move, or a restart of all nodes with files.
 #[test]
-#[ignore = "second stage"]
+#[ignore = "second tier"]
 fn many_reminders_survive_passivation_a_rolling_restart_and_a_kill_of_all_nodes() {
     let count = std::env::var("STARLINGS_REMINDERS").map_or(MANY, |it| it.parse().unwrap());
     simulate(async |world| {

@@ -1,11 +1,12 @@
 //! Jobs with `#[local]` parameters.
 
 use starlings::prelude::*;
+use starlings_fixtures::{Fallible, secs};
 use starlings_jobs::prelude::*;
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 
-use crate::common::{Fallible, QUEUE, secs};
+use crate::common::QUEUE;
 
 #[derive(Clone)]
 struct Outbox(mpsc::Sender<u32>);

@@ -2,12 +2,13 @@
 
 use starlings::prelude::*;
 use starlings::until;
+use starlings_fixtures::secs;
 use starlings_jobs::JobState;
 use starlings_jobs::prelude::*;
 use tokio::time::sleep;
 
 use crate::common::Task::{Fail, Panic, Sleep, Succeed};
-use crate::common::{Cluster, DAY, secs, simulate};
+use crate::common::{Cluster, DAY, simulate};
 
 #[test]
 fn the_delay_doubles_after_each_failure() {

@@ -6,11 +6,11 @@ use parking_lot::Mutex;
 use starlings::NodeBuilder;
 use starlings::actors::TraceContext;
 use starlings::prelude::*;
+use starlings_fixtures::{Fallible, log_to, secs};
 use starlings_jobs::JobFilter;
 use starlings_jobs::prelude::*;
 
-use crate::common::{Fallible, QUEUE, secs, serve, simulate};
-use crate::logging::log_to;
+use crate::common::{QUEUE, serve, simulate};
 
 const ID: &str = "11112222333344445555666677778888";
 

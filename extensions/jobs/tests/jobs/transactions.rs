@@ -1,11 +1,12 @@
 //! Jobs that are added and finished in the program's transactions.
 
 use starlings::prelude::*;
+use starlings_fixtures::secs;
 use starlings_jobs::prelude::*;
 use tokio::time::sleep;
 
 use crate::common::Task::Succeed;
-use crate::common::{Cluster, Log, QUEUE, secs, simulate};
+use crate::common::{Cluster, Log, QUEUE, simulate};
 
 /// See oban-bg/oban#1093 and oban-bg/oban#388.
 // promise: job.enqueue: The same holds for a unique key.

@@ -4,12 +4,12 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 use starlings::prelude::*;
+use starlings_fixtures::{Fallible, log_to, secs};
 use starlings_jobs::prelude::*;
 use tokio::time::sleep;
 
 use crate::common::Task::{Fail, Succeed};
-use crate::common::{Cluster, Fallible, QUEUE, secs, serve, simulate, work};
-use crate::logging::log_to;
+use crate::common::{Cluster, QUEUE, serve, simulate, work};
 
 #[derive(Clone, Default)]
 struct Lines(Arc<Mutex<Vec<u8>>>);

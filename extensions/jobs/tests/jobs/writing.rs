@@ -6,13 +6,14 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use anyhow::Context as _;
 use starlings::prelude::*;
 use starlings::until;
+use starlings_fixtures::{Fallible, secs};
 use starlings_jobs::JobState;
 use starlings_jobs::prelude::*;
 use starlings_testing::World;
 use tokio::sync::Semaphore;
 use tokio::time::sleep;
 
-use crate::common::{Cluster, Fallible, Log, QUEUE, secs, serve, simulate};
+use crate::common::{Cluster, Log, QUEUE, serve, simulate};
 
 #[remote(name = "test.poll")]
 async fn poll(job: Job, text: String, node: &Node) -> anyhow::Result<()> {
@@ -94,7 +95,7 @@ fn a_job_that_gives_up_during_a_shutdown_is_dead() {
     });
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_unit_test_calls_the_function() -> Fallible {
     let node = Node::builder("shop@localhost").start().await?;
     let job = Job::for_test(0);
@@ -149,6 +150,7 @@ async fn encode_part(job: Job, #[local] gate: Gate) {
 }
 
 #[tokio::test]
+#[ignore = "second tier"]
 async fn synchronous_jobs_run_at_once_and_leave_the_only_thread_free() -> Fallible {
     let (gate, node) = Gate::start(Worker::of(QUEUE).job(encode).slots(4)).await?;
     let jobs = [(); 4].map(|()| node.queue(QUEUE).add(encode, false));
@@ -159,6 +161,7 @@ async fn synchronous_jobs_run_at_once_and_leave_the_only_thread_free() -> Fallib
 }
 
 #[tokio::test]
+#[ignore = "second tier"]
 async fn an_attempt_that_has_timed_out_lasts_until_its_blocking_work_returns() -> Fallible {
     let (gate, node) =
         Gate::start(Worker::of(QUEUE).job(encode).job(encode_part).job(compute)).await?;

@@ -2,10 +2,11 @@
 
 use starlings::prelude::*;
 use starlings::until;
+use starlings_fixtures::DEADLINE;
 use starlings_jobs::prelude::*;
 use starlings_postgres::Postgres;
 
-use crate::common::{DEADLINE, Fallible, QUEUE, execute, serve, shown, start, until_gone};
+use crate::common::{Fallible, QUEUE, execute, serve, shown, start, until_gone};
 use crate::servers::PostgresServer;
 
 #[tokio::test(flavor = "multi_thread")]

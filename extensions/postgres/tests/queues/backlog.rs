@@ -1,12 +1,13 @@
 //! A backlog, whose jobs the dispatcher reads for several steps at once.
 
 use starlings::prelude::*;
+use starlings_fixtures::DEADLINE;
 use starlings_jobs::Priority;
 use starlings_jobs::prelude::*;
 use tokio::sync::mpsc::{Sender, channel};
 use tokio::time::timeout;
 
-use crate::common::{DEADLINE, Fallible, QUEUE, start};
+use crate::common::{Fallible, QUEUE, start};
 use crate::servers::PostgresServer;
 
 const JOBS_PER_PRIORITY: usize = 300;

@@ -1,9 +1,8 @@
 //! A queue whose attempts the test controls.
 
-use std::time::Duration;
-
 use starlings::prelude::*;
 use starlings::until;
+use starlings_fixtures::DEADLINE;
 use starlings_jobs::prelude::*;
 use starlings_postgres::Sql;
 use tokio::sync::mpsc::{Receiver, Sender, channel};
@@ -14,7 +13,6 @@ use crate::servers::PostgresServer;
 
 pub(crate) type Fallible<T = ()> = Result<T, Box<dyn std::error::Error>>;
 
-pub(crate) const DEADLINE: Duration = Duration::from_secs(60);
 pub(crate) const QUEUE: &str = "work";
 
 /// Passes the attempt to the test, and returns when the test has dropped it.

@@ -4,13 +4,12 @@ use std::time::Duration;
 
 use starlings::prelude::*;
 use starlings::until;
+use starlings_fixtures::DEADLINE;
 use starlings_jobs::prelude::*;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-use crate::common::{
-    Attempts, DEADLINE, Fallible, QUEUE, execute, serve, shown, start, until_gone,
-};
+use crate::common::{Attempts, Fallible, QUEUE, execute, serve, shown, start, until_gone};
 use crate::servers::PostgresServer;
 
 // promise: store.transaction: A job is added or finished if and only if the program's own SQL transaction commits, and

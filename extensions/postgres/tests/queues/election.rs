@@ -1,9 +1,10 @@
 //! Instances that share a database, but are not connected.
 
 use starlings::until;
+use starlings_fixtures::DEADLINE;
 use starlings_jobs::prelude::*;
 
-use crate::common::{DEADLINE, Fallible, QUEUE, serve, serve_with, shown, start};
+use crate::common::{Fallible, QUEUE, serve, serve_with, shown, start};
 use crate::servers::PostgresServer;
 
 /// The first byte of a head is its epoch.

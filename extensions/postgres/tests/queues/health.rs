@@ -3,9 +3,10 @@
 use starlings::inspection::Query;
 use starlings::prelude::*;
 use starlings::until;
+use starlings_fixtures::DEADLINE;
 use starlings_jobs::prelude::*;
 
-use crate::common::{DEADLINE, Fallible, QUEUE, serve, shown, start};
+use crate::common::{Fallible, QUEUE, serve, shown, start};
 use crate::servers::PostgresServer;
 
 #[tokio::test(flavor = "multi_thread")]

@@ -4,10 +4,11 @@ use std::time::Duration;
 
 use starlings::prelude::*;
 use starlings::until;
+use starlings_fixtures::DEADLINE;
 use starlings_jobs::JobFilter;
 use starlings_jobs::prelude::*;
 
-use crate::common::{DEADLINE, Fallible, QUEUE, shown, start};
+use crate::common::{Fallible, QUEUE, shown, start};
 use crate::servers::PostgresServer;
 
 #[remote(name = "test.refund")]

@@ -6,9 +6,10 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use starlings::prelude::*;
 use starlings::until;
+use starlings_fixtures::DEADLINE;
 use starlings_jobs::prelude::*;
 
-use crate::common::{DEADLINE, Fallible, start};
+use crate::common::{Fallible, start};
 use crate::servers::PostgresServer;
 
 #[derive(Default)]

@@ -3,17 +3,17 @@
 use starlings::prelude::*;
 use starlings::store::DatabaseError;
 use starlings::until;
+use starlings_fixtures::DEADLINE;
 use starlings_jobs::prelude::*;
 use starlings_postgres::Postgres;
 use tokio::time::timeout;
 
-use crate::common::{DEADLINE, Fallible, QUEUE, shown};
+use crate::common::{Fallible, QUEUE, shown};
 use crate::servers::{PostgresServer, Process, url};
 
 const WAITING: &str = "select pid from pg_stat_activity where wait_event_type = 'Lock'";
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "second stage"]
 async fn a_migration_gives_way_to_an_open_transaction_and_names_it_as_the_cause() -> Fallible {
     let Some(server) = PostgresServer::start_empty().await else { return Ok(()) };
     let (mut client, other) = (server.client().await, server.client().await);
@@ -40,7 +40,6 @@ async fn a_migration_gives_way_to_an_open_transaction_and_names_it_as_the_cause(
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "second stage"]
 async fn statements_that_were_given_up_do_not_keep_their_backends() -> Fallible {
     let Some(server) = PostgresServer::start().await else { return Ok(()) };
     let Some(pooler) = Process::pgbouncer(server.address).await else { return Ok(()) };

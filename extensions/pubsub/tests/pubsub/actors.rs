@@ -4,15 +4,16 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
-use futures_util::stream::{self, BoxStream, StreamExt};
+use futures_util::stream::{self, BoxStream};
 use starlings::prelude::*;
 use starlings::{TaskDone, TaskRef, until};
+use starlings_fixtures::world::plain;
+use starlings_fixtures::{DEADLINE, seeds};
 use starlings_pubsub::Tracked;
 use starlings_pubsub::prelude::*;
-use starlings_testing::World;
 use tokio::time::sleep;
 
-use crate::common::{DEADLINE, alone, plain, rows};
+use crate::common::{alone, rows};
 
 struct Reader {
     stream: TaskRef,
@@ -104,7 +105,7 @@ impl Listener {
 
 #[test]
 fn a_keyed_subscriber_moves_and_is_passivated_with_its_subscription_and_its_entry() {
-    World::seeds(3).run(async |world| {
+    seeds(3).run(async |world| {
         let host = async |builder| {
             let node = plain(builder).await?;
             let kind = Keyed::<Listener>::by(|key| key).idle(Duration::from_secs(20));
@@ -191,7 +192,7 @@ async fn a_busy_actor_keeps_up_with_its_stream() {
 
 #[test]
 fn passivation_waits_for_a_deferred_reply_until_the_stream_has_ended() {
-    World::seeds(1).run(async |world| {
+    seeds(1).run(async |world| {
         let [a] = world.start(["a"], plain).await?;
         let kind = Keyed::<Worker>::by(|_: String| 1);
         Supervisor::one_for_one().child(kind.into_child("workers")).start(&a).await?;

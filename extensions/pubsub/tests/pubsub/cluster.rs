@@ -5,18 +5,19 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use starlings::until;
+use starlings_fixtures::world::plain;
+use starlings_fixtures::{DEADLINE, seeds};
 use starlings_pubsub::prelude::*;
-use starlings_testing::World;
 use tokio::time::{sleep, timeout};
 
-use crate::common::{DEADLINE, counted, lost, next, plain, published, rest, rows};
+use crate::common::{counted, lost, next, published, rest, rows};
 
 /// Source: akka/akka-core#31035, where events are lost just after subscribing.
 // promise: topic.ready: A subscription is in effect on its own node at once, and on all connected nodes when `ready`
 // returns. `ready` waits for at most 1 s, and a node that answers later causes a gap.
 #[test]
 fn an_event_right_after_ready_arrives_even_from_a_node_that_never_used_topics() {
-    World::seeds(5).run(async |world| {
+    seeds(5).run(async |world| {
         let [a, b, _without_topics] = world.start(["a", "b", "c"], plain).await?;
         world.delay(&a, &b, Duration::from_millis(20)..=Duration::from_millis(80));
         for name in ["first", "second", "third"] {
@@ -31,7 +32,7 @@ fn an_event_right_after_ready_arrives_even_from_a_node_that_never_used_topics() 
 
 #[test]
 fn subscribers_of_one_node_share_one_fact_and_one_decoded_event() {
-    World::seeds(1).run(async |world| {
+    seeds(1).run(async |world| {
         let [a, b] = world.start(["a", "b"], plain).await?;
         let (topic, remote) = (a.topic::<u8>("t")?, b.topic::<u8>("t")?);
         remote.publish(0)?;
@@ -53,7 +54,7 @@ fn subscribers_of_one_node_share_one_fact_and_one_decoded_event() {
 
 #[test]
 fn an_event_of_another_type_is_a_gap() {
-    World::seeds(1).run(async |world| {
+    seeds(1).run(async |world| {
         let [a, b] = world.start(["a", "b"], plain).await?;
         let mut events = a.topic::<u8>("t")?.subscribe()?;
         events.ready().await;
@@ -76,7 +77,7 @@ fn with_named_values_an_event_can_gain_a_field() {
         bidder: Option<String>,
         amount: u8,
     }
-    World::seeds(1).run(async |world| {
+    seeds(1).run(async |world| {
         let named = async |builder: starlings::NodeBuilder| plain(builder.named_values()).await;
         let [a, b] = world.start(["a", "b"], named).await?;
         let mut events = a.topic::<New>("t")?.subscribe()?;
@@ -91,7 +92,7 @@ fn with_named_values_an_event_can_gain_a_field() {
 // off are reported when a node of that name next connects. A `Node` gap does not prove that an event was lost.
 #[test]
 fn a_partition_is_a_gap_when_it_begins_and_when_it_heals() {
-    World::seeds(3).run(async |world| {
+    seeds(3).run(async |world| {
         let [a, b] = world.start(["a", "b"], plain).await?;
         let (mut events, topic) = (a.topic::<u8>("t")?.subscribe()?, b.topic::<u8>("t")?);
         events.ready().await;
@@ -112,7 +113,7 @@ fn a_partition_is_a_gap_when_it_begins_and_when_it_heals() {
 
 #[test]
 fn a_full_queue_is_a_gap_with_the_exact_count() {
-    World::seeds(1).allow_nondeterminism().run(async |world| {
+    seeds(1).allow_nondeterminism().run(async |world| {
         let [a, b] = world.start(["a", "b"], plain).await?;
         let (mut events, topic) = (a.topic::<Bytes>("t")?.subscribe()?, b.topic::<Bytes>("t")?);
         events.ready().await;
@@ -127,7 +128,7 @@ fn a_full_queue_is_a_gap_with_the_exact_count() {
 
 #[test]
 fn a_crash_of_either_server_loses_nothing() {
-    World::seeds(5).run(async |world| {
+    seeds(5).run(async |world| {
         let nodes = world.start(["a", "b"], plain).await?;
         let (mut events, topic) = (nodes[0].topic::<u8>("t")?.subscribe()?, nodes[1].topic("t")?);
         events.ready().await;
@@ -145,7 +146,7 @@ fn a_crash_of_either_server_loses_nothing() {
 // most 20 s, and then ends its own streams. If it has sent them all, its exit causes no gap on those nodes.
 #[test]
 fn a_node_that_publishes_and_shuts_down_at_once_leaves_no_gap() {
-    World::seeds(5).run(async |world| {
+    seeds(5).run(async |world| {
         let [a, b] = world.start(["a", "b"], plain).await?;
         let mut events = a.topic::<u32>("t")?.subscribe()?;
         events.ready().await;
@@ -160,7 +161,7 @@ fn a_node_that_publishes_and_shuts_down_at_once_leaves_no_gap() {
 
 #[test]
 fn a_new_subscriber_is_not_told_of_what_was_published_before_it_was_ready() {
-    World::seeds(3).run(async |world| {
+    seeds(3).run(async |world| {
         let [a, b] = world.start(["a", "b"], plain).await?;
         b.topic::<u8>("t")?.publish(0)?;
         let mut events = a.topic::<u8>("t")?.subscribe()?;
@@ -173,7 +174,7 @@ fn a_new_subscriber_is_not_told_of_what_was_published_before_it_was_ready() {
 
 #[test]
 fn a_burst_from_another_node_does_not_overrun_a_subscriber_that_keeps_reading() {
-    World::seeds(2).run(async |world| {
+    seeds(2).run(async |world| {
         let [a, b] = world.start(["a", "b"], plain).await?;
         let (mut events, topic) = (a.topic::<u32>("t")?.subscribe()?, b.topic::<u32>("t")?);
         events.ready().await;
@@ -187,7 +188,7 @@ fn a_burst_from_another_node_does_not_overrun_a_subscriber_that_keeps_reading() 
 // promise: topic.gap
 #[test]
 fn a_crash_of_a_node_that_was_not_known_to_use_topics_is_a_gap() {
-    World::seeds(2).run(async |world| {
+    seeds(2).run(async |world| {
         let [a, b] = world.start(["a", "b"], plain).await?;
         let mut events = a.topic::<u8>("t")?.subscribe()?;
         events.ready().await;
@@ -204,7 +205,7 @@ fn a_crash_of_a_node_that_was_not_known_to_use_topics_is_a_gap() {
 // promise: topic.gap
 #[test]
 fn a_lost_node_that_returns_as_a_new_incarnation_is_a_gap() {
-    World::seeds(2).run(async |world| {
+    seeds(2).run(async |world| {
         let [a, b] = world.start(["a", "b"], plain).await?;
         let (mut events, topic) = (a.topic::<u8>("t")?.subscribe()?, b.topic::<u8>("t")?);
         events.ready().await;
@@ -223,7 +224,7 @@ fn a_lost_node_that_returns_as_a_new_incarnation_is_a_gap() {
 // promise: topic.ready
 #[test]
 fn ready_waits_one_second_for_a_silent_node_whose_late_answer_is_a_gap() {
-    World::seeds(3).run(async |world| {
+    seeds(3).run(async |world| {
         let [a, b] = world.start(["a", "b"], plain).await?;
         let (mut other, topic) = (a.topic::<u8>("other")?.subscribe()?, b.topic::<u8>("t")?);
         other.ready().await;
@@ -245,7 +246,7 @@ fn ready_waits_one_second_for_a_silent_node_whose_late_answer_is_a_gap() {
 // queue drops only events of the topic with the largest backlog.
 #[test]
 fn a_quiet_topic_loses_nothing_when_a_hot_one_has_filled_the_queue() {
-    World::seeds(1).allow_nondeterminism().run(async |world| {
+    seeds(1).allow_nondeterminism().run(async |world| {
         let [a, b] = world.start(["a", "b"], plain).await?;
         let mut hot = a.topic::<Bytes>("hot")?.subscribe()?;
         let mut quiet = a.topic::<String>("quiet")?.subscribe()?;
@@ -266,7 +267,7 @@ fn a_quiet_topic_loses_nothing_when_a_hot_one_has_filled_the_queue() {
 // promise: topic.fair
 #[test]
 fn a_quiet_topic_does_not_wait_for_the_backlog_of_a_hot_one() {
-    World::seeds(1).run(async |world| {
+    seeds(1).run(async |world| {
         let [a, b] = world.start(["a", "b"], plain).await?;
         let _hot = a.topic::<u32>("hot")?.subscribe()?;
         let mut quiet = a.topic::<u32>("quiet")?.subscribe()?;
@@ -290,7 +291,7 @@ fn a_quiet_topic_does_not_wait_for_the_backlog_of_a_hot_one() {
 #[test]
 fn a_node_that_was_cut_off_before_the_first_use_of_topics_and_restarts_is_a_gap() {
     for subscriber_restarts in [false, true] {
-        World::seeds(2).run(async |world| {
+        seeds(2).run(async |world| {
             let [mut a, b] = world.start(["a", "b"], plain).await?;
             world.partition(&[&a], &[&b]);
             until(DEADLINE, async || a.nodes().is_empty() && b.nodes().is_empty()).await?;
@@ -316,7 +317,7 @@ fn a_node_that_was_cut_off_before_the_first_use_of_topics_and_restarts_is_a_gap(
 // promise: topic.shutdown
 #[test]
 fn a_graceful_shutdown_is_no_gap_and_the_next_incarnation_that_connects_is_one() {
-    World::seeds(3).run(async |world| {
+    seeds(3).run(async |world| {
         let [a, b] = world.start(["a", "b"], plain).await?;
         let mut events = a.topic::<u8>("t")?.subscribe()?;
         events.ready().await;
@@ -339,7 +340,7 @@ fn a_graceful_shutdown_is_no_gap_and_the_next_incarnation_that_connects_is_one()
 
 #[test]
 fn ready_takes_one_round_trip() {
-    World::seeds(1).run(async |world| {
+    seeds(1).run(async |world| {
         let [a, b] = world.start(["a", "b"], plain).await?;
         let delay = Duration::from_millis(10);
         world.delay(&a, &b, delay..=delay);
@@ -357,7 +358,7 @@ fn ready_takes_one_round_trip() {
 #[test]
 fn a_connected_hidden_node_reports_once_that_it_shares_nothing() {
     for is_presence in [false, true] {
-        World::seeds(1).run(async |world| {
+        seeds(1).run(async |world| {
             let share = |node: &starlings::Node| match is_presence {
                 true => drop(node.presence::<u8>("t").unwrap().track("ada", &1).unwrap()),
                 false => node.topic::<u8>("t").unwrap().publish(1).unwrap(),

@@ -1,23 +1,13 @@
 //! What the tests share.
 
-use std::error::Error;
 use std::time::Duration;
 
 use serde::de::DeserializeOwned;
-use starlings::nodes::NodeBuilder;
 use starlings::prelude::*;
+use starlings_fixtures::DEADLINE;
 use starlings_pubsub::Subscription;
 use starlings_pubsub::prelude::*;
 use tokio::time::timeout;
-
-/// Longer than it takes to notice a lost session.
-pub(crate) const DEADLINE: Duration = Duration::from_secs(60);
-
-pub(crate) async fn plain(builder: NodeBuilder) -> Result<Node, Box<dyn Error>> {
-    let node = builder.start().await?;
-    node.ready().await;
-    Ok(node)
-}
 
 pub(crate) async fn alone() -> Node {
     Node::builder("a@localhost").port_mapper(None).start().await.unwrap()

@@ -7,11 +7,12 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use starlings::NodeInstance;
 use starlings::prelude::*;
+use starlings_fixtures::DEADLINE;
+use starlings_fixtures::world::plain;
 use starlings_pubsub::prelude::*;
 use starlings_testing::World;
 use tokio::time::sleep;
 
-use crate::common::{DEADLINE, plain};
 use crate::presence::View;
 
 #[derive(Debug, serde::Serialize, serde::Deserialize)]

@@ -4,12 +4,13 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use starlings::until;
+use starlings_fixtures::world::plain;
+use starlings_fixtures::{DEADLINE, seeds};
 use starlings_pubsub::prelude::*;
 use starlings_pubsub::{EntryId, PresenceChanges, PresenceList};
-use starlings_testing::World;
 use tokio::time::{sleep, timeout};
 
-use crate::common::{DEADLINE, alone, plain, rows};
+use crate::common::{alone, rows};
 
 /// What a reader knows from snapshots and diffs.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -92,7 +93,7 @@ async fn a_slow_reader_gets_a_new_snapshot() {
 /// Source: phoenixframework/phoenix#2238, where reads time out behind one server.
 #[test]
 fn reading_needs_no_server() {
-    World::seeds(1).run(async |world| {
+    seeds(1).run(async |world| {
         let [a, b] = world.start(["a", "b"], plain).await?;
         let _entry = b.presence::<u64>("room")?.track("ada", &1)?;
         sleep(Duration::from_secs(1)).await;
@@ -109,7 +110,7 @@ fn reading_needs_no_server() {
 // promise: presence.session
 #[test]
 fn nodes_that_have_left_or_crashed_leave_nothing_behind() {
-    World::seeds(1).allow_nondeterminism().run(async |world| {
+    seeds(1).allow_nondeterminism().run(async |world| {
         let [a, mut b] = world.start(["a", "b"], plain).await?;
         let room = a.presence::<u64>("room")?;
         for round in 0..100 {
@@ -130,7 +131,7 @@ fn nodes_that_have_left_or_crashed_leave_nothing_behind() {
 // promise: presence.session
 #[test]
 fn each_side_of_a_partition_sees_its_own_entries_until_it_heals() {
-    World::seeds(2).run(async |world| {
+    seeds(2).run(async |world| {
         let [a, b] = world.start(["a", "b"], plain).await?;
         let rooms = [a.presence::<u64>("room")?, b.presence::<u64>("room")?];
         let _entries = [rooms[0].track("ada", &0)?, rooms[1].track("bob", &0)?];
@@ -149,7 +150,7 @@ fn each_side_of_a_partition_sees_its_own_entries_until_it_heals() {
 
 #[test]
 fn metadata_of_another_type_is_an_entry_with_an_error() {
-    World::seeds(1).run(async |world| {
+    seeds(1).run(async |world| {
         let [a, b] = world.start(["a", "b"], plain).await?;
         let _entry = b.presence("room")?.track("ada", &"text".to_owned())?;
         let room = a.presence::<u64>("room")?;
@@ -162,7 +163,7 @@ fn metadata_of_another_type_is_an_entry_with_an_error() {
 
 #[test]
 fn ready_says_whether_the_list_is_complete() {
-    World::seeds(1).run(async |world| {
+    seeds(1).run(async |world| {
         let [a, b] = world.start(["a", "b"], plain).await?;
         let (theirs, meta) = (b.presence::<String>("room")?, "x".repeat(4000));
         let entries: Vec<_> = (0..1000).map(|_| theirs.track("ada", &meta).unwrap()).collect();

@@ -6,10 +6,11 @@ use futures_util::FutureExt as _;
 use futures_util::stream::{BoxStream, StreamExt as _};
 use starlings::prelude::*;
 use starlings::{TaskDone, until};
+use starlings_fixtures::DEADLINE;
 use starlings_pubsub::prelude::*;
 use tokio::time::{sleep, timeout};
 
-use crate::common::{DEADLINE, alone};
+use crate::common::alone;
 
 /// Opens one stream of each kind.
 async fn streams(node: &Node) -> [BoxStream<'static, ()>; 4] {

@@ -6,9 +6,10 @@ use starlings::actors::Recipient;
 use starlings::nodes::NodeBuilder;
 use starlings::prelude::*;
 use starlings::{MembershipConfig, until};
+use starlings_fixtures::{DEADLINE, connect, tcp};
 use starlings_pubsub::prelude::*;
 
-use crate::common::{DEADLINE, alone, next, published, rows};
+use crate::common::{alone, next, published, rows};
 
 struct Sum(u32);
 
@@ -32,16 +33,17 @@ impl Sum {
 }
 
 fn builder(name: &str) -> NodeBuilder {
-    Node::builder(name).cookie("test").listen("127.0.0.1:0").port_mapper(None).spawnable::<Sum>()
+    tcp::builder(name).spawnable::<Sum>()
 }
 
 async fn pair(other: NodeBuilder) -> [Node; 2] {
     let nodes = [builder("a@localhost").start().await.unwrap(), other.start().await.unwrap()];
-    nodes[1].connect(nodes[0].name(), nodes[0].address().as_deref()).await.unwrap();
+    connect(&nodes[1], &nodes[0]).await;
     nodes
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "second tier"]
 async fn recipients_and_blocking_calls_reach_local_and_remote_actors() {
     let nodes = pair(builder("b@localhost")).await;
     for node in &nodes {
@@ -63,7 +65,7 @@ async fn recipients_and_blocking_calls_reach_local_and_remote_actors() {
     assert_eq!(tokio::task::spawn_blocking(move || named.take().wait()).await.unwrap(), Ok(0));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn waiting_in_async_code_panics_before_the_call_is_sent() {
     let sum = alone().await.spawn::<Sum>(()).await.unwrap();
     sum.add(1).unwrap();
@@ -75,6 +77,7 @@ async fn waiting_in_async_code_panics_before_the_call_is_sent() {
 /// Source: akka/akka-core#19017, where subscribing races with the removal of the topic.
 // promise: topic.ready
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "second tier"]
 async fn subscribing_while_the_last_subscriber_leaves_loses_nothing() {
     let node = alone().await;
     let churn = |own: u8| {
@@ -96,6 +99,7 @@ async fn subscribing_while_the_last_subscriber_leaves_loses_nothing() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "second tier"]
 async fn a_hidden_node_takes_no_part() {
     let [a, hidden] = pair(builder("b@localhost").hidden()).await;
     let topics = [&a, &hidden].map(|node| node.topic::<u8>("t").unwrap());
@@ -108,6 +112,7 @@ async fn a_hidden_node_takes_no_part() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "second tier"]
 async fn under_gossip_a_subscription_opens_a_session_and_keeps_it_open() {
     const IDLE: Duration = Duration::from_millis(300);
     let start = async |name, seeds: Vec<String>| {

@@ -10,12 +10,13 @@ use futures_util::future::join_all;
 use serde::{Deserialize, Serialize};
 use starlings::prelude::*;
 use starlings::until;
+use starlings_fixtures::{DEADLINE, free_address};
 use starlings_runner::{Runner, Stop};
 use tokio::net::TcpListener;
 use tokio::time::sleep;
 
-use crate::common::{COOKIE, DEADLINE, Service, date_in, request};
-use crate::servers::{self, PostgresServer, free_address};
+use crate::common::{COOKIE, Service, date_in, request};
+use crate::servers::{self, PostgresServer};
 
 const ACCOUNTS: u64 = 1000;
 const NAMES: [&str; 3] = ["a@localhost", "b@localhost", "c@localhost"];
@@ -129,13 +130,11 @@ async fn each_transfer_happens_once(store: &[(&str, &str)]) {
 
 // promise: durable.call
 #[tokio::test]
-#[ignore = "second stage"]
 async fn each_transfer_happens_once_on_voters_that_are_killed() {
     each_transfer_happens_once(&[("STORE", "./data"), ("VOTERS", &NAMES.join(","))]).await;
 }
 
 #[tokio::test]
-#[ignore = "second stage"]
 async fn each_transfer_happens_once_on_postgres_while_nodes_are_killed() {
     let Some(server) = PostgresServer::start_empty().await else { return };
     each_transfer_happens_once(&[("STORE", &servers::url(server.address))]).await;

@@ -3,19 +3,16 @@
 use std::fs::{self, File};
 use std::net::SocketAddr;
 use std::path::Path;
-use std::time::Duration;
 
 use jiff::{Timestamp, ToSpan as _};
 use starlings::until;
+use starlings_fixtures::{DEADLINE, free_address};
 use tempfile::TempDir;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tokio::process::{Child, Command};
 use tokio::time::timeout;
 
-use crate::servers::free_address;
-
-pub(crate) const DEADLINE: Duration = Duration::from_secs(60);
 pub(crate) const COOKIE: &str = "the s3cret of these tests";
 
 /// The date in UTC after this many days.

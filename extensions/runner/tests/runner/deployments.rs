@@ -8,10 +8,11 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair};
 use starlings::until;
+use starlings_fixtures::{DEADLINE, free_address};
 use tokio::time::sleep;
 
-use crate::common::{COOKIE, DEADLINE, Service, date_in, passes, request};
-use crate::servers::{self, PostgresServer, Process, free_address};
+use crate::common::{COOKIE, Service, date_in, passes, request};
+use crate::servers::{self, PostgresServer, Process};
 
 const NAMES: [&str; 3] = ["a@localhost", "b@localhost", "c@localhost"];
 const OTHER_COOKIE: Variable<'_> = ("COOKIE", "another s3cret, unknown");
@@ -130,7 +131,6 @@ async fn add(service: &Service) -> String {
 }
 
 #[tokio::test]
-#[ignore = "second stage"]
 async fn alone_it_keeps_its_state_in_a_local_folder() {
     let mut service = Service::new("counters");
     for count in ["1", "2"] {
@@ -141,7 +141,6 @@ async fn alone_it_keeps_its_state_in_a_local_folder() {
 }
 
 #[tokio::test]
-#[ignore = "second stage"]
 async fn it_keeps_its_state_in_redis_and_refuses_another_database() {
     let Some(server) = Process::durable_redis().await else { return };
     let (mut cluster, url) = (Cluster::new(), format!("redis://{}", server.address));
@@ -158,7 +157,6 @@ async fn it_keeps_its_state_in_redis_and_refuses_another_database() {
 
 /// Goal: the shell replaces a dead voter, and a voter that restarts with the old `VOTERS` becomes ready.
 #[tokio::test]
-#[ignore = "second stage"]
 async fn a_dead_voter_is_replaced_from_an_attached_shell() {
     let mut cluster = Cluster::new();
     let (hosts, old, new) =
@@ -187,7 +185,6 @@ async fn a_dead_voter_is_replaced_from_an_attached_shell() {
 }
 
 #[tokio::test]
-#[ignore = "second stage"]
 async fn a_rolling_restart_of_three_voters_with_tls_fails_no_request() {
     let mut cluster = Cluster::new();
     let (authority_key, key) = (KeyPair::generate().unwrap(), KeyPair::generate().unwrap());
@@ -223,7 +220,6 @@ async fn a_rolling_restart_of_three_voters_with_tls_fails_no_request() {
 }
 
 #[tokio::test]
-#[ignore = "second stage"]
 async fn a_rolling_restart_on_postgres_fails_no_request() {
     let Some(server) = PostgresServer::start_empty().await else { return };
     let (mut cluster, url) = (Cluster::new(), servers::url(server.address));
@@ -232,7 +228,6 @@ async fn a_rolling_restart_on_postgres_fails_no_request() {
 }
 
 #[tokio::test]
-#[ignore = "second stage"]
 async fn a_rollout_of_voters_with_a_wrong_setting_stops_at_its_first_node() {
     let mut cluster = Cluster::new();
     let (hosts, voters) = (cluster.hosts(), NAMES.join(","));
@@ -249,7 +244,6 @@ async fn a_rollout_of_voters_with_a_wrong_setting_stops_at_its_first_node() {
 }
 
 #[tokio::test]
-#[ignore = "second stage"]
 async fn a_rollout_on_postgres_with_a_wrong_setting_stops_at_its_first_node() {
     let Some(server) = PostgresServer::start_empty().await else { return };
     server.client().await.execute("create database other", &[]).await.unwrap();
@@ -266,7 +260,6 @@ async fn a_rollout_on_postgres_with_a_wrong_setting_stops_at_its_first_node() {
 }
 
 #[tokio::test]
-#[ignore = "second stage"]
 async fn a_switch_from_a_folder_to_an_empty_database_is_refused() {
     let Some(server) = PostgresServer::start_empty().await else { return };
     let (mut cluster, url) = (Cluster::new(), servers::url(server.address));
@@ -275,7 +268,6 @@ async fn a_switch_from_a_folder_to_an_empty_database_is_refused() {
 }
 
 #[tokio::test]
-#[ignore = "second stage"]
 async fn a_start_waits_out_an_outage_of_postgres_and_keeps_jobs_there() {
     let Some(server) = PostgresServer::start().await else { return };
     let (mut cluster, url) = (Cluster::of("jobs"), servers::url(server.address));
@@ -292,7 +284,6 @@ async fn a_start_waits_out_an_outage_of_postgres_and_keeps_jobs_there() {
 
 /// The tests enable the feature `jobs`, which alone must not move the jobs.
 #[tokio::test]
-#[ignore = "second stage"]
 async fn jobs_stay_in_the_tables_beside_postgres_unless_the_program_moves_them() {
     let Some(server) = PostgresServer::start().await else { return };
     let (mut cluster, url) = (Cluster::of("jobs_in_tables"), servers::url(server.address));

@@ -5,10 +5,10 @@ use std::net::TcpListener;
 use std::os::unix::fs::PermissionsExt as _;
 
 use starlings::until;
+use starlings_fixtures::{DEADLINE, free_address};
 use tokio::io::AsyncReadExt as _;
 
-use crate::common::{COOKIE, DEADLINE, Service, date_in, passes, request, send};
-use crate::servers::free_address;
+use crate::common::{COOKIE, Service, date_in, passes, request, send};
 
 /// A sixth of this exceeds the deadline, so a test fails if the process waits for a step of its shutdown to time out.
 const LONG_GRACE: (&str, &str) = ("GRACE_PERIOD", "3600");
@@ -221,7 +221,6 @@ async fn a_stream_of_events_does_not_keep_the_node_from_shutting_down() {
 }
 
 #[tokio::test]
-#[ignore = "second stage"]
 async fn a_shutdown_that_is_cut_off_fails() {
     let mut service = Service::new("stubborn");
     service.start(&[("GRACE_PERIOD", "20"), MEMORY]).ready().await;

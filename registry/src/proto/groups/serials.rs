@@ -106,7 +106,7 @@ mod tests {
     #[test]
     fn serials_are_a_sorted_set() {
         let mut serials = Serials::default();
-        let mut model = OrdSet::new();
+        let mut model = BTreeSet::new();
         let mut number = 1_u64;
         let mut copies = Vec::new();
         for round in 0..20_000 {

@@ -112,7 +112,7 @@ mod tests {
         units
     }
 
-    #[tokio::test]
+    #[tokio::test(start_paused = true)]
     async fn task_that_gives_its_slice_up_has_a_whole_one_when_it_is_polled_again() {
         let mut polls = 0;
         let task = poll_fn(move |cx| {
@@ -130,7 +130,7 @@ mod tests {
         tokio::spawn(task).await.unwrap();
     }
 
-    #[tokio::test]
+    #[tokio::test(start_paused = true)]
     async fn slice_is_kept_by_who_does_not_wait_or_not_give_it_up() {
         let task = poll_fn(|cx| {
             assert!(Pin::new(&mut Last::new(std::future::ready(()), || true)).poll(cx).is_ready());

@@ -280,13 +280,12 @@ pub(super) fn bind_parent(
 mod tests {
     use std::future::IntoFuture as _;
     use std::sync::Barrier;
-    use std::time::Duration;
 
     use tokio::time::Instant;
 
     use super::*;
     use crate::life::actor_task::ActorTask;
-    use crate::{Incarnation, NodeInstance, NodeParts};
+    use crate::testing::{DEADLINE, node};
 
     struct Empty;
 
@@ -313,15 +312,13 @@ mod tests {
     #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
     async fn a_link_that_is_removed_during_the_spawn_is_gone_on_both_sides() {
         for is_apart in [false, true] {
-            let instance =
-                NodeInstance { node: "a@h".parse().unwrap(), incarnation: Incarnation(1) };
-            let node = NodeParts::new(instance).start();
+            let node = node();
             let parent: AnyPid = node.spawn::<Empty>(()).await.unwrap().into();
             let cell = |pid: &AnyPid| node.cell(pid.serial()).unwrap();
             let init = Arc::new(Barrier::new(2));
             let spawn =
                 node.spawn::<Paced>(Arc::clone(&init)).child_of(&parent).name("child").linked();
-            let spawn = if is_apart { spawn.timeout(Duration::from_secs(10)) } else { spawn };
+            let spawn = if is_apart { spawn.timeout(DEADLINE) } else { spawn };
             let spawned = tokio::spawn(spawn.monitored().into_future());
             init.wait();
             // The start blocks on this lock, after the child's half of the monitor is installed.
@@ -335,7 +332,7 @@ mod tests {
                     if let Some(child) = node.whereis("child").filter(is_watched) {
                         break child;
                     }
-                    assert!(began.elapsed() < Duration::from_secs(5));
+                    assert!(began.elapsed() < DEADLINE);
                     std::thread::yield_now();
                 };
                 let unlink = Signal::Unlink { from: parent.clone(), unlink: node.next_ref() };

@@ -191,7 +191,7 @@ mod tests {
     use crate::pid::AnyPid;
 
     /// An actor that monitors many incarnations of a node that never connects must not make the node retain them all.
-    #[tokio::test]
+    #[tokio::test(start_paused = true)]
     async fn incarnations_that_never_connect_are_forgotten_even_if_monitored() {
         let life = |node: &str, life| NodeInstance {
             node: node.parse().unwrap(),

@@ -67,7 +67,7 @@ enum Shifted {
     Remove,
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn the_setting_chooses_the_encoding() {
     let point = Point { x: 1, y: Some(2) };
     assert_eq!(store(&node(false), &point).ok(), encode_kept(&point).ok());
@@ -76,7 +76,7 @@ async fn the_setting_chooses_the_encoding() {
     assert!(is_named(&node(true), &map), "the order of a map's entries does not matter");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_value_that_postcard_cannot_return_gets_names_without_the_setting() {
     let node = node(false);
     assert!(is_named(&node, &json!({"a": [1, null]})));
@@ -85,7 +85,7 @@ async fn a_value_that_postcard_cannot_return_gets_names_without_the_setting() {
     assert!(is_named(&node, &Shifted::Add));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_value_that_names_would_change_stays_positional() {
     #[derive(Debug, PartialEq, Serialize, Deserialize)]
     struct TwoNames {
@@ -105,7 +105,7 @@ async fn a_value_that_names_would_change_stays_positional() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_value_that_no_encoding_returns_is_refused() {
     #[derive(Serialize, Deserialize)]
     struct Lossy {
@@ -137,7 +137,7 @@ async fn a_value_that_no_encoding_returns_is_refused() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn one_of_several_readers_is_enough() {
     let readers = [ReadBack::of::<String>(), ReadBack::of::<Point>()];
     let point = Point { x: 1, y: None };
@@ -153,7 +153,7 @@ fn loaded<R: DeserializeOwned>(node: &Node, value: &impl Serialize) -> R {
     node.read_kept(&bytes, form).unwrap()
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn names_are_not_used_if_the_reader_would_drop_a_field_or_a_variant() {
     #[derive(Debug, Default, PartialEq, Serialize, Deserialize)]
     #[serde(default, rename_all(serialize = "camelCase"))]
@@ -178,7 +178,7 @@ async fn names_are_not_used_if_the_reader_would_drop_a_field_or_a_variant() {
 }
 
 /// Goal: a released program can migrate its state by trying the old type first, and the new one if that fails.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn without_the_setting_a_value_of_another_type_is_stored_for_a_later_reader() {
     /// If it were read by field name, this type would accept a [`Point`].
     #[derive(Debug, Serialize, Deserialize)]
@@ -194,7 +194,7 @@ async fn without_the_setting_a_value_of_another_type_is_stored_for_a_later_reade
     assert_eq!(node.read_kept(&bytes, form), Ok(point));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn without_the_setting_a_state_may_lose_the_wrapper_that_it_was_loaded_in() {
     #[derive(Debug, Serialize, Deserialize)]
     struct Versioned<T> {
@@ -224,7 +224,7 @@ fn a_reader_covers_its_own_type_and_the_slices_of_its_elements() {
     assert!(!reader("shop::CartV1").contains_type("shop::Cart"));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn the_tag_of_a_struct_is_no_dropped_field() {
     #[derive(Debug, PartialEq, Serialize, Deserialize)]
     #[serde(tag = "type")]
@@ -236,7 +236,7 @@ async fn the_tag_of_a_struct_is_no_dropped_field() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_type_that_normalizes_its_values_keeps_its_names() {
     #[derive(Serialize, Deserialize)]
     struct User {
@@ -250,7 +250,7 @@ async fn a_type_that_normalizes_its_values_keeps_its_names() {
     assert_eq!(form, NAMED_FORM);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn without_a_reader_a_variant_may_have_another_name_for_reading() {
     #[derive(Debug, PartialEq, Serialize, Deserialize)]
     enum Asymmetric {
@@ -261,7 +261,7 @@ async fn without_a_reader_a_variant_may_have_another_name_for_reading() {
     assert_eq!(decode_kept(&bytes, form), Ok(Asymmetric::Variant));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn without_a_reader_the_error_names_the_setting() {
     let why = refusal(node(false).encode_stored(&Sparse { note: None }, BYTES_MAX, &[]));
     assert!(why.contains("`note`") && why.contains("named_values()"), "{why}");
@@ -287,7 +287,7 @@ impl Serialize for Nested {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_value_that_is_nested_too_deeply_is_refused_at_the_write() {
     for node in [node(false), node(true)] {
         for len in [Some(1), None] {

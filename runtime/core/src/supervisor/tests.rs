@@ -2,26 +2,19 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::time::Duration;
 
 use tokio::sync::{Notify, mpsc};
 
 use super::*;
 use crate::bond::signal::Signal;
-use crate::identity::{Incarnation, NodeInstance};
 use crate::node::Node;
-use crate::node::parts::NodeParts;
 use crate::pid::Pid;
 use crate::supervisor::child::{ChildSpec, spec};
 use crate::supervisor::info::ChildState;
+use crate::testing::{DEADLINE, node};
 
 /// How many unrelated actors link to the supervisor and exit. It is more than a supervisor could keep track of.
 const STRANGERS: u64 = 70_000;
-
-fn node() -> Node {
-    let instance = NodeInstance { node: "a@h".parse().unwrap(), incarnation: Incarnation(1) };
-    NodeParts::new(instance).start()
-}
 
 /// An actor whose first instance exits right after `init`, with `ShortArgs::reason`.
 struct Short;
@@ -93,7 +86,7 @@ impl Late {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn unrelated_exits_cannot_hide_the_exit_of_a_child_whose_start_is_not_reported() {
     let mut late = Late::new(ExitReason::error("early"), ChildSpec::permanent).await;
     for stranger in 0..STRANGERS {
@@ -104,11 +97,11 @@ async fn unrelated_exits_cannot_hide_the_exit_of_a_child_whose_start_is_not_repo
     }
     late.settle().await;
     assert_eq!(late.report().await, late.first);
-    let next = tokio::time::timeout(Duration::from_secs(60), late.instances.recv()).await;
+    let next = tokio::time::timeout(DEADLINE, late.instances.recv()).await;
     assert_ne!(next.expect("the child should be restarted").unwrap(), late.first);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn child_that_exits_before_its_start_is_reported_is_dealt_with_by_its_reason() {
     for (reason, restarts) in [(ExitReason::Normal, false), (ExitReason::error("early"), true)] {
         let mut late = Late::new(reason, ChildSpec::transient).await;
@@ -125,7 +118,7 @@ async fn child_that_exits_before_its_start_is_reported_is_dealt_with_by_its_reas
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn restart_that_nothing_waits_for_does_not_wake_the_supervisor() {
     let mut late = Late::new(ExitReason::error("early"), ChildSpec::permanent).await;
     late.gate.notify_one();

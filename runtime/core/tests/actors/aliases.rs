@@ -108,7 +108,7 @@ async fn a_late_answer_is_never_seen() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_large_answer_comes_whole() {
     for nodes in both() {
         let (keeper, shelf) = keeper(&nodes.a, &nodes.b).await;
@@ -145,7 +145,7 @@ async fn a_large_answer_that_is_late_is_never_seen() {
 
 /// process_SUITE: monitor_alias, with a session that is lost and re-established
 // promise: call.late: A reply that arrives after its call has timed out or otherwise ended is discarded.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_answer_of_an_earlier_session_is_never_seen() {
     let nodes = two_nodes();
     let (keeper, shelf) = keeper(&nodes.a, &nodes.b).await;
@@ -166,7 +166,7 @@ async fn an_answer_of_an_earlier_session_is_never_seen() {
 }
 
 /// process_SUITE: demonitor_aliasmonitor: the caller gives up before its timeout
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_call_that_is_dropped_waits_for_nothing() {
     for nodes in both() {
         let (keeper, shelf) = keeper(&nodes.a, &nodes.b).await;
@@ -183,7 +183,7 @@ async fn a_call_that_is_dropped_waits_for_nothing() {
 }
 
 /// process_SUITE: alias_process_exit: the caller exits while it waits
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_caller_that_exits_waits_for_nothing() {
     for nodes in both() {
         let (keeper, shelf) = keeper(&nodes.a, &nodes.b).await;
@@ -204,7 +204,7 @@ async fn a_caller_that_exits_waits_for_nothing() {
 }
 
 /// process_SUITE: down_aliasmonitor: the callee replies before it exits
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_answer_before_the_exit_is_the_answer() {
     for nodes in both() {
         let (keeper, _shelf) = keeper(&nodes.a, &nodes.b).await;
@@ -216,7 +216,7 @@ async fn an_answer_before_the_exit_is_the_answer() {
 }
 
 /// process_SUITE: down_aliasmonitor: another actor holds the reply when the callee exits
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_question_in_other_hands_is_answered_or_down() {
     for nodes in both() {
         let (keeper, shelf) = keeper(&nodes.a, &nodes.b).await;
@@ -237,6 +237,7 @@ async fn a_question_in_other_hands_is_answered_or_down() {
 /// process_SUITE: down_aliasmonitor: the reply and the exit race on two threads
 // promise: call.answered-once
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "second tier"]
 async fn an_answer_that_races_the_exit_is_one_of_the_two() {
     for nodes in both() {
         for _ in 0..200 {
@@ -256,7 +257,7 @@ async fn an_answer_that_races_the_exit_is_one_of_the_two() {
 
 /// process_SUITE: down_aliasmonitor: many calls are in the mailbox of an actor that exits
 // promise: call.answered-once
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn calls_in_a_row_to_one_that_exits_are_all_answered() {
     for nodes in both() {
         let (keeper, shelf) = keeper(&nodes.a, &nodes.b).await;
@@ -314,7 +315,7 @@ impl Drop for Probe {
 /// A call fails with `Down` only after the callee has been fully cleaned up, never in the middle of its exit.
 ///
 /// process_SUITE: bad_register; gen_server: a name is free when its `DOWN` is seen
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_call_is_down_only_when_the_name_of_its_callee_is_free() {
     let (nodes, told) = (crate::puppet::one_node(), Arc::default());
     let callee = puppet(&nodes.a).await;

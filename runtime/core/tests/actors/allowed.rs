@@ -1,12 +1,11 @@
 //! Which peers may spawn which actors.
 
 use starlings_runtime::{
-    Incarnation, Node, NodeInstance, NodeParts, Pid, Placement, RunError, SpawnError,
-    StartChildError, Supervisor, remote, spec_on,
+    Node, Pid, Placement, RunError, SpawnError, StartChildError, Supervisor, remote, spec_on,
 };
 
 use crate::bridge::Bridge;
-use crate::fixture::{Counter, CounterMethods as _, Watcher, node};
+use crate::fixture::{Counter, CounterMethods as _, Watcher, empty_parts, node};
 
 #[remote(name = "test.allowed.double", crate = starlings_runtime)]
 fn double(n: u64) -> u64 {
@@ -15,8 +14,7 @@ fn double(n: u64) -> u64 {
 
 /// Returns a node that lets `a@h` only spawn counters, and `c@h` only run one function. Its rule panics for `d@h`.
 fn picky() -> Node {
-    let instance = NodeInstance { node: "b@h".parse().unwrap(), incarnation: Incarnation(1) };
-    let mut parts = NodeParts::new(instance);
+    let mut parts = empty_parts("b@h", 1);
     parts.add_spawnable::<Counter>().unwrap();
     parts.add_spawnable::<Watcher>().unwrap();
     parts.add_function::<double>().unwrap();
@@ -29,7 +27,7 @@ fn picky() -> Node {
 }
 
 // promise: spawn.allowed: A node spawns actors and runs functions for a peer only if `allow_spawn` permits it.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_peer_spawns_and_runs_only_what_it_is_allowed_to() {
     let (b, here) = (picky(), "b@h".parse().unwrap());
     let [a, c, d] = ["a@h", "c@h", "d@h"].map(node);
@@ -56,7 +54,7 @@ async fn a_peer_spawns_and_runs_only_what_it_is_allowed_to() {
     assert!(b.spawn::<Watcher>(true).await.is_ok(), "the rule applies only to other nodes");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_peer_adds_only_children_that_it_is_allowed_to_spawn() {
     let (a, b) = (node("a@h"), picky());
     let _bridge = Bridge::between(&a, &b);

@@ -47,7 +47,7 @@ impl Plain {
     fn set(&self, _first: u32) {}
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_unused_argument_may_be_named_like_a_remote_function() {
     let node = node("a@h");
     let forum = node.spawn::<Forum>(0).await.unwrap();
@@ -69,7 +69,7 @@ impl Keywords {
     fn get(&self, _1st: u8) {}
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_argument_keeps_its_underscore_if_the_rest_is_no_identifier() {
     let node = node("a@h");
     let actor = node.spawn::<Keywords>(0).await.unwrap();

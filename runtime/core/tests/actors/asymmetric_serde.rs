@@ -3,11 +3,11 @@
 
 use serde::{Deserialize, Serialize};
 use starlings_runtime::{
-    CallError, CastError, NodeParts, Pid, RunError, SpawnError, actor, encode_cast, remote,
+    CallError, CastError, Pid, RunError, SpawnError, actor, encode_cast, remote,
 };
 
 use crate::bridge::Bridge;
-use crate::fixture::eventually;
+use crate::fixture::{empty_parts, eventually};
 
 /// The skipped variant makes the others serialize with different indices than they deserialize with.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -180,11 +180,7 @@ fn unfit(value: Untagged) -> Shifted {
 }
 
 fn node(name: &str) -> starlings_runtime::Node {
-    let instance = starlings_runtime::NodeInstance {
-        node: name.parse().unwrap(),
-        incarnation: starlings_runtime::Incarnation(1),
-    };
-    let mut parts = NodeParts::new(instance);
+    let mut parts = empty_parts(name, 1);
     parts.add_spawnable::<Keeper>().unwrap();
     parts.add_function::<unfit>().unwrap();
     parts.start()
@@ -211,7 +207,7 @@ async fn saw(keeper: &Pid<Keeper>, expected: &[&str]) {
 
 // promise: message.serde: A value that postcard cannot carry arrives unchanged, with its names, or is rejected at the
 // sender, with an error that names the type and the serde attribute.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_cast_arrives_as_what_it_is_or_is_refused() {
     let (a, b) = (node("a@h"), node("b@h"));
     let _bridge = Bridge::between(&a, &b);
@@ -252,7 +248,7 @@ async fn a_cast_arrives_as_what_it_is_or_is_refused() {
     saw(&keeper, &expected.iter().map(String::as_str).collect::<Vec<_>>()).await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn so_do_calls_replies_spawns_functions_and_encoded_casts() {
     let (a, b) = (node("a@h"), node("b@h"));
     let _bridge = Bridge::between(&a, &b);

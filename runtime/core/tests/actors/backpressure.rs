@@ -3,17 +3,13 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Duration;
 
 use starlings_runtime::{CallError, CastError, ExitReason, Node, Pid, actor};
 use tokio::sync::Notify;
 use tokio::time::{Instant, timeout};
 
 use crate::bridge::Bridge;
-use crate::fixture::{Counter, CounterMethods, eventually, node};
-
-/// A test that waits longer than this has failed.
-const DEADLINE: Duration = Duration::from_secs(20);
+use crate::fixture::{Counter, CounterMethods, DEADLINE, eventually, node};
 
 /// Records its messages, and can be blocked.
 #[derive(Debug)]
@@ -60,7 +56,7 @@ async fn held_up(a: &Node, b: &Node, gate: &Arc<Notify>) -> (Pid<Slow>, Pid<Slow
 }
 
 // promise: message.pause: The mailbox accepts messages that were in flight beyond its capacity.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn senders_pause_and_nothing_that_was_accepted_is_lost() {
     let (a, b) = (node("a@h"), node("b@h"));
     let bridge = Bridge::between(&a, &b);
@@ -87,7 +83,7 @@ async fn senders_pause_and_nothing_that_was_accepted_is_lost() {
     drop(bridge);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn what_was_under_way_when_the_mailbox_filled_up_is_taken() {
     let (a, b) = (node("a@h"), node("b@h"));
     let bridge = Bridge::between(&a, &b);
@@ -109,6 +105,7 @@ const OWN: u32 = 99;
 /// Goal: if the mailbox gets room while the pause is being sent, the resume is still sent, and follows the pause.
 /// Method: delay the pause until the actor has handled all its messages on another thread.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "second tier"]
 async fn room_that_is_made_as_the_pause_is_sent_is_told_after_it() {
     let (a, b) = (node("a@h"), node("b@h"));
     let bridge = Bridge::between(&a, &b);
@@ -146,7 +143,7 @@ async fn room_that_is_made_as_the_pause_is_sent_is_told_after_it() {
     assert_eq!(kept.collect::<Vec<_>>(), (0..=5).collect::<Vec<_>>());
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn senders_to_a_name_pause_too() {
     let (a, b) = (node("a@h"), node("b@h"));
     let _bridge = Bridge::between(&a, &b);
@@ -163,7 +160,7 @@ async fn senders_to_a_name_pause_too() {
     eventually("all are there", async || slow.kept().await == Ok((0..=next).collect())).await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_actor_that_exits_with_a_full_mailbox_blocks_no_sender() {
     let (a, b) = (node("a@h"), node("b@h"));
     let _bridge = Bridge::between(&a, &b);
@@ -175,7 +172,7 @@ async fn an_actor_that_exits_with_a_full_mailbox_blocks_no_sender() {
     eventually("it is counted", async || b.counters().read().undeliverable == 1).await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_lost_session_takes_its_pauses_along() {
     let (a, b) = (node("a@h"), node("b@h"));
     let bridge = Bridge::between(&a, &b);
@@ -210,7 +207,7 @@ impl Archive {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_caller_is_told_if_there_is_no_room_for_the_answer() {
     let (a, b) = (node("a@h"), node("b@h"));
     let bridge = Bridge::between(&a, &b);

@@ -13,7 +13,7 @@ async fn pair(traps: bool) -> (Node, Pid<Watcher>, Pid<Counter>) {
     (node, watcher, counter)
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_monitor_fires_once_with_the_true_reason() {
     let (_node, watcher, counter) = pair(false).await;
     let first = watcher.watch(counter.any().clone()).await.unwrap();
@@ -24,7 +24,7 @@ async fn a_monitor_fires_once_with_the_true_reason() {
     eventually("two downs", async || watcher.downs().await.unwrap() == expected).await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_monitor_of_a_dead_actor_is_down_with_no_proc() {
     let (node, watcher, counter) = pair(false).await;
     counter.finish().unwrap();
@@ -34,7 +34,7 @@ async fn a_monitor_of_a_dead_actor_is_down_with_no_proc() {
         .await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn demonitor_takes_back_a_down_that_waits() {
     let (_node, watcher, counter) = pair(false).await;
     let monitor = watcher.watch(counter.any().clone()).await.unwrap();
@@ -43,7 +43,7 @@ async fn demonitor_takes_back_a_down_that_waits() {
     assert_eq!(watcher.downs().await, Ok(vec![]));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_abnormal_exit_takes_linked_actors_along() {
     let (node, watcher, counter) = pair(false).await;
     watcher.link(counter.any().clone()).await.unwrap();
@@ -52,7 +52,7 @@ async fn an_abnormal_exit_takes_linked_actors_along() {
     assert_eq!(ended.await.reason, ExitReason::Panic("boom".to_owned()));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_normal_exit_spares_linked_actors() {
     let (node, watcher, counter) = pair(false).await;
     watcher.link(counter.any().clone()).await.unwrap();
@@ -61,7 +61,7 @@ async fn a_normal_exit_spares_linked_actors() {
     assert_eq!(watcher.exits().await, Ok(vec![]));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn trapped_exits_are_events_and_kill_is_not_trapped() {
     let (node, watcher, counter) = pair(true).await;
     watcher.link(counter.any().clone()).await.unwrap();
@@ -73,7 +73,7 @@ async fn trapped_exits_are_events_and_kill_is_not_trapped() {
     assert_eq!(ended.await.reason, ExitReason::Killed);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn after_unlink_no_exit_is_seen() {
     let (node, watcher, counter) = pair(true).await;
     watcher.link(counter.any().clone()).await.unwrap();
@@ -84,7 +84,7 @@ async fn after_unlink_no_exit_is_seen() {
     assert_eq!(watcher.exits().await, Ok(vec![]));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_link_to_a_dead_actor_is_an_exit_with_no_proc() {
     let (node, watcher, counter) = pair(true).await;
     node.kill(&counter);
@@ -94,7 +94,7 @@ async fn a_link_to_a_dead_actor_is_an_exit_with_no_proc() {
     eventually("an exit", async || watcher.exits().await.unwrap() == expected).await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_explicit_exit_signal_stops_an_actor_that_does_not_trap() {
     let (node, watcher, counter) = pair(false).await;
     let ended = node.monitor(&counter);

@@ -31,7 +31,7 @@ impl Actor for Adder {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_actor_written_by_hand_works_as_one_written_by_the_macro() {
     let adder = node("a@h").spawn::<Adder>(40).await.unwrap();
     adder.cast(Message::Add(2)).unwrap();
@@ -56,7 +56,7 @@ impl Actor for Hasty {
 }
 
 /// The first part of `init` runs in the spawner's task, so a panic there must not harm the spawner.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_init_that_panics_before_it_returns_its_future_is_a_failed_start() {
     let spawned = node("a@h").spawn::<Hasty>(()).await;
     let Err(SpawnError::InitFailed(ExitReason::Panic(message))) = spawned else {

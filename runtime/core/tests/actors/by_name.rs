@@ -54,7 +54,7 @@ fn host() -> Node {
     parts.start()
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn values_that_need_names_reach_another_node() {
     let (a, b) = (node("a@h"), host());
     let _bridge = Bridge::between(&a, &b);
@@ -69,7 +69,7 @@ async fn values_that_need_names_reach_another_node() {
     assert_eq!(a.on(b.name()).run(same, value.clone()).await, Ok(value));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn other_values_keep_their_bytes_unless_they_look_like_one_with_names() {
     let bytes = |note| {
         encode_cast::<Echo>(&EchoMessage::Note { receipt: Receipt { note, count: 7 } }).unwrap().1
@@ -84,7 +84,7 @@ async fn other_values_keep_their_bytes_unless_they_look_like_one_with_names() {
     assert_eq!(echo.raw(lookalike).await, Ok(lookalike));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_earlier_release_is_sent_no_such_value() {
     let (a, b) = (node("a@h"), host());
     let _bridge = Bridge::without(".named-values", &a, &b);
@@ -139,7 +139,7 @@ macro_rules! release {
 release!(old, [Empty, Full], []);
 release!(new, [Jammed, Empty, Full], [width]);
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn messages_with_evolve_survive_new_variants_fields_and_arguments() {
     let (a, b) = (node("a@h"), node("b@h"));
     let _bridge = Bridge::between(&a, &b);

@@ -5,14 +5,13 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use starlings_runtime::{
-    AnyPid, CallError, CastError, Cx, ExitReason, Incarnation, NodeInstance, NodeParts, Placement,
-    Ref, RefError, StartChildError, Supervisor, SupervisorMethods as _, actor, spec, spec_on,
-    spec_once,
+    AnyPid, CallError, CastError, Cx, ExitReason, Placement, Ref, RefError, StartChildError,
+    Supervisor, SupervisorMethods as _, actor, spec, spec_on, spec_once,
 };
 use tokio::time::{Instant, sleep};
 
 use crate::bridge::Bridge;
-use crate::fixture::{Counter, eventually, node};
+use crate::fixture::{Counter, empty_parts, eventually, node};
 
 type Log = Arc<Mutex<Vec<&'static str>>>;
 
@@ -243,8 +242,7 @@ async fn a_ref_to_a_local_name_waits_for_its_actor_and_stays_on_its_node() {
 
 #[tokio::test(start_paused = true)]
 async fn a_ref_follows_a_child_to_another_node() {
-    let instance = NodeInstance { node: "a@h".parse().unwrap(), incarnation: Incarnation(1) };
-    let (a, b, c) = (NodeParts::new(instance).start(), node("b@h"), node("c@h"));
+    let (a, b, c) = (empty_parts("a@h", 1).start(), node("b@h"), node("c@h"));
     let to_b = Bridge::between(&a, &b);
     let placement = Placement::Spread;
     let (child, counter) = spec_on::<Counter>(placement, 1).with_ref::<Counter>(&a);

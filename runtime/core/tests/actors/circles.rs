@@ -69,7 +69,7 @@ async fn nothing_is_left(nodes: &NodePair) {
 }
 
 /// monitor_SUITE: case_1, in a cycle across two nodes
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_circle_over_two_nodes_falls_as_one() {
     for all_at_once in [false, true] {
         let nodes = two_nodes();
@@ -96,7 +96,7 @@ async fn a_circle_over_two_nodes_falls_as_one() {
 }
 
 /// monitor_SUITE: mon_1, repeated after each `Down`
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn monitoring_a_dead_actor_again_from_each_down_fires_each_time() {
     let nodes = two_nodes();
     let dead = puppet(&nodes.b).await;

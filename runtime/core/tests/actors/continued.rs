@@ -65,7 +65,7 @@ impl Eager {
 }
 
 /// `gen_server_SUITE`: `continue`: "the continue is handled before any message", from `init`.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn what_init_continues_with_comes_before_what_was_sent_while_it_ran() {
     let (node, gate) = (node("a@h"), Gate::default());
     let spawning = tokio::spawn(node.spawn::<Eager>(gate.clone()).name("eager").into_future());
@@ -82,7 +82,7 @@ async fn what_init_continues_with_comes_before_what_was_sent_while_it_ran() {
 
 /// `gen_statem_SUITE`: `next_events`: the events precede both the actor's current batch and the messages that arrived
 /// since.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn what_a_handler_continues_with_comes_before_what_waits() {
     let (node, gate) = (node("a@h"), Gate::default());
     gate.opened.notify_one();

@@ -60,6 +60,7 @@ impl Speaker {
 
 // promise: end.last
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "second tier"]
 async fn what_an_actor_sent_before_it_exited_comes_before_its_down() {
     let (node, log) = (node("a@h"), Log::default());
     let listener = node.spawn::<Listener>(Arc::clone(&log)).await.unwrap();
@@ -97,7 +98,7 @@ impl Waiter {
 }
 
 // promise: end.stop
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_stop_takes_effect_after_the_message_at_hand_and_runs_terminate() {
     let (node, log, gate) = (node("a@h"), Log::default(), Arc::new(Notify::new()));
     let waiter = node.spawn::<Waiter>((Arc::clone(&log), Arc::clone(&gate))).await.unwrap();
@@ -116,7 +117,7 @@ async fn a_stop_takes_effect_after_the_message_at_hand_and_runs_terminate() {
 }
 
 // promise: end.stop
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_kill_takes_effect_at_the_await_point_and_runs_nothing() {
     let (node, log, gate) = (node("a@h"), Log::default(), Arc::new(Notify::new()));
     let waiter = node.spawn::<Waiter>((Arc::clone(&log), gate)).await.unwrap();

@@ -79,7 +79,7 @@ impl Failing {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_handler_that_fails_stops_the_actor_with_its_error() {
     type Fail = fn(&Node, &Pid<Failing>);
     let table: [(Fail, ExitReason); 7] = [
@@ -122,7 +122,7 @@ unborn! {
     Typed(RegisterError) RegisterError::NoProc;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn so_does_an_init() {
     let node = node("a@h");
     let failed = [

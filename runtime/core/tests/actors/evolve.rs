@@ -1,8 +1,9 @@
 //! Two versions of one actor side by side: methods that gain arguments.
 
-use starlings_runtime::{CallError, CastError, Incarnation, Node, NodeInstance, NodeParts, Pid};
+use starlings_runtime::{CallError, CastError, Node, Pid};
 
 use crate::bridge::Bridge;
+use crate::fixture::node_with;
 
 /// The first version of the program.
 mod first {
@@ -101,22 +102,15 @@ mod renamed {
     }
 }
 
-fn node(name: &str, add: impl FnOnce(&mut NodeParts)) -> Node {
-    let incarnation = Incarnation(1);
-    let mut parts = NodeParts::new(NodeInstance { node: name.parse().unwrap(), incarnation });
-    add(&mut parts);
-    parts.start()
-}
-
 fn two_versions() -> (Node, Node, Bridge) {
-    let old = node("old@h", |parts| parts.add_spawnable::<first::Till>().unwrap());
-    let new = node("new@h", |parts| parts.add_spawnable::<second::Till>().unwrap());
+    let old = node_with::<first::Till>("old@h");
+    let new = node_with::<second::Till>("new@h");
     let bridge = Bridge::between(&old, &new);
     (old, new, bridge)
 }
 
 // promise: message.evolve: An `#[evolve]` method can have more arguments on one node than on another.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_newer_receiver_makes_up_what_an_older_sender_does_not_have() {
     use first::TillMethods;
     let (old, new, _bridge) = two_versions();
@@ -127,7 +121,7 @@ async fn a_newer_receiver_makes_up_what_an_older_sender_does_not_have() {
 }
 
 // promise: message.evolve
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_older_receiver_skips_what_a_newer_sender_has() {
     use second::TillMethods;
     let (old, new, _bridge) = two_versions();
@@ -142,7 +136,7 @@ async fn an_older_receiver_skips_what_a_newer_sender_has() {
     );
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_argument_whose_type_was_changed_is_refused_and_not_misread() {
     use second::TillMethods;
     let (old, new, _bridge) = two_versions();
@@ -152,7 +146,7 @@ async fn an_argument_whose_type_was_changed_is_refused_and_not_misread() {
     assert_eq!(old.counters().read().refused, 1);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn versions_agree_where_they_are_the_same() {
     use second::TillMethods;
     let (old, new, _bridge) = two_versions();
@@ -165,9 +159,9 @@ async fn versions_agree_where_they_are_the_same() {
     assert!(!matches!(here.count("tea".to_owned(), None).await, Err(CallError::BadMessage(_))));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_node_runs_two_versions_of_an_actor_under_two_names() {
-    let other = node("other@h", |parts| parts.add_spawnable::<first::Till>().unwrap());
+    let other = node_with::<first::Till>("other@h");
     let both = node("both@h", |parts| {
         parts.add_spawnable::<first::Till>().unwrap();
         parts.add_spawnable::<renamed::Till>().unwrap();

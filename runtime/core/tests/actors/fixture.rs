@@ -7,8 +7,11 @@ use std::time::Duration;
 
 use starlings_runtime::{
     Cx, Down, Exit, ExitReason, Incarnation, MonitorRef, Node, NodeInstance, NodeParts, Reply,
-    Result, actor,
+    Result, Spawnable, actor,
 };
+
+/// How long a test waits for a condition. Only a failing test waits that long, even on a busy machine.
+pub(crate) const DEADLINE: Duration = Duration::from_secs(60);
 
 pub(crate) fn node(name: &str) -> Node {
     node_at(name, 1)
@@ -18,17 +21,30 @@ pub(crate) fn node_at(name: &str, incarnation: u64) -> Node {
     parts(name, incarnation).start()
 }
 
-pub(crate) fn parts(name: &str, incarnation: u64) -> NodeParts {
+/// Returns a node that can spawn only actors of type `A`.
+pub(crate) fn node_with<A: Spawnable>(name: &str) -> Node {
+    let mut parts = empty_parts(name, 1);
+    parts.add_spawnable::<A>().unwrap();
+    parts.start()
+}
+
+/// Returns the parts of a node that can spawn nothing for its peers.
+pub(crate) fn empty_parts(name: &str, incarnation: u64) -> NodeParts {
     let incarnation = Incarnation(incarnation);
-    let mut parts = NodeParts::new(NodeInstance { node: name.parse().unwrap(), incarnation });
+    NodeParts::new(NodeInstance { node: name.parse().unwrap(), incarnation })
+}
+
+/// Returns the parts of a node that can spawn a [`Counter`] and a [`Watcher`] for its peers.
+pub(crate) fn parts(name: &str, incarnation: u64) -> NodeParts {
+    let mut parts = empty_parts(name, incarnation);
     parts.add_spawnable::<Counter>().unwrap();
     parts.add_spawnable::<Watcher>().unwrap();
     parts
 }
 
-/// Waits until `holds` returns `true`, and fails after 30 s.
+/// Waits until `holds` returns `true`, and fails after [`DEADLINE`].
 pub(crate) async fn eventually(what: &str, mut holds: impl AsyncFnMut() -> bool) {
-    let deadline = tokio::time::Instant::now() + Duration::from_secs(30);
+    let deadline = tokio::time::Instant::now() + DEADLINE;
     while !holds().await {
         assert!(tokio::time::Instant::now() < deadline, "never happened: {what}");
         // Use a timer instead of a yield, so that a paused test clock advances.

@@ -66,7 +66,7 @@ fn three() -> ([Node; 3], [Bridge; 3]) {
 }
 
 // promise: call.forward: A forwarded call ends with the reply or error of the call that it was forwarded to.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn the_answer_of_the_second_call_is_that_of_the_first() {
     let (nodes, _bridges) = three();
     for (desk, counter) in placements(&nodes).await {
@@ -84,7 +84,7 @@ async fn the_answer_of_the_second_call_is_that_of_the_first() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn the_actor_in_between_may_exit() {
     let (nodes, _bridges) = three();
     for (desk, counter) in placements(&nodes).await {
@@ -104,7 +104,7 @@ async fn the_actor_in_between_may_exit() {
 }
 
 // promise: call.forward
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn the_error_of_the_second_call_is_that_of_the_first() {
     let (nodes, bridges) = three();
     for (desk, counter) in placements(&nodes).await {
@@ -147,7 +147,7 @@ async fn the_timeout_of_the_second_call_bounds_both() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_call_to_an_unbound_pid_fails_at_once() {
     let a = node("a@h");
     let desk = a.spawn::<Desk>(()).await.unwrap();

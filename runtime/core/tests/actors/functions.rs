@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use starlings_runtime::{
-    DownReason, ExitReason, Incarnation, Node, NodeId, NodeInstance, NodeParts, OutletError,
-    RemoteFunction, RunError, SpawnError, actor, remote,
+    DownReason, ExitReason, Node, NodeId, OutletError, RemoteFunction, RunError, SpawnError, actor,
+    remote,
 };
 use tokio::time::Instant;
 
@@ -18,9 +18,9 @@ use self::fixture::{
     skewed_output, step, stuck, unnamed, whereabouts,
 };
 use crate::bridge::Bridge;
-use crate::fixture::{Counter, CounterMethods as _, Picky, eventually};
+use crate::fixture::{Counter, CounterMethods as _, Picky, empty_parts, eventually};
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_function_runs_where_it_is_asked_to() {
     let (a, b) = (node("a@h"), node("b@h"));
     let _bridge = Bridge::between(&a, &b);
@@ -36,7 +36,7 @@ async fn a_function_runs_where_it_is_asked_to() {
 }
 
 // promise: run.output: A call of a `#[remote]` function returns its output or one error, within its timeout.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_run_without_an_output_says_why() {
     let (a, b) = (node("a@h"), node("b@h"));
     let _bridge = Bridge::between(&a, &b);
@@ -79,7 +79,7 @@ async fn a_run_without_an_output_says_why() {
     assert_eq!(a.on(a.name()).run(hang, ()).timeout(Duration::from_millis(20)).await, late);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn another_schema_is_refused_and_nothing_runs() {
     let (a, b) = (node("a@h"), node("b@h"));
     let _bridge = Bridge::between(&a, &b);
@@ -103,7 +103,7 @@ async fn another_schema_is_refused_and_nothing_runs() {
     assert_eq!(there.run(pick, Picky(1)).await, Ok(Picky(2)));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_run_that_is_killed_or_stopped_is_down_with_the_reason() {
     for reason in [ExitReason::Killed, ExitReason::Shutdown, ExitReason::error("enough")] {
         let (a, b) = (node("a@h"), node("b@h"));
@@ -124,7 +124,7 @@ async fn a_run_that_is_killed_or_stopped_is_down_with_the_reason() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_run_is_lost_with_its_session_and_with_its_node() {
     let (a, b, c) = (node("a@h"), node("b@h"), node("c@h"));
     let (bridge, _other) = (Bridge::between(&a, &b), Bridge::between(&a, &c));
@@ -147,7 +147,7 @@ async fn a_run_is_lost_with_its_session_and_with_its_node() {
     );
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_request_that_is_not_sent_says_why() {
     let (a, b) = (node("a@h"), node("b@h"));
     let too_large = OutletError::TooLarge { bytes: 9, bytes_max: 8 };
@@ -163,7 +163,7 @@ async fn a_request_that_is_not_sent_says_why() {
 }
 
 // promise: run.dropped
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_abandoned_remote_function_call_continues_and_leaves_nothing() {
     let (a, b) = (node("a@h"), node("b@h"));
     let _bridge = Bridge::between(&a, &b);
@@ -215,6 +215,7 @@ fn errors_tell_whether_a_function_may_have_run() {
 }
 
 #[test]
+#[ignore = "second tier"]
 fn a_timeout_comes_on_time_from_a_peer_that_is_stuck() {
     let Stuck { node: b, release, runtime } = stuck("b@h");
     let here = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
@@ -238,7 +239,7 @@ fn a_timeout_comes_on_time_from_a_peer_that_is_stuck() {
 }
 
 // promise: run.many: `multi_run` returns one result per node, in order, within a single timeout.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn results_of_several_nodes_come_in_the_order_asked() {
     let (a, b, c) = (node("a@h"), node("b@h"), node("c@h"));
     let (_ab, _ac) = (Bridge::between(&a, &b), Bridge::between(&a, &c));
@@ -287,8 +288,7 @@ fn names_are_stable_and_unique() {
         "starlings-runtime-core.unnamed",
         "the default name is the package and the function"
     );
-    let instance = NodeInstance { node: "a@h".parse().unwrap(), incarnation: Incarnation(1) };
-    let mut parts = NodeParts::new(instance);
+    let mut parts = empty_parts("a@h", 1);
     parts.add_function::<double>().unwrap();
     parts.add_function::<double>().unwrap();
     let taken = parts.add_function::<skewed>().unwrap_err().to_string();

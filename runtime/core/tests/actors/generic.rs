@@ -74,7 +74,7 @@ where
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn each_instantiation_of_a_generic_actor_has_its_own_methods() {
     let node = node("a@h");
     let numbers = node.spawn::<Ledger<Numbers, 1>>(Numbers).await.unwrap();
@@ -108,7 +108,7 @@ impl<S: Store<Row: ToString>> Shown<S> {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn the_host_decides_which_instantiation_of_a_named_actor_runs() {
     let mut host = parts("b@h", 1);
     host.add_spawnable::<Shown<Words>>().unwrap();
@@ -149,7 +149,7 @@ impl Conditional {
     fn event(&self, missing: NoSuchType) {}
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn only_the_methods_whose_conditions_hold_exist() {
     let actor = node("a@h").spawn::<Conditional>(3).await.unwrap();
     assert_eq!(actor.get().await, Ok(3));

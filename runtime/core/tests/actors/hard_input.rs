@@ -23,6 +23,7 @@ use crate::puppet::{
 
 /// process_SUITE: low_prio, yield
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "second tier"]
 async fn an_actor_that_never_yields_holds_up_no_other_and_can_be_killed_later() {
     let nodes = one_node();
     let (stuck, trapping) = (puppet(&nodes.a).await, trapper(&nodes.a).await);
@@ -81,7 +82,7 @@ impl Doomed {
 }
 
 /// supervisor_SUITE: permanent_abnormal: a child that fails at every message
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_child_that_panics_in_every_handler_makes_its_supervisor_give_up() {
     let node = node("a@h");
     let spec = SupervisorSpec::one_for_one().child(spec::<Doomed>(()).id("bad"));
@@ -113,7 +114,7 @@ async fn a_child_that_panics_in_every_handler_makes_its_supervisor_give_up() {
 }
 
 /// process_SUITE: spawn_opt_heap_size, with the smallest mailbox
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_mailbox_of_no_capacity_holds_one_message() {
     let node = node("a@h");
     let counter = node.spawn::<Counter>(0).capacity(0).await.unwrap();
@@ -123,7 +124,7 @@ async fn a_mailbox_of_no_capacity_holds_one_message() {
 }
 
 /// monitor_SUITE: list_cleanup, mixer
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_hundred_thousand_monitors_and_demonitors_leave_nothing() {
     for nodes in both() {
         let (watcher, target) = (puppet(&nodes.a).await, puppet(&nodes.b).await);
@@ -145,7 +146,7 @@ async fn a_hundred_thousand_monitors_and_demonitors_leave_nothing() {
 
 /// erpc_SUITE: call_reqtmo, a hundred thousand times
 #[tokio::test(start_paused = true)]
-#[ignore = "second stage"]
+#[ignore = "second tier"]
 async fn a_hundred_thousand_calls_that_time_out_leave_no_timers_and_no_slots() {
     for nodes in both() {
         let hung = nodes.b.spawn::<Counter>(0).capacity(200_000).await.unwrap();
@@ -217,7 +218,7 @@ async fn target(node: &Node) -> (Pid<Target>, oneshot::Sender<()>) {
 }
 
 /// process_SUITE: otp_6237: queued messages that panic when they are dropped
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn messages_that_panic_when_they_are_dropped_keep_no_exit_from_being_reported() {
     for how in [ExitReason::Shutdown, ExitReason::Killed, ExitReason::error("by hand")] {
         let node = node("a@h");
@@ -239,7 +240,7 @@ async fn messages_that_panic_when_they_are_dropped_keep_no_exit_from_being_repor
 }
 
 /// process_SUITE: otp_6237: messages that the actor has already taken from its mailbox
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn current_messages_that_panic_when_they_are_dropped_stop_only_their_actor() {
     let node = node("a@h");
     let (target, go) = target(&node).await;
@@ -253,7 +254,7 @@ async fn current_messages_that_panic_when_they_are_dropped_stop_only_their_actor
 }
 
 /// process_SUITE: process_info_lock_reschedule: an actor is killed while it holds a lock on another actor's replies
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_kill_frees_the_lock_that_its_victim_held() {
     for nodes in both() {
         let holder = puppet(&nodes.b).await;

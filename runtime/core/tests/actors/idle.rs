@@ -5,7 +5,6 @@ mod needs;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
-use std::time::Duration;
 
 use parking_lot::Mutex;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
@@ -18,10 +17,7 @@ use tokio::time::timeout;
 
 use crate::aliases::{KeeperMethods as _, keeper, shelved};
 use crate::bridge::Bridge;
-use crate::fixture::{Counter, CounterMethods, eventually, node};
-
-/// A test that waits longer than this has failed.
-pub(crate) const DEADLINE: Duration = Duration::from_secs(10);
+use crate::fixture::{Counter, CounterMethods, DEADLINE, eventually, node};
 
 /// Records its messages, in order.
 #[derive(Debug)]
@@ -153,7 +149,7 @@ impl Pair {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn what_is_sent_while_a_session_is_being_closed_goes_by_the_next() {
     let pair = Pair::new().await;
     let mut events = pair.a.node_events();
@@ -177,7 +173,7 @@ async fn what_is_sent_while_a_session_is_being_closed_goes_by_the_next() {
     );
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn after_an_idle_close_the_next_message_connects() {
     let pair = Pair::new().await;
     for number in 0..3 {
@@ -189,7 +185,7 @@ async fn after_an_idle_close_the_next_message_connects() {
 }
 
 /// Goal: a reply that no caller waits for does not reconnect a node from which the program has disconnected.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_answer_to_a_lost_session_makes_no_other_one() {
     let pair = Pair::new().await;
     let callee = pair.a.spawn::<Counter>(0).await.unwrap();
@@ -204,7 +200,7 @@ async fn an_answer_to_a_lost_session_makes_no_other_one() {
 }
 
 /// Goal: a reply to a lost session does not use up the buffer space that the next message needs.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_answer_to_a_lost_session_is_not_kept_for_the_next() {
     let pair = Pair::new().await;
     let (keeper, shelf) = keeper(&pair.b, &pair.a).await;
@@ -218,7 +214,7 @@ async fn an_answer_to_a_lost_session_is_not_kept_for_the_next() {
     assert_eq!(pair.log.all().await, Ok(vec![1, 2]));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn what_is_kept_goes_first_when_the_session_continues() {
     let pair = Pair::new().await;
     pair.bridge().freeze(&pair.a);
@@ -247,7 +243,7 @@ async fn what_sends_as_it_is_encoded_can_be_kept() {
     assert!(!all.is_empty() && all.iter().all(|note| *note == 7), "{all:?}");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn what_is_kept_fails_with_a_session_that_is_lost() {
     let pair = Pair::new().await;
     pair.bridge().freeze(&pair.a);
@@ -267,7 +263,7 @@ async fn what_is_kept_fails_with_a_session_that_is_lost() {
     assert_eq!(monitor.await.reason, ExitReason::NoConnection);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn what_is_kept_is_bounded_but_one_message_and_signals_are_taken() {
     let pair = Pair::new().await;
     pair.bridge().freeze(&pair.a);
@@ -289,7 +285,7 @@ async fn what_is_kept_is_bounded_but_one_message_and_signals_are_taken() {
 }
 
 /// Goal: if a reply is dropped while its session could still continue, the session is closed so that the caller notices.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn session_ends_when_more_replies_wait_than_are_kept() {
     const BYTES: usize = 20 << 20;
     let pair = Pair::new().await;

@@ -65,7 +65,7 @@ async fn get(actor: &ActorRef<Message>) -> u64 {
     ractor::call!(actor, Message::Get).unwrap()
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn casts_to_the_pid_reach_the_ractor_actor() {
     let a = node("a@h");
     let Hosting { pid, actor, .. } = hosted(&a).await;
@@ -82,7 +82,7 @@ async fn casts_to_the_pid_reach_the_ractor_actor() {
     assert_eq!(pid.cast(Message::Add(1)), Err(CastError::NoProc));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn the_exit_of_the_ractor_actor_is_that_of_the_pid() {
     let a = node("a@h");
     for (end, reason) in ends() {
@@ -100,7 +100,7 @@ async fn the_exit_of_the_ractor_actor_is_that_of_the_pid() {
     assert!(!worker.has_stopped());
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn the_exit_of_the_pid_is_that_of_the_ractor_actor() {
     let a = node("a@h");
     let stopped = hosted(&a).await;
@@ -129,7 +129,7 @@ async fn the_exit_of_the_pid_is_that_of_the_ractor_actor() {
     left.leaves_nothing(&a).await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn links_and_monitors_hold_with_other_nodes_too() {
     let (a, b) = (node("a@h"), node("b@h"));
     let _bridge = Bridge::between(&a, &b);
@@ -185,7 +185,7 @@ async fn running() -> (ActorRef<Message>, Arc<Seen>) {
     (actor, seen)
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_actor_that_runs_already_is_adopted() {
     let a = node("a@h");
     for (end, reason) in ends() {
@@ -241,7 +241,7 @@ impl Actor for Boss {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_adopted_actor_keeps_its_supervisor() {
     let a = node("a@h");
     let told = Arc::<AtomicBool>::default();
@@ -270,7 +270,7 @@ async fn an_adopted_actor_keeps_its_supervisor() {
     boss.stop(None);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_stop_waits_for_the_message_at_hand_and_a_kill_does_not() {
     let a = node("a@h");
     let worker = hosted(&a).await;
@@ -285,7 +285,7 @@ async fn a_stop_waits_for_the_message_at_hand_and_a_kill_does_not() {
 }
 
 /// The queued messages are in ractor's queue by then, and a stop would overtake them.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_drained_actor_handles_what_is_queued() {
     let a = node("a@h");
     let worker = hosted(&a).await;

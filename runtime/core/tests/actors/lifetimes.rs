@@ -49,7 +49,7 @@ fn no_child(spawned: &Result<Pid<Puppet>, SpawnError>, node: &Node, reason: Exit
 }
 
 /// process_SUITE: t_exit_1, in `init`
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_init_that_fails_or_panics_leaves_nothing() {
     let node = node("a@h");
     let fails = script(|_| Box::pin(async { Err(ExitReason::custom("Odd", "start")) }));
@@ -61,7 +61,7 @@ async fn an_init_that_fails_or_panics_leaves_nothing() {
 }
 
 /// process_SUITE: t_exit_2_catch: a kill or an exit signal arrives while the actor starts
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_kill_and_an_exit_reach_an_init() {
     for (kills, reason) in [(true, ExitReason::Killed), (false, ExitReason::error("enough"))] {
         let node = node("a@h");
@@ -81,7 +81,7 @@ async fn a_kill_and_an_exit_reach_an_init() {
 }
 
 /// process_SUITE: exit_and_timeout: the actor is killed before it has run at all
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_kill_before_the_first_poll_lets_nothing_run() {
     let (node, ran) = (node("a@h"), Arc::new(AtomicBool::new(false)));
     let runs = Arc::clone(&ran);
@@ -96,7 +96,7 @@ async fn a_kill_before_the_first_poll_lets_nothing_run() {
 }
 
 /// gen_server: a stop while `init` runs
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_stop_during_init_takes_effect_after_it() {
     let node = node("a@h");
     let (first, begun, gate) = waiting();
@@ -112,7 +112,7 @@ async fn a_stop_during_init_takes_effect_after_it() {
 }
 
 /// process_SUITE: spawn_request_link_child_exit: `init` stops its own actor
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_actor_may_stop_itself_from_init() {
     let node = node("a@h");
     let first = script(|cx| {
@@ -133,7 +133,7 @@ async fn an_actor_may_stop_itself_from_init() {
 }
 
 /// process_SUITE: spawn_request_link_parent_exit: a link made in `init`
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_actor_that_links_in_init_exits_with_its_partner() {
     for nodes in both() {
         for traps in [false, true] {
@@ -166,7 +166,7 @@ async fn an_actor_that_links_in_init_exits_with_its_partner() {
 }
 
 /// signal_SUITE: pending_exit_exit: a panic in `terminate` is the exit reason
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_panic_in_terminate_becomes_the_reason() {
     for nodes in both() {
         let (one, trapping) = (puppet(&nodes.b).await, trapper(&nodes.a).await);
@@ -182,7 +182,7 @@ async fn a_panic_in_terminate_becomes_the_reason() {
 
 /// signal_SUITE: pending_exit_gc: a panic while the state is dropped
 // promise: end.frees: This holds even if dropping the actor's state panics.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_panic_while_the_state_is_dropped_leaves_nothing() {
     for how in [ExitKind::Normal, ExitKind::Error, ExitKind::Panic, ExitKind::Kill, ExitKind::Exit]
     {
@@ -206,7 +206,7 @@ async fn a_panic_while_the_state_is_dropped_leaves_nothing() {
 /// process_SUITE: processes_bif, otp_7738: a dead actor leaves nothing behind. Process groups belong to the registry,
 /// which has its own tests for this.
 // promise: end.frees
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_actor_that_exits_frees_all_it_held() {
     for (nodes, how) in EXIT_KINDS.into_iter().flat_map(|how| both().map(|nodes| (nodes, how))) {
         let timers = nodes.a.timers_count();
@@ -248,7 +248,7 @@ async fn an_actor_that_exits_frees_all_it_held() {
 }
 
 /// process_SUITE: bad_register, otp_4725: an exit is reported only after cleanup is complete
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn the_name_is_free_once_the_exit_is_reported() {
     let nodes = one_node();
     let (one, heir) = (puppet(&nodes.a).await, puppet(&nodes.a).await);
@@ -273,7 +273,7 @@ async fn the_name_is_free_once_the_exit_is_reported() {
 /// done.
 // promise: end.known: Once a node has received an actor's `Down`, that node shows the actor's names as free and lists
 // the actor in no group.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_monitor_of_an_actor_that_is_exiting_waits_until_it_has_given_up_what_it_held() {
     let node = node("a@h");
     let one = puppet(&node).await;
@@ -293,7 +293,7 @@ async fn a_monitor_of_an_actor_that_is_exiting_waits_until_it_has_given_up_what_
 }
 
 /// process_SUITE: spawn_request_link_parent_exit: while the child starts
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_parent_that_exits_takes_a_child_along_that_is_still_starting() {
     for how in [ExitKind::Kill, ExitKind::Exit] {
         let node = node("a@h");
@@ -316,6 +316,7 @@ async fn a_parent_that_exits_takes_a_child_along_that_is_still_starting() {
 
 /// signal_SUITE: exit_before_pending_exit: the actor exits by itself just as an exit signal arrives
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "second tier"]
 async fn an_exit_that_races_an_exit_signal_has_one_of_the_two_reasons() {
     let nodes = one_node();
     for _ in 0..200 {

@@ -1,19 +1,18 @@
 //! Links that are made while their session is lost.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use starlings_runtime::ExitReason;
 use tokio::time::Instant;
 
 use crate::bridge::Bridge;
-use crate::fixture::{eventually, node};
+use crate::fixture::{DEADLINE, eventually, node};
 use crate::idle::Pair;
 use crate::links::link;
 use crate::puppet::{PuppetMethods as _, Seen, busy, links, on, puppet, script, trapper};
 
 /// Goal: an actor learns that messages were lost, even if it links again before it handles the exit.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_link_made_again_before_its_exit_is_handled_is_another_one() {
     let (a, b) = (node("a@h"), node("b@h"));
     let bridge = Bridge::between(&a, &b);
@@ -31,7 +30,7 @@ async fn a_link_made_again_before_its_exit_is_handled_is_another_one() {
     assert_eq!(one.seen().await, Ok(vec![lost.clone(), lost]));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_link_whose_session_is_lost_as_it_is_sent_is_one_exit() {
     let (a, b) = (node("a@h"), node("b@h"));
     let bridge = Arc::new(Bridge::between(&a, &b));
@@ -50,6 +49,7 @@ async fn a_link_whose_session_is_lost_as_it_is_sent_is_one_exit() {
 /// Method: block another thread while it acknowledges an unlink for the same actor. The link is queued behind that
 /// acknowledgement while its own session is lost and re-established.
 #[tokio::test(flavor = "multi_thread", worker_threads = 3)]
+#[ignore = "second tier"]
 async fn a_link_that_is_sent_after_a_loss_goes_by_the_next_session() {
     let (a, b, c) = (node("a@h"), node("b@h"), node("c@h"));
     let lost = Bridge::between(&a, &b);
@@ -64,7 +64,7 @@ async fn a_link_that_is_sent_after_a_loss_goes_by_the_next_session() {
     let (nodes, own, wanted) = ((a.clone(), b.clone()), one.clone(), second.any().clone());
     slow.before_next(&a, move || {
         is_held_up.send(()).unwrap();
-        let deadline = Instant::now() + Duration::from_secs(10);
+        let deadline = Instant::now() + DEADLINE;
         while !links(&nodes.0, &own).contains(&wanted) {
             assert!(Instant::now() < deadline, "the link should appear in the table");
             std::thread::yield_now();
@@ -87,6 +87,7 @@ async fn a_link_that_is_sent_after_a_loss_goes_by_the_next_session() {
 
 /// In each round, a session is lost and re-established while a link is being made. Both sides must eventually agree.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "second tier"]
 async fn a_link_whose_session_is_made_again_at_any_moment_is_one_or_none() {
     let rounds = if cfg!(starlings_long) { 5_000 } else { 1_000 };
     let (a, b) = (node("a@h"), node("b@h"));
@@ -119,7 +120,7 @@ async fn a_link_whose_session_is_made_again_at_any_moment_is_one_or_none() {
 /// Goal: a link that is made while a loss is being reported to the actors one by one exists on both sides or on neither,
 /// even if it uses the next session.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "second stage"]
+#[ignore = "second tier"]
 async fn a_link_made_while_a_loss_is_told_is_one_or_none() {
     let pair = Pair::new().await;
     // The loss is reported in this order, and the first actor has many links.
@@ -159,6 +160,7 @@ async fn a_link_made_while_a_loss_is_told_is_one_or_none() {
 
 /// Goal: a link whose signal is lost still exists if the other side makes the same link over the next session.
 #[tokio::test(flavor = "multi_thread", worker_threads = 3)]
+#[ignore = "second tier"]
 async fn a_link_that_is_lost_as_the_other_side_asks_for_it_stands() {
     let (a, b) = (node("a@h"), node("b@h"));
     let bridge = Arc::new(Bridge::between(&a, &b));
@@ -177,7 +179,7 @@ async fn a_link_that_is_lost_as_the_other_side_asks_for_it_stands() {
         });
         // Send from another thread, because this thread would run the handler itself, and is about to block.
         std::thread::spawn(move || far.play(link_script).unwrap()).join().unwrap();
-        linked.recv_timeout(Duration::from_secs(10)).unwrap();
+        linked.recv_timeout(DEADLINE).unwrap();
     });
     link(&one, &other).await;
     let _again = made_again.await.unwrap();

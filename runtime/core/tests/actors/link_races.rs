@@ -23,7 +23,7 @@ async fn are_free(
 }
 
 /// erl_link_SUITE: otp_5772_link, otp_5772_dist_link
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn after_unlink_nothing_comes() {
     for nodes in both() {
         for by_the_other in [false, true] {
@@ -41,7 +41,7 @@ async fn after_unlink_nothing_comes() {
 
 /// signal_SUITE: pending_exit_unlink_process, with the exit in the mailbox
 // promise: link.unlink: After `unlink` returns, the actor sees no exit signal from that link.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn unlink_takes_back_an_exit_that_waits() {
     for nodes in both() {
         let (one, other) = (trapper(&nodes.a).await, puppet(&nodes.b).await);
@@ -55,7 +55,7 @@ async fn unlink_takes_back_an_exit_that_waits() {
 }
 
 /// signal_SUITE: pending_exit_unlink_process: an actor that does not trap exits has already exited
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn unlink_does_not_save_an_actor_that_the_link_has_already_stopped() {
     for nodes in both() {
         let (one, other) = (puppet(&nodes.a).await, puppet(&nodes.b).await);
@@ -70,7 +70,7 @@ async fn unlink_does_not_save_an_actor_that_the_link_has_already_stopped() {
 }
 
 /// signal_SUITE: pending_exit_unlink_dist_process, with the exit in flight
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn unlink_wins_over_an_exit_on_the_way() {
     for traps in [true, false] {
         let nodes = two_nodes();
@@ -88,7 +88,7 @@ async fn unlink_wins_over_an_exit_on_the_way() {
 
 /// process_SUITE: dist_unlink_ack_exit_leak: the exit crosses the unlink and its acknowledgement
 // promise: link.unlink
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn no_exit_leaks_around_an_unlink_on_the_way() {
     let nodes = two_nodes();
     let (one, other) = (trapper(&nodes.a).await, puppet(&nodes.b).await);
@@ -104,7 +104,7 @@ async fn no_exit_leaks_around_an_unlink_on_the_way() {
 }
 
 /// process_SUITE: dist_unlink_ack_exit_leak: the acknowledgement arrives late, and belongs to an earlier link
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_link_made_again_is_not_undone_by_a_late_acknowledgement() {
     let nodes = two_nodes();
     let (one, other) = (trapper(&nodes.a).await, puppet(&nodes.b).await);
@@ -121,7 +121,7 @@ async fn a_link_made_again_is_not_undone_by_a_late_acknowledgement() {
 }
 
 /// erl_link_SUITE: otp_5772_dist_link, over and over
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_link_may_be_made_and_taken_back_any_number_of_times() {
     for nodes in both() {
         let (one, other) = (trapper(&nodes.a).await, trapper(&nodes.b).await);
@@ -144,7 +144,7 @@ async fn a_link_may_be_made_and_taken_back_any_number_of_times() {
 /// The link arrives after its target has exited.
 ///
 /// erl_link_SUITE: otp_5772_dist_link
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_link_that_arrives_after_the_exit_is_no_proc() {
     let nodes = two_nodes();
     let (one, other) = (trapper(&nodes.a).await, puppet(&nodes.b).await);
@@ -159,7 +159,7 @@ async fn a_link_that_arrives_after_the_exit_is_no_proc() {
 /// The link is followed on the same lane by the exit of the actor that made it.
 ///
 /// erl_link_SUITE: otp_5772_dist_link
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_link_and_the_exit_of_its_creator_arrive_in_order() {
     let nodes = two_nodes();
     let (one, other) = (trapper(&nodes.a).await, trapper(&nodes.b).await);
@@ -174,7 +174,7 @@ async fn a_link_and_the_exit_of_its_creator_arrive_in_order() {
 }
 
 /// erl_link_SUITE: otp_5772_dist_link: both sides unlink before either gets the other's unlink
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn both_may_unlink_at_once() {
     let nodes = two_nodes();
     let (one, other) = (trapper(&nodes.a).await, trapper(&nodes.b).await);
@@ -192,7 +192,7 @@ async fn both_may_unlink_at_once() {
 }
 
 /// erl_link_SUITE: otp_5772_dist_link: both sides link before either gets the other's link
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn both_may_link_at_once() {
     let nodes = two_nodes();
     let (one, other) = (trapper(&nodes.a).await, trapper(&nodes.b).await);
@@ -210,7 +210,7 @@ async fn both_may_link_at_once() {
 /// A link from one side crosses the unlink from the other: afterwards neither side has one.
 ///
 /// process_SUITE: dist_unlink_ack_exit_leak
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_link_that_crosses_an_unlink_is_none_on_both_sides() {
     for first in [true, false] {
         let nodes = two_nodes();
@@ -228,7 +228,7 @@ async fn a_link_that_crosses_an_unlink_is_none_on_both_sides() {
 }
 
 /// erl_link_SUITE: dist_links: the session is lost between unlink and acknowledgement
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_unlink_that_is_lost_with_its_session_holds_anyway() {
     let nodes = two_nodes();
     let (one, other) = (trapper(&nodes.a).await, trapper(&nodes.b).await);
@@ -245,7 +245,7 @@ async fn an_unlink_that_is_lost_with_its_session_holds_anyway() {
 }
 
 /// erl_link_SUITE: dist_links: the actor exits and the session is lost
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_exit_and_a_lost_session_cause_one_exit_signal() {
     for cut_first in [true, false] {
         let nodes = two_nodes();
@@ -264,7 +264,7 @@ async fn an_exit_and_a_lost_session_cause_one_exit_signal() {
 }
 
 /// process_SUITE: t_exit_1, along a chain of links
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_chain_of_links_exits_with_one_reason() {
     for nodes in both() {
         let both = [&nodes.a, &nodes.b];
@@ -286,7 +286,7 @@ async fn a_chain_of_links_exits_with_one_reason() {
 }
 
 /// process_SUITE: t_exit_1, around a cycle of links
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn each_actor_in_a_cycle_of_links_exits_once() {
     for nodes in both() {
         let both = [&nodes.a, &nodes.b];
@@ -312,7 +312,7 @@ async fn each_actor_in_a_cycle_of_links_exits_once() {
 
 /// signal_SUITE: contended_signal_handling
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "second stage"]
+#[ignore = "second tier"]
 async fn ten_thousand_linked_exit_with_one() {
     for nodes in both() {
         let hub = puppet(&nodes.a).await;

@@ -5,7 +5,7 @@ use crate::fixture::{Watcher, WatcherMethods as _, eventually, node};
 /// In each round, one side links while the other unlinks. Whichever comes first, both sides must eventually agree. Unless
 /// the signals of the two threads are ordered, this test fails within a few thousand rounds.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "second stage"]
+#[ignore = "second tier"]
 async fn two_threads_that_link_and_unlink_agree_in_the_end() {
     let node = node("a@h");
     let a = node.spawn::<Watcher>(true).await.unwrap();

@@ -26,7 +26,7 @@ fn exits(of: &Pid<Puppet>, reason: ExitReason) -> Vec<Seen> {
 }
 
 /// erl_link_SUITE: links, dist_links
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_link_is_symmetric() {
     for nodes in both() {
         let (one, other) = (trapper(&nodes.a).await, trapper(&nodes.b).await);
@@ -48,7 +48,7 @@ async fn a_link_is_symmetric() {
 
 /// process_SUITE: t_exit_1; erl_link_SUITE: dist_links
 // promise: link.trap: An actor that traps exits receives an `Exit` event instead of exiting. A kill cannot be trapped.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_trapped_exit_has_the_reason_for_every_kind_of_exit() {
     for (nodes, how) in EXIT_KINDS.into_iter().flat_map(|how| both().map(|nodes| (nodes, how))) {
         let (one, other) = (trapper(&nodes.a).await, puppet(&nodes.b).await);
@@ -61,7 +61,7 @@ async fn a_trapped_exit_has_the_reason_for_every_kind_of_exit() {
 
 /// process_SUITE: t_exit_1; signal_SUITE: pending_exit_test
 // promise: link.exit: The linked actors exit with the same reason.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn every_exit_but_a_normal_one_takes_the_linked_along() {
     for (nodes, how) in EXIT_KINDS.into_iter().flat_map(|how| both().map(|nodes| (nodes, how))) {
         let (one, other) = (puppet(&nodes.a).await, puppet(&nodes.b).await);
@@ -78,7 +78,7 @@ async fn every_exit_but_a_normal_one_takes_the_linked_along() {
 }
 
 /// erl_link_SUITE: links: "link is idempotent"
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn links_do_not_stack() {
     for nodes in both() {
         let (one, other) = (trapper(&nodes.a).await, trapper(&nodes.b).await);
@@ -94,7 +94,7 @@ async fn links_do_not_stack() {
 }
 
 /// erl_link_SUITE: links
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_link_that_was_made_twice_is_one_exit() {
     for nodes in both() {
         let (one, other) = (trapper(&nodes.a).await, trapper(&nodes.b).await);
@@ -106,7 +106,7 @@ async fn a_link_that_was_made_twice_is_one_exit() {
 }
 
 /// erl_link_SUITE: links: `link(self())`
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_link_with_oneself_is_none() {
     let nodes = one_node();
     let one = trapper(&nodes.a).await;
@@ -117,7 +117,7 @@ async fn a_link_with_oneself_is_none() {
 }
 
 /// erl_link_SUITE: otp_5772_link, otp_5772_dist_link
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_link_with_the_dead_is_an_exit_with_no_proc() {
     for nodes in both() {
         let (one, other) = (trapper(&nodes.a).await, puppet(&nodes.b).await);
@@ -144,7 +144,7 @@ async fn a_link_with_the_dead_is_an_exit_with_no_proc() {
 }
 
 /// erl_link_SUITE: dist_links, with an earlier incarnation of the node
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_link_with_an_earlier_incarnation_is_an_exit_with_no_proc() {
     let (a, old, new) = (node("a@h"), node_at("b@h", 1), node_at("b@h", 2));
     let (one, before, after) = (trapper(&a).await, puppet(&old).await, puppet(&new).await);
@@ -156,7 +156,7 @@ async fn a_link_with_an_earlier_incarnation_is_an_exit_with_no_proc() {
 }
 
 /// process_SUITE: `link/1` to an unreachable node
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_link_with_an_unreachable_node_is_an_exit_with_no_connection() {
     let (a, b) = (node("a@h"), node("b@h"));
     let (one, other) = (trapper(&a).await, puppet(&b).await);
@@ -175,7 +175,7 @@ async fn a_link_with_an_unreachable_node_is_an_exit_with_no_connection() {
 }
 
 /// erl_link_SUITE: dist_links: the session is lost
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_cut_session_is_one_exit_on_both_sides() {
     let nodes = two_nodes();
     let (one, other) = (trapper(&nodes.a).await, trapper(&nodes.b).await);
@@ -194,7 +194,7 @@ async fn a_cut_session_is_one_exit_on_both_sides() {
 }
 
 /// process_SUITE: t_exit_2_other_normal
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_explicit_exit_signal_with_normal_is_ignored_unless_trapped() {
     for nodes in both() {
         let (one, non_trapping) = (puppet(&nodes.a).await, puppet(&nodes.b).await);
@@ -211,7 +211,7 @@ async fn an_explicit_exit_signal_with_normal_is_ignored_unless_trapped() {
 }
 
 /// process_SUITE: t_exit_2_other
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_explicit_exit_signal_needs_no_link_and_makes_none() {
     for nodes in both() {
         let (one, trapping) = (puppet(&nodes.a).await, trapper(&nodes.b).await);
@@ -227,7 +227,7 @@ async fn an_explicit_exit_signal_needs_no_link_and_makes_none() {
 
 /// signal_SUITE: kill2killed: a kill cannot be trapped, but an exit signal with the reason `killed` can
 // promise: link.trap
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_kill_is_not_trapped_and_an_exit_with_its_reason_is() {
     for nodes in both() {
         let (killer, trapping) = (puppet(&nodes.a).await, trapper(&nodes.b).await);
@@ -240,7 +240,7 @@ async fn a_kill_is_not_trapped_and_an_exit_with_its_reason_is() {
 }
 
 /// signal_SUITE: kill2killed, in chains of 1, 2, 9 and 10 actors
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_kill_at_the_end_of_a_line_is_killed_all_along_it() {
     for (nodes, length) in
         [1, 2, 9, 10].into_iter().flat_map(|length| both().map(|nodes| (nodes, length)))
@@ -259,7 +259,7 @@ async fn a_kill_at_the_end_of_a_line_is_killed_all_along_it() {
 }
 
 /// process_SUITE: self_exit, normal_suicide_exit, abnormal_suicide_exit
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_exit_to_oneself_is_trapped_or_deadly() {
     let nodes = one_node();
     let trapping = trapper(&nodes.a).await;
@@ -273,7 +273,7 @@ async fn an_exit_to_oneself_is_trapped_or_deadly() {
 }
 
 /// process_SUITE: exit_twice
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn of_two_exits_the_first_counts() {
     for nodes in both() {
         let (high, low) = (puppet(&nodes.a).await, puppet(&nodes.b).await);
@@ -290,7 +290,7 @@ async fn of_two_exits_the_first_counts() {
 
 /// signal_SUITE: pending_exit_trap_exit: an actor that starts to trap exits only after an exit signal has arrived still
 /// exits
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn trapping_counts_from_when_it_is_switched() {
     for nodes in both() {
         let (one, other) = (puppet(&nodes.a).await, puppet(&nodes.b).await);

@@ -10,8 +10,7 @@ use tokio::time::timeout;
 use tracing::Level;
 
 use crate::bridge::Bridge;
-use crate::fixture::{Counter, eventually, node};
-use crate::idle::DEADLINE;
+use crate::fixture::{Counter, DEADLINE, eventually, node};
 use crate::logging::log_to;
 
 /// The buffer to which the tracing subscriber writes.
@@ -65,7 +64,7 @@ pub(crate) fn assert_one(log: &Log, level: &str, what: &str, fields: &str) {
     assert!(line.starts_with(level) && line.ends_with(&format!("{what} {fields}")), "{line}");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn the_exit_of_an_actor_is_logged_with_its_node_pid_type_and_reason() {
     let (a, b, log) = (node("a@h"), node("b@h"), Log::default());
     let _listening = log.listen();
@@ -79,7 +78,7 @@ async fn the_exit_of_an_actor_is_logged_with_its_node_pid_type_and_reason() {
     assert_one(&log, "DEBUG", &end, "kind=\"test.counter\" reason=Error: enough");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn nodes_that_come_and_go_are_logged_with_both_names_and_the_reason() {
     let (a, b, log) = (node("a@h"), node("b@h"), Log::default());
     let _listening = log.listen();
@@ -94,7 +93,7 @@ async fn nodes_that_come_and_go_are_logged_with_both_names_and_the_reason() {
 }
 
 /// Goal: a failure for which the actor has no handler is a warning; other events without a handler are not.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_failure_that_no_handler_takes_is_a_warning() {
     let (node, log) = (node("a@h"), Log::default());
     let _listening = log.listen();

@@ -30,7 +30,7 @@ async fn counts_only(node: &Node, expected: (Topic, &str, &str, u64)) {
 }
 
 /// Goal: a service that has stopped before its peers know it, as in a shutdown, raises no warning.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_cast_to_a_built_in_actor_that_has_exited_is_not_a_loss_of_the_program() {
     let (a, b) = (node("a@h"), node("b@h"));
     let _bridge = Bridge::between(&a, &b);
@@ -43,7 +43,7 @@ async fn a_cast_to_a_built_in_actor_that_has_exited_is_not_a_loss_of_the_program
     counts_only(&b, (Topic::Internal, "NoActor", "service", 2)).await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn buffered_casts_are_counted_however_their_session_ends() {
     let ends: [fn(&Bridge, &Node); 3] = [
         |bridge, _| bridge.cut(),

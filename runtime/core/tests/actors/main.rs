@@ -37,6 +37,7 @@ mod links;
 mod logging;
 mod logs;
 mod lost_casts;
+mod macro_warnings;
 mod messages;
 mod method_indices;
 mod monitor_races;

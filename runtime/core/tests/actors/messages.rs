@@ -9,7 +9,7 @@ use starlings_runtime::{CallError, CastError, ExitReason};
 
 use crate::fixture::{Counter, CounterMessage, CounterMethods as _, eventually, node};
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn casts_come_before_a_later_call() {
     let counter = node("a@h").spawn::<Counter>(40).await.unwrap();
     counter.add(1).unwrap();
@@ -17,7 +17,7 @@ async fn casts_come_before_a_later_call() {
     assert_eq!(counter.get().await, Ok(42));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn calls_can_be_sent_now_and_awaited_later() {
     let counter = node("a@h").spawn::<Counter>(0).await.unwrap();
     let first = counter.get().send();
@@ -26,7 +26,7 @@ async fn calls_can_be_sent_now_and_awaited_later() {
     assert_eq!((second.await, first.await), (Ok(7), Ok(0)));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_reply_may_come_from_a_later_message() {
     let counter = node("a@h").spawn::<Counter>(5).await.unwrap();
     let parked = counter.get_later().send();
@@ -51,7 +51,7 @@ async fn a_forgotten_reply_times_out_while_the_actor_is_alive() {
 // promise: call.down: When an actor exits, its pending calls fail with `Down` and the exit reason. In two cases, the
 // calls that the actor had not begun to handle fail with `NoProc` instead: if its node is draining for a shutdown, or
 // if the actor was started with a cluster name or a key.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn calls_in_hand_and_queued_fail_with_the_true_reason() {
     let counter = node("a@h").spawn::<Counter>(0).await.unwrap();
     let parked = counter.get_later().send();
@@ -62,7 +62,7 @@ async fn calls_in_hand_and_queued_fail_with_the_true_reason() {
 }
 
 // promise: call.retry
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_dead_actor_is_no_proc_at_once() {
     let node = node("a@h");
     let counter = node.spawn::<Counter>(0).await.unwrap();
@@ -74,7 +74,7 @@ async fn a_dead_actor_is_no_proc_at_once() {
 }
 
 // promise: message.full
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_full_mailbox_refuses_a_cast_and_lets_cast_wait_wait() {
     let node = node("a@h");
     let counter = node.spawn::<Counter>(0).capacity(2).await.unwrap();
@@ -88,7 +88,7 @@ async fn a_full_mailbox_refuses_a_cast_and_lets_cast_wait_wait() {
     assert!(tokio::time::timeout(Duration::from_millis(5), waiting).await.is_err());
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn cast_wait_continues_when_there_is_room() {
     let counter = node("a@h").spawn::<Counter>(0).capacity(4).await.unwrap();
     for _ in 0..1000 {
@@ -203,7 +203,7 @@ impl LocalOnly {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_pid_of_a_dead_actor_that_stays_at_home_is_no_proc_however_it_came() {
     let node = node("a@h");
     let homebody = node.spawn::<LocalOnly>(()).await.unwrap();
@@ -212,7 +212,7 @@ async fn a_pid_of_a_dead_actor_that_stays_at_home_is_no_proc_however_it_came() {
     assert_eq!(node.pid::<LocalOnly>(&any).ask().await, Err(CallError::NoProc));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn counts_tell_what_a_node_has_done() {
     let node = node("a@h");
     let counter = node.spawn::<Counter>(0).await.unwrap();

@@ -6,12 +6,12 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use starlings_runtime::{
-    BoxFuture, DownReason, Envelope, Incarnation, LaneKey, Node, NodeInstance, NodeParts, Outlet,
-    OutletError, SessionInfo, SessionIngress, TraceContext, Urgency, WireError, actor,
+    BoxFuture, DownReason, Envelope, LaneKey, Node, Outlet, OutletError, SessionInfo,
+    SessionIngress, TraceContext, Urgency, WireError, actor,
 };
 use tracing::Level;
 
-use crate::fixture::{Counter, CounterMethods as _, eventually, node};
+use crate::fixture::{Counter, CounterMethods as _, empty_parts, eventually, node};
 use crate::logs::Log;
 
 /// Records the envelopes that are sent.
@@ -64,7 +64,7 @@ fn varint(mut number: u64) -> Vec<u8> {
 /// Bytes of a cast's header: its kind, its receiver and its method, if the method is in the list.
 const CAST_BYTES_MAX: usize = 5;
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_cast_of_a_listed_method_has_a_header_of_few_bytes() {
     let (a, b) = (node("a@h"), node("b@h"));
     let counter = b.spawn::<Counter>(0).await.unwrap();
@@ -88,7 +88,7 @@ async fn a_cast_of_a_listed_method_has_a_header_of_few_bytes() {
 
 /// Goal: an index that the node never listed invokes no method of any actor. It is a protocol violation, and the node
 /// keeps running.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_unknown_method_index_is_a_violation_and_nothing_else() {
     let (a, b) = (node("a@h"), node("b@h"));
     let counter = b.spawn::<Counter>(7).name("counter").await.unwrap();
@@ -129,7 +129,7 @@ async fn an_unknown_method_index_is_a_violation_and_nothing_else() {
     assert_eq!(b.nodes(), [a.name().clone()], "the node can connect again");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_call_says_how_long_its_caller_waits() {
     let (a, b) = (node("a@h"), node("b@h"));
     let counter = b.spawn::<Counter>(0).await.unwrap();
@@ -148,7 +148,7 @@ async fn a_call_says_how_long_its_caller_waits() {
 }
 
 /// Goal: replies to calls that never existed are ignored, but an actor that was spawned without a request is killed.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn answers_to_nobody_are_dropped_and_the_session_continues() {
     let (a, b) = (node("a@h"), node("b@h"));
     let (good, kept) = session(&a, &b);
@@ -175,7 +175,7 @@ const FLAGS_0_1_2: [&str; 3] = [".notices", ".traced-requests", ".wide-traces"];
 const FLAGS_0_1_3: [&str; 4] = [".notices", ".returns", ".traced-requests", ".wide-traces"];
 
 /// Goal: the flags alone decide. The checks, which depend on the protocol version, make no difference.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn the_previous_release_is_accepted_and_those_before_it_are_refused() {
     let (a, b) = (node("a@h"), node("b@h"));
     for checks in [&[][..], &[0]] {
@@ -193,7 +193,7 @@ async fn the_previous_release_is_accepted_and_those_before_it_are_refused() {
 }
 
 /// Goal: an older node would take the encoded names for one local name, so the spawn is refused before it is sent.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_older_peer_is_not_sent_a_second_name_or_group() {
     let (a, b) = (node("a@h"), node("b@h"));
     let (_session, kept) = session_with(&a, &b, greeting_of(&FLAGS_0_1_3));
@@ -206,7 +206,7 @@ async fn an_older_peer_is_not_sent_a_second_name_or_group() {
 }
 
 /// Goal: an older node would close the session at a cancellation.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn only_peers_that_support_them_are_sent_cancellations() {
     let (a, b) = (node("a@h"), node("b@h"));
     let counter = b.spawn::<Counter>(0).await.unwrap();
@@ -219,7 +219,7 @@ async fn only_peers_that_support_them_are_sent_cancellations() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_long_trace_id_is_sent_whole() {
     let (a, b) = (node("a@h"), node("b@h"));
     let _listening = Log::default().listen_at(Level::TRACE);
@@ -232,7 +232,7 @@ async fn a_long_trace_id_is_sent_whole() {
 }
 
 /// Goal: an older node would close the session at the flags, but must get the trace id.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn only_peers_that_support_them_are_sent_the_flags_of_a_trace() {
     let (a, b) = (node("a@h"), node("b@h"));
     let _listening = Log::default().listen_at(Level::TRACE);
@@ -276,10 +276,9 @@ impl Golden {
 }
 
 /// Goal: method keys are the same in every version. Otherwise nodes would refuse each other's messages.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn the_greeting_of_a_node_has_golden_bytes() {
-    let instance = NodeInstance { node: "a@h".parse().unwrap(), incarnation: Incarnation(1) };
-    let mut parts = NodeParts::new(instance);
+    let mut parts = empty_parts("a@h", 1);
     parts.add_spawnable::<Golden>().unwrap();
     let ingress = parts.start().ingress();
     let greeting = ingress.greeting();
@@ -310,7 +309,7 @@ async fn the_greeting_of_a_node_has_golden_bytes() {
     assert_eq!(ingress.greeting_with_checks(), [&greeting[..], &[4, 0, 0, 0, 0]].concat());
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_check_in_the_wrong_place_is_a_violation() {
     let (a, b) = (node("a@h"), node("b@h"));
     // The first greeting has one key and no check, and the second has no key and one check.

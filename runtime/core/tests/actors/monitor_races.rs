@@ -21,7 +21,7 @@ async fn watch(watcher: &Pid<Puppet>, target: &Pid<Puppet>) -> MonitorRef {
 }
 
 /// monitor_SUITE: case_1, list_cleanup
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_watcher_that_exits_first_leaves_nothing() {
     for how in [ExitKind::Normal, ExitKind::Panic, ExitKind::Kill] {
         for nodes in both() {
@@ -36,7 +36,7 @@ async fn a_watcher_that_exits_first_leaves_nothing() {
 }
 
 /// monitor_SUITE: case_1: "A monitors B, B kills A and then exits"
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn the_target_may_kill_its_watcher() {
     for nodes in both() {
         let (watcher, target) = (puppet(&nodes.a).await, puppet(&nodes.b).await);
@@ -56,7 +56,7 @@ async fn the_target_may_kill_its_watcher() {
 /// Goal: the loss of a node is not reported before the local services know of it, even to a link or monitor that is made
 /// at that moment.
 // promise: end.known
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_bond_that_is_made_while_the_session_ends_waits_for_its_loss() {
     let nodes = two_nodes();
     let (target, watcher) = (puppet(&nodes.b).await, trapper(&nodes.a).await);
@@ -73,7 +73,7 @@ async fn a_bond_that_is_made_while_the_session_ends_waits_for_its_loss() {
 }
 
 /// monitor_SUITE: demon_2: `monitor(process, self())`
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_actor_that_monitors_itself_gets_nothing_and_leaves_nothing() {
     let nodes = one_node();
     let puppet = puppet(&nodes.a).await;
@@ -88,7 +88,7 @@ async fn an_actor_that_monitors_itself_gets_nothing_and_leaves_nothing() {
 /// erl_link_SUITE: dist_process_monitors
 // promise: monitor.reason: `Down` carries the actor's actual exit reason. It carries `NoProc` instead if the actor had
 // exited before the monitor was set, and `NoConnection` if the session was lost.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_cut_session_is_one_down_for_each_monitor() {
     let nodes = two_nodes();
     let (watcher, target) = (puppet(&nodes.a).await, puppet(&nodes.b).await);
@@ -107,7 +107,7 @@ async fn a_cut_session_is_one_down_for_each_monitor() {
 }
 
 /// distribution_SUITE, erl_link_SUITE: otp_5772_dist_monitor: the exit is reported, and then the session is lost
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_down_that_came_before_the_cut_is_the_only_one() {
     let nodes = two_nodes();
     let (watcher, target) = (puppet(&nodes.a).await, puppet(&nodes.b).await);
@@ -120,7 +120,7 @@ async fn a_down_that_came_before_the_cut_is_the_only_one() {
 }
 
 /// erl_link_SUITE: otp_5772_dist_monitor: the session is lost while the `Down` is in flight
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_down_that_is_lost_with_its_session_is_one_no_connection() {
     let nodes = two_nodes();
     let (watcher, target) = (puppet(&nodes.a).await, puppet(&nodes.b).await);
@@ -139,6 +139,7 @@ async fn a_down_that_is_lost_with_its_session_is_one_no_connection() {
 ///
 /// erl_link_SUITE: otp_5772_dist_monitor
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "second tier"]
 async fn a_cut_that_races_the_exit_is_one_down() {
     for _ in 0..50 {
         let nodes = two_nodes();
@@ -161,7 +162,7 @@ async fn a_cut_that_races_the_exit_is_one_down() {
 /// The monitor request is in flight when the session is lost.
 ///
 /// monitor_SUITE: mon_2, "Other node goes down"
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_monitor_that_never_arrives_is_no_connection_and_is_not_known_there() {
     let nodes = two_nodes();
     let (watcher, target) = (puppet(&nodes.a).await, puppet(&nodes.b).await);
@@ -174,7 +175,7 @@ async fn a_monitor_that_never_arrives_is_no_connection_and_is_not_known_there() 
 }
 
 /// erl_link_SUITE: process_monitors
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_monitor_from_outside_that_is_dropped_leaves_nothing() {
     for nodes in both() {
         let target = puppet(&nodes.b).await;
@@ -190,7 +191,7 @@ async fn a_monitor_from_outside_that_is_dropped_leaves_nothing() {
 }
 
 /// monitor_SUITE: mon_2, from outside of actors
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_monitor_from_outside_fires_once_when_its_session_ends() {
     let nodes = two_nodes();
     let target = puppet(&nodes.b).await;
@@ -205,6 +206,7 @@ async fn a_monitor_from_outside_fires_once_when_its_session_ends() {
 
 /// signal_SUITE: contended_signal_handling; monitor_SUITE: mixer
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "second tier"]
 async fn ten_thousand_watchers_hear_of_the_exit_once_each() {
     for nodes in both() {
         let target = puppet(&nodes.b).await;
@@ -219,7 +221,7 @@ async fn ten_thousand_watchers_hear_of_the_exit_once_each() {
 }
 
 /// process_SUITE: spawn_request_monitor_demonitor: the monitor is created in `init`
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_monitor_made_in_init_holds() {
     for nodes in both() {
         let target = puppet(&nodes.b).await;
@@ -237,7 +239,7 @@ async fn a_monitor_made_in_init_holds() {
 }
 
 /// process_SUITE: spawn_request_monitor_demonitor: the child does not start
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_monitor_made_in_an_init_that_fails_leaves_nothing() {
     for nodes in both() {
         let target = puppet(&nodes.b).await;
@@ -253,7 +255,7 @@ async fn a_monitor_made_in_an_init_that_fails_leaves_nothing() {
 
 /// signal_SUITE: monitor_order
 // promise: end.last
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_down_comes_after_all_that_the_dead_sent_before() {
     for nodes in both() {
         let (watcher, target) = (puppet(&nodes.a).await, puppet(&nodes.b).await);
@@ -306,7 +308,7 @@ impl Ear {
 }
 
 /// erl_link_SUITE: dist_process_monitors: two actors monitor each other, and the session is lost
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn two_that_watch_each_other_hear_once_of_the_cut() {
     let nodes = two_nodes();
     let (one, other) = (puppet(&nodes.a).await, puppet(&nodes.b).await);
@@ -318,7 +320,7 @@ async fn two_that_watch_each_other_hear_once_of_the_cut() {
 }
 
 /// erl_link_SUITE: dist_process_monitors: two actors monitor each other, and both exit
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn two_that_watch_each_other_may_exit_at_once() {
     for nodes in both() {
         let (one, other) = (puppet(&nodes.a).await, puppet(&nodes.b).await);
@@ -335,7 +337,7 @@ async fn two_that_watch_each_other_may_exit_at_once() {
 }
 
 /// monitor_SUITE: large_exit
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_large_reason_is_cut_and_the_same_for_all() {
     for nodes in both() {
         let (watcher, target) = (puppet(&nodes.a).await, puppet(&nodes.b).await);

@@ -14,7 +14,7 @@ use crate::puppet::{
 
 /// monitor_SUITE: mon_1, mon_2
 // promise: monitor.reason
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_monitor_made_before_the_exit_has_its_reason() {
     for (nodes, how) in EXIT_KINDS.into_iter().flat_map(|how| both().map(|nodes| (nodes, how))) {
         let (watcher, target) = (puppet(&nodes.a).await, puppet(&nodes.b).await);
@@ -29,7 +29,7 @@ async fn a_monitor_made_before_the_exit_has_its_reason() {
 
 /// monitor_SUITE: mon_1, "Monitor fails because process is dead"
 // promise: monitor.reason
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_monitor_made_after_the_exit_is_no_proc_whatever_the_exit_was() {
     for (nodes, how) in EXIT_KINDS.into_iter().flat_map(|how| both().map(|nodes| (nodes, how))) {
         let (watcher, target) = (puppet(&nodes.a).await, puppet(&nodes.b).await);
@@ -42,7 +42,7 @@ async fn a_monitor_made_after_the_exit_is_no_proc_whatever_the_exit_was() {
 }
 
 /// monitor_SUITE: mon_2
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_monitor_that_arrives_after_the_exit_is_no_proc() {
     let nodes = two_nodes();
     let (watcher, target) = (puppet(&nodes.a).await, puppet(&nodes.b).await);
@@ -56,7 +56,7 @@ async fn a_monitor_that_arrives_after_the_exit_is_no_proc() {
 }
 
 /// monitor_SUITE: mon_1
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_monitor_made_while_the_target_exits_gets_the_reason() {
     for nodes in both() {
         let (watcher, target) = (puppet(&nodes.a).await, puppet(&nodes.b).await);
@@ -73,7 +73,7 @@ async fn a_monitor_made_while_the_target_exits_gets_the_reason() {
 }
 
 /// monitor_SUITE: mon_1
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_monitor_made_in_terminate_has_the_reason() {
     let nodes = one_node();
     let target = puppet(&nodes.b).await;
@@ -87,7 +87,7 @@ async fn a_monitor_made_in_terminate_has_the_reason() {
 }
 
 /// monitor_SUITE: mon_e_1
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_monitor_of_a_pid_never_used_is_no_proc() {
     for nodes in both() {
         let watcher = puppet(&nodes.a).await;
@@ -98,7 +98,7 @@ async fn a_monitor_of_a_pid_never_used_is_no_proc() {
 }
 
 /// The pid came from a third node, which connected to the new incarnation before this node lost the old one.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_monitor_of_a_later_incarnation_than_is_connected_is_no_connection() {
     let (a, old, new) = (node("a@h"), node_at("b@h", 1), node_at("b@h", 2));
     let _bridge = Bridge::between(&a, &old);
@@ -107,7 +107,7 @@ async fn a_monitor_of_a_later_incarnation_than_is_connected_is_no_connection() {
 }
 
 /// distribution_SUITE: pids of an earlier incarnation of a node
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_monitor_of_an_earlier_incarnation_is_no_proc() {
     let (a, old, new) = (node("a@h"), node_at("b@h", 1), node_at("b@h", 2));
     let (watcher, before, after) = (puppet(&a).await, puppet(&old).await, puppet(&new).await);
@@ -120,7 +120,7 @@ async fn a_monitor_of_an_earlier_incarnation_is_no_proc() {
 }
 
 /// monitor_SUITE: mon_2, "Monitor fails because other node is dead"
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_monitor_of_a_node_that_is_not_connected_is_no_connection() {
     let (a, b) = (node("a@h"), node("b@h"));
     let (watcher, target) = (puppet(&a).await, puppet(&b).await);
@@ -135,7 +135,7 @@ async fn a_monitor_of_a_node_that_is_not_connected_is_no_connection() {
 
 /// monitor_SUITE: mixer, list_cleanup
 // promise: monitor.once
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn monitors_stack_and_each_fires_once_in_their_order() {
     for nodes in both() {
         let (watcher, target) = (puppet(&nodes.a).await, puppet(&nodes.b).await);
@@ -149,7 +149,7 @@ async fn monitors_stack_and_each_fires_once_in_their_order() {
 }
 
 /// monitor_SUITE: demon_2, "Demonitor before 'DOWN'"
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn after_demonitor_no_down_comes() {
     for nodes in both() {
         let (watcher, target) = (puppet(&nodes.a).await, puppet(&nodes.b).await);
@@ -168,7 +168,7 @@ async fn after_demonitor_no_down_comes() {
 
 /// monitor_SUITE: demonitor_flush
 // promise: monitor.demonitor: After `demonitor` returns, the actor sees no `Down` from that monitor.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn demonitor_takes_back_the_down_that_waits_and_no_other() {
     for nodes in both() {
         let (watcher, target) = (puppet(&nodes.a).await, puppet(&nodes.b).await);
@@ -184,7 +184,7 @@ async fn demonitor_takes_back_the_down_that_waits_and_no_other() {
 }
 
 /// monitor_SUITE: demon_3, "'DOWN' before demonitor", with the session lost
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn demonitor_takes_back_the_down_of_a_lost_session() {
     let nodes = two_nodes();
     let (watcher, target) = (puppet(&nodes.a).await, puppet(&nodes.b).await);
@@ -198,7 +198,7 @@ async fn demonitor_takes_back_the_down_of_a_lost_session() {
 
 /// monitor_SUITE: remove_monitor, with the `Down` and the demonitor in flight at the same time
 // promise: monitor.demonitor
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_demonitor_that_crosses_the_down_wins() {
     let nodes = two_nodes();
     let (watcher, target) = (puppet(&nodes.a).await, puppet(&nodes.b).await);
@@ -215,7 +215,7 @@ async fn a_demonitor_that_crosses_the_down_wins() {
 }
 
 /// monitor_SUITE: demon_2, "Extra demonitor"
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_second_demonitor_and_one_after_the_down_say_that_there_is_none() {
     for nodes in both() {
         let (watcher, target) = (puppet(&nodes.a).await, puppet(&nodes.b).await);
@@ -232,7 +232,7 @@ async fn a_second_demonitor_and_one_after_the_down_say_that_there_is_none() {
 }
 
 /// monitor_SUITE: demon_e_1, case_2: a ref of the target, and of a third actor
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn demonitor_of_anothers_ref_does_nothing() {
     for nodes in both() {
         let (watcher, target) = (puppet(&nodes.a).await, puppet(&nodes.b).await);
@@ -249,7 +249,7 @@ async fn demonitor_of_anothers_ref_does_nothing() {
 /// Refs are unique only within a node, so the same number from another node is a different monitor.
 ///
 /// monitor_SUITE: demon_e_1, "Demonitor with ref created at other node"
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn the_same_ref_of_two_nodes_names_two_monitors() {
     let nodes = two_nodes();
     let target = puppet(&nodes.b).await;

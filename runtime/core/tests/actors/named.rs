@@ -14,7 +14,7 @@ use crate::fixture::{Counter, CounterMethods as _, Watcher, WatcherMethods as _,
 
 const NAME: &str = "the.counter";
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_actor_is_called_by_its_name_here_and_elsewhere() {
     let (a, b) = (node("a@h"), node("b@h"));
     let _bridge = Bridge::between(&a, &b);
@@ -33,7 +33,7 @@ async fn an_actor_is_called_by_its_name_here_and_elsewhere() {
     assert_eq!(nowhere, Err(CallError::NoConnection(gone)));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_name_of_another_type_shows_when_it_is_used() {
     let (a, b) = (node("a@h"), node("b@h"));
     let _bridge = Bridge::between(&a, &b);
@@ -47,7 +47,7 @@ async fn a_name_of_another_type_shows_when_it_is_used() {
 }
 
 // promise: call.many: `multi_call` returns one result per node, in order, within a single timeout.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn answers_of_several_nodes_come_in_the_order_asked() {
     let (a, b, c) = (node("a@h"), node("b@h"), node("c@h"));
     let (_ab, _ac) = (Bridge::between(&a, &b), Bridge::between(&a, &c));

@@ -65,7 +65,7 @@ fn turns(times: usize) -> Vec<bool> {
 
 /// Goal: neither a blocked subscriber nor one that has exited affects a third, which sees every event immediately. The
 /// blocked subscriber sees all events later.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn actors_that_monitor_nodes_are_independent_of_each_other() {
     let (a, b) = (node("a@h"), node("b@h"));
     let gate = Arc::<Notify>::default();
@@ -106,6 +106,7 @@ impl Wake for AsksAgain {
 /// Goal: an actor that resubscribes to node events while a node is going down still sees that node go down.
 /// Method: a call to that node fails while the loss is being processed, and the call's waker makes the actor subscribe.
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+#[ignore = "second tier"]
 async fn who_monitors_nodes_again_as_one_goes_sees_it_go() {
     let (a, b) = (node("a@h"), node("b@h"));
     let bridge = Bridge::between(&a, &b);
@@ -120,7 +121,7 @@ async fn who_monitors_nodes_again_as_one_goes_sees_it_go() {
 }
 
 /// Goal: receivers outside of actors are independent too. A lagging receiver is told how many events it has missed.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn receivers_of_node_events_are_independent_of_each_other() {
     let (a, b) = (node("a@h"), node("b@h"));
     let (mut lags, gone, mut reads) = (a.node_events(), a.node_events(), a.node_events());
@@ -146,6 +147,7 @@ async fn receivers_of_node_events_are_independent_of_each_other() {
 
 /// Goal: a subscriber that gets an `Up` finds the node in the list; one that gets a `Down` does not.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "second tier"]
 async fn the_list_of_nodes_agrees_with_an_event_as_it_comes() {
     let (a, b) = (node("a@h"), node("b@h"));
     let (mut events, (asked, other)) = (a.node_events(), (a.clone(), b.name().clone()));

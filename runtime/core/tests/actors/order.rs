@@ -215,7 +215,7 @@ impl Pair {
 }
 
 // promise: message.order
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn numbers_keep_their_order_whatever_way_they_are_told() {
     for seed in 0..SHUFFLES {
         let pair = pair().await;
@@ -259,7 +259,7 @@ fn poll<F: Future>(future: Pinned<&mut F>) -> Poll<F::Output> {
     future.poll(&mut Context::from_waker(Waker::noop()))
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn what_an_actor_sends_as_it_is_killed_keeps_its_order() {
     for seed in 0..SHUFFLES {
         let pair = pair().await;
@@ -280,6 +280,7 @@ async fn what_an_actor_sends_as_it_is_killed_keeps_its_order() {
 }
 
 #[tokio::test]
+#[ignore = "second tier"]
 async fn an_actor_on_a_thread_of_its_own_keeps_its_order() {
     for seed in 0..SHUFFLES {
         let pair = pair().await;
@@ -293,7 +294,7 @@ async fn an_actor_on_a_thread_of_its_own_keeps_its_order() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn that_an_actor_is_dead_comes_after_what_it_sent() {
     for seed in 0..SHUFFLES {
         let pair = pair().await;
@@ -312,7 +313,7 @@ async fn that_an_actor_is_dead_comes_after_what_it_sent() {
 
 /// Goal: callers learn of an actor's exit only after the messages that the actor sent, even if another task drops the
 /// reply later.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_exit_that_another_task_tells_comes_after_what_the_actor_sent() {
     for seed in 0..SHUFFLES {
         let pair = pair().await;
@@ -335,7 +336,7 @@ async fn an_exit_that_another_task_tells_comes_after_what_the_actor_sent() {
 
 /// Goal: a link that is remade right after the other side's unlink exists on both sides, even though a session reader
 /// sends the acknowledgement on the actor's behalf while the actor itself sends the link.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn what_a_reader_answers_for_an_actor_keeps_its_place() {
     for seed in 0..SHUFFLES {
         let nodes = apart().await;

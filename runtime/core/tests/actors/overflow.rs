@@ -78,7 +78,7 @@ async fn refuse_gives_back_what_is_too_much() {
 }
 
 /// The runtime has one thread, so the actor takes nothing while the exits are sent.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn explicit_exit_signals_have_a_limit_of_their_own() {
     const ROOM: usize = 65_536;
     let node = node("a@h");
@@ -216,6 +216,7 @@ async fn calls_from_other_nodes_that_are_dropped_answer_too() {
 
 /// The age of the oldest message is visible from outside, even the first time that a hung actor is inspected.
 #[tokio::test]
+#[ignore = "second tier"]
 async fn the_age_of_the_oldest_message_can_be_read() {
     let node = node("a@h");
     let keeper = node.spawn::<Refuses>(()).await.unwrap();
@@ -254,7 +255,7 @@ impl Gated {
 }
 
 // promise: end.drain
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_drained_actor_handles_what_is_queued_and_lets_nothing_more_in() {
     let (node, gate) = (node("a@h"), Arc::new(Notify::new()));
     let gated = node.spawn::<Gated>(Arc::clone(&gate)).await.unwrap();
@@ -289,7 +290,7 @@ impl Restless {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn the_largest_capacity_is_as_good_as_any() {
     let node = node("a@h");
     let trapper = node.spawn::<Watcher>(true).capacity(usize::MAX).await.unwrap();
@@ -297,7 +298,7 @@ async fn the_largest_capacity_is_as_good_as_any() {
     eventually("it has it", async || trapper.exits().await.unwrap().len() == 1).await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_actor_that_always_has_events_can_be_drained() {
     let node = node("a@h");
     let restless = node.spawn::<Restless>(()).await.unwrap();
@@ -329,7 +330,7 @@ async fn an_actor_that_does_not_drain_or_stop_in_time_is_killed() {
 }
 
 /// Goal: a producer can check for room first, and so avoid building a large event that would be refused.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn room_for_an_event_is_known_before_the_event_is_made() {
     let node = node("a@h");
     let pid = node.spawn::<Refuses>(()).await.unwrap();

@@ -7,13 +7,12 @@ use std::task::{Context, Wake, Waker};
 use std::time::Duration;
 
 use starlings_runtime::{
-    CallError, CastError, ExitReason, Incarnation, Node, NodeInstance, NodeParts, Pid, RunError,
-    SpawnError, actor, remote,
+    CallError, CastError, ExitReason, Node, Pid, RunError, SpawnError, actor, remote,
 };
 
 use crate::bridge::Bridge;
 use crate::fixture::{
-    Counter, CounterMethods as _, Watcher, WatcherMethods as _, eventually, node,
+    Counter, CounterMethods as _, Watcher, WatcherMethods as _, empty_parts, eventually, node,
 };
 use crate::logs::{Log, lines_containing};
 
@@ -85,8 +84,7 @@ fn touch(value: Panicky) -> Panicky {
 }
 
 fn host_node() -> Node {
-    let instance = NodeInstance { node: "b@h".parse().unwrap(), incarnation: Incarnation(1) };
-    let mut parts = NodeParts::new(instance);
+    let mut parts = empty_parts("b@h", 1);
     parts.add_spawnable::<Host>().unwrap();
     parts.add_function::<touch>().unwrap();
     parts.start()
@@ -101,7 +99,7 @@ async fn host_and_watcher(a: &Node, b: &Node) -> (Pid<Host>, Pid<Watcher>) {
 }
 
 // promise: message.panic: A panic while a message is encoded, decoded or dropped does not end the session.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_panic_while_decoding_is_answered_and_the_session_continues() {
     let (a, b) = (node("a@h"), host_node());
     let _bridge = Bridge::between(&a, &b);
@@ -122,7 +120,7 @@ async fn a_panic_while_decoding_is_answered_and_the_session_continues() {
     assert_eq!(watcher.downs().await, Ok(vec![]), "the session stays open");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_panic_while_encoding_is_answered_and_leaves_nothing() {
     let (a, b) = (node("a@h"), host_node());
     let _bridge = Bridge::between(&a, &b);
@@ -143,7 +141,7 @@ async fn a_panic_while_encoding_is_answered_and_leaves_nothing() {
 }
 
 // promise: message.panic
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_message_that_panics_when_it_is_dropped_unhandled_spares_the_session() {
     let (a, b) = (node("a@h"), host_node());
     let _bridge = Bridge::between(&a, &b);
@@ -177,7 +175,7 @@ impl Latest {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn messages_that_panic_when_they_are_dropped_are_logged_with_whose_they_were() {
     let (node, log) = (node("a@h"), Log::default());
     let latest = node.spawn::<Latest>(()).await.unwrap();
@@ -214,7 +212,7 @@ impl Fragile {
 }
 
 /// Goal: a second panic while the first one unwinds terminates the actor, but not the process.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_actor_that_panics_twice_as_it_is_killed_exits_alone() {
     let node = node("a@h");
     let fragile = node.spawn::<Fragile>(()).await.unwrap();
@@ -225,7 +223,7 @@ async fn an_actor_that_panics_twice_as_it_is_killed_exits_alone() {
     assert_eq!(held.await, Err(CallError::Down(ExitReason::Killed)));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn arguments_that_panic_when_their_spawn_is_refused_spare_the_session() {
     let (a, b) = (node("a@h"), host_node());
     let _bridge = Bridge::between(&a, &b);

@@ -39,7 +39,7 @@ async fn runs_count_until_they_end_though_their_callers_have_given_up() {
     assert_eq!(b.counters().read().over_limit, 1);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn actors_count_while_they_live() {
     let ([a, b, c], _bridges) = limited();
     let spawn = |start| a.on(b.name()).spawn::<Counter>(start);
@@ -51,7 +51,7 @@ async fn actors_count_while_they_live() {
     spawn(5).await.unwrap();
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn links_and_monitors_count_while_they_stand() {
     let ([a, b, _], [bridge, _]) = limited();
     let counter = a.on(b.name()).spawn::<Counter>(1).await.unwrap();

@@ -7,7 +7,7 @@ use starlings_runtime::{AnyPid, NodeInstance, Origin, Pid, PidText, PidTextError
 use crate::bridge::Bridge;
 use crate::fixture::{Counter, node, node_at};
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_pid_prints_short_at_home_and_parses_back() {
     let node = node("a@h");
     let counter = node.spawn::<Counter>(0).await.unwrap();
@@ -20,14 +20,14 @@ async fn a_pid_prints_short_at_home_and_parses_back() {
     );
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn the_long_form_parses_without_a_node() {
     let counter = node("a@h").spawn::<Counter>(0).await.unwrap();
     let parsed: AnyPid = format!("{:?}", counter.any()).parse().unwrap();
     assert_eq!(parsed, *counter.any());
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_pid_of_another_node_prints_with_its_name() {
     let (a, b) = (node("a@h"), node("b@h"));
     let _bridge = Bridge::between(&a, &b);
@@ -37,7 +37,7 @@ async fn a_pid_of_another_node_prints_with_its_name() {
     assert_eq!(a.parse_pid(&seen.to_string()).unwrap(), seen);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn what_is_not_a_pid_is_refused() {
     let node = node("a@h");
     for text in ["", "<>", "0.1", "<0.>", "<0.x>", "<x.1>", "<a@h.-1>", "<a@h#x.1>", "<0.1", "é"] {
@@ -47,7 +47,7 @@ async fn what_is_not_a_pid_is_refused() {
     assert!(matches!(node.parse_pid("<b@h.1>"), Err(PidTextError::NoConnection(_))));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn pids_are_equal_and_hash_alike_however_they_came() {
     let node = node("a@h");
     let counter = node.spawn::<Counter>(0).await.unwrap();
@@ -58,7 +58,7 @@ async fn pids_are_equal_and_hash_alike_however_they_came() {
     assert_eq!((&unbound, map.get(counter.any())), (counter.any(), Some(&1)));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_pid_of_an_earlier_incarnation_is_another_pid() {
     let (old, new) = (node_at("a@h", 1), node_at("a@h", 2));
     let (one, two) =
@@ -70,7 +70,7 @@ async fn a_pid_of_an_earlier_incarnation_is_another_pid() {
 
 /// The key of a method with an origin must not depend on whether it is computed while a session is
 /// being decoded: two nodes that did so at different moments would refuse each other's messages.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_origin_has_the_same_shape_everywhere_and_names_the_sender() {
     let (a, b) = (node("a@h"), node("b@h"));
     let outside = starlings_runtime::shape::<(Origin, String)>();

@@ -3,13 +3,10 @@
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use starlings_runtime::{
-    AnyPid, Cx, ExitReason, Incarnation, MonitorRef, Node, NodeInstance, NodeParts, Pid, Result,
-    SpawnError, actor,
-};
+use starlings_runtime::{AnyPid, Cx, ExitReason, MonitorRef, Node, Pid, Result, SpawnError, actor};
 use tokio::sync::oneshot;
 
-use crate::fixture::{Counter, CounterMethods as _, eventually};
+use crate::fixture::{Counter, CounterMethods as _, empty_parts, eventually};
 use crate::puppet::{NodePair, Puppet, PuppetMethods as _, alone, joined, script};
 
 /// What an `init` does.
@@ -59,8 +56,7 @@ impl PlannedChild {
 pub(crate) const LONG: Duration = Duration::from_secs(3600);
 
 fn spawning_node(name: &str) -> Node {
-    let instance = NodeInstance { node: name.parse().unwrap(), incarnation: Incarnation(1) };
-    let mut parts = NodeParts::new(instance);
+    let mut parts = empty_parts(name, 1);
     parts.add_spawnable::<PlannedChild>().unwrap();
     parts.add_spawnable::<Counter>().unwrap();
     parts.start()

@@ -5,12 +5,12 @@ use starlings_runtime::{AnyPid, CallError, CastError, ExitReason, NodeEvent, Pid
 use crate::bridge::Bridge;
 use crate::fixture::{
     Counter, CounterMethods as _, Picky, Watcher, WatcherMethods as _, asked, eventually, node,
-    node_at,
+    node_at, node_with,
 };
 
 // promise: spawn.anywhere: `spawn` takes the same options locally and on another node: link, monitor, name, group and
 // timeout.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_remote_actor_is_spawned_and_talked_to_like_a_local_one() {
     let (a, b) = (node("a@h"), node("b@h"));
     let _bridge = Bridge::between(&a, &b);
@@ -21,7 +21,7 @@ async fn a_remote_actor_is_spawned_and_talked_to_like_a_local_one() {
 }
 
 // promise: node.pid: A pid works on every node that it is sent to.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_third_node_can_use_a_pid_it_was_sent() {
     let (a, b) = (node("a@h"), node("b@h"));
     let _bridge = Bridge::between(&a, &b);
@@ -35,7 +35,7 @@ async fn a_third_node_can_use_a_pid_it_was_sent() {
 }
 
 // promise: call.dead: A call to an actor that has exited fails immediately with `NoProc`.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn calls_to_dead_and_unknown_pids_fail_at_once() {
     let (a, b) = (node("a@h"), node("b@h"));
     let _bridge = Bridge::between(&a, &b);
@@ -59,7 +59,7 @@ async fn calls_to_dead_and_unknown_pids_fail_at_once() {
 }
 
 // promise: spawn.failed
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn failed_spawns_say_why_and_leave_nothing() {
     let (a, b) = (node("a@h"), node("b@h"));
     let _bridge = Bridge::between(&a, &b);
@@ -110,7 +110,7 @@ impl SkewedCounter {
 }
 
 // promise: message.schema
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn another_schema_is_refused_before_anything_is_sent() {
     let (a, b) = (node("a@h"), node("b@h"));
     let _bridge = Bridge::between(&a, &b);
@@ -129,7 +129,7 @@ async fn another_schema_is_refused_before_anything_is_sent() {
 
 // promise: message.loss
 // promise: call.lost: A call whose session is lost fails with `NoConnection`.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn links_and_monitors_cross_nodes_and_fire_when_the_session_goes() {
     let (a, b) = (node("a@h"), node("b@h"));
     let bridge = Bridge::between(&a, &b);
@@ -159,7 +159,7 @@ async fn links_and_monitors_cross_nodes_and_fire_when_the_session_goes() {
 }
 
 // promise: node.life
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_pid_of_an_earlier_incarnation_reaches_nobody() {
     let (a, old) = (node("a@h"), node_at("b@h", 1));
     let bridge = Bridge::between(&a, &old);
@@ -175,7 +175,7 @@ async fn a_pid_of_an_earlier_incarnation_reaches_nobody() {
 }
 
 // promise: node.events: `NodeEvent::Up` arrives before all messages from that node, and `NodeEvent::Down` after them.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn node_events_come_in_order() {
     let (a, b) = (node("a@h"), node_at("b@h", 3));
     let mut events = a.node_events();
@@ -188,7 +188,7 @@ async fn node_events_come_in_order() {
     assert!(matches!(events.recv().await, Ok(NodeEvent::Down { peer: p, .. }) if p == peer));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn names_of_another_node_can_be_asked_for() {
     let (a, b) = (node("a@h"), node("b@h"));
     let _bridge = Bridge::between(&a, &b);
@@ -218,13 +218,9 @@ impl Picker {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn bytes_that_do_not_decode_are_answered_and_hurt_nobody() {
-    let incarnation = starlings_runtime::Incarnation(1);
-    let instance = starlings_runtime::NodeInstance { node: "b@h".parse().unwrap(), incarnation };
-    let mut parts = starlings_runtime::NodeParts::new(instance);
-    parts.add_spawnable::<Picker>().unwrap();
-    let (a, b) = (node("a@h"), parts.start());
+    let (a, b) = (node("a@h"), node_with::<Picker>("b@h"));
     let _bridge = Bridge::between(&a, &b);
     let refused = a.on(b.name()).spawn::<Picker>(Picky(13)).await;
     assert!(matches!(refused, Err(SpawnError::BadArguments(_))), "{refused:?}");
@@ -240,7 +236,7 @@ async fn bytes_that_do_not_decode_are_answered_and_hurt_nobody() {
 
 // promise: spawn.dropped: A spawn leaves no child running if its future is dropped or its parent exits. If a remote
 // `init` is running, the child is killed only when `init` returns or times out.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_spawn_that_is_given_up_leaves_no_child() {
     let (a, b) = (node("a@h"), node("b@h"));
     let _bridge = Bridge::between(&a, &b);
@@ -266,13 +262,9 @@ impl Refuser {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_error_that_earlier_nodes_do_not_know_is_sent_as_one_that_they_do() {
-    let incarnation = starlings_runtime::Incarnation(1);
-    let instance = starlings_runtime::NodeInstance { node: "b@h".parse().unwrap(), incarnation };
-    let mut parts = starlings_runtime::NodeParts::new(instance);
-    parts.add_spawnable::<Refuser>().unwrap();
-    let (a, b) = (node("a@h"), parts.start());
+    let (a, b) = (node("a@h"), node_with::<Refuser>("b@h"));
     let _bridge = Bridge::between(&a, &b);
     let too_large = CallError::TooLarge { bytes: 9, bytes_max: 8 };
     let there = a.on(b.name()).spawn::<Refuser>(()).await.unwrap();

@@ -66,7 +66,7 @@ fn host(name: &str, factor: u32) -> Node {
     parts.start()
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn local_parameters_come_from_the_node_that_runs_the_code() {
     let a = node("a@h");
     for (name, factor) in [("b@h", 2), ("c@h", 3)] {
@@ -83,7 +83,7 @@ fn local_parts_change_no_key() {
     assert_eq!(Worker::methods(), without_local_parts::Worker::methods());
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_missing_resource_is_named_beside_the_provided_ones() {
     let mut parts = parts("a@h", 1);
     parts.add_function::<apply>().unwrap();
@@ -97,7 +97,7 @@ async fn a_missing_resource_is_named_beside_the_provided_ones() {
     assert!(matches!(ran, Err(RunError::Down(it)) if it.message() == Some(&text)));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_local_method_works_only_on_the_node_of_its_actor() {
     let (a, b) = (node("a@h"), host("b@h", 2));
     let _bridge = Bridge::between(&a, &b);

@@ -113,6 +113,7 @@ async fn parent(nodes: &NodePair) -> (Pid<Parent>, NodeId) {
 
 /// process_SUITE: spawn_request_link_child_exit, spawn_request_monitor_child_exit: the reply comes first
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "second tier"]
 async fn the_reply_to_a_spawn_that_is_not_awaited_comes_before_the_exit_of_the_child() {
     for nodes in both() {
         let (parent, place) = parent(&nodes).await;
@@ -137,7 +138,7 @@ async fn the_reply_to_a_spawn_that_is_not_awaited_comes_before_the_exit_of_the_c
 }
 
 /// process_SUITE: spawn_request_bif, spawn_request_monitor_bad_args
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_parent_that_does_not_wait_is_told_how_its_spawn_went() {
     for nodes in both() {
         let (parent, place) = parent(&nodes).await;
@@ -154,7 +155,7 @@ async fn a_parent_that_does_not_wait_is_told_how_its_spawn_went() {
 }
 
 /// process_SUITE: spawn_request_abandon_bif
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_spawn_that_its_parent_abandons_leaves_no_child_and_no_message() {
     for nodes in both() {
         let (parent, place) = parent(&nodes).await;
@@ -174,7 +175,7 @@ async fn a_spawn_that_its_parent_abandons_leaves_no_child_and_no_message() {
 }
 
 /// process_SUITE: spawn_request_link_parent_exit
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_child_that_its_parent_has_not_heard_of_exits_with_it() {
     let nodes = two_nodes();
     let (parent, place) = parent(&nodes).await;
@@ -188,7 +189,7 @@ async fn a_child_that_its_parent_has_not_heard_of_exits_with_it() {
 }
 
 /// Goal: if a parent unlinks from a child before the spawn's reply arrives, neither side keeps the link.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_link_that_the_parent_removes_before_the_reply_is_gone_on_both_sides() {
     let nodes = two_nodes();
     let (parent, place) = parent(&nodes).await;
@@ -204,6 +205,7 @@ async fn a_link_that_the_parent_removes_before_the_reply_is_gone_on_both_sides()
 
 /// Goal: a child whose `init` blocks its thread delays neither its parent's exit nor the timeout of the spawn.
 #[tokio::test(flavor = "multi_thread", worker_threads = 3)]
+#[ignore = "second tier"]
 async fn a_requested_child_that_blocks_holds_nobody_up() {
     let (node, [(release, first), (_held, second)]) = (node("a@h"), [channel(), channel()]);
     let parent = node.spawn::<Parent>(()).await.unwrap();

@@ -38,7 +38,7 @@ impl Parent {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn the_actor_has_its_name_at_once_and_handles_earlier_messages_after_init() {
     let node = node("a@h");
     let counter = node.spawn::<Counter>(1).name("counter").start();
@@ -70,7 +70,7 @@ async fn each_failed_start_is_one_exit_and_one_down_with_its_cause() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_linked_child_exits_with_its_parent_during_init_and_after_it() {
     let node = node("a@h");
     let parent = node.spawn::<Parent>(()).start();
@@ -81,7 +81,7 @@ async fn a_linked_child_exits_with_its_parent_during_init_and_after_it() {
     eventually("all have exited", async || node.actors_count() == 0).await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn no_actor_starts_after_the_shutdown() {
     let node = node("a@h");
     node.shutdown().await;
@@ -90,6 +90,7 @@ async fn no_actor_starts_after_the_shutdown() {
 
 /// Goal: each thread spawns through its own handles of the node, and none of that shows.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "second tier"]
 async fn actors_from_many_threads_belong_to_one_node() {
     let node = node("a@h");
     let before = node.counters().read().spawned;

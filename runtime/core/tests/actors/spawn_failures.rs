@@ -28,7 +28,7 @@ pub(crate) async fn alone_with(count: usize, nodes: &NodePair, parent: &Pid<Pupp
 }
 
 /// process_SUITE: spawn_request_bif: "on failure no child, no link, no monitor"
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_init_that_fails_leaves_its_parent_alone() {
     let plans = [
         (Plan::Fail(ExitReason::error("no")), ExitReason::error("no")),
@@ -69,7 +69,7 @@ impl Older {
 }
 
 /// process_SUITE: spawn_request_against_old_node: a type that the other node does not know
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_unknown_type_and_another_schema_are_refused() {
     let nodes = two_nodes();
     let parent = trapper(&nodes.a).await;
@@ -91,7 +91,7 @@ async fn an_unknown_type_and_another_schema_are_refused() {
 }
 
 /// process_SUITE: spawn_request_bif: bad options
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_name_that_cannot_be_is_refused() {
     for nodes in both() {
         let place = nodes.a.on(nodes.b.name());
@@ -159,7 +159,7 @@ async fn a_timeout_is_told_when_the_name_is_free_again() {
 }
 
 /// Goal: a parent on another node is not mistaken for the local actor that has the same serial.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_parent_of_another_node_is_refused() {
     let nodes = two_nodes();
     let (parent, stranger) = (puppet(&nodes.a).await, puppet(&nodes.b).await);
@@ -200,7 +200,7 @@ async fn a_reply_that_arrives_after_the_timeout_leaves_no_child() {
 }
 
 /// process_SUITE: spawn_request_abandon: the spawner stops waiting while the child starts
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_spawn_that_is_abandoned_leaves_no_child_and_no_bonds() {
     for (nodes, trap) in
         both().into_iter().zip([true, true]).chain(both().into_iter().zip([false, false]))
@@ -233,7 +233,7 @@ async fn a_spawn_that_is_abandoned_leaves_no_child_and_no_bonds() {
 }
 
 /// process_SUITE: spawn_request_abandon: the child is running, but the spawner never reads the reply
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_spawn_that_is_abandoned_when_the_child_is_up_leaves_nothing_either() {
     for (nodes, trap) in
         both().into_iter().zip([true, true]).chain(both().into_iter().zip([false, false]))
@@ -260,6 +260,7 @@ async fn a_spawn_that_is_abandoned_when_the_child_is_up_leaves_nothing_either() 
 /// process_SUITE: spawn_request_abandon: many spawns, abandoned at different moments
 // promise: spawn.dropped
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "second tier"]
 async fn spawns_that_are_abandoned_at_any_moment_leave_nothing() {
     for nodes in both() {
         let parent = puppet(&nodes.a).await;

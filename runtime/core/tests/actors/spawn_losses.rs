@@ -14,7 +14,7 @@ use crate::puppet::{ExitKind, PuppetMethods as _, end, puppet, script, trapper, 
 use crate::spawn_failures::{alone_with, untouched};
 
 /// process_SUITE: spawn_request_link_parent_exit_nodedown: the session is lost while the child starts
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_session_lost_during_init_stops_a_linked_child() {
     let nodes = two_nodes();
     let (parent, (gate, plan)) = (trapper(&nodes.a).await, gate(&nodes.b).await);
@@ -27,7 +27,7 @@ async fn a_session_lost_during_init_stops_a_linked_child() {
 }
 
 /// process_SUITE: spawn_request_link_parent_exit_nodedown: even a child that traps exits terminates with its parent
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_session_lost_during_init_stops_a_linked_child_that_traps_exits() {
     let nodes = two_nodes();
     let (parent, (gate, _)) = (trapper(&nodes.a).await, gate(&nodes.b).await);
@@ -40,7 +40,7 @@ async fn a_session_lost_during_init_stops_a_linked_child_that_traps_exits() {
 }
 
 /// process_SUITE: spawn_request_link_parent_exit: the parent exits while another task waits for the child
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_parent_that_exits_during_init_stops_a_linked_child_that_traps_exits() {
     for nodes in both() {
         let (parent, (gate, _)) = (puppet(&nodes.a).await, gate(&nodes.b).await);
@@ -70,7 +70,7 @@ async fn a_parent_that_exits_during_init_stops_a_linked_child_that_traps_exits()
 }
 
 /// process_SUITE: spawn_request_link_parent_exit_nodedown: the reply is lost with the session
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_reply_that_is_lost_with_its_session_stops_a_linked_child() {
     let nodes = two_nodes();
     let parent = trapper(&nodes.a).await;
@@ -84,7 +84,7 @@ async fn a_reply_that_is_lost_with_its_session_stops_a_linked_child() {
 }
 
 /// process_SUITE: spawn_request_link_parent_exit_nodedown: the request is lost with the session
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_request_that_is_lost_with_its_session_is_no_connection() {
     let nodes = two_nodes();
     let parent = trapper(&nodes.a).await;
@@ -99,7 +99,7 @@ async fn a_request_that_is_lost_with_its_session_is_no_connection() {
 }
 
 /// process_SUITE: dist_spawn_monitor: a child that is only monitored outlives its session
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_session_lost_during_init_leaves_no_watcher_behind() {
     let nodes = two_nodes();
     let (parent, (gate, plan)) = (trapper(&nodes.a).await, gate(&nodes.b).await);
@@ -125,7 +125,7 @@ async fn a_session_lost_during_init_leaves_no_watcher_behind() {
 
 /// Goal: a spawner that has given up still receives the reply, and terminates the child. Until then, the session is not
 /// closed as idle.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_session_is_needed_until_a_child_that_nobody_waits_for_has_started() {
     let nodes = two_nodes();
     let (gate, plan) = gate(&nodes.b).await;
@@ -144,7 +144,7 @@ async fn a_session_is_needed_until_a_child_that_nobody_waits_for_has_started() {
 
 /// Goal: the search for an actor's parents does not loop forever by mistaking a remote parent for the actor itself, which
 /// may have the same serial.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_child_with_the_serial_of_its_parent_elsewhere_is_killed_at_a_shutdown() {
     let nodes = two_nodes();
     let (gate, plan) = gate(&nodes.a).await;

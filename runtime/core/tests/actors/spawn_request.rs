@@ -3,7 +3,7 @@
 use starlings_runtime::{CallError, Cx, Down, Exit, ExitReason, NodeId, Pid, actor};
 use tokio::sync::oneshot;
 
-use crate::fixture::{CounterMethods as _, eventually};
+use crate::fixture::{CounterMethods as _, empty_parts, eventually};
 use crate::planned_child::{
     Plan, PlannedChild, PlannedChildMethods as _, begin_spawn, both, gate, reached, spawn_child,
     two_nodes,
@@ -13,7 +13,7 @@ use crate::puppet::{
 };
 
 /// process_SUITE: spawn_request_bif
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_spawn_returns_a_pid_with_its_bonds() {
     for nodes in both() {
         let parent = puppet(&nodes.a).await;
@@ -27,7 +27,7 @@ async fn a_spawn_returns_a_pid_with_its_bonds() {
 }
 
 /// process_SUITE: spawn_request_monitor_demonitor
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn the_monitor_of_a_spawn_can_be_taken_back() {
     for nodes in both() {
         let parent = trapper(&nodes.a).await;
@@ -41,7 +41,7 @@ async fn the_monitor_of_a_spawn_can_be_taken_back() {
 }
 
 /// process_SUITE: spawn_request_monitor_child_exit, spawn_request_link_child_exit
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn the_exit_of_a_child_causes_one_exit_signal_and_one_down() {
     for reason in [ExitReason::Normal, ExitReason::custom("Moved", "x"), ExitReason::Shutdown] {
         for nodes in both() {
@@ -57,7 +57,7 @@ async fn the_exit_of_a_child_causes_one_exit_signal_and_one_down() {
 
 /// process_SUITE: spawn_request_link_child_exit, with a child that exits immediately
 // promise: spawn.bonds: A link or monitor that is requested with the spawn covers the child from the moment it starts.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_child_that_exits_at_once_takes_its_parent_along() {
     for nodes in both() {
         let parent = puppet(&nodes.a).await;
@@ -69,7 +69,7 @@ async fn a_child_that_exits_at_once_takes_its_parent_along() {
 }
 
 /// process_SUITE: spawn_request_link_parent_exit, spawn_request_link_parent_exit_compound_reason
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn the_exit_of_a_parent_stops_its_child_for_the_same_reason() {
     for how in [ExitKind::Error, ExitKind::Custom, ExitKind::Kill, ExitKind::Panic] {
         for nodes in both() {
@@ -83,7 +83,7 @@ async fn the_exit_of_a_parent_stops_its_child_for_the_same_reason() {
 }
 
 /// Not from OTP: an unlink that is complete before the parent has its half of the link.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_child_that_leaves_its_link_in_init_is_linked_on_neither_side() {
     for nodes in both() {
         let parent = puppet(&nodes.a).await;
@@ -99,7 +99,7 @@ async fn a_child_that_leaves_its_link_in_init_is_linked_on_neither_side() {
 
 /// process_SUITE: spawn_request_link_parent_exit_nodedown
 // promise: link.lost
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_linked_child_exits_with_its_session_and_another_does_not() {
     let nodes = two_nodes();
     let parent = trapper(&nodes.a).await;
@@ -117,7 +117,7 @@ async fn a_linked_child_exits_with_its_session_and_another_does_not() {
 }
 
 /// process_SUITE: dist_spawn_monitor
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn each_of_many_monitored_children_is_one_down() {
     for nodes in both() {
         let parent = trapper(&nodes.a).await;
@@ -142,6 +142,7 @@ async fn each_of_many_monitored_children_is_one_down() {
 
 /// process_SUITE: dist_spawn_arg_list_mixup
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "second tier"]
 async fn each_of_many_spawns_at_once_gets_its_own_arguments() {
     for nodes in both() {
         let mut spawning = tokio::task::JoinSet::new();
@@ -214,13 +215,10 @@ impl Loud {
 /// process_SUITE: spawn_request_bif: "the reply precedes any other signal of the child"
 // promise: spawn.reply: A handler that awaits a spawn receives the pid before any message, exit signal or `Down` from
 // the child.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_parent_sees_nothing_of_its_child_before_the_spawn_reply() {
     let node = |name: &str| {
-        let incarnation = starlings_runtime::Incarnation(1);
-        let node = name.parse().unwrap();
-        let instance = starlings_runtime::NodeInstance { node, incarnation };
-        let mut parts = starlings_runtime::NodeParts::new(instance);
+        let mut parts = empty_parts(name, 1);
         parts.add_spawnable::<Loud>().unwrap();
         parts.add_spawnable::<Parent>().unwrap();
         parts.start()
@@ -239,7 +237,7 @@ async fn a_parent_sees_nothing_of_its_child_before_the_spawn_reply() {
 }
 
 /// process_SUITE: spawn_request_link_parent_exit: the parent exits while the child starts on another node
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_child_that_comes_up_after_its_parent_exited_does_not_stay() {
     for nodes in both() {
         let (parent, (gate, plan)) = (puppet(&nodes.a).await, gate(&nodes.b).await);
@@ -253,7 +251,7 @@ async fn a_child_that_comes_up_after_its_parent_exited_does_not_stay() {
 }
 
 /// process_SUITE: spawn_request_link_parent_exit: the parent exits while the reply is in flight
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_child_whose_parent_exited_before_the_reply_came_does_not_stay() {
     let nodes = two_nodes();
     let parent = puppet(&nodes.a).await;
@@ -270,7 +268,7 @@ async fn a_child_whose_parent_exited_before_the_reply_came_does_not_stay() {
 
 /// process_SUITE: spawn_request_link_child_exit: the child exits while the reply is in flight
 // promise: spawn.bonds
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn the_exit_of_a_child_that_overtakes_nothing_comes_after_the_reply() {
     let nodes = two_nodes();
     let parent = trapper(&nodes.a).await;
@@ -287,7 +285,7 @@ async fn the_exit_of_a_child_that_overtakes_nothing_comes_after_the_reply() {
 
 /// A spawn creates no link or monitor unless it is asked to. process_SUITE: spawn_request_reply_option has no counterpart,
 /// because a spawn is always answered.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_spawn_that_asks_for_no_bonds_makes_none() {
     for nodes in both() {
         let parent = trapper(&nodes.a).await;
@@ -324,7 +322,7 @@ async fn spawn_inline(parent: &Pid<Puppet>, plan: Plan) -> Pid<PlannedChild> {
     spawned.await.unwrap().unwrap()
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_child_that_starts_inline_is_linked_on_both_sides_unless_it_unlinks_in_init() {
     let node = crate::fixture::node("a@h");
     let parent = puppet(&node).await;

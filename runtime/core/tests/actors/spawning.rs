@@ -8,7 +8,7 @@ use starlings_runtime::{Cx, ExitReason, Pid, RegisterError, SpawnError, actor};
 use tokio::runtime::{Builder, Handle, Id};
 
 use crate::bridge::Bridge;
-use crate::fixture::{Counter, CounterMethods as _, asked, eventually, node};
+use crate::fixture::{Counter, CounterMethods as _, DEADLINE, asked, eventually, node};
 use crate::puppet::{links, watchers};
 
 /// Spawns the next actor of a chain in its `init`, and waits for it.
@@ -52,7 +52,7 @@ impl Placed {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_long_chain_of_actors_that_spawn_the_next_as_they_begin_fits_on_the_stack() {
     let node = node("a@h");
     let last = node.spawn::<Link>(10_000).timeout(Duration::from_secs(60)).await.unwrap();
@@ -60,6 +60,7 @@ async fn a_long_chain_of_actors_that_spawn_the_next_as_they_begin_fits_on_the_st
 }
 
 #[test]
+#[ignore = "second tier"]
 fn an_init_runs_in_the_runtime_of_its_node_whoever_asks() {
     let runtime = || Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap();
     let (own, other, here) = (runtime(), runtime(), std::thread::current().id());
@@ -78,7 +79,7 @@ fn an_init_runs_in_the_runtime_of_its_node_whoever_asks() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_endless_loop_of_spawns_lets_other_tasks_run() {
     let node = node("a@h");
     let others = tokio::spawn(async {});
@@ -89,7 +90,7 @@ async fn an_endless_loop_of_spawns_lets_other_tasks_run() {
 }
 
 // promise: spawn.failed
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_failed_init_leaves_no_child_and_says_why() {
     let node = node("a@h");
     let failed = node.spawn::<Counter>(-1).await;
@@ -114,13 +115,14 @@ struct Blocked;
 #[actor(thread = true, crate = starlings_runtime)]
 impl Blocked {
     fn init(released: Receiver<()>) -> Self {
-        let _ = released.recv_timeout(Duration::from_secs(20));
+        let _ = released.recv_timeout(DEADLINE);
         Self
     }
 }
 
 /// The runtime has one thread: if `init` ran on it, nothing could enforce the timeout.
 #[tokio::test]
+#[ignore = "second tier"]
 async fn an_init_that_blocks_a_thread_of_its_own_is_given_up_in_time() {
     let (node, (release, released)) = (node("a@h"), channel());
     let spawn = node.spawn::<Blocked>(released).name("blocked");
@@ -139,12 +141,13 @@ pub(crate) struct Stuck;
 #[actor(crate = starlings_runtime)]
 impl Stuck {
     fn init(released: Receiver<()>) -> Self {
-        let _ = released.recv_timeout(Duration::from_secs(20));
+        let _ = released.recv_timeout(DEADLINE);
         Self
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "second tier"]
 async fn an_init_that_blocks_is_given_up_in_time_by_who_set_one() {
     let (node, (release, released)) = (node("a@h"), channel());
     let spawn = node.spawn::<Stuck>(released).name("stuck").timeout(Duration::from_millis(50));
@@ -154,7 +157,7 @@ async fn an_init_that_blocks_is_given_up_in_time_by_who_set_one() {
     eventually("it is killed as it comes back", async || node.actors_count() == 0).await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn bonds_of_a_spawn_without_a_parent_are_none() {
     let (a, b) = (node("a@h"), node("b@h"));
     let bridge = Bridge::between(&a, &b);
@@ -175,7 +178,7 @@ async fn bonds_of_a_spawn_without_a_parent_are_none() {
     assert_eq!((here.get().await, a.actors_count(), b.actors_count()), (Ok(0), 1, 0));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_name_is_held_by_one_and_goes_with_it() {
     let node = node("a@h");
     let counter = node.spawn::<Counter>(0).name("x").await.unwrap();
@@ -193,7 +196,7 @@ async fn a_name_is_held_by_one_and_goes_with_it() {
 }
 
 // promise: shutdown.clean: A node that has shut down leaves no actor or thread running, and releases its address.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn shutdown_ends_everything() {
     let node = node("a@h");
     let counter = node.spawn::<Counter>(0).await.unwrap();

@@ -57,7 +57,7 @@ impl Store {
 
 /// `gen_statem_SUITE`: `postpone` and the order of what was postponed.
 // promise: message.guard: Messages for a method with a guard (`when = ..`) wait, in order, until the guard is true.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_message_waits_until_its_guard_holds_and_keeps_its_order() {
     let node = node("a@h");
     let store = node.spawn::<Store>(()).await.unwrap();
@@ -81,7 +81,7 @@ async fn a_message_waits_until_its_guard_holds_and_keeps_its_order() {
     assert_eq!(log, expected);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn what_waits_for_a_state_is_bounded_and_does_not_keep_out_what_opens_it() {
     let node = node("a@h");
     let store = node.spawn::<Store>(()).await.unwrap();
@@ -105,7 +105,7 @@ async fn what_waits_for_a_state_is_bounded_and_does_not_keep_out_what_opens_it()
     assert_eq!(node.actor_info(store.any()).unwrap().postponed, 0);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn calls_that_wait_for_a_state_learn_of_the_exit() {
     let node = node("a@h");
     let store = node.spawn::<Store>(()).await.unwrap();
@@ -117,7 +117,7 @@ async fn calls_that_wait_for_a_state_learn_of_the_exit() {
 
 /// Goal: a method whose guard stays closed accepts a limited number of messages and loses none of them. The message that
 /// opens the guard is still accepted, even from the same node.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_method_of_which_too_much_waits_is_full_and_the_others_are_not() {
     for nodes in both() {
         let here = nodes.b.spawn::<Store>(()).await.unwrap();
@@ -185,7 +185,7 @@ impl Counter {
 
 /// Goal: a method that was full accepts messages again once none of its own is postponed, however many messages of other
 /// methods are. Those messages are waiting for one of this method.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_method_that_others_wait_for_does_not_stay_full() {
     for nodes in both() {
         let here = nodes.b.spawn::<Counter>(()).await.unwrap();
@@ -247,7 +247,7 @@ gate!(Strict, StrictMethods, "test.strict", 65_536, Refuse);
 gate!(First, FirstMethods, "test.first", 2, DropNewest);
 gate!(Last, LastMethods, "test.last", 2, DropOldest);
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn what_waits_for_a_state_is_bounded_by_its_bytes_too() {
     const BYTES: usize = 17 << 20;
     let nodes = two_nodes();
@@ -269,7 +269,7 @@ async fn what_waits_for_a_state_is_bounded_by_its_bytes_too() {
     eventually("it takes more", async || gate.enter(String::new()).is_ok()).await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_actor_that_drops_messages_drops_those_that_wait_for_a_state() {
     let node = node("a@h");
     let (first, last) =

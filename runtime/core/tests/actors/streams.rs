@@ -137,6 +137,7 @@ async fn all<T: Send + 'static>(mut stream: ItemStream<T>) -> Vec<Result<T, Stre
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "second tier"]
 async fn all_items_arrive_in_order() {
     for it in both().await {
         for (count, size) in [(0, 1), (20_000, 1), (5, 300_000), (3000, 0)] {

@@ -42,7 +42,7 @@ fn two_counters() -> SupervisorSpec {
         .child(spec::<Counter>(2).id("two").restart(Restart::Transient))
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn only_the_child_that_exited_is_restarted() {
     let node = node("a@h");
     let supervisor = two_counters().start(&node).await.unwrap();
@@ -56,7 +56,7 @@ async fn only_the_child_that_exited_is_restarted() {
     assert_eq!(child(&supervisor, "one").await.unwrap().restarts, 1);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_transient_child_is_restarted_only_after_an_abnormal_exit() {
     let node = node("a@h");
     let supervisor = two_counters().start(&node).await.unwrap();
@@ -67,7 +67,7 @@ async fn a_transient_child_is_restarted_only_after_an_abnormal_exit() {
     assert_eq!(child(&supervisor, "two").await.unwrap().restarts, 1);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_temporary_child_is_forgotten() {
     let node = node("a@h");
     let spec = SupervisorSpec::one_for_one().child(spec::<Counter>(1).id("one").temporary());
@@ -76,7 +76,7 @@ async fn a_temporary_child_is_forgotten() {
     eventually("it is gone", async || child(&supervisor, "one").await.is_none()).await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn more_restarts_than_the_intensity_stop_the_supervisor_and_its_children() {
     let node = node("a@h");
     let spec = two_counters().intensity(2, Duration::from_secs(60));
@@ -91,7 +91,7 @@ async fn more_restarts_than_the_intensity_stop_the_supervisor_and_its_children()
     assert_eq!(node.actors_count(), 0);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn children_start_in_order_and_a_failure_stops_those_before_it() {
     let node = node("a@h");
     let spec = two_counters().child(spec::<Counter>(-1).id("bad"));
@@ -99,7 +99,7 @@ async fn children_start_in_order_and_a_failure_stops_those_before_it() {
     eventually("nothing is left", async || node.actors_count() == 0).await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn children_can_be_added_stopped_restarted_and_deleted() {
     let node = node("a@h");
     let supervisor = two_counters().start(&node).await.unwrap();
@@ -118,7 +118,7 @@ async fn children_can_be_added_stopped_restarted_and_deleted() {
 }
 
 // promise: supervisor.placement
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_child_on_another_node_is_restarted_on_the_next_when_that_goes() {
     let (a, b) = (node("a@h"), node("b@h"));
     let bridge = Bridge::between(&a, &b);
@@ -135,7 +135,7 @@ async fn a_child_on_another_node_is_restarted_on_the_next_when_that_goes() {
     assert_eq!(running(&a, &supervisor, "one").await.get().await, Ok(9));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_killed_supervisor_takes_the_supervisors_below_it_along() {
     let node = node("a@h");
     let below = SupervisorSpec::one_for_one().child(spec::<Counter>(1).id("one"));
@@ -146,7 +146,7 @@ async fn a_killed_supervisor_takes_the_supervisors_below_it_along() {
     eventually("all are gone", async || node.actors_count() == 0).await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_kill_is_never_lost_however_early_it_comes() {
     let node = node("a@h");
     for _ in 0..200 {

@@ -87,7 +87,7 @@ impl Boss {
 }
 
 // promise: task.done: A task's result is delivered once, even if the task panics.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn what_a_task_comes_to_is_told_to_its_actor_which_answers_meanwhile() {
     let (node, gate) = (node("a@h"), Arc::new(Notify::new()));
     let boss = node.spawn::<Boss>(()).await.unwrap();
@@ -101,7 +101,7 @@ async fn what_a_task_comes_to_is_told_to_its_actor_which_answers_meanwhile() {
 }
 
 // promise: task.done
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_task_that_panics_says_so_and_spares_its_actor() {
     let (node, gate) = (node("a@h"), Arc::new(Notify::new()));
     gate.notify_one();
@@ -113,6 +113,7 @@ async fn a_task_that_panics_says_so_and_spares_its_actor() {
 }
 
 #[tokio::test]
+#[ignore = "second tier"]
 async fn blocking_work_comes_back_too() {
     let node = node("a@h");
     let boss = node.spawn::<Boss>(()).await.unwrap();
@@ -125,7 +126,7 @@ async fn blocking_work_comes_back_too() {
 }
 
 // promise: task.end: An actor's tasks are cancelled when it exits, except for work that blocks a thread.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_task_ends_with_its_actor_and_when_it_is_cancelled() {
     let node = node("a@h");
     let boss = node.spawn::<Boss>(()).await.unwrap();
@@ -142,6 +143,7 @@ async fn a_task_ends_with_its_actor_and_when_it_is_cancelled() {
 
 /// Otherwise a supervisor that starts the next instance immediately would have two instances running.
 #[tokio::test(flavor = "multi_thread", worker_threads = 3)]
+#[ignore = "second tier"]
 async fn the_exit_of_an_actor_is_told_when_its_tasks_are_gone() {
     for kills in [false, true] {
         let node = node("a@h");
@@ -199,6 +201,7 @@ impl Blocker {
 /// The runtime of this test has one thread: an actor that blocked it would stop everything.
 // promise: task.blocking: An actor with `thread = true` can block without delaying other actors.
 #[tokio::test]
+#[ignore = "second tier"]
 async fn an_actor_on_a_thread_of_its_own_may_block_it() {
     let node = node("a@h");
     let blocker = node.spawn::<Blocker>(()).await.unwrap();

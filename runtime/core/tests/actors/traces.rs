@@ -2,14 +2,11 @@
 
 use std::time::Duration;
 
-use starlings_runtime::{
-    Cx, Incarnation, NodeId, NodeInstance, NodeParts, Pid, TaskDone, Trace, TraceContext, actor,
-    remote,
-};
+use starlings_runtime::{Cx, NodeId, Pid, TaskDone, Trace, TraceContext, actor, remote};
 use tracing::Level;
 
 use crate::bridge::Bridge;
-use crate::fixture::{eventually, node};
+use crate::fixture::{empty_parts, eventually, node};
 use crate::logs::Log;
 
 type Next = Option<Pid<Relay>>;
@@ -62,7 +59,7 @@ impl Relay {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_chain_of_messages_over_two_nodes_is_one_trace_when_somebody_listens() {
     let (a, b) = (node("a@h"), node("b@h"));
     let _bridge = Bridge::between(&a, &b);
@@ -87,7 +84,7 @@ async fn a_chain_of_messages_over_two_nodes_is_one_trace_when_somebody_listens()
     assert_eq!(first.traces().await, Ok(vec![None; 3]), "the subscriber is gone");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_chain_of_casts_over_two_nodes_is_one_trace_when_somebody_listens() {
     let (a, b) = (node("a@h"), node("b@h"));
     let _bridge = Bridge::between(&a, &b);
@@ -117,7 +114,7 @@ async fn a_chain_of_casts_over_two_nodes_is_one_trace_when_somebody_listens() {
 }
 
 /// Goal: a trace that began outside the runtime, such as in an HTTP request, continues across two nodes with its full id.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_trace_from_outside_is_continued_over_two_nodes_when_somebody_listens() {
     let (a, b) = (node("a@h"), node("b@h"));
     let _bridge = Bridge::between(&a, &b);
@@ -147,7 +144,7 @@ async fn a_trace_from_outside_is_continued_over_two_nodes_when_somebody_listens(
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn the_known_flags_of_a_trace_are_kept_over_two_nodes() {
     let (a, b) = (node("a@h"), node("b@h"));
     let _bridge = Bridge::between(&a, &b);
@@ -216,10 +213,10 @@ fn runs() {
     tracing::info!("runs");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn what_comes_of_a_message_is_of_its_trace() {
-    let (a, instance) = (node("a@h"), "b@h".parse().unwrap());
-    let mut parts = NodeParts::new(NodeInstance { node: instance, incarnation: Incarnation(1) });
+    let a = node("a@h");
+    let mut parts = empty_parts("b@h", 1);
     parts.add_spawnable::<Relay>().unwrap();
     parts.add_function::<runs>().unwrap();
     let b = parts.start();
@@ -265,7 +262,7 @@ async fn sent(level: Option<Level>) -> Vec<Vec<u8>> {
     bridge.envelopes(&a)
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn messages_carry_nothing_of_traces_when_nobody_listens() {
     let plain = sent(None).await;
     assert_eq!(plain.len(), 2, "a cast and a call");

@@ -30,6 +30,7 @@ fn exports_are_limited_and_each_asker_has_one() {
 }
 
 #[tokio::test]
+#[ignore = "second tier"]
 async fn a_fetched_backup_equals_a_local_one() {
     let folder = tempfile::tempdir().unwrap();
     let [fetched, local] = ["fetched", "local"].map(|name| folder.path().join(name));
@@ -47,7 +48,7 @@ async fn a_fetched_backup_equals_a_local_one() {
     assert!(refused.message.contains("dropped its snapshot"), "{refused}");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_export_ends_when_its_asker_is_not_connected() {
     let tables = start("a@h", TablesConfig::alone()).await;
     let (_sender, questions) = mpsc::channel(1);

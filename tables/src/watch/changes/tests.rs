@@ -25,7 +25,7 @@ fn is_idle(changes: &mut Changes) -> bool {
 // promise: table.changes: `changes` returns a snapshot, and a stream of the changes that are needed to keep that
 // snapshot equal to the node's replica. The stream never ends because its reader is slow. It ends after an error, and
 // when the node has shut down.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_slow_reader_gets_the_last_change_to_each_row_of_its_range() {
     let (_tables, table) = numbers().await;
     table.put(&1, &1).await.unwrap();
@@ -47,7 +47,7 @@ async fn a_slow_reader_gets_the_last_change_to_each_row_of_its_range() {
 }
 
 // promise: table.changes
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_waiting_reader_is_woken_by_writes_and_by_the_shutdown() {
     let (tables, table) = numbers().await;
     let (_, mut changes) = table.changes(..).unwrap();
@@ -68,7 +68,7 @@ async fn a_waiting_reader_is_woken_by_writes_and_by_the_shutdown() {
     assert!(matches!(table.changes(..), Err(TableError::Closed)));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_reform_ends_the_stream_with_an_error() {
     let (tables, table) = numbers().await;
     table.put(&1, &1).await.unwrap();
@@ -78,7 +78,7 @@ async fn a_reform_ends_the_stream_with_an_error() {
     assert!(next(&mut changes).await.is_none());
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn other_types_end_the_stream_with_an_error() {
     let (tables, table) = numbers().await;
     let (_, mut changes) = table.changes(..).unwrap();
@@ -96,7 +96,7 @@ async fn other_types_end_the_stream_with_an_error() {
     assert!(next(&mut changes).await.is_none());
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn withdrawn_rows_end_the_stream_with_an_error() {
     let (tables, table) = numbers().await;
     let (_, mut changes) = table.changes(..).unwrap();
@@ -104,7 +104,7 @@ async fn withdrawn_rows_end_the_stream_with_an_error() {
     assert!(matches!(next(&mut changes).await, Some(Err(TableChangesError::Table(_)))));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn streams_are_limited_and_dropped_ones_do_not_count() {
     let (_tables, table) = numbers().await;
     let mut streams: Vec<_> = (0..WATCHES_MAX).map(|_| table.changes(..).unwrap().1).collect();
@@ -113,7 +113,7 @@ async fn streams_are_limited_and_dropped_ones_do_not_count() {
     assert!(table.changes(..).is_ok());
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_dropped_stream_leaves_nothing_for_later_writes_to_visit() {
     let (tables, table) = numbers().await;
     let [first, mut second] = [(); 2].map(|()| table.changes(..).unwrap().1);

@@ -4,12 +4,11 @@ use std::sync::Arc;
 
 use starlings::pipe::MemoryNetwork;
 use starlings::prelude::*;
+use starlings_fixtures::{on_all, paused};
 use starlings_registry::{DEFAULT_SCOPE, Groups, Names};
 use starlings_replication::{Services, announce};
 use starlings_runtime::{Carrier, Incarnation, NodeInstance, NodeParts};
 use starlings_transport::{Cookie, Transport, TransportConfig};
-
-use crate::network::{on_all, start};
 
 struct Worker;
 
@@ -37,11 +36,11 @@ async fn live(network: &MemoryNetwork, incarnation: u64) -> Node {
 
 /// Sequence: a node publishes a name and a group member, its session ends, and it returns with the lowest possible
 /// incarnation number. Once it has connected, it and its peer see each other's entries.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_node_whose_clock_was_set_back_shares_names_and_groups() {
     for ends_in_order in [true, false] {
         let network = MemoryNetwork::default();
-        let a = start(&network, "a").await;
+        let a = paused::start(&network, "a").await;
         let here = a.spawn::<Worker>(()).await.unwrap();
         a.names().register("here", &here).unwrap();
         for incarnation in [u64::MAX, 1] {

@@ -15,8 +15,8 @@ use starlings::{
     Claiming, DEFAULT_SCOPE, Full, GroupError, Groups, Metadata, NameError, Names, OnConflict,
     Pick, Plain, TooManyFacts, until,
 };
-
-use crate::shell::DEADLINE;
+use starlings_fixtures::world::start;
+use starlings_fixtures::{DEADLINE, simulate};
 
 const _: fn(Here) -> discovery::LocalNode = |node| node;
 const _: fn(Looking) -> discovery::StrategyStatus = |status| status;
@@ -78,7 +78,7 @@ fn the_earlier_name_of_a_unit_struct_makes_and_matches_it() {
     assert!(matches!(GroupError::from(TooManyFacts), GroupError::Full(Full)));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn earlier_methods_of_names_and_groups_work() {
     let node = Node::builder("a@localhost").start().await.unwrap();
     let pid = Supervisor::dynamic().start(&node).await.unwrap();
@@ -93,34 +93,36 @@ async fn earlier_methods_of_names_and_groups_work() {
     assert_eq!(groups.pick("group", Pick::InTurn).as_ref(), Some(pid.any()));
 }
 
-#[tokio::test]
-async fn earlier_methods_of_caches_work() {
-    let node = Node::builder("a@localhost").start().await.unwrap();
-    let cache = node.open_cache("cache").await.unwrap();
-    let (set, map) = (cache.set::<u8>("set"), cache.map::<u8>("map"));
-    let load = async || Ok::<u8, String>(1);
-    for key in ["kept", "touched"] {
-        cache.put_for(key, &1, None).unwrap();
-    }
-    cache.put_for("put", &1, Some(Duration::ZERO)).unwrap();
-    assert_eq!(cache.touch("touched", Some(Duration::ZERO)), Ok(true));
-    assert_eq!(cache.get_with("loaded", Some(Duration::ZERO), load()).await.unwrap(), 1);
-    assert_eq!(cache.get_or_load_for("loaded too", Duration::ZERO, load()).await.unwrap(), 1);
-    assert_eq!(cache.put_if_absent_for("absent", &1, Duration::ZERO), Ok(true));
-    cache.count_for("expiring", 1, Duration::ZERO).unwrap();
-    assert_eq!((cache.count("counter", 2), cache.take("counter")), (Ok(2), Ok(Some(2_i64))));
-    set.insert_for(&2, Duration::ZERO).unwrap();
-    map.put_for("expiring", &2, Duration::ZERO).unwrap();
-    set.insert(&1).unwrap();
-    map.put("field", &1).unwrap();
-    set.clear();
-    map.clear();
-    until(DEADLINE, async || cache.keys() == ["kept"]).await.unwrap();
-    cache.clear();
-    assert!(cache.keys().is_empty());
+#[test]
+fn earlier_methods_of_caches_work() {
+    simulate(async |world| {
+        let node = start(&world, "a").await;
+        let cache = node.open_cache("cache").await.unwrap();
+        let (set, map) = (cache.set::<u8>("set"), cache.map::<u8>("map"));
+        let load = async || Ok::<u8, String>(1);
+        for key in ["kept", "touched"] {
+            cache.put_for(key, &1, None).unwrap();
+        }
+        cache.put_for("put", &1, Some(Duration::ZERO)).unwrap();
+        assert_eq!(cache.touch("touched", Some(Duration::ZERO)), Ok(true));
+        assert_eq!(cache.get_with("loaded", Some(Duration::ZERO), load()).await.unwrap(), 1);
+        assert_eq!(cache.get_or_load_for("loaded too", Duration::ZERO, load()).await.unwrap(), 1);
+        assert_eq!(cache.put_if_absent_for("absent", &1, Duration::ZERO), Ok(true));
+        cache.count_for("expiring", 1, Duration::ZERO).unwrap();
+        assert_eq!((cache.count("counter", 2), cache.take("counter")), (Ok(2), Ok(Some(2_i64))));
+        set.insert_for(&2, Duration::ZERO).unwrap();
+        map.put_for("expiring", &2, Duration::ZERO).unwrap();
+        set.insert(&1).unwrap();
+        map.put("field", &1).unwrap();
+        set.clear();
+        map.clear();
+        until(DEADLINE, async || cache.keys() == ["kept"]).await.unwrap();
+        cache.clear();
+        assert!(cache.keys().is_empty());
+    });
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn the_inspector_and_holdings_agree_with_the_reports() {
     use starlings::inspection::{
         Cell, Holding, Inspector, InspectorMethods as _, NodeStats, Query, TreeNode,

@@ -1,13 +1,11 @@
-//! Nodes in this process, and an actor whose methods cause the faults that the observer must explain.
+//! An actor whose methods cause the faults that reports must explain. The observer's tests use this file too.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use starlings::inspection::{Cell, Query};
-use starlings::pipe::MemoryNetwork;
 use starlings::prelude::*;
-
-use crate::DEADLINE;
+use starlings_fixtures::DEADLINE;
 
 pub(crate) const KIND: &str = "tills";
 
@@ -83,18 +81,6 @@ impl Till {
     const fn is_open(&self) -> bool {
         self.is_open
     }
-}
-
-/// Starts the connected nodes `a@h` and `b@h`.
-pub(crate) async fn two_nodes() -> [Node; 2] {
-    let network = MemoryNetwork::default();
-    let start = async |name: &str| {
-        let builder = Node::builder(&format!("{name}@h")).cookie("it").pipe(network.pipe(name));
-        builder.listen(format!("memory:{name}")).port_mapper(None).start().await.unwrap()
-    };
-    let nodes = [start("a").await, start("b").await];
-    nodes[0].connect_to("b@h").at("memory:b").await.unwrap();
-    nodes
 }
 
 /// Lets each node host tills, and waits until they own equally many shards.

@@ -10,6 +10,7 @@ use starlings::discovery::{
 };
 use starlings::pipe::MemoryNetwork;
 use starlings::prelude::*;
+use starlings_fixtures::{log_to, paused};
 use tokio::sync::Notify;
 
 /// Polls `ready` at the moment when the node logs that it has found a peer, as another thread might.
@@ -62,12 +63,9 @@ async fn a_node_is_not_ready_between_finding_a_peer_and_dialling_it() {
     let probe = Probe::default();
     let writer = probe.clone();
     let subscriber = tracing_subscriber::fmt().with_writer(move || writer.clone()).finish();
-    let _logging = starlings_tests::log_to(subscriber);
+    let _logging = log_to(subscriber);
     let network = MemoryNetwork::default();
-    let builder = |name: &str| {
-        let builder = Node::builder(&format!("{name}@h")).cookie("readiness").without_own_threads();
-        builder.pipe(network.pipe(name)).listen(format!("memory:{name}"))
-    };
+    let builder = |name| paused::builder(&network, name);
     let a = builder("a").start().await.unwrap();
     let go = Arc::new(Notify::new());
     let b = builder("b").discover_by(Delayed(Arc::clone(&go))).start().await.unwrap();

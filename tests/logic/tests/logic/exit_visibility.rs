@@ -3,11 +3,9 @@
 
 use starlings::prelude::*;
 use starlings::{NodeBuilder, until};
+use starlings_fixtures::world::{cluster, sever, start};
+use starlings_fixtures::{DEADLINE, alone, connect, simulate};
 use starlings_testing::World;
-
-use crate::network::connect;
-use crate::shell::DEADLINE;
-use crate::simulated::{cluster, sever, simulate, start};
 
 /// Enough rounds to expose a race between two threads.
 const ROUNDS: usize = 200;
@@ -42,8 +40,9 @@ async fn succeed(node: &Node) -> Pid<Member> {
 /// Goal: a successor on the same node can take the name without retrying.
 // promise: end.known
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "second tier"]
 async fn a_name_is_free_when_the_exit_of_its_owner_is_heard_of() {
-    let node = Node::builder("a@h").start().await.unwrap();
+    let node = alone().await;
     for _ in 0..ROUNDS {
         let member = succeed(&node).await;
         let end = node.monitor(&member);

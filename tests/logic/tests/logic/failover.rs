@@ -3,15 +3,11 @@
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
-use starlings::pipe::MemoryNetwork;
 use starlings::prelude::*;
 use starlings::{ChildSpec, NameConflict, OnConflict, Pick, until};
+use starlings_fixtures::world::{cluster, sever, start, start_with};
+use starlings_fixtures::{DEADLINE, connect, on_all, simulate};
 use starlings_registry::candidates;
-use starlings_tests::shop::{Clerk, ClerkMethods as _};
-
-use crate::network::{connect, node, on_all};
-use crate::shell::DEADLINE;
-use crate::simulated::{cluster, sever, simulate, start, start_with};
 
 /// The events of the leaders on all nodes, and the number of upcoming starts that must fail.
 #[derive(Clone, Default)]
@@ -205,39 +201,6 @@ fn a_loser_runs_terminate_or_is_notified_as_its_spec_says() {
     }
 }
 
-/// Sequence: for a moment, a node that has shut down still counts as connected, but its session refuses spawns. Each
-/// supervisor gives up at its second restart. The window is a race between threads, so this test uses real ones.
-// promise: supervisor.placement
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "second stage"]
-async fn supervisors_outlive_the_graceful_shutdowns_of_their_childrens_node() {
-    let network = MemoryNetwork::default();
-    let start = async |name| {
-        node(&network, name).full_mesh(false).spawnable::<Clerk>().start().await.unwrap()
-    };
-    let (a, c) = (start("a").await, start("c").await);
-    connect(&a, &c).await;
-    for round in 0..times(50, 500) {
-        let b = start("b").await;
-        connect(&b, &a).await;
-        connect(&b, &c).await;
-        until(DEADLINE, async || a.nodes().len() == 2).await.unwrap();
-        let job =
-            spec_on::<Clerk>(Placement::FirstOf(vec![b.name().clone(), c.name().clone()]), ());
-        let once = Supervisor::one_for_one().intensity(1, DEADLINE);
-        let all = (0..8).fold(once, |all, id| all.child(job.clone().id(id.to_string())));
-        let supervisor = all.child(job.cluster_name(round.to_string())).start(&a).await.unwrap();
-        let are_on = async |node: &Node| {
-            let mut children = supervisor.which_children().await.unwrap().into_iter();
-            children.all(|child| child.pid.is_some_and(|pid| pid.node() == node.name()))
-        };
-        assert!(are_on(&b).await);
-        b.shutdown().await;
-        until(DEADLINE, async || are_on(&c).await).await.unwrap();
-        a.stop_within(&supervisor, ExitReason::Shutdown, DEADLINE).await;
-    }
-}
-
 #[test]
 fn a_holder_whose_restart_fails_gives_way() {
     simulate(async |world| {
@@ -274,6 +237,24 @@ fn a_child_behind_a_standby_is_no_candidate_for_its_own_name() {
         on_all(&nodes, |node| node.names().whereis("second").is_some_and(|pid| pid.is_local()))
             .await;
     });
+}
+
+struct Clerk;
+
+#[actor(name = "failover.clerk")]
+impl Clerk {
+    fn init() -> Self {
+        Self
+    }
+
+    /// Replies with the order from a task, after the delay `takes`.
+    #[call]
+    fn serve(&self, order: u64, takes: Duration, reply: Reply<u64>, cx: &mut Cx<Self>) {
+        cx.task(async move {
+            tokio::time::sleep(takes).await;
+            reply.send(order);
+        });
+    }
 }
 
 /// Goal: an actor on a draining node stays in its group while it works, but is not picked. A remote child that stops with

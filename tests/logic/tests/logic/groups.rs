@@ -8,11 +8,9 @@ use starlings::{
     CallError, Change, GroupError, GroupEvent, GroupLagged, Groups, GroupsError, Metadata, Pick,
     until,
 };
+use starlings_fixtures::world::{cluster, sever};
+use starlings_fixtures::{DEADLINE, connect, memory, on_all, simulate};
 use tokio::sync::oneshot;
-
-use crate::network::{self, connect, on_all};
-use crate::shell::DEADLINE;
-use crate::simulated::{cluster, sever, simulate};
 
 const GROUP: &str = "workers";
 
@@ -277,11 +275,12 @@ fn a_monitor_of_a_scope_follows_all_groups() {
 /// is blocked while far more changes happen than its mailbox holds.
 // promise: group.lagged: A monitor that falls behind receives the current members again, and then each change once.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "second tier"]
 async fn an_observer_that_did_not_keep_up_gets_the_members_instead() {
     /// More than the 64 Ki events that a mailbox accepts beyond its capacity.
     const CHANGES: usize = 80_000;
     let network = MemoryNetwork::default();
-    let [a, b] = network::cluster(&network, ["a", "b"]).await;
+    let [a, b] = memory::cluster(&network, ["a", "b"]).await;
     let observer = a.spawn::<Observer>(Some(GROUP.to_owned())).await.unwrap();
     let (release, released) = oneshot::channel();
     a.notify(observer.any(), Busy(released));

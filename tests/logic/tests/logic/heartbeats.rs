@@ -5,20 +5,18 @@ use std::time::Duration;
 use starlings::prelude::*;
 use starlings::runtime::{Incarnation, NodeInstance, NodeParts};
 use starlings::{DownReason, HeartbeatError};
+use starlings_fixtures::world::start_with;
+use starlings_fixtures::{DEADLINE, simulate};
 use starlings_testing::World;
 use starlings_transport::StartError;
 use tokio::sync::broadcast::Receiver;
 use tokio::time::{Instant, timeout};
-
-use crate::simulated::{simulate, start_with};
 
 /// Five of these intervals are far longer than any wait in these tests, but still a valid setting.
 const SLOW: Duration = Duration::from_secs(600);
 const FAST: Duration = Duration::from_millis(200);
 
 const MISSED_MAX: u32 = 5;
-
-const DEADLINE: Duration = Duration::from_secs(60);
 
 async fn start(world: &World, name: &str, heartbeat: Duration) -> Node {
     start_with(world, name, move |builder| builder.heartbeat(heartbeat, MISSED_MAX)).await

@@ -10,13 +10,11 @@ use starlings::prelude::*;
 use starlings::{
     CallError, HandOnError, HandedOn, HostStats, KeyError, KeyedError, Kind, SpawnError, until,
 };
+use starlings_fixtures::world::{cluster, sever, start, start_with};
+use starlings_fixtures::{DEADLINE, Idle, connect, memory, on_all, simulate};
 use starlings_testing::World;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
-
-use crate::network::{self, connect, on_all};
-use crate::shell::DEADLINE;
-use crate::simulated::{cluster, sever, simulate, start, start_with};
 
 /// Records the starts and exits of the carts on all nodes, as the key and either `init` or the kind of the exit reason.
 #[derive(Debug, Clone, Default)]
@@ -153,9 +151,10 @@ async fn stats(node: &Node) -> HostStats {
 // promise: keyed.one: A node that a cut link has kept from ever seeing an actor's node starts a second instance, and
 // both run until a third node tells the two about each other.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "second tier"]
 async fn each_key_has_one_actor_whichever_node_asks() {
     let (nodes, log) =
-        (network::cluster(&MemoryNetwork::default(), ["a", "b", "c", "d"]).await, Log::default());
+        (memory::cluster(&MemoryNetwork::default(), ["a", "b", "c", "d"]).await, Log::default());
     share(&nodes[..3], log.carts()).await;
     let mut calls = JoinSet::new();
     for (key, node) in (0..300).flat_map(|key| nodes.clone().map(|node| (key, node))) {
@@ -466,6 +465,30 @@ fn a_kept_key_runs_without_messages_until_it_is_released() {
     });
 }
 
+// promise: keyed.lost
+#[test]
+fn the_keys_of_a_node_that_crashes_answer_on_the_others() {
+    simulate(async |world| {
+        let nodes = cluster(&world, ["a", "b", "c"]).await;
+        share(&nodes, Log::default().carts().shards(8)).await;
+        let [a, b, c] = &nodes;
+        let hosts = async || {
+            let mut hosts = BTreeSet::new();
+            for key in 0..30 {
+                add(a, key, 1).await.unwrap();
+                let cart = carts(a).via(key.to_string()).pid().await.unwrap();
+                hosts.insert(cart.any().node().clone());
+            }
+            hosts
+        };
+        assert!(hosts().await.contains(c.name()));
+
+        world.crash(c);
+        on_all(&nodes[..2], |node| node.nodes().len() == 1).await;
+        assert_eq!(hosts().await, [a.name().clone(), b.name().clone()].into());
+    });
+}
+
 #[test]
 fn the_items_of_both_parts_are_there_after_a_partition() {
     simulate(async |world| {
@@ -553,10 +576,11 @@ fn keys_kinds_and_settings_out_of_bounds_are_refused() {
 
 /// Method: 20,000 keys with a limit of 1,000 actors; with `STARLINGS_TEST_MANY`, 10 million with a limit of 1,048,576.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "second tier"]
 async fn keys_beyond_the_bound_are_refused_and_the_others_served() {
     let is_many = std::env::var_os("STARLINGS_TEST_MANY").is_some();
     let (keys, most) = if is_many { (10_000_000, 1 << 20) } else { (20_000, 1000) };
-    let (a, log) = (network::start(&MemoryNetwork::default(), "a").await, Log::default());
+    let (a, log) = (memory::start(&MemoryNetwork::default(), "a").await, Log::default());
     declare(&a, log.carts().max_actors(most).idle(Duration::MAX)).await.unwrap();
     let mut callers = JoinSet::new();
     for (caller, a) in (0..100).map(|caller| (caller, a.clone())) {
@@ -631,7 +655,7 @@ fn a_kind_runs_on_the_nodes_that_declare_it_and_on_no_others() {
         assert_eq!(added, Ok(1), "a call waits for a node that is about to declare the kind");
         let a = nodes[0].name().clone();
         on_all(&nodes, |node| node.kinds()[0].nodes == [(a.clone(), 1024)].into()).await;
-        let other = nodes[1].keyed::<starlings_tests::shop::Clerk>("carts").via("k").pid().await;
+        let other = nodes[1].keyed::<Idle>("carts").via("k").pid().await;
         assert!(matches!(other, Err(KeyedError::Mismatch(why)) if why.contains("test.cart")));
         nodes[0].stop_within(&declared.unwrap(), ExitReason::Shutdown, DEADLINE).await;
         on_all(&nodes, |node| node.kinds().is_empty()).await;

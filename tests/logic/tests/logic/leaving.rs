@@ -6,15 +6,13 @@ use std::time::Duration;
 
 use starlings::prelude::*;
 use starlings::until;
+use starlings_fixtures::world::cluster;
+use starlings_fixtures::{DEADLINE, on_all, simulate};
 use starlings_replication::proto::batch::{Batch, Need};
 use starlings_replication::proto::{Input, Machine, Output};
 use starlings_replication::{Driver, Effects, Service, child};
 use starlings_runtime::NodeInstance;
 use starlings_testing::World;
-
-use crate::network::on_all;
-use crate::shell::DEADLINE;
-use crate::simulated::{cluster, simulate};
 
 const GUESTS: &str = "test.guests";
 

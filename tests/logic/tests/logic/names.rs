@@ -5,12 +5,10 @@ use std::collections::BTreeSet;
 use starlings::pipe::MemoryNetwork;
 use starlings::prelude::*;
 use starlings::{CallError, Metadata, NameConflict, NameError, Names, NamesError, until};
+use starlings_fixtures::world::{cluster, sever, start};
+use starlings_fixtures::{DEADLINE, connect, memory, on_all, paused, simulate};
 use starlings_registry::proto::names::seniority::LEVEL_MIN;
 use tokio::time::Instant;
-
-use crate::network::{self, connect, node, on_all};
-use crate::shell::DEADLINE;
-use crate::simulated::{cluster, sever, simulate, start};
 
 /// Enough rounds to expose a race between two threads.
 const ROUNDS: usize = 200;
@@ -257,11 +255,11 @@ fn a_call_by_name_reaches_the_successor_of_an_actor_that_was_killed() {
 /// Sequence: six nodes, each with an owner of the same name, are connected in a line. The mesh adds the other
 /// connections.
 // promise: name.owner
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn nodes_that_are_connected_in_a_line_agree_on_one_owner() {
     let (network, mut nodes, mut leaders) = (MemoryNetwork::default(), Vec::new(), Vec::new());
     for name in ["a", "b", "c", "d", "e", "f"] {
-        let node = node(&network, name).start().await.unwrap();
+        let node = paused::builder(&network, name).start().await.unwrap();
         let leader = leader(&node).await;
         node.names().register(NAME, &leader).unwrap();
         nodes.push(node);
@@ -310,10 +308,11 @@ fn a_name_that_is_given_up_during_a_partition_stays_free() {
 // promise: name.death
 // promise: group.death: An actor that exits leaves all its groups permanently.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "second tier"]
 async fn the_names_of_thousands_that_exit_at_once_become_free() {
     const COUNT: usize = 1000;
     let network = MemoryNetwork::default();
-    let nodes = network::cluster(&network, ["a", "b", "c"]).await;
+    let nodes = memory::cluster(&network, ["a", "b", "c"]).await;
     let mut leaders = Vec::new();
     for node in &nodes {
         for n in 0..COUNT {
@@ -332,10 +331,11 @@ async fn the_names_of_thousands_that_exit_at_once_become_free() {
 /// Sequence: a node joins while another one registers names, and some of their owners exit.
 // promise: name.owner
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "second tier"]
 async fn a_node_that_joins_in_the_middle_of_registrations_knows_all_of_them() {
     const COUNT: usize = 2000;
     let network = MemoryNetwork::default();
-    let nodes = [network::start(&network, "a").await, network::start(&network, "b").await];
+    let nodes = [memory::start(&network, "a").await, memory::start(&network, "b").await];
     let a = nodes[0].clone();
     let registering = tokio::spawn(async move {
         for n in 0..COUNT {
@@ -360,9 +360,10 @@ async fn a_node_that_joins_in_the_middle_of_registrations_knows_all_of_them() {
 // promise: name.death
 // promise: group.death
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "second tier"]
 async fn an_actor_that_exits_while_it_is_registered_leaves_nothing() {
     let network = MemoryNetwork::default();
-    let nodes = network::cluster(&network, ["a", "b"]).await;
+    let nodes = memory::cluster(&network, ["a", "b"]).await;
     let [a, _] = &nodes;
     for _ in 0..ROUNDS {
         let leader = leader(a).await;

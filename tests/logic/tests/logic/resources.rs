@@ -25,7 +25,7 @@ fn scale(input: u32, #[local] factor: Factor) -> u32 {
     input * factor.0
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_node_that_lacks_a_resource_does_not_start_and_names_the_type() {
     let builder = || Node::builder("a@h").provide(7_u8);
     for builder in [builder().spawnable::<Scaler>(), builder().function(scale)] {
@@ -36,7 +36,7 @@ async fn a_node_that_lacks_a_resource_does_not_start_and_names_the_type() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn the_last_value_of_a_type_is_provided_whatever_the_order_of_registration() {
     let builder = Node::builder("a@h").provide(Factor(2)).spawnable::<Scaler>().function(scale);
     let node = builder.provide(Factor(3)).start().await.unwrap();

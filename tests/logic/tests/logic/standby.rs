@@ -2,11 +2,9 @@
 
 use starlings::prelude::*;
 use starlings::until;
+use starlings_fixtures::world::{cluster, start};
+use starlings_fixtures::{DEADLINE, connect, simulate};
 use starlings_testing::World;
-
-use crate::network::connect;
-use crate::shell::DEADLINE;
-use crate::simulated::{cluster, simulate, start};
 
 struct Leader;
 

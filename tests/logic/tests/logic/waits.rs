@@ -4,15 +4,15 @@ use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
 use starlings::inspection::{Cell, Query};
 use starlings::prelude::*;
+use starlings_fixtures::{DEADLINE, alone, paused};
 
-use crate::DEADLINE;
 use crate::diagnosed::{
-    KIND, Till, TillMethods as _, host_tills, key_on, problem, row_where, rows, text, two_nodes,
+    KIND, Till, TillMethods as _, host_tills, key_on, problem, row_where, rows, text,
 };
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_actor_shows_its_method_and_its_callee_until_the_call_ends() {
-    let [a, b] = two_nodes().await;
+    let [a, b] = paused::pair().await;
     let caller = a.spawn::<Till>(()).await.unwrap();
     for node in [&a, &b] {
         let callee = node.spawn::<Till>(()).await.unwrap();
@@ -34,7 +34,7 @@ async fn an_actor_shows_its_method_and_its_callee_until_the_call_ends() {
 // promise: call.self: If an actor directly awaits a call to itself, the call fails immediately.
 #[tokio::test(start_paused = true)]
 async fn a_call_that_an_actor_awaits_from_itself_fails_at_once() {
-    let node = Node::builder("a@h").start().await.unwrap();
+    let node = alone().await;
     host_tills(std::slice::from_ref(&node)).await;
     let key = key_on(&node).await;
     let till = node.spawn::<Till>(()).await.unwrap();
@@ -49,7 +49,7 @@ async fn a_call_that_an_actor_awaits_from_itself_fails_at_once() {
     assert_eq!(till.ask_in_task().await, Ok(Ok(7)));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_actor_with_the_same_serial_on_another_node_is_not_the_caller() {
     let start = async |name| Node::builder(name).start().await.unwrap();
     let nodes = [start("a@h").await, start("b@h").await];
@@ -106,17 +106,17 @@ impl Replica {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_call_that_an_actor_has_sent_to_itself_is_still_handled() {
-    let node = Node::builder("a@h").start().await.unwrap();
+    let node = alone().await;
     let replica = node.spawn::<Replica>(None).await.unwrap();
     replica.write().await.unwrap();
     assert_eq!(replica.add().await, Ok(3));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn the_call_that_remains_of_many_is_shown() {
-    let node = Node::builder("a@h").start().await.unwrap();
+    let node = alone().await;
     let quick = node.spawn::<Till>(()).await.unwrap();
     let stuck = node.spawn::<Till>(()).await.unwrap();
     stuck.hang().unwrap();
@@ -127,9 +127,9 @@ async fn the_call_that_remains_of_many_is_shown() {
     assert_eq!(rows(&node, "waits").await.len(), 1);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_call_in_the_init_of_a_child_is_not_shown_as_the_parents() {
-    let node = Node::builder("a@h").start().await.unwrap();
+    let node = alone().await;
     let stuck = node.spawn::<Till>(()).await.unwrap();
     stuck.hang().unwrap();
     node.spawn::<Replica>(None).await.unwrap().adopt(stuck).unwrap();

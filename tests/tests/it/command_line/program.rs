@@ -3,16 +3,13 @@
 use std::io::{BufRead as _, BufReader, Lines, Write as _};
 use std::path::PathBuf;
 use std::process::{Child, ChildStdout, Command, Stdio};
-use std::time::Duration;
 
 use serde_json::Value;
+use starlings_fixtures::{DEADLINE, log_to};
 use tempfile::{NamedTempFile, TempDir};
 use tokio::time::Instant;
-use tracing_subscriber::util::SubscriberInitExt as _;
 
 pub(crate) const COOKIE: &str = "command line";
-
-const DEADLINE: Duration = Duration::from_secs(30);
 
 pub(crate) struct Home(TempDir);
 
@@ -26,7 +23,7 @@ impl Home {
     }
 
     pub(crate) fn starlings(&self, args: &[&str]) -> Command {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_starlings"));
+        let mut command = Command::new(crate::binary::starlings());
         let home = self.0.path();
         command.args(args).current_dir(home).env("HOME", home).env("USERPROFILE", home);
         command.env("STARLINGS_COOKIE", COOKIE).env("STARLINGS_NAMES", "off");
@@ -93,7 +90,7 @@ impl Default for Log {
 impl Log {
     pub(crate) fn capture(&self) -> impl Drop {
         let log = tracing_subscriber::fmt().with_ansi(false);
-        log.with_writer(self.0.reopen().unwrap()).set_default()
+        log_to(log.with_writer(self.0.reopen().unwrap()).finish())
     }
 
     pub(crate) fn text(&self) -> String {

@@ -10,12 +10,13 @@ use std::process::{Child, Command, Stdio};
 use serde_json::json;
 use starlings::discovery::StrategyStatus;
 use starlings::prelude::*;
+use starlings_fixtures::{DEADLINE, skip};
 use tempfile::TempDir;
 use tokio::time::Instant;
 
 use super::{Containers, free, ip, start};
 use crate::binary::starlings;
-use crate::shell::{COOKIE, DEADLINE, Shell};
+use crate::shell::{COOKIE, Shell};
 
 /// A DNS server that serves the addresses in a hosts file.
 struct Dnsmasq {
@@ -29,7 +30,7 @@ impl Dnsmasq {
         let is_here =
             Command::new("dnsmasq").arg("--version").stdout(Stdio::null()).status().is_ok();
         if !is_here {
-            starlings_tests::skip("there is no dnsmasq here");
+            skip("there is no dnsmasq here");
         }
         is_here
     }
@@ -177,7 +178,7 @@ fn the_servers_of_the_system_are_asked() {
     let _folder = match make() {
         Ok(folder) => folder,
         Err::<_, String>(why) => {
-            return starlings_tests::skip(format!("no network namespaces here: {why}"));
+            return skip(format!("no network namespaces here: {why}"));
         }
     };
     let within = |program: &Path| {

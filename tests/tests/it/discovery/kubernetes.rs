@@ -6,6 +6,7 @@ use std::process::{Command, Stdio};
 
 use rcgen::{CertificateParams, KeyPair};
 use serde_json::json;
+use starlings_fixtures::skip;
 
 use super::{free, start};
 
@@ -15,7 +16,7 @@ fn pods_find_each_other() {
     let python = std::env::var("STARLINGS_PYTHON").unwrap_or_else(|_| "python3".to_owned());
     let has = Command::new(&python).args(["-c", "import kmock"]).stderr(Stdio::null()).status();
     if !has.is_ok_and(|status| status.success()) {
-        return starlings_tests::skip(format!("{python} has no kmock"));
+        return skip(format!("{python} has no kmock"));
     }
     let account = tempfile::tempdir().unwrap();
     let file = |name: &str| account.path().join(name);

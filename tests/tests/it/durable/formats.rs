@@ -6,8 +6,7 @@ use serde::{Deserialize, Serialize};
 use starlings::caches::Cache;
 use starlings::pipe::MemoryNetwork;
 use starlings::prelude::*;
-
-use crate::network::start;
+use starlings_fixtures::memory::start;
 
 /// The file of node `a`, which was connected with node `b`.
 const FORMAT_1: &[u8] = include_bytes!("format-1-all.redb");

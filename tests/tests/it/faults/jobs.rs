@@ -4,6 +4,7 @@ use std::io::{BufRead as _, BufReader, Write as _};
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
+use starlings_fixtures::skip;
 use tokio::time::Instant;
 
 use super::namespaces::{ADDRESSES, Namespaces};
@@ -54,7 +55,7 @@ impl Drop for Process {
 fn the_sum_is_exact_although_every_process_is_killed() {
     let namespaces = match Namespaces::new("jobs") {
         Ok(namespaces) => namespaces,
-        Err(why) => return starlings_tests::skip(format!("no network namespaces here: {why}")),
+        Err(why) => return skip(format!("no network namespaces here: {why}")),
     };
     let jobs = std::env::var("STARLINGS_JOBS").map_or(JOBS, |it| it.parse().unwrap());
     let folder = tempfile::tempdir().unwrap();

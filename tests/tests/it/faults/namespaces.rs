@@ -2,6 +2,8 @@
 
 use std::process::Command as Program;
 
+use starlings_fixtures::skip;
+
 use super::pair::Epochs;
 use super::process::{Process, STREAMS};
 use super::{goes_on, messages};
@@ -65,7 +67,7 @@ impl Drop for Namespaces {
 fn nodes_whose_cable_is_pulled_give_each_other_up_and_meet_again() {
     let namespaces = match Namespaces::new("cable") {
         Ok(namespaces) => namespaces,
-        Err(why) => return starlings_tests::skip(format!("no network namespaces here: {why}")),
+        Err(why) => return skip(format!("no network namespaces here: {why}")),
     };
     let (mut a, mut b) = (namespaces.node(0, "a@10.213.0.1"), namespaces.node(1, "b@10.213.0.2"));
     let address = b.started.address.clone();

@@ -7,12 +7,12 @@ use std::time::Duration;
 
 use adya::r#gen::{Gen, GenOpts, Rng, TxnOp};
 use starlings::until;
+use starlings_fixtures::DEADLINE;
 use starlings_tests::teller::{Answer, Ask, Source, Step};
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
 use super::tellers::{ALL, Tellers};
-use crate::common::DEADLINE;
 
 /// The first key of the lists that only one transaction writes. The generator's keys are below it.
 const INSERTS: i64 = 1 << 31;

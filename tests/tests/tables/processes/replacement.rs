@@ -10,7 +10,6 @@ use super::tellers::{ALL, Program};
 
 /// Method: every node has only the first list of voters, and the last replacement leaves none of its names.
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "second stage"]
 async fn all_voters_are_killed_and_replaced_under_new_names() {
     let run = Run::start(&Program::current(), &Workload::ALL).await;
     let Run { tellers, clients, .. } = &run;

@@ -7,13 +7,13 @@ use std::sync::Arc;
 
 use porcupine_rs::CheckResult;
 use starlings::until;
+use starlings_fixtures::DEADLINE;
 use starlings_tests::teller::{Answer, Ask, Source, Step};
 use tokio::time::Instant;
 
 use super::clients::{Clients, Workload};
 use super::tellers::{ALL, Program, Tellers};
 use super::{linearizable, seed, serializable};
-use crate::common::DEADLINE;
 
 /// If the test fails, dropping the run keeps the history, the logs and the files of the nodes.
 pub(super) struct Run {

@@ -7,6 +7,7 @@ use std::process::Stdio;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use starlings_fixtures::DEADLINE;
 use starlings_tests::teller::{Answer, Ask, Outcome, Request, Response, TELLERS};
 use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader, Lines};
 use tokio::net::TcpListener;
@@ -16,7 +17,6 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::history::History;
 use super::relay::Links;
-use crate::common::DEADLINE;
 
 /// The indexes of the nodes.
 pub(super) const ALL: [usize; 3] = [0, 1, 2];

@@ -13,7 +13,6 @@ use super::tellers::{ALL, Program};
 const IDLE_LEDGER: i64 = -1;
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "second stage"]
 async fn a_rolling_upgrade_and_a_new_field_lose_nothing_that_was_acknowledged() {
     let current = Program::current();
     let previous = std::env::var_os("STARLINGS_PREVIOUS_NODE")

@@ -75,7 +75,7 @@ impl Drop for Running {
 }
 
 /// Goal: a failed handshake is not an error of the listener.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn who_comes_behind_one_that_fails_is_next() {
     let handshakes = Handshakes::default();
     let words = Mutex::new(vec!["good", "fails"]);

@@ -8,9 +8,7 @@ use super::*;
 use crate::greet::HANDSHAKE_TIMEOUT;
 use crate::pipe::Binding;
 use crate::pipe::tests::authority::{Authority, localhost};
-
-/// How long a test waits for something before it fails.
-const DEADLINE: Duration = Duration::from_secs(20);
+use crate::testing::DEADLINE;
 
 const ANY: &str = "127.0.0.1:0";
 

@@ -1,7 +1,5 @@
 //! Requests, messages and addresses.
 
-use std::time::Duration;
-
 use futures_util::SinkExt as _;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::time::{Instant, timeout};
@@ -10,11 +8,9 @@ use tokio_tungstenite::tungstenite::protocol::Role;
 
 use super::*;
 use crate::pipe::tests::cases::place;
+use crate::testing::DEADLINE;
 
 mod proxies;
-
-/// How long a test waits for something before it fails.
-const DEADLINE: Duration = Duration::from_secs(20);
 
 const ANY: &str = "ws://127.0.0.1:0/cluster/a";
 
@@ -145,7 +141,7 @@ async fn quiet_connections_are_kept_with_pings() {
 }
 
 /// Goal: a proxy that closes a connection gracefully gets a close frame in reply.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_close_is_answered() {
     let (ours, mut theirs) = tokio::io::duplex(1 << 10);
     let role = Role::Server;

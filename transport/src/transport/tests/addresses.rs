@@ -81,7 +81,7 @@ impl Pipe for Service {
 }
 
 /// Goal: a node is reached by a name that also resolves to other nodes, even if those come first.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn where_another_node_answers_the_next_place_of_the_address_is_tried() {
     let network = MemoryNetwork::default();
     let net = Net::Memory(network.clone());
@@ -102,7 +102,7 @@ async fn where_another_node_answers_the_next_place_of_the_address_is_tried() {
 /// Sequence: a dial to the right address is in progress, and another caller asks for the node at a wrong one.
 #[tokio::test(start_paused = true)]
 async fn address_that_is_asked_for_later_spoils_no_dial() {
-    let net = Net::Memory(MemoryNetwork::default());
+    let net = Net::memory();
     let a = Node::start(&net, "a").await;
     for (name, is_known) in [("b", false), ("c", true)] {
         let b = Node::start(&net, name).await;
@@ -119,9 +119,9 @@ async fn address_that_is_asked_for_later_spoils_no_dial() {
 }
 
 /// Sequence: the address book fills up with other nodes, and then the program connects.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn full_address_book_keeps_nobody_from_connecting() {
-    let net = Net::Memory(MemoryNetwork::default());
+    let net = Net::memory();
     let a = Node::start(&net, "a").await;
     let b = Node::start(&net, "b").await;
     for index in 0..ADDRESSES_MAX {
@@ -136,7 +136,7 @@ async fn full_address_book_keeps_nobody_from_connecting() {
 /// node, whose address is known.
 #[tokio::test(start_paused = true)]
 async fn known_address_is_tried_too_when_somebody_asks_for_the_node() {
-    let net = Net::Memory(MemoryNetwork::default());
+    let net = Net::memory();
     let a = Node::start(&net, "a").await;
     let b = Node::start(&net, "b").await;
     let _takes_no_connection = net.pipe("hole").listen("memory:hole").await.unwrap();
@@ -150,7 +150,7 @@ async fn known_address_is_tried_too_when_somebody_asks_for_the_node() {
 /// Goal: a dial is not restarted when another caller asks for the same node.
 #[tokio::test(start_paused = true)]
 async fn dial_continues_when_somebody_else_asks_for_the_node() {
-    let net = Net::Memory(MemoryNetwork::default());
+    let net = Net::memory();
     let a = Node::start(&net, "a").await;
     let b = "b@h".parse::<NodeId>().unwrap();
     let listener = net.pipe("hole").listen("memory:hole").await.unwrap();

@@ -12,8 +12,7 @@ use crate::cookie::Cookie;
 use crate::frame::{FRAME_BYTES_MAX, PACKED, header, put_envelope};
 use crate::greet::{self, Expect, HANDSHAKE_BYTES_MAX, HANDSHAKE_TIMEOUT};
 use crate::pack::CAN_PACK;
-use crate::pipe::MemoryNetwork;
-use crate::testing::{Event, Net, Node};
+use crate::testing::{Event, Net, Node, test_on_each_net};
 use crate::transport::TransportConfig;
 use crate::wire::{
     self, Fragment, FragmentStart, FrameKind, Handshake, LANES_MIN, Opening, Refusal, VERSION_MAX,
@@ -50,9 +49,9 @@ fn fragment(seq: u32, message: u32, bytes: Option<u32>, part: &[u8]) -> Vec<u8> 
 
 // promise: message.loss
 // promise: node.garbage: A peer that violates the protocol loses its own session. Other sessions are not affected.
-#[tokio::test]
+test_on_each_net!(bytes_that_break_the_protocol_end_their_session_only);
 #[expect(clippy::too_many_lines, reason = "most of it is a table of cases")]
-async fn bytes_that_break_the_protocol_end_their_session_only() {
+async fn bytes_that_break_the_protocol_end_their_session_only(net: Net) {
     let too_large = u32::try_from(FRAME_BYTES_MAX + 6).unwrap();
     let mut unknown = frame(0, FrameKind::Envelopes, b"");
     unknown[8] = 77;
@@ -154,110 +153,99 @@ async fn bytes_that_break_the_protocol_end_their_session_only() {
         ),
         ("cannot decode the peer's close message", 0, frame(0, FrameKind::Goodbye, b"\xff")),
     ];
-    for net in Net::all() {
-        let (a, b) = bystanders(&net).await;
-        for (n, (why, lane, bytes)) in cases.iter().enumerate() {
-            let mut lanes = session(&net, &a).await;
-            lanes[usize::from(*lane)].write.write_all(bytes).await.unwrap();
-            a.sees(why, |events| events.iter().filter(|event| is_violation(event)).count() > n)
-                .await;
-            let down =
-                Event::Down("raw@h".parse().unwrap(), DownReason::ProtocolError((*why).to_owned()));
-            assert_eq!(a.events().last(), Some(&down));
-            ends(&mut lanes[0]).await;
-            ends(&mut lanes[1]).await;
-        }
-        a.talks_to(&b, "undisturbed").await;
+    let (a, b) = bystanders(&net).await;
+    for (n, (why, lane, bytes)) in cases.iter().enumerate() {
+        let mut lanes = session(&net, &a).await;
+        lanes[usize::from(*lane)].write.write_all(bytes).await.unwrap();
+        a.sees(why, |events| events.iter().filter(|event| is_violation(event)).count() > n).await;
+        let down =
+            Event::Down("raw@h".parse().unwrap(), DownReason::ProtocolError((*why).to_owned()));
+        assert_eq!(a.events().last(), Some(&down));
+        ends(&mut lanes[0]).await;
+        ends(&mut lanes[1]).await;
     }
+    a.talks_to(&b, "undisturbed").await;
 }
 
 fn is_violation(event: &Event) -> bool {
     matches!(event, Event::Down(_, DownReason::ProtocolError(_)))
 }
 
-#[tokio::test]
-async fn frame_cut_short_by_the_end_is_not_delivered() {
-    for net in Net::all() {
-        let (a, b) = bystanders(&net).await;
-        let mut lanes = session(&net, &a).await;
-        let bytes = envelopes(0, &[b"cut short"]);
-        lanes[1].write.write_all(&bytes[..12]).await.unwrap();
-        lanes[1].write.shutdown().await.unwrap();
-        let raw = "raw@h".parse().unwrap();
-        let down = Event::Down(raw, DownReason::Closed);
-        a.sees("the down", |events| events.last() == Some(&down)).await;
-        assert_eq!(a.events().len(), 3, "two ups and a down: {:?}", a.events());
-        ends(&mut lanes[0]).await;
-        a.talks_to(&b, "undisturbed").await;
-    }
+test_on_each_net!(frame_cut_short_by_the_end_is_not_delivered);
+async fn frame_cut_short_by_the_end_is_not_delivered(net: Net) {
+    let (a, b) = bystanders(&net).await;
+    let mut lanes = session(&net, &a).await;
+    let bytes = envelopes(0, &[b"cut short"]);
+    lanes[1].write.write_all(&bytes[..12]).await.unwrap();
+    lanes[1].write.shutdown().await.unwrap();
+    let raw = "raw@h".parse().unwrap();
+    let down = Event::Down(raw, DownReason::Closed);
+    a.sees("the down", |events| events.last() == Some(&down)).await;
+    assert_eq!(a.events().len(), 3, "two ups and a down: {:?}", a.events());
+    ends(&mut lanes[0]).await;
+    a.talks_to(&b, "undisturbed").await;
 }
 
 // promise: node.peers
-#[tokio::test]
-async fn wrong_cookie_is_refused_at_both_ends() {
-    for net in Net::all() {
-        let (a, b) = bystanders(&net).await;
-        let refused = join(&net, &a, b"guess", 0).await.err();
-        assert_eq!(refused, Some(Handshake::Refuse(Refusal::WrongCookie)));
-        let c = Node::start_as(&net, "c", 1, |config, _| {
-            config.cookie = Cookie::new(*b"guess");
-        });
-        let refused = c.await.connect(&a).await;
-        let Err(ConnectError::HandshakeFailed { why, .. }) = refused else {
-            panic!("{refused:?}");
-        };
-        assert_eq!(why, "the peer refused: the cookies differ");
-        a.talks_to(&b, "undisturbed").await;
-        assert_eq!(a.infos().len(), 1);
-    }
+test_on_each_net!(wrong_cookie_is_refused_at_both_ends);
+async fn wrong_cookie_is_refused_at_both_ends(net: Net) {
+    let (a, b) = bystanders(&net).await;
+    let refused = join(&net, &a, b"guess", 0).await.err();
+    assert_eq!(refused, Some(Handshake::Refuse(Refusal::WrongCookie)));
+    let c = Node::start_as(&net, "c", 1, |config, _| {
+        config.cookie = Cookie::new(*b"guess");
+    });
+    let refused = c.await.connect(&a).await;
+    let Err(ConnectError::HandshakeFailed { why, .. }) = refused else {
+        panic!("{refused:?}");
+    };
+    assert_eq!(why, "the peer refused: the cookies differ");
+    a.talks_to(&b, "undisturbed").await;
+    assert_eq!(a.infos().len(), 1);
 }
 
-#[tokio::test]
-async fn unknown_version_is_told_ours() {
-    for net in Net::all() {
-        let (a, b) = bystanders(&net).await;
-        let mut connection = raw(&net, &a).await;
-        let mut hello = dialler(b"secret", 1, None, 0, true).hello().clone();
-        hello.preamble.version_min = VERSION_MAX + 1;
-        hello.preamble.version_max = VERSION_MAX + 2;
-        greet::send(&mut connection, &hello).await.unwrap();
+test_on_each_net!(unknown_version_is_told_ours);
+async fn unknown_version_is_told_ours(net: Net) {
+    let (a, b) = bystanders(&net).await;
+    let mut connection = raw(&net, &a).await;
+    let mut hello = dialler(b"secret", 1, None, 0, true).hello().clone();
+    hello.preamble.version_min = VERSION_MAX + 1;
+    hello.preamble.version_max = VERSION_MAX + 2;
+    greet::send(&mut connection, &hello).await.unwrap();
+    let bytes = greet::receive(&mut connection, Expect::Plain).await.unwrap();
+    let refusal = Refusal::Version { version_min: VERSION_MIN, version_max: VERSION_MAX };
+    assert_eq!(wire::decode(&bytes), Some(Handshake::Refuse(refusal)));
+    ends(&mut connection).await;
+    a.talks_to(&b, "undisturbed").await;
+}
+
+test_on_each_net!(listener_of_another_version_fails_the_connect);
+async fn listener_of_another_version_fails_the_connect(net: Net) {
+    let (a, b) = bystanders(&net).await;
+    let listener = net.pipe("raw").listen(match net {
+        Net::Tcp => "127.0.0.1:0",
+        Net::Memory(_) => "memory:raw",
+    });
+    let listener = listener.await.unwrap();
+    let address = listener.local_address();
+    let answer = async {
+        let mut connection = listener.accept().await.unwrap();
         let bytes = greet::receive(&mut connection, Expect::Plain).await.unwrap();
-        let refusal = Refusal::Version { version_min: VERSION_MIN, version_max: VERSION_MAX };
-        assert_eq!(wire::decode(&bytes), Some(Handshake::Refuse(refusal)));
-        ends(&mut connection).await;
-        a.talks_to(&b, "undisturbed").await;
-    }
+        assert!(matches!(Opening::decode(&bytes), Opening::Hello(_)));
+        let refusal =
+            Refusal::Version { version_min: VERSION_MAX + 1, version_max: VERSION_MAX + 2 };
+        greet::send(&mut connection, &Handshake::Refuse(refusal)).await.unwrap();
+    };
+    let raw = "raw@h".parse().unwrap();
+    let (refused, ()) = tokio::join!(a.connect_at(raw, &address), answer);
+    assert!(matches!(refused, Err(ConnectError::HandshakeFailed { .. })), "{refused:?}");
+    a.talks_to(&b, "undisturbed").await;
 }
 
-#[tokio::test]
-async fn listener_of_another_version_fails_the_connect() {
-    for net in Net::all() {
-        let (a, b) = bystanders(&net).await;
-        let listener = net.pipe("raw").listen(match net {
-            Net::Tcp => "127.0.0.1:0",
-            Net::Memory(_) => "memory:raw",
-        });
-        let listener = listener.await.unwrap();
-        let address = listener.local_address();
-        let answer = async {
-            let mut connection = listener.accept().await.unwrap();
-            let bytes = greet::receive(&mut connection, Expect::Plain).await.unwrap();
-            assert!(matches!(Opening::decode(&bytes), Opening::Hello(_)));
-            let refusal =
-                Refusal::Version { version_min: VERSION_MAX + 1, version_max: VERSION_MAX + 2 };
-            greet::send(&mut connection, &Handshake::Refuse(refusal)).await.unwrap();
-        };
-        let raw = "raw@h".parse().unwrap();
-        let (refused, ()) = tokio::join!(a.connect_at(raw, &address), answer);
-        assert!(matches!(refused, Err(ConnectError::HandshakeFailed { .. })), "{refused:?}");
-        a.talks_to(&b, "undisturbed").await;
-    }
-}
-
+test_on_each_net!(random_bytes_on_the_listening_port_are_closed);
 /// Goal: garbage of any kind gets no answer, and its connection is closed immediately.
 /// Method: send bytes from a seeded generator, and the first bytes of other protocols.
-#[tokio::test]
-async fn random_bytes_on_the_listening_port_are_closed() {
+async fn random_bytes_on_the_listening_port_are_closed(net: Net) {
     let mut seed = 0x9e37_79b9_7f4a_7c15_u64;
     let mut random = move || {
         seed ^= seed << 13;
@@ -265,25 +253,23 @@ async fn random_bytes_on_the_listening_port_are_closed() {
         seed ^= seed << 17;
         seed
     };
-    for net in Net::all() {
-        let (a, b) = bystanders(&net).await;
-        for n in 0..50_usize {
-            let mut connection = raw(&net, &a).await;
-            let bytes: Vec<u8> = match n {
-                0 => b"GET / HTTP/1.1\r\nhost: x\r\n\r\n".to_vec(),
-                1 => u32::try_from(HANDSHAKE_BYTES_MAX + 1).unwrap().to_le_bytes().to_vec(),
-                _ => {
-                    let body = (0..n).flat_map(|_| random().to_le_bytes());
-                    let length = u32::try_from(8 * n).unwrap().to_le_bytes();
-                    length.into_iter().chain(body).collect()
-                }
-            };
-            let _ = connection.write.write_all(&bytes).await;
-            ends(&mut connection).await;
-        }
-        a.talks_to(&b, "undisturbed").await;
-        assert_eq!(a.infos().len(), 1, "no other peer was admitted");
+    let (a, b) = bystanders(&net).await;
+    for n in 0..50_usize {
+        let mut connection = raw(&net, &a).await;
+        let bytes: Vec<u8> = match n {
+            0 => b"GET / HTTP/1.1\r\nhost: x\r\n\r\n".to_vec(),
+            1 => u32::try_from(HANDSHAKE_BYTES_MAX + 1).unwrap().to_le_bytes().to_vec(),
+            _ => {
+                let body = (0..n).flat_map(|_| random().to_le_bytes());
+                let length = u32::try_from(8 * n).unwrap().to_le_bytes();
+                length.into_iter().chain(body).collect()
+            }
+        };
+        let _ = connection.write.write_all(&bytes).await;
+        ends(&mut connection).await;
     }
+    a.talks_to(&b, "undisturbed").await;
+    assert_eq!(a.infos().len(), 1, "no other peer was admitted");
 }
 
 /// Goal: a dialler that sends nothing is closed after the handshake timeout, and keeps no other dialler out
@@ -291,7 +277,7 @@ async fn random_bytes_on_the_listening_port_are_closed() {
 /// Method: virtual time.
 #[tokio::test(start_paused = true)]
 async fn silent_diallers_do_not_keep_others_out_for_long() {
-    let net = Net::Memory(MemoryNetwork::default());
+    let net = Net::memory();
     let (a, b) = bystanders(&net).await;
     let mut silent = Vec::new();
     for _ in 0..crate::HANDSHAKES_MAX + 3 {
@@ -314,7 +300,7 @@ async fn silent_diallers_do_not_keep_others_out_for_long() {
 /// Method: virtual time.
 #[tokio::test(start_paused = true)]
 async fn session_that_is_never_completed_is_given_up() {
-    let net = Net::Memory(MemoryNetwork::default());
+    let net = Net::memory();
     let (a, b) = bystanders(&net).await;
     let mut control = join(&net, &a, b"secret", 0).await.unwrap();
     ends(&mut control).await;
@@ -327,36 +313,32 @@ async fn session_that_is_never_completed_is_given_up() {
     a.talks_to(&b, "undisturbed").await;
 }
 
+test_on_each_net!(peer_that_lost_its_session_gets_another_at_once);
 /// Goal: a peer that is first to notice the loss of a session gets a new one without waiting for this end's silent period.
-#[tokio::test]
-async fn peer_that_lost_its_session_gets_another_at_once() {
-    for net in Net::all() {
-        let (a, b) = bystanders(&net).await;
-        let _first = session(&net, &a).await;
-        a.sees("the first session", |events| {
-            events
-                .iter()
-                .any(|event| matches!(event, Event::Up(peer) if peer.node.as_str() == "raw@h"))
-        })
-        .await;
-        let refused = join_as(&net, &a, dialler(b"secret", 2, None, 0, true)).await.err();
-        assert_eq!(refused, Some(Handshake::Refuse(Refusal::AlreadyConnected)));
-        let mut second = Vec::new();
-        for lane in 0..LANES_MIN {
-            let dialler = dialler(b"secret", 2, Some(1), lane, true);
-            second.push(join_as(&net, &a, dialler).await.unwrap());
-        }
-        a.sees("the second session", |events| {
-            let of_raw = |event: &&Event| match event {
-                Event::Up(peer) => peer.node.as_str() == "raw@h",
-                Event::Down(peer, _) => peer.as_str() == "raw@h",
-                Event::Delivered(..) => false,
-            };
-            events.iter().filter(of_raw).count() == 3
-        })
-        .await;
-        a.talks_to(&b, "undisturbed").await;
+async fn peer_that_lost_its_session_gets_another_at_once(net: Net) {
+    let (a, b) = bystanders(&net).await;
+    let _first = session(&net, &a).await;
+    a.sees("the first session", |events| {
+        events.iter().any(|event| matches!(event, Event::Up(peer) if peer.node.as_str() == "raw@h"))
+    })
+    .await;
+    let refused = join_as(&net, &a, dialler(b"secret", 2, None, 0, true)).await.err();
+    assert_eq!(refused, Some(Handshake::Refuse(Refusal::AlreadyConnected)));
+    let mut second = Vec::new();
+    for lane in 0..LANES_MIN {
+        let dialler = dialler(b"secret", 2, Some(1), lane, true);
+        second.push(join_as(&net, &a, dialler).await.unwrap());
     }
+    a.sees("the second session", |events| {
+        let of_raw = |event: &&Event| match event {
+            Event::Up(peer) => peer.node.as_str() == "raw@h",
+            Event::Down(peer, _) => peer.as_str() == "raw@h",
+            Event::Delivered(..) => false,
+        };
+        events.iter().filter(of_raw).count() == 3
+    })
+    .await;
+    a.talks_to(&b, "undisturbed").await;
 }
 
 /// Goal: unauthenticated connections cannot flood the log, however many arrive. Each kind is logged once immediately, and
@@ -364,7 +346,7 @@ async fn peer_that_lost_its_session_gets_another_at_once() {
 #[tokio::test(start_paused = true)]
 async fn a_thousand_unauthenticated_connections_of_each_kind_log_two_lines() {
     const COUNT: u64 = 1000;
-    let net = Net::Memory(MemoryNetwork::default());
+    let net = Net::memory();
     let a = Node::start(&net, "a").await;
     let pipe = net.pipe("stranger");
     let cookie = |config: &mut TransportConfig, _: &mut Vec<u8>| config.cookie = Cookie::new("?");

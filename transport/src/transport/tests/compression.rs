@@ -7,7 +7,7 @@ use tokio::time::timeout;
 use super::raw_peer::{dialler, join_as};
 use crate::frame::{HEADER_BYTES, PACKED, header, put_envelope};
 use crate::pack::{CAN_PACK, Compress, unpack};
-use crate::pipe::{Connection, MemoryNetwork};
+use crate::pipe::Connection;
 use crate::testing::{DEADLINE, Net, Node};
 use crate::wire::{FrameKind, LANES_MIN};
 
@@ -30,7 +30,7 @@ async fn next(lane: &mut Connection) -> (u8, Vec<u8>) {
 
 /// Goal: each kind of lane has its own size threshold for compression, and frames are compressed only for a peer that can
 /// decompress them.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn each_lane_packs_above_its_own_threshold_for_who_can_read_it() {
     let short = vec![7; 900];
     let fits = vec![7; 2000];
@@ -44,7 +44,7 @@ async fn each_lane_packs_above_its_own_threshold_for_who_can_read_it() {
     ];
     for (compress, packs) in cases {
         for unpacks in [true, false] {
-            let net = Net::Memory(MemoryNetwork::default());
+            let net = Net::memory();
             let a = Node::start_as(&net, "a", 1, |config, _| config.compress = compress).await;
             let mut lanes = Vec::new();
             for lane in 0..LANES_MIN {

@@ -10,7 +10,7 @@ use crate::hub::MESH_DIALS_MAX;
 use crate::keep::keep;
 use crate::pipe::MemoryNetwork;
 use crate::proto::book::ANSWER_MAX;
-use crate::testing::{DEADLINE, Event, Net, Node};
+use crate::testing::{DEADLINE, Event, Net, Node, test_on_each_net};
 use crate::{AllowPeers, AutoConnect};
 
 fn backoff() -> Backoff {
@@ -28,37 +28,35 @@ fn ups(node: &Node) -> usize {
     node.events().iter().filter(|event| matches!(event, Event::Up(_))).count()
 }
 
-#[tokio::test]
-async fn kept_peer_is_connected_again_until_it_is_disconnected_from() {
-    for net in Net::all() {
-        let a = Node::start(&net, "a").await;
-        let b = Node::start(&net, "b").await;
-        stay(&a, &b);
-        assert!(!a.hub.keep(&b.id()), "once");
-        for round in 1..=3 {
-            for end in [&b, &a] {
-                end.sees("the session", |events| {
-                    events.iter().filter(|event| matches!(event, Event::Up(_))).count() == round
-                })
-                .await;
-            }
-            if round < 3 {
-                assert!(b.disconnect(&a), "the peer closes the session");
-            }
+test_on_each_net!(kept_peer_is_connected_again_until_it_is_disconnected_from);
+async fn kept_peer_is_connected_again_until_it_is_disconnected_from(net: Net) {
+    let a = Node::start(&net, "a").await;
+    let b = Node::start(&net, "b").await;
+    stay(&a, &b);
+    assert!(!a.hub.keep(&b.id()), "once");
+    for round in 1..=3 {
+        for end in [&b, &a] {
+            end.sees("the session", |events| {
+                events.iter().filter(|event| matches!(event, Event::Up(_))).count() == round
+            })
+            .await;
         }
-        assert!(a.disconnect(&b), "this node closes the session");
-        a.sees_down(&b, DownReason::Disconnected).await;
-        assert!(!a.hub.book(|book| book.is_kept(&b.id())));
-        a.connect(&b).await.unwrap();
-        assert_eq!(ups(&a), 4, "the node reconnects only on request");
+        if round < 3 {
+            assert!(b.disconnect(&a), "the peer closes the session");
+        }
     }
+    assert!(a.disconnect(&b), "this node closes the session");
+    a.sees_down(&b, DownReason::Disconnected).await;
+    assert!(!a.hub.book(|book| book.is_kept(&b.id())));
+    a.connect(&b).await.unwrap();
+    assert_eq!(ups(&a), 4, "the node reconnects only on request");
 }
 
 /// Method: virtual time; the peer starts a minute later.
 // promise: node.kept
 #[tokio::test(start_paused = true)]
 async fn peer_that_is_not_there_yet_is_dialled_until_it_is() {
-    let net = Net::Memory(MemoryNetwork::default());
+    let net = Net::memory();
     let a = Node::start(&net, "a").await;
     let b: NodeId = "b@h".parse().unwrap();
     a.hub.book(|book| book.give(&b, "memory:b".to_owned()));
@@ -116,7 +114,7 @@ fn follow(a: &Node, b: &Node, address: Option<&str>) {
 }
 
 /// Goal: a lost session is re-established, but one that either end closed gracefully is not.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn peer_of_the_mesh_is_connected_again_unless_it_was_left_gracefully() {
     let network = MemoryNetwork::default();
     let net = Net::Memory(network.clone());
@@ -154,7 +152,7 @@ async fn peer_of_the_mesh_is_connected_again_unless_it_was_left_gracefully() {
 /// Sequence: the program disconnects from a peer of the mesh while the dial to that peer is waiting for a permit.
 #[tokio::test(start_paused = true)]
 async fn peer_that_is_disconnected_before_its_turn_is_not_dialled() {
-    let net = Net::Memory(MemoryNetwork::default());
+    let net = Net::memory();
     let a = Node::start(&net, "a").await;
     let b = Node::start(&net, "b").await;
     let mut turns = Vec::new();
@@ -193,9 +191,9 @@ async fn peer_that_is_disconnected_while_it_is_dialled_is_not_connected() {
 
 /// Goal: a node stays disconnected if the program sends to it and then disconnects, before the dial is
 /// polled.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn peer_that_is_disconnected_before_its_dial_is_polled_is_not_connected() {
-    let net = Net::Memory(MemoryNetwork::default());
+    let net = Net::memory();
     let a = Node::start(&net, "a").await;
     let b = Node::start(&net, "b").await;
     let connected = dial::connect(a.hub.clone(), b.id(), Some(b.address.clone()));
@@ -204,14 +202,14 @@ async fn peer_that_is_disconnected_before_its_dial_is_polled_is_not_connected() 
     assert!(!a.hub.is_connected(&b.id()));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn messages_connect_as_the_rules_say() {
     for (rule, before, after) in [
         (AutoConnect::Never, false, false),
         (AutoConnect::Once, true, false),
         (AutoConnect::Always, true, true),
     ] {
-        let net = Net::Memory(MemoryNetwork::default());
+        let net = Net::memory();
         let a = Node::start_as(&net, "a", 1, |config, _| config.auto_connect = rule).await;
         let b = Node::start(&net, "b").await;
         assert!(!a.hub.may_connect(&b.id()), "its address is not known");
@@ -228,73 +226,67 @@ async fn messages_connect_as_the_rules_say() {
 }
 
 // promise: node.peers
-#[tokio::test]
-async fn peers_that_are_not_allowed_neither_get_in_nor_are_dialled() {
-    for net in Net::all() {
-        let allows = |node: &NodeId| match node.name() {
-            "panics" => panic!("a rule of the program's"),
-            name => name == "friend",
+test_on_each_net!(peers_that_are_not_allowed_neither_get_in_nor_are_dialled);
+async fn peers_that_are_not_allowed_neither_get_in_nor_are_dialled(net: Net) {
+    let allows = |node: &NodeId| match node.name() {
+        "panics" => panic!("a rule of the program's"),
+        name => name == "friend",
+    };
+    let only = AllowPeers::new(allows);
+    let a = Node::start_as(&net, "a", 1, |config, _| config.allow_peers = Some(only)).await;
+    let friend = Node::start(&net, "friend").await;
+    friend.connect(&a).await.unwrap();
+    for name in ["stranger", "panics"] {
+        let other = Node::start(&net, name).await;
+        let refused = other.connect(&a).await;
+        let Err(ConnectError::HandshakeFailed { why, .. }) = refused else {
+            panic!("{refused:?}");
         };
-        let only = AllowPeers::new(allows);
-        let a = Node::start_as(&net, "a", 1, |config, _| config.allow_peers = Some(only)).await;
-        let friend = Node::start(&net, "friend").await;
-        friend.connect(&a).await.unwrap();
-        for name in ["stranger", "panics"] {
-            let other = Node::start(&net, name).await;
-            let refused = other.connect(&a).await;
-            let Err(ConnectError::HandshakeFailed { why, .. }) = refused else {
-                panic!("{refused:?}");
-            };
-            assert!(why.contains("not allowed"), "{why}");
-            let dialled = a.connect(&other).await;
-            assert_eq!(dialled, Err(ConnectError::NotAllowed(other.id())));
-            assert_eq!((other.events(), ups(&a)), (vec![], 1));
-        }
-        a.talks_to(&friend, "undisturbed").await;
+        assert!(why.contains("not allowed"), "{why}");
+        let dialled = a.connect(&other).await;
+        assert_eq!(dialled, Err(ConnectError::NotAllowed(other.id())));
+        assert_eq!((other.events(), ups(&a)), (vec![], 1));
     }
+    a.talks_to(&friend, "undisturbed").await;
 }
 
+test_on_each_net!(hundreds_of_failed_connects_leave_nothing);
 /// Goal: failed connects leave nothing behind.
 /// Source: OTP `erl_distribution_SUITE`, many failed connects.
-#[tokio::test]
-async fn hundreds_of_failed_connects_leave_nothing() {
-    for net in Net::all() {
-        let a = Node::start(&net, "a").await;
-        let b = Node::start(&net, "b").await;
-        // A socket that is bound but does not listen refuses connections, and keeps its port from other tests.
-        let socket = tokio::net::TcpSocket::new_v4().unwrap();
-        socket.bind(([127, 0, 0, 1], 0).into()).unwrap();
-        let nobody = match &net {
-            Net::Tcp => socket.local_addr().unwrap().to_string(),
-            Net::Memory(_) => "memory:nobody".to_owned(),
-        };
-        let connects = (0..256).map(|n| {
-            let node = format!("n{n}@h").parse().unwrap();
-            // Every other one reaches a node, but not the wanted one.
-            let address = if n % 2 == 0 { &nobody } else { &b.address };
-            tokio::spawn(dial::connect(a.hub.clone(), node, Some(address.clone())))
-        });
-        for connect in connects.collect::<Vec<_>>() {
-            let outcome = connect.await.unwrap();
-            assert!(
-                matches!(
-                    outcome,
-                    Err(ConnectError::Unreachable { .. } | ConnectError::HandshakeFailed { .. })
-                ),
-                "{outcome:?}"
-            );
-        }
-        let nothing_is_left = async {
-            while !(a.hub.holds_nothing() && b.hub.holds_nothing()) {
-                tokio::task::yield_now().await;
-            }
-        };
-        timeout(DEADLINE, nothing_is_left)
-            .await
-            .expect("both nodes should forget the failed connects");
-        assert_eq!((a.events(), b.events()), (vec![], vec![]));
-        a.connect(&b).await.unwrap();
+async fn hundreds_of_failed_connects_leave_nothing(net: Net) {
+    let a = Node::start(&net, "a").await;
+    let b = Node::start(&net, "b").await;
+    // A socket that is bound but does not listen refuses connections, and keeps its port from other tests.
+    let socket = tokio::net::TcpSocket::new_v4().unwrap();
+    socket.bind(([127, 0, 0, 1], 0).into()).unwrap();
+    let nobody = match &net {
+        Net::Tcp => socket.local_addr().unwrap().to_string(),
+        Net::Memory(_) => "memory:nobody".to_owned(),
+    };
+    let connects = (0..256).map(|n| {
+        let node = format!("n{n}@h").parse().unwrap();
+        // Every other one reaches a node, but not the wanted one.
+        let address = if n % 2 == 0 { &nobody } else { &b.address };
+        tokio::spawn(dial::connect(a.hub.clone(), node, Some(address.clone())))
+    });
+    for connect in connects.collect::<Vec<_>>() {
+        let outcome = connect.await.unwrap();
+        assert!(
+            matches!(
+                outcome,
+                Err(ConnectError::Unreachable { .. } | ConnectError::HandshakeFailed { .. })
+            ),
+            "{outcome:?}"
+        );
     }
+    let nothing_is_left = async {
+        while !(a.hub.holds_nothing() && b.hub.holds_nothing()) {
+            tokio::time::sleep(Duration::from_millis(1)).await;
+        }
+    };
+    timeout(DEADLINE, nothing_is_left).await.expect("both nodes should forget the failed connects");
+    assert_eq!((a.events(), b.events()), (vec![], vec![]));
+    a.connect(&b).await.unwrap();
 }
 
 /// Goal: a program that asks for a node again with another address does not wait for the backoff of the last dial.
@@ -302,7 +294,7 @@ async fn hundreds_of_failed_connects_leave_nothing() {
 #[tokio::test(start_paused = true)]
 async fn peer_that_is_kept_again_is_dialled_at_once() {
     for address in ["memory:nobody", "memory:hole"] {
-        let net = Net::Memory(MemoryNetwork::default());
+        let net = Net::memory();
         let a = Node::start(&net, "a").await;
         let b = Node::start(&net, "b").await;
         let _takes_no_connection = net.pipe("hole").listen("memory:hole").await.unwrap();

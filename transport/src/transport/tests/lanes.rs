@@ -13,7 +13,7 @@ use crate::pipe::{MemoryNetwork, ReadHalf, WriteHalf};
 use crate::testing::{Event, Net, Node};
 
 /// Goal: a session has the smaller of the two ends' numbers of user lanes, whichever end dials.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn session_has_the_fewer_user_lanes_of_both() {
     for [of_a, of_b] in [[1, 1], [1, 7], [7, 1], [3, 5], [5, 3], [14, 2], [14, 14]] {
         for a_dials in [true, false] {
@@ -71,7 +71,7 @@ const PIECE_TIME: Duration = Duration::from_millis(4);
 /// Method: virtual time; all connections share a relay that carries one piece of 64 KiB every 4 ms.
 #[tokio::test(start_paused = true)]
 async fn long_message_delays_no_heartbeats() {
-    let net = Net::Memory(MemoryNetwork::default());
+    let net = Net::memory();
     let start = async |name| {
         let change = |config: &mut TransportConfig, _: &mut Vec<u8>| {
             config.heartbeat = HEARTBEAT;

@@ -12,7 +12,7 @@ use crate::frame::ENVELOPE_BYTES_MAX;
 use crate::pack::Compress;
 use crate::pipe::MemoryNetwork;
 use crate::proto::bulk::{BEHIND_BYTES_SOFT, MESSAGE_BYTES_MAX};
-use crate::testing::{DEADLINE, Event, Net, Node, TAKES_LONG};
+use crate::testing::{DEADLINE, Event, Net, Node, TAKES_LONG, test_on_each_net};
 
 async fn pair(net: &Net, user_lanes: [u8; 2]) -> (Node, Node) {
     let start = async |name, user_lanes| {
@@ -72,63 +72,64 @@ fn message(key: u64, place: u32, bytes: usize) -> Vec<u8> {
 
 // promise: message.long: A message of more than 64 KiB delays only later messages from the same sender to the same
 // node.
-#[tokio::test]
-async fn messages_of_one_sender_keep_their_order_whatever_their_size() {
+test_on_each_net!(messages_of_one_sender_keep_their_order_whatever_their_size);
+async fn messages_of_one_sender_keep_their_order_whatever_their_size(net: Net) {
     const KEYS: u64 = 5;
     const MESSAGES: u32 = 200;
-    for (net, lanes) in Net::all().into_iter().zip([[1, 1], [3, 7]]) {
-        let (a, b) = pair(&net, lanes).await;
-        let outlet = a.outlet(&b);
-        let mut random: u64 = 11;
-        for place in 0..MESSAGES {
-            for key in 0..KEYS {
-                random = random.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
-                let bytes = match (random >> 33) % 10 {
-                    0 => ENVELOPE_BYTES_MAX + 1 + (random >> 40) as usize % 300_000,
-                    1 => ENVELOPE_BYTES_MAX,
-                    2 => 5000,
-                    _ => 20,
-                };
-                send(&outlet, key, &message(key, place, bytes)).await;
-            }
+    let lanes = match net {
+        Net::Tcp => [1, 1],
+        Net::Memory(_) => [3, 7],
+    };
+    let (a, b) = pair(&net, lanes).await;
+    let outlet = a.outlet(&b);
+    let mut random: u64 = 11;
+    for place in 0..MESSAGES {
+        for key in 0..KEYS {
+            random = random.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
+            let bytes = match (random >> 33) % 10 {
+                0 => ENVELOPE_BYTES_MAX + 1 + (random >> 40) as usize % 300_000,
+                1 => ENVELOPE_BYTES_MAX,
+                2 => 5000,
+                _ => 20,
+            };
+            send(&outlet, key, &message(key, place, bytes)).await;
         }
-        let all = MESSAGES as usize * KEYS as usize;
-        b.sees("all of them", |events| events.len() == 1 + all).await;
-        let mut next = BTreeMap::<u64, u32>::new();
-        for envelope in delivered(&b) {
-            let (key, rest) = envelope.split_first_chunk().unwrap();
-            let place = u32::from_le_bytes(*rest.first_chunk().unwrap());
-            let expected = next.entry(u64::from_le_bytes(*key)).or_default();
-            assert_eq!(place, *expected, "of {key:?}");
-            let whole = message(u64::from_le_bytes(*key), place, envelope.len());
-            assert!(envelope == whole, "message {place} of {key:?} is corrupted");
-            *expected += 1;
-        }
+    }
+    let all = MESSAGES as usize * KEYS as usize;
+    b.sees("all of them", |events| events.len() == 1 + all).await;
+    let mut next = BTreeMap::<u64, u32>::new();
+    for envelope in delivered(&b) {
+        let (key, rest) = envelope.split_first_chunk().unwrap();
+        let place = u32::from_le_bytes(*rest.first_chunk().unwrap());
+        let expected = next.entry(u64::from_le_bytes(*key)).or_default();
+        assert_eq!(place, *expected, "of {key:?}");
+        let whole = message(u64::from_le_bytes(*key), place, envelope.len());
+        assert!(envelope == whole, "message {place} of {key:?} is corrupted");
+        *expected += 1;
     }
 }
 
 // promise: message.long
-#[tokio::test]
-async fn huge_message_does_not_hold_up_a_small_one_of_another_sender() {
+test_on_each_net!(huge_message_does_not_hold_up_a_small_one_of_another_sender);
+async fn huge_message_does_not_hold_up_a_small_one_of_another_sender(net: Net) {
     // Build the message before the session exists, because that takes seconds on the only thread, which also keeps the
     // session alive.
     let huge = message(1, 0, MESSAGE_BYTES_MAX);
-    for net in Net::all() {
-        let (a, b) = pair(&net, [1, 1]).await;
-        let outlet = a.outlet(&b);
-        send(&outlet, 1, &huge).await;
-        send(&outlet, 1, b"behind it").await;
-        send(&outlet, 2, b"of another").await;
-        b.sees("all of them", |events| events.len() == 4).await;
-        let came = delivered(&b);
-        let lengths: Vec<_> = came.iter().map(Vec::len).collect();
-        assert_eq!(lengths, [b"of another".len(), MESSAGE_BYTES_MAX, b"behind it".len()]);
-        assert!(came[1] == huge, "the long message is corrupted");
-    }
+    let (a, b) = pair(&net, [1, 1]).await;
+    let outlet = a.outlet(&b);
+    send(&outlet, 1, &huge).await;
+    send(&outlet, 1, b"behind it").await;
+    send(&outlet, 2, b"of another").await;
+    b.sees("all of them", |events| events.len() == 4).await;
+    let came = delivered(&b);
+    let lengths: Vec<_> = came.iter().map(Vec::len).collect();
+    assert_eq!(lengths, [b"of another".len(), MESSAGE_BYTES_MAX, b"behind it".len()]);
+    assert!(came[1] == huge, "the long message is corrupted");
 }
 
 /// Goal: small messages are delivered while a long one is being decoded, even on a node with one thread.
 #[tokio::test]
+#[ignore = "second tier"]
 async fn small_messages_come_while_a_long_one_is_decoded() {
     let (a, b) = pair(&Net::Tcp, [1, 1]).await;
     let long = [TAKES_LONG, &vec![0; 8 << 20]].concat();
@@ -142,21 +143,19 @@ async fn small_messages_come_while_a_long_one_is_decoded() {
 }
 
 // promise: message.size
-#[tokio::test]
-async fn what_is_larger_than_a_message_may_be_is_refused_by_its_sender() {
-    for net in Net::all() {
-        let (a, b) = pair(&net, [1, 1]).await;
-        let refused = a.send(&b, &vec![0; MESSAGE_BYTES_MAX + 1]);
-        let bytes = MESSAGE_BYTES_MAX + 1;
-        let bytes_max = MESSAGE_BYTES_MAX;
-        assert_eq!(refused, Err(OutletError::TooLarge { bytes, bytes_max }));
-        a.talks_to(&b, "still here").await;
-    }
+test_on_each_net!(what_is_larger_than_a_message_may_be_is_refused_by_its_sender);
+async fn what_is_larger_than_a_message_may_be_is_refused_by_its_sender(net: Net) {
+    let (a, b) = pair(&net, [1, 1]).await;
+    let refused = a.send(&b, &vec![0; MESSAGE_BYTES_MAX + 1]);
+    let bytes = MESSAGE_BYTES_MAX + 1;
+    let bytes_max = MESSAGE_BYTES_MAX;
+    assert_eq!(refused, Err(OutletError::TooLarge { bytes, bytes_max }));
+    a.talks_to(&b, "still here").await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn encoding_may_send_by_the_same_lane() {
-    let net = Net::Tcp;
+    let net = Net::memory();
     let (a, b) = pair(&net, [1, 1]).await;
     let outlet = a.outlet(&b);
     let inner = Arc::clone(&outlet);
@@ -176,7 +175,7 @@ async fn encoding_may_send_by_the_same_lane() {
 }
 
 /// Goal: a sender that waits for room learns that the session has closed, instead of waiting forever.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_sender_that_waits_for_room_learns_of_the_exit() {
     let network = MemoryNetwork::default();
     let (a, b) = pair(&Net::Memory(network.clone()), [1, 1]).await;
@@ -201,9 +200,9 @@ async fn a_sender_that_waits_for_room_learns_of_the_exit() {
 
 /// Goal: a sender that is woken and finds the room taken by another one is woken again.
 /// Method: the first message of each sender is accepted, and the second leaves no room behind it.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn who_finds_the_room_taken_waits_for_the_next() {
-    let (a, b) = pair(&Net::Memory(MemoryNetwork::default()), [1, 1]).await;
+    let (a, b) = pair(&Net::memory(), [1, 1]).await;
     let outlet = a.outlet(&b);
     let long = message(1, 0, BEHIND_BYTES_SOFT);
     let one = async {
@@ -219,7 +218,7 @@ async fn who_finds_the_room_taken_waits_for_the_next() {
 /// Goal: a sender that waits for room waits for the long messages of others only if they are in its way.
 /// Method: nothing is written, so the bulk lane stays full. One sender is at its limit, one has a first long
 /// message, and one has sent short messages only.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn short_messages_do_not_wait_for_the_long_ones_of_other_senders() {
     let network = MemoryNetwork::default();
     let (a, b) = pair(&Net::Memory(network.clone()), [1, 1]).await;
@@ -244,15 +243,13 @@ async fn short_messages_do_not_wait_for_the_long_ones_of_other_senders() {
     assert_eq!([1, 2, 3].map(is_ready), [false, false, true]);
 }
 
-#[tokio::test]
-async fn goodbye_comes_after_the_long_messages() {
-    for net in Net::all() {
-        let (a, b) = pair(&net, [1, 1]).await;
-        a.send(&b, &message(1, 0, 3_000_000)).unwrap();
-        a.send(&b, b"last").unwrap();
-        assert!(a.disconnect(&b));
-        b.sees("its end", |events| matches!(events.last(), Some(Event::Down(..)))).await;
-        let lengths: Vec<_> = delivered(&b).iter().map(Vec::len).collect();
-        assert_eq!(lengths, [3_000_000, 4]);
-    }
+test_on_each_net!(goodbye_comes_after_the_long_messages);
+async fn goodbye_comes_after_the_long_messages(net: Net) {
+    let (a, b) = pair(&net, [1, 1]).await;
+    a.send(&b, &message(1, 0, 3_000_000)).unwrap();
+    a.send(&b, b"last").unwrap();
+    assert!(a.disconnect(&b));
+    b.sees("its end", |events| matches!(events.last(), Some(Event::Down(..)))).await;
+    let lengths: Vec<_> = delivered(&b).iter().map(Vec::len).collect();
+    assert_eq!(lengths, [3_000_000, 4]);
 }

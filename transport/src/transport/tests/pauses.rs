@@ -39,7 +39,7 @@ fn part(waited: Duration, streak: u32) -> f64 {
 /// Method: a listener accepts the connections and closes them.
 #[tokio::test(start_paused = true)]
 async fn kept_peer_is_dialled_after_delays_that_grow_and_differ() {
-    let net = Net::Memory(MemoryNetwork::default());
+    let net = Net::memory();
     let a = Node::start(&net, "a").await;
     let listener = net.pipe("b").listen("memory:b").await.unwrap();
     stay(&a);

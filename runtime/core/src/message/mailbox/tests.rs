@@ -11,7 +11,7 @@ use super::*;
 use crate::Supervisor;
 use crate::message::erased::ActorType;
 use crate::message::queue::Queue;
-use crate::woken::Woken;
+use crate::testing::Woken;
 
 fn poll<T>(future: impl Future<Output = T>, woken: &Arc<Woken>) -> Poll<T> {
     let waker = Waker::from(Arc::clone(woken));

@@ -110,7 +110,7 @@ mod tests {
 
     use super::*;
     use crate::node::timers::Deadline;
-    use crate::woken::Woken;
+    use crate::testing::{DEADLINE, Woken};
 
     /// Requests the wake-up of two tasks. Returns the number of wake-ups so far.
     fn wake_two(woken: &Arc<Woken>, timers: &Timers) -> u32 {
@@ -118,7 +118,7 @@ mod tests {
         woken.count()
     }
 
-    #[tokio::test]
+    #[tokio::test(start_paused = true)]
     async fn tasks_are_woken_when_the_thread_has_nothing_else() {
         let timers = Timers::new(Platform::current());
         let woken = Arc::<Woken>::default();
@@ -154,7 +154,7 @@ mod tests {
         }
 
         let timers = Timers::new(Platform::current());
-        let mut waits = Deadline::from_first_poll(Duration::from_secs(60));
+        let mut waits = Deadline::from_first_poll(6 * DEADLINE);
         assert!(waits.poll(&timers, &mut Context::from_waker(Waker::noop())).is_pending());
         let blocked = tokio::spawn(async move {
             for _ in 0..2 {
@@ -162,7 +162,7 @@ mod tests {
             }
             let (sender, woken) = mpsc::sync_channel(1);
             timers.wake_batched(vec![Waker::from(Arc::new(Tell(sender)))]);
-            woken.recv_timeout(Duration::from_secs(10))
+            woken.recv_timeout(DEADLINE)
         });
         blocked.await.unwrap().expect("the task should be woken while the thread is blocked");
     }
@@ -171,7 +171,8 @@ mod tests {
     #[test]
     fn tasks_are_woken_with_the_end_of_their_runtime_and_outside_of_one() {
         let woken = Arc::<Woken>::default();
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap();
+        let mut builder = tokio::runtime::Builder::new_current_thread();
+        let runtime = builder.enable_time().start_paused(true).build().unwrap();
         let timers = Timers::new(runtime.block_on(async { Platform::current() }));
         assert_eq!(runtime.block_on(async { wake_two(&woken, &timers) }), 0);
         assert_eq!(woken.count(), 2);

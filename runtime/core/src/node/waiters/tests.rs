@@ -7,22 +7,17 @@ use tokio::task::yield_now;
 use tokio::time::{sleep, timeout};
 
 use super::*;
-use crate::{Incarnation, NodeInstance, NodeParts};
+use crate::testing::{DEADLINE, node};
 
 const fn millis(millis: u64) -> Duration {
     Duration::from_millis(millis)
-}
-
-fn node() -> Node {
-    let instance = NodeInstance { node: "a@h".parse().unwrap(), incarnation: Incarnation(1) };
-    NodeParts::new(instance).start()
 }
 
 /// Returns how long `wait` takes if `change` runs after 7,003 ms.
 async fn time_of(wait: impl Future, change: impl FnOnce()) -> Duration {
     let began = Instant::now();
     let wait = async {
-        timeout(millis(60_000), wait).await.unwrap();
+        timeout(DEADLINE, wait).await.unwrap();
         began.elapsed()
     };
     let change = async {
@@ -75,7 +70,7 @@ async fn a_change_that_wakes_nobody_is_found_once_polling_is_enabled() {
     assert!(time_of(wait, || waiters.enable_polling()).await <= millis(8000) + POLL_INTERVAL);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_condition_that_already_holds_leaves_nothing_to_wake() {
     let node = node();
     node.state_waiters().until(|| true).await;
@@ -84,6 +79,7 @@ async fn a_condition_that_already_holds_leaves_nothing_to_wake() {
 
 /// The bound grows with the elapsed time, so a slow machine cannot fail the test.
 #[tokio::test]
+#[ignore = "second tier"]
 async fn an_expensive_condition_is_not_checked_after_every_change() {
     let node = node();
     let waiters = node.state_waiters();
@@ -121,7 +117,7 @@ async fn no_wake_up_is_lost_between_threads() {
         })
     });
     for player in players {
-        timeout(millis(60_000), player).await.unwrap().unwrap();
+        timeout(DEADLINE, player).await.unwrap().unwrap();
     }
 }
 
@@ -163,7 +159,7 @@ async fn many_waiters_do_not_check_after_every_change_on_a_paused_clock() {
     holds.store(true, Ordering::Relaxed);
     node.state_waiters().wake();
     for wait in waits {
-        timeout(millis(60_000), wait).await.unwrap().unwrap();
+        timeout(DEADLINE, wait).await.unwrap().unwrap();
     }
     assert!(checks.load(Ordering::Relaxed) < 2000, "{checks:?}");
     assert!(began.elapsed() <= millis(20));

@@ -74,8 +74,7 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
-
-    const PATIENCE: Duration = Duration::from_secs(10);
+    use crate::testing::DEADLINE;
 
     /// Goal: a long copy delays neither a task that this thread has woken, nor one that waits for a timer or a socket.
     #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -88,8 +87,8 @@ mod tests {
                 tell.send("an event").unwrap();
             });
             offload_ready_tasks();
-            assert_eq!(told.recv_timeout(PATIENCE), Ok("woken"));
-            assert_eq!(told.recv_timeout(PATIENCE), Ok("an event"));
+            assert_eq!(told.recv_timeout(DEADLINE), Ok("woken"));
+            assert_eq!(told.recv_timeout(DEADLINE), Ok("an event"));
         });
         busy.await.unwrap();
     }

@@ -4,12 +4,11 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, mpsc};
 
 use starlings_runtime::{
-    AnyPid, BoxFuture, Cx, DownReason, Envelope, Incarnation, LaneKey, MonitorRef, Node, NodeId,
-    NodeInstance, NodeParts, Outlet, OutletError, Pid, Result, SessionInfo, SessionIngress,
-    Urgency, WireError, actor, remote,
+    AnyPid, BoxFuture, Cx, DownReason, Envelope, LaneKey, MonitorRef, Node, NodeId, Outlet,
+    OutletError, Pid, Result, SessionInfo, SessionIngress, Urgency, WireError, actor, remote,
 };
 
-use crate::fixture::{Counter, CounterMethods as _, Picky};
+use crate::fixture::{Counter, CounterMethods as _, Picky, empty_parts};
 
 /// Returns the name of the node on which it runs.
 #[remote(name = "test.whereabouts", crate = starlings_runtime)]
@@ -95,8 +94,7 @@ pub(crate) fn counted(node: &Node) -> u64 {
 }
 
 pub(crate) fn node(name: &str) -> Node {
-    let instance = NodeInstance { node: name.parse().unwrap(), incarnation: Incarnation(1) };
-    let mut parts = NodeParts::new(instance);
+    let mut parts = empty_parts(name, 1);
     parts.add_spawnable::<Counter>().unwrap();
     parts.add_function::<whereabouts>().unwrap();
     parts.add_function::<double>().unwrap();

@@ -1,14 +1,14 @@
 //! Functions that run as actors.
 
-use std::time::Duration;
-
 use starlings_runtime::ExitReason;
 
 use super::fixture::{Caller, CallerMethods as _, hang, meet, meet_and_boom, node};
 use crate::bridge::Bridge;
-use crate::fixture::{Counter, CounterMethods as _, Watcher, WatcherMethods as _, eventually};
+use crate::fixture::{
+    Counter, CounterMethods as _, DEADLINE, Watcher, WatcherMethods as _, eventually,
+};
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_spawned_function_is_an_actor_that_exits_with_it() {
     let (a, b) = (node("a@h"), node("b@h"));
     let _bridge = Bridge::between(&a, &b);
@@ -35,7 +35,7 @@ async fn a_spawned_function_is_an_actor_that_exits_with_it() {
         let hanging = place.spawn_fn(hang, ()).await.unwrap();
         let ended = a.monitor(&hanging);
         a.stop(&hanging, ExitReason::Shutdown);
-        let ended = tokio::time::timeout(Duration::from_secs(10), ended).await;
+        let ended = tokio::time::timeout(DEADLINE, ended).await;
         assert_eq!(
             ended.unwrap().reason,
             ExitReason::Shutdown,
@@ -44,7 +44,7 @@ async fn a_spawned_function_is_an_actor_that_exits_with_it() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn the_down_of_a_spawned_function_has_the_true_reason() {
     let (a, b) = (node("a@h"), node("b@h"));
     let bridge = Bridge::between(&a, &b);

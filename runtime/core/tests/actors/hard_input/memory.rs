@@ -37,6 +37,7 @@ const MANY: &str = "STARLINGS_TEST_MANY";
 
 /// process_SUITE: spawn_with_binaries: messages to dead actors leave no memory behind
 #[test]
+#[ignore = "second tier"]
 fn casts_to_the_dead_leave_memory_flat() {
     if std::env::var_os(ALONE).is_none() {
         assert!(passes_alone("hard_input::memory::casts_to_the_dead_leave_memory_flat"));
@@ -77,7 +78,7 @@ async fn give_up(node: &Node) {
 
 /// Goal: memory use is no higher after the thousandth failure than after the first.
 #[test]
-#[ignore = "second stage"]
+#[ignore = "second tier"]
 fn what_misbehaves_again_and_again_leaves_memory_flat() {
     if std::env::var_os(ALONE).is_none() {
         let name = "hard_input::memory::what_misbehaves_again_and_again_leaves_memory_flat";
@@ -111,7 +112,7 @@ fn what_misbehaves_again_and_again_leaves_memory_flat() {
 
 /// Goal: memory use stays flat over twenty thousand successive monitors between two nodes.
 #[test]
-#[ignore = "second stage"]
+#[ignore = "second tier"]
 fn monitors_again_and_again_leave_memory_flat() {
     if std::env::var_os(ALONE).is_none() {
         assert!(passes_alone("hard_input::memory::monitors_again_and_again_leave_memory_flat"));

@@ -5,9 +5,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use starlings_runtime::{ExitReason, Pid};
 
-use super::{DEADLINE, Log, LogMessage, LogMethods, Pair};
+use super::{Log, LogMessage, LogMethods, Pair};
 use crate::bridge::Bridge;
-use crate::fixture::{Counter, CounterMethods, eventually, node};
+use crate::fixture::{Counter, CounterMethods, DEADLINE, eventually, node};
 use crate::puppet::{busy, on, trapper};
 
 /// Returns whether neither node needs the session.
@@ -21,7 +21,7 @@ fn forget_use(pair: &Pair) {
     let _ = is_idle(pair);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn session_is_needed_by_what_hangs_on_it() {
     let pair = Pair::new().await;
     pair.note(1);
@@ -62,7 +62,7 @@ async fn session_is_needed_by_what_hangs_on_it() {
     assert!(!pair.bridge().is_needed(&pair.a));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn background_casts_do_not_count_as_use_and_other_casts_by_name_do() {
     let pair = Pair::new().await;
     pair.b.register("log", &pair.b.bind(pair.log.any())).unwrap();
@@ -77,7 +77,7 @@ async fn background_casts_do_not_count_as_use_and_other_casts_by_name_do() {
 }
 
 /// Goal: messages with which nodes synchronize shared state do not reopen a session that is being closed.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn background_casts_open_no_session() {
     let pair = Pair::new().await;
     pair.b.register("log", &pair.b.bind(pair.log.any())).unwrap();
@@ -89,7 +89,7 @@ async fn background_casts_open_no_session() {
 }
 
 /// Goal: a send by name reopens an idle session, even if other nodes have disconnected in the meantime.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_node_that_was_idle_is_reached_by_name_after_others_have_gone() {
     let Pair { a, b, carrier, log: there } = Pair::new().await;
     let log: Pid<Log> = b.pid(there.any());
@@ -105,7 +105,7 @@ async fn a_node_that_was_idle_is_reached_by_name_after_others_have_gone() {
 }
 
 /// Goal: removing a link or monitor after its session was lost does not open a new session.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn bonds_taken_back_after_their_session_make_no_other_one() {
     let pair = Pair::new().await;
     let (watcher, log) = (trapper(&pair.a).await, pair.log.clone());

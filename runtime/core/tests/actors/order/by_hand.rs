@@ -14,7 +14,7 @@ use crate::puppet::{puppet, two_nodes, watchers};
 
 /// Goal: a monitor made outside of an actor leaves nothing behind when another task drops it, and a stop does not overtake
 /// its monitor.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_monitor_made_outside_an_actor_keeps_its_place() {
     for seed in 0..SHUFFLES {
         let nodes = two_nodes();
@@ -53,7 +53,7 @@ impl Small {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_receiver_that_continues_is_not_taken_for_full() {
     for seed in 0..SHUFFLES {
         let (nodes, gate) = (two_nodes(), Arc::<Notify>::default());

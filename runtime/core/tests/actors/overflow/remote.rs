@@ -94,7 +94,7 @@ async fn a_sender_elsewhere_continues_when_the_mailbox_is_half_empty() {
 }
 
 // promise: end.drain
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_actor_of_another_node_is_drained_and_lets_nothing_more_in() {
     let (a, b, gate) = (node("a@h"), node("b@h"), Arc::new(Notify::new()));
     let _bridge = Bridge::between(&a, &b);

@@ -22,7 +22,7 @@ fn plan(start: Start, log: &Log) -> Plan {
 }
 
 /// supervisor_SUITE: sup_start_ignore_child, sup_start_ignore_permanent_child_start_child
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_child_that_declines_to_start_is_kept_stopped() {
     let (node, log) = (node("a@h"), Log::default());
     let spec = Supervisor::one_for_one().child(plan(Start::Ignore, &log).child());
@@ -37,7 +37,7 @@ async fn a_child_that_declines_to_start_is_kept_stopped() {
 }
 
 /// supervisor_SUITE: sup_start_ignore_temporary_child, ..._start_child
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_temporary_child_that_declines_to_start_is_forgotten() {
     let (node, log) = (node("a@h"), Log::default());
     let ignoring = || plan(Start::Ignore, &log).child().temporary();
@@ -49,7 +49,7 @@ async fn a_temporary_child_that_declines_to_start_is_forgotten() {
 
 /// supervisor_SUITE: sup_start_error_return, sup_start_fail
 // promise: supervisor.order
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_supervisor_whose_child_does_not_start_does_not_start() {
     for start in [Start::Fail, Start::Panic] {
         let (node, log) = (node("a@h"), Log::default());
@@ -62,7 +62,7 @@ async fn a_supervisor_whose_child_does_not_start_does_not_start() {
 }
 
 /// supervisor_SUITE: sup_start_child_returns_error, do_sup_start_fail
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_child_that_fails_to_start_when_asked_for_is_as_it_was() {
     let (node, log) = (node("a@h"), Log::default());
     let supervisor = Supervisor::one_for_one().start(&node).await.unwrap();
@@ -77,7 +77,7 @@ async fn a_child_that_fails_to_start_when_asked_for_is_as_it_was() {
     assert_eq!(states(&supervisor).await, [(id("a"), ChildState::Stopped)]);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn specs_that_cannot_be_are_refused_before_anything_starts() {
     let (node, log) = (node("a@h"), Log::default());
     let one = || Supervisor::one_for_one().child(worker("a", &log));
@@ -94,7 +94,7 @@ async fn specs_that_cannot_be_are_refused_before_anything_starts() {
 }
 
 /// supervisor_SUITE: child_adm
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn children_are_administered_by_id() {
     let (node, log) = (node("a@h"), Log::default());
     let supervisor = Supervisor::one_for_all().start(&node).await.unwrap();
@@ -119,7 +119,7 @@ async fn children_are_administered_by_id() {
 }
 
 /// supervisor_SUITE: count_children
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn children_are_counted() {
     let (node, log) = (node("a@h"), Log::default());
     let below = Supervisor::one_for_one().into_child("below");
@@ -131,7 +131,7 @@ async fn children_are_counted() {
 }
 
 /// supervisor_SUITE: child_unlink
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_child_that_left_its_link_can_still_be_terminated() {
     let (node, log) = (node("a@h"), Log::default());
     let spec = Supervisor::one_for_one().child(Plan::new("a", &log).unlinks().child());
@@ -197,7 +197,7 @@ async fn a_request_to_stop_or_start_a_child_waits_as_long_as_that_takes() {
     assert_eq!(supervisor.restart_child(id("a")).await, Ok(Err(late)));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn children_are_added_only_to_a_running_supervisor() {
     let (a, b, log) = (node("a@h"), node("b@h"), Log::default());
     let _bridge = Bridge::between(&a, &b);
@@ -228,7 +228,7 @@ async fn children_are_added_only_to_a_running_supervisor() {
 }
 
 /// This differs from OTP, where an exit signal sent by `exit/2` cannot be distinguished from a real exit.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn explicit_exit_signals_do_not_count_as_exits_of_children() {
     let (node, log) = (node("a@h"), Log::default());
     let spec = Supervisor::one_for_one().child(worker("a", &log));

@@ -41,7 +41,7 @@ async fn restarts(supervisor: &Pid<Supervisor>) -> Vec<u64> {
 }
 
 // promise: supervisor.placement
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn children_of_a_node_that_shuts_down_move_while_it_is_still_connected() {
     let strategies =
         [Supervisor::one_for_one(), Supervisor::one_for_all(), Supervisor::rest_for_one()];
@@ -60,7 +60,7 @@ async fn children_of_a_node_that_shuts_down_move_while_it_is_still_connected() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn spread_children_of_a_node_that_shuts_down_go_to_the_others() {
     let (a, b, c) = (node("a@h"), node("b@h"), node("c@h"));
     let _bridges = [Bridge::between(&a, &b), Bridge::between(&a, &c), Bridge::between(&b, &c)];
@@ -76,7 +76,7 @@ async fn spread_children_of_a_node_that_shuts_down_go_to_the_others() {
     assert_eq!(restarts(&supervisor).await.iter().sum::<u64>(), 2);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_node_that_shuts_down_is_no_candidate_until_it_is_another_instance() {
     let (a, b) = (node("a@h"), node("b@h"));
     let bridge = Bridge::between(&a, &b);
@@ -105,7 +105,7 @@ async fn a_node_that_shuts_down_is_no_candidate_until_it_is_another_instance() {
     assert_eq!(start(Placement::Spread).await, *again.instance());
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_child_that_may_live_only_where_nothing_starts_waits_for_that_node() {
     let (a, b) = (node("a@h"), node("b@h"));
     let bridge = Bridge::between(&a, &b);
@@ -123,7 +123,7 @@ async fn a_child_that_may_live_only_where_nothing_starts_waits_for_that_node() {
     eventually_at(&supervisor, &["b@h"]).await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_temporary_child_goes_with_its_node() {
     let (a, b) = (node("a@h"), node("b@h"));
     let _bridge = Bridge::between(&a, &b);
@@ -133,7 +133,7 @@ async fn a_temporary_child_goes_with_its_node() {
     eventually("all are forgotten", async || states(&supervisor).await.is_empty()).await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_transient_child_elsewhere_that_is_terminated_or_has_done_its_work_stays_stopped() {
     let (a, b) = (node("a@h"), node("b@h"));
     let _bridge = Bridge::between(&a, &b);
@@ -152,7 +152,7 @@ async fn a_transient_child_elsewhere_that_is_terminated_or_has_done_its_work_sta
 }
 
 // promise: supervisor.otp: Unlike in OTP, the loss of a node does not count as a restart.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn the_loss_of_a_node_does_not_count_but_a_kill_on_another_node_does() {
     let (a, b) = (node("a@h"), node("b@h"));
     let bridge = Bridge::between(&a, &b);
@@ -175,7 +175,7 @@ async fn the_loss_of_a_node_does_not_count_but_a_kill_on_another_node_does() {
     assert_eq!(ended.await.reason, ExitReason::Shutdown);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_child_that_has_exited_gives_its_place_back() {
     let (a, b) = (node("a@h"), node("b@h"));
     let _bridge = Bridge::between(&a, &b);
@@ -196,7 +196,7 @@ async fn a_child_that_has_exited_gives_its_place_back() {
 }
 
 /// Goal: a child whose `init` brings down its node is not retried on one node after another.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_start_during_which_its_node_is_lost_fails() {
     let (a, b, c) = (node("a@h"), node("b@h"), node("c@h"));
     let (bridge, _other) = (Bridge::between(&a, &b), Bridge::between(&a, &c));

@@ -68,7 +68,7 @@ async fn start(node: &Node, log: &Log, dropped: &Arc<AtomicUsize>) -> Pid<Superv
     supervisor
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn arguments_and_restart_states_whose_drop_panics_do_not_stop_their_supervisor() {
     let (node, log, dropped) = (node("a@h"), Log::default(), Arc::default());
     let supervisor = start(&node, &log, &dropped).await;
@@ -81,7 +81,7 @@ async fn arguments_and_restart_states_whose_drop_panics_do_not_stop_their_superv
     assert_eq!(up(&node, &supervisor, "sibling", None).await, sibling);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn drops_that_panic_do_not_change_the_reason_for_which_a_supervisor_exits() {
     let (node, log, dropped) = (node("a@h"), Log::default(), Arc::default());
     let supervisor = start(&node, &log, &dropped).await;
@@ -94,7 +94,7 @@ async fn drops_that_panic_do_not_change_the_reason_for_which_a_supervisor_exits(
 
 /// Goal: if an actor's start fails after its `init`, the children that `init` started do not survive.
 /// Method: the nodes of these tests have no process groups, so joining one fails.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_supervisor_that_cannot_join_its_group_leaves_no_children() {
     let (node, log) = (node("a@h"), Log::default());
     let below = Supervisor::one_for_one().child(worker("a", &log)).into_child("below");

@@ -21,7 +21,7 @@ fn crash(node: &Node, pid: &AnyPid) {
 }
 
 /// supervisor_SUITE: simple_one_for_one
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn dynamic_children_are_added_without_ids_and_restarted_one_by_one() {
     let (node, log) = (node("a@h"), Log::default());
     let supervisor = Supervisor::dynamic().start(&node).await.unwrap();
@@ -36,7 +36,7 @@ async fn dynamic_children_are_added_without_ids_and_restarted_one_by_one() {
 }
 
 /// supervisor_SUITE: simple_one_for_one_escalation
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_dynamic_supervisor_gives_up_and_takes_all_along() {
     let (node, log) = (node("a@h"), Log::default());
     let spec = Supervisor::dynamic().intensity(0, Duration::from_secs(60));
@@ -50,7 +50,7 @@ async fn a_dynamic_supervisor_gives_up_and_takes_all_along() {
 }
 
 /// supervisor_SUITE: child_adm_simple, count_children
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn dynamic_children_are_terminated_by_pid_and_then_forgotten() {
     let (node, log) = (node("a@h"), Log::default());
     let supervisor = Supervisor::dynamic().start(&node).await.unwrap();
@@ -75,7 +75,7 @@ fn refusal(error: StartChildError) -> ChildError {
 }
 
 /// supervisor_SUITE: sup_start_ignore_temporary_child_start_child_simple, and for a failed start
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn dynamic_children_that_do_not_start_are_not_there() {
     let (node, log) = (node("a@h"), Log::default());
     let supervisor = Supervisor::dynamic().start(&node).await.unwrap();
@@ -87,7 +87,7 @@ async fn dynamic_children_that_do_not_start_are_not_there() {
     assert_eq!(supervisor.count_children().await.unwrap().specs, 0);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_child_beyond_the_bound_is_refused_until_another_ends() {
     let (node, log) = (node("a@h"), Log::default());
     let supervisor = Supervisor::dynamic().max_children(2).start(&node).await.unwrap();
@@ -99,7 +99,7 @@ async fn a_child_beyond_the_bound_is_refused_until_another_ends() {
     start(&supervisor, &log).await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_dynamic_supervisor_begins_without_children() {
     let node = node("a@h");
     let spec = Supervisor::dynamic().child(spec::<Counter>(1).id("one"));
@@ -109,7 +109,7 @@ async fn a_dynamic_supervisor_begins_without_children() {
 }
 
 /// OTP: "the children of a simple_one_for_one supervisor are stopped concurrently".
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn dynamic_children_are_stopped_all_at_once() {
     let (node, log, gate) = (node("a@h"), Log::default(), Arc::new(Notify::new()));
     let supervisor = Supervisor::dynamic().start(&node).await.unwrap();
@@ -128,6 +128,7 @@ async fn dynamic_children_are_stopped_all_at_once() {
 
 /// Uses more children than the supervisor stops in one step, both when it is told to stop and when it gives up.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "second tier"]
 async fn thousands_of_children_exit_with_their_supervisor() {
     for gives_up in [false, true] {
         let (node, log) = (node("a@h"), Log::default());
@@ -162,6 +163,7 @@ const MANY: &str = "STARLINGS_TEST_MANY";
 
 /// supervisor_SUITE: simple_one_for_one_scale_many_temporary_children
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "second tier"]
 async fn many_temporary_children_come_and_go() {
     let count = if std::env::var_os(MANY).is_some() { 1_000_000 } else { 5000 };
     let node = node("a@h");

@@ -8,7 +8,7 @@ use starlings_runtime::{
 };
 
 use super::worker::child;
-use crate::fixture::{eventually, node};
+use crate::fixture::{eventually, node, node_with};
 
 /// Continues counting from the value that its previous instance left.
 #[derive(Debug)]
@@ -62,7 +62,7 @@ async fn start(node: &Node, child: ChildSpec) -> Pid<Supervisor> {
 
 // promise: supervisor.handover: State that a child passes to `set_local_restart_state` reaches the child's next
 // instance after a restart, if the child runs on its supervisor's node.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn local_restart_state_reaches_the_next_instance_of_a_child() {
     let node = node("a@h");
     let supervisor = start(&node, spec::<Keeper>(()).keep_local_restart_state()).await;
@@ -79,7 +79,7 @@ async fn local_restart_state_reaches_the_next_instance_of_a_child() {
     assert_eq!(keeper(&node, &supervisor, 2).await.count().await, Ok(4));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn without_handover_nothing_is_kept() {
     let node = node("a@h");
     let supervisor = start(&node, spec::<Keeper>(())).await;
@@ -101,7 +101,7 @@ impl Leaver {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn local_restart_state_is_dropped_with_the_child_and_with_the_supervisor() {
     let (node, value) = (node("a@h"), Arc::new(()));
     let supervisor = Supervisor::one_for_one().start(&node).await.unwrap();
@@ -120,7 +120,7 @@ async fn local_restart_state_is_dropped_with_the_child_and_with_the_supervisor()
 }
 
 /// Otherwise the value would be silently lost when the child moves to another node.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_child_that_may_run_on_another_node_cannot_keep_local_restart_state() {
     let node = super::placement::node_with::<Keeper>("a@h");
     let placed = |at| spec_on::<Keeper>(at, ()).id("keeper").keep_local_restart_state();

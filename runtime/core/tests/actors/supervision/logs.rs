@@ -12,7 +12,7 @@ use crate::bridge::Bridge;
 use crate::fixture::{Counter, eventually, node};
 use crate::logs::{Log, assert_one, lines_containing};
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn restarts_and_starts_that_fail_are_logged_with_node_child_and_error() {
     let (node, log, listener) = (node("a@h"), worker::Log::default(), Log::default());
     let _listening = listener.listen();
@@ -58,7 +58,7 @@ async fn a_child_that_is_killed_since_it_did_not_stop_is_logged_with_its_node() 
     );
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn that_a_node_starts_no_more_children_is_logged() {
     let (a, b, listener) = (node("a@h"), node("b@h"), Log::default());
     let _bridge = Bridge::between(&a, &b);
@@ -79,7 +79,7 @@ async fn that_a_node_starts_no_more_children_is_logged() {
 }
 
 /// The values that are dropped here panic, which is logged.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_drop_that_panics_is_logged() {
     let (node, listener) = (node("a@h"), Log::default());
     let supervisor = Supervisor::one_for_one().start(&node).await.unwrap();

@@ -1,21 +1,13 @@
 //! Children on other nodes.
 
 use starlings_runtime::{
-    Candidate, Incarnation, Node, NodeId, NodeInstance, NodeParts, Pid, Placement, SpawnError,
-    Spawnable, StartChildError, Supervisor, SupervisorMethods as _, actor, spec_on,
+    Candidate, Node, NodeId, Pid, Placement, SpawnError, StartChildError, Supervisor,
+    SupervisorMethods as _, actor, spec_on,
 };
 
 use super::worker::pids;
 use crate::bridge::Bridge;
-use crate::fixture::{Counter, CounterMethods as _, Watcher, eventually, node};
-
-/// Returns a node that can spawn only actors of type `A`.
-pub(super) fn node_with<A: Spawnable>(name: &str) -> Node {
-    let incarnation = Incarnation(1);
-    let mut parts = NodeParts::new(NodeInstance { node: name.parse().unwrap(), incarnation });
-    parts.add_spawnable::<A>().unwrap();
-    parts.start()
-}
+use crate::fixture::{Counter, CounterMethods as _, Watcher, eventually, node, node_with};
 
 pub(super) async fn places(supervisor: &Pid<Supervisor>) -> Vec<String> {
     let mut places: Vec<_> =
@@ -28,7 +20,7 @@ async fn start(supervisor: &Pid<Supervisor>, placement: &Placement) {
     supervisor.start_child(spec_on::<Counter>(placement.clone(), 1)).await.unwrap();
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn spread_children_go_where_there_are_fewest_and_move_when_a_node_goes() {
     let (a, b, c) = (node("a@h"), node("b@h"), node_with::<Watcher>("c@h"));
     let bridge = Bridge::between(&a, &b);
@@ -48,7 +40,7 @@ async fn spread_children_go_where_there_are_fewest_and_move_when_a_node_goes() {
 
 /// Goal: every instance of a child is registered under its name, on whichever node it runs, even if the supervisor got the
 /// spec from another node.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn each_instance_of_a_child_has_its_name() {
     let (a, b) = (node("a@h"), node("b@h"));
     let _bridge = Bridge::between(&a, &b);
@@ -72,7 +64,7 @@ async fn each_instance_of_a_child_has_its_name() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_function_chooses_among_the_candidates() {
     let (a, b) = (node("a@h"), node("b@h"));
     let _bridge = Bridge::between(&a, &b);
@@ -94,7 +86,7 @@ async fn a_function_chooses_among_the_candidates() {
     assert_eq!(supervisor.count_children().await.unwrap().specs, 2);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_type_that_is_unknown_there_is_a_typed_error() {
     let (a, b) = (node("a@h"), node_with::<Watcher>("b@h"));
     let _bridge = Bridge::between(&a, &b);
@@ -109,7 +101,7 @@ async fn a_type_that_is_unknown_there_is_a_typed_error() {
     assert_eq!(failed, Err(StartChildError::Failed(expected)));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_child_that_cannot_be_placed_again_waits_for_a_node() {
     let (a, b) = (node_with::<Watcher>("a@h"), node("b@h"));
     let bridge = Bridge::between(&a, &b);
@@ -124,7 +116,7 @@ async fn a_child_that_cannot_be_placed_again_waits_for_a_node() {
 }
 
 /// supervisor:start_child/2 with `{Name, Node}`
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_child_is_added_to_a_supervisor_of_another_node() {
     let (a, b) = (node("a@h"), node("b@h"));
     let _bridge = Bridge::between(&a, &b);

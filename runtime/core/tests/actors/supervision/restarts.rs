@@ -15,7 +15,7 @@ use super::worker::{
     Log, Plan, Start, Worker, WorkerMethods as _, child, eventually_written, states, up, worker,
     written,
 };
-use crate::fixture::{eventually, node};
+use crate::fixture::{DEADLINE, eventually, node};
 
 const MINUTE: Duration = Duration::from_secs(60);
 
@@ -67,7 +67,7 @@ fn reasons() -> [(ExitReason, bool); 5] {
 /// supervisor_SUITE: permanent_normal, permanent_shutdown, permanent_abnormal
 // promise: supervisor.restart: `Permanent` children are always restarted, `Transient` children after an abnormal exit,
 // and `Temporary` children never.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_permanent_child_is_always_restarted() {
     for (reason, _) in reasons() {
         for (name, strategy) in strategies() {
@@ -79,7 +79,7 @@ async fn a_permanent_child_is_always_restarted() {
 
 /// supervisor_SUITE: transient_normal, transient_shutdown, transient_abnormal
 // promise: supervisor.restart
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_transient_child_is_restarted_after_an_abnormal_exit_and_else_kept_stopped() {
     for (reason, abnormal) in reasons() {
         for (name, strategy) in strategies() {
@@ -96,7 +96,7 @@ async fn a_transient_child_is_restarted_after_an_abnormal_exit_and_else_kept_sto
 
 /// supervisor_SUITE: temporary_normal, temporary_shutdown, temporary_abnormal
 // promise: supervisor.restart
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_temporary_child_is_forgotten_whatever_its_reason() {
     for (reason, _) in reasons() {
         for (name, strategy) in strategies() {
@@ -108,7 +108,7 @@ async fn a_temporary_child_is_forgotten_whatever_its_reason() {
 
 /// supervisor_SUITE: hanging_restart_loop
 // promise: supervisor.answers
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_restart_that_hangs_holds_up_neither_requests_nor_siblings() {
     let (node, log, gate) = (node("a@h"), Log::default(), Arc::new(Notify::new()));
     let plan = Plan::new("a", &log).starts([Start::Up, Start::Hang(Arc::clone(&gate))]);
@@ -168,7 +168,7 @@ async fn a_group_that_hangs_in_its_restart_lets_the_supervisor_answer_and_exit()
 }
 
 /// supervisor_SUITE: hanging_restart_loop_simple
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_dynamic_child_that_cannot_be_restarted_is_tried_until_the_intensity_is_spent() {
     let (node, log) = (node("a@h"), Log::default());
     let supervisor = Supervisor::dynamic().intensity(5, MINUTE).start(&node).await.unwrap();
@@ -216,13 +216,14 @@ struct Blocked;
 #[actor(crate = starlings_runtime)]
 impl Blocked {
     fn init(released: Arc<Mutex<Receiver<()>>>) -> Self {
-        let _ = released.lock().recv_timeout(Duration::from_secs(20));
+        let _ = released.lock().recv_timeout(DEADLINE);
         Self
     }
 }
 
 /// Not from OTP, whose schedulers can preempt a process. Tokio cannot preempt a task.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "second tier"]
 async fn a_child_that_blocks_a_thread_in_its_init_holds_up_neither_its_supervisor_nor_its_exit() {
     let (node, (release, released)) = (node("a@h"), channel());
     let blocked = spec::<Blocked>(Arc::new(Mutex::new(released)));

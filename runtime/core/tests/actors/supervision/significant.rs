@@ -27,7 +27,7 @@ async fn start(node: &Node, log: &Log, when: AutoShutdown, restart: Restart) -> 
 /// supervisor_SUITE: auto_shutdown any_significant; significant_temporary, significant_transient
 // promise: supervisor.significant: With `auto_shutdown`, a supervisor exits when the children that are marked as
 // significant have exited.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn any_significant_child_that_exits_permanently_stops_the_supervisor() {
     let cases = [
         (Restart::Temporary, ExitReason::Normal),
@@ -46,7 +46,7 @@ async fn any_significant_child_that_exits_permanently_stops_the_supervisor() {
 }
 
 /// supervisor_SUITE: significant_transient, with an abnormal exit
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_significant_child_that_is_restarted_has_not_exited() {
     let (node, log) = (node("a@h"), Log::default());
     let supervisor = start(&node, &log, AutoShutdown::AnySignificant, Restart::Transient).await;
@@ -57,7 +57,7 @@ async fn a_significant_child_that_is_restarted_has_not_exited() {
 
 /// supervisor_SUITE: auto_shutdown all_significant
 // promise: supervisor.significant
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn the_last_significant_child_stops_the_supervisor() {
     for restart in [Restart::Temporary, Restart::Transient] {
         let (node, log) = (node("a@h"), Log::default());
@@ -75,7 +75,7 @@ async fn the_last_significant_child_stops_the_supervisor() {
 }
 
 /// supervisor_SUITE: significant_bystander, and children that are not significant
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn children_that_are_not_significant_or_are_terminated_explicitly_stop_nothing() {
     let (node, log) = (node("a@h"), Log::default());
     let spec = Supervisor::one_for_one().auto_shutdown(AutoShutdown::AnySignificant);
@@ -90,7 +90,7 @@ async fn children_that_are_not_significant_or_are_terminated_explicitly_stop_not
 }
 
 /// supervisor_SUITE: nested_auto_shutdown; external_start_no_progress_log is not covered
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_supervisor_can_be_a_significant_child() {
     let (node, log) = (node("a@h"), Log::default());
     let below = Supervisor::one_for_one().auto_shutdown(AutoShutdown::AnySignificant).name("below");
@@ -106,7 +106,7 @@ async fn a_supervisor_can_be_a_significant_child() {
 }
 
 /// supervisor_SUITE: significant_bystander start errors: {bad_combination, ..}
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn significant_children_that_cannot_be_are_refused() {
     let (node, log) = (node("a@h"), Log::default());
     let never = SpecError::SignificantUnderNever("a".to_owned());

@@ -25,7 +25,7 @@ async fn three(node: &Node, log: &Log, spec: SupervisorSpec) -> Pid<Supervisor> 
 /// supervisor_SUITE: one_for_one
 // promise: supervisor.strategy: `OneForOne` restarts only the child that exited. `OneForAll` restarts all children.
 // `RestForOne` restarts the child that exited and the children after it.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn one_for_one_restarts_the_one_that_exited() {
     let (node, log) = (node("a@h"), Log::default());
     let supervisor = three(&node, &log, Supervisor::one_for_one()).await;
@@ -37,7 +37,7 @@ async fn one_for_one_restarts_the_one_that_exited() {
 
 /// supervisor_SUITE: one_for_all
 // promise: supervisor.strategy
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn one_for_all_stops_the_others_in_reverse_order_and_starts_all_in_order() {
     let (node, log) = (node("a@h"), Log::default());
     let supervisor = three(&node, &log, Supervisor::one_for_all()).await;
@@ -49,7 +49,7 @@ async fn one_for_all_stops_the_others_in_reverse_order_and_starts_all_in_order()
 
 /// supervisor_SUITE: rest_for_one
 // promise: supervisor.strategy
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn rest_for_one_leaves_those_before_alone() {
     let (node, log) = (node("a@h"), Log::default());
     let supervisor = three(&node, &log, Supervisor::rest_for_one()).await;
@@ -62,7 +62,7 @@ async fn rest_for_one_leaves_those_before_alone() {
 
 /// supervisor_SUITE: one_for_one_escalation, one_for_all_escalation, rest_for_one_escalation
 // promise: supervisor.intensity
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn too_many_restarts_stop_the_children_in_reverse_order_and_then_the_supervisor() {
     let strategies =
         [Supervisor::one_for_one(), Supervisor::one_for_all(), Supervisor::rest_for_one()];
@@ -85,7 +85,7 @@ async fn too_many_restarts_stop_the_children_in_reverse_order_and_then_the_super
 }
 
 /// supervisor_SUITE: one_for_all_other_child_fails_restart
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn one_for_all_restarts_all_again_when_another_child_fails_to_start() {
     let (node, log) = (node("a@h"), Log::default());
     let b = Plan::new("b", &log).starts([Start::Up, Start::Fail]).child();
@@ -101,7 +101,7 @@ async fn one_for_all_restarts_all_again_when_another_child_fails_to_start() {
 }
 
 /// supervisor_SUITE: rest_for_one_other_child_fails_restart
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn rest_for_one_continues_from_the_child_that_failed_to_start() {
     let (node, log) = (node("a@h"), Log::default());
     let c = Plan::new("c", &log).starts([Start::Up, Start::Panic]).child();
@@ -115,7 +115,7 @@ async fn rest_for_one_continues_from_the_child_that_failed_to_start() {
 }
 
 /// supervisor_SUITE: temporary_bystander
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn temporary_children_are_stopped_with_their_group_and_do_not_come_back() {
     for strategy in [Supervisor::one_for_all(), Supervisor::rest_for_one()] {
         let (node, log) = (node("a@h"), Log::default());
@@ -132,7 +132,7 @@ async fn temporary_children_are_stopped_with_their_group_and_do_not_come_back() 
 }
 
 /// supervisor_SUITE: tree
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_supervisor_that_gives_up_is_restarted_by_the_one_above_until_that_gives_up() {
     let (node, log) = (node("a@h"), Log::default());
     let below = Supervisor::one_for_one().intensity(0, MINUTE).child(worker("a", &log));
@@ -152,7 +152,7 @@ async fn a_supervisor_that_gives_up_is_restarted_by_the_one_above_until_that_giv
     assert_eq!(node.actors_count(), 0);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_child_that_dies_in_a_tight_loop_is_started_as_often_as_the_intensity_says() {
     let (node, log) = (node("a@h"), Log::default());
     let fails = std::iter::once(Start::Up).chain(std::iter::repeat_n(Start::Fail, 1000));
@@ -166,7 +166,7 @@ async fn a_child_that_dies_in_a_tight_loop_is_started_as_often_as_the_intensity_
 }
 
 /// Each start succeeds, and the child crashes at an arbitrary moment before or after the supervisor gets the reply.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_child_that_starts_well_and_dies_at_once_is_started_as_often_as_the_intensity_says() {
     let strategies = [
         Supervisor::one_for_one(),
@@ -186,7 +186,7 @@ async fn a_child_that_starts_well_and_dies_at_once_is_started_as_often_as_the_in
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_intensity_of_zero_allows_no_restart() {
     let (node, log) = (node("a@h"), Log::default());
     let Intensity { period, .. } = Intensity::default();

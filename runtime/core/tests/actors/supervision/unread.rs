@@ -156,6 +156,7 @@ async fn the_uptime_that_resets_a_backoff_counts_from_the_start_of_the_child() {
 
 /// The end of `init` races with the calls that wake the supervisor, and the child's exit with the report of its start.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "second tier"]
 async fn no_restart_is_lost_on_two_threads() {
     const RESTARTS: usize = 500;
     let (node, log) = (node("a@h"), Log::default());

@@ -1,5 +1,7 @@
 //! Opening and closing caches, and what happens to them when their actors fail.
 
+mod real_time;
+
 use std::future::poll_fn;
 use std::path::{Path, PathBuf};
 use std::pin::{Pin, pin};
@@ -8,18 +10,11 @@ use std::task::Poll;
 use std::time::Duration;
 
 use starlings::caches::{Cache, CacheChange, Confirm};
-use starlings::pipe::MemoryNetwork;
 use starlings::prelude::*;
 use starlings::{CacheError, until};
+use starlings_fixtures::world::{cluster, sever, start};
+use starlings_fixtures::{DEADLINE, alone, simulate};
 use tokio::time::{Instant, timeout};
-
-use crate::network;
-use crate::shell::DEADLINE;
-use crate::simulated::{cluster, sever, simulate, start};
-
-async fn alone() -> Node {
-    Node::builder("a@h").start().await.unwrap()
-}
 
 async fn poll_once<F: Future>(mut future: Pin<&mut F>) -> Poll<F::Output> {
     poll_fn(|cx| Poll::Ready(future.as_mut().poll(cx))).await
@@ -88,57 +83,6 @@ fn names_that_look_like_the_actors_of_other_caches_work() {
     });
 }
 
-// promise: cache.handle: A cancelled `open_cache` leaves the cache either fully open or not open at all. The handle of
-// a closed cache has no effect on a cache opened later under the same name.
-#[tokio::test]
-async fn a_leftover_handle_has_no_effect_on_a_later_opening() {
-    let folder = tempfile::tempdir().unwrap();
-    let node = alone().await;
-    let open = || node.open_cache("c").stored_in(folder.path().join("c"));
-    let leftover = open().await.unwrap();
-    leftover.clone().close().await.unwrap();
-    let current = open().await.unwrap();
-    let mut changes = current.changes("").await.unwrap();
-    assert_eq!(leftover.saved().await, Err(CacheError::NotOpen("c".to_owned())));
-    assert_eq!(leftover.close().await, Ok(()));
-    node.cache("c").unwrap().put("key", &1).unwrap();
-    assert_eq!(changes.next().await, Some(CacheChange::Snapshot(Vec::new())));
-    assert!(matches!(changes.next().await, Some(CacheChange::Set { .. })));
-}
-
-// promise: cache.handle
-#[tokio::test]
-async fn an_opening_that_is_abandoned_completes() {
-    let folder = tempfile::tempdir().unwrap();
-    let file = folder.path().join("c");
-    let node = alone().await;
-    assert!(poll_once(pin!(node.open_cache("c").stored_in(&file))).await.is_pending());
-    let listed = async {
-        while node.cache("c").is_err() {
-            tokio::task::yield_now().await;
-        }
-    };
-    timeout(DEADLINE, listed).await.unwrap();
-    node.cache("c").unwrap().put("key", &7_u32).unwrap();
-    node.shutdown().await;
-    assert_eq!(stored(alone().await, "c", &file, "key").await, Some(7));
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_opening_waits_for_a_closing_that_was_called_earlier() {
-    let reopen = async {
-        let node = alone().await;
-        for _ in 0..50 {
-            let first = node.open_cache("c").await.unwrap();
-            let _ = poll_once(pin!(first.clone().close())).await;
-            let second = node.open_cache("c").await.unwrap();
-            assert!(first.put("key", &1).is_err() && second.put("key", &1).is_ok());
-        }
-    };
-    // On a worker thread, the task that was spawned last runs first.
-    tokio::spawn(reopen).await.unwrap();
-}
-
 /// Method: the peer's server is stopped, so the goodbye gets no answer until it is started again.
 // promise: cache.independent
 #[test]
@@ -193,22 +137,6 @@ fn a_cache_stays_open_however_often_its_actors_exit() {
     });
 }
 
-// promise: cache.durable: With `stored_in`, a node restarts with the entries that it had, and then receives the changes
-// that it missed.
-#[tokio::test]
-async fn the_last_changes_are_saved_while_the_saver_is_down() {
-    let folder = tempfile::tempdir().unwrap();
-    let file = folder.path().join("c");
-    let node = alone().await;
-    let cache = node.open_cache("c").stored_in(&file).await.unwrap();
-    let supervisor = node.pid::<Supervisor>(&node.whereis("starlings.caches").unwrap());
-    supervisor.terminate_child("file/c".to_owned()).await.unwrap().unwrap();
-    cache.put("key", &7_u32).unwrap();
-    node.shutdown().await;
-    assert_eq!(stored(alone().await, "c", &file, "key").await, Some(7));
-    assert!(matches!(cache.close().await, Err(CacheError::NotStarted(_))));
-}
-
 #[tokio::test(start_paused = true)]
 async fn an_unread_stream_does_not_delay_a_shutdown_and_loses_nothing() {
     let drain = Duration::from_secs(20);
@@ -229,7 +157,7 @@ async fn an_unread_stream_does_not_delay_a_shutdown_and_loses_nothing() {
 }
 
 /// Each closed cache that an actor has watched leaves such a callback.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn obsolete_callbacks_do_not_pile_up_at_a_long_lived_actor() {
     let node = alone().await;
     let held = Arc::new(());
@@ -258,7 +186,7 @@ async fn all_futures_yield(cache: &Cache) {
     assert!(yields(async || drop(cache.changes("").await)).await, "changes");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn futures_that_are_ready_at_once_let_other_tasks_run() {
     let node = alone().await;
     let cache = node.open_cache("c").await.unwrap();
@@ -357,76 +285,8 @@ fn nothing_opens_during_the_goodbye_of_a_node() {
     });
 }
 
-// promise: cache.durable
-#[tokio::test]
-async fn the_last_changes_are_saved_after_the_services_have_failed() {
-    let folder = tempfile::tempdir().unwrap();
-    let file = folder.path().join("c");
-    let node = alone().await;
-    let cache = node.open_cache("c").stored_in(&file).await.unwrap();
-    let supervisor = node.pid::<Supervisor>(&node.whereis("starlings.caches").unwrap());
-    for id in ["file/c", "custodian"] {
-        supervisor.terminate_child(id.to_owned()).await.unwrap().unwrap();
-    }
-    cache.put("key", &7_u32).unwrap();
-    kill(&node, node.system().unwrap()).await;
-    node.shutdown().await;
-    assert_eq!(stored(alone().await, "c", &file, "key").await, Some(7));
-}
-
-/// Puts another file in the place of a cache's file, so that its saves fail.
-fn replace(file: &Path) {
-    let other = file.with_extension("other");
-    std::fs::write(&other, "another file").unwrap();
-    std::fs::rename(other, file).unwrap();
-}
-
-/// Method: the only thread for blocking work is occupied, so the closing waits in its first save.
-#[test]
-fn a_closing_refuses_writes_during_its_save_and_accepts_them_if_that_fails() {
-    let mut builder = tokio::runtime::Builder::new_current_thread();
-    builder.max_blocking_threads(1).enable_all().build().unwrap().block_on(async {
-        let folder = tempfile::tempdir().unwrap();
-        let file = folder.path().join("c");
-        let node = alone().await;
-        let cache = node.open_cache("c").stored_in(&file).await.unwrap();
-        let (release, released) = std::sync::mpsc::channel::<()>();
-        tokio::task::spawn_blocking(move || released.recv());
-        let closing = tokio::spawn(cache.clone().close());
-        refuses_writes(&cache).await;
-        replace(&file);
-        drop(release);
-        assert!(matches!(closing.await.unwrap(), Err(CacheError::Storage { .. })));
-        cache.put("key", &7_u32).unwrap();
-        std::fs::remove_file(&file).unwrap();
-        cache.close().await.unwrap();
-        assert_eq!(stored(alone().await, "c", &file, "key").await, Some(7));
-    });
-}
-
-/// Method: the peer's server is stopped, so the file can be replaced between the two saves of a closing.
-#[tokio::test]
-async fn a_closing_reports_that_its_last_save_failed() {
-    let folder = tempfile::tempdir().unwrap();
-    let file = folder.path().join("c");
-    let [a, b] = network::cluster(&MemoryNetwork::default(), ["a", "b"]).await;
-    let _there = b.open_cache("c").await.unwrap();
-    let here = a.open_cache("c").stored_in(&file).await.unwrap();
-    here.confirm(Confirm::All, DEADLINE).await.unwrap();
-    let restart = stop_server(&b).await;
-    let supervisor = a.pid::<Supervisor>(&a.whereis("starlings.caches").unwrap());
-    supervisor.terminate_child("file/c".to_owned()).await.unwrap().unwrap();
-    here.put("key", &1).unwrap();
-    let closing = tokio::spawn(here.clone().close());
-    until(DEADLINE, async || here.stats().unsaved == 0).await.unwrap();
-    replace(&file);
-    restart.await;
-    assert!(matches!(closing.await.unwrap(), Err(CacheError::Storage { .. })));
-    assert!(a.cache("c").is_err());
-}
-
 // promise: cache.watch
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_stream_that_lags_ends_with_the_last_values() {
     for is_closed in [true, false] {
         let node = alone().await;

@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 use starlings::CacheError;
 use starlings::prelude::*;
+use starlings_fixtures::alone;
 
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 enum Role {
@@ -27,9 +28,9 @@ enum Appended {
 }
 
 // promise: cache.type
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_element_is_not_read_as_another_variant() {
-    let node = Node::builder("a@h").start().await.unwrap();
+    let node = alone().await;
     let cache = node.open_cache("c").await.unwrap();
     cache.set("roles").insert(&Role::Member).unwrap();
     let inserted = cache.set("roles");
@@ -40,9 +41,9 @@ async fn an_element_is_not_read_as_another_variant() {
     assert_eq!(appended.contains(&Appended::Member), Ok(true));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_element_of_an_earlier_release_is_the_same_element() {
-    let node = Node::builder("a@h").start().await.unwrap();
+    let node = alone().await;
     let cache = node.open_cache("c").await.unwrap();
     cache.put_bytes(b"roles\0\x01", &[], None).unwrap();
     let roles = cache.set("roles");

@@ -2,53 +2,34 @@
 
 use std::cell::Cell;
 use std::rc::Rc;
-use std::time::Duration;
 
 use starlings::keyed::{HostStats, Kind, RebalanceStatus};
 use starlings::prelude::*;
-use starlings::{NodeBuilder, until};
+use starlings::until;
+use starlings_fixtures::world::mesh;
+use starlings_fixtures::{DEADLINE, ms, secs, supervise};
 use starlings_testing::World;
 use tokio::task::JoinHandle;
 
 use super::worker::{Setup, Worker};
 
-/// Virtual time, so that even a failing test does not wait this long.
-pub(super) const DEADLINE: Duration = secs(60);
-
 pub(super) const KIND: &str = "workers";
 pub(super) const SHARDS: u16 = 8;
 
-pub(super) const fn ms(count: u64) -> Duration {
-    Duration::from_millis(count)
-}
-
-pub(super) const fn secs(count: u64) -> Duration {
-    Duration::from_secs(count)
-}
-
-/// Like `simulate`, with three seeds, for a test whose outcome depends on a race.
-#[track_caller]
-pub(super) fn simulate_races(test: impl AsyncFn(World)) {
-    World::seeds(3).allow_nondeterminism().run(async |world| {
-        test(world).await;
-        Ok(())
-    });
-}
-
 /// Starts connected nodes that drain for up to 30 s when they shut down.
 pub(super) async fn start<const N: usize>(world: &World, names: [&str; N]) -> [Node; N] {
-    start_with(world, names, |builder| builder.drain_within(secs(30))).await
+    mesh(world, names, |builder| builder.drain_within(secs(30))).await
 }
 
 /// Starts connected nodes that stay connected to a node that is paused for minutes, as they do to a real node whose
 /// threads are blocked.
 pub(super) async fn start_patient<const N: usize>(world: &World, names: [&str; N]) -> [Node; N] {
-    start_with(world, names, |builder| builder.heartbeat(secs(10), 30)).await
+    mesh(world, names, |builder| builder.heartbeat(secs(10), 30)).await
 }
 
 /// Starts connected nodes with stored tables, in which `a`, `b` and `c` vote, and waits until the tables are ready.
 pub(super) async fn start_voters<const N: usize>(world: &World, names: [&str; N]) -> [Node; N] {
-    let nodes = start_with(world, names, |builder| {
+    let nodes = mesh(world, names, |builder| {
         builder.tables(TablesConfig::voters(["a@test", "b@test", "c@test"]).stored_in("tables"))
     })
     .await;
@@ -56,23 +37,6 @@ pub(super) async fn start_voters<const N: usize>(world: &World, names: [&str; N]
         node.tables().ready().await.unwrap();
     }
     nodes
-}
-
-pub(super) async fn start_with<const N: usize>(
-    world: &World,
-    names: [&str; N],
-    configure: fn(NodeBuilder) -> NodeBuilder,
-) -> [Node; N] {
-    let startup = async move |builder| {
-        let node = configure(builder).start().await?;
-        node.ready().await;
-        Ok::<_, starlings::StartNodeError>(node)
-    };
-    world.start(names, startup).await.unwrap()
-}
-
-pub(super) async fn supervise(node: &Node, child: ChildSpec) {
-    Supervisor::one_for_one().child(child).start(node).await.unwrap();
 }
 
 /// Declares the workers on one more node, and waits until all nodes know it. The first host takes all shards, and keeps
@@ -135,19 +99,6 @@ pub(super) async fn keys_on(node: &Node, count: usize) -> usize {
 pub(super) async fn stats(host: &Node) -> HostStats {
     let mut all = host.kind_stats(KIND).await.into_iter();
     all.find(|(node, _)| node == host.name()).unwrap().1.unwrap()
-}
-
-/// Runs the futures concurrently, and returns their outputs in order.
-pub(super) async fn join_all<F: IntoFuture + 'static>(
-    world: &World,
-    futures: impl IntoIterator<Item = F>,
-) -> Vec<F::Output> {
-    let tasks: Vec<_> = futures.into_iter().map(|it| world.spawn(it.into_future())).collect();
-    let mut outputs = Vec::new();
-    for task in tasks {
-        outputs.push(task.await.unwrap());
-    }
-    outputs
 }
 
 /// Clients that each repeat a request until the load is stopped.

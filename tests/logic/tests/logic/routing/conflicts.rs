@@ -2,13 +2,11 @@
 
 use starlings::prelude::*;
 use starlings::until;
+use starlings_fixtures::{DEADLINE, ms, secs, simulate, supervise};
 use starlings_testing::World;
-use starlings_tests::simulate;
 use tokio::time::sleep;
 
-use super::cluster::{
-    DEADLINE, host_all, host_singleton, ms, secs, start, start_voters, supervise, workers,
-};
+use super::cluster::{host_all, host_singleton, start, start_voters, workers};
 use super::worker::{Entry, Setup, Worker};
 
 const CASTS: u64 = 100;

@@ -3,12 +3,12 @@
 use bytes::Bytes;
 use starlings::actors::{DeadLetter, DeadLetterReason, HAND_ON_BYTES_MAX};
 use starlings::prelude::*;
-use starlings_tests::simulate;
+use starlings_fixtures::{DEADLINE, ms, secs, simulate};
 use tokio::sync::broadcast::Receiver;
 use tokio::sync::broadcast::error::RecvError;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::cluster::{DEADLINE, KIND, host, ms, secs, start, workers};
+use super::cluster::{KIND, host, start, workers};
 use super::worker::{End, Setup, Worker};
 
 /// An actor that has none of the methods of a worker.

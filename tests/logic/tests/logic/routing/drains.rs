@@ -1,12 +1,10 @@
 //! A node that drains and shuts down while its keyed actors and singletons are in use.
 
 use starlings::prelude::*;
-use starlings_tests::simulate;
+use starlings_fixtures::{ms, secs, simulate, simulate_races};
 use tokio::time::sleep;
 
-use super::cluster::{
-    Load, host_all, host_singleton, keys, ms, rebalance, secs, simulate_races, start, workers,
-};
+use super::cluster::{Load, host_all, host_singleton, keys, rebalance, start, workers};
 use super::worker::{Setup, Worker, WorkerMethods as _};
 
 // promise: keyed.drain: The singletons and keyed actors of a draining node keep accepting messages until they have been

@@ -3,12 +3,13 @@
 use starlings::keyed::{KeyedError, RebalanceStatus};
 use starlings::prelude::*;
 use starlings::until;
-use starlings_tests::simulate;
+use starlings_fixtures::world::mesh;
+use starlings_fixtures::{DEADLINE, ms, secs, simulate, simulate_races, supervise};
 use tokio::time::{sleep, timeout};
 
 use super::cluster::{
-    DEADLINE, KIND, Load, SHARDS, host, host_all, host_singleton, keys, keys_on, ms, rebalance,
-    secs, simulate_races, start, start_with, stats, supervise, workers,
+    KIND, Load, SHARDS, host, host_all, host_singleton, keys, keys_on, rebalance, start, stats,
+    workers,
 };
 use super::worker::{Setup, Worker};
 
@@ -205,7 +206,7 @@ fn an_evacuated_node_takes_over_when_the_supervisor_of_the_last_host_is_killed()
 #[test]
 fn an_evacuated_node_takes_over_when_the_last_host_shuts_down_without_a_drain() {
     simulate_races(async |world| {
-        let ([a, b], setup) = (start_with(&world, ["a", "b"], |it| it).await, Setup::default());
+        let ([a, b], setup) = (mesh(&world, ["a", "b"], |it| it).await, Setup::default());
         host_all(&world, &[&a, &b], setup.keyed()).await;
         a.evacuate_keys().await.unwrap();
         workers(&a).get("x").work(0, ms(0)).await.unwrap();

@@ -1,11 +1,11 @@
 //! However an instance exits, the next one handles the messages that it had not begun, once and in order.
 
 use starlings::prelude::*;
+use starlings_fixtures::{ms, simulate};
 use starlings_testing::World;
-use starlings_tests::simulate;
 use tokio::time::sleep;
 
-use super::cluster::{host, host_singleton, ms, start, workers};
+use super::cluster::{host, host_singleton, start, workers};
 use super::worker::{End, Entry, Setup, Worker, WorkerMethods as _};
 
 /// Runs the test four times, each in its own world: for a key and for a singleton, each from the local node and from

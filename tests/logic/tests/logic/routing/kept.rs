@@ -3,14 +3,12 @@
 use starlings::inspection::{Cell, Query};
 use starlings::prelude::*;
 use starlings::until;
+use starlings_fixtures::world::mesh;
+use starlings_fixtures::{DEADLINE, ms, secs, simulate, supervise};
 use starlings_testing::World;
-use starlings_tests::simulate;
 use tokio::time::sleep;
 
-use super::cluster::{
-    DEADLINE, KIND, host, host_all, keys, ms, rebalance, secs, start, start_voters, start_with,
-    stats, supervise, workers,
-};
+use super::cluster::{KIND, host, host_all, keys, rebalance, start, start_voters, stats, workers};
 use super::worker::{Setup, Worker};
 
 const KEYS: usize = 12;
@@ -76,7 +74,7 @@ fn kept_keys_survive_a_restart_of_all_nodes() {
 
 /// Starts the only voter, and two nodes without a replica.
 async fn start_voter_and_guests(world: &World) -> [Node; 3] {
-    start_with(world, ["a", "g", "h"], |it| {
+    mesh(world, ["a", "g", "h"], |it| {
         it.tables(TablesConfig::voters(["a@test"]).stored_in("t").replicas_max(1))
     })
     .await
@@ -163,7 +161,7 @@ fn a_paused_host_does_not_undo_the_releases_of_the_next_host_whose_records_are_l
 }
 
 #[test]
-#[ignore = "second stage"]
+#[ignore = "second tier"]
 fn a_keep_follows_a_release_by_a_previous_host_whose_clock_is_ahead() {
     simulate(async |world| {
         let [a, g, h] = start_voter_and_guests(&world).await;
@@ -280,8 +278,7 @@ fn released_keys_do_not_return_with_a_node_that_was_cut_off() {
 fn released_keys_do_not_return_with_a_host_that_has_its_own_tables() {
     simulate(async |world| {
         let [a, b] =
-            start_with(&world, ["a", "b"], |it| it.tables(TablesConfig::alone().stored_in("t")))
-                .await;
+            mesh(&world, ["a", "b"], |it| it.tables(TablesConfig::alone().stored_in("t"))).await;
         a.tables().ready().await.unwrap();
         host(&world, &a, short_lived()).await;
         keep_all(&a).await;
@@ -297,10 +294,9 @@ fn released_keys_do_not_return_with_a_host_that_has_its_own_tables() {
 #[test]
 fn recorded_keys_run_and_can_be_released_on_a_host_without_tables() {
     simulate(async |world| {
-        let [a] = start_with(&world, ["a"], |it| {
-            it.tables(TablesConfig::voters(["a@test"]).stored_in("t"))
-        })
-        .await;
+        let [a] =
+            mesh(&world, ["a"], |it| it.tables(TablesConfig::voters(["a@test"]).stored_in("t")))
+                .await;
         a.tables().ready().await.unwrap();
         host(&world, &a, short_lived()).await;
         keep_all(&a).await;
@@ -323,7 +319,7 @@ fn recorded_keys_run_and_can_be_released_on_a_host_without_tables() {
 #[test]
 fn kept_keys_run_on_a_second_host_that_has_its_own_tables() {
     simulate(async |world| {
-        let [a, b] = start_with(&world, ["a", "b"], |it| it.tables(TablesConfig::alone())).await;
+        let [a, b] = mesh(&world, ["a", "b"], |it| it.tables(TablesConfig::alone())).await;
         host(&world, &a, short_lived()).await;
         keep_all(&a).await;
         host(&world, &b, short_lived()).await;
@@ -350,7 +346,7 @@ fn keys_that_are_released_and_kept_again_without_a_quorum_stay_kept() {
 }
 
 #[test]
-#[ignore = "second stage"]
+#[ignore = "second tier"]
 fn the_next_host_completes_a_release_that_was_accepted_without_a_quorum() {
     simulate(async |world| {
         let [a, b, c, first, next] = start_voters(&world, ["a", "b", "c", "first", "next"]).await;
@@ -373,7 +369,7 @@ fn the_next_host_completes_a_release_that_was_accepted_without_a_quorum() {
 }
 
 #[test]
-#[ignore = "second stage"]
+#[ignore = "second tier"]
 fn a_host_that_was_cut_off_with_an_unrecorded_release_does_not_undo_a_later_keep() {
     simulate(async |world| {
         let [a, b, c, cut_off, other] = start_voters(&world, ["a", "b", "c", "cut", "other"]).await;
@@ -397,7 +393,7 @@ fn a_host_that_was_cut_off_with_an_unrecorded_release_does_not_undo_a_later_keep
 
 /// The tombstones reach the other side only after it has recorded the `keep`.
 #[test]
-#[ignore = "second stage"]
+#[ignore = "second tier"]
 fn a_release_on_one_side_of_a_partition_does_not_undo_a_later_keep_on_the_other() {
     simulate(async |world| {
         let [a, b, c] = voters_with_kept_keys(&world).await;
@@ -418,7 +414,7 @@ fn a_release_on_one_side_of_a_partition_does_not_undo_a_later_keep_on_the_other(
 }
 
 #[test]
-#[ignore = "second stage"]
+#[ignore = "second tier"]
 fn a_release_on_the_minority_side_of_a_partition_undoes_an_earlier_repeated_keep() {
     simulate(async |world| {
         let [a, b, c] = voters_with_kept_keys(&world).await;

@@ -1,11 +1,11 @@
 //! Actors that call each other while both stop.
 
 use starlings::prelude::*;
+use starlings_fixtures::{ms, secs, simulate, simulate_races};
 use starlings_testing::World;
-use starlings_tests::simulate;
 use tokio::time::{Instant, sleep};
 
-use super::cluster::{Load, host_all, host_singleton, ms, secs, simulate_races, start, workers};
+use super::cluster::{Load, host_all, host_singleton, start, workers};
 use super::worker::{Entry, Setup, Worker};
 
 /// Keeps both workers owing replies while `stop` runs. Each client also casts, to check the order.

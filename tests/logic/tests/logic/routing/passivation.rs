@@ -6,12 +6,10 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use starlings::keyed::KeyedError;
 use starlings::prelude::*;
 use starlings::{TaskDone, until};
-use starlings_tests::simulate;
+use starlings_fixtures::{DEADLINE, ms, secs, simulate, simulate_races, supervise};
 use tokio::time::sleep;
 
-use super::cluster::{
-    DEADLINE, Load, host, ms, secs, simulate_races, start, stats, supervise, workers,
-};
+use super::cluster::{Load, host, start, stats, workers};
 use super::worker::{End, Entry, Setup};
 
 fn idle() -> Entry {

@@ -5,13 +5,12 @@ use std::time::Duration;
 use starlings::NodeBuilder;
 use starlings::keyed::Kind;
 use starlings::prelude::*;
+use starlings_fixtures::world::{mesh, spawn_all};
+use starlings_fixtures::{DEADLINE, ms, secs, simulate, supervise};
 use starlings_testing::World;
-use starlings_tests::simulate;
 use tokio::time::sleep;
 
-use super::cluster::{
-    DEADLINE, KIND, Load, join_all, ms, secs, start, start_voters, start_with, supervise,
-};
+use super::cluster::{KIND, Load, start, start_voters};
 
 struct Tally(u64);
 
@@ -144,7 +143,7 @@ fn idle_voters_stay_for_a_draining_node_under_a_short_deadline() {
         let tally = tallies(&nodes[2]).get("x");
         tally.count().await.unwrap();
         (0..46).for_each(|_| tally.bump_slowly(ms(100)).unwrap());
-        join_all(&world, nodes.map(|node| async move { node.shutdown_within(secs(8)).await }))
+        spawn_all(&world, nodes.map(|node| async move { node.shutdown_within(secs(8)).await }))
             .await;
         let [node, ..] = world.start(["a", "b", "c"], startup).await.unwrap();
         node.tables().ready().await.unwrap();
@@ -245,7 +244,7 @@ fn a_client_without_the_list_of_voters_cannot_read_or_remove_saved_state() {
         host_tallies(&host).await;
         let [client] = start(&world, ["client"]).await;
         assert_eq!(tallies(&client).get("x").count().await, Ok(0));
-        let [tool] = start_with(&world, ["tool"], NodeBuilder::hidden).await;
+        let [tool] = mesh(&world, ["tool"], NodeBuilder::hidden).await;
         for node in [client, tool] {
             let saved = tallies(&node).saved::<u64>();
             assert!(matches!(saved.get("x").await, Err(TableError::BadList(_))));

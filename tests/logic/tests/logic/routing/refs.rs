@@ -4,13 +4,11 @@ use std::collections::BTreeSet;
 
 use starlings::actors::REF_TIMEOUT_DEFAULT;
 use starlings::prelude::*;
-use starlings_tests::simulate;
+use starlings_fixtures::world::mesh;
+use starlings_fixtures::{ms, secs, simulate, simulate_races, supervise};
 use tokio::time::{Instant, sleep, timeout};
 
-use super::cluster::{
-    KIND, host, host_all, host_singleton, ms, secs, simulate_races, start, start_with, supervise,
-    workers,
-};
+use super::cluster::{KIND, host, host_all, host_singleton, start, workers};
 use super::worker::{CAPACITY, End, Entry, Setup, Worker, WorkerMessage};
 
 #[test]
@@ -64,7 +62,7 @@ fn a_ref_in_a_message_is_bound_to_the_receiving_node() {
 #[test]
 fn a_ref_that_is_read_from_a_table_is_bound() {
     simulate(async |world| {
-        let [a, b] = start_with(&world, ["a", "b"], |it| it.tables(["a@test", "b@test"])).await;
+        let [a, b] = mesh(&world, ["a", "b"], |it| it.tables(["a@test", "b@test"])).await;
         let setup = Setup::default();
         host_singleton(&world, &[&a], &setup, "billing").await;
         host(&world, &a, setup.keyed()).await;

@@ -3,11 +3,12 @@
 use std::time::Duration;
 
 use starlings::prelude::*;
+use starlings_fixtures::world::mesh;
+use starlings_fixtures::{ms, secs, simulate};
 use starlings_testing::World;
-use starlings_tests::simulate;
 use tokio::time::sleep;
 
-use super::cluster::{host, host_all, host_singleton, keys, ms, secs, start, start_with, workers};
+use super::cluster::{host, host_all, host_singleton, keys, start, workers};
 use super::worker::{End, Entry, Setup, Worker, WorkerMessage};
 
 /// Twelve restarts would exhaust the supervisors of all three nodes, if each of them counted.
@@ -197,8 +198,7 @@ fn short_bursts_of_slow_crashes_each_count_as_one_failure() {
 fn each_cast_is_handled_or_reported_when_the_last_host_shuts_down() {
     for name in ["key", "singleton"] {
         simulate(async |world| {
-            let [a, sender] =
-                start_with(&world, ["a", "sender"], |it| it.drain_within(secs(3))).await;
+            let [a, sender] = mesh(&world, ["a", "sender"], |it| it.drain_within(secs(3))).await;
             let setup = Setup::default();
             let worker = if name == "key" {
                 host(&world, &a, setup.keyed()).await;
@@ -277,7 +277,7 @@ fn two_link_resets_during_a_move_do_not_start_a_second_instance() {
 fn reset_during_a_move(pauses: &[Duration]) {
     simulate(async |world| {
         let [a, b, sender] =
-            start_with(&world, ["a", "b", "sender"], |it| it.drain_within(secs(3))).await;
+            mesh(&world, ["a", "b", "sender"], |it| it.drain_within(secs(3))).await;
         let setup = Setup::default();
         host_all(&world, &[&a, &b], setup.keyed()).await;
         let worker = workers(&sender).get("x");

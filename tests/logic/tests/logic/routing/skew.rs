@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use starlings_tests::simulate;
+use starlings_fixtures::{log_to, simulate};
 use tempfile::NamedTempFile;
 
 use super::cluster::{host, start, workers};
@@ -12,7 +12,7 @@ use super::worker::Setup;
 fn warnings_for(prefix: &str) -> Vec<String> {
     let file = NamedTempFile::new().unwrap();
     let log = tracing_subscriber::fmt().with_max_level(tracing::Level::WARN).with_ansi(false);
-    let _logging = starlings_tests::log_to(log.with_writer(file.reopen().unwrap()).finish());
+    let _logging = log_to(log.with_writer(file.reopen().unwrap()).finish());
     simulate(async |world| {
         let [a] = start(&world, ["a"]).await;
         host(&world, &a, Setup::default().keyed()).await;

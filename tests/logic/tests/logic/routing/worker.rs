@@ -9,9 +9,10 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use starlings::prelude::*;
 use starlings::{TaskDone, until};
+use starlings_fixtures::{DEADLINE, ms};
 use tokio::time::{Instant, sleep};
 
-use super::cluster::{DEADLINE, SHARDS, ms, workers};
+use super::cluster::{SHARDS, workers};
 
 /// The capacity of a worker's mailbox. It is small, so that a test can fill it cheaply.
 pub(super) const CAPACITY: usize = <Worker as starlings::actors::Actor>::CAPACITY;

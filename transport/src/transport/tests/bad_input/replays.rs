@@ -73,102 +73,95 @@ async fn comes(node: &Node, lane: &mut Connection, seq: u32, word: &[u8]) {
     node.sees("the word", |events| events.contains(&event)).await;
 }
 
-#[tokio::test]
-async fn lane_that_is_there_is_not_let_in_again() {
-    for net in Net::all() {
-        let (a, b) = bystanders(&net).await;
-        let mut lanes = Vec::new();
-        let unknown = Some(Handshake::Refuse(Refusal::UnknownSession));
-        for lane in [0, 1] {
-            lanes.push(join(&net, &a, b"secret", lane).await.unwrap());
-        }
-        // The dialler sends the last message, and does not learn when it has arrived.
-        let both = async {
-            while a.hub.lanes_parked() < 2 {
-                tokio::task::yield_now().await;
-            }
-        };
-        timeout(DEADLINE, both).await.expect("both lanes should arrive");
-        let again = join(&net, &a, b"secret", 1).await.err();
-        assert_eq!(
-            again, unknown,
-            "a duplicate lane is refused while the session is being established"
-        );
-        lanes.push(join(&net, &a, b"secret", 2).await.unwrap());
-        comes(&a, &mut lanes[1], 0, b"first").await;
-        for lane in [1, 2] {
-            assert_eq!(
-                join(&net, &a, b"secret", lane).await.err(),
-                unknown,
-                "a duplicate lane is refused while the session is up"
-            );
-        }
-        let control = join(&net, &a, b"secret", 0).await.err();
-        assert_eq!(control, Some(Handshake::Refuse(Refusal::AlreadyConnected)));
-        let beyond = join(&net, &a, b"secret", LANES_MIN).await;
-        assert!(beyond.is_err(), "a lane that the session does not have is refused");
-        comes(&a, &mut lanes[1], 1, b"second").await;
-        assert_eq!(of_raw(&a).len(), 3, "{:?}", a.events());
-        a.talks_to(&b, "undisturbed").await;
+test_on_each_net!(lane_that_is_there_is_not_let_in_again);
+async fn lane_that_is_there_is_not_let_in_again(net: Net) {
+    let (a, b) = bystanders(&net).await;
+    let mut lanes = Vec::new();
+    let unknown = Some(Handshake::Refuse(Refusal::UnknownSession));
+    for lane in [0, 1] {
+        lanes.push(join(&net, &a, b"secret", lane).await.unwrap());
     }
+    // The dialler sends the last message, and does not learn when it has arrived.
+    let both = async {
+        while a.hub.lanes_parked() < 2 {
+            tokio::time::sleep(Duration::from_millis(1)).await;
+        }
+    };
+    timeout(DEADLINE, both).await.expect("both lanes should arrive");
+    let again = join(&net, &a, b"secret", 1).await.err();
+    assert_eq!(
+        again, unknown,
+        "a duplicate lane is refused while the session is being established"
+    );
+    lanes.push(join(&net, &a, b"secret", 2).await.unwrap());
+    comes(&a, &mut lanes[1], 0, b"first").await;
+    for lane in [1, 2] {
+        assert_eq!(
+            join(&net, &a, b"secret", lane).await.err(),
+            unknown,
+            "a duplicate lane is refused while the session is up"
+        );
+    }
+    let control = join(&net, &a, b"secret", 0).await.err();
+    assert_eq!(control, Some(Handshake::Refuse(Refusal::AlreadyConnected)));
+    let beyond = join(&net, &a, b"secret", LANES_MIN).await;
+    assert!(beyond.is_err(), "a lane that the session does not have is refused");
+    comes(&a, &mut lanes[1], 1, b"second").await;
+    assert_eq!(of_raw(&a).len(), 3, "{:?}", a.events());
+    a.talks_to(&b, "undisturbed").await;
 }
 
+test_on_each_net!(lane_that_joins_twice_ends_the_session_that_is_being_made);
 /// Goal: if two connections are admitted for one lane, no session is established, and the two are not mixed up.
 /// Method: both connections authenticate before either is ready.
-#[tokio::test]
-async fn lane_that_joins_twice_ends_the_session_that_is_being_made() {
-    for net in Net::all() {
-        let (a, b) = bystanders(&net).await;
-        let mut control = join(&net, &a, b"secret", 0).await.unwrap();
-        let mut twice = Vec::new();
-        for _ in 0..2 {
-            let mut lane = Dialled::begin(&net, &a, 1, None, 1).await;
-            let proof = lane.next().await.unwrap();
-            lane.say(proof).await;
-            let ready = lane.next().await.unwrap();
-            twice.push((lane, ready));
-        }
-        let mut connections = Vec::new();
-        for (mut lane, ready) in twice {
-            lane.say(ready).await;
-            connections.push(lane.connection);
-        }
-        ends(&mut control).await;
-        for connection in &mut connections {
-            ends(connection).await;
-        }
-        assert_eq!(of_raw(&a), [], "there was no session");
-        let mut lanes = session(&net, &a).await;
-        comes(&a, &mut lanes[1], 0, b"in a session of its own").await;
-        a.talks_to(&b, "undisturbed").await;
+async fn lane_that_joins_twice_ends_the_session_that_is_being_made(net: Net) {
+    let (a, b) = bystanders(&net).await;
+    let mut control = join(&net, &a, b"secret", 0).await.unwrap();
+    let mut twice = Vec::new();
+    for _ in 0..2 {
+        let mut lane = Dialled::begin(&net, &a, 1, None, 1).await;
+        let proof = lane.next().await.unwrap();
+        lane.say(proof).await;
+        let ready = lane.next().await.unwrap();
+        twice.push((lane, ready));
     }
+    let mut connections = Vec::new();
+    for (mut lane, ready) in twice {
+        lane.say(ready).await;
+        connections.push(lane.connection);
+    }
+    ends(&mut control).await;
+    for connection in &mut connections {
+        ends(connection).await;
+    }
+    assert_eq!(of_raw(&a), [], "there was no session");
+    let mut lanes = session(&net, &a).await;
+    comes(&a, &mut lanes[1], 0, b"in a session of its own").await;
+    a.talks_to(&b, "undisturbed").await;
 }
 
+test_on_each_net!(handshake_that_is_played_again_is_refused);
 /// Goal: a recorded valid handshake cannot be used to join, neither while its session lives nor afterwards,
 /// whether the attacker waits for answers or not.
-#[tokio::test]
-async fn handshake_that_is_played_again_is_refused() {
-    for net in Net::all() {
-        let (a, b) = bystanders(&net).await;
-        let mut lanes = Vec::new();
-        for lane in 0..LANES_MIN {
-            let dialled = Dialled::begin(&net, &a, 1, None, lane).await.whole().await;
-            lanes.push(dialled.unwrap_or_else(|refused| panic!("{refused:?}")));
-        }
-        comes(&a, &mut lanes[1].connection, 0, b"first").await;
-        play_again(&net, &a, &lanes).await;
-        comes(&a, &mut lanes[1].connection, 1, b"second").await;
-        a.talks_to(&b, "while it lives").await;
-
-        for lane in &mut lanes {
-            lane.connection.write.shutdown().await.unwrap();
-        }
-        a.sees("the down", |events| events.iter().filter(|event| is_of_raw(event)).count() == 4)
-            .await;
-        play_again(&net, &a, &lanes).await;
-        assert_eq!(of_raw(&a).len(), 4, "{:?}", a.events());
-        a.talks_to(&b, "undisturbed").await;
+async fn handshake_that_is_played_again_is_refused(net: Net) {
+    let (a, b) = bystanders(&net).await;
+    let mut lanes = Vec::new();
+    for lane in 0..LANES_MIN {
+        let dialled = Dialled::begin(&net, &a, 1, None, lane).await.whole().await;
+        lanes.push(dialled.unwrap_or_else(|refused| panic!("{refused:?}")));
     }
+    comes(&a, &mut lanes[1].connection, 0, b"first").await;
+    play_again(&net, &a, &lanes).await;
+    comes(&a, &mut lanes[1].connection, 1, b"second").await;
+    a.talks_to(&b, "while it lives").await;
+
+    for lane in &mut lanes {
+        lane.connection.write.shutdown().await.unwrap();
+    }
+    a.sees("the down", |events| events.iter().filter(|event| is_of_raw(event)).count() == 4).await;
+    play_again(&net, &a, &lanes).await;
+    assert_eq!(of_raw(&a).len(), 4, "{:?}", a.events());
+    a.talks_to(&b, "undisturbed").await;
 }
 
 async fn play_again(net: &Net, node: &Node, lanes: &[Dialled]) {

@@ -333,10 +333,20 @@ impl World {
 // promise: link.agree: A link exists on both sides or on neither, even when sessions are lost.
 #[test]
 fn bonds_agree_whatever_becomes_of_sessions_and_nodes() {
+    simulate(400);
+}
+
+#[test]
+#[ignore = "second tier"]
+fn bonds_agree_whatever_becomes_of_sessions_and_nodes_with_many_seeds() {
+    simulate(SEEDS);
+}
+
+fn simulate(seeds: u64) {
     let mut losses = 0_u32;
     let mut downs = 0;
     let mut incarnations = 0;
-    for seed in 0..SEEDS {
+    for seed in 0..seeds {
         let mut world = World::new(seed);
         let run = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| {
             for _ in 0..STEPS {
@@ -361,7 +371,7 @@ fn bonds_agree_whatever_becomes_of_sessions_and_nodes() {
     }
     // Check that the simulation exercised enough cases.
     assert!(
-        u64::from(losses.min(downs)) > SEEDS / 2 && incarnations > SEEDS * 7 / 2,
+        u64::from(losses.min(downs)) > seeds / 2 && incarnations > seeds * 7 / 2,
         "{losses} {downs} {incarnations}"
     );
 }

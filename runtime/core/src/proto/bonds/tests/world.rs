@@ -220,10 +220,20 @@ impl World {
 // promise: link.agree
 #[test]
 fn bonds_agree_whatever_crosses_on_the_way() {
+    simulate(1_000);
+}
+
+#[test]
+#[ignore = "second tier"]
+fn bonds_agree_whatever_crosses_on_the_way_with_many_seeds() {
+    simulate(SEEDS);
+}
+
+fn simulate(seeds: u64) {
     let mut ends = 0;
     let mut exits = 0;
     let mut downs = 0;
-    for seed in 0..SEEDS {
+    for seed in 0..seeds {
         let mut world = World::new(seed);
         let run = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| {
             for _ in 0..STEPS {
@@ -245,5 +255,8 @@ fn bonds_agree_whatever_crosses_on_the_way() {
         downs += world.monitors.values().map(|watched| watched.downs).sum::<u32>();
     }
     // Check that the simulation exercised enough cases.
-    assert!(ends > 10_000 && exits > 1_000 && downs > 1_000, "{ends} {exits} {downs}");
+    assert!(
+        ends as u64 > seeds / 2 && exits as u64 > seeds / 20 && u64::from(downs) > seeds / 20,
+        "{ends} {exits} {downs}"
+    );
 }

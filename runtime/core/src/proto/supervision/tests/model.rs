@@ -43,7 +43,7 @@ use self::world::World;
 use super::super::{ExitCause, Strategy};
 use crate::proto::random::Random;
 
-/// The default number of traces. `STARLINGS_TRACES` overrides it.
+/// The number of traces in the second tier. `STARLINGS_TRACES` overrides it.
 const TRACES: u64 = if cfg!(starlings_long) { 100_000 } else { 10_000 };
 
 const STRATEGIES: [Strategy; 4] =
@@ -76,9 +76,19 @@ struct Figures {
 // promise: supervisor.otp
 #[test]
 fn decisions_are_those_of_an_independent_model_of_otp() {
+    compare_traces(1_000);
+}
+
+#[test]
+#[ignore = "second tier"]
+fn decisions_are_those_of_an_independent_model_of_otp_in_many_traces() {
+    compare_traces(TRACES);
+}
+
+fn compare_traces(traces_default: u64) {
     let traces = std::env::var("STARLINGS_TRACES").ok().and_then(|traces| traces.parse().ok());
     let mut figures: [Figures; 4] = Default::default();
-    for seed in 0..traces.unwrap_or(TRACES) {
+    for seed in 0..traces.unwrap_or(traces_default) {
         let which = (seed % 4) as usize;
         compare(seed, STRATEGIES[which], &mut figures[which]);
     }

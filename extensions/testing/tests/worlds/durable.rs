@@ -1,0 +1,246 @@
+//! Durable actors under faults, on the tables and on the simulated database.
+
+mod jobs;
+mod poison;
+mod requests;
+mod sends;
+mod states;
+mod turns;
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::SeqCst};
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use starlings::NodeBuilder;
+use starlings::prelude::*;
+use starlings_fixtures::{Fallible, secs};
+use starlings_testing::{Runs, World};
+use tokio::time::sleep;
+
+const OPENING_BALANCE: i64 = 1000;
+
+const fn ms(count: u64) -> Duration {
+    Duration::from_millis(count)
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Store {
+    File,
+    Voters,
+    Database,
+    DatabaseAndTables,
+}
+
+/// What the handlers of all nodes share with the test.
+#[derive(Debug, Default)]
+struct Outside {
+    /// While this is set, `note` panics on the number 13.
+    has_bug: AtomicBool,
+    effects: AtomicU64,
+}
+
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+struct Account {
+    balance: i64,
+    notes: Vec<u64>,
+}
+
+#[derive(Debug)]
+struct Announced;
+
+#[derive(Debug)]
+struct Continued;
+
+#[actor(name = "test.account", durable = true)]
+impl Account {
+    fn init(balance: i64) -> Self {
+        Self { balance, notes: Vec::new() }
+    }
+
+    #[call]
+    fn deposit(&mut self, amount: i64) {
+        self.balance += amount;
+    }
+
+    #[call]
+    fn transfer(&mut self, to: Ref<Self>, amount: i64, cx: &mut Cx<Self>) -> i64 {
+        self.balance -= amount;
+        cx.send(&to).deposit(amount);
+        self.balance
+    }
+
+    /// Credits through a task, which may be lost.
+    #[call]
+    fn transfer_in_task(&mut self, to: Ref<Self>, cx: &mut Cx<Self>) {
+        self.balance -= 1;
+        cx.task(async move { to.deposit(1).await });
+    }
+
+    #[call]
+    fn tell(&self, to: Ref<Self>, first: u64, count: u64, cx: &mut Cx<Self>) {
+        (first..first + count).for_each(|number| cx.send(&to).note(number));
+    }
+
+    #[cast]
+    fn note(&mut self, number: u64, cx: &mut Cx<Self>) {
+        self.notes.push(number);
+        assert!(number != 13 || !outside(cx.node()).has_bug.load(SeqCst), "an unlucky number");
+    }
+
+    /// Sends a text to itself this many times, and then notes its length.
+    #[call]
+    fn relay(&mut self, text: String, hops: u8, cx: &mut Cx<Self>) {
+        match hops.checked_sub(1) {
+            Some(hops) => cx.send(&account(cx.node(), cx.key())).relay(text, hops),
+            None => self.notes.push(text.len() as u64),
+        }
+    }
+
+    /// Sends two notes that each continue with an event.
+    #[call]
+    fn tell_twice(&self, to: Ref<Self>, cx: &mut Cx<Self>) {
+        [1, 2].into_iter().for_each(|number| cx.send(&to).note_and_continue(number));
+    }
+
+    #[cast]
+    fn note_and_continue(&mut self, number: u64, cx: &mut Cx<Self>) {
+        self.notes.push(number);
+        cx.continue_with(Continued);
+    }
+
+    #[info]
+    fn continued(&mut self, _: Continued) {
+        self.notes.push(0);
+    }
+
+    /// Sends the notes 1 and 2 to the treasury, from a cast and from an event.
+    #[cast]
+    fn announce(&self, cx: &mut Cx<Self>) {
+        cx.send(&treasury(cx.node())).note(1);
+        cx.continue_with(Announced);
+    }
+
+    #[info]
+    fn announced(&self, _: Announced, cx: &mut Cx<Self>) {
+        cx.send(&treasury(cx.node())).note(2);
+    }
+
+    #[call]
+    fn close(&mut self, cx: &mut Cx<Self>) {
+        cx.clear_state();
+    }
+
+    #[call]
+    fn balance(&self) -> i64 {
+        self.balance
+    }
+
+    #[call]
+    fn notes(&self) -> Vec<u64> {
+        self.notes.clone()
+    }
+
+    #[call]
+    fn host(&self, cx: &mut Cx<Self>) -> NodeId {
+        cx.node().name().clone()
+    }
+}
+
+fn outside(node: &Node) -> Arc<Outside> {
+    node.provided().unwrap()
+}
+
+fn account(node: &Node, key: impl std::fmt::Display) -> Ref<Account> {
+    node.keyed("accounts").get(key.to_string())
+}
+
+fn treasury(node: &Node) -> Ref<Account> {
+    node.names().get("treasury")
+}
+
+fn with_store(builder: NodeBuilder, store: Store, world: &World) -> NodeBuilder {
+    let voters = TablesConfig::voters(["a@test", "b@test", "c@test"]);
+    match store {
+        Store::File => builder.tables(TablesConfig::voters(["a@test"]).stored_in("tables")),
+        Store::Voters => builder.tables(voters.stored_in("tables")),
+        Store::Database => builder.store(world.database()),
+        Store::DatabaseAndTables => with_store(builder, Store::File, world).store(world.database()),
+    }
+}
+
+/// Starts nodes that run these children.
+async fn start_with<const N: usize>(
+    world: &World,
+    names: [&str; N],
+    store: Store,
+    children: impl Fn() -> Vec<ChildSpec> + 'static,
+) -> Fallible<[Node; N]> {
+    let (own, shared) = (world.clone(), Arc::<Outside>::default());
+    let startup = async move |builder: NodeBuilder| {
+        let builder = with_store(builder, store, &own).provide(Arc::clone(&shared));
+        let node = builder.named_values().start().await?;
+        node.ready().await;
+        let tree =
+            children().into_iter().fold(Supervisor::one_for_one(), |tree, it| tree.child(it));
+        tree.start(&node).await?;
+        Fallible::Ok(node)
+    };
+    let nodes = world.start(names, startup).await?;
+    sleep(secs(if N == 1 { 1 } else { 15 })).await;
+    Ok(nodes)
+}
+
+fn bank() -> Vec<ChildSpec> {
+    let accounts = Keyed::<Account>::by(|_| OPENING_BALANCE).shards(12).idle(secs(20));
+    vec![accounts.into_child("accounts"), spec::<Account>(0).cluster_name("treasury")]
+}
+
+/// Runs a test on a bank of three nodes, once for each store.
+fn on_three(runs: Runs, test: impl AsyncFn(&World, [Node; 3]) -> Fallible) {
+    for store in [Store::Voters, Store::Database] {
+        runs.clone().run(async |world| {
+            test(&world, start_with(&world, ["a", "b", "c"], store, bank).await?).await
+        });
+    }
+}
+
+/// Runs a test on one node, once for each store.
+fn on_one(children: fn() -> Vec<ChildSpec>, test: impl AsyncFn(&World, Node) -> Fallible) {
+    for store in [Store::File, Store::Database] {
+        seeds(1).allow_actor_panics().max_time(secs(200_000)).run(async |world| {
+            let [node] = start_with(&world, ["a"], store, children).await?;
+            test(&world, node).await
+        });
+    }
+}
+
+/// The whole-system test checks that runs with durable actors repeat.
+fn seeds(count: u64) -> Runs {
+    starlings_fixtures::seeds(count).allow_nondeterminism()
+}
+
+/// Returns the key of an account that runs on this node.
+async fn key_on(node: &Node) -> Fallible<String> {
+    for key in 0..64 {
+        if account(node, key).host().await? == *node.name() {
+            return Ok(key.to_string());
+        }
+    }
+    Err("the node has no shard".into())
+}
+
+/// Reads a balance from the store, so that it starts no actor.
+async fn stored_balance(node: &Node, key: &str) -> Fallible<i64> {
+    let state = node.keyed::<Account>("accounts").saved::<Account>().get(key).await?;
+    Ok(state.map_or(OPENING_BALANCE, |it| it.balance))
+}
+
+async fn markers(node: &Node) -> Fallible<usize> {
+    let markers = node.tables().keyed_states::<(String, AnyPid)>("starlings.senders");
+    Ok(markers.range(..).await?.count())
+}
+
+fn problems(node: &Node, kind: &str) -> u64 {
+    node.problems().iter().filter(|it| it.kind == kind).map(|it| it.count).sum()
+}

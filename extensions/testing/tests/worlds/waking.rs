@@ -1,0 +1,173 @@
+//! A wait for the state of a node ends at the virtual instant at which its condition becomes true.
+
+use std::time::Duration;
+
+use starlings::discovery::{DiscoveredNode, DiscoveryError, LocalNode, Strategy};
+use starlings::pipe::MemoryNetwork;
+use starlings::prelude::*;
+use starlings::runtime::BoxFuture;
+use starlings::{NodeBuilder, until};
+use starlings_fixtures::{DEADLINE, ms, secs};
+use tokio::join;
+use tokio::time::{Instant, sleep, timeout};
+
+fn builder(network: &MemoryNetwork, name: &str) -> NodeBuilder {
+    let builder = Node::builder(&format!("{name}@test")).cookie("the cookie of this test");
+    let builder = builder.port_mapper(None).without_own_threads();
+    builder.pipe(network.pipe(name)).listen(format!("memory:{name}"))
+}
+
+async fn time_of(wait: impl Future) -> Duration {
+    let began = Instant::now();
+    timeout(DEADLINE, wait).await.unwrap();
+    began.elapsed()
+}
+
+/// Asserts that a wait ends one millisecond later for each millisecond by which its cause is delayed. A poll would
+/// notice several of those causes at the same instant.
+async fn assert_follows_its_cause(wait_with_delay: impl AsyncFn(Duration) -> Duration) {
+    let mut lags = Vec::new();
+    for delay in (1011..1017).map(ms) {
+        lags.push(wait_with_delay(delay).await.checked_sub(delay).unwrap());
+    }
+    assert!(lags.iter().all(|lag| *lag == lags[0] && *lag < ms(500)), "{lags:?}");
+}
+
+/// Finds no node, and takes this long for it.
+#[derive(Debug)]
+struct SlowSearch(Duration);
+
+impl Strategy for SlowSearch {
+    fn url(&self) -> String {
+        "slow:".to_owned()
+    }
+
+    fn look(
+        &self,
+        _: &LocalNode,
+    ) -> BoxFuture<'static, Result<Vec<DiscoveredNode>, DiscoveryError>> {
+        let end = Instant::now() + self.0;
+        Box::pin(async move {
+            tokio::time::sleep_until(end).await;
+            Ok(Vec::new())
+        })
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_node_and_its_cache_are_ready_when_discovery_settles() {
+    let builder = builder(&MemoryNetwork::default(), "a");
+    let node = builder.discover_by(SlowSearch(ms(7003))).start().await.unwrap();
+    let cache = async { node.open_cache("numbers").await.unwrap().ready().await };
+    assert_eq!(join!(time_of(node.ready()), time_of(cache)), (ms(7003), ms(7003)));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_node_is_ready_when_the_dial_of_its_last_peer_fails_or_is_given_up() {
+    let network = MemoryNetwork::default();
+    let b = builder(&network, "b").start().await.unwrap();
+    network.swallow("b");
+    let start = |name| builder(&network, name).keep_connected("b@test", "memory:b").start();
+    let a = start("a").await.unwrap();
+    let dial = async { a.connect(b.name(), None).await.unwrap_err() };
+    let (ready, dial) = join!(time_of(a.ready()), time_of(dial));
+    assert_eq!(ready, dial);
+
+    let c = start("c").await.unwrap();
+    let give_up = async {
+        sleep(ms(1003)).await;
+        c.disconnect(b.name())
+    };
+    assert_eq!(join!(time_of(c.ready()), give_up).0, ms(1003));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_wait_for_all_voters_ends_when_the_node_has_left() {
+    let network = MemoryNetwork::default();
+    let voter = |name| builder(&network, name).tables(["a@test", "b@test", "c@test"]);
+    let a = voter("a").start().await.unwrap();
+    let join_a = |name| voter(name).keep_connected("a@test", "memory:a").start();
+    let (_b, c) = (join_a("b").await.unwrap(), join_a("c").await.unwrap());
+    let tables = a.tables();
+    timeout(DEADLINE, tables.all_voters_ready()).await.unwrap().unwrap();
+    c.shutdown().await;
+    until(DEADLINE, async || a.nodes().len() == 1).await.unwrap();
+
+    let whole =
+        async { assert!(matches!(tables.all_voters_ready().await, Err(TableError::Closed))) };
+    let shutdown = async {
+        sleep(ms(7003)).await;
+        a.shutdown().await;
+    };
+    let (whole, shutdown) = join!(time_of(whole), time_of(shutdown));
+    assert!((ms(7003)..=shutdown).contains(&whole), "{whole:?}, {shutdown:?}");
+}
+
+/// Takes this long to stop.
+struct SlowStop(Duration);
+
+#[actor(name = "test.slow_stop", spawnable = false)]
+impl SlowStop {
+    fn init(time: Duration) -> Self {
+        Self(time)
+    }
+
+    async fn terminate(&mut self, _reason: &ExitReason) {
+        sleep(self.0).await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_voter_stops_when_the_actors_of_its_peer_have_stopped() {
+    assert_follows_its_cause(async |delay| {
+        let network = MemoryNetwork::default();
+        let voter = builder(&network, "a").tables(["a@test"]).start().await.unwrap();
+        let peer = builder(&network, "b").start().await.unwrap();
+        voter.tables().ready().await.unwrap();
+        peer.connect(voter.name(), Some("memory:a")).await.unwrap();
+        peer.spawn::<SlowStop>(delay).await.unwrap();
+        sleep(secs(1)).await;
+        join!(peer.shutdown(), time_of(voter.shutdown())).1
+    })
+    .await;
+}
+
+/// Hands a number on to its successor.
+struct Owner(u8);
+
+#[actor(name = "test.owner")]
+impl Owner {
+    fn init(cx: &mut Cx<Self>) -> Self {
+        Self(cx.handed_on::<u8>().unwrap_or(0))
+    }
+
+    #[call]
+    fn number(&self) -> u8 {
+        self.0
+    }
+
+    fn terminate(&mut self, _reason: &ExitReason, cx: &mut Cx<Self>) {
+        cx.hand_on(&7_u8).unwrap();
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_node_stops_when_a_successor_has_taken_its_handoff_state() {
+    assert_follows_its_cause(async |delay| {
+        let network = MemoryNetwork::default();
+        let a = builder(&network, "a").start().await.unwrap();
+        let b = builder(&network, "b").start().await.unwrap();
+        a.connect(b.name(), Some("memory:b")).await.unwrap();
+        a.spawn::<Owner>(()).cluster_name("owner").await.unwrap();
+        sleep(secs(1)).await;
+        let succeed = async {
+            sleep(delay).await;
+            let began = Instant::now();
+            let successor = b.spawn::<Owner>(()).cluster_name("owner").await.unwrap();
+            assert!(began.elapsed() < ms(20));
+            assert_eq!(successor.number().await, Ok(7));
+        };
+        join!(time_of(a.shutdown()), succeed).0
+    })
+    .await;
+}

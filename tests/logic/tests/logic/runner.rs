@@ -1,0 +1,6 @@
+//! The runner: its settings, and its services in a simulated world.
+
+mod manifests;
+mod settings;
+mod shop;
+mod simulated;
