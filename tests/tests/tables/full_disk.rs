@@ -12,7 +12,7 @@ use starlings::prelude::*;
 use starlings::tables::NoQuorumCause::DiskFull;
 use starlings::until;
 use starlings_fixtures::voters::{LIST, until_all_voters_up};
-use starlings_fixtures::{DEADLINE, assert_fails, memory, reconnect, secs};
+use starlings_fixtures::{DEADLINE, assert_fails, paused, reconnect, secs};
 use starlings_jobs::prelude::*;
 use tempfile::tempdir;
 
@@ -47,7 +47,7 @@ fn volumes(test: &str) -> Option<PathBuf> {
 
 /// Starts a node that has no threads of its own, so that the clock can be paused.
 async fn start(network: &MemoryNetwork, name: &str, config: TablesConfig, peers: &[Node]) -> Node {
-    let builder = memory::builder(network, name).full_mesh(false).without_own_threads();
+    let builder = paused::builder(network, name).full_mesh(false);
     let node = builder.tables(config).start().await.unwrap();
     for peer in peers {
         reconnect(&node, peer).await;

@@ -4,9 +4,6 @@
 
 #![cfg(unix)]
 
-// The shared helpers use `DEADLINE`, `skip` and `free_address` of `starlings_fixtures`.
-extern crate self as starlings_fixtures;
-
 #[expect(dead_code, reason = "the observer's tests use the rest")]
 #[path = "../../../../tests/tests/observer/browser.rs"]
 mod browser;
@@ -18,7 +15,6 @@ mod programs;
 #[expect(dead_code, reason = "the tests of the databases use the rest")]
 #[path = "../../../../tests/tests/databases/servers.rs"]
 mod servers;
-#[expect(dead_code, reason = "other tests use the rest")]
 
 mod client;
 mod cluster;
@@ -31,4 +27,3 @@ mod tab;
 
 use programs::{has, until};
 use starlings_fixtures::{DEADLINE, free_address};
-use time::DEADLINE;

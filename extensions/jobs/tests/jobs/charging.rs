@@ -12,7 +12,7 @@ use tokio::sync::RwLock;
 use tokio::time::{Instant, advance, sleep};
 
 use crate::common::Task::Sleep;
-use crate::common::{Cluster, DAY, Log, QUEUE, simulate, work};
+use crate::common::{Cluster, DAY, Log, QUEUE, eventually, simulate, work};
 use crate::failover::isolate;
 
 #[remote(name = "test.mail")]
@@ -31,7 +31,7 @@ fn an_idle_worker_that_fails_fast_does_not_get_every_retry() {
         cluster.worker_of("broken", Worker::of(QUEUE).job(mail)).await?;
         for _ in 0..10 {
             let id = cluster.queue().add(mail, ()).await?;
-            until(DAY, async || cluster.queue().status(id).await.unwrap().is_none()).await?;
+            eventually(DAY, async || cluster.queue().status(id).await.unwrap().is_none()).await?;
         }
         Ok(())
     });

@@ -8,11 +8,11 @@ use serde::{Deserialize, Serialize};
 use starlings::inspection::{Cell, Query};
 use starlings::prelude::*;
 use starlings::{NodeBuilder, until};
-use starlings_fixtures::{Fallible, secs};
+use starlings_fixtures::{Fallible, ms, secs};
 use starlings_jobs::prelude::*;
 use starlings_jobs::{JobInfo, NewJob, QueueHandle};
 use starlings_testing::World;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
 pub(crate) const QUEUE: &str = "work";
 pub(crate) const VOTERS: [&str; 3] = ["a@test", "b@test", "c@test"];
@@ -22,6 +22,16 @@ pub(crate) const DAY: Duration = secs(24 * 60 * 60);
 #[track_caller]
 pub(crate) fn simulate(test: impl AsyncFn(World) -> Fallible) {
     World::seeds(1).allow_nondeterminism().allow_actor_panics().run(test);
+}
+
+/// Like `starlings::until`, for long waits: it checks five times a second instead of a hundred times.
+pub(crate) async fn eventually(within: Duration, holds: impl AsyncFn() -> bool) -> Fallible {
+    let polling = async {
+        while !holds().await {
+            sleep(ms(200)).await;
+        }
+    };
+    Ok(timeout(within, polling).await?)
 }
 
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
@@ -236,6 +246,6 @@ impl Cluster {
             let report = node.report(node.name(), Query::new("queues")).await.unwrap();
             ["waiting", "running"].iter().all(|it| report.cell(0, it) == Some(&Cell::Count(0)))
         };
-        until(secs(300), is_empty).await.unwrap();
+        eventually(secs(300), is_empty).await.unwrap();
     }
 }

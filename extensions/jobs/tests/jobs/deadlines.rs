@@ -10,7 +10,7 @@ use starlings_jobs::prelude::*;
 use starlings_testing::World;
 use tokio::time::sleep;
 
-use crate::common::{DAY, Log, VOTERS, simulate, tables};
+use crate::common::{DAY, Log, VOTERS, eventually, simulate, tables};
 
 /// Has a deadline until it has expired.
 struct Cart(Option<SystemTime>);
@@ -236,7 +236,7 @@ fn cancel_after_a_write(persists: bool) {
         nodes.iter().for_each(|node| world.slow_disk(node, secs(1)..=secs(1)));
         cart(&nodes[0], 0).expire_now(persists)?;
         let queues = async || nodes[0].report(nodes[0].name(), Query::new("queues")).await.unwrap();
-        until(secs(60), async || queues().await.cell(0, "waiting") == Some(&Cell::Count(0)))
+        eventually(secs(60), async || queues().await.cell(0, "waiting") == Some(&Cell::Count(0)))
             .await?;
         nodes.iter().for_each(|node| world.power_off(node));
         let [node, ..] = start(&world, &Log::default()).await?;

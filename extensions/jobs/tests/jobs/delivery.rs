@@ -12,7 +12,7 @@ use starlings_jobs::{JobInfo, JobState, QueueHandle};
 use starlings_testing::World;
 use tokio::time::sleep;
 
-use crate::common::{DAY, Log, Task, VOTERS, most_at_once, simulate, tables};
+use crate::common::{DAY, Log, Task, VOTERS, eventually, most_at_once, simulate, tables};
 
 /// The number of reminders that one actor has in the test of a long line.
 const LINE_LEN: u32 = if cfg!(starlings_long) { 5000 } else { 60 };
@@ -372,7 +372,7 @@ fn a_reminder_takes_its_turn_in_a_mailbox_that_senders_keep_full() {
             });
         }
         // A delivery from another node waits behind all that the senders have in flight, and chance decides how many do.
-        until(secs(600), async || shop.log.labels().len() == 6).await?;
+        eventually(secs(600), async || shop.log.labels().len() == 6).await?;
         Ok(())
     });
 }
@@ -483,7 +483,7 @@ fn a_failing_init_is_retried_ever_more_rarely_but_within_two_minutes() {
         let JobInfo { attempts, failures, .. } = shop.status(ids[0]).await;
         assert!(attempts <= 13 && failures == 0, "{attempts} attempts, {failures} failures");
         shop.set_outage(false);
-        until(secs(122), async || shop.log.labels() == [1]).await?;
+        eventually(secs(122), async || shop.log.labels() == [1]).await?;
         Ok(())
     });
 }

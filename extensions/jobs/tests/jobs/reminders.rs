@@ -97,7 +97,28 @@ async fn start(world: &World, log: &Log, has_actors: bool) -> Fallible<[Node; 3]
     world.start(VOTERS, startup).await
 }
 
+// promise: reminder.once
+#[test]
+fn reminders_outlast_a_crash_of_all_nodes_and_begin_in_order_once_they_are_due() {
+    simulate(async |world| {
+        let log = Log::default();
+        let nodes = start(&world, &log, true).await?;
+        let (alarm, began) = (nodes[0].keyed::<Alarm>("alarms").get("alarm"), world.now());
+        for delay in [30, 5, 6] {
+            alarm.set(delay.to_string(), secs(delay.into()), delay).await??;
+        }
+        nodes.iter().for_each(|node| world.crash(node));
+        start(&world, &log, true).await?;
+        for run in log.until(3).await {
+            assert!(run.wall_clock >= began + secs(run.label.into()), "{run:?}");
+        }
+        assert_eq!(log.labels(), [5, 6, 30]);
+        Ok(())
+    });
+}
+
 /// See dapr/dapr#6837 and dapr/dapr#1969.
+// promise: reminder.once
 #[test]
 fn a_reminder_can_be_replaced_cancelled_and_set_again_by_its_own_handler() {
     simulate(async |world| {
@@ -135,6 +156,7 @@ fn a_reminder_that_its_failing_handler_has_replaced_does_not_outlive_a_cancellat
     });
 }
 
+// promise: reminder.once
 #[test]
 fn a_failed_handler_gets_the_reminder_again() {
     simulate(async |world| {

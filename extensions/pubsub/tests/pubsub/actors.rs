@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
+use futures_util::StreamExt as _;
 use futures_util::stream::{self, BoxStream};
 use starlings::prelude::*;
 use starlings::{TaskDone, TaskRef, until};

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use starlings_fixtures::DEADLINE;
 use starlings_pubsub::prelude::*;
 use starlings_pubsub::{EVENT_BYTES_MAX, META_BYTES_MAX};
 
@@ -107,7 +108,7 @@ async fn all_of_many_waiting_subscribers_share_one_event_which_is_then_freed() {
     topic.publish(7).unwrap();
     let TopicEvent::Published(event) = next(&mut last).await else { panic!("a gap") };
     for reader in readers {
-        let other = tokio::time::timeout(crate::common::DEADLINE, reader).await.unwrap().unwrap();
+        let other = tokio::time::timeout(DEADLINE, reader).await.unwrap().unwrap();
         assert!(matches!(other, Some(TopicEvent::Published(it)) if Arc::ptr_eq(&it, &event)));
     }
     assert_eq!(Arc::strong_count(&event), 1);

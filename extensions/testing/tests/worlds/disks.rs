@@ -5,6 +5,7 @@ use std::path::Path;
 
 use starlings::NodeBuilder;
 use starlings::prelude::*;
+use starlings_fixtures::world::plain;
 use starlings_fixtures::{Fallible, ms, secs};
 use starlings_testing::World;
 use tokio::time::{Instant, sleep};
@@ -85,7 +86,7 @@ fn a_slow_disk_delays_writes_until_it_heals() {
 #[test]
 fn a_crash_keeps_the_saved_entries_of_a_cache_and_makes_no_last_save() {
     World::seeds(5).run(async |world| {
-        let [node] = world.start(["a"], crate::shop::plain).await?;
+        let [node] = world.start(["a"], plain).await?;
         let cache = node.open_cache("prices").stored_in("prices").await?;
         assert!(node.open_cache("other").stored_in("prices").await.is_err(), "the file is locked");
         cache.put("tea", &7_u32)?;

@@ -5,7 +5,6 @@ mod custody;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
-use std::time::Duration;
 
 use starlings::NodeBuilder;
 use starlings::prelude::*;

@@ -16,6 +16,7 @@ async fn pay(
     }
 }
 
+// promise: durable.call
 #[test]
 fn a_retry_after_a_crash_takes_effect_once() {
     on_three(seeds(2), async |world, [a, b, _]| {

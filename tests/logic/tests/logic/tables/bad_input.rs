@@ -7,7 +7,7 @@ use starlings::{StartNodeError, until};
 use starlings_fixtures::rows::{committed_rows, put};
 use starlings_fixtures::voters::{LIST, leader_first, numbers, until_all_voters_up};
 use starlings_fixtures::world::{start_tables, three_voters};
-use starlings_fixtures::{DEADLINE, Idle, alone, assert_fails, memory, reconnect, simulate};
+use starlings_fixtures::{DEADLINE, Idle, alone, assert_fails, paused, reconnect, simulate};
 
 #[test]
 fn keys_values_and_transactions_are_taken_up_to_their_bounds() {
@@ -126,10 +126,7 @@ fn nodes_without_a_list_keep_their_own_tables() {
 #[tokio::test(start_paused = true)]
 async fn a_voter_that_is_started_twice_votes_once() {
     let network = MemoryNetwork::default();
-    // Handshakes on another thread would run in real time, and the paused clock would outrun them.
-    let builder = |name: &str| {
-        memory::builder(&network, name).full_mesh(false).without_own_threads().tables(LIST)
-    };
+    let builder = |name: &str| paused::builder(&network, name).full_mesh(false).tables(LIST);
     let mut nodes = Vec::new();
     for name in ["a", "b", "c"] {
         let node = builder(name).start().await.unwrap();

@@ -12,7 +12,7 @@ use starlings::until;
 use starlings_fixtures::rows::{committed_rows, put};
 use starlings_fixtures::voters::{LIST, numbers};
 use starlings_fixtures::world::{on_disk, start_tables, three_voters, three_voters_with};
-use starlings_fixtures::{DEADLINE, assert_fails, memory, simulate};
+use starlings_fixtures::{DEADLINE, assert_fails, paused, simulate};
 use starlings_testing::World;
 use tokio::time::{Instant, sleep};
 
@@ -320,7 +320,7 @@ fn crashed_pods_that_are_forgotten_leave_the_majority_of_a_cache() {
 #[tokio::test(start_paused = true)]
 async fn a_forgotten_node_is_not_redialled() {
     let network = starlings::pipe::MemoryNetwork::default();
-    let builder = |name| memory::builder(&network, name).full_mesh(false).without_own_threads();
+    let builder = |name| paused::builder(&network, name).full_mesh(false);
     let a = builder("a").keep_connected("b@h", "memory:b").start().await.unwrap();
     let b = builder("b").start().await.unwrap();
     until(DEADLINE, async || a.nodes().len() == 1).await.unwrap();
