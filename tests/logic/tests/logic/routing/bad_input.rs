@@ -3,11 +3,10 @@
 use starlings::actors::CAPACITY_DEFAULT;
 use starlings::prelude::*;
 use starlings::until;
-use starlings_fixtures::world::spawn_all;
 use starlings_fixtures::{DEADLINE, ms, secs, simulate};
 use tokio::time::{Instant, sleep};
 
-use super::cluster::{Load, host, host_all, keys, start, start_patient, stats, workers};
+use super::cluster::{Load, host, host_all, join_all, keys, start, start_patient, stats, workers};
 use super::worker::{CAPACITY, Entry, Setup};
 
 /// How many casts the routers of one kind may queue on a node.
@@ -20,7 +19,7 @@ fn calls_to_far_more_keys_than_max_actors_fail_with_full() {
             let (nodes, setup) = (start(&world, ["a", "b"]).await, Setup::default());
             host(&world, &nodes[0], setup.keyed().max_actors(20)).await;
             let kind = workers(&nodes[sender]);
-            let answers = spawn_all(&world, keys(1000).map(|key| kind.get(key).count())).await;
+            let answers = join_all(&world, keys(1000).map(|key| kind.get(key).count())).await;
             let count = |answer| answers.iter().filter(|it| **it == answer).count();
             let full = RefError::Full(nodes[0].name().clone());
             assert_eq!((count(Ok(0)), count(Err(full))), (20, 980));
@@ -39,7 +38,7 @@ fn calls_to_more_keys_than_the_mailbox_of_the_host_holds_fail_with_errors_that_a
         host(&world, &a, setup.keyed().max_actors(20)).await;
         let (kind, began) = (workers(&a), Instant::now());
         let calls = keys(CAPACITY_DEFAULT + 500).map(|key| kind.get(key).count());
-        let answers = spawn_all(&world, calls).await;
+        let answers = join_all(&world, calls).await;
         assert!(began.elapsed() <= secs(10), "{:?}", began.elapsed());
         assert_eq!(answers.iter().flatten().count(), 20);
         let mut errors = answers.iter().filter_map(|it| it.as_ref().err());
@@ -156,7 +155,7 @@ fn calls_to_a_paused_host_fail_on_time_and_casts_wait_for_it() {
         }
         let began = Instant::now();
         let calls = [&running, &queued, &new].map(|worker| worker.count().timeout(secs(2)));
-        let errors = spawn_all(&world, calls).await.into_iter().map(|it| it.unwrap_err().kind());
+        let errors = join_all(&world, calls).await.into_iter().map(|it| it.unwrap_err().kind());
         // The call behind the queued casts was never sent, so it is safe to repeat.
         assert_eq!(errors.collect::<Vec<_>>(), ["Timeout", "Unavailable", "Timeout"]);
         // A call by pid to a silent node also ends about 110 ms after its timeout.
@@ -195,7 +194,7 @@ fn two_keys_that_call_each_other_time_out_and_then_work_again() {
         host(&world, &a, setup.keyed()).await;
         let ([x, y], began) = (["x", "y"].map(|key| workers(&b).get(key)), Instant::now());
         let calls = [(&x, &y), (&y, &x)].map(|(from, to)| from.pass(0, vec![to.clone()]));
-        let answers = spawn_all(&world, calls.map(|call| call.timeout(secs(30)))).await;
+        let answers = join_all(&world, calls.map(|call| call.timeout(secs(30)))).await;
         let timed_out = Ok(Err(RefError::Call(CallError::Timeout)));
         assert!(answers.contains(&timed_out) && answers.iter().all(Result::is_ok), "{answers:?}");
         assert!(began.elapsed() < secs(11), "{:?}", began.elapsed());
@@ -214,7 +213,7 @@ fn two_keys_that_call_each_other_keep_their_state_in_a_shutdown() {
             from.note(0).unwrap();
             from.pass(1, vec![to.clone()]).timeout(secs(30))
         });
-        let (answers, ()) = tokio::join!(spawn_all(&world, calls), async {
+        let (answers, ()) = tokio::join!(join_all(&world, calls), async {
             sleep(ms(100)).await;
             a.shutdown_within(secs(45)).await;
         });

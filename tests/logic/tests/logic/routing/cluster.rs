@@ -6,7 +6,7 @@ use std::rc::Rc;
 use starlings::keyed::{HostStats, Kind, RebalanceStatus};
 use starlings::prelude::*;
 use starlings::until;
-use starlings_fixtures::world::mesh;
+use starlings_fixtures::world::{mesh, spawn_all};
 use starlings_fixtures::{DEADLINE, ms, secs, supervise};
 use starlings_testing::World;
 use tokio::task::JoinHandle;
@@ -99,6 +99,14 @@ pub(super) async fn keys_on(node: &Node, count: usize) -> usize {
 pub(super) async fn stats(host: &Node) -> HostStats {
     let mut all = host.kind_stats(KIND).await.into_iter();
     all.find(|(node, _)| node == host.name()).unwrap().1.unwrap()
+}
+
+/// Makes the calls concurrently, and returns their outputs in order.
+pub(super) async fn join_all<F: IntoFuture + 'static>(
+    world: &World,
+    calls: impl IntoIterator<Item = F>,
+) -> Vec<F::Output> {
+    spawn_all(world, calls.into_iter().map(F::into_future)).await
 }
 
 /// Clients that each repeat a request until the load is stopped.

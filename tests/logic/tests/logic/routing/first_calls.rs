@@ -1,12 +1,11 @@
 //! The first call to a key on another node, which the key's host relays to the instance.
 
 use starlings::prelude::*;
-use starlings_fixtures::world::spawn_all;
 use starlings_fixtures::{ms, secs, simulate, simulate_races};
 use starlings_testing::World;
 use tokio::time::{Instant, sleep};
 
-use super::cluster::{host, host_all, keys, start, stats, workers};
+use super::cluster::{host, host_all, join_all, keys, start, stats, workers};
 use super::worker::{End, Entry, Setup, Worker};
 
 /// Returns the host of the workers, and a client from which a round trip to the host takes 100 ms.
@@ -119,7 +118,7 @@ fn first_calls_to_a_host_that_is_leaving_are_handled_once() {
                 call.await
             }
         });
-        let (answers, ()) = tokio::join!(spawn_all(&world, calls), async {
+        let (answers, ()) = tokio::join!(join_all(&world, calls), async {
             sleep(ms(20)).await;
             a.shutdown().await;
         });

@@ -3,13 +3,12 @@
 use starlings::keyed::MoveCause;
 use starlings::prelude::*;
 use starlings::until;
-use starlings_fixtures::world::spawn_all;
 use starlings_fixtures::{DEADLINE, ms, secs, simulate, simulate_races};
 use starlings_testing::World;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::cluster::{
-    KIND, Load, host_all, keys, keys_on, rebalance, start, start_patient, workers,
+    KIND, Load, host_all, join_all, keys, keys_on, rebalance, start, start_patient, workers,
 };
 use super::worker::{Setup, WorkerMethods as _};
 
@@ -59,7 +58,7 @@ fn a_long_backlog_and_the_call_behind_it_follow_a_rebalanced_key() {
             (0..50).for_each(|number| worker.note_slowly(number, ms(200)).unwrap());
             worker.work(50, ms(0)).timeout(secs(25))
         });
-        let (answers, ()) = tokio::join!(spawn_all(&world, calls), async {
+        let (answers, ()) = tokio::join!(join_all(&world, calls), async {
             sleep(ms(200)).await;
             rebalance(&b).await;
         });
@@ -81,7 +80,7 @@ fn messages_behind_a_guard_follow_a_rebalanced_key() {
             (0..3).for_each(|number| worker.note_when_open(number).unwrap());
             worker.wait_until_open().timeout(secs(30))
         });
-        let (answers, ()) = tokio::join!(spawn_all(&world, polls), async {
+        let (answers, ()) = tokio::join!(join_all(&world, polls), async {
             sleep(ms(200)).await;
             rebalance(&b).await;
             assert!(keys_on(&b, KEYS).await > 0);
@@ -159,7 +158,7 @@ fn a_paused_node_does_not_make_the_keys_of_other_nodes_restart_repeatedly() {
         let call_all = async || {
             let began = Instant::now();
             let calls = keys(KEYS).map(|key| workers(&b).get(key).count());
-            assert_eq!(spawn_all(&world, calls).await, vec![Ok(0); KEYS]);
+            assert_eq!(join_all(&world, calls).await, vec![Ok(0); KEYS]);
             began.elapsed()
         };
         // Rebalancing begins after 10 s.

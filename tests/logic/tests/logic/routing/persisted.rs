@@ -5,12 +5,12 @@ use std::time::Duration;
 use starlings::NodeBuilder;
 use starlings::keyed::Kind;
 use starlings::prelude::*;
-use starlings_fixtures::world::{mesh, spawn_all};
+use starlings_fixtures::world::mesh;
 use starlings_fixtures::{DEADLINE, ms, secs, simulate, supervise};
 use starlings_testing::World;
 use tokio::time::sleep;
 
-use super::cluster::{KIND, Load, start, start_voters};
+use super::cluster::{KIND, Load, join_all, start, start_voters};
 
 struct Tally(u64);
 
@@ -143,7 +143,7 @@ fn idle_voters_stay_for_a_draining_node_under_a_short_deadline() {
         let tally = tallies(&nodes[2]).get("x");
         tally.count().await.unwrap();
         (0..46).for_each(|_| tally.bump_slowly(ms(100)).unwrap());
-        spawn_all(&world, nodes.map(|node| async move { node.shutdown_within(secs(8)).await }))
+        join_all(&world, nodes.map(|node| async move { node.shutdown_within(secs(8)).await }))
             .await;
         let [node, ..] = world.start(["a", "b", "c"], startup).await.unwrap();
         node.tables().ready().await.unwrap();

@@ -1,11 +1,10 @@
 //! Messages to an actor that is still starting, and the limit on concurrent starts.
 
 use starlings::prelude::*;
-use starlings_fixtures::world::spawn_all;
 use starlings_fixtures::{ms, secs, simulate, supervise};
 use tokio::time::{Instant, sleep};
 
-use super::cluster::{KIND, host, host_all, keys, rebalance, start, stats, workers};
+use super::cluster::{KIND, host, host_all, join_all, keys, rebalance, start, stats, workers};
 use super::worker::{Greeting, Setup, Worker, WorkerMethods as _};
 
 #[test]
@@ -15,13 +14,13 @@ fn calls_to_a_starting_key_are_answered_as_soon_as_it_has_started() {
         host(&world, &a, Setup { init_time: ms(70), ..Setup::default() }.keyed()).await;
         let (worker, began) = (workers(&a).get("x"), Instant::now());
         let calls = [(); 3].map(|()| worker.count());
-        assert_eq!(spawn_all(&world, calls).await, [Ok(0), Ok(0), Ok(0)]);
+        assert_eq!(join_all(&world, calls).await, [Ok(0), Ok(0), Ok(0)]);
         assert!(began.elapsed() <= ms(75), "by `Ref`: {:?}", began.elapsed());
 
         let began = Instant::now();
         let vias = [(); 3].map(|()| workers(&a).via("y"));
         let calls = vias.map(async |via| via.call(|it| it.count()).await);
-        assert_eq!(spawn_all(&world, calls).await, [Ok(0), Ok(0), Ok(0)]);
+        assert_eq!(join_all(&world, calls).await, [Ok(0), Ok(0), Ok(0)]);
         assert!(began.elapsed() <= ms(75), "by `via`: {:?}", began.elapsed());
     });
 }
@@ -56,7 +55,7 @@ fn keys_that_cast_to_each_other_in_init_both_start() {
             rebalance(&b).await;
             let began = Instant::now();
             // Both keys of the first four pairs are called, and one key of the last pair.
-            let answers = spawn_all(&world, keys(9).map(|key| workers(&b).get(key).count())).await;
+            let answers = join_all(&world, keys(9).map(|key| workers(&b).get(key).count())).await;
             assert!(answers.iter().all(Result::is_ok), "{greeting:?}: {answers:?}");
             for key in keys(10) {
                 setup.journal.expect_notes(&key, 1).await;
@@ -75,7 +74,7 @@ fn concurrency_limits_how_many_keys_start_at_a_time() {
         let setup = Setup { init_time: ms(300), ..Setup::default() };
         host(&world, &a, setup.keyed().concurrency(3).start_timeout(secs(1))).await;
         let calls = keys(33).map(|key| workers(&b).get(key).count());
-        assert_eq!(spawn_all(&world, calls).await, vec![Ok(0); 33]);
+        assert_eq!(join_all(&world, calls).await, vec![Ok(0); 33]);
         assert_eq!((setup.journal.concurrent_starts(), setup.journal.starts()), (3, 33));
     });
 }
@@ -104,7 +103,7 @@ fn the_concurrency_limit_is_raised_when_no_init_finishes_for_a_second() {
         let setup = Setup { init_time: secs(4), ..Setup::default() };
         host(&world, &a, setup.keyed().concurrency(1)).await;
         let calls = keys(4).map(|key| workers(&a).get(key).count());
-        assert_eq!(spawn_all(&world, calls).await, vec![Ok(0); 4]);
+        assert_eq!(join_all(&world, calls).await, vec![Ok(0); 4]);
         assert!(setup.journal.concurrent_starts() > 1);
     });
 }
