@@ -137,7 +137,7 @@ mod tests {
 
     #[test]
     fn a_loss_of_power_keeps_synced_writes_and_keeps_drops_or_tears_the_others() {
-        let mut outcomes = OrdSet::new();
+        let mut outcomes = BTreeSet::new();
         for seed in 0..50 {
             let mut file = File::default();
             file.change(Change::Write { offset: 0, bytes: vec![1; 10] });

@@ -294,9 +294,19 @@ fn golden_bytes_of_messages() {
 // promise: node.mesh
 #[test]
 fn nodes_that_are_connected_at_all_end_up_connected_each_with_each() {
+    simulate_joins(40);
+}
+
+#[test]
+#[ignore = "second tier"]
+fn nodes_that_are_connected_at_all_end_up_connected_each_with_each_with_many_seeds() {
+    simulate_joins(400);
+}
+
+fn simulate_joins(seeds: u64) {
     let mut by_hand = 0;
     let mut sessions = 0;
-    for seed in 0..400 {
+    for seed in 0..seeds {
         let mut world = World::new(seed);
         for index in 1..world.nodes.len() {
             let other = world.random.random_range(0..index);
@@ -331,7 +341,17 @@ fn nodes_that_are_connected_at_all_end_up_connected_each_with_each() {
 /// anything, and even if one of them crashed and restarted at the same address.
 #[test]
 fn a_session_that_breaks_at_once_is_made_again() {
-    for seed in 0..300 {
+    simulate_early_breaks(30);
+}
+
+#[test]
+#[ignore = "second tier"]
+fn a_session_that_breaks_at_once_is_made_again_with_many_seeds() {
+    simulate_early_breaks(300);
+}
+
+fn simulate_early_breaks(seeds: u64) {
+    for seed in 0..seeds {
         let mut world = World::new(seed);
         for index in 1..world.nodes.len() {
             world.connect(0, index);
@@ -352,8 +372,18 @@ fn a_session_that_breaks_at_once_is_made_again() {
 /// Goal: the mesh recovers by itself after a partition, even if neither side still knows any node of the other.
 #[test]
 fn nodes_that_were_connected_before_a_partition_reconnect_after_it() {
+    simulate_partitions(30);
+}
+
+#[test]
+#[ignore = "second tier"]
+fn nodes_that_were_connected_before_a_partition_reconnect_after_it_with_many_seeds() {
+    simulate_partitions(300);
+}
+
+fn simulate_partitions(seeds: u64) {
     let mut lost = 0;
-    for seed in 0..300 {
+    for seed in 0..seeds {
         let mut world = World::new(seed);
         for index in 1..world.nodes.len() {
             world.connect(0, index);
@@ -373,12 +403,13 @@ fn nodes_that_were_connected_before_a_partition_reconnect_after_it() {
         let apart: BTreeSet<_> = before.difference(&world.connected()).copied().collect();
         assert_eq!(apart, BTreeSet::new(), "seed {seed}");
     }
-    assert!(lost > 300, "{lost}");
+    assert!(lost as u64 > seeds, "{lost}");
 }
 
 /// Goal: whatever faults hit sessions, servers and nodes, the mesh is complete again once the faults stop. Nodes that the
 /// program disconnected stay disconnected.
 #[test]
+#[ignore = "second tier"]
 fn a_mesh_heals_except_for_nodes_that_were_disconnected_explicitly() {
     let mut parted = 0;
     for seed in 0..400 {

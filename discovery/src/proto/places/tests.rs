@@ -120,7 +120,17 @@ impl World {
 /// is dialled again.
 #[test]
 fn all_who_are_there_are_found() {
-    for seed in 1..100 {
+    simulate(9);
+}
+
+#[test]
+#[ignore = "second tier"]
+fn all_who_are_there_are_found_with_many_seeds() {
+    simulate(99);
+}
+
+fn simulate(seeds: u64) {
+    for seed in 1..=seeds {
         let mut there = vec![None; 12];
         there[3] = Some(0);
         let mut world = World {

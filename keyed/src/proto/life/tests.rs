@@ -418,13 +418,32 @@ fn explore(prefix: &[Step], length: usize) {
 /// the key makes progress.
 #[test]
 fn every_order_of_events_keeps_the_invariants() {
+    explore(&[], 5);
+}
+
+#[test]
+#[ignore = "second tier"]
+fn every_order_of_events_keeps_the_invariants_in_long_runs() {
     explore(&[], 7);
 }
 
 /// Goal: the same for a key that begins with a stopping instance, and a caller that waits for the successor.
 #[test]
 fn every_order_of_events_during_a_succession_keeps_the_invariants() {
-    explore(&[Step::GiveValue, Step::Open, Step::Succeed, Step::Passivate, Step::AwaitStart], 6);
+    explore_succession(4);
+}
+
+#[test]
+#[ignore = "second tier"]
+fn every_order_of_events_during_a_succession_keeps_the_invariants_in_long_runs() {
+    explore_succession(6);
+}
+
+fn explore_succession(depth: usize) {
+    explore(
+        &[Step::GiveValue, Step::Open, Step::Succeed, Step::Passivate, Step::AwaitStart],
+        depth,
+    );
 }
 
 #[test]

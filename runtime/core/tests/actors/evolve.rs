@@ -3,7 +3,7 @@
 use starlings_runtime::{CallError, CastError, Node, Pid};
 
 use crate::bridge::Bridge;
-use crate::fixture::node_with;
+use crate::fixture::{empty_parts, node_with};
 
 /// The first version of the program.
 mod first {
@@ -162,10 +162,10 @@ async fn versions_agree_where_they_are_the_same() {
 #[tokio::test(start_paused = true)]
 async fn a_node_runs_two_versions_of_an_actor_under_two_names() {
     let other = node_with::<first::Till>("other@h");
-    let both = node("both@h", |parts| {
-        parts.add_spawnable::<first::Till>().unwrap();
-        parts.add_spawnable::<renamed::Till>().unwrap();
-    });
+    let mut parts = empty_parts("both@h", 1);
+    parts.add_spawnable::<first::Till>().unwrap();
+    parts.add_spawnable::<renamed::Till>().unwrap();
+    let both = parts.start();
     let _bridge = Bridge::between(&other, &both);
     let place = other.on(both.name());
     let old = place.spawn::<first::Till>(()).await.unwrap();

@@ -119,7 +119,8 @@ impl Actor for Clerk {
 }
 
 /// Sequence: the caller's thread stalls between the start of its timeout and the sending of the call. The clock is real.
-#[tokio::test(start_paused = true)]
+#[tokio::test]
+#[ignore = "second tier"]
 async fn a_timeout_is_not_taken_for_a_cancellation() {
     let a = node("a@h");
     let (first, last) = (a.spawn::<Clerk>(()).await.unwrap(), a.spawn::<Clerk>(()).await.unwrap());

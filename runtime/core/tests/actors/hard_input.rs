@@ -125,6 +125,7 @@ async fn a_mailbox_of_no_capacity_holds_one_message() {
 
 /// monitor_SUITE: list_cleanup, mixer
 #[tokio::test(start_paused = true)]
+#[ignore = "second tier"]
 async fn a_hundred_thousand_monitors_and_demonitors_leave_nothing() {
     for nodes in both() {
         let (watcher, target) = (puppet(&nodes.a).await, puppet(&nodes.b).await);

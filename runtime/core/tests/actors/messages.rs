@@ -119,6 +119,7 @@ impl Busy {
 /// Method: the handlers last a known time, so their number is a measure of time. If the machine suspends the thread, the actor
 /// takes that for a greedy task and runs several turns in a row, so one undisturbed round suffices.
 #[tokio::test(flavor = "current_thread")]
+#[ignore = "second tier"]
 async fn a_busy_actor_steps_aside_after_100_microseconds_or_one_handler() {
     for (micros, per_turn) in [(20, 5), (1000, 1)] {
         let mut longest = Vec::new();
@@ -149,6 +150,7 @@ async fn most_handlers_between_yields(time: Duration) -> u64 {
 }
 
 #[tokio::test(flavor = "current_thread")]
+#[ignore = "second tier"]
 async fn an_actor_with_a_backlog_gets_its_share_beside_a_task_that_is_always_ready() {
     let handled = Arc::new(AtomicU64::new(0));
     let busy = node("a@h").spawn::<Busy>(Arc::clone(&handled)).await.unwrap();
@@ -170,7 +172,8 @@ async fn an_actor_with_a_backlog_gets_its_share_beside_a_task_that_is_always_rea
     assert!(other_turns < 400 * 15, "{other_turns}");
 }
 
-#[tokio::test(flavor = "current_thread")]
+// promise: message.fair
+#[tokio::test(start_paused = true)]
 async fn a_flooded_actor_does_not_starve_the_others_on_its_thread() {
     let node = node("a@h");
     let flooded = node.spawn::<Counter>(0).capacity(200_001).await.unwrap();

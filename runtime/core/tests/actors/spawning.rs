@@ -53,6 +53,7 @@ impl Placed {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "second tier"]
 async fn a_long_chain_of_actors_that_spawn_the_next_as_they_begin_fits_on_the_stack() {
     let node = node("a@h");
     let last = node.spawn::<Link>(10_000).timeout(Duration::from_secs(60)).await.unwrap();

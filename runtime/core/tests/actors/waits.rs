@@ -211,6 +211,7 @@ async fn a_queued_call_to_a_method_that_answers_later_is_part_of_a_cycle() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "second tier"]
 async fn a_call_that_a_task_will_answer_is_not_part_of_a_cycle() {
     let node = node("a@h");
     let [one, other] = [runner(&node).await, runner(&node).await];

@@ -99,14 +99,23 @@ fn run(bound: Duration, schedule: impl Iterator<Item = Step> + Clone) -> bool {
 /// takeover.
 #[test]
 fn a_strict_gate_never_lets_a_late_message_pass() {
-    const LENGTH: u32 = 9;
+    try_all_schedules(7);
+}
+
+#[test]
+#[ignore = "second tier"]
+fn a_strict_gate_never_lets_a_late_message_pass_in_long_schedules() {
+    try_all_schedules(9);
+}
+
+fn try_all_schedules(len: u32) {
     for bound in [Duration::ZERO, ms(1000)] {
         // Only schedules that end with `Ask` can reveal a violation.
         let schedule = |number: usize| {
-            let chosen = (1..LENGTH).map(move |at| STEPS[number / 6_usize.pow(at - 1) % 6]);
+            let chosen = (1..len).map(move |at| STEPS[number / 6_usize.pow(at - 1) % 6]);
             chosen.chain([Step::Ask])
         };
-        let all = 0..6_usize.pow(LENGTH - 1);
+        let all = 0..6_usize.pow(len - 1);
         assert!(all.filter(|number| run(bound, schedule(*number))).count() > 0);
     }
 }

@@ -221,17 +221,26 @@ fn run(label: &'static str, seed: u64, conditions: fn(&mut Random) -> NetworkCon
 // promise: cache.kept
 // promise: cache.watch
 #[test]
+fn cache_with_two_seeds() {
+    run("cache_lossy", 1, NetworkConditions::lossy);
+    run("cache", 2, NetworkConditions::sessions);
+}
+
+#[test]
+#[ignore = "second tier"]
 fn cache() {
     swarm("cache", |seed| run("cache", seed, NetworkConditions::sessions));
 }
 
 // promise: cache.converge
 #[test]
+#[ignore = "second tier"]
 fn cache_lossy() {
     swarm("cache_lossy", |seed| run("cache_lossy", seed, NetworkConditions::lossy));
 }
 
 #[test]
+#[ignore = "second tier"]
 fn cache_repeats_itself() {
     for conditions in [NetworkConditions::sessions, NetworkConditions::lossy] {
         assert_repeats(|seed| run("cache", seed, conditions));

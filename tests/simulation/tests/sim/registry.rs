@@ -98,17 +98,26 @@ fn run(label: &'static str, seed: u64, conditions: fn(&mut Random) -> NetworkCon
 // promise: name.conflict
 // promise: name.death
 #[test]
+fn registry_with_two_seeds() {
+    run("registry_lossy", 1, NetworkConditions::careless);
+    run("registry", 2, NetworkConditions::sessions);
+}
+
+#[test]
+#[ignore = "second tier"]
 fn registry() {
     swarm("registry", |seed| run("registry", seed, NetworkConditions::sessions));
 }
 
 // promise: group.agree
 #[test]
+#[ignore = "second tier"]
 fn registry_lossy() {
     swarm("registry_lossy", |seed| run("registry_lossy", seed, NetworkConditions::careless));
 }
 
 #[test]
+#[ignore = "second tier"]
 fn registry_repeats_itself() {
     for conditions in [NetworkConditions::sessions, NetworkConditions::careless] {
         assert_repeats(|seed| run("registry", seed, conditions));

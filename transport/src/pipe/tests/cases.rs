@@ -32,6 +32,10 @@ impl Case {
     }
 
     /// Connects a dialler that sends nothing. `None` if the pipe has no handshake.
+    #[cfg_attr(
+        not(any(feature = "tls", feature = "websocket")),
+        expect(unused_variables, reason = "no pipe has a handshake")
+    )]
     pub(in crate::pipe) async fn stall(&self, address: &str) -> Option<Box<dyn Any>> {
         match &self.handshake {
             Handshake::None => None,
@@ -63,6 +67,7 @@ impl fmt::Debug for Case {
 }
 
 /// The `host:port` in an address.
+#[cfg(any(feature = "tls", feature = "websocket"))]
 pub(in crate::pipe) fn place(address: &str) -> &str {
     let rest = address.split_once("://").map_or(address, |(_, rest)| rest);
     rest.split('/').next().unwrap_or_default()

@@ -110,21 +110,24 @@ async fn messages_of_one_sender_keep_their_order_whatever_their_size(net: Net) {
 }
 
 // promise: message.long
-test_on_each_net!(huge_message_does_not_hold_up_a_small_one_of_another_sender);
-async fn huge_message_does_not_hold_up_a_small_one_of_another_sender(net: Net) {
+#[tokio::test]
+#[ignore = "second tier"]
+async fn huge_message_does_not_hold_up_a_small_one_of_another_sender() {
     // Build the message before the session exists, because that takes seconds on the only thread, which also keeps the
     // session alive.
     let huge = message(1, 0, MESSAGE_BYTES_MAX);
-    let (a, b) = pair(&net, [1, 1]).await;
-    let outlet = a.outlet(&b);
-    send(&outlet, 1, &huge).await;
-    send(&outlet, 1, b"behind it").await;
-    send(&outlet, 2, b"of another").await;
-    b.sees("all of them", |events| events.len() == 4).await;
-    let came = delivered(&b);
-    let lengths: Vec<_> = came.iter().map(Vec::len).collect();
-    assert_eq!(lengths, [b"of another".len(), MESSAGE_BYTES_MAX, b"behind it".len()]);
-    assert!(came[1] == huge, "the long message is corrupted");
+    for net in [Net::Tcp, Net::memory()] {
+        let (a, b) = pair(&net, [1, 1]).await;
+        let outlet = a.outlet(&b);
+        send(&outlet, 1, &huge).await;
+        send(&outlet, 1, b"behind it").await;
+        send(&outlet, 2, b"of another").await;
+        b.sees("all of them", |events| events.len() == 4).await;
+        let came = delivered(&b);
+        let lengths: Vec<_> = came.iter().map(Vec::len).collect();
+        assert_eq!(lengths, [b"of another".len(), MESSAGE_BYTES_MAX, b"behind it".len()]);
+        assert!(came[1] == huge, "the long message is corrupted");
+    }
 }
 
 /// Goal: small messages are delivered while a long one is being decoded, even on a node with one thread.

@@ -1,8 +1,8 @@
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
 use starlings_replication::proto::batch;
+use starlings_runtime::ordered::OrdMap;
 use starlings_runtime::service::{Encoded, encode_kept};
 use starlings_runtime::{AnyPid, Incarnation, NodeInstance};
 
@@ -25,7 +25,7 @@ fn value(bytes: impl Into<Bytes>) -> Value {
 }
 
 fn values(number: u64) -> Values {
-    Values { number, by_name: BTreeMap::from([(Key::of("n"), vec![value("v")])]) }
+    Values { number, by_name: OrdMap::from([(Key::of("n"), vec![value("v")])]) }
 }
 
 /// Returns the state of a node that has these values queued for the name `n`, which node 1 owns.

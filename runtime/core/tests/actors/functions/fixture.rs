@@ -2,6 +2,7 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, mpsc};
+use std::time::Duration;
 
 use starlings_runtime::{
     AnyPid, BoxFuture, Cx, DownReason, Envelope, LaneKey, MonitorRef, Node, NodeId, Outlet,
@@ -50,7 +51,7 @@ pub(crate) fn step(node: &Node) -> u64 {
 pub(crate) async fn meet(counter: Pid<Counter>, wanted: i64) -> i64 {
     counter.add(1).unwrap();
     while counter.get().await.unwrap() < wanted {
-        tokio::task::yield_now().await;
+        tokio::time::sleep(Duration::from_millis(1)).await;
     }
     wanted
 }

@@ -25,7 +25,8 @@ impl Host {
 
 /// Not from OTP. Adding a record for a node scans all other records, but only occasionally. If it scanned for each pid,
 /// the session reader would be busy for minutes.
-#[tokio::test(start_paused = true)]
+#[tokio::test]
+#[ignore = "second tier"]
 async fn pids_of_many_nodes_that_never_were_are_taken_at_once() {
     let nodes = two_nodes();
     let host = nodes.b.spawn::<Host>(()).await.unwrap();

@@ -122,7 +122,7 @@ async fn local_restart_state_is_dropped_with_the_child_and_with_the_supervisor()
 /// Otherwise the value would be silently lost when the child moves to another node.
 #[tokio::test(start_paused = true)]
 async fn a_child_that_may_run_on_another_node_cannot_keep_local_restart_state() {
-    let node = super::placement::node_with::<Keeper>("a@h");
+    let node = node_with::<Keeper>("a@h");
     let placed = |at| spec_on::<Keeper>(at, ()).id("keeper").keep_local_restart_state();
     let supervisor = Supervisor::one_for_one().start(&node).await.unwrap();
     let first_of = Placement::FirstOf(vec!["b@h".parse().unwrap()]);

@@ -1,7 +1,7 @@
 //! Children on other nodes.
 
 use starlings_runtime::{
-    Candidate, Node, NodeId, Pid, Placement, SpawnError, StartChildError, Supervisor,
+    Candidate, NodeId, Pid, Placement, SpawnError, StartChildError, Supervisor,
     SupervisorMethods as _, actor, spec_on,
 };
 
