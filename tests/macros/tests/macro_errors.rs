@@ -2,7 +2,6 @@
 //! instead.
 
 #[test]
-#[ignore = "second stage"]
 fn errors_point_at_the_users_line() {
     trybuild::TestCases::new().compile_fail("tests/ui/*.rs");
 }

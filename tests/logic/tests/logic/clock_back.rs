@@ -25,7 +25,9 @@ async fn live(network: &MemoryNetwork, incarnation: u64) -> Node {
         NodeInstance { node: "b@h".parse().unwrap(), incarnation: Incarnation(incarnation) };
     let mut parts = NodeParts::new(instance);
     announce(&mut parts);
-    let (node, config) = (parts.start(), TransportConfig::new(Cookie::new(*b"it")));
+    let node = parts.start();
+    let mut config = TransportConfig::new(Cookie::new(*b"it"));
+    config.threads = 0;
     let transport = Transport::start(config, node.ingress(), network.pipe("b")).await.unwrap();
     node.set_carrier(transport as Arc<dyn Carrier>);
     let services = Supervisor::one_for_one().child(Services::child());

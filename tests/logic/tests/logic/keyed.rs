@@ -294,6 +294,7 @@ fn a_slow_actor_delays_only_its_own_key() {
 /// Method: the pauses between each key's casts range from around its lease to around its idle time.
 // promise: keyed.idle: No message is lost when a keyed actor is passivated.
 #[test]
+#[ignore = "second tier"]
 fn no_cast_is_lost_to_passivation_and_the_next_instance_has_the_value() {
     simulate(async |world| {
         let ([a, client], log) = (cluster(&world, ["a", "b"]).await, Log::default());

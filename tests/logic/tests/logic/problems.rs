@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use starlings::pipe::MemoryNetwork;
 use starlings::prelude::*;
 use starlings_fixtures::{DEADLINE, alone, paused};
 use starlings_runtime::service::Topic;
@@ -36,7 +37,11 @@ async fn failed_calls_are_counted_once_on_the_node_of_the_caller() {
 
 #[tokio::test(start_paused = true)]
 async fn casts_that_never_reach_their_actor_are_counted() {
-    let [a, b] = paused::pair().await;
+    // A node accepts casts for a lost peer only if it knows the peer's address.
+    let network = MemoryNetwork::default();
+    let a = paused::builder(&network, "a").start().await.unwrap();
+    let b = paused::builder(&network, "b").start().await.unwrap();
+    a.connect_to("b@h").at("memory:b").await.unwrap();
     let till = b.spawn::<Till>(()).await.unwrap();
     let remote = a.pid::<Till>(till.any());
     let exited = b.monitor(&till);

@@ -287,6 +287,7 @@ fn nothing_opens_during_the_goodbye_of_a_node() {
 
 // promise: cache.watch
 #[tokio::test(start_paused = true)]
+#[ignore = "second tier"]
 async fn a_stream_that_lags_ends_with_the_last_values() {
     for is_closed in [true, false] {
         let node = alone().await;
