@@ -2,8 +2,6 @@
 
 use serde_json::json;
 
-use starlings::prelude::*;
-
 use crate::shell::Shell;
 
 #[test]

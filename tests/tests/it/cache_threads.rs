@@ -3,12 +3,11 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use starlings_fixtures::{DEADLINE, connect, memory};
-
 use starlings::caches::{Cache, CacheChange, LoadError};
 use starlings::pipe::MemoryNetwork;
 use starlings::prelude::*;
 use starlings::until;
+use starlings_fixtures::{DEADLINE, connect, memory};
 
 /// Goal: a replica with a million entries is complete when its node reports that it is ready.
 // promise: cache.ready: When `ready` returns, this replica has every entry that each connected replica had at the time

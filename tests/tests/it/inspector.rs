@@ -3,8 +3,7 @@
 use starlings::inspection::InspectorMethods as _;
 use starlings::pipe::MemoryNetwork;
 use starlings::prelude::*;
-use starlings_fixtures::memory;
-use starlings_fixtures::memory::cluster;
+use starlings_fixtures::memory::{self, cluster};
 
 struct Stuck;
 
